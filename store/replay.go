@@ -88,6 +88,7 @@ func (m *Machine) backfill(c *statepb.Backfill) Result {
 	for i := 0; i+1 < len(c.Ranges); i += 2 {
 		m.refill(d, max(message.ID(c.Ranges[i]), r.replay.next), min(message.ID(c.Ranges[i+1]), end))
 	}
+	m.events.ripe(d, Range{r.replay.next, end}) // the dispatcher may have looked past these ids
 	r.touch()
 	if r.replay.next = end + 1; end == r.replay.end {
 		r.replay.next, r.replay.end = 0, 0
@@ -174,6 +175,11 @@ type Replay struct {
 	Store     uint64
 	Matcher   string
 	Next, End message.ID // what is still to be looked through
+}
+
+// Reading selects the retained messages that the replay has not looked through yet.
+func (r Replay) Reading() Reading {
+	return Reading{Store: r.Store, Durable: RetainedBy(r.Store), From: r.Next, Until: r.End}
 }
 
 // Replays returns the replays that are under way, ascending by durable.

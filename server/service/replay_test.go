@@ -1,0 +1,27 @@
+package service
+
+import (
+	"testing"
+
+	statepb "github.com/perdure/perdure/api/state/v1"
+	"github.com/perdure/perdure/durable"
+	"github.com/perdure/perdure/store"
+)
+
+// A subscriber may attach before the replay has added anything, while later messages are pending.
+// It still gets the replayed messages, and gets them first.
+func TestSubscriberBeforeReplay(t *testing.T) {
+	r := newRig(t)
+	r.run(store.AppendDefine(nil, &statepb.Deploy{Revision: 2, Stores: []*statepb.Store{
+		{Id: flights, Name: "flights", Durables: []*statepb.Durable{{Id: audit, Name: "audit", Kind: uint32(durable.KindStandard)}}},
+	}}, &statepb.RuleSet{Stores: []*statepb.StoreRules{{Store: flights, All: &statepb.Rules{}}}}))
+	r.publish(6)
+	r.run(store.AppendSettle(nil, audit, []store.Range{{First: 1, Last: 4}}))
+	r.run(store.AppendRewind(nil, audit, &statepb.Start{Id: 2}))
+	s := r.subscribe(audit, 1, 100)
+	s.wantIDs(t)
+	r.run(store.AppendBackfill(nil, &statepb.Backfill{Durable: audit, Next: 2, End: 3, All: true}))
+	s.wantIDs(t, 2, 3)
+	r.run(store.AppendBackfill(nil, &statepb.Backfill{Durable: audit, Next: 4, End: 6, All: true}))
+	s.wantIDs(t, 2, 3, 4, 5, 6)
+}
