@@ -24,7 +24,7 @@ func keysRealm(servers int) string {
 	return fmt.Sprintf(`realm: test
 clusters:
   - name: main
-    durability: memory
+    durability: async
     services: [%s]
     stores:
       - name: seats
