@@ -31,6 +31,10 @@ func (s *Server) Status(ctx context.Context, m *perdurepb.StatusRequest) (*perdu
 		up[p.Server] = up[p.Server] || p.Up
 	}
 	for _, srv := range v.Servers {
+		if srv.Name == s.config.Name { // after a restart, the view may still have its earlier addresses
+			own := s.registration()
+			srv.Client, srv.Peer, srv.Ops = own.Client, own.Peer, own.Ops
+		}
 		st := &perdurepb.ServerStatus{
 			Id: srv.ID, Name: srv.Name, Client: srv.Client, Peer: srv.Peer, Ops: srv.Ops, Up: up[srv.ID], Core: srv.Core, Region: srv.Region,
 		}

@@ -1,0 +1,29 @@
+package server
+
+import (
+	"testing"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+)
+
+// A server reports the address at which it listens, also before the realm has recorded it.
+func TestStatusHasPresentAddress(t *testing.T) {
+	nodes := three(t)
+	n := nodes[0]
+	n.until("the server is registered", func() bool {
+		v := n.realm.view()
+		if v == nil {
+			return false
+		}
+		own, _ := v.Server("s1")
+		return own.Client != ""
+	})
+	for _, n := range nodes {
+		n.stop()
+	}
+	n = open(t, n.config) // with another port, and without a majority that could record it
+	n.until("the status has the new address", func() bool {
+		status, err := n.Status(n.ctx(), &perdurepb.StatusRequest{})
+		return err == nil && len(status.Servers) > 0 && status.Servers[0].Client == n.ClientAddr()
+	})
+}
