@@ -23,6 +23,8 @@ type HostOptions struct {
 	Server      uint64 // this server's id; see SetServer
 	Incarnation uint64 // random, of this process
 	Logger      *slog.Logger
+	// OnPeerUp, if set, is called when another server is connected. It must not block.
+	OnPeerUp func()
 }
 
 const (
@@ -354,6 +356,9 @@ func (h *Host) ReceiveSnapshot(server uint64, e Envelope, m *pb.Message, body io
 
 // PeerUp implements [Receiving].
 func (h *Host) PeerUp(server uint64) {
+	if h.opts.OnPeerUp != nil {
+		h.opts.OnPeerUp()
+	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.mu.signs[server] = sign{}

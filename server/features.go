@@ -116,6 +116,19 @@ func (a *announced) record(server uint64, list []feature) {
 	}
 }
 
+// infer records that servers know f, because their cluster uses it: they have announced it to an
+// earlier leader. That leader may have ended before this server asked it. A server's own answer
+// comes first.
+func (a *announced) infer(servers map[uint64]string, f feature) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for id := range servers {
+		if _, answered := a.known[id]; !answered {
+			a.known[id] = []feature{f}
+		}
+	}
+}
+
 func (a *announced) has(server uint64, f feature) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -272,6 +272,9 @@ func (r *reconciler) open(h *hosted, c *catalog.ClusterView) error {
 	defer close(h.opened)
 	svc := service.New()
 	svc.OnLead = func() {
+		if svc.ExtendedDurables() {
+			r.server.announced.infer(serversOf(c), featureDurables)
+		}
 		r.again()
 		r.server.readOnly.again()
 	}

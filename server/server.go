@@ -202,7 +202,7 @@ func (s *Server) listen(network Network) error {
 	}
 	listeners[1], listeners[2] = s.tls.peers(listeners[1]), s.tls.operators(listeners[2])
 	s.clientAddr, s.opsAddr = listeners[0].Addr().String(), listeners[2].Addr().String()
-	s.host = cluster.OpenHost(cluster.HostOptions{Server: s.serverID(), Incarnation: s.incarnation, Logger: s.logger})
+	s.host = cluster.OpenHost(cluster.HostOptions{Server: s.serverID(), Incarnation: s.incarnation, Logger: s.logger, OnPeerUp: s.reconciler.again})
 	s.relay = newRelay(s)
 	s.transport, err = peer.Open(peer.Options{
 		Server: s.serverID(), Name: s.config.Name, Realm: s.realm.realmID, Incarnation: s.incarnation,

@@ -180,6 +180,10 @@ func (m *Machine) Extended() bool {
 	return m.extended || m.access.entry > 0 || m.loads.staged != nil && m.loads.staged.state.extended
 }
 
+// ExtendedDurables reports whether the machine has applied a command for rules, keys, replays or
+// transactions. Read-only stores alone make a state extended without that.
+func (m *Machine) ExtendedDurables() bool { return m.extended }
+
 // invalid returns the result for a command that makes no sense.
 func invalid(why string) Result { return Result{Code: Invalid, Detail: why} }
 
