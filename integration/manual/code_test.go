@@ -90,14 +90,14 @@ import c0 "context"
 import c1 "github.com/perdure/perdure/client"
 %s
 func init() {
-	snippets[%q] = snippet{%t, %t, %t, func(ctx c0.Context, c *c1.Client, p *c1.Publisher, s *c1.Subscription) error {
+	snippets[%q] = snippet{%t, %t, %t, %t, func(ctx c0.Context, c *c1.Client, p *c1.Publisher, s *c1.Subscription) error {
 		{
 %s
 		}
 		return nil
 	}}
 }
-`, list.String(), name, subscribed, strings.Contains(text, ".Consume("), regexp.MustCompile(`\bp\.`).MatchString(text), line+text)
+`, list.String(), name, subscribed, strings.Contains(text, ".Consume("), regexp.MustCompile(`\bp\.`).MatchString(text), strings.Contains(text, ".All("), line+text)
 }
 
 // finishCode runs the tests of the page, and its snippets one after the other. Before each

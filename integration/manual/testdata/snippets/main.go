@@ -3,7 +3,8 @@
 //	snippets ADDRESSES NAME
 //
 // The test adds a file for each snippet. A snippet that consumes messages runs until it has
-// acknowledged all of them, and then gets the signal of Ctrl-C.
+// acknowledged all of them, and then gets the signal of Ctrl-C. One that follows values gets
+// the signal when it has logged a line.
 package main
 
 import (
@@ -25,6 +26,7 @@ type snippet struct {
 	subscribed bool // it uses a subscription, and makes none
 	consumes   bool
 	publishes  bool
+	follows    bool
 	run        func(ctx context.Context, c *client.Client, p *client.Publisher, s *client.Subscription) error
 }
 
@@ -58,22 +60,39 @@ func run(ctx context.Context, addresses string, code snippet) error {
 		}
 	}
 	if code.consumes {
-		go interrupt(ctx, c)
+		go interruptWhenDone(ctx, c)
+	}
+	if code.follows {
+		log.SetOutput(interrupter{})
+		defer log.SetOutput(os.Stderr)
 	}
 	return code.run(ctx, c, p, s)
 }
 
-// interrupt sends this process the signal of Ctrl-C when every message is acknowledged.
-func interrupt(ctx context.Context, c *client.Client) {
+// interrupter is standard error, and interrupts the process after each write.
+type interrupter struct{}
+
+func (interrupter) Write(line []byte) (int, error) {
+	defer interrupt()
+	return os.Stderr.Write(line)
+}
+
+// interruptWhenDone interrupts the process when every message is acknowledged.
+func interruptWhenDone(ctx context.Context, c *client.Client) {
 	for pending(ctx, c) {
 		time.Sleep(20 * time.Millisecond)
 	}
+	interrupt()
+}
+
+// interrupt sends this process the signal of Ctrl-C.
+func interrupt() {
 	self, err := os.FindProcess(os.Getpid())
 	if err == nil {
 		err = self.Signal(os.Interrupt)
 	}
 	if err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
 }
 
