@@ -15,6 +15,7 @@ import (
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/service"
+	"github.com/perdure/perdure/server/stored"
 	"github.com/perdure/perdure/store"
 )
 
@@ -93,7 +94,7 @@ func (b *letterBox) page(ctx context.Context, most int) error {
 	if err != nil {
 		return err
 	}
-	r := stored{log: b.target.hosted.group.Log()}
+	r := stored.Reader{Log: b.target.hosted.group.Log()}
 	read, size := 0, 0
 	for i := range found {
 		f := &found[i]
@@ -140,12 +141,16 @@ func (b *letterBox) names(first, last message.ID) bool {
 }
 
 // letter reads a message, and reports whether it is a letter that the filter selects.
-func (b *letterBox) letter(r *stored, f *store.Found, id message.ID) (x letter, ok bool, err error) {
+func (b *letterBox) letter(r *stored.Reader, f *store.Found, id message.ID) (x letter, ok bool, err error) {
 	if !b.names(id, id) {
 		return x, false, nil
 	}
 	x = letter{id: id, stamp: f.Stamp}
-	if x.Message, err = r.message(f.Batch, id); err != nil {
+	batch, err := r.Batch(f.Batch)
+	if err != nil {
+		return x, false, err
+	}
+	if x.Message, err = batch.Message(int(id - f.First)); err != nil {
 		return x, false, err
 	}
 	if _, ok = x.Header(message.HeaderReason); !ok {
@@ -156,7 +161,7 @@ func (b *letterBox) letter(r *stored, f *store.Found, id message.ID) (x letter, 
 	if w := b.which; w.GetStore() != "" && w.GetStore() != x.store || w.GetDurable() != "" && w.GetDurable() != x.durable {
 		return x, false, nil
 	}
-	return x, b.matcher.All() || b.matcher.Match(r.batch, int(id-f.First)), nil
+	return x, b.matcher.All() || b.matcher.Match(batch, int(id-f.First)), nil
 }
 
 // DeadLetters implements perdurepb.AdminServer.

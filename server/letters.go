@@ -2,19 +2,15 @@ package server
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"slices"
-	"strconv"
 	"sync/atomic"
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
-	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/service"
+	"github.com/perdure/perdure/server/stored"
 	"github.com/perdure/perdure/store"
 )
 
@@ -103,7 +99,7 @@ func (s *Server) buryNext(ctx context.Context, h *hosted) time.Duration {
 		return -1
 	}
 	for {
-		t, batch, n, err := letters(h.group.Log(), &f)
+		t, batch, n, err := stored.Letters(h.group.Log(), &f)
 		if err != nil {
 			s.logger.Error("a failed message cannot be moved to the dead-letter store", "cluster", h.cluster, "durable", f.Name, "message", f.Messages[0].ID.String(), "err", err)
 			return report(func(cluster.Now) { h.service.Skip(f.Durable, f.Messages[0].ID, err.Error()) })
@@ -127,101 +123,4 @@ func (s *Server) buryNext(ctx context.Context, h *hosted) time.Duration {
 			h.service.Postpone(f.Durable, fault.Of(err).Text, now)
 		})
 	}
-}
-
-// letters returns a transaction for the first n of some failed messages, with its batch. An error
-// concerns the first message.
-func letters(log commands, f *service.Failures) (t *statepb.Transact, batches [][]byte, n int, err error) {
-	in := &statepb.SettleIn{Durable: f.Durable, Why: 1 + uint32(store.Failed), Strict: true, Rewinds: &f.Rewinds}
-	t = &statepb.Transact{Settles: []*statepb.SettleIn{in}, Load: &f.Load}
-	var b message.Builder
-	b.AllowReserved()
-	r := stored{log: log}
-	for i := range f.Messages {
-		x := &f.Messages[i]
-		if f.To != 0 {
-			m, err := r.message(x.Batch, x.ID)
-			if errors.Is(err, cluster.ErrCollected) {
-				continue // it was acknowledged meanwhile
-			}
-			if err == nil {
-				err = address(&b, m, f, x)
-			}
-			if err != nil && n == 0 {
-				return nil, nil, 0, err
-			}
-			if err != nil {
-				break // full, or an error that the next attempt reports
-			}
-		}
-		in.Ranges = append(in.Ranges, uint64(x.ID), uint64(x.ID))
-		n++
-	}
-	if b.Len() > 0 {
-		batches = [][]byte{b.AppendTo(nil, message.Options{})}
-		t.Posts = []*statepb.Post{{Store: f.To, Bytes: uint32(len(batches[0]))}}
-	}
-	return t, batches, n, nil
-}
-
-// address adds a failed message to a batch of letters.
-func address(b *message.Builder, m message.Message, f *service.Failures, x *service.Failure) error {
-	m.DropReserved() // it may have been a letter before
-	m.TTL, m.DeliverAt = 0, time.Time{}
-	plain := m
-	reason := x.Reason
-	switch {
-	case !x.Rejected:
-		reason = message.ReasonDeliveries
-	case reason == "":
-		reason = message.ReasonRejected
-	}
-	m.Headers = append(slices.Clip(m.Headers),
-		message.Header{Name: message.HeaderReason, Value: reason},
-		message.Header{Name: message.HeaderDeliveries, Value: strconv.Itoa(int(x.Failed))},
-		message.Header{Name: message.HeaderStore, Value: f.StoreName},
-		message.Header{Name: message.HeaderDurable, Value: f.Name},
-		message.Header{Name: message.HeaderID, Value: x.ID.String()},
-		message.Header{Name: message.HeaderTime, Value: time.Unix(0, x.Batch.Stamp).UTC().Format(time.RFC3339Nano)},
-	)
-	err := b.Add(&m)
-	if err != nil && b.Len() == 0 {
-		err = b.Add(&plain) // it has as many names as a message may have
-	}
-	return err
-}
-
-// commands is a log of which single entries are read.
-type commands interface {
-	Command(index uint64) ([]byte, error)
-}
-
-// stored reads messages from a log. It keeps the last batch, because many messages are in one.
-type stored struct {
-	log   commands
-	at    store.Batch
-	batch message.Batch
-}
-
-// message returns a message of a batch. It shares the bytes of the log.
-func (r *stored) message(at store.Batch, id message.ID) (m message.Message, err error) {
-	if r.at != at {
-		data, err := r.log.Command(at.Index)
-		if err != nil {
-			return m, err
-		}
-		from, to := uint64(at.Offset), uint64(at.Offset)+uint64(at.Bytes)
-		if to > uint64(len(data)) {
-			return m, fmt.Errorf("entry %d has %d bytes, a batch ends at %d", at.Index, len(data), to)
-		}
-		b, err := message.ParseBatch(data[from:to])
-		if err == nil && b.Count() != int(at.Count) {
-			err = fmt.Errorf("it has %d messages, not %d", b.Count(), at.Count)
-		}
-		if err != nil {
-			return m, fmt.Errorf("the batch of message %v in entry %d is damaged: %w", at.First, at.Index, err)
-		}
-		r.at, r.batch = at, b
-	}
-	return r.batch.Message(int(id - at.First))
 }

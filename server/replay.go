@@ -2,8 +2,6 @@ package server
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -11,6 +9,7 @@ import (
 	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/server/stored"
 	"github.com/perdure/perdure/store"
 )
 
@@ -19,8 +18,6 @@ const (
 	// with a matcher. Otherwise it is about replayWhole batches, whose bytes are not read.
 	replayBatches = 256
 	replayWhole   = 4096
-	// replayRanges bounds the ranges of one Backfill, at 128 KiB.
-	replayRanges = 8192
 	// replayPause is how long a replay waits after an error.
 	replayPause = 500 * time.Millisecond
 )
@@ -101,55 +98,13 @@ func (s *Server) backfill(ctx context.Context, h *hosted, r store.Replay) error 
 	var found []store.Found
 	var next message.ID
 	if err := h.group.Do(ctx, func(cluster.Now) {
-		found, next = h.service.Browse(store.Reading{Store: r.Store, Durable: store.RetainedBy(r.Store), From: r.Next, Until: r.End}, most)
+		found, next = h.service.Browse(r.Reading(), most)
 	}); err != nil {
 		return err
 	}
-	c := &statepb.Backfill{Durable: r.Durable, Next: uint64(r.Next), End: uint64(r.End), All: matcher.All()}
-	if next != 0 {
-		c.End = uint64(next) - 1
+	c, err := stored.Backfill(h.group.Log(), r, matcher, found, next)
+	if err == nil {
+		_, err = propose(ctx, h.group, store.AppendBackfill(nil, c))
 	}
-	for i := 0; i < len(found) && !c.All; i++ {
-		if len(c.Ranges) >= 2*replayRanges {
-			c.End = uint64(found[i].First) - 1
-			break
-		}
-		if err := matching(h, &found[i], matcher, c); err != nil {
-			return err
-		}
-	}
-	_, err = propose(ctx, h.group, store.AppendBackfill(nil, c))
 	return err
-}
-
-// matching adds the messages of a batch that match to c.
-func matching(h *hosted, f *store.Found, matcher *message.Matcher, c *statepb.Backfill) error {
-	data, err := h.group.Log().Command(f.Index)
-	if errors.Is(err, cluster.ErrCollected) {
-		return nil // the retention has ended meanwhile
-	}
-	if err != nil {
-		return err
-	}
-	from, to := uint64(f.Offset), uint64(f.Offset)+uint64(f.Bytes)
-	if to > uint64(len(data)) {
-		return fmt.Errorf("entry %d has %d bytes, a batch ends at %d", f.Index, len(data), to)
-	}
-	b, err := message.ParseBatch(data[from:to])
-	if err != nil {
-		return fmt.Errorf("batch %v in entry %d: %w", f.First, f.Index, err)
-	}
-	for _, r := range f.Runs {
-		for id := r.First; id <= r.Last; id++ {
-			if !matcher.Match(b, int(id-f.First)) {
-				continue
-			}
-			if n := len(c.Ranges); n > 0 && c.Ranges[n-1]+1 == uint64(id) {
-				c.Ranges[n-1] = uint64(id)
-			} else {
-				c.Ranges = append(c.Ranges, uint64(id), uint64(id))
-			}
-		}
-	}
-	return nil
 }

@@ -45,6 +45,7 @@ var layers = []layer{
 	// One persistence service as a deterministic object: the glue between the
 	// state machine, dispatch and the replica.
 	{"server/service", of("cluster", "store", "store/statefile", "durable", "durable/dispatch", "message", "api/perdure/v1")},
+	{"server/stored", of("server/service", "cluster", "store", "durable/dispatch", "message", "api/state/v1")},
 	{"server/fault", of("cluster", "cluster/raftlog", "store", "store/statefile", "message", "server/service", "api/perdure/v1", "internal/usertext")},
 	{"server/placement", nil},
 	{"server/secure", of("internal/certs", "internal/records")},

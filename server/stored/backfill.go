@@ -1,0 +1,52 @@
+package stored
+
+import (
+	"errors"
+
+	statepb "github.com/perdure/perdure/api/state/v1"
+	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/store"
+)
+
+// backfillRanges bounds the ranges of one Backfill, at 128 KiB.
+const backfillRanges = 8192
+
+// Backfill returns the next step of a replay. found and next are the results of
+// [store.Machine.Browse] for [store.Replay.Reading].
+func Backfill(log Log, r store.Replay, matcher *message.Matcher, found []store.Found, next message.ID) (*statepb.Backfill, error) {
+	c := &statepb.Backfill{Durable: r.Durable, Next: uint64(r.Next), End: uint64(r.End), All: matcher.All()}
+	if next != 0 {
+		c.End = uint64(next) - 1
+	}
+	if c.All {
+		return c, nil
+	}
+	read := Reader{Log: log}
+	for _, f := range found {
+		if len(c.Ranges) >= 2*backfillRanges {
+			c.End = uint64(f.First) - 1
+			break
+		}
+		b, err := read.Batch(f.Batch)
+		if errors.Is(err, cluster.ErrCollected) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		for _, run := range f.Runs {
+			for id := run.First; id <= run.Last; id++ {
+				if !matcher.Match(b, int(id-f.First)) {
+					continue
+				}
+				if n := len(c.Ranges); n > 0 && c.Ranges[n-1]+1 == uint64(id) {
+					c.Ranges[n-1] = uint64(id)
+				} else {
+					c.Ranges = append(c.Ranges, uint64(id), uint64(id))
+				}
+			}
+		}
+	}
+	return c, nil
+}

@@ -1,0 +1,35 @@
+package stored
+
+import (
+	"errors"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/durable/dispatch"
+	"github.com/perdure/perdure/server/service"
+)
+
+// Keys returns the messages of u that have a key, for [service.Service.Learn].
+func Keys(log Log, u service.Unread) (keyed []dispatch.Keyed, err error) {
+	read := Reader{Log: log}
+	var key []byte
+	for _, f := range u.Found {
+		b, err := read.Batch(f.Batch)
+		if errors.Is(err, cluster.ErrCollected) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		keys := b.Keys(u.Field)
+		for _, r := range f.Runs {
+			for id := r.First; id <= r.Last; id++ {
+				if key = keys.Key(int(id-f.First), key[:0]); len(key) > 0 {
+					keyed = append(keyed, dispatch.Keyed{ID: id, Key: xxhash.Sum64(key)})
+				}
+			}
+		}
+	}
+	return keyed, nil
+}

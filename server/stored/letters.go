@@ -1,0 +1,76 @@
+package stored
+
+import (
+	"errors"
+	"slices"
+	"strconv"
+	"time"
+
+	statepb "github.com/perdure/perdure/api/state/v1"
+	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/server/service"
+	"github.com/perdure/perdure/store"
+)
+
+// Letters returns a transaction for the first n of some failed messages, with its batch. An error
+// concerns the first message.
+func Letters(log Log, f *service.Failures) (t *statepb.Transact, batches [][]byte, n int, err error) {
+	in := &statepb.SettleIn{Durable: f.Durable, Why: 1 + uint32(store.Failed), Strict: true, Rewinds: &f.Rewinds}
+	t = &statepb.Transact{Settles: []*statepb.SettleIn{in}, Load: &f.Load}
+	var b message.Builder
+	b.AllowReserved()
+	r := Reader{Log: log}
+	for i := range f.Messages {
+		x := &f.Messages[i]
+		if f.To != 0 {
+			m, err := r.Message(x.Batch, x.ID)
+			if errors.Is(err, cluster.ErrCollected) {
+				continue // it was acknowledged meanwhile
+			}
+			if err == nil {
+				err = address(&b, m, f, x)
+			}
+			if err != nil && n == 0 {
+				return nil, nil, 0, err
+			}
+			if err != nil {
+				break // full, or an error that the next attempt reports
+			}
+		}
+		in.Ranges = append(in.Ranges, uint64(x.ID), uint64(x.ID))
+		n++
+	}
+	if b.Len() > 0 {
+		batches = [][]byte{b.AppendTo(nil, message.Options{})}
+		t.Posts = []*statepb.Post{{Store: f.To, Bytes: uint32(len(batches[0]))}}
+	}
+	return t, batches, n, nil
+}
+
+// address adds a failed message to a batch of letters.
+func address(b *message.Builder, m message.Message, f *service.Failures, x *service.Failure) error {
+	m.DropReserved() // it may have been a letter before
+	m.TTL, m.DeliverAt = 0, time.Time{}
+	plain := m
+	reason := x.Reason
+	switch {
+	case !x.Rejected:
+		reason = message.ReasonDeliveries
+	case reason == "":
+		reason = message.ReasonRejected
+	}
+	m.Headers = append(slices.Clip(m.Headers),
+		message.Header{Name: message.HeaderReason, Value: reason},
+		message.Header{Name: message.HeaderDeliveries, Value: strconv.Itoa(int(x.Failed))},
+		message.Header{Name: message.HeaderStore, Value: f.StoreName},
+		message.Header{Name: message.HeaderDurable, Value: f.Name},
+		message.Header{Name: message.HeaderID, Value: x.ID.String()},
+		message.Header{Name: message.HeaderTime, Value: time.Unix(0, x.Batch.Stamp).UTC().Format(time.RFC3339Nano)},
+	)
+	err := b.Add(&m)
+	if err != nil && b.Len() == 0 {
+		err = b.Add(&plain) // it has as many names as a message may have
+	}
+	return err
+}
