@@ -69,7 +69,7 @@ func (m *Machine) advanceTo(c *statepb.Advance) (Result, error) {
 		}
 	}
 	for _, d := range slices.Clone(m.durables) {
-		if d.more != nil {
+		if d.more != nil && d.more.held.Len() > 0 { // else its store may have no clock
 			m.retry(d, &work)
 		}
 		if d.rules == nil {
