@@ -46,6 +46,13 @@ func (w *waits) LoadPage(page uint64, value []byte) error {
 	return w.Calendar.LoadPage(page, value)
 }
 
+// keep removes the ids that are not in p.
+func (w *waits) keep(p *durable.Pending) {
+	w.Keep(p)
+	w.set = durable.Pending{}
+	w.Each(func(r durable.Run) { w.hide(r.First, r.Last) })
+}
+
 // sweep removes ids that are not needed, if there are many.
 func (w *waits) sweep(needed func(durable.Run) bool) {
 	if w.Crowded() {

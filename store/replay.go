@@ -81,7 +81,7 @@ func (m *Machine) backfill(c *statepb.Backfill) Result {
 	r := &d.more.record
 	end := min(message.ID(c.End), r.replay.end)
 	d.touch()
-	d.more.held.Keep(&d.pending) // what comes back does not wait because of earlier failures
+	d.more.held.keep(&d.pending) // what comes back does not wait because of earlier failures
 	if c.All {
 		m.refill(d, r.replay.next, end)
 	}
