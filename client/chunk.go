@@ -2,6 +2,7 @@ package client
 
 import (
 	"fmt"
+	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/message"
@@ -18,8 +19,10 @@ type chunk struct {
 	counted  []uint32 // positions with a count, ascending
 	ended    []uint32
 	possible []uint32
-	each     uint64 // credit in bytes that each message takes
-	passed   bool   // the messages are not stored: see NonPersistent
+	each     uint64        // credit in bytes that each message takes
+	passed   bool          // the messages are not stored: see NonPersistent
+	timeout  time.Duration // the ack_timeout of the durable; 0 for none
+	arrived  time.Time     // set only with a timeout
 
 	events  []keyEvent    // of a durable with keys; such a chunk has no batch
 	drained chan struct{} // closed when all events are handed out
@@ -54,6 +57,19 @@ func (c *chunk) answer(pos int, a *syncAck) {
 
 func (c *chunk) marked(pos int) bool { return c.settled[pos/64]&(1<<(pos%64)) != 0 }
 
+// unsettled yields the unsettled messages at the positions in [from, to).
+func (c *chunk) unsettled(from, to int, yield func(pos int, id message.ID)) {
+	pos := 0
+	for _, r := range c.ids {
+		for id := r.first; id <= r.last && pos < to; id++ {
+			if pos >= from && !c.marked(pos) {
+				yield(pos, id)
+			}
+			pos++
+		}
+	}
+}
+
 // pop returns the next delivery that is not settled yet; false at the end.
 func (c *chunk) pop() (Delivery, bool) {
 	if c.events != nil {
@@ -83,7 +99,7 @@ func newChunk(s *Subscription, l *subscribeLink, frame *perdurepb.SubscribeRespo
 	}
 	d := frame.Delivery
 	c := &chunk{
-		sub: s, link: l, batch: batch, stamp: d.Stamp,
+		sub: s, link: l, batch: batch, stamp: d.Stamp, timeout: time.Duration(d.AckTimeoutMs) * time.Millisecond,
 		counted: d.Counted, ended: d.Ended, possible: d.Possible,
 	}
 	if c.ids, err = parseRanges(d.Ids, batch.Count()); err != nil {

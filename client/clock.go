@@ -59,7 +59,7 @@ func (s *Subscription) extend(d Delivery, by time.Duration) error {
 	case d.c.link != s.mu.link:
 		return refusal(ErrNotOwner, nil, "the connection to the cluster was lost since the delivery; the message is delivered again")
 	}
-	s.mu.ledger.extended = append(s.mu.ledger.extended, nack{idRange: idRange{d.id, d.id}, delay: by})
+	s.mu.ledger.extend(d.id, by)
 	s.nudgeLocked()
 	return nil
 }

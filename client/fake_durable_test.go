@@ -14,6 +14,8 @@ import (
 // fakeDurable plays the leader's dispatcher for one durable. It delivers pending
 // messages within the credit, and accepts settlements.
 type fakeDurable struct {
+	ackTimeoutMs uint64 // only told to subscribers; set it before the first one
+
 	mu       sync.Mutex
 	changed  chan struct{} // closed at each change
 	kind     perdurepb.Kind
@@ -150,7 +152,7 @@ func (d *fakeDurable) next(s *fakeSubscriber) (*perdurepb.SubscribeResponse, <-c
 		return r, nil, nil
 	}
 	var b message.Builder
-	delivery := &perdurepb.Delivery{Stamp: 1e18}
+	delivery := &perdurepb.Delivery{AckTimeoutMs: d.ackTimeoutMs, Stamp: 1e18}
 	for _, id := range d.ids {
 		size := uint64(len(d.bodies[id])) + 8
 		if b.Len() >= d.most || s.messages == 0 || s.bytes <= 0 && s.held > 0 {

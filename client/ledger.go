@@ -156,6 +156,14 @@ func (g *ledger) nack(id message.ID, delay time.Duration, release bool) {
 	g.nacks = append(g.nacks, nack{idRange{id, id}, delay, release})
 }
 
+func (g *ledger) extend(id message.ID, by time.Duration) {
+	if n := len(g.extended); n > 0 && g.extended[n-1].last+1 == id && g.extended[n-1].delay == by {
+		g.extended[n-1].last = id
+		return
+	}
+	g.extended = append(g.extended, nack{idRange: idRange{id, id}, delay: by})
+}
+
 func (g *ledger) sync(ids idRanges) *syncAck {
 	a := &syncAck{ids: ids, done: make(chan struct{})}
 	g.syncs = append(g.syncs, a)

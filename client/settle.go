@@ -1,6 +1,10 @@
 package client
 
-import "time"
+import (
+	"time"
+
+	"github.com/perdure/perdure/message"
+)
 
 // errReplaced is the error of an acknowledgement whose delivery is from before the
 // state of the durable was replaced.
@@ -124,6 +128,7 @@ func (s *Subscription) giveBack(c *chunk) {
 	bytes := c.each
 	if c.left == 0 {
 		bytes += c.rest
+		delete(c.link.prefetch.unsettled, c)
 	}
 	s.mu.ledger.credited(1, bytes)
 }
@@ -134,16 +139,13 @@ func (s *Subscription) dropEchoes(c *chunk) (copies idRanges) {
 	if c.passed {
 		return nil
 	}
-	pos := 0
-	for _, r := range c.ids {
-		for id := r.first; id <= r.last; id++ {
-			if pos >= c.next && s.mu.echoes.has(id) && c.mark(pos) {
-				s.giveBack(c)
-				copies.add(id)
-			}
-			pos++
+	c.unsettled(c.next, c.batch.Count(), func(pos int, id message.ID) {
+		if s.mu.echoes.has(id) {
+			c.mark(pos)
+			s.giveBack(c)
+			copies.add(id)
 		}
-	}
+	})
 	return copies
 }
 

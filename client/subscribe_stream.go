@@ -24,6 +24,8 @@ type subscribeLink struct {
 	wake   chan struct{} // one pending wake-up is as good as many
 	joined chan struct{} // closed when the sender has ended
 	owed   time.Time     // since when the server owes the answer to a settlement; zero if it does not
+
+	prefetch prefetch
 }
 
 func (l *subscribeLink) nudge() {
@@ -124,7 +126,7 @@ func (s *Subscription) openAt(ctx context.Context, address string) (*subscribeLi
 		return nil, err
 	}
 	open := s.open()
-	l := &subscribeLink{link: newLink(s.ctx, address), wake: make(chan struct{}, 1), joined: make(chan struct{})}
+	l := &subscribeLink{link: newLink(s.ctx, address), wake: make(chan struct{}, 1), joined: make(chan struct{}), prefetch: newPrefetch()}
 	err = l.handshake(ctx, s.c, s.endpoint, func() error {
 		w, err := s.c.way(l.ctx, cc)
 		if err != nil {
@@ -248,12 +250,14 @@ func (s *Subscription) sendLoop(l *subscribeLink) {
 		case <-l.wake:
 		case <-tick.C:
 			silent = true
+		case <-l.prefetch.timer.C:
+			s.renew(l)
 		case <-l.ctx.Done():
 			return
 		}
 		frames, closing := s.flush(l, silent)
 		if closing {
-			frames = append(frames, &perdurepb.SubscribeRequest{Close: true})
+			frames = append(frames, &perdurepb.SubscribeRequest{Close: true, Begun: s.begun(l)})
 		} else if len(frames) == 0 && silent && !sent {
 			frames = append(frames, &perdurepb.SubscribeRequest{Heartbeat: true})
 		}
@@ -285,7 +289,7 @@ func (s *Subscription) flush(l *subscribeLink, tick bool) (frames []*perdurepb.S
 	if tick && s.mu.handed == 0 && len(s.mu.queue) == 0 && s.mu.ledger.idle() && l.mayMove(false) {
 		l.move()
 	}
-	frames, messages, bytes := s.mu.ledger.flush(!s.mu.draining && !s.mu.closing)
+	frames, messages, bytes := s.mu.ledger.flush(!s.mu.draining && !s.mu.closing && !l.prefetch.stalled)
 	s.mu.out -= min(messages, s.mu.out)
 	s.mu.outBytes -= min(bytes, s.mu.outBytes)
 	s.mu.echoes.flushed(s.mu.ledger.token)
@@ -380,6 +384,7 @@ func (s *Subscription) deliver(l *subscribeLink, frame *perdurepb.SubscribeRespo
 			l.nudge()
 		}
 	}
+	s.prefetched(c)
 	if s.mu.err != nil {
 		return nil // the server takes the messages back when the stream is closed
 	}

@@ -326,6 +326,9 @@ func (s *Subscription) pop() (Delivery, bool) {
 			if d.event() == nil { // else nobody settles it
 				s.mu.handed++
 			}
+			if d.c.timeout > 0 {
+				s.begin(d)
+			}
 			return d, true
 		}
 		s.mu.queue[0] = nil
@@ -336,6 +339,7 @@ func (s *Subscription) pop() (Delivery, bool) {
 
 // wait waits, without the lock, until something may have arrived.
 func (s *Subscription) wait(ctx context.Context) error {
+	s.resumeCredit()
 	// Without credit the server waits for us.
 	if s.mu.ledger.messages > 0 && (s.mu.out >= s.mu.window || s.mu.outBytes >= s.mu.windowBytes) {
 		s.nudgeLocked()

@@ -132,7 +132,7 @@ func TestLifetime(t *testing.T) {
 		}
 		// While the time is extended, nobody else gets the message.
 		for range 4 {
-			if err := d.Extend(time.Second); err != nil {
+			if err := d.Extend(time.Minute); err != nil {
 				t.Fatal(err)
 			}
 			short, cancel := context.WithTimeout(t.Context(), 400*time.Millisecond)
@@ -141,7 +141,10 @@ func TestLifetime(t *testing.T) {
 			}
 			cancel()
 		}
-		extended := time.Now().Add(-400 * time.Millisecond)
+		extended := time.Now()
+		if err := d.Extend(time.Second); err != nil {
+			t.Fatal(err)
+		}
 		again := inTime(t, other, "quick slow", extended.Add(time.Second-100*time.Millisecond))
 		if n := again.FailedDeliveries(); n != 1 {
 			t.Errorf("%d failed deliveries, want 1", n)

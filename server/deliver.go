@@ -57,7 +57,7 @@ func (p *subscribeStream) deliver(d *service.Delivery) error {
 	if to > uint64(len(data)) {
 		return corrupt(d, fmt.Errorf("the entry has %d bytes, the batch ends at %d", len(data), to))
 	}
-	r := &perdurepb.SubscribeResponse{Delivery: &perdurepb.Delivery{Stamp: d.Batch.Stamp, Bytes: d.Bytes}, Batch: data[from:to:to]}
+	r := &perdurepb.SubscribeResponse{Delivery: &perdurepb.Delivery{Stamp: d.Batch.Stamp, Bytes: d.Bytes, AckTimeoutMs: uint64(d.Timeout / 1e6)}, Batch: data[from:to:to]}
 	if d.Ranges == nil {
 		r.Delivery.Ids = []uint64{uint64(d.Batch.First), uint64(d.Batch.Last())}
 	} else if err := p.cut(d, r); err != nil {

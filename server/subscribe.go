@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"math"
 	"slices"
 	"sync/atomic"
 
@@ -125,7 +126,7 @@ func (p *subscribeStream) receive(ctx context.Context) error {
 		}
 		p.liveness.beat()
 		if err != nil || m.GetClose() {
-			return p.finish(ctx)
+			return p.finish(ctx, m.GetBegun())
 		}
 		if err := p.take(ctx, m); err != nil {
 			return err
@@ -135,10 +136,28 @@ func (p *subscribeStream) receive(ctx context.Context) error {
 
 // finish gives unsettled messages back at once. It then waits until every settlement of
 // the client is answered.
-func (p *subscribeStream) finish(ctx context.Context) error {
+func (p *subscribeStream) finish(ctx context.Context, begun *perdurepb.Begun) error {
 	p.over.Store(true)
-	p.detach()
+	if begun == nil {
+		p.detach()
+	} else if err := p.leave(begun.GetIds()); err != nil {
+		return err
+	}
 	return p.liveness.settled(ctx, p.window)
+}
+
+// leave detaches a subscriber that names the messages that its program has begun.
+func (p *subscribeStream) leave(ids []uint64) error {
+	if len(ids)%2 != 0 || len(ids) > 2*maxSettled || !slices.IsSorted(ids) || slices.Contains(ids, 0) || slices.Contains(ids, math.MaxUint64) {
+		return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "begun has %d ids; it needs at most %d ascending ranges, each with a first and a last id", len(ids), maxSettled)
+	}
+	var begun []service.Range
+	for r := range slices.Chunk(ids, 2) {
+		begun = append(begun, service.Range{First: message.ID(r[0]), Last: message.ID(r[1])})
+	}
+	h := p.target.hosted
+	h.group.Go(func(cluster.Now) { h.service.Leave(p.sub.ID, begun) })
+	return nil
 }
 
 func (p *subscribeStream) take(ctx context.Context, m *perdurepb.SubscribeRequest) error {

@@ -170,7 +170,7 @@ func (s *Service) handOut(t *durableDispatch, now cluster.Now) {
 	if s.durables[t.id] != t {
 		return // the durable was deleted meanwhile
 	}
-	if s.Machine.Paused(t.id) {
+	if s.Machine.Paused(t.id) || s.outdated[t.id] > 0 {
 		return
 	}
 	t.follow()
@@ -184,7 +184,7 @@ func (s *Service) handOut(t *durableDispatch, now cluster.Now) {
 		d := &s.next[i]
 		sub := s.subs[d.Sub]
 		sub.left -= min(d.Messages, sub.left)
-		sub.Deliver(s.delivery(t.id, d))
+		sub.Deliver(s.delivery(t, d))
 	}
 	clear(s.next)
 	s.readAhead(t)
@@ -199,8 +199,8 @@ func (s *Service) handOut(t *durableDispatch, now cluster.Now) {
 }
 
 // delivery copies what the dispatcher will reuse, and adds the delivery counts above 0.
-func (s *Service) delivery(durable uint64, d *dispatch.Delivery) Delivery {
-	out := Delivery{Batch: d.Batch, Bytes: d.Bytes}
+func (s *Service) delivery(t *durableDispatch, d *dispatch.Delivery) Delivery {
+	out := Delivery{Batch: d.Batch, Bytes: d.Bytes, Timeout: t.rules.Timeout}
 	if !d.Whole() {
 		out.Ranges = make([]Range, len(d.Spans))
 		for i, sp := range d.Spans {
@@ -212,7 +212,7 @@ func (s *Service) delivery(durable uint64, d *dispatch.Delivery) Delivery {
 	}
 	for _, sp := range d.Spans {
 		for id := sp.First; id <= sp.Last; id++ {
-			ended, possible := s.counts(durable, id)
+			ended, possible := s.counts(t.id, id)
 			if ended += sp.Ended; ended+possible > 0 {
 				out.Counts = append(out.Counts, Count{ID: id, Ended: ended, Possible: possible})
 			}

@@ -4,6 +4,7 @@ import (
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/durable"
 	"github.com/perdure/perdure/durable/dispatch"
+	"github.com/perdure/perdure/message"
 )
 
 // minHold is the least delay after a nack that is replicated, in nanoseconds. A change of leader
@@ -97,4 +98,23 @@ func (s *Service) overdue(t *durableDispatch) {
 		t.releases = append(t.releases, late...)
 	}
 	s.want(t, true)
+}
+
+// Leave is Detach for a subscriber that names the messages that its program has begun, in ascending
+// order. If the durable limits or delays redeliveries, only the deliveries of these fail. Other
+// durables count all deliveries, as the released version does.
+func (s *Service) Leave(id uint64, begun []Range) {
+	sub := s.subs[id]
+	if sub == nil {
+		return
+	}
+	if t := s.durables[sub.Durable]; t.rules.Backoff || t.failing.most > 0 {
+		from := message.ID(1)
+		for _, r := range begun {
+			t.d.Release(id, from, r.First-1)
+			from = r.Last + 1
+		}
+		t.d.Release(id, from, ^message.ID(0))
+	}
+	s.Detach(id)
 }

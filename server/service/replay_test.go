@@ -25,3 +25,26 @@ func TestSubscriberBeforeReplay(t *testing.T) {
 	r.run(store.AppendBackfill(nil, &statepb.Backfill{Durable: audit, Next: 4, End: 6, All: true}))
 	s.wantIDs(t, 2, 3, 4, 5, 6)
 }
+
+// An acknowledgement may be applied after a rewind, when the durable has a new dispatch. The next
+// message of its key is still delivered.
+func TestSettlementBehindRewind(t *testing.T) {
+	r := newRig(t)
+	r.run(store.AppendDefine(nil, &statepb.Deploy{Revision: 2, Stores: []*statepb.Store{
+		{Id: flights, Name: "flights", Durables: []*statepb.Durable{{Id: delays, Name: "delays", Kind: uint32(durable.KindShared)}}},
+	}}, &statepb.RuleSet{Stores: []*statepb.StoreRules{{Store: flights, All: &statepb.Rules{}, Durables: []*statepb.Rules{{Durable: delays, KeyOrder: true}}}}}))
+	old := r.subscribe(delays, 1, 100)
+	r.publish(4) // 1 and 4 have the same key
+	r.learn()
+	old.wantIDs(t, 1, 2, 3)
+	r.seal(store.AppendRewind(nil, delays, &statepb.Start{Id: 5}))
+	r.s.Settle(old.ID, Settlement{Acks: []Range{{First: 1, Last: 1}}, Now: true}, r.now())
+	r.seal()
+	r.commit()
+	s := r.subscribe(delays, 1, 100)
+	r.learn()
+	r.commit()
+	r.settle()
+	r.learn()
+	s.wantIDs(t, 2, 3, 4)
+}

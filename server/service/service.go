@@ -51,6 +51,7 @@ type Service struct {
 	durables   map[uint64]*durableDispatch
 	subs       map[uint64]*Subscription
 	claims     map[claim]uint64   // by subscription
+	outdated   map[uint64]int     // by durable: commands of its earlier dispatch that are not applied yet
 	ready      []*durableDispatch // may have something to hand out
 	waiting    []*durableDispatch // have commands to issue
 	delayed    []*durableDispatch // have messages that a nack delays
@@ -83,7 +84,7 @@ type Service struct {
 func New() *Service {
 	return &Service{
 		Machine: store.New(), durables: map[uint64]*durableDispatch{}, subs: map[uint64]*Subscription{}, claims: map[claim]uint64{}, publishers: map[uint64]*Publisher{}, refusing: map[claim]struct{}{},
-		watchers: watchers{},
+		watchers: watchers{}, outdated: map[uint64]int{},
 	}
 }
 
@@ -129,7 +130,8 @@ type issued struct {
 	held     []dispatch.Run
 	waiters  []waiter
 	upkeep   bool
-	advance  bool // an Advance
+	advance  bool   // an Advance
+	outdated uint64 // the durable, if its dispatch has ended since
 }
 
 // Apply implements [cluster.Machine].
@@ -209,6 +211,9 @@ func (s *Service) applied(commands int) {
 		if is.advance {
 			s.advancing.sent = false
 		}
+		if is.outdated != 0 {
+			s.caughtUp(is.outdated)
+		}
 		if is.durable == nil {
 			continue
 		}
@@ -258,7 +263,8 @@ func (s *Service) adopted(id uint64) {
 	for i := range on {
 		if on[i].durable == t {
 			waiters = append(waiters, on[i].waiters...)
-			on[i] = issued{}
+			on[i] = issued{outdated: id}
+			s.outdated[id]++
 		}
 	}
 	for _, w := range append(waiters, s.drop(t)...) {
@@ -268,6 +274,20 @@ func (s *Service) adopted(id uint64) {
 		sub := s.subs[id]
 		delete(s.subs, id)
 		sub.Ended(perdurepb.Reason_REASON_NOT_LEADER)
+	}
+}
+
+// caughtUp notes that a command of the earlier dispatch of a durable was applied. The next dispatch
+// does not learn what such commands change, so it hands out nothing before the last one. A new
+// leader waits for the commands of earlier terms in the same way.
+func (s *Service) caughtUp(durable uint64) {
+	if s.outdated[durable]--; s.outdated[durable] > 0 {
+		return
+	}
+	delete(s.outdated, durable)
+	s.sought = 0
+	if t := s.durables[durable]; t != nil {
+		s.markReady(t)
 	}
 }
 
@@ -342,6 +362,7 @@ func (s *Service) dismiss() {
 		s.publishers[id].Ended(perdurepb.Reason_REASON_NOT_LEADER)
 	}
 	clear(s.durables)
+	clear(s.outdated)
 	clear(s.subs)
 	clear(s.publishers)
 	s.ready, s.waiting, s.delayed, s.wasReady, s.unread = nil, nil, nil, nil, nil

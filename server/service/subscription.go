@@ -12,11 +12,12 @@ type Range = dispatch.Run
 // Delivery holds messages of one batch for one subscription. The receiver may keep it:
 // nothing that it refers to changes later.
 type Delivery struct {
-	Batch  dispatch.Batch
-	Ranges []Range // of ids, ascending; nil if it is the whole batch
-	Counts []Count // of messages that have one above 0
-	Bytes  uint64  // of credit
-	Passed *Passed // messages that are not stored; nil for stored ones
+	Batch   dispatch.Batch
+	Ranges  []Range // of ids, ascending; nil if it is the whole batch
+	Counts  []Count // of messages that have one above 0
+	Bytes   uint64  // of credit
+	Timeout int64   // nanoseconds within which the subscriber must settle the messages; 0 is no limit
+	Passed  *Passed // messages that are not stored; nil for stored ones
 }
 
 // Messages returns how many messages d hands out.
