@@ -6,6 +6,7 @@ SEED ?= 1
 SEEDS ?= 1
 STEPS ?= 2000
 FAULTS ?= all
+WORKLOAD ?= streams
 GREEDY := $(or $(TMPDIR),/tmp)/perdure-greedy
 
 check: ## the gate before a commit
@@ -32,15 +33,15 @@ race:
 watermill: ## Watermill's own tests in all modes; those that restart servers run without the race detector
 	cd integration/watermill && CGO_ENABLED=1 go test -race -count 1 . && go test -count 1 -run 'Test/TestReconnect' .
 
-sim: ## make sim SEED=42 replays a seed; SEEDS= STEPS= FAULTS=default|all
-	go test ./integration/sim -run TestSim -seed $(SEED) -seeds $(SEEDS) -steps $(STEPS) -faults $(FAULTS)
+sim: ## make sim SEED=42 replays a seed; SEEDS= STEPS= FAULTS=default|all WORKLOAD=streams|kinds
+	go test ./integration/sim -run TestSim -seed $(SEED) -seeds $(SEEDS) -steps $(STEPS) -workload $(WORKLOAD) -faults $(FAULTS)
 
 soak: ## the long form: 5,000 seeds
-	go test ./integration/sim -run TestSim -seed $(SEED) -seeds 5000 -steps $(STEPS) -faults all -timeout 0
+	go test ./integration/sim -run TestSim -seed $(SEED) -seeds 5000 -steps $(STEPS) -workload $(WORKLOAD) -faults all -timeout 0
 
 long-soak: ## 20,000 seeds in eight chunks, at low priority; SEED= is the first one
 	for first in $$(seq $(SEED) 2500 $$(($(SEED) + 19999))); do \
-		nice -n 19 go test ./integration/sim -run 'TestSim$$' -seed $$first -seeds 2500 -steps $(STEPS) -faults all -workers 2 -timeout 0 || exit 1; \
+		nice -n 19 go test ./integration/sim -run 'TestSim$$' -seed $$first -seeds 2500 -steps $(STEPS) -workload $(WORKLOAD) -faults all -workers 2 -timeout 0 || exit 1; \
 	done
 
 poison: ## ten million messages, one of which always fails

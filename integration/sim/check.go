@@ -57,7 +57,7 @@ func (w *world) checkFully() {
 		}
 		n.checkReadable()
 		if w.judge.AppliedBy(n.replicaID) == w.judge.Last() && !w.loads {
-			n.compareWithModel()
+			w.work.compare(n)
 		}
 	}
 }

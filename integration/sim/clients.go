@@ -428,10 +428,7 @@ func (w *world) act() {
 	case w.fault(w.setup.takeOver) && s.standard && !s.over:
 		w.addSubscriber(s.durable, true)
 	}
-	if len(w.conns) > 0 && w.fault(w.setup.cutStream) {
-		w.conns[w.rng.IntN(len(w.conns))].breaks(w.chance(0.3))
-		w.sweepConns()
-	}
+	w.cutSomeStream()
 	if w.fault(w.setup.poison) {
 		w.poison()
 	}

@@ -150,3 +150,11 @@ func (w *world) seek() *node {
 	}
 	return w.nodes[w.rng.IntN(len(w.nodes))]
 }
+
+// cutSomeStream breaks a stream now and then.
+func (w *world) cutSomeStream() {
+	if len(w.conns) > 0 && w.fault(w.setup.cutStream) {
+		w.conns[w.rng.IntN(len(w.conns))].breaks(w.chance(0.3))
+		w.sweepConns()
+	}
+}

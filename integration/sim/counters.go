@@ -90,6 +90,18 @@ const (
 	MessageExpired
 	MessageHeld
 	MessageDiscarded
+	MessagePurged
+	MessageReplayed
+	TransactionRepeated
+	TransactionRefused
+	LetterStored
+	LettersFull
+	LetterRedriven
+	AckTimedOut
+	KeyQueued
+	DeletionWatched
+	ValuesConflated
+	MapRead
 	events
 )
 
@@ -117,6 +129,9 @@ var eventNames = [events]string{
 	"read confirmed by a follower", "read replica joined", "read replica went quiet",
 	"stores became read-only or read-write", "batch refused by a read-only store",
 	"message expired", "message held back after a failure", "message discarded",
+	"message purged", "message replayed", "transaction recognised as repeated", "transaction refused",
+	"dead letter stored", "dead-letter store full", "dead letter redriven", "delivery timed out", "message waited for its key",
+	"deletion of a key watched", "values conflated", "map read",
 }
 
 func (e Event) String() string { return eventNames[e] }

@@ -28,6 +28,10 @@
 // In some clusters the messages of one durable expire, and wait after a failed delivery, and
 // another durable may have only so many.
 //
+// All that is the workload [Streams]. The workload [Kinds] has other clients, with the same
+// replicas and faults: ordering by key, dead letters, replays, transactions, last values and a map.
+// Its files begin with "kinds". Its runs never lose the data of a majority.
+//
 // Package model checks the run while it happens. The same seed gives the same run,
 // to the last event; compare [Result.Hash] to see that. A failed run prints the
 // command that repeats it.

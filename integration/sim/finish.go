@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/perdure/perdure/cluster"
-	"github.com/perdure/perdure/durable/dispatch"
 	"github.com/perdure/perdure/store"
 )
 
@@ -27,13 +26,7 @@ func (w *world) finish() {
 			n.start()
 		}
 	}
-	for _, s := range w.subscribers {
-		s.quiet = 0
-		if s.last != nil {
-			s.last.giveMore(dispatch.Credit{Messages: 300, Bytes: 256 << 10})
-			s.flushSoon()
-		}
-	}
+	w.work.enter(healing)
 	w.makeLame()
 	for _, n := range w.everyone() {
 		if n.up {
@@ -44,9 +37,7 @@ func (w *world) finish() {
 	w.rouse()
 	if w.judge.Err() == nil {
 		w.checkFully()
-		for id := range w.judge.Machine.Durables {
-			w.judge.Drained(id)
-		}
+		w.work.enter(finished)
 	}
 }
 
@@ -56,13 +47,13 @@ func (w *world) settle(since string) {
 	for w.now < began+patience && w.judge.Err() == nil {
 		w.pass(20 * ms)
 		w.step++
-		w.act()
+		w.work.act()
 		w.check()
 		if why = w.unrest(); why == "" {
 			break
 		}
 		if w.now > began+second/2 {
-			w.relieve()
+			w.work.enter(lagging)
 		}
 	}
 	if why != "" {
@@ -172,33 +163,11 @@ func (w *world) unrest() string {
 	if w.judge.Machine.Suspended {
 		return "the cluster is suspended"
 	}
-	why := ""
 	at := w.leaderOf()
 	if at == nil {
 		return "nobody leads"
 	}
-	if w.setup.adopt > 0 && w.allKnowAdoption() && len(at.adoptable()) > 0 {
-		return "a listed durable is not adopted"
-	}
-	at.svc.Durables(0, func(d store.Durable) bool {
-		if n := d.Pending().Len(); n > 0 {
-			why = fmt.Sprintf("%d messages are pending in durable %q (%d)", n, d.Name(), d.ID())
-		} else if held, _ := at.svc.Unacked(d.ID()); held > 0 {
-			why = fmt.Sprintf("%d messages of durable %q are held and none is pending", held, d.Name())
-		}
-		return why == ""
-	})
-	for _, s := range w.subscribers {
-		if s.open && !s.idle() {
-			why = fmt.Sprintf("subscriber %d of durable %d waits for %d settlements", s.id, s.durable, len(s.tokens))
-		}
-	}
-	for _, p := range w.publishers {
-		if !p.idle() {
-			why = fmt.Sprintf("publisher %d waits for %d batches", p.id, len(p.batches))
-		}
-	}
-	return why
+	return w.work.unrest(at)
 }
 
 var _ cluster.Machine[store.Result] = (*machine)(nil)

@@ -150,11 +150,7 @@ func (w *world) rouse() {
 		w.breakQuiet(l, w.other(l))
 	}
 	w.pass(w.draw(second))
-	for _, p := range w.publishers {
-		if !p.over {
-			p.more = 1
-		}
-	}
+	w.work.enter(rousing)
 	w.settle("a quiet group was roused")
 }
 

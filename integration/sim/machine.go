@@ -55,7 +55,7 @@ func (m *machine) Apply(e cluster.Entry, out []store.Result) ([]store.Result, er
 	})
 	w.note(m.n.id, "apply", e.Index, e.Term, uint64(len(e.Commands)))
 	if first {
-		w.learn(m, e, results)
+		w.work.learn(m, e, results)
 		w.checkStamp(e)
 	}
 	if w.judge.Err() != nil {
@@ -123,6 +123,7 @@ const (
 	kindRelease   = 3
 	kindWatermark = 4
 	kindLoadPart  = 5
+	kindTransact  = 7
 	kindHold      = 8
 )
 
@@ -249,6 +250,10 @@ const (
 	kindAccess        = 31
 	kindDefine        = 32
 	kindAdvance       = 33
+	kindPurge         = 34
+	kindRewind        = 35
+	kindBackfill      = 36
+	kindPause         = 38
 )
 
 func (w *world) learnRare(c []byte, r model.Result) {

@@ -46,13 +46,33 @@ const (
 	ReadLocally    Mutant = "read-locally"    // a replica confirms reads without asking the leader
 )
 
+// The bugs that can be planted in the workload Kinds.
+const (
+	ForgetKey      Mutant = "forget-key"      // the leader overlooks the key of a message
+	SkipReplayed   Mutant = "skip-replayed"   // a replay with a matcher skips a batch
+	LoseLetter     Mutant = "lose-letter"     // a failed message is removed without its dead letter
+	LaxTransaction Mutant = "lax-transaction" // a transaction may acknowledge messages that are not pending
+	WatchBehind    Mutant = "watch-behind"    // a watcher continues at an earlier position
+	StaleGet       Mutant = "stale-get"       // a replica reads the map without asking the leader
+)
+
+var kindsMutants = []Mutant{ForgetKey, SkipReplayed, LoseLetter, LaxTransaction, WatchBehind, StaleGet}
+
+// Workload returns the workload that finds the bug.
+func (m Mutant) Workload() Workload {
+	if slices.Contains(kindsMutants, m) {
+		return Kinds
+	}
+	return Streams
+}
+
 // Mutants lists all bugs that can be planted.
 func Mutants() []Mutant {
-	return []Mutant{
+	return append([]Mutant{
 		AckUnstored, ForgetHard, ApplyTwice, DropPending, DropSessions, MapOrder, KeepSuffix, CollectPending, LocalClock,
 		CompactFar, ConfirmEarly, SecondSession, LoseRelease, RejoinOld, UnknownRefused, DeafQuiet, EchoHears, AdoptUnasked, VoteEarly, PromoteEarly, ReuseReplica,
 		LeastSource, OldMessages, OldAck, ReadLocally,
-	}
+	}, kindsMutants...)
 }
 
 // mutate applies the planted bug to a write.

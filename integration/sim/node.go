@@ -124,6 +124,7 @@ func (n *node) start() {
 	svc := service.New()
 	n.process = &process{svc: svc, knowsAdoption: w.now >= n.upgrade}
 	n.log = newDiskLog(n, n.mem)
+	w.work.equip(n)
 	m := newMachine(n, svc)
 	opts := cluster.Options{
 		Group: group, Epoch: w.epoch, ID: n.replicaID, Rank: int(n.id) - 1, Tick: w.setup.tick, HeartbeatTicks: 2, ElectionTicks: electionTicks,

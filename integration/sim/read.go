@@ -7,7 +7,10 @@ const readAgain = 200 * ms
 
 // read has a node confirm a read. When it does, it must have every entry that was committed when
 // the reader asked.
-func (n *node) read() {
+func (n *node) read() { n.readThen(func() {}) }
+
+// readThen is read, and calls then in the turn that confirms it.
+func (n *node) readThen(then func()) {
 	w, p := n.w, n.process
 	p.readers++
 	p.waiting++
@@ -25,6 +28,7 @@ func (n *node) read() {
 		if applied := n.svc.Applied(); w.epoch == epoch && applied < owed {
 			w.judge.Failf("replica %d confirms a read with the entries up to %d; %d was committed when the reader asked", n.replicaID, applied, owed)
 		}
+		then()
 	}
 	var ask func()
 	ask = func() {

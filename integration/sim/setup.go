@@ -20,15 +20,20 @@ const (
 
 // Options are the options of a run.
 type Options struct {
-	Seed   uint64
-	Steps  int
-	Faults Faults
-	Mutant Mutant
+	Seed     uint64
+	Steps    int
+	Faults   Faults
+	Mutant   Mutant
+	Workload Workload
+	Verbose  bool // the events of the workload Kinds include each command
 }
 
 // Replay returns the command that repeats the run.
 func (o Options) Replay() string {
 	s := fmt.Sprintf("go test ./integration/sim -run 'TestSim$' -seed %d -seeds 1 -steps %d -faults %s", o.Seed, o.Steps, o.Faults)
+	if o.Workload == Kinds {
+		s += " -workload kinds"
+	}
 	if o.Mutant != NoMutant {
 		s += " -mutant " + string(o.Mutant)
 	}

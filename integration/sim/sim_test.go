@@ -15,14 +15,17 @@ import (
 )
 
 var (
-	seedFlag    = flag.Uint64("seed", 1, "the first seed")
-	seedsFlag   = flag.Int("seeds", few(20, 3), "how many seeds")
-	stepsFlag   = flag.Int("steps", 2000, "steps of a run")
-	faultsFlag  = flag.String("faults", "default", "what goes wrong: none, default (a subset drawn from the seed) or all")
-	mutantFlag  = flag.String("mutant", "", "a bug to plant")
-	workersFlag = flag.Int("workers", 1, "processes that share the seeds: seeds of one process run one after the other")
-	traceFlag   = flag.Bool("trace", false, "print the last events also of runs in which all is well")
+	seedFlag     = flag.Uint64("seed", 1, "the first seed")
+	seedsFlag    = flag.Int("seeds", few(20, 3), "how many seeds")
+	stepsFlag    = flag.Int("steps", 2000, "steps of a run")
+	faultsFlag   = flag.String("faults", "default", "what goes wrong: none, default (a subset drawn from the seed) or all")
+	workloadFlag = flag.String("workload", "streams", "the clients: streams or kinds")
+	mutantFlag   = flag.String("mutant", "", "a bug to plant")
+	workersFlag  = flag.Int("workers", 1, "processes that share the seeds: seeds of one process run one after the other")
+	traceFlag    = flag.Bool("trace", false, "print the last events also of runs in which all is well")
 )
+
+var workloads = []Workload{Streams, Kinds}
 
 // few returns the number of runs: n, or raced with the race detector.
 func few(n, raced int) int {
@@ -46,6 +49,9 @@ func run(t *testing.T, o Options) Result {
 
 // TestSim runs seeds. See the flags, and Options.Replay for what a failure says.
 func TestSim(t *testing.T) {
+	if !slices.Contains(workloads, Workload(*workloadFlag)) {
+		t.Fatalf("-workload %s: there are %v", *workloadFlag, workloads)
+	}
 	if *workersFlag > 1 {
 		spread(t, *workersFlag)
 		return
@@ -56,7 +62,7 @@ func TestSim(t *testing.T) {
 	}
 	var seen Seen
 	for i := range seeds {
-		o := Options{Seed: *seedFlag + uint64(i), Steps: *stepsFlag, Faults: Faults(*faultsFlag), Mutant: Mutant(*mutantFlag)}
+		o := Options{Seed: *seedFlag + uint64(i), Steps: *stepsFlag, Faults: Faults(*faultsFlag), Mutant: Mutant(*mutantFlag), Workload: Workload(*workloadFlag), Verbose: *traceFlag}
 		r := run(t, o)
 		if r.Err != nil {
 			t.Fatalf("seed %d: %v\n%s\nreplay with\n\t%s", o.Seed, r.Err, r.Last, o.Replay())
@@ -79,7 +85,7 @@ func spread(t *testing.T, workers int) {
 	var wg sync.WaitGroup
 	each := (*seedsFlag + workers - 1) / workers
 	for n := 0; n < *seedsFlag; n += each {
-		cmd := exec.CommandContext(t.Context(), self, "-test.run", "^TestSim$", "-test.timeout", "0", "-faults", *faultsFlag, "-mutant", *mutantFlag,
+		cmd := exec.CommandContext(t.Context(), self, "-test.run", "^TestSim$", "-test.timeout", "0", "-faults", *faultsFlag, "-mutant", *mutantFlag, "-workload", *workloadFlag,
 			"-steps", strconv.Itoa(*stepsFlag), "-seed", strconv.FormatUint(*seedFlag+uint64(n), 10), "-seeds", strconv.Itoa(min(each, *seedsFlag-n)))
 		wg.Go(func() {
 			if out, err := cmd.CombinedOutput(); err != nil {
@@ -94,7 +100,7 @@ func spread(t *testing.T, workers int) {
 func TestSameSeedSameRun(t *testing.T) {
 	hashes := map[uint64]uint64{}
 	for seed := uint64(1); seed <= uint64(few(5, 2)); seed++ {
-		o := Options{Seed: seed, Steps: 700, Faults: AllFaults}
+		o := Options{Seed: seed, Steps: 700, Faults: AllFaults, Workload: workloads[seed%2]}
 		first, second := run(t, o), run(t, o)
 		if first.Hash != second.Hash || fmt.Sprint(first.Err) != fmt.Sprint(second.Err) {
 			t.Errorf("seed %d: one run has hash %016x (%v), the next %016x (%v)", seed, first.Hash, first.Err, second.Hash, second.Err)
@@ -137,6 +143,9 @@ func TestSometimes(t *testing.T) {
 			faults = AllFaults
 		}
 		o := Options{Seed: seed, Steps: *stepsFlag, Faults: faults}
+		if seed%5 == 0 {
+			o.Workload = Kinds
+		}
 		r := run(t, o)
 		if r.Err != nil {
 			t.Fatalf("seed %d: %v\n%s\nreplay with\n\t%s", o.Seed, r.Err, r.Last, o.Replay())
@@ -167,7 +176,7 @@ func TestMutantsAreCaught(t *testing.T) {
 	for _, m := range Mutants()[:few(len(Mutants()), 3)] {
 		t.Run(string(m), func(t *testing.T) {
 			caught := func(seed uint64) bool {
-				r := run(t, Options{Seed: seed, Steps: *stepsFlag, Faults: DefaultFaults, Mutant: m})
+				r := run(t, Options{Seed: seed, Steps: *stepsFlag, Faults: DefaultFaults, Mutant: m, Workload: m.Workload()})
 				if r.Err != nil {
 					t.Logf("found with seed %d: %.300v", seed, r.Err)
 				}

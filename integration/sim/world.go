@@ -45,6 +45,7 @@ type world struct {
 	leaderless int64  // since when the operator sees no leader; 0 if there is one
 	resizing   bool   // the group does not have the seats yet that it shall have
 
+	work workload
 	history
 	clients
 	proposed map[uint64]*tally // by hash of the command
@@ -85,6 +86,12 @@ func newWorld(o Options) *world {
 	w := &world{
 		opts: o, setup: drawSetup(o), rng: rand.New(rand.NewPCG(o.Seed, 0x3014d)), judge: model.New(), seen: newCounters(),
 		now: second, homes: map[uint64]uint64{}, cuts: map[[2]uint64]int64{}, holes: map[[2]uint64]int64{}, proposed: map[uint64]*tally{}, reigns: map[uint64]*reign{}, hash: xxhash.New(), trace: make([]note, 0, traceLen),
+	}
+	w.work = streams{w}
+	if o.Workload == Kinds {
+		w.work = &kinds{w: w}
+		// Only the model of Streams follows these.
+		w.setup.adopt, w.setup.amnesia = 0, 0
 	}
 	for range w.setup.replicas {
 		w.nodes = append(w.nodes, newNode(w))
@@ -137,14 +144,14 @@ func (w *world) run() {
 	for range w.setup.readers {
 		w.addReader()
 	}
-	w.openClients()
+	w.work.open()
 	for w.step = 1; w.step <= w.opts.Steps && w.judge.Err() == nil; w.step++ {
 		w.pass(w.draw(2 * w.setup.pace))
 		if w.fault(w.setup.lull) {
 			w.lull = w.now + w.draw(3*second)
 		}
 		if w.now >= w.lull {
-			w.act()
+			w.work.act()
 		}
 		w.readSomewhere()
 		w.break_()

@@ -1,0 +1,231 @@
+package sim
+
+import (
+	"encoding/binary"
+	"fmt"
+	"time"
+
+	statepb "github.com/perdure/perdure/api/state/v1"
+	"github.com/perdure/perdure/durable"
+	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/store"
+)
+
+// The stores of the workload Kinds.
+const (
+	jobStore    = 1 + iota // retains its messages
+	resultStore            // gets a result for each job of the durable work
+	letterStore            // takes dead letters, and may be full
+	mapStore
+)
+
+// Its durables. All but the last are in the store of jobs.
+const (
+	auditDurable   = 1 + iota // standard; rewound and purged
+	orderedDurable            // shared, ordered by key; rewound and purged
+	workDurable               // shared; each job ends as one result or one dead letter
+	latestDurable             // last-value
+	tableDurable              // map
+)
+
+// kinds is the workload Kinds. Producers publish jobs, workers process them, and watchers follow
+// their last values. Other clients use a map, and an operator rewinds, purges, pauses and redrives.
+type kinds struct {
+	w     *world
+	rules *statepb.RuleSet
+	keys  int // of jobs
+	more  int // batches to publish although the faults have ended
+
+	ledger
+	table     table
+	producers []*caller
+	callers   []*caller // all
+	watchers  []*watcher
+}
+
+func (k *kinds) open() {
+	w := k.w
+	k.keys = 4 + w.rng.IntN(60)
+	k.define()
+	k.openLedger()
+	w.deployAgain(1, store.AppendDefine(nil, &w.definition, k.rules))
+	if w.setup.suspend > 0 {
+		w.operate()
+	}
+	for range 2 {
+		k.producers = append(k.producers, k.newCaller())
+	}
+	k.table.open(k)
+	for _, d := range []uint64{auditDurable, orderedDurable, orderedDurable, orderedDurable, workDurable, workDurable} {
+		(&worker{k: k, durable: d, process: w.rng.Uint64(), caller: k.newCaller()}).connectSoon()
+	}
+	for _, d := range []uint64{latestDurable, latestDurable, tableDurable} {
+		x := &watcher{k: k, durable: d, values: map[string]store.Value{}}
+		k.watchers = append(k.watchers, x)
+		w.after(w.draw(int64(w.opts.Steps)*w.setup.pace/2), x.connect)
+	}
+}
+
+// define chooses the definition.
+func (k *kinds) define() {
+	w := k.w
+	of := func(id uint64, name string, kind durable.Kind) *statepb.Durable {
+		d := &statepb.Durable{Id: id, Name: name, Kind: uint32(kind)}
+		if id != tableDurable && w.chance(0.3) {
+			d.Matcher = w.matcher()
+		}
+		return d
+	}
+	w.definition.Revision = 1
+	w.definition.Stores = []*statepb.Store{
+		{Id: jobStore, Name: "jobs", Durables: []*statepb.Durable{
+			of(auditDurable, "audit", durable.KindStandard), of(orderedDurable, "ordered", durable.KindShared),
+			of(workDurable, "work", durable.KindShared), of(latestDurable, "latest", durable.KindLastValue),
+		}},
+		{Id: resultStore, Name: "results"},
+		{Id: letterStore, Name: "letters"},
+		{Id: mapStore, Name: "map", Durables: []*statepb.Durable{of(tableDurable, "table", durable.KindMap)}},
+	}
+	failing := func(id uint64) *statepb.Rules {
+		r := &statepb.Rules{Durable: id, KeyOrder: id == orderedDurable, MaxDeliveries: w.rng.Uint32N(5)}
+		if id == workDurable || w.chance(0.5) {
+			r.DeadLetter = letterStore
+		}
+		if w.chance(0.5) {
+			r.Backoff = []int64{ms, 30 * ms}
+		}
+		if id != auditDurable && w.chance(0.5) {
+			r.AckTimeout = 200*ms + w.draw(second)
+		}
+		return r
+	}
+	if w.setup.limit {
+		w.definition.Stores[letterStore-1].MessageLimit = 10 + w.rng.Uint64N(30)
+	}
+	k.rules = &statepb.RuleSet{Stores: []*statepb.StoreRules{
+		{Store: jobStore, All: &statepb.Rules{}, Durables: []*statepb.Rules{failing(auditDurable), failing(orderedDurable), failing(workDurable)}},
+		{Store: resultStore, All: &statepb.Rules{}},
+		{Store: letterStore, All: &statepb.Rules{}},
+	}}
+}
+
+func (k *kinds) act() {
+	w := k.w
+	for _, p := range k.producers {
+		if p.idle() && (w.fault(w.setup.publish/2) || k.more > 0) {
+			k.more = max(0, k.more-1)
+			k.produce(p)
+		}
+	}
+	k.table.act()
+	w.cutSomeStream()
+	if !w.suspends && w.fault(w.setup.suspend) {
+		w.suspend()
+	}
+	if n := w.serving(); n != nil && k.defined {
+		k.operate(n)
+	}
+}
+
+// produce publishes some jobs. Jobs without a key may have a delivery time.
+func (k *kinds) produce(p *caller) {
+	w := k.w
+	jobs := make([]message.Message, 1+w.rng.IntN(6))
+	for i := range jobs {
+		w.numbers++
+		m := numbered(w.numbers)
+		m.SetInt("g", int64(w.rng.IntN(groups)))
+		if w.chance(0.8) {
+			m.Key = fmt.Sprint("key-", w.rng.IntN(k.keys))
+		} else if w.time > 0 && w.chance(0.5) {
+			m.DeliverAt = time.Unix(0, w.time+w.draw(second))
+		}
+		jobs[i] = m
+	}
+	t := k.transaction()
+	t.post(jobStore, 0, jobs...)
+	if w.chance(0.1) {
+		t.Conditions = []*statepb.Condition{{Store: jobStore, LastId: uint64(k.last[jobStore])}}
+	}
+	p.call(t, func(store.Result, bool) {})
+}
+
+// numbered returns a message whose body is a number.
+func numbered(n uint64) message.Message {
+	return message.Message{Body: binary.LittleEndian.AppendUint64(nil, n)}
+}
+
+func numberOf(m *message.Message) uint64 { return binary.LittleEndian.Uint64(m.Body) }
+
+// operate is the operator. The model learns the outcomes from the log.
+func (k *kinds) operate(n *node) {
+	w := k.w
+	propose := func(command []byte) { n.propose(command, func(store.Result, error) {}) }
+	some := uint64(auditDurable + w.rng.IntN(2))
+	recent := uint64(max(1, int64(k.last[jobStore])-w.draw(100)))
+	switch {
+	case w.fault(0.006):
+		propose(store.AppendRewind(nil, some, &statepb.Start{Id: recent}))
+	case w.fault(0.002):
+		propose(store.AppendPurge(nil, &statepb.Purge{Durable: some, Last: recent}))
+	case w.fault(0.002):
+		propose(store.AppendPurge(nil, &statepb.Purge{Durable: latestDurable, Last: recent}))
+	case w.fault(0.002):
+		propose(store.AppendPause(nil, some, true))
+	case k.durables[some].paused && (w.healed || w.chance(0.05)):
+		propose(store.AppendPause(nil, some, false))
+	case w.healed || w.chance(0.005):
+		if t := k.redrive(); t != nil {
+			propose(t.command(0, 0, 0))
+		}
+	}
+}
+
+// redrive returns a transaction that sends some dead letters back to their durables, or nil.
+func (k *kinds) redrive() *transaction {
+	ids := k.durables[store.RetainedBy(letterStore)].ids()
+	if len(ids) == 0 {
+		return nil
+	}
+	t := k.transaction()
+	for _, id := range ids[:min(len(ids), 30)] {
+		letter := k.messages[place{letterStore, id}]
+		m := letter.Message
+		name, _ := m.Header(message.HeaderDurable)
+		m.Headers = nil
+		for _, d := range k.w.definition.Stores[0].Durables {
+			if d.Name == name {
+				t.post(jobStore, d.Id, m)
+			}
+		}
+		t.settle(store.RetainedBy(letterStore), id)
+	}
+	return t
+}
+
+func (k *kinds) enter(p phase) {
+	switch p {
+	case rousing:
+		k.more = 1
+	case finished:
+		k.balance()
+		k.table.check()
+	}
+}
+
+func (k *kinds) unrest(leader *node) string {
+	if !k.defined || k.more > 0 || len(leader.svc.Replays()) > 0 || len(k.durables[store.RetainedBy(letterStore)].pending) > 0 {
+		return "the definition, a job, a replay or a redrive is not complete"
+	}
+	for i, c := range k.callers {
+		if !c.idle() {
+			return fmt.Sprintf("caller %d waits for %d transactions", i, len(c.queue))
+		}
+	}
+	for _, x := range k.watchers {
+		if !x.current() {
+			return fmt.Sprintf("a watcher of durable %d at %v lacks changes", x.durable, x.at)
+		}
+	}
+	return leader.backlog()
+}

@@ -1,0 +1,389 @@
+package sim
+
+import (
+	"encoding/binary"
+	"maps"
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
+	"google.golang.org/protobuf/proto"
+
+	statepb "github.com/perdure/perdure/api/state/v1"
+	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/durable"
+	"github.com/perdure/perdure/integration/model"
+	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/store"
+)
+
+// ledger is the model of the workload Kinds: the state that follows from the log, message by message.
+type ledger struct {
+	defined  bool
+	resumed  uint64 // the last entry that ended a suspension
+	messages map[place]*item
+	last     map[uint64]message.ID // by store
+	durables map[uint64]*account
+	decided  map[[2]uint64]store.Result // transactions, by session and sequence
+	results  map[uint64]int             // by number of the job; all jobs of the durable work are there
+}
+
+type place struct {
+	store uint64
+	id    message.ID
+}
+
+// item is a stored message.
+type item struct {
+	message.Message
+	group int
+}
+
+// account is a durable in the ledger.
+type account struct {
+	store    uint64
+	interest model.Interest
+	rules    *statepb.Rules
+	pending  map[message.ID]uint32 // with the number of failed deliveries
+	newest   map[string]message.ID // by key; nil unless the durable is last-value or a map
+	paused   bool
+
+	rewinds   uint64
+	replayed  map[message.ID]uint64 // by which rewind, last
+	next, end message.ID            // of the replay; next is 0 if there is none
+
+	// What subscribers did.
+	unseen   map[message.ID]bool // not delivered since they were published or replayed
+	acked    map[message.ID]bool
+	rejected map[message.ID]bool
+	holders  map[tenure]holding
+}
+
+func (a *account) ids() []message.ID { return slices.Sorted(maps.Keys(a.pending)) }
+
+func (a *account) wants(m *item) bool {
+	return (a.interest.All || a.interest.Group == m.group) && (a.newest == nil || m.Key != "")
+}
+
+func (k *kinds) openLedger() {
+	k.w.batches = map[uint64]*model.Batch{}
+	k.ledger = ledger{
+		messages: map[place]*item{}, last: map[uint64]message.ID{}, durables: map[uint64]*account{},
+		decided: map[[2]uint64]store.Result{}, results: map[uint64]int{},
+	}
+	open := func(in, id uint64, matcher string) *account {
+		k.durables[id] = &account{
+			store: in, interest: interestOf(matcher), pending: map[message.ID]uint32{}, holders: map[tenure]holding{}, replayed: map[message.ID]uint64{},
+			unseen: map[message.ID]bool{}, acked: map[message.ID]bool{}, rejected: map[message.ID]bool{},
+		}
+		return k.durables[id]
+	}
+	for _, s := range k.w.definition.Stores {
+		for _, d := range s.Durables {
+			if a := open(s.Id, d.Id, d.Matcher); durable.Kind(d.Kind).Keyed() {
+				a.newest = map[string]message.ID{}
+			}
+		}
+	}
+	for _, s := range k.rules.Stores {
+		open(s.Store, store.RetainedBy(s.Store), "")
+		for _, r := range s.Durables {
+			k.durables[r.Durable].rules = r
+		}
+	}
+}
+
+func (k *kinds) learn(_ *machine, e cluster.Entry, results []store.Result) {
+	w := k.w
+	w.tellOf(e, results) // it counts how often each command was applied
+	w.time = max(w.time, e.Stamp)
+	for i, c := range e.Commands {
+		r := results[i]
+		if w.opts.Verbose {
+			w.noteText(0, "command", e.Index, uint64(r.Code), uint64(r.First), store.Command(c))
+		}
+		switch {
+		case r.Code == store.Invalid:
+			w.judge.Failf("entry %d: %s: %s", e.Index, store.Command(c), r.Detail)
+		case c[0] == kindTransact:
+			k.learnTransaction(c, r)
+		case c[0] == kindSuspend, c[0] == kindResume:
+			k.resumed = e.Index
+			w.learnRare(c, resultOf(r))
+		case r.Code == store.OK:
+			k.learnCommand(c)
+		}
+	}
+}
+
+// learnCommand applies a command that has succeeded.
+func (k *kinds) learnCommand(c []byte) {
+	w := k.w
+	pending := func(from int, do func(a *account, id message.ID)) {
+		a := k.durables[binary.LittleEndian.Uint64(c[1:])]
+		for _, r := range rangesOf(c[from:]) {
+			for id := message.ID(r.First); id <= message.ID(r.Last); id++ {
+				if _, ok := a.pending[id]; ok {
+					do(a, id)
+				}
+			}
+		}
+	}
+	fail := func(a *account, id message.ID) { a.pending[id]++ }
+	switch c[0] {
+	case kindDefine:
+		k.defined = true
+	case kindSettle:
+		pending(9, func(a *account, id message.ID) {
+			if !a.acked[id] || a.unseen[id] {
+				w.judge.Failf("%s: message %v is settled, and no subscriber has acknowledged it", store.Command(c), id)
+			}
+			k.remove(a, id)
+		})
+	case kindRelease:
+		pending(10, fail)
+	case kindHold:
+		pending(17, fail)
+	case kindPause:
+		var p statepb.Pause
+		w.judge.Check(proto.Unmarshal(c[1:], &p))
+		k.durables[p.Durable].paused = p.Paused
+	case kindPurge:
+		var p statepb.Purge
+		w.judge.Check(proto.Unmarshal(c[1:], &p))
+		for a, ids := k.durables[p.Durable], k.durables[p.Durable].ids(); len(ids) > 0 && uint64(ids[0]) <= p.Last; ids = ids[1:] {
+			w.seen.hit(MessagePurged)
+			k.remove(a, ids[0])
+		}
+	case kindRewind:
+		var p statepb.Rewind
+		w.judge.Check(proto.Unmarshal(c[1:], &p))
+		k.rewind(k.durables[p.Durable], message.ID(p.Start.Id))
+	case kindBackfill:
+		var p statepb.Backfill
+		w.judge.Check(proto.Unmarshal(c[1:], &p))
+		k.replay(k.durables[p.Durable], message.ID(p.End))
+	}
+}
+
+func (k *kinds) rewind(a *account, from message.ID) {
+	a.rewinds++
+	if a.next, a.end = from, k.last[a.store]; a.next > a.end {
+		a.next = 0
+	}
+}
+
+// replay continues a replay. The ledger finds the matching messages by itself.
+func (k *kinds) replay(a *account, until message.ID) {
+	for ; a.next <= min(until, a.end); a.next++ {
+		if _, retained := k.durables[store.RetainedBy(a.store)].pending[a.next]; retained && a.wants(k.messages[place{a.store, a.next}]) {
+			k.w.seen.hit(MessageReplayed)
+			a.pending[a.next] += 0 // a pending message keeps its count
+			a.unseen[a.next], a.replayed[a.next] = true, a.rewinds
+		}
+	}
+	if a.next > a.end {
+		a.next = 0
+	}
+}
+
+// remove removes a pending message. The deletion of a key takes an id.
+func (k *kinds) remove(a *account, id message.ID) {
+	delete(a.pending, id)
+	if a.newest != nil {
+		delete(a.newest, k.messages[place{a.store, id}].Key)
+		k.last[a.store]++
+	}
+}
+
+// learnTransaction decides a transaction, and compares that with the result.
+func (k *kinds) learnTransaction(c []byte, r store.Result) {
+	w, le := k.w, binary.LittleEndian
+	name := [2]uint64{le.Uint64(c[9:]), le.Uint64(c[21:])}
+	_, before := k.decided[name]
+	switch {
+	case r.Code == store.SessionUnknown || r.Code == store.Suspended || r.Code == store.Aborted:
+		return
+	case before != r.Duplicate:
+		w.judge.Failf("transaction %v: decided before is %v, and the result is %+v", name, before, r)
+		return
+	case before:
+		w.seen.hit(TransactionRepeated)
+		return
+	case name[0] != 0:
+		k.decided[name] = r
+	}
+	var t statepb.Transact
+	head := c[store.PublishHeaderLen+4:][:le.Uint32(c[store.PublishHeaderLen:])]
+	w.judge.Check(proto.Unmarshal(head, &t))
+	rest := c[store.PublishHeaderLen+4+len(head):]
+	posts := make([][]*item, len(t.Posts))
+	for i, p := range t.Posts {
+		posts[i], rest = k.parse(rest[:p.Bytes]), rest[p.Bytes:]
+	}
+	switch want := k.decide(&t, posts); {
+	case want != r.Code:
+		w.judge.Failf("transaction %v has the result %v (%s), want %v", &t, r.Code, r.Detail, want)
+	case want == store.Conflict:
+		w.seen.hit(TransactionRefused)
+	case want == store.StoreFull:
+		w.seen.hit(LettersFull)
+	default:
+		k.carryOut(&t, posts, r.Posts.IDs())
+	}
+}
+
+func (k *kinds) parse(data []byte) (items []*item) {
+	b, err := message.ParseBatch(slices.Clone(data))
+	k.w.judge.Check(err)
+	k.w.batches[xxhash.Sum64(data)] = &model.Batch{Messages: make([]model.Content, b.Count())} // for checkReadable
+	for i := range b.Count() {
+		m, err := b.Message(i)
+		k.w.judge.Check(err)
+		field, _ := m.Get("g")
+		group, _ := field.AsInt()
+		items = append(items, &item{m, int(group)})
+	}
+	return items
+}
+
+// settledBy returns the ids that s settles.
+func settledBy(s *statepb.SettleIn) (ids []message.ID) {
+	for r := range slices.Chunk(s.Ranges, 2) {
+		for id := r[0]; id <= r[1]; id++ {
+			ids = append(ids, message.ID(id))
+		}
+	}
+	return ids
+}
+
+func (k *kinds) decide(t *statepb.Transact, posts [][]*item) store.Code {
+	for _, c := range t.Conditions {
+		if c.Durable == 0 && uint64(k.last[c.Store]) != c.LastId || c.Durable != 0 && uint64(k.durables[c.Durable].newest[c.Key]) != c.Revision {
+			return store.Conflict
+		}
+	}
+	for _, s := range t.Settles {
+		a := k.durables[s.Durable]
+		if s.Rewinds != nil && *s.Rewinds != a.rewinds {
+			return store.Conflict
+		}
+		for _, id := range settledBy(s) {
+			if _, ok := a.pending[id]; !ok && s.Strict {
+				return store.Conflict
+			}
+		}
+	}
+	for i, p := range t.Posts {
+		if limit := k.w.definition.Stores[p.Store-1].MessageLimit; limit > 0 && len(k.durables[store.RetainedBy(p.Store)].pending)+len(posts[i]) > int(limit) {
+			return store.StoreFull
+		}
+	}
+	return store.OK
+}
+
+func (k *kinds) carryOut(t *statepb.Transact, posts [][]*item, firsts []message.ID) {
+	for i, p := range t.Posts {
+		if firsts[i] != k.last[p.Store]+1 {
+			k.w.judge.Failf("store %d assigns id %v after %v", p.Store, firsts[i], k.last[p.Store])
+		}
+		for _, m := range posts[i] {
+			k.add(p, m)
+		}
+	}
+	for _, c := range t.Removes {
+		for _, key := range c.Keys {
+			if a := k.durables[c.Durable]; a.newest[key] != 0 {
+				k.remove(a, a.newest[key])
+			}
+		}
+	}
+	for _, s := range t.Settles {
+		a, ids := k.durables[s.Durable], settledBy(s)
+		if s.Why != 0 {
+			k.checkLetters(a, ids, slices.Concat(posts...))
+		}
+		for _, id := range ids {
+			k.remove(a, id)
+		}
+	}
+}
+
+// add stores a message.
+func (k *kinds) add(p *statepb.Post, m *item) {
+	k.last[p.Store]++
+	id := k.last[p.Store]
+	k.messages[place{p.Store, id}] = m
+	if p.Store == resultStore {
+		k.results[numberOf(&m.Message)]++
+	}
+	if p.Durable != 0 {
+		k.w.seen.hit(LetterRedriven)
+	}
+	for durable, a := range k.durables { // the order does not matter
+		if a.store != p.Store || !a.wants(m) || p.Durable != 0 && p.Durable != durable {
+			continue
+		}
+		a.pending[id], a.unseen[id] = 0, true
+		if a.newest != nil {
+			delete(a.pending, a.newest[m.Key])
+			a.newest[m.Key] = id
+		}
+		if durable == workDurable {
+			k.results[numberOf(&m.Message)] += 0
+		}
+	}
+}
+
+// checkLetters checks that a durable gives up only failed messages, and that each has its letter.
+func (k *kinds) checkLetters(a *account, ids []message.ID, letters []*item) {
+	j := k.w.judge
+	if a.rules.DeadLetter != 0 && len(letters) != len(ids) {
+		j.Failf("durable %d gives up the messages %v, with %d dead letters", a.rules.Durable, ids, len(letters))
+		return
+	}
+	for _, id := range ids {
+		if most := a.rules.MaxDeliveries; !a.rejected[id] && (most == 0 || a.pending[id] < most) {
+			j.Failf("durable %d gives up message %v after %d of %d failed deliveries", a.rules.Durable, id, a.pending[id], most)
+		}
+	}
+	for i, l := range letters {
+		k.w.seen.hit(LetterStored)
+		m := k.messages[place{a.store, ids[i]}]
+		if origin, _ := l.Header(message.HeaderID); origin != ids[i].String() || numberOf(&l.Message) != numberOf(&m.Message) || l.Key != m.Key {
+			j.Failf("the dead letter of message %v is %+v", ids[i], l)
+		}
+	}
+}
+
+func (k *kinds) compare(n *node) {
+	if !k.defined {
+		return
+	}
+	for _, id := range slices.Sorted(maps.Keys(k.durables)) {
+		a := k.durables[id]
+		d, ok := n.svc.Durable(id)
+		if !ok || d.Pending().Len() != uint64(len(a.pending)) {
+			k.w.judge.Failf("replica %d: durable %d has %v; by the log it has %v", n.id, id, d.Pending(), a.ids())
+			return
+		}
+		for _, m := range a.ids() {
+			if failed, _ := d.Counts(m); !d.Pending().Contains(m) || failed != a.pending[m] {
+				k.w.judge.Failf("replica %d: durable %d has %v, and %d failures of message %v; by the log it is pending with %d", n.id, id, d.Pending(), failed, m, a.pending[m])
+			}
+			if key := k.messages[place{a.store, m}].Key; a.newest != nil {
+				if v, _ := d.Value([]byte(key)); v.ID != m {
+					k.w.judge.Failf("replica %d: key %q of durable %d has message %v; by the log %v", n.id, key, id, v.ID, m)
+				}
+			}
+		}
+	}
+}
+
+// balance checks at the end that each job has exactly one result.
+func (k *kinds) balance() {
+	for _, job := range slices.Sorted(maps.Keys(k.results)) {
+		if n := k.results[job]; n != 1 {
+			k.w.judge.Failf("job %d has %d results", job, n)
+		}
+	}
+}

@@ -1,0 +1,271 @@
+package sim
+
+import (
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/durable/dispatch"
+	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/server/service"
+	"github.com/perdure/perdure/store"
+)
+
+// worker is a subscriber that settles messages in every way there is. On the durable work, it
+// acknowledges jobs in transactions with their results.
+type worker struct {
+	k       *kinds
+	durable uint64
+	process uint64
+	caller  *caller
+	stream  *shift // the last one that opened
+	done    []job  // for the next transaction
+}
+
+// shift is one stream of a worker.
+type shift struct {
+	*conn
+	sub     *service.Subscription
+	term    uint64
+	rewinds uint64
+}
+
+// job is a delivery.
+type job struct {
+	on *shift
+	id message.ID
+}
+
+// tenure names a message under one dispatcher.
+type tenure struct {
+	term, rewinds uint64
+	id            message.ID
+}
+
+// holding is the last delivery of a message.
+type holding struct {
+	by    *shift // nil if the message was given back
+	until int64  // the leader may take it back from then on; 0 is never
+	entry uint64 // the last one that the leader had applied
+}
+
+func (x *worker) connectSoon() { x.k.w.after(ms+x.k.w.draw(20*ms), x.connect) }
+
+func (x *worker) connect() {
+	w := x.k.w
+	c := w.dial(w.seek())
+	if c == nil {
+		x.connectSoon()
+		return
+	}
+	w.subscriptions++
+	s := &shift{conn: c}
+	s.sub = &service.Subscription{
+		ID: w.subscriptions, Durable: x.durable, Process: x.process,
+		Deliver: func(d service.Delivery) { x.deliver(s, &d) },
+		Ended:   func(perdurepb.Reason) { x.leave(s); c.end(errNotLeader) },
+	}
+	c.ended = func(error) { x.connectSoon() }
+	attach := func(r store.Result, err error) {
+		if s.sub.Attach = r.Attach; err != nil || r.Code != store.OK {
+			c.end(errNotLeader)
+			return
+		}
+		c.node.call(func(cluster.Now) { x.attach(s) })
+	}
+	c.toServer(func() {
+		if x.durable == auditDurable {
+			c.node.propose(store.AppendAttach(nil, x.durable, x.process, s.sub.ID), attach)
+		} else {
+			attach(store.Result{}, nil)
+		}
+	})
+	w.after(clientTimeout, func() {
+		if x.stream != s && !c.clientDone {
+			c.hangUp(errGone)
+		}
+	})
+}
+
+// attach runs in a turn of the server's group.
+func (x *worker) attach(s *shift) {
+	n, w := s.node, s.w
+	if s.serverDone || n.svc.Attach(s.sub, dispatch.Credit{Messages: 5 + w.setup.credit, Bytes: 1 << 30}) != nil {
+		s.end(errNotLeader)
+		return
+	}
+	d, _ := n.svc.Durable(x.durable)
+	s.term, s.rewinds = n.leads, d.Rewinds()
+	w.note(n.id, "attach", x.durable, s.sub.ID, s.rewinds)
+	s.released = func() {
+		n.call(func(cluster.Now) {
+			if x.leave(s); w.chance(0.3) {
+				n.svc.Leave(s.sub.ID, nil)
+			} else {
+				n.svc.Detach(s.sub.ID)
+			}
+		})
+	}
+	s.toClient(func() { x.stream = s })
+}
+
+// leave records that a stream holds nothing any more.
+func (x *worker) leave(s *shift) {
+	s.w.note(s.node.id, "detach", x.durable, s.sub.ID, 0)
+	holders := x.k.durables[x.durable].holders
+	for at, h := range holders { // the order does not matter
+		if h.by == s {
+			holders[at] = holding{}
+		}
+	}
+}
+
+// deliver runs in a turn of the leader's group.
+func (x *worker) deliver(s *shift, d *service.Delivery) {
+	k, w, a := x.k, s.w, x.k.durables[x.durable]
+	eachID(d, func(id message.ID) {
+		w.note(s.node.id, "deliver", x.durable, s.sub.ID, uint64(id))
+		if w.judge.AppliedBy(s.node.replicaID) == w.judge.Last() { // else the ledger is ahead of this leader
+			k.checkDelivery(a, s, id)
+		}
+		at := tenure{s.term, s.rewinds, id}
+		if h := a.holders[at]; h.by != nil && h.entry >= k.resumed {
+			if h.until == 0 || w.now < h.until {
+				w.judge.Failf("message %v of durable %d has two holders in term %d: subscriptions %d and %d", id, x.durable, s.term, h.by.sub.ID, s.sub.ID)
+			}
+			w.seen.hit(AckTimedOut)
+		}
+		h := holding{by: s, entry: s.node.svc.Applied()}
+		if d.Timeout > 0 {
+			h.until = w.now + d.Timeout
+		}
+		if a.holders[at] = h; s.rewinds >= a.replayed[id] {
+			delete(a.unseen, id)
+		}
+		s.toClient(func() { w.after(w.draw(w.setup.think), func() { x.handle(job{s, id}) }) })
+	})
+}
+
+// checkDelivery checks that a leader may deliver a message now.
+func (k *kinds) checkDelivery(a *account, s *shift, id message.ID) {
+	wrong := func(why string, with any) {
+		k.w.judge.Failf("durable %d delivers message %v %s %v", s.sub.Durable, id, why, with)
+	}
+	m := k.messages[place{a.store, id}]
+	switch failed, pending := a.pending[id]; {
+	case !pending:
+		wrong("and has only", a.ids())
+		return
+	case a.paused || k.w.judge.Machine.Suspended:
+		wrong("while it is", "paused or suspended")
+	case a.next != 0 && id >= a.next:
+		wrong("while its replay is at", a.next)
+	case !m.DeliverAt.IsZero() && k.w.time < m.DeliverAt.UnixNano():
+		wrong("before its time", m.DeliverAt)
+	case a.rules.MaxDeliveries > 0 && failed >= a.rules.MaxDeliveries:
+		wrong("although its failed deliveries are", failed)
+	}
+	overtaken, queued := id, false
+	for other, failed := range a.pending { // the order does not matter
+		o := k.messages[place{a.store, other}]
+		if a.rules.KeyOrder {
+			if same := m.Key != "" && o.Key == m.Key; same {
+				overtaken, queued = min(overtaken, other), queued || other > id
+			}
+		} else if other < id && a.unseen[id] && a.unseen[other] && failed == 0 && o.DeliverAt.IsZero() {
+			overtaken = min(overtaken, other)
+		}
+	}
+	if queued {
+		k.w.seen.hit(KeyQueued)
+	}
+	if overtaken != id {
+		wrong("out of order, before", overtaken)
+	}
+}
+
+// handle is the application.
+func (x *worker) handle(j job) {
+	w, r := x.k.w, service.Range{First: j.id, Last: j.id}
+	nack := func(how service.Given, delay int64) {
+		x.settle(j, service.Settlement{Nacks: []service.Nack{{Range: r, How: how, Delay: delay}}})
+	}
+	switch {
+	case w.fault(w.setup.forget):
+		if w.chance(0.5) {
+			nack(service.Extended, 1+w.draw(2*second))
+		}
+		w.after(w.draw(2*second), func() { x.handle(j) })
+		return
+	case w.fault(2 * w.setup.nack):
+		nack(service.Failed, 0)
+	case w.fault(w.setup.delayNack):
+		nack(service.Failed, w.draw(1500*ms))
+	case w.fault(w.setup.nack / 2):
+		nack(service.Released, 0)
+	case w.fault(w.setup.nack / 2):
+		x.settle(j, service.Settlement{Rejects: []service.Reject{{Range: r, Reason: "poison"}}})
+	case x.durable == workDurable:
+		x.done = append(x.done, j)
+		x.commit()
+		return
+	case x.stream.rewinds == j.on.rewinds: // a later stream of the same lineage takes it, too
+		x.settle(job{x.stream, j.id}, service.Settlement{Acks: []service.Range{r}})
+	}
+	j.on.grant()
+}
+
+func (s *shift) grant() {
+	s.toServer(func() { s.node.call(func(cluster.Now) { s.node.svc.Grant(s.sub.ID, dispatch.Credit{Messages: 1}) }) })
+}
+
+// settle sends a settlement of one job.
+func (x *worker) settle(j job, m service.Settlement) {
+	s, a := j.on, x.k.durables[x.durable]
+	at := tenure{s.term, s.rewinds, j.id}
+	s.toServer(func() {
+		s.node.call(func(now cluster.Now) {
+			s.w.note(s.node.id, "settle", x.durable, s.sub.ID, uint64(j.id))
+			switch h := a.holders[at]; {
+			case len(m.Acks) > 0:
+				a.acked[j.id] = true
+			case len(m.Rejects) > 0:
+				a.rejected[j.id] = true
+			case h.by != s:
+			case m.Nacks[0].How != service.Extended:
+				a.holders[at] = holding{}
+			case h.until > s.w.now:
+				h.until = s.w.now + m.Nacks[0].Delay
+				a.holders[at] = h
+			}
+			s.node.svc.Settle(s.sub.ID, m, now)
+		})
+	})
+}
+
+// commit publishes the results of the finished jobs, and acknowledges the jobs. If that is refused
+// or its outcome is unknown, it gives them back.
+func (x *worker) commit() {
+	if len(x.done) == 0 || !x.caller.idle() {
+		return
+	}
+	jobs, t, once := x.done, x.k.transaction(), map[message.ID]bool{}
+	x.done = nil
+	var results []message.Message
+	for _, j := range jobs {
+		if !once[j.id] {
+			once[j.id] = true
+			results = append(results, numbered(numberOf(&x.k.messages[place{jobStore, j.id}].Message)))
+			t.settle(x.durable, j.id)
+			t.Settles[len(t.Settles)-1].Strict = x.k.w.opts.Mutant != LaxTransaction
+		}
+	}
+	t.post(resultStore, 0, results...)
+	x.caller.call(t, func(r store.Result, _ bool) {
+		for _, j := range jobs {
+			if r.Code != store.OK {
+				x.settle(j, service.Settlement{Nacks: []service.Nack{{Range: service.Range{First: j.id, Last: j.id}}}})
+			}
+			j.on.grant()
+		}
+		x.commit()
+	})
+}
