@@ -21,8 +21,10 @@ const (
 type alarms struct{ running, time int64 }
 
 // alarm notes that something is due in s at a time of the store.
-func (m *Machine) alarm(s *storeState, at int64) {
-	at = at - s.more.clock.shift
+func (m *Machine) alarm(s *storeState, at int64) { m.alarmIn(at - s.more.clock.shift) }
+
+// alarmIn notes that something is due at a time R.
+func (m *Machine) alarmIn(at int64) {
 	at += alarmStep - (at%alarmStep+alarmStep)%alarmStep
 	if m.alarms.running == 0 || at < m.alarms.running {
 		m.alarms.running = max(1, at)
@@ -59,6 +61,7 @@ func (m *Machine) advanceTo(c *statepb.Advance) (Result, error) {
 		}
 	}
 	m.alarms = alarms{}
+	m.endLeases()
 	work := expireWork
 	for _, s := range m.stores {
 		if s.more == nil {

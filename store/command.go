@@ -51,6 +51,9 @@ const (
 	kindPurge             = 34
 	kindPause             = 38
 	kindNoLocal           = 39
+	kindJoin              = 40
+	kindLeave             = 41
+	kindAssign            = 42
 )
 
 // extended has the kinds of the extended state that this version knows.
@@ -67,6 +70,9 @@ var extended = [256]bool{
 	kindPurge:             true,
 	kindPause:             true,
 	kindNoLocal:           true,
+	kindJoin:              true,
+	kindLeave:             true,
+	kindAssign:            true,
 }
 
 // Lengths of what comes before batch and ranges. All numbers of the fixed
@@ -395,6 +401,12 @@ func newRare(kind byte) proto.Message {
 		return new(statepb.Advance)
 	case kindNoLocal:
 		return new(statepb.NoLocal)
+	case kindJoin:
+		return new(statepb.Join)
+	case kindLeave:
+		return new(statepb.Leave)
+	case kindAssign:
+		return new(statepb.Assign)
 	case kindRewind:
 		return new(statepb.Rewind)
 	case kindBackfill:

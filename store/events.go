@@ -12,6 +12,7 @@ type events struct {
 	lost     []Lost
 	rewound  []uint64
 	due      []Lost
+	revised  []RosterName
 	replaced bool
 	out      []uint64
 }

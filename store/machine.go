@@ -27,7 +27,8 @@ type Machine struct {
 	sessions sessions
 	entries  entries
 
-	rules ruleBook
+	rules   ruleBook
+	rosters rosters
 
 	metaMark     durable.Mark
 	metaTrack    durable.Tracker
@@ -143,6 +144,7 @@ func (m *Machine) advance(term uint64, stamp int64) {
 		for _, d := range m.durables {
 			d.mark()
 		}
+		m.absentAll()
 	}
 	m.expireSessions()
 }

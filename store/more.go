@@ -43,6 +43,7 @@ type durableMore struct {
 	held   waits // by the store's time: when messages may be delivered after a failure
 	table  table // of a keyed durable
 	local  local
+	owners owners
 }
 
 func (x *durableMore) parts(yield func(kind byte, p part)) {
@@ -51,6 +52,7 @@ func (x *durableMore) parts(yield func(kind byte, p part)) {
 		yield(pageHeld, &x.held)
 		yield(pageTable, &x.table)
 		yield(pageLocal, &x.local)
+		yield(pageOwners, &x.owners)
 	}
 }
 

@@ -20,6 +20,7 @@ const (
 	pageLoad    = 8
 	pageAccess  = 9  // unknown to earlier versions; see Machine.Extended
 	pageRules   = 10 // the same, as all others from here on
+	pageRoster  = 11
 
 	// Kinds of parts of stores; see storeMore.
 	pagesOfStores = 16
@@ -33,6 +34,7 @@ const (
 	pageTable       = 40
 	pageHeld        = 33
 	pageLocal       = 45
+	pageOwners      = 46
 
 	// pageStaged is added to the kinds of the pages of a state that is being loaded.
 	pageStaged = 64
@@ -108,6 +110,7 @@ func (m *Machine) sources(visit func(kind byte, owner uint64, t *durable.Tracker
 	visit(pageLoad, 0, &m.loads.track, &m.loads)
 	visit(pageAccess, 0, &m.access.track, &m.access)
 	visit(pageRules, 0, &m.rules.track, &m.rules)
+	visit(pageRoster, 0, &m.rosters.track, &m.rosters)
 	m.eachPart(func(kind byte, owner uint64, p part) { visit(kind, owner, p.Tracker(), p) })
 	if g := m.loads.staged; g != nil {
 		g.state.sources(func(kind byte, owner uint64, t *durable.Tracker, s durable.Source) {
@@ -231,6 +234,8 @@ func (m *Machine) LoadPage(key, value []byte) error {
 		err = m.loadingStore(owner).index.load(page, value)
 	case pageSession:
 		err = m.loadSession(page, value)
+	case pageRoster:
+		err = m.rosters.load(page, value)
 	case pageRules:
 		err = m.rules.LoadPage(page, value)
 	default:

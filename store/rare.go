@@ -66,6 +66,12 @@ func (m *Machine) applyRare(c []byte) (Result, error) {
 		return m.setAccess(cmd), nil
 	case *statepb.NoLocal:
 		return m.noLocal(cmd), nil
+	case *statepb.Join:
+		return m.join(cmd), nil
+	case *statepb.Leave:
+		return m.leave(cmd), nil
+	case *statepb.Assign:
+		return m.assign(cmd), nil
 	case *statepb.Tick:
 		for _, id := range cmd.Keep {
 			if x := m.sessions.byID[id]; x != nil {

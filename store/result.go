@@ -89,6 +89,9 @@ const (
 	// NoRetention means that the store keeps only what durables want, so that nothing can be
 	// replayed.
 	NoRetention
+	// Fenced means that a client no longer holds its lock, or is no longer the active member of its
+	// group. Nothing changed.
+	Fenced
 )
 
 var codeNames = [...]string{
@@ -97,7 +100,7 @@ var codeNames = [...]string{
 	"kind mismatch", "matcher mismatch", "invalid matcher", "invalid name", "durable limit",
 	"static durable", "detached", "stale", "name taken", "diverged", "suspended",
 	"not suspended", "loading", "no such load", "not empty", "load refused",
-	"read-only", "conflict", "no retention",
+	"read-only", "conflict", "no retention", "fenced",
 }
 
 // String returns the code in words.

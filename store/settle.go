@@ -98,6 +98,7 @@ func (m *Machine) remove(d *durableState, first, last message.ID) (uint64, error
 		d.prune()
 		if d.more != nil {
 			d.more.held.show(first, last)
+			d.more.owners.remove(first, last)
 		}
 	}
 	return n, nil

@@ -201,6 +201,11 @@ func (m *Machine) possible(t *transaction) Result {
 	if m.suspended {
 		return isSuspended("no transaction is carried out")
 	}
+	for _, f := range t.Fences {
+		if r := m.fence(f); r.Code != OK {
+			return r
+		}
+	}
 	for _, c := range t.Conditions {
 		if r := m.holds(c); r.Code != OK {
 			return r

@@ -32,6 +32,7 @@ type subscriber struct {
 	low      message.ID // no id below it is held
 	served   uint64     // when it was served last, counted in portions
 	at       int32      // its position in the ready heap
+	group    int32      // nowhere if it is in none
 	attached bool
 	tight    bool // waits for bytes of credit
 	listed   bool // is in the list of tight ones, though perhaps no longer tight

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/perdure/perdure/message"
 )
@@ -146,6 +147,10 @@ type Dispatcher struct {
 	order *order // nil if the order of keys does not matter
 	most  uint32 // failed deliveries of a message; 0 is no limit
 
+	groups   []group
+	owners   runs  // slot is the group
+	disowned []Run // see Disowned
+
 	done    bool       // no pending id at or above cursor, as of the last look
 	asked   message.ID // the watermark last wanted
 	askedAt message.ID // the watermark that there was then
@@ -183,7 +188,7 @@ func (d *Dispatcher) Attach(sub uint64, credit Credit) error {
 		d.subs = append(d.subs, subscriber{})
 	}
 	listed := d.subs[slot].listed
-	d.subs[slot] = subscriber{id: sub, attached: true, listed: listed, at: nowhere, served: d.serves}
+	d.subs[slot] = subscriber{id: sub, attached: true, listed: listed, at: nowhere, group: nowhere, served: d.serves}
 	d.slots[sub] = slot
 	d.grant(slot, credit)
 	return nil
@@ -218,6 +223,10 @@ func (d *Dispatcher) Detach(sub uint64, dst []Run) []Run {
 			d.fail(c)
 			dst = appendRun(dst, from, c.first, c.last)
 		}
+	}
+	if s.group != nowhere {
+		g := &d.groups[s.group]
+		g.subs = slices.DeleteFunc(g.subs, func(o int32) bool { return o == slot })
 	}
 	delete(d.slots, sub)
 	d.credit -= uint64(s.messages)
@@ -258,8 +267,11 @@ func (d *Dispatcher) takeClaim(first, last message.ID) (span, bool) {
 		return c, false
 	}
 	d.total[c.state] -= c.size()
-	if c.state == held {
+	switch c.state {
+	case held:
 		d.subs[c.slot].held -= c.size()
+	case reserved:
+		d.groups[c.slot].reserved -= c.size()
 	}
 	if c.due != 0 {
 		// The rest of the span now begins at another id, so it needs its own entry in delays.
@@ -274,8 +286,12 @@ func (d *Dispatcher) takeClaim(first, last message.ID) (span, bool) {
 func (d *Dispatcher) addClaim(c span) {
 	d.total[c.state] += c.size()
 	joined := d.claims.add(c)
-	if c.state == held {
+	switch c.state {
+	case held:
 		d.subs[c.slot].hold(c)
+	case reserved:
+		g := &d.groups[c.slot]
+		g.reserved, g.low = g.reserved+c.size(), min(g.low, c.first)
 	}
 	if c.due != 0 && !joined {
 		d.pushDelay(c)

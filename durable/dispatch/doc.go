@@ -45,6 +45,7 @@
 //     for it.
 //   - With an order of keys, a message is delivered only when all messages of its key
 //     before it are gone: see order.go.
+//   - A message that belongs to a group goes only to subscribers of that group: see group.go.
 //   - Next leaves nothing behind that a subscriber has credit for.
 //   - Losing a Dispatcher loses no message and acknowledges none: a new one
 //     starts from the record.

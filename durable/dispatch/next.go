@@ -34,9 +34,16 @@ func (d *Dispatcher) Next(now int64, dst []Delivery) []Delivery {
 	p.head = span{first: 1, last: 0}
 	p.batch = Batch{}
 	p.due = d.rules.due(now)
+	if d.total[reserved] > 0 {
+		dst = d.serveGroups(dst)
+	}
 	for len(d.ready) > 0 || len(d.tight) > 0 {
 		if !d.findHead() {
 			break
+		}
+		if d.groups != nil && d.reserveHead() {
+			dst = d.serveGroups(dst)
+			continue
 		}
 		d.enterBatch(dst)
 		room := d.fitting()
@@ -135,12 +142,16 @@ func (d *Dispatcher) fitting() int64 {
 // openDelivery begins a delivery to the next subscriber in turn. It returns false if no
 // subscriber has room for even one message of the batch.
 func (d *Dispatcher) openDelivery(dst []Delivery) ([]Delivery, bool) {
-	p := &d.pass
-	slot, ok := d.pick(p.size)
+	slot, ok := d.pick(d.pass.size)
 	if !ok {
 		return dst, false
 	}
-	s := &d.subs[slot]
+	return d.openFor(dst, slot), true
+}
+
+// openFor begins a delivery to a subscriber.
+func (d *Dispatcher) openFor(dst []Delivery, slot int32) []Delivery {
+	p, s := &d.pass, &d.subs[slot]
 	p.open, p.slot, p.left, p.from = true, slot, math.MaxInt64, len(p.spans)
 	if len(d.ready) > 1 {
 		// Other subscribers are waiting, so one must not get all of a large batch.
@@ -148,7 +159,7 @@ func (d *Dispatcher) openDelivery(dst []Delivery) ([]Delivery, bool) {
 	}
 	d.serves++
 	s.served = d.serves
-	return append(dst, Delivery{Sub: s.id, Batch: p.batch}), true
+	return append(dst, Delivery{Sub: s.id, Batch: p.batch})
 }
 
 // closeDelivery ends the open delivery, if any.
@@ -166,17 +177,15 @@ func (d *Dispatcher) closeDelivery(dst []Delivery) {
 func (d *Dispatcher) handOut(to *Delivery, last message.ID) {
 	p := &d.pass
 	c := span{first: p.head.first, last: last, slot: p.slot, due: p.due, ended: p.head.ended, state: held}
-	if p.head.state == returned {
-		d.takeFree(c.first, c.last)
-	} else {
-		d.cursor = last + 1
-	}
+	d.takeHead(last)
 	d.addClaim(c)
-	p.head.first = last + 1
 
 	n := int64(c.size())
 	p.left -= n
 	s := &d.subs[p.slot]
+	if s.group != nowhere {
+		d.own(c, s.group)
+	}
 	s.messages -= n
 	s.bytes -= n * p.size
 	d.credit -= uint64(n)
@@ -188,6 +197,20 @@ func (d *Dispatcher) handOut(to *Delivery, last message.ID) {
 		return
 	}
 	p.spans = append(p.spans, Span{First: c.first, Last: c.last, Ended: uint32(c.ended)})
+}
+
+// takeHead takes the ids of the head up to last from their place.
+func (d *Dispatcher) takeHead(last message.ID) {
+	head := &d.pass.head
+	switch head.state {
+	case returned:
+		d.takeFree(head.first, last)
+	case reserved:
+		d.takeClaim(head.first, last)
+	default:
+		d.cursor = last + 1
+	}
+	head.first = last + 1
 }
 
 // lastOf is the last of n ids from first on.

@@ -16,6 +16,7 @@ const (
 	returned              // free, to be handed out before new ids
 	settling              // acknowledged, the settlement is not applied yet
 	parked                // failed, and not removed yet
+	reserved              // for the group in slot; see group.go
 	states                // how many there are
 )
 

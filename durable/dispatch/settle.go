@@ -159,6 +159,9 @@ func (d *Dispatcher) Gone(first, last message.ID) {
 			break
 		}
 	}
+	if d.groups != nil {
+		d.forgetOwners(first, last)
+	}
 	if d.order != nil {
 		d.passTurns(first, last)
 	}

@@ -124,6 +124,7 @@ func (d *Dispatcher) Overdue(dst []Run) []Run {
 func (d *Dispatcher) Release(sub uint64, first, last message.ID) Verdict {
 	return d.each(sub, first, last, func(c span) {
 		d.addFree(span{first: c.first, last: c.last, ended: c.ended})
+		d.disown(c.first, c.last, func(o span) bool { return o.state == firstDelivery })
 	})
 }
 

@@ -1832,6 +1832,8 @@ type CatalogRules struct {
 	AckTimeout    int64                  `protobuf:"varint,10,opt,name=ack_timeout,json=ackTimeout,proto3" json:"ack_timeout,omitempty"`
 	Key           string                 `protobuf:"bytes,11,opt,name=key,proto3" json:"key,omitempty"` // field; "": the key of the message
 	KeyOrder      bool                   `protobuf:"varint,12,opt,name=key_order,json=keyOrder,proto3" json:"key_order,omitempty"`
+	Redelivery    uint32                 `protobuf:"varint,13,opt,name=redelivery,proto3" json:"redelivery,omitempty"` // realm.Redelivery
+	GroupLease    int64                  `protobuf:"varint,14,opt,name=group_lease,json=groupLease,proto3" json:"group_lease,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1948,6 +1950,20 @@ func (x *CatalogRules) GetKeyOrder() bool {
 		return x.KeyOrder
 	}
 	return false
+}
+
+func (x *CatalogRules) GetRedelivery() uint32 {
+	if x != nil {
+		return x.Redelivery
+	}
+	return 0
+}
+
+func (x *CatalogRules) GetGroupLease() int64 {
+	if x != nil {
+		return x.GroupLease
+	}
+	return 0
 }
 
 // CatalogRetention says which messages a store keeps, also if no durable wants them.
@@ -3868,7 +3884,7 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x18\n" +
 	"\amatcher\x18\x03 \x01(\tR\amatcher\x12\x1a\n" +
 	"\bprefetch\x18\x04 \x01(\rR\bprefetch\x124\n" +
-	"\x05rules\x18\x05 \x01(\v2\x1e.perdure.state.v1.CatalogRulesR\x05rules\"\x94\x03\n" +
+	"\x05rules\x18\x05 \x01(\v2\x1e.perdure.state.v1.CatalogRulesR\x05rules\"\xd5\x03\n" +
 	"\fCatalogRules\x12\x1f\n" +
 	"\vmessage_ttl\x18\x01 \x01(\x03R\n" +
 	"messageTtl\x12\x1f\n" +
@@ -3887,7 +3903,12 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	" \x01(\x03R\n" +
 	"ackTimeout\x12\x10\n" +
 	"\x03key\x18\v \x01(\tR\x03key\x12\x1b\n" +
-	"\tkey_order\x18\f \x01(\bR\bkeyOrder\"X\n" +
+	"\tkey_order\x18\f \x01(\bR\bkeyOrder\x12\x1e\n" +
+	"\n" +
+	"redelivery\x18\r \x01(\rR\n" +
+	"redelivery\x12\x1f\n" +
+	"\vgroup_lease\x18\x0e \x01(\x03R\n" +
+	"groupLease\"X\n" +
 	"\x10CatalogRetention\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\x12\x1a\n" +

@@ -1480,6 +1480,8 @@ type Rules struct {
 	AckTimeout    int64                  `protobuf:"varint,11,opt,name=ack_timeout,json=ackTimeout,proto3" json:"ack_timeout,omitempty"`
 	Key           string                 `protobuf:"bytes,12,opt,name=key,proto3" json:"key,omitempty"` // the field that is the key; "": the message's Key
 	KeyOrder      bool                   `protobuf:"varint,13,opt,name=key_order,json=keyOrder,proto3" json:"key_order,omitempty"`
+	ByGroup       bool                   `protobuf:"varint,14,opt,name=by_group,json=byGroup,proto3" json:"by_group,omitempty"`          // unfinished messages wait for the group that got them
+	GroupLease    int64                  `protobuf:"varint,15,opt,name=group_lease,json=groupLease,proto3" json:"group_lease,omitempty"` // for so long after its last subscriber has gone; 0: for ever
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1603,6 +1605,20 @@ func (x *Rules) GetKeyOrder() bool {
 		return x.KeyOrder
 	}
 	return false
+}
+
+func (x *Rules) GetByGroup() bool {
+	if x != nil {
+		return x.ByGroup
+	}
+	return false
+}
+
+func (x *Rules) GetGroupLease() int64 {
+	if x != nil {
+		return x.GroupLease
+	}
+	return 0
 }
 
 // Advance moves the time, and ends what is due: messages and durables that expire, and
@@ -1774,6 +1790,7 @@ type Transact struct {
 	Conditions    []*Condition           `protobuf:"bytes,3,rep,name=conditions,proto3" json:"conditions,omitempty"`
 	Load          *uint64                `protobuf:"varint,4,opt,name=load,proto3,oneof" json:"load,omitempty"` // the last load when the ids of settles were checked: a later one gives them to other messages
 	Removes       []*RemoveKeys          `protobuf:"bytes,10,rep,name=removes,proto3" json:"removes,omitempty"`
+	Fences        []*Fence               `protobuf:"bytes,11,rep,name=fences,proto3" json:"fences,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1839,6 +1856,13 @@ func (x *Transact) GetLoad() uint64 {
 func (x *Transact) GetRemoves() []*RemoveKeys {
 	if x != nil {
 		return x.Removes
+	}
+	return nil
+}
+
+func (x *Transact) GetFences() []*Fence {
+	if x != nil {
+		return x.Fences
 	}
 	return nil
 }
@@ -2411,6 +2435,330 @@ func (x *Backfill) GetRanges() []uint64 {
 	return nil
 }
 
+// Join adds a client to a group or a lock, or continues its membership on another stream.
+type Join struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Lock          bool                   `protobuf:"varint,1,opt,name=lock,proto3" json:"lock,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Member        uint64                 `protobuf:"fixed64,3,opt,name=member,proto3" json:"member,omitempty"` // random
+	Stream        uint64                 `protobuf:"varint,4,opt,name=stream,proto3" json:"stream,omitempty"`  // rises with each stream of the member
+	Client        string                 `protobuf:"bytes,5,opt,name=client,proto3" json:"client,omitempty"`
+	About         string                 `protobuf:"bytes,6,opt,name=about,proto3" json:"about,omitempty"` // the member's descriptor
+	Weight        uint32                 `protobuf:"varint,7,opt,name=weight,proto3" json:"weight,omitempty"`
+	Lease         int64                  `protobuf:"varint,8,opt,name=lease,proto3" json:"lease,omitempty"` // how long a new leader waits for the member, in ns
+	Sticky        bool                   `protobuf:"varint,9,opt,name=sticky,proto3" json:"sticky,omitempty"`
+	Resume        bool                   `protobuf:"varint,10,opt,name=resume,proto3" json:"resume,omitempty"`               // refuse the client if it is not a member any more
+	Steal         bool                   `protobuf:"varint,11,opt,name=steal,proto3" json:"steal,omitempty"`                 // it replaces the holder of the lock
+	NoWait        bool                   `protobuf:"varint,12,opt,name=no_wait,json=noWait,proto3" json:"no_wait,omitempty"` // refuse it if the lock has a holder
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Join) Reset() {
+	*x = Join{}
+	mi := &file_api_state_v1_state_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Join) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Join) ProtoMessage() {}
+
+func (x *Join) ProtoReflect() protoreflect.Message {
+	mi := &file_api_state_v1_state_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Join.ProtoReflect.Descriptor instead.
+func (*Join) Descriptor() ([]byte, []int) {
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *Join) GetLock() bool {
+	if x != nil {
+		return x.Lock
+	}
+	return false
+}
+
+func (x *Join) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Join) GetMember() uint64 {
+	if x != nil {
+		return x.Member
+	}
+	return 0
+}
+
+func (x *Join) GetStream() uint64 {
+	if x != nil {
+		return x.Stream
+	}
+	return 0
+}
+
+func (x *Join) GetClient() string {
+	if x != nil {
+		return x.Client
+	}
+	return ""
+}
+
+func (x *Join) GetAbout() string {
+	if x != nil {
+		return x.About
+	}
+	return ""
+}
+
+func (x *Join) GetWeight() uint32 {
+	if x != nil {
+		return x.Weight
+	}
+	return 0
+}
+
+func (x *Join) GetLease() int64 {
+	if x != nil {
+		return x.Lease
+	}
+	return 0
+}
+
+func (x *Join) GetSticky() bool {
+	if x != nil {
+		return x.Sticky
+	}
+	return false
+}
+
+func (x *Join) GetResume() bool {
+	if x != nil {
+		return x.Resume
+	}
+	return false
+}
+
+func (x *Join) GetSteal() bool {
+	if x != nil {
+		return x.Steal
+	}
+	return false
+}
+
+func (x *Join) GetNoWait() bool {
+	if x != nil {
+		return x.NoWait
+	}
+	return false
+}
+
+// Leave removes a member, unless it has joined on a later stream.
+type Leave struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Lock          bool                   `protobuf:"varint,1,opt,name=lock,proto3" json:"lock,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Member        uint64                 `protobuf:"fixed64,3,opt,name=member,proto3" json:"member,omitempty"`
+	Stream        uint64                 `protobuf:"varint,4,opt,name=stream,proto3" json:"stream,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Leave) Reset() {
+	*x = Leave{}
+	mi := &file_api_state_v1_state_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Leave) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Leave) ProtoMessage() {}
+
+func (x *Leave) ProtoReflect() protoreflect.Message {
+	mi := &file_api_state_v1_state_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Leave.ProtoReflect.Descriptor instead.
+func (*Leave) Descriptor() ([]byte, []int) {
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *Leave) GetLock() bool {
+	if x != nil {
+		return x.Lock
+	}
+	return false
+}
+
+func (x *Leave) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Leave) GetMember() uint64 {
+	if x != nil {
+		return x.Member
+	}
+	return 0
+}
+
+func (x *Leave) GetStream() uint64 {
+	if x != nil {
+		return x.Stream
+	}
+	return 0
+}
+
+// Fence is a condition: the group or lock has this token.
+type Fence struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Lock          bool                   `protobuf:"varint,1,opt,name=lock,proto3" json:"lock,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Token         uint64                 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Fence) Reset() {
+	*x = Fence{}
+	mi := &file_api_state_v1_state_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Fence) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Fence) ProtoMessage() {}
+
+func (x *Fence) ProtoReflect() protoreflect.Message {
+	mi := &file_api_state_v1_state_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Fence.ProtoReflect.Descriptor instead.
+func (*Fence) Descriptor() ([]byte, []int) {
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *Fence) GetLock() bool {
+	if x != nil {
+		return x.Lock
+	}
+	return false
+}
+
+func (x *Fence) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Fence) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+// Assign gives pending messages of a durable to a group.
+type Assign struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Durable       uint64                 `protobuf:"varint,1,opt,name=durable,proto3" json:"durable,omitempty"`
+	Group         string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`           // "": they belong to no group
+	Ranges        []uint64               `protobuf:"varint,3,rep,packed,name=ranges,proto3" json:"ranges,omitempty"` // first and last id of each
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Assign) Reset() {
+	*x = Assign{}
+	mi := &file_api_state_v1_state_proto_msgTypes[41]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Assign) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Assign) ProtoMessage() {}
+
+func (x *Assign) ProtoReflect() protoreflect.Message {
+	mi := &file_api_state_v1_state_proto_msgTypes[41]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Assign.ProtoReflect.Descriptor instead.
+func (*Assign) Descriptor() ([]byte, []int) {
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{41}
+}
+
+func (x *Assign) GetDurable() uint64 {
+	if x != nil {
+		return x.Durable
+	}
+	return 0
+}
+
+func (x *Assign) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *Assign) GetRanges() []uint64 {
+	if x != nil {
+		return x.Ranges
+	}
+	return nil
+}
+
 var File_api_state_v1_state_proto protoreflect.FileDescriptor
 
 const file_api_state_v1_state_proto_rawDesc = "" +
@@ -2512,7 +2860,7 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\x05store\x18\x01 \x01(\x04R\x05store\x12)\n" +
 	"\x03all\x18\x02 \x01(\v2\x17.perdure.state.v1.RulesR\x03all\x123\n" +
 	"\bdurables\x18\x03 \x03(\v2\x17.perdure.state.v1.RulesR\bdurables\x125\n" +
-	"\ttemplates\x18\x04 \x03(\v2\x17.perdure.state.v1.RulesR\ttemplates\"\x9c\x03\n" +
+	"\ttemplates\x18\x04 \x03(\v2\x17.perdure.state.v1.RulesR\ttemplates\"\xd8\x03\n" +
 	"\x05Rules\x12\x18\n" +
 	"\adurable\x18\x01 \x01(\x04R\adurable\x12\x1a\n" +
 	"\btemplate\x18\x02 \x01(\tR\btemplate\x12\x1f\n" +
@@ -2532,7 +2880,10 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\vack_timeout\x18\v \x01(\x03R\n" +
 	"ackTimeout\x12\x10\n" +
 	"\x03key\x18\f \x01(\tR\x03key\x12\x1b\n" +
-	"\tkey_order\x18\r \x01(\bR\bkeyOrder\"\x1d\n" +
+	"\tkey_order\x18\r \x01(\bR\bkeyOrder\x12\x19\n" +
+	"\bby_group\x18\x0e \x01(\bR\abyGroup\x12\x1f\n" +
+	"\vgroup_lease\x18\x0f \x01(\x03R\n" +
+	"groupLease\"\x1d\n" +
 	"\aAdvance\x12\x12\n" +
 	"\x04used\x18\x01 \x03(\x04R\x04used\"K\n" +
 	"\x05Purge\x12\x14\n" +
@@ -2541,7 +2892,7 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\x04last\x18\x03 \x01(\x04R\x04last\"9\n" +
 	"\x05Pause\x12\x18\n" +
 	"\adurable\x18\x01 \x01(\x04R\adurable\x12\x16\n" +
-	"\x06paused\x18\x02 \x01(\bR\x06paused\"\x85\x02\n" +
+	"\x06paused\x18\x02 \x01(\bR\x06paused\"\xb6\x02\n" +
 	"\bTransact\x12,\n" +
 	"\x05posts\x18\x01 \x03(\v2\x16.perdure.state.v1.PostR\x05posts\x124\n" +
 	"\asettles\x18\x02 \x03(\v2\x1a.perdure.state.v1.SettleInR\asettles\x12;\n" +
@@ -2550,7 +2901,8 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"conditions\x12\x17\n" +
 	"\x04load\x18\x04 \x01(\x04H\x00R\x04load\x88\x01\x01\x126\n" +
 	"\aremoves\x18\n" +
-	" \x03(\v2\x1c.perdure.state.v1.RemoveKeysR\aremovesB\a\n" +
+	" \x03(\v2\x1c.perdure.state.v1.RemoveKeysR\aremoves\x12/\n" +
+	"\x06fences\x18\v \x03(\v2\x17.perdure.state.v1.FenceR\x06fencesB\a\n" +
 	"\x05_load\"L\n" +
 	"\x04Post\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\x04R\x05store\x12\x14\n" +
@@ -2593,7 +2945,34 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\x04next\x18\x02 \x01(\x04R\x04next\x12\x10\n" +
 	"\x03end\x18\x03 \x01(\x04R\x03end\x12\x10\n" +
 	"\x03all\x18\x04 \x01(\bR\x03all\x12\x16\n" +
-	"\x06ranges\x18\x05 \x03(\x04R\x06rangesB1Z/github.com/perdure/perdure/api/state/v1;statepbb\x06proto3"
+	"\x06ranges\x18\x05 \x03(\x04R\x06ranges\"\x99\x02\n" +
+	"\x04Join\x12\x12\n" +
+	"\x04lock\x18\x01 \x01(\bR\x04lock\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
+	"\x06member\x18\x03 \x01(\x06R\x06member\x12\x16\n" +
+	"\x06stream\x18\x04 \x01(\x04R\x06stream\x12\x16\n" +
+	"\x06client\x18\x05 \x01(\tR\x06client\x12\x14\n" +
+	"\x05about\x18\x06 \x01(\tR\x05about\x12\x16\n" +
+	"\x06weight\x18\a \x01(\rR\x06weight\x12\x14\n" +
+	"\x05lease\x18\b \x01(\x03R\x05lease\x12\x16\n" +
+	"\x06sticky\x18\t \x01(\bR\x06sticky\x12\x16\n" +
+	"\x06resume\x18\n" +
+	" \x01(\bR\x06resume\x12\x14\n" +
+	"\x05steal\x18\v \x01(\bR\x05steal\x12\x17\n" +
+	"\ano_wait\x18\f \x01(\bR\x06noWait\"_\n" +
+	"\x05Leave\x12\x12\n" +
+	"\x04lock\x18\x01 \x01(\bR\x04lock\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
+	"\x06member\x18\x03 \x01(\x06R\x06member\x12\x16\n" +
+	"\x06stream\x18\x04 \x01(\x04R\x06stream\"E\n" +
+	"\x05Fence\x12\x12\n" +
+	"\x04lock\x18\x01 \x01(\bR\x04lock\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
+	"\x05token\x18\x03 \x01(\x04R\x05token\"P\n" +
+	"\x06Assign\x12\x18\n" +
+	"\adurable\x18\x01 \x01(\x04R\adurable\x12\x14\n" +
+	"\x05group\x18\x02 \x01(\tR\x05group\x12\x16\n" +
+	"\x06ranges\x18\x03 \x03(\x04R\x06rangesB1Z/github.com/perdure/perdure/api/state/v1;statepbb\x06proto3"
 
 var (
 	file_api_state_v1_state_proto_rawDescOnce sync.Once
@@ -2607,7 +2986,7 @@ func file_api_state_v1_state_proto_rawDescGZIP() []byte {
 	return file_api_state_v1_state_proto_rawDescData
 }
 
-var file_api_state_v1_state_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
+var file_api_state_v1_state_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
 var file_api_state_v1_state_proto_goTypes = []any{
 	(*OpenSession)(nil),       // 0: perdure.state.v1.OpenSession
 	(*CloseSession)(nil),      // 1: perdure.state.v1.CloseSession
@@ -2647,6 +3026,10 @@ var file_api_state_v1_state_proto_goTypes = []any{
 	(*Start)(nil),             // 35: perdure.state.v1.Start
 	(*CreateDurableFrom)(nil), // 36: perdure.state.v1.CreateDurableFrom
 	(*Backfill)(nil),          // 37: perdure.state.v1.Backfill
+	(*Join)(nil),              // 38: perdure.state.v1.Join
+	(*Leave)(nil),             // 39: perdure.state.v1.Leave
+	(*Fence)(nil),             // 40: perdure.state.v1.Fence
+	(*Assign)(nil),            // 41: perdure.state.v1.Assign
 }
 var file_api_state_v1_state_proto_depIdxs = []int32{
 	7,  // 0: perdure.state.v1.Deploy.stores:type_name -> perdure.state.v1.Store
@@ -2664,14 +3047,15 @@ var file_api_state_v1_state_proto_depIdxs = []int32{
 	30, // 12: perdure.state.v1.Transact.settles:type_name -> perdure.state.v1.SettleIn
 	32, // 13: perdure.state.v1.Transact.conditions:type_name -> perdure.state.v1.Condition
 	33, // 14: perdure.state.v1.Transact.removes:type_name -> perdure.state.v1.RemoveKeys
-	35, // 15: perdure.state.v1.Rewind.start:type_name -> perdure.state.v1.Start
-	2,  // 16: perdure.state.v1.CreateDurableFrom.create:type_name -> perdure.state.v1.CreateDurable
-	35, // 17: perdure.state.v1.CreateDurableFrom.start:type_name -> perdure.state.v1.Start
-	18, // [18:18] is the sub-list for method output_type
-	18, // [18:18] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	40, // 15: perdure.state.v1.Transact.fences:type_name -> perdure.state.v1.Fence
+	35, // 16: perdure.state.v1.Rewind.start:type_name -> perdure.state.v1.Start
+	2,  // 17: perdure.state.v1.CreateDurableFrom.create:type_name -> perdure.state.v1.CreateDurable
+	35, // 18: perdure.state.v1.CreateDurableFrom.start:type_name -> perdure.state.v1.Start
+	19, // [19:19] is the sub-list for method output_type
+	19, // [19:19] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_api_state_v1_state_proto_init() }
@@ -2687,7 +3071,7 @@ func file_api_state_v1_state_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_state_v1_state_proto_rawDesc), len(file_api_state_v1_state_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   38,
+			NumMessages:   42,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
