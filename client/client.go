@@ -214,10 +214,14 @@ func (c *Client) Close(ctx context.Context) error {
 
 	var wait sync.WaitGroup
 	errs := make(chan error, len(children))
-	for ch := range children {
-		wait.Go(func() { errs <- ch.Close(ctx) })
+	for _, seats := range []bool{false, true} { // the last writes may need the locks and groups
+		for ch := range children {
+			if _, is := ch.(*seat); is == seats {
+				wait.Go(func() { errs <- ch.Close(ctx) })
+			}
+		}
+		wait.Wait()
 	}
-	wait.Wait()
 	close(errs)
 	var joined error
 	for err := range errs {

@@ -69,6 +69,7 @@ var (
 	ErrForceClosed       = newSentinel("FORCE_CLOSED", "a newer subscriber took over the durable")
 	ErrDurableDeleted    = newSentinel("DURABLE_DELETED", "the durable was deleted")
 	ErrAlreadySubscribed = newSentinel("ALREADY_SUBSCRIBED", "this client already subscribes to the durable")
+	ErrFenced            = newSentinel("FENCED", "the token is outdated: another client has the lock, or is the active member of the group")
 	ErrNoRetention       = newSentinel("NO_RETENTION", "the store has no earlier messages, because it keeps only what durables want")
 	// ErrCompacted means that the cluster no longer knows every deletion after a revision.
 	ErrCompacted = newSentinel("COMPACTED", "deletions after that revision are forgotten")
@@ -348,4 +349,12 @@ func unknown(cause error) error {
 		return cause
 	}
 	return errors.Join(ErrOutcomeUnknown, cause)
+}
+
+// unlessKnown returns ErrUnsupported if err says that a server does not know a call, and otherwise err.
+func unlessKnown(err error, address, what string) error {
+	if status.Code(err) == codes.Unimplemented {
+		return refusal(ErrUnsupported, nil, "server %s runs an earlier version, which has no %s; upgrade it", address, what)
+	}
+	return err
 }

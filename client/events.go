@@ -19,6 +19,7 @@ type Event struct {
 	Store    string
 	Cluster  string
 	Durable  string
+	Lock     string
 	Server   string // the leader
 
 	Lost    int    // for EventDataLoss and EventSendLoss: how many messages may be lost
@@ -39,6 +40,8 @@ const (
 	// EventForceClose means that a subscription ended, because another subscriber has taken
 	// its standard durable over.
 	EventForceClose = "SUBSCRIBER_FORCE_CLOSE"
+	// EventLockLost means that the client no longer holds a lock.
+	EventLockLost = "LOCK_LOST"
 	// EventDataLoss means that messages are or may be lost which the endpoint does not confirm.
 	EventDataLoss = "DATALOSS"
 	// EventSendLoss means that a publisher has given up messages. Their Futures have the
@@ -64,6 +67,9 @@ const (
 	ReasonAvailableAfterDataLoss = "PERSISTENCE_STORE_AVAILABLE_AFTER_CLUSTER_DATALOSS"
 	// ReasonCollision is that of EventForceClose.
 	ReasonCollision = "DURABLE_SUBSCRIBER_COLLISION"
+	// ReasonLockStolen and ReasonLockDisconnected are those of EventLockLost.
+	ReasonLockStolen       = "LOCK_STOLEN"
+	ReasonLockDisconnected = "LOCK_LOST_ON_DISCONNECT"
 	// ReasonDiscard is a reason of EventDataLoss: the server dropped the messages, for example
 	// because the store is full.
 	ReasonDiscard = "SENDER_DISCARD"

@@ -28,6 +28,7 @@ type Map struct {
 	opened   *perdurepb.KeysOpened
 	leader   atomic.Pointer[string] // that answered last
 	gets     gets
+	fences   []*perdurepb.Fence // of all writes
 }
 
 // Entry is a key with its value.
@@ -399,7 +400,7 @@ func (m *Map) put(ctx context.Context, conditions []*perdurepb.Transaction_Condi
 		}
 	}
 	post := &perdurepb.Transaction_Post{Endpoint: m.endpoint, Durable: m.opened.GetDurable()}
-	r, err := m.c.transact(ctx, m.endpoint, &perdurepb.Transaction{Posts: []*perdurepb.Transaction_Post{post}, Conditions: conditions}, b.AppendTo(nil, message.Options{}))
+	r, err := m.c.transact(ctx, m.endpoint, &perdurepb.Transaction{Posts: []*perdurepb.Transaction_Post{post}, Conditions: conditions, Fences: m.fences}, b.AppendTo(nil, message.Options{}))
 	if err != nil {
 		return 0, during(err, "put into map %s", m.opened.GetDurable())
 	}
@@ -421,7 +422,7 @@ func (m *Map) remove(ctx context.Context, conditions []*perdurepb.Transaction_Co
 		return err
 	}
 	deletes := []*perdurepb.Transaction_Keys{{Endpoint: m.endpoint, Durable: m.opened.GetDurable(), Keys: keys}}
-	if _, err := m.c.transact(ctx, m.endpoint, &perdurepb.Transaction{Deletes: deletes, Conditions: conditions}); err != nil {
+	if _, err := m.c.transact(ctx, m.endpoint, &perdurepb.Transaction{Deletes: deletes, Conditions: conditions, Fences: m.fences}); err != nil {
 		return during(err, "delete from map %s", m.opened.GetDurable())
 	}
 	return nil

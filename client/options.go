@@ -75,6 +75,10 @@ type subscribeConfig struct {
 	prefetchBytes int
 	mustExist     bool
 	noLocal       bool
+	standby       bool
+	weight        uint32
+	grouped       bool
+	group         *Group
 }
 
 // Kind is a kind of durable. As an option of Subscribe and EnsureDurable, it is the kind that the durable

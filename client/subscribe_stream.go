@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -26,6 +27,7 @@ type subscribeLink struct {
 	owed   time.Time     // since when the server owes the answer to a settlement; zero if it does not
 
 	prefetch prefetch
+	token    atomic.Uint64 // of the subscriber's group; 0 while it waits, or is in none
 }
 
 func (l *subscribeLink) nudge() {
@@ -38,11 +40,12 @@ func (l *subscribeLink) nudge() {
 // run serves one stream after the other until the subscription ends.
 func (s *Subscription) run(l *subscribeLink) {
 	defer close(s.done)
+	defer s.followGroup()()
 	var brief restarts
 	for {
 		began := time.Now()
 		go s.sendLoop(l)
-		err := s.receive(l)
+		err := s.deposed(s.receive(l))
 		l.end()
 		<-l.joined
 		closed := s.detach(err)
@@ -83,7 +86,7 @@ func (s *Subscription) connect(ctx context.Context, down error) (*subscribeLink,
 		endpoint: s.endpoint, retry: s.cfg.retry, hint: leaderHint(down), resumes: down != nil,
 		try: func(ctx context.Context, address string) (err error) {
 			l, err = s.openAt(ctx, address)
-			return err
+			return s.deposed(err)
 		},
 	}
 	var silent *silenceError
@@ -100,7 +103,7 @@ func (s *Subscription) connect(ctx context.Context, down error) (*subscribeLink,
 func (s *Subscription) open() *perdurepb.SubscribeOpen {
 	open := &perdurepb.SubscribeOpen{
 		Endpoint: s.endpoint, Durable: s.cfg.durable, Subscriber: s.cfg.subscriber,
-		Matcher: s.cfg.matcher, Process: s.c.process, Name: s.c.cfg.name,
+		Matcher: s.cfg.matcher, Process: s.c.process, Name: s.c.cfg.name, Turn: s.turn(),
 		CreditMessages: uint64(s.cfg.prefetch), CreditBytes: uint64(s.cfg.prefetchBytes), MustExist: s.cfg.mustExist, NoLocal: s.cfg.noLocal, NonpersistentBytes: nonPersistentRoom, From: s.cfg.from,
 	}
 	if last := s.opened(); last != nil {
@@ -133,17 +136,21 @@ func (s *Subscription) openAt(ctx context.Context, address string) (*subscribeLi
 			return err
 		}
 		l.way.Store(w)
-		stream, err := perdurepb.NewMessagesClient(w).Subscribe(l.ctx)
+		subscribe := perdurepb.NewMessagesClient(w).Subscribe
+		if open.Turn != nil {
+			subscribe = perdurepb.NewMessagesClient(w).SubscribeInTurn
+		}
+		stream, err := subscribe(l.ctx)
 		if err != nil {
 			return err
 		}
 		l.stream = stream
-		if err := stream.Send(&perdurepb.SubscribeRequest{Open: open}); err != nil {
-			_, err = stream.Recv() // has the reason
-			return err
-		}
+		_ = stream.Send(&perdurepb.SubscribeRequest{Open: open}) // Recv has the reason if it fails
 		for l.opened == nil {
 			response, err := stream.Recv()
+			if open.Turn != nil {
+				err = unlessKnown(err, address, "standby subscribers and groups")
+			}
 			if err != nil {
 				return err
 			}
@@ -193,7 +200,8 @@ func (s *Subscription) attach(l *subscribeLink) {
 		// may name other messages.
 		s.mu.ledger.fail(errReplaced)
 	}
-	s.mu.link, s.mu.opened = l, l.opened
+	s.mu.link, s.mu.opened, s.mu.waitsSince = l, l.opened, l.opened.WaitsSince
+	l.token.Store(l.opened.Token)
 	s.mu.term, s.mu.termSeen, s.mu.durable = l.opened.Term, time.Now(), l.opened.DurableId
 	s.mu.window, s.mu.windowBytes = max(l.opened.CreditMessages, 1), max(l.opened.CreditBytes, 1)
 	s.mu.out, s.mu.outBytes = 0, 0
@@ -286,7 +294,8 @@ func (s *Subscription) flush(l *subscribeLink, tick bool) (frames []*perdurepb.S
 		l.late(l.owed)
 	}
 	// A direct stream would bring messages again that the program holds.
-	if tick && s.mu.handed == 0 && len(s.mu.queue) == 0 && s.mu.ledger.idle() && l.mayMove(false) {
+	// Between the two streams, a standby would take the durable over.
+	if tick && !s.cfg.standby && s.mu.handed == 0 && len(s.mu.queue) == 0 && s.mu.ledger.idle() && l.mayMove(false) {
 		l.move()
 	}
 	frames, messages, bytes := s.mu.ledger.flush(!s.mu.draining && !s.mu.closing && !l.prefetch.stalled)
@@ -313,6 +322,8 @@ func (s *Subscription) receive(l *subscribeLink) error {
 		switch {
 		case frame.Error != nil:
 			return errorOf(frame.Error)
+		case frame.Opened != nil:
+			s.activated(l, frame.Opened.Token)
 		case frame.Settled != nil:
 			if err := s.confirmed(l, frame.Settled); err != nil {
 				return err

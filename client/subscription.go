@@ -60,6 +60,8 @@ type Subscription struct {
 		durable  uint64
 		opened   *perdurepb.SubscribeOpened // the last one
 		missed   missed
+
+		waitsSince int64 // for its turn, by the clock of the cluster; 0 if it does not wait
 	}
 }
 
@@ -82,6 +84,9 @@ func (c *Client) Subscribe(ctx context.Context, endpoint string, opts ...Subscri
 		if err := message.ValidName(name); err != nil && (name != "" || endpoint == "") {
 			return nil, refusal(ErrInvalidName, err, "%v", err)
 		}
+	}
+	if err := s.checkTurn(ctx); err != nil {
+		return nil, err
 	}
 	s.ctx, s.stop = context.WithCancelCause(c.ctx)
 	if err := c.adopt(s); err != nil {

@@ -22,6 +22,7 @@ type Tx struct {
 	into       []*txPost
 	deliveries []Delivery
 	expected   []*perdurepb.Transaction_Condition
+	fences     []Fence
 	order      []txPlace // of each message, in the order of the calls
 	under      *transacting
 	routes     map[string]*perdurepb.ResolveResponse
@@ -92,7 +93,10 @@ func (t *Tx) Ack(deliveries ...Delivery) *Tx {
 		}
 	}
 	for _, d := range deliveries {
-		if !d.c.passed { // others need no acknowledgement
+		if f := d.Fence(); f.Token != 0 {
+			t.Fenced(f)
+		}
+		if !d.c.passed && d.event() == nil { // others need no acknowledgement
 			t.deliveries = append(t.deliveries, d)
 		}
 	}
@@ -147,6 +151,9 @@ func (t *Tx) Commit(ctx context.Context) ([]Receipt, error) {
 			return nil, context.Cause(ctx)
 		}
 		if len(t.into)+len(t.deliveries)+len(t.expected) == 0 {
+			if len(t.fences) > 0 {
+				return nil, refusal(ErrInvalidArgument, nil, "the transaction has a fence, and nothing to publish or acknowledge")
+			}
 			t.done = true
 			return nil, nil
 		}
@@ -197,7 +204,7 @@ func (t *Tx) prepare(ctx context.Context) error {
 	if t.routes, err = t.c.together(ctx, names); err != nil {
 		return err
 	}
-	head := &perdurepb.Transaction{Conditions: t.expected}
+	head := &perdurepb.Transaction{Conditions: t.expected, Fences: fencesProto(t.fences...)}
 	if head.Acked, err = acknowledged(t.deliveries); err != nil {
 		return err
 	}
@@ -361,10 +368,15 @@ func (c *Client) forgetRoutes(endpoints []string) {
 // can continue one history, each from what it has read. Messages that this publisher has taken
 // before come first, and count.
 func (p *Publisher) PublishIfLast(ctx context.Context, last message.ID, m *message.Message) (Receipt, error) {
+	return p.publishIf(ctx, &perdurepb.Transaction{Conditions: []*perdurepb.Transaction_Condition{{Endpoint: p.endpoint, LastId: uint64(last)}}}, m)
+}
+
+// publishIf publishes a batch under the conditions in head.
+func (p *Publisher) publishIf(ctx context.Context, head *perdurepb.Transaction, ms ...*message.Message) (Receipt, error) {
 	if err := ctx.Err(); err != nil {
 		return Receipt{}, context.Cause(ctx)
 	}
-	b, err := p.encodeBatch([]*message.Message{m})
+	b, err := p.encodeBatch(ms)
 	if err != nil {
 		return Receipt{}, err
 	}
@@ -374,10 +386,7 @@ func (p *Publisher) PublishIfLast(ctx context.Context, last message.ID, m *messa
 	if !p.transactional() {
 		return Receipt{}, errNoTransactions
 	}
-	head := &perdurepb.Transaction{
-		Posts:      []*perdurepb.Transaction_Post{{Endpoint: p.endpoint}},
-		Conditions: []*perdurepb.Transaction_Condition{{Endpoint: p.endpoint, LastId: uint64(last)}},
-	}
+	head.Posts = []*perdurepb.Transaction_Post{{Endpoint: p.endpoint}}
 	t := transacting{c: p.c, endpoint: p.endpoint, through: p}
 	if p.Session().ID == 0 {
 		t.through = nil // the endpoint confirms nothing, but it confirms transactions

@@ -20,13 +20,33 @@ type Rules struct {
 
 	Key      string // field that is the key of a message; if it is empty, the message's Key is
 	KeyOrder bool   // messages with one key go to one subscriber at a time, in order
+
+	Redelivery Redelivery    // of the unfinished messages of a group's member
+	GroupLease time.Duration // with RedeliverAfterLease; 0 is DefaultGroupLease
 }
+
+// Redelivery says who gets the unfinished messages of a member of a fault-tolerant group.
+type Redelivery uint8
+
+// The ways of redelivery.
+const (
+	RedeliverToAny      Redelivery = iota // any subscriber, at once
+	RedeliverToGroup                      // only the same group
+	RedeliverAfterLease                   // the same group, or any subscriber when the group was gone for its lease
+)
+
+var redeliveryWords = []string{"any", "group", "lease"}
+
+func (r Redelivery) String() string { return word(uint8(r)+1, redeliveryWords) }
+
+// DefaultGroupLease is how long messages wait for their group, if the definition gives no time.
+const DefaultGroupLease = 30 * time.Second
 
 // Any reports whether any rule is set.
 func (r *Rules) Any() bool {
 	return r.MessageTTL != 0 || r.DurableTTL != 0 || r.MessageLimit != 0 || r.ByteLimit != 0 || r.DiscardNewest ||
 		r.MaxDeliveries != 0 || r.DeadLetter != "" || r.DiscardFailed || len(r.Backoff) > 0 || r.AckTimeout != 0 ||
-		r.Key != "" || r.KeyOrder
+		r.Key != "" || r.KeyOrder || r.Redelivery != RedeliverToAny || r.GroupLease != 0
 }
 
 // Retention says which messages a store keeps, also if no durable wants them: the newest ones that

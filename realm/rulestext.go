@@ -26,6 +26,8 @@ var ruleKeys = []ruleKey{
 	{"discard_failed", func(d decoder, r *Rules) func(*node, string) { return d.truth(&r.DiscardFailed) }, func(r *Rules) string { return truth(r.DiscardFailed) }},
 	{"backoff", decoder.backoff, backoffText},
 	{"ack_timeout", func(d decoder, r *Rules) func(*node, string) { return d.duration(&r.AckTimeout) }, func(r *Rules) string { return limit(int64(r.AckTimeout), duration) }},
+	{"redelivery", decoder.redelivery, redeliveryText},
+	{"group_lease", func(d decoder, r *Rules) func(*node, string) { return d.duration(&r.GroupLease) }, func(r *Rules) string { return limit(int64(r.GroupLease), duration) }},
 	{durableTTL, func(d decoder, r *Rules) func(*node, string) { return d.duration(&r.DurableTTL) }, func(r *Rules) string { return limit(int64(r.DurableTTL), duration) }},
 }
 
@@ -64,6 +66,21 @@ func discardText(r *Rules) string {
 		return discardWords[1]
 	}
 	return ""
+}
+
+func (d decoder) redelivery(r *Rules) func(*node, string) {
+	return func(n *node, path string) {
+		var which uint8
+		choice(d, &which, redeliveryWords)(n, path)
+		r.Redelivery = Redelivery(max(which, 1) - 1)
+	}
+}
+
+func redeliveryText(r *Rules) string {
+	if r.Redelivery == RedeliverToAny {
+		return ""
+	}
+	return r.Redelivery.String()
 }
 
 func (d decoder) backoff(r *Rules) func(*node, string) {

@@ -60,7 +60,7 @@ type Issuer struct {
 // Permission is something that a grant can permit.
 type Permission uint8
 
-// The permissions. The first four concern an endpoint. The last three include MayReadRealm.
+// The permissions. The first four concern an endpoint. The next three include MayReadRealm.
 const (
 	MayPublish        Permission = iota + 1
 	MaySubscribe                 // also acknowledge
@@ -69,9 +69,10 @@ const (
 	MayAdminister // a cluster: suspend, save, load and so on
 	MayReadRealm  // the definition and the status
 	MayWriteRealm // also users and core servers
+	MayCoordinate // in a cluster: join groups, request and steal locks
 )
 
-var permissionWords = []string{"publish", "subscribe", "create-durables", "browse", "administer", "read-realm", "write-realm"}
+var permissionWords = []string{"publish", "subscribe", "create-durables", "browse", "administer", "read-realm", "write-realm", "coordinate"}
 
 // Permissions returns the words of all permissions.
 func Permissions() []string { return slices.Clone(permissionWords) }
@@ -85,6 +86,9 @@ func ParsePermission(text string) (Permission, error) {
 }
 
 func (p Permission) String() string { return word(uint8(p), permissionWords) }
+
+// OnCluster reports whether a grant of the permission names clusters.
+func (p Permission) OnCluster() bool { return p == MayAdminister || p == MayCoordinate }
 
 // Subject is who asks.
 type Subject struct {
@@ -142,7 +146,7 @@ func (s *Security) index() {
 
 func (g Grant) allows(p Permission, on Object) bool {
 	if p == MayReadRealm {
-		return slices.ContainsFunc(g.May, func(may Permission) bool { return may >= MayAdminister })
+		return slices.ContainsFunc(g.May, func(may Permission) bool { return may >= MayAdminister && may <= MayWriteRealm })
 	}
 	if !slices.Contains(g.May, p) {
 		return false
@@ -150,7 +154,7 @@ func (g Grant) allows(p Permission, on Object) bool {
 	switch {
 	case p == MayWriteRealm:
 		return true
-	case p == MayAdminister:
+	case p.OnCluster():
 		return covers(g.Clusters, on.Cluster)
 	}
 	return covers(g.Endpoints, on.Endpoint) || covers(g.Stores, on.Store)

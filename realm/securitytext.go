@@ -137,7 +137,7 @@ func (c checker) grants(path string, grants []Grant, d defined) {
 				c.errorf(fmt.Sprintf("%s.may[%d]", at, j), "%s; choose one of %s", p, list(permissionWords))
 			}
 			messages = messages || p <= MayBrowse
-			clusters = clusters || p == MayAdminister
+			clusters = clusters || p.OnCluster()
 		}
 		named := len(g.Endpoints)+len(g.Stores) > 0
 		switch {

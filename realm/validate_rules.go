@@ -33,6 +33,9 @@ func (c checker) rules(path string, kind Kind, r *Rules) {
 	if r.MessageLimit == 0 && r.ByteLimit == 0 && discards {
 		c.errorf(join(path, "discard"), "says what happens beyond a limit, and there is none; add message_limit or byte_limit")
 	}
+	if r.GroupLease != 0 && r.Redelivery != RedeliverAfterLease && !c.reported[join(path, "redelivery")] {
+		c.errorf(join(path, "group_lease"), "has no effect with redelivery: %s; write redelivery: lease, or remove it", r.Redelivery)
+	}
 	if r.MaxDeliveries != 0 {
 		c.within(join(path, "max_deliveries"), int64(r.MaxDeliveries), 1, maxTries)
 	}
@@ -58,6 +61,7 @@ func (c checker) ages(path string, r *Rules) {
 	}{
 		{"message_ttl", r.MessageTTL, MinMessageTTL},
 		{"ack_timeout", r.AckTimeout, minAckTimeout},
+		{"group_lease", r.GroupLease, minAckTimeout},
 		{durableTTL, r.DurableTTL, MinAge},
 	} {
 		if age.value != 0 {
@@ -92,7 +96,7 @@ func unfit(key string, kind Kind, r *Rules) string {
 		if kind.Current() {
 			return "it is for shared"
 		}
-	case "ack_timeout":
+	case "ack_timeout", "redelivery", "group_lease":
 		if kind != Shared {
 			return "it is for shared"
 		}

@@ -97,14 +97,15 @@ func (p *subscribeStream) open(ctx context.Context, open *perdurepb.SubscribeOpe
 			return nil, err
 		}
 	}
-	lineage, err := p.attach(ctx, d, credit)
+	lineage, since, err := p.attachInTurn(ctx, open.GetTurn(), d, credit)
 	if err != nil {
+		p.detach() // a turn may attach it after ctx has ended
 		return nil, err
 	}
 	_, term := t.hosted.group.Leader()
 	p.rejects = p.server.knows(ctx, featureDurables, t.cluster)
 	return &perdurepb.SubscribeOpened{
-		Rejects:      p.rejects,
+		Rejects: p.rejects, WaitsSince: since, Token: p.token,
 		Subscription: p.sub.ID, DurableId: d.id, Durable: name, Kind: perdurepb.Kind(d.kind), Matcher: d.matcher,
 		Term: term, CreditMessages: credit.Messages, CreditBytes: credit.Bytes, Created: created, Store: t.store.Name, Lineage: lineage, FromId: uint64(p.from), NoLocal: p.noLocal,
 		HeartbeatMs: uint64(p.liveness.heartbeat.Milliseconds()), TimeoutMs: uint64(p.liveness.timeout.Milliseconds()),
@@ -222,8 +223,18 @@ func orAll(matcher string) string {
 func (p *subscribeStream) attach(ctx context.Context, d durableInfo, credit dispatch.Credit) (lineage uint64, err error) {
 	t := p.target
 	var attachErr error
+	var now uint64 // the lineage
 	attach := func(svc *service.Service) {
-		lineage, attachErr = p.lineage(svc, d.id), svc.Attach(p.sub, credit)
+		if now = p.lineage(svc, d.id); p.waitedIn != 0 && p.waitedIn != now {
+			attachErr = cluster.ErrNotLeader // the client must learn the new lineage on another stream
+			return
+		}
+		if attachErr = svc.Attach(p.sub, credit); attachErr == nil && p.sub.Group != "" {
+			p.token = svc.Roster(store.RosterName{Name: p.sub.Group}).Token
+		}
+		if attachErr == nil && p.waitedIn != 0 {
+			p.out.put(delivered{opened: &perdurepb.SubscribeOpened{Token: p.token}})
+		}
 	}
 	if d.kind == durable.KindStandard {
 		claimed := false
@@ -246,7 +257,7 @@ func (p *subscribeStream) attach(ctx context.Context, d durableInfo, credit disp
 	if err := t.do(ctx, attach); err != nil {
 		return 0, err
 	}
-	return lineage, attachErr
+	return now, attachErr
 }
 
 func (p *subscribeStream) lineage(svc *service.Service, durable uint64) uint64 {

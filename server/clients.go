@@ -40,6 +40,8 @@ func selfOf(request any) clientSelf {
 		return clientSelf{m.GetOpen().GetName(), m.GetOpen().GetProcess()}
 	case *perdurepb.SubscribeRequest:
 		return clientSelf{m.GetOpen().GetName(), m.GetOpen().GetProcess()}
+	case *perdurepb.JoinRequest:
+		return clientSelf{m.GetClient(), m.GetProcess()}
 	case *perdurepb.BrowseRequest:
 		return clientSelf{m.GetName(), m.GetProcess()}
 	}
@@ -215,6 +217,10 @@ func (s *Server) streamOf(c *caller) *perdurepb.ClientStream {
 			return nil
 		}
 		out.What, out.Endpoint, out.Durable = "subscribe", m.GetOpen().GetEndpoint(), p.name
+	case *perdurepb.JoinRequest:
+		if out.What, out.Endpoint = "group", m.GetEndpoint(); m.GetLock() {
+			out.What = "lock"
+		}
 	case *perdurepb.BrowseRequest:
 		out.What, out.Endpoint, out.Durable = "browse", m.GetEndpoint(), m.GetDurable()
 	default:

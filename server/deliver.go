@@ -22,6 +22,12 @@ func (p *subscribeStream) send(items []delivered) error {
 			p.window.release(1)
 			continue
 		}
+		if items[i].opened != nil {
+			if err := p.stream.Send(&perdurepb.SubscribeResponse{Opened: items[i].opened}); err != nil {
+				return err
+			}
+			continue
+		}
 		if p.over.Load() {
 			continue // the message was released, and may be with another subscriber
 		}

@@ -53,6 +53,7 @@ var producers = map[perdurepb.Reason]string{
 	perdurepb.Reason_REASON_FORCE_CLOSED:       "TestTakeoverThroughTheStream",
 	perdurepb.Reason_REASON_DURABLE_DELETED:    "TestDurableDeleted",
 	perdurepb.Reason_REASON_ALREADY_SUBSCRIBED: "TestTakeoverThroughTheStream",
+	perdurepb.Reason_REASON_FENCED:             "TestJoinRefusals",
 	perdurepb.Reason_REASON_NO_RETENTION:       "TestRewindWithoutRetention",
 	perdurepb.Reason_REASON_COMPACTED:          "TestForgottenDeletions",
 	perdurepb.Reason_REASON_NOT_LEADER:         "TestThreeServers",

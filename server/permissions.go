@@ -30,7 +30,7 @@ type rule func(v *catalog.View, request any) need
 
 // rules has an entry for every method that the server offers. A method without one is refused.
 var rules = map[string]rule{
-	perdurepb.Messages_Resolve_FullMethodName: onEndpoint(realm.MayPublish, realm.MaySubscribe, realm.MayCreateDurables, realm.MayBrowse),
+	perdurepb.Messages_Resolve_FullMethodName: onEndpoint(realm.MayPublish, realm.MaySubscribe, realm.MayCreateDurables, realm.MayBrowse, realm.MayCoordinate),
 	perdurepb.Messages_Publish_FullMethodName: onEndpoint(realm.MayPublish),
 	perdurepb.Messages_Browse_FullMethodName:  onEndpoint(realm.MayBrowse),
 
@@ -38,7 +38,12 @@ var rules = map[string]rule{
 	perdurepb.Messages_WatchKeys_FullMethodName: onEndpoint(realm.MaySubscribe),
 
 	// To create a durable, package server asks for realm.MayCreateDurables too.
-	perdurepb.Messages_Subscribe_FullMethodName: onEndpoint(realm.MaySubscribe),
+	perdurepb.Messages_Subscribe_FullMethodName:       onEndpoint(realm.MaySubscribe),
+	perdurepb.Messages_SubscribeInTurn_FullMethodName: onEndpoint(realm.MaySubscribe),
+
+	perdurepb.Messages_Join_FullMethodName:      onClusterOfEndpoint(realm.MayCoordinate),
+	perdurepb.Admin_ListRosters_FullMethodName:  onRealm(realm.MayReadRealm),
+	perdurepb.Admin_ReleaseGroup_FullMethodName: onClusterOfEndpoint(realm.MayAdminister),
 
 	perdurepb.Admin_GetRealm_FullMethodName:          onRealm(realm.MayReadRealm),
 	perdurepb.Admin_PlanRealm_FullMethodName:         onRealm(realm.MayReadRealm),
@@ -125,9 +130,18 @@ func onEndpoint(may ...realm.Permission) rule {
 	}
 }
 
+// onClusterOfEndpoint is onEndpoint for a permission that grants give for clusters.
+func onClusterOfEndpoint(may realm.Permission) rule {
+	return func(v *catalog.View, request any) need {
+		n := onEndpoint(may)(v, request)
+		n.what = "the cluster of " + n.what
+		return n
+	}
+}
+
 func endpointObject(v *catalog.View, name string) realm.Object {
 	e := v.Endpoints[name]
-	return realm.Object{Endpoint: name, Store: e.Store, Cluster: e.Cluster}
+	return realm.Object{Endpoint: name, Store: e.Store, Cluster: wholeName(v, e.Cluster)}
 }
 
 func administer(cluster, what string) need {

@@ -37,6 +37,7 @@ var unrecorded = []string{
 	perdurepb.Relay_Reach_FullMethodName, perdurepb.Admin_RealmHistory_FullMethodName, perdurepb.Admin_DeadLetters_FullMethodName,
 	perdurepb.Admin_GetRealm_FullMethodName, perdurepb.Admin_PlanRealm_FullMethodName, perdurepb.Admin_CoreServers_FullMethodName,
 	perdurepb.Admin_ListStores_FullMethodName, perdurepb.Admin_ListDurables_FullMethodName, perdurepb.Admin_ListClients_FullMethodName,
+	perdurepb.Messages_SubscribeInTurn_FullMethodName, perdurepb.Messages_Join_FullMethodName, perdurepb.Admin_ListRosters_FullMethodName,
 	perdurepb.Admin_Status_FullMethodName, perdurepb.Admin_ListUsers_FullMethodName,
 	healthpb.Health_Check_FullMethodName, healthpb.Health_List_FullMethodName, healthpb.Health_Watch_FullMethodName,
 }

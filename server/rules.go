@@ -73,6 +73,9 @@ func rulesOf(c *catalog.ClusterView, r *realm.Rules) *statepb.Rules {
 		MessageTtl: int64(r.MessageTTL), DurableTtl: int64(r.DurableTTL), MessageLimit: uint64(r.MessageLimit), ByteLimit: uint64(r.ByteLimit),
 		DiscardNewest: r.DiscardNewest, MaxDeliveries: uint32(r.MaxDeliveries), AckTimeout: int64(r.AckTimeout), Key: r.Key, KeyOrder: r.KeyOrder,
 	}
+	if p.ByGroup = r.Redelivery != realm.RedeliverToAny; r.Redelivery == realm.RedeliverAfterLease {
+		p.GroupLease = int64(cmp.Or(r.GroupLease, realm.DefaultGroupLease))
+	}
 	for _, d := range r.Backoff {
 		p.Backoff = append(p.Backoff, int64(d/time.Nanosecond))
 	}

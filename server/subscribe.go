@@ -33,6 +33,7 @@ const (
 type delivered struct {
 	delivery service.Delivery
 	settled  *perdurepb.Settled
+	opened   *perdurepb.SubscribeOpened // ends the wait of a subscriber
 }
 
 // subscribeStream is one subscriber's stream.
@@ -51,6 +52,10 @@ type subscribeStream struct {
 	rejects  bool       // the cluster knows failed messages
 	from     message.ID // the first message that a new durable may get; 0: only new ones
 	at       []int      // scratch
+
+	await    func() // attaches a subscriber that waits for its turn; nil for others
+	waitedIn uint64 // the lineage that such a subscriber was told
+	token    uint64 // of the subscriber's group, when it attached
 }
 
 // Subscribe implements perdurepb.MessagesServer.
@@ -92,6 +97,9 @@ func (s *Server) Subscribe(stream perdurepb.Messages_SubscribeServer) error {
 	if err := stream.Send(&perdurepb.SubscribeResponse{Opened: opened}); err != nil {
 		return err
 	}
+	if p.await != nil {
+		s.spawn(p.await)
+	}
 	s.receive(p.out.end, func() error { return p.receive(ctx) })
 	err = converse(ctx, s.spawn, p.out, p.liveness, p.send, func() error {
 		if !meter.Of(stream.Context()).Left() {
@@ -113,7 +121,10 @@ func (p *subscribeStream) ended(why perdurepb.Reason, durable string) {
 
 func (p *subscribeStream) detach() {
 	t := p.target
-	t.hosted.group.Go(func(cluster.Now) { t.hosted.service.Detach(p.sub.ID) })
+	t.hosted.group.Go(func(cluster.Now) {
+		t.hosted.service.Withdraw(p.sub)
+		t.hosted.service.Detach(p.sub.ID)
+	})
 }
 
 // receive passes the client's frames to the group's loop, and returns why the stream

@@ -72,7 +72,7 @@ func (p *publishStream) transaction(ctx context.Context, data []byte) (*transact
 	if err := proto.Unmarshal(data[4:n], &m); err != nil {
 		return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "the head of the transaction does not decode: %v", err)
 	}
-	if parts := len(m.GetPosts()) + len(m.GetAcked()) + len(m.GetConditions()) + keysOf(&m); parts > maxParts || parts == 0 {
+	if parts := len(m.GetPosts()) + len(m.GetAcked()) + len(m.GetConditions()) + len(m.GetFences()) + keysOf(&m); parts > maxParts || parts == 0 {
 		return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "the transaction has %d batches, durables and conditions; it must have 1 to %d", parts, maxParts)
 	}
 	if why := p.server.unknown(ctx, featureDurables, p.target.cluster); why != "" {
@@ -172,6 +172,9 @@ func (p *publishStream) acked(ctx context.Context, m *perdurepb.Transaction, t *
 }
 
 func (p *publishStream) conditions(ctx context.Context, m *perdurepb.Transaction, t *transaction) error {
+	for _, f := range m.GetFences() {
+		t.head.Fences = append(t.head.Fences, &statepb.Fence{Lock: f.GetLock(), Name: f.GetName(), Token: f.GetToken()})
+	}
 	for _, c := range m.GetConditions() {
 		if c.GetDurable() != "" {
 			continue // see keys

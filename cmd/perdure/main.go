@@ -15,6 +15,7 @@ import (
 	"github.com/perdure/perdure/internal/cli/clustercmd"
 	"github.com/perdure/perdure/internal/cli/democmd"
 	"github.com/perdure/perdure/internal/cli/devcmd"
+	"github.com/perdure/perdure/internal/cli/groupcmd"
 	"github.com/perdure/perdure/internal/cli/messagecmd"
 	"github.com/perdure/perdure/internal/cli/realmcmd"
 	"github.com/perdure/perdure/internal/cli/tlscmd"
@@ -68,7 +69,7 @@ func root(p *cli.Program) *cobra.Command {
 			"  perdure sub default --durable d  # and read it",
 	})
 	root.AddCommand(
-		serverCommand(p), devcmd.Command(p), democmd.Command(p),
+		serverCommand(p), devcmd.Command(p), democmd.Command(p), groupcmd.GroupCommand(p), groupcmd.LockCommand(p),
 		realmcmd.Command(p), clustercmd.Command(p), clustercmd.StatusCommand(p), messagecmd.PubCommand(p), messagecmd.SubCommand(p), messagecmd.BrowseCommand(p),
 		messagecmd.StoreCommand(p), messagecmd.DurableCommand(p), messagecmd.MapCommand(p), messagecmd.ClientCommand(p), messagecmd.DeadLetterCommand(p), realmcmd.EndpointCommand(p), clustercmd.StateCommand(p), clustercmd.BackupCommand(p), clustercmd.RestoreCommand(p), benchcmd.Command(p), tlscmd.Command(p), usercmd.Command(p), p.VersionCommand(), p.CompletionCommand(),
 	)

@@ -56,6 +56,11 @@ var directions = map[string]map[string]direction{
 		"perdure sub orders --durable audit --ack --count 3":     {prints: "three"},
 		"perdure sub orders --durable mailing --idle-timeout 1s": {prints: "one"},
 	},
+	"docs/groups.md": {
+		"perdure sub orders --durable billing --standby --ack --count 1": {prints: "one"},
+		"perdure group show orders M1":                                   {prints: "keeps 1 unfinished message"},
+		"perdure group release orders M1":                                {prints: "released 1 message"},
+	},
 	"docs/realm.md": {
 		"perdure realm edit":           {instead: "EDITOR=true perdure realm edit --yes", why: "there is nobody to edit"},
 		"perdure realm rollback 1":     {instead: "perdure realm rollback 1 --yes", why: asks},
@@ -90,6 +95,7 @@ var preparations = map[string]func(*reader){
 var definitions = map[string]string{
 	"shop.yaml":     "README.md",
 	"durables.yaml": "docs/durables.md",
+	"groups.yaml":   "docs/groups.md",
 	"realm.yaml":    "docs/realm.md",
 	"server.yaml":   "docs/server.md",
 	"secure.yaml":   "docs/security.md",

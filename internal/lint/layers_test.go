@@ -44,7 +44,7 @@ var layers = []layer{
 
 	// One persistence service as a deterministic object: the glue between the
 	// state machine, dispatch and the replica.
-	{"server/service", of("cluster", "store", "store/statefile", "durable", "durable/dispatch", "message", "api/perdure/v1")},
+	{"server/service", of("cluster", "store", "store/statefile", "durable", "durable/dispatch", "message", "api/perdure/v1", "api/state/v1")},
 	{"server/stored", of("server/service", "cluster", "store", "durable/dispatch", "message", "api/state/v1")},
 	{"server/fault", of("cluster", "cluster/raftlog", "store", "store/statefile", "message", "server/service", "api/perdure/v1", "internal/usertext")},
 	{"server/placement", nil},
@@ -71,6 +71,8 @@ var layers = []layer{
 	{"internal/cli/clustercmd", of("internal/cli", "client", "client/backup", "realm", "store/statefile", "message/...", "internal/usertext", "internal/wholefile")},
 	{"internal/cli/messagecmd", of("internal/cli", "internal/cli/clustercmd", "client", "client/importer", "realm", "store/statefile", "message/...", "internal/outcome", "internal/usertext")},
 	{"internal/cli/devcmd", of("internal/cli", "internal/cli/clustercmd", "internal/cli/realmcmd", "client", "realm", "internal/fleet", "internal/certs", "internal/wholefile")},
+	{"internal/cli/groupcmd", of("internal/cli", "client")},
+	{"examples/...", of("client", "message", "internal/fleet")},
 	{"internal/cli/democmd", of("internal/cli", "client", "message", "internal/fleet", "internal/flights")},
 	{"internal/cli/benchcmd", of("internal/cli", "client", "bench", "realm", "internal/usertext")},
 	{"cmd/perdure", of("internal/cli/...", "server", "internal/fleet", "internal/heap")},

@@ -17,7 +17,7 @@ func rulesPage(r *realm.Rules) *statepb.CatalogRules {
 		MessageTtl: int64(r.MessageTTL), DurableTtl: int64(r.DurableTTL),
 		MessageLimit: r.MessageLimit, ByteLimit: r.ByteLimit, DiscardNewest: r.DiscardNewest,
 		MaxDeliveries: uint32(r.MaxDeliveries), DeadLetter: r.DeadLetter, DiscardFailed: r.DiscardFailed,
-		AckTimeout: int64(r.AckTimeout), Key: r.Key, KeyOrder: r.KeyOrder,
+		AckTimeout: int64(r.AckTimeout), Key: r.Key, KeyOrder: r.KeyOrder, Redelivery: uint32(r.Redelivery), GroupLease: int64(r.GroupLease),
 	}
 	for _, wait := range r.Backoff {
 		page.Backoff = append(page.Backoff, int64(wait))
@@ -31,6 +31,7 @@ func definedRules(p *statepb.CatalogRules) realm.Rules {
 		MessageLimit: p.GetMessageLimit(), ByteLimit: p.GetByteLimit(), DiscardNewest: p.GetDiscardNewest(),
 		MaxDeliveries: int(p.GetMaxDeliveries()), DeadLetter: p.GetDeadLetter(), DiscardFailed: p.GetDiscardFailed(),
 		AckTimeout: time.Duration(p.GetAckTimeout()), Key: p.GetKey(), KeyOrder: p.GetKeyOrder(),
+		Redelivery: realm.Redelivery(p.GetRedelivery()), GroupLease: time.Duration(p.GetGroupLease()),
 	}
 	for _, wait := range p.GetBackoff() {
 		r.Backoff = append(r.Backoff, time.Duration(wait))

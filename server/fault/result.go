@@ -44,6 +44,7 @@ var resultReasons = map[store.Code]perdurepb.Reason{
 	store.Detached:         perdurepb.Reason_REASON_FORCE_CLOSED,
 	store.Suspended:        perdurepb.Reason_REASON_SUSPENDED,
 	store.ReadOnly:         perdurepb.Reason_REASON_READ_ONLY,
+	store.Fenced:           perdurepb.Reason_REASON_FENCED,
 	store.NoRetention:      perdurepb.Reason_REASON_NO_RETENTION,
 	store.Loading:          perdurepb.Reason_REASON_LOADING,
 	store.NotSuspended:     perdurepb.Reason_REASON_NOT_SUSPENDED,

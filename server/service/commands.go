@@ -29,6 +29,11 @@ func (s *Service) Commands(dst [][]byte, piggyback bool, now cluster.Now) [][]by
 	}
 	from := len(dst)
 	if piggyback || s.urgent || s.ackDue != 0 && now.Mono >= s.ackDue {
+		for _, q := range s.queued {
+			dst = append(dst, q.command)
+			s.issued.push(q.issued)
+		}
+		s.queued = nil
 		for _, t := range s.waiting {
 			t.waits = false
 			dst = s.take(t, dst)
@@ -120,11 +125,16 @@ func (s *Service) Deadline() int64 {
 		return d // without a quorum nothing is handed out, even if it is due; a tick reports the next quorum
 	}
 	for _, t := range s.delayed {
-		if due := t.d.Deadline(); due != 0 {
+		if due := t.deadline(); due != 0 {
 			d = earliest(d, due+s.suspension.before)
 		}
 	}
 	return d
+}
+
+// deadline returns when the durable has something to do, in the time of dispatch; 0 is never.
+func (t *durableDispatch) deadline() int64 {
+	return earliest(t.d.Deadline(), earliest(t.until, t.owners.due))
 }
 
 func earliest(a, b int64) int64 {
@@ -144,8 +154,8 @@ func (s *Service) Settled(quorum bool, now cluster.Now) {
 		return
 	}
 	s.delayed = slices.DeleteFunc(s.delayed, func(t *durableDispatch) bool {
-		due := t.d.Deadline()
-		if due != 0 && s.Machine.Paused(t.id) {
+		due := t.deadline()
+		if due != 0 && (s.Machine.Paused(t.id) || s.outdated[t.id] > 0) {
 			due = 0 // handOut looks again when the durable is resumed
 		}
 		if due != 0 && s.clock(now) >= due {
@@ -170,12 +180,16 @@ func (s *Service) handOut(t *durableDispatch, now cluster.Now) {
 	if s.durables[t.id] != t {
 		return // the durable was deleted meanwhile
 	}
+	s.promote(t, now)
 	if s.Machine.Paused(t.id) || s.outdated[t.id] > 0 {
 		return
 	}
 	t.follow()
 	s.limitDeliveries(t)
 	s.noteFailures(t)
+	if t.owners.on {
+		s.reviseOwners(t, now)
+	}
 	s.next = t.d.Next(s.clock(now), s.next[:0])
 	if t.rules.Timeout > 0 {
 		s.overdue(t)
@@ -184,7 +198,11 @@ func (s *Service) handOut(t *durableDispatch, now cluster.Now) {
 		d := &s.next[i]
 		sub := s.subs[d.Sub]
 		sub.left -= min(d.Messages, sub.left)
-		sub.Deliver(s.delivery(t, d))
+		if t.owners.on && sub.Group != "" {
+			s.deliverOwned(t, sub, s.delivery(t, d))
+		} else {
+			sub.Deliver(s.delivery(t, d))
+		}
 	}
 	clear(s.next)
 	s.readAhead(t)
@@ -192,7 +210,7 @@ func (s *Service) handOut(t *durableDispatch, now cluster.Now) {
 		t.mark = uint64(id)
 		s.want(t, true)
 	}
-	if t.d.Deadline() != 0 && !t.delays {
+	if t.deadline() != 0 && !t.delays {
 		t.delays = true
 		s.delayed = append(s.delayed, t)
 	}

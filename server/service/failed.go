@@ -29,6 +29,7 @@ func (t *durableDispatch) follow() {
 	if src.durable.Kind() == durable.KindShared {
 		rules.Timeout = r.GetAckTimeout()
 	}
+	t.owners.lease = r.GetGroupLease()
 	if rules != t.rules {
 		t.rules = rules
 		t.d.Follow(rules)
@@ -101,14 +102,14 @@ func (s *Service) overdue(t *durableDispatch) {
 }
 
 // Leave is Detach for a subscriber that names the messages that its program has begun, in ascending
-// order. If the durable limits or delays redeliveries, only the deliveries of these fail. Other
-// durables count all deliveries, as the released version does.
+// order. If the durable limits or delays redeliveries, or the subscriber is in a group, only the
+// deliveries of these fail. Otherwise all deliveries count, as in the released version.
 func (s *Service) Leave(id uint64, begun []Range) {
 	sub := s.subs[id]
 	if sub == nil {
 		return
 	}
-	if t := s.durables[sub.Durable]; t.rules.Backoff || t.failing.most > 0 {
+	if t := s.durables[sub.Durable]; t.rules.Backoff || t.failing.most > 0 || sub.Group != "" {
 		from := message.ID(1)
 		for _, r := range begun {
 			t.d.Release(id, from, r.First-1)

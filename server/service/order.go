@@ -34,15 +34,16 @@ func orderOf(d store.Durable) (field string, ordered bool) {
 	return d.Rules().GetKey(), true
 }
 
-// order makes a new dispatch follow the order by key that the rules demand.
+// order makes a new dispatch follow the order by key and the redelivery that the rules demand.
 func (s *Service) order(t *durableDispatch) {
 	d, _ := s.Machine.Durable(t.id)
+	t.owners.on = d.Rules().GetByGroup()
 	if t.field, t.ordered = orderOf(d); t.ordered {
 		t.d.OrderByKey()
 	}
 }
 
-// reorder starts the dispatch of durables again whose order has changed with the definition.
+// reorder starts the dispatch of durables again whose order or redelivery has changed with the definition.
 func (s *Service) reorder() {
 	if s.Machine.Revision() == s.ordered {
 		return
@@ -51,8 +52,10 @@ func (s *Service) reorder() {
 	for _, id := range sorted(s.durables) {
 		t := s.durables[id]
 		if d, ok := s.Machine.Durable(id); ok {
-			if field, ordered := orderOf(d); field != t.field || ordered != t.ordered {
+			if field, ordered := orderOf(d); field != t.field || ordered != t.ordered || d.Rules().GetByGroup() != t.owners.on {
 				s.adopted(id)
+			} else if t.owners.on {
+				s.markReady(t) // the lease may have changed
 			}
 		}
 	}

@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -74,6 +75,9 @@ type Service struct {
 	publishers map[uint64]*Publisher
 	refusing   map[claim]struct{} // joining subscribers that refuse the messages of their own client
 	watchers   watchers
+	seats      map[string][]*Seat // by the name of the roster
+	queued     []queued           // for the next entry; bounded by the streams and their credit
+	assigned   []assigned         // by the entry that is being applied
 
 	wasReady []*durableDispatch  // scratch
 	next     []dispatch.Delivery // scratch
@@ -84,7 +88,7 @@ type Service struct {
 func New() *Service {
 	return &Service{
 		Machine: store.New(), durables: map[uint64]*durableDispatch{}, subs: map[uint64]*Subscription{}, claims: map[claim]uint64{}, publishers: map[uint64]*Publisher{}, refusing: map[claim]struct{}{},
-		watchers: watchers{}, outdated: map[uint64]int{},
+		watchers: watchers{}, outdated: map[uint64]int{}, seats: map[string][]*Seat{},
 	}
 }
 
@@ -97,6 +101,8 @@ type durableDispatch struct {
 	source   dispatch.Source
 	rules    dispatch.Rules // that d follows
 	subs     []uint64       // attached, ascending
+	bench
+	owners ownership
 
 	acks     []dispatch.Run // accepted, not in a command yet
 	compact  int            // length of acks at which they are merged
@@ -129,9 +135,21 @@ type issued struct {
 	released []dispatch.Run
 	held     []dispatch.Run
 	waiters  []waiter
+	then     func(store.Result) // runs when it is applied
 	upkeep   bool
 	advance  bool   // an Advance
 	outdated uint64 // the durable, if its dispatch has ended since
+}
+
+// queued is a command that waits for the next entry.
+type queued struct {
+	command []byte
+	issued
+}
+
+// enqueue issues a command at once.
+func (s *Service) enqueue(command []byte, is issued) {
+	s.queued, s.urgent = append(s.queued, queued{command, is}), true
 }
 
 // Apply implements [cluster.Machine].
@@ -165,10 +183,11 @@ func (s *Service) Apply(e cluster.Entry, out []store.Result) ([]store.Result, er
 		s.Machine.Lost()
 		s.Machine.Rewound()
 		s.Machine.Ripe()
+		s.Machine.Revised()
 		return out, nil
 	}
 	if len(e.Commands) > 0 {
-		s.applied(len(e.Commands))
+		s.applied(out[from:])
 	}
 	if replaced {
 		s.restart()
@@ -195,15 +214,19 @@ func (s *Service) Apply(e cluster.Entry, out []store.Result) ([]store.Result, er
 	for _, id := range s.Machine.Removed() {
 		s.removed(id)
 	}
+	for _, name := range slices.Compact(s.Machine.Revised()) {
+		s.revised(name)
+	}
+	s.deliverAssigned()
 	return out, nil
 }
 
 // applied tells the dispatchers that an entry with the service's own commands was
-// applied. It gets the number of all commands in the entry. The commands were issued
+// applied. It gets the results of all commands in the entry. The commands were issued
 // with that entry, so they are applied in order.
-func (s *Service) applied(commands int) {
+func (s *Service) applied(results []store.Result) {
 	upkeep := 0
-	for range s.entries.pop() {
+	for i := range s.entries.pop() {
 		is := s.issued.pop()
 		if is.upkeep {
 			upkeep++
@@ -213,6 +236,12 @@ func (s *Service) applied(commands int) {
 		}
 		if is.outdated != 0 {
 			s.caughtUp(is.outdated)
+		}
+		if is.then != nil {
+			is.then(results[i])
+		}
+		for _, w := range is.waiters {
+			w.done(w.owner, false)
 		}
 		if is.durable == nil {
 			continue
@@ -226,12 +255,9 @@ func (s *Service) applied(commands int) {
 		for _, r := range is.held {
 			is.durable.d.Recorded(r.First, r.Last)
 		}
-		for _, w := range is.waiters {
-			w.done(w.owner, false)
-		}
 		s.markReady(is.durable)
 	}
-	if commands > upkeep {
+	if len(results) > upkeep {
 		s.upkeep.entries++
 	}
 }
@@ -246,6 +272,7 @@ func (s *Service) removed(id uint64) {
 	for _, sub := range slices.Clone(t.subs) {
 		s.end(sub, perdurepb.Reason_REASON_DURABLE_DELETED)
 	}
+	t.dismiss(perdurepb.Reason_REASON_DURABLE_DELETED)
 	for _, w := range s.drop(t) {
 		w.done(w.owner, false) // the messages cannot be redelivered any more, so they count as settled
 	}
@@ -270,6 +297,7 @@ func (s *Service) adopted(id uint64) {
 	for _, w := range append(waiters, s.drop(t)...) {
 		w.done(w.owner, true)
 	}
+	t.dismiss(perdurepb.Reason_REASON_NOT_LEADER)
 	for _, id := range t.subs {
 		sub := s.subs[id]
 		delete(s.subs, id)
@@ -297,6 +325,7 @@ func (s *Service) drop(t *durableDispatch) []waiter {
 	delete(s.durables, t.id)
 	s.sought = 0
 	s.delayed = slices.DeleteFunc(s.delayed, func(o *durableDispatch) bool { return o == t })
+	s.queued = slices.DeleteFunc(s.queued, func(q queued) bool { return q.durable == t })
 	waiters := t.waiters
 	t.holds = nil
 	t.acks, t.releases, t.mark, t.detached, t.waiters = nil, nil, 0, nil, nil
@@ -326,7 +355,12 @@ func (s *Service) replay() {
 // the new leader.
 func (s *Service) Unlead() {
 	s.led, s.quorum = false, false
+	for _, q := range s.queued { // so that their waiters are told
+		s.issued.push(q.issued)
+	}
+	s.queued = nil
 	s.dismiss()
+	s.dismissSeats()
 	s.unleadSuspended()
 	s.issued, s.entries = queue[issued]{}, queue[int]{}
 	s.watchers.wakeAll()
@@ -339,8 +373,11 @@ func (s *Service) restart() {
 	s.dismiss()
 	on := s.issued.all()
 	for i := range on {
-		on[i] = issued{upkeep: on[i].upkeep, advance: on[i].advance}
+		on[i] = issued{upkeep: on[i].upkeep, advance: on[i].advance, then: on[i].then}
 	}
+	// Groups and locks continue.
+	s.queued = slices.DeleteFunc(s.queued, func(q queued) bool { return q.durable != nil })
+	s.urgent = len(s.queued) > 0
 }
 
 // dismiss ends all dispatch and all streams of clients.
@@ -351,6 +388,7 @@ func (s *Service) dismiss() {
 	}
 	for _, id := range sorted(s.durables) {
 		waiters = append(waiters, s.durables[id].waiters...)
+		s.durables[id].dismiss(perdurepb.Reason_REASON_NOT_LEADER)
 	}
 	for _, w := range waiters {
 		w.done(w.owner, true)
@@ -383,6 +421,9 @@ func (s *Service) Attach(sub *Subscription, credit dispatch.Credit) error {
 	if s.Machine.Suspended() {
 		return ErrSuspended
 	}
+	if !s.active(sub) {
+		return ErrNotActive
+	}
 	t, err := s.dispatchOf(sub.Durable)
 	if err != nil {
 		return err
@@ -403,6 +444,9 @@ func (s *Service) Attach(sub *Subscription, credit dispatch.Credit) error {
 	credit.Messages = min(credit.Messages, MaxCredit)
 	if err := t.d.Attach(sub.ID, credit); err != nil {
 		return err
+	}
+	if t.owners.on && sub.Group != "" {
+		t.d.Enrol(sub.ID, sub.Group)
 	}
 	sub.left, sub.room = credit.Messages, sub.Room
 	s.subs[sub.ID] = sub
@@ -563,8 +607,8 @@ func (s *Service) want(t *durableDispatch, urgent bool) {
 	}
 }
 
-func sorted[V any](m map[uint64]V) []uint64 {
-	ids := make([]uint64, 0, len(m))
+func sorted[K cmp.Ordered, V any](m map[K]V) []K {
+	ids := make([]K, 0, len(m))
 	for id := range m {
 		ids = append(ids, id)
 	}

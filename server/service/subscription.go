@@ -51,6 +51,8 @@ type Subscription struct {
 	Process uint64 // random, of the client process
 	Attach  uint64 // of a standard durable: the number of the attachment
 	Name    string // of the client, for status
+	Group   string // if set, it gets messages only while Member is the active one there
+	Member  uint64
 
 	// Deliver takes a delivery. The subscriber's credit bounds the unsettled
 	// deliveries.
@@ -109,7 +111,7 @@ type claim struct{ durable, process uint64 }
 // subscribes to the durable, or has claimed it.
 func (s *Service) Claim(sub *Subscription) bool {
 	c := claim{sub.Durable, sub.Process}
-	if _, taken := s.claims[c]; taken || s.Subscribed(sub.Durable, sub.Process) {
+	if id, taken := s.claims[c]; taken && id != sub.ID || s.Subscribed(sub.Durable, sub.Process) {
 		return false
 	}
 	if sub.Process != 0 {
@@ -123,6 +125,9 @@ func (s *Service) Unclaim(sub *Subscription) {
 	if c := (claim{sub.Durable, sub.Process}); s.claims[c] == sub.ID {
 		delete(s.claims, c)
 		delete(s.refusing, c)
+		if t := s.durables[sub.Durable]; t != nil {
+			s.markReady(t) // it may be the turn of a standby
+		}
 	}
 }
 

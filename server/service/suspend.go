@@ -66,7 +66,7 @@ func (s *Service) suspended(now cluster.Now) bool {
 // quiet reports whether no subscriber holds a message, and everything that subscribers
 // settled is applied.
 func (s *Service) quiet() bool {
-	if len(s.waiting) > 0 || len(s.issued.all()) > 0 {
+	if len(s.waiting)+len(s.queued) > 0 || len(s.issued.all()) > 0 {
 		return false
 	}
 	for _, t := range s.durables {

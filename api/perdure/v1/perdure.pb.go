@@ -58,6 +58,7 @@ const (
 	Reason_REASON_FORCE_CLOSED       Reason = 41 // a newer subscriber of a standard durable won
 	Reason_REASON_DURABLE_DELETED    Reason = 42
 	Reason_REASON_ALREADY_SUBSCRIBED Reason = 43 // this client already subscribes that durable
+	Reason_REASON_FENCED             Reason = 47 // the token is outdated: another client has the lock, or is the active member
 	Reason_REASON_NO_RETENTION       Reason = 44 // the store keeps only what durables want, so it has no earlier messages
 	Reason_REASON_COMPACTED          Reason = 46 // deletions after that id are forgotten: begin with all present values
 	// The cluster.
@@ -129,6 +130,7 @@ var (
 		41:  "REASON_FORCE_CLOSED",
 		42:  "REASON_DURABLE_DELETED",
 		43:  "REASON_ALREADY_SUBSCRIBED",
+		47:  "REASON_FENCED",
 		44:  "REASON_NO_RETENTION",
 		46:  "REASON_COMPACTED",
 		60:  "REASON_NOT_LEADER",
@@ -192,6 +194,7 @@ var (
 		"REASON_FORCE_CLOSED":       41,
 		"REASON_DURABLE_DELETED":    42,
 		"REASON_ALREADY_SUBSCRIBED": 43,
+		"REASON_FENCED":             47,
 		"REASON_NO_RETENTION":       44,
 		"REASON_COMPACTED":          46,
 		"REASON_NOT_LEADER":         60,
@@ -970,6 +973,7 @@ type Transaction struct {
 	Acked         []*Transaction_Acked     `protobuf:"bytes,2,rep,name=acked,proto3" json:"acked,omitempty"`
 	Conditions    []*Transaction_Condition `protobuf:"bytes,3,rep,name=conditions,proto3" json:"conditions,omitempty"`
 	Deletes       []*Transaction_Keys      `protobuf:"bytes,10,rep,name=deletes,proto3" json:"deletes,omitempty"`
+	Fences        []*Fence                 `protobuf:"bytes,11,rep,name=fences,proto3" json:"fences,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1028,6 +1032,13 @@ func (x *Transaction) GetConditions() []*Transaction_Condition {
 func (x *Transaction) GetDeletes() []*Transaction_Keys {
 	if x != nil {
 		return x.Deletes
+	}
+	return nil
+}
+
+func (x *Transaction) GetFences() []*Fence {
+	if x != nil {
+		return x.Fences
 	}
 	return nil
 }
@@ -2177,6 +2188,7 @@ type SubscribeOpen struct {
 	ResumesDurable uint64 `protobuf:"varint,21,opt,name=resumes_durable,json=resumesDurable,proto3" json:"resumes_durable,omitempty"`
 	ResumesLineage uint64 `protobuf:"fixed64,22,opt,name=resumes_lineage,json=resumesLineage,proto3" json:"resumes_lineage,omitempty"`
 	From           *From  `protobuf:"bytes,23,opt,name=from,proto3" json:"from,omitempty"` // a durable that this creates also gets earlier messages; absent: only new ones
+	Turn           *Turn  `protobuf:"bytes,24,opt,name=turn,proto3" json:"turn,omitempty"` // see SubscribeInTurn
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -2316,6 +2328,861 @@ func (x *SubscribeOpen) GetFrom() *From {
 	return nil
 }
 
+func (x *SubscribeOpen) GetTurn() *Turn {
+	if x != nil {
+		return x.Turn
+	}
+	return nil
+}
+
+// Turn makes a subscriber wait: as a standby of a standard durable, or on a shared durable until its
+// member is the active one of a group. If SubscribeOpened has waits_since, a second one ends the
+// wait. That one has only the token.
+type Turn struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Weight        uint32                 `protobuf:"varint,1,opt,name=weight,proto3" json:"weight,omitempty"` // of a standby
+	Since         int64                  `protobuf:"varint,2,opt,name=since,proto3" json:"since,omitempty"`   // waits_since of the last stream, to keep the rank
+	Group         string                 `protobuf:"bytes,3,opt,name=group,proto3" json:"group,omitempty"`
+	Member        uint64                 `protobuf:"fixed64,4,opt,name=member,proto3" json:"member,omitempty"` // as in JoinRequest
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Turn) Reset() {
+	*x = Turn{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Turn) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Turn) ProtoMessage() {}
+
+func (x *Turn) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Turn.ProtoReflect.Descriptor instead.
+func (*Turn) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *Turn) GetWeight() uint32 {
+	if x != nil {
+		return x.Weight
+	}
+	return 0
+}
+
+func (x *Turn) GetSince() int64 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
+func (x *Turn) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *Turn) GetMember() uint64 {
+	if x != nil {
+		return x.Member
+	}
+	return 0
+}
+
+// JoinRequest: the first frame has everything but leave. Later ones have at most that.
+type JoinRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Endpoint      string                 `protobuf:"bytes,1,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
+	Lock          bool                   `protobuf:"varint,2,opt,name=lock,proto3" json:"lock,omitempty"` // else a group
+	Name          string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
+	Member        uint64                 `protobuf:"fixed64,4,opt,name=member,proto3" json:"member,omitempty"`                 // random, not 0, and the same on each stream
+	Stream        uint64                 `protobuf:"varint,5,opt,name=stream,proto3" json:"stream,omitempty"`                  // rises with each stream of the member
+	Client        string                 `protobuf:"bytes,6,opt,name=client,proto3" json:"client,omitempty"`                   // its name
+	LeaseMs       uint64                 `protobuf:"varint,7,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"` // 0: the client timeout of the cluster
+	About         string                 `protobuf:"bytes,8,opt,name=about,proto3" json:"about,omitempty"`                     // groups: the member's descriptor
+	Weight        uint32                 `protobuf:"varint,9,opt,name=weight,proto3" json:"weight,omitempty"`                  // groups
+	Sticky        bool                   `protobuf:"varint,10,opt,name=sticky,proto3" json:"sticky,omitempty"`                 // groups
+	Observer      bool                   `protobuf:"varint,11,opt,name=observer,proto3" json:"observer,omitempty"`             // groups
+	Steal         bool                   `protobuf:"varint,12,opt,name=steal,proto3" json:"steal,omitempty"`                   // locks
+	NoWait        bool                   `protobuf:"varint,13,opt,name=no_wait,json=noWait,proto3" json:"no_wait,omitempty"`   // locks: CONFLICT if it has a holder
+	Resume        bool                   `protobuf:"varint,14,opt,name=resume,proto3" json:"resume,omitempty"`                 // FENCED if the client is not a member any more
+	Process       uint64                 `protobuf:"varint,16,opt,name=process,proto3" json:"process,omitempty"`               // random, of the client process
+	Leave         bool                   `protobuf:"varint,15,opt,name=leave,proto3" json:"leave,omitempty"`                   // the server ends the stream with OK when that is stored
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JoinRequest) Reset() {
+	*x = JoinRequest{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JoinRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JoinRequest) ProtoMessage() {}
+
+func (x *JoinRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
+func (*JoinRequest) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *JoinRequest) GetEndpoint() string {
+	if x != nil {
+		return x.Endpoint
+	}
+	return ""
+}
+
+func (x *JoinRequest) GetLock() bool {
+	if x != nil {
+		return x.Lock
+	}
+	return false
+}
+
+func (x *JoinRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *JoinRequest) GetMember() uint64 {
+	if x != nil {
+		return x.Member
+	}
+	return 0
+}
+
+func (x *JoinRequest) GetStream() uint64 {
+	if x != nil {
+		return x.Stream
+	}
+	return 0
+}
+
+func (x *JoinRequest) GetClient() string {
+	if x != nil {
+		return x.Client
+	}
+	return ""
+}
+
+func (x *JoinRequest) GetLeaseMs() uint64 {
+	if x != nil {
+		return x.LeaseMs
+	}
+	return 0
+}
+
+func (x *JoinRequest) GetAbout() string {
+	if x != nil {
+		return x.About
+	}
+	return ""
+}
+
+func (x *JoinRequest) GetWeight() uint32 {
+	if x != nil {
+		return x.Weight
+	}
+	return 0
+}
+
+func (x *JoinRequest) GetSticky() bool {
+	if x != nil {
+		return x.Sticky
+	}
+	return false
+}
+
+func (x *JoinRequest) GetObserver() bool {
+	if x != nil {
+		return x.Observer
+	}
+	return false
+}
+
+func (x *JoinRequest) GetSteal() bool {
+	if x != nil {
+		return x.Steal
+	}
+	return false
+}
+
+func (x *JoinRequest) GetNoWait() bool {
+	if x != nil {
+		return x.NoWait
+	}
+	return false
+}
+
+func (x *JoinRequest) GetResume() bool {
+	if x != nil {
+		return x.Resume
+	}
+	return false
+}
+
+func (x *JoinRequest) GetProcess() uint64 {
+	if x != nil {
+		return x.Process
+	}
+	return 0
+}
+
+func (x *JoinRequest) GetLeave() bool {
+	if x != nil {
+		return x.Leave
+	}
+	return false
+}
+
+type JoinResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Place         *Place                 `protobuf:"bytes,1,opt,name=place,proto3" json:"place,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JoinResponse) Reset() {
+	*x = JoinResponse{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JoinResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JoinResponse) ProtoMessage() {}
+
+func (x *JoinResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
+func (*JoinResponse) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *JoinResponse) GetPlace() *Place {
+	if x != nil {
+		return x.Place
+	}
+	return nil
+}
+
+// Place is what a client knows of its group or lock.
+type Place struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Ordinal       uint32                 `protobuf:"varint,1,opt,name=ordinal,proto3" json:"ordinal,omitempty"` // 1: it is active, or holds the lock; 0: it observes
+	Token         uint64                 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`     // with ordinal 1
+	Members       []*RosterMember        `protobuf:"bytes,3,rep,name=members,proto3" json:"members,omitempty"`  // of a group, by ordinal
+	HeartbeatMs   uint64                 `protobuf:"varint,4,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"`
+	LeaseMs       uint64                 `protobuf:"varint,5,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Place) Reset() {
+	*x = Place{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Place) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Place) ProtoMessage() {}
+
+func (x *Place) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Place.ProtoReflect.Descriptor instead.
+func (*Place) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *Place) GetOrdinal() uint32 {
+	if x != nil {
+		return x.Ordinal
+	}
+	return 0
+}
+
+func (x *Place) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+func (x *Place) GetMembers() []*RosterMember {
+	if x != nil {
+		return x.Members
+	}
+	return nil
+}
+
+func (x *Place) GetHeartbeatMs() uint64 {
+	if x != nil {
+		return x.HeartbeatMs
+	}
+	return 0
+}
+
+func (x *Place) GetLeaseMs() uint64 {
+	if x != nil {
+		return x.LeaseMs
+	}
+	return 0
+}
+
+type RosterMember struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Client        string                 `protobuf:"bytes,1,opt,name=client,proto3" json:"client,omitempty"`
+	About         string                 `protobuf:"bytes,2,opt,name=about,proto3" json:"about,omitempty"`
+	Weight        uint32                 `protobuf:"varint,3,opt,name=weight,proto3" json:"weight,omitempty"`
+	Since         int64                  `protobuf:"varint,4,opt,name=since,proto3" json:"since,omitempty"` // cluster time of joining, ns since 1970
+	LeaseMs       uint64                 `protobuf:"varint,5,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
+	Absent        bool                   `protobuf:"varint,6,opt,name=absent,proto3" json:"absent,omitempty"` // it has not reached the present leader
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RosterMember) Reset() {
+	*x = RosterMember{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RosterMember) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RosterMember) ProtoMessage() {}
+
+func (x *RosterMember) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RosterMember.ProtoReflect.Descriptor instead.
+func (*RosterMember) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *RosterMember) GetClient() string {
+	if x != nil {
+		return x.Client
+	}
+	return ""
+}
+
+func (x *RosterMember) GetAbout() string {
+	if x != nil {
+		return x.About
+	}
+	return ""
+}
+
+func (x *RosterMember) GetWeight() uint32 {
+	if x != nil {
+		return x.Weight
+	}
+	return 0
+}
+
+func (x *RosterMember) GetSince() int64 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
+func (x *RosterMember) GetLeaseMs() uint64 {
+	if x != nil {
+		return x.LeaseMs
+	}
+	return 0
+}
+
+func (x *RosterMember) GetAbsent() bool {
+	if x != nil {
+		return x.Absent
+	}
+	return false
+}
+
+// Fence is a condition of a transaction: the group or lock has this token.
+type Fence struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Lock          bool                   `protobuf:"varint,1,opt,name=lock,proto3" json:"lock,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Token         uint64                 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Fence) Reset() {
+	*x = Fence{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Fence) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Fence) ProtoMessage() {}
+
+func (x *Fence) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Fence.ProtoReflect.Descriptor instead.
+func (*Fence) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *Fence) GetLock() bool {
+	if x != nil {
+		return x.Lock
+	}
+	return false
+}
+
+func (x *Fence) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Fence) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+type ListRostersRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Endpoint      string                 `protobuf:"bytes,1,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
+	Locks         bool                   `protobuf:"varint,2,opt,name=locks,proto3" json:"locks,omitempty"` // else groups
+	From          string                 `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`    // the first name
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListRostersRequest) Reset() {
+	*x = ListRostersRequest{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListRostersRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListRostersRequest) ProtoMessage() {}
+
+func (x *ListRostersRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListRostersRequest.ProtoReflect.Descriptor instead.
+func (*ListRostersRequest) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *ListRostersRequest) GetEndpoint() string {
+	if x != nil {
+		return x.Endpoint
+	}
+	return ""
+}
+
+func (x *ListRostersRequest) GetLocks() bool {
+	if x != nil {
+		return x.Locks
+	}
+	return false
+}
+
+func (x *ListRostersRequest) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+type ListRostersResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Rosters       []*Roster              `protobuf:"bytes,1,rep,name=rosters,proto3" json:"rosters,omitempty"` // by name
+	Next          string                 `protobuf:"bytes,2,opt,name=next,proto3" json:"next,omitempty"`       // from of the next page; "": there is none
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListRostersResponse) Reset() {
+	*x = ListRostersResponse{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListRostersResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListRostersResponse) ProtoMessage() {}
+
+func (x *ListRostersResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListRostersResponse.ProtoReflect.Descriptor instead.
+func (*ListRostersResponse) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *ListRostersResponse) GetRosters() []*Roster {
+	if x != nil {
+		return x.Rosters
+	}
+	return nil
+}
+
+func (x *ListRostersResponse) GetNext() string {
+	if x != nil {
+		return x.Next
+	}
+	return ""
+}
+
+// Roster is a group or a lock.
+type Roster struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Token         uint64                 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`
+	Sticky        bool                   `protobuf:"varint,3,opt,name=sticky,proto3" json:"sticky,omitempty"`
+	Members       []*RosterMember        `protobuf:"bytes,4,rep,name=members,proto3" json:"members,omitempty"`
+	Work          []*GroupWork           `protobuf:"bytes,5,rep,name=work,proto3" json:"work,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Roster) Reset() {
+	*x = Roster{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Roster) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Roster) ProtoMessage() {}
+
+func (x *Roster) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Roster.ProtoReflect.Descriptor instead.
+func (*Roster) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *Roster) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Roster) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+func (x *Roster) GetSticky() bool {
+	if x != nil {
+		return x.Sticky
+	}
+	return false
+}
+
+func (x *Roster) GetMembers() []*RosterMember {
+	if x != nil {
+		return x.Members
+	}
+	return nil
+}
+
+func (x *Roster) GetWork() []*GroupWork {
+	if x != nil {
+		return x.Work
+	}
+	return nil
+}
+
+// GroupWork counts the unfinished messages that a durable keeps for a group.
+type GroupWork struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Store         string                 `protobuf:"bytes,1,opt,name=store,proto3" json:"store,omitempty"`
+	Durable       string                 `protobuf:"bytes,2,opt,name=durable,proto3" json:"durable,omitempty"`
+	Messages      uint64                 `protobuf:"varint,3,opt,name=messages,proto3" json:"messages,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GroupWork) Reset() {
+	*x = GroupWork{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GroupWork) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GroupWork) ProtoMessage() {}
+
+func (x *GroupWork) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GroupWork.ProtoReflect.Descriptor instead.
+func (*GroupWork) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *GroupWork) GetStore() string {
+	if x != nil {
+		return x.Store
+	}
+	return ""
+}
+
+func (x *GroupWork) GetDurable() string {
+	if x != nil {
+		return x.Durable
+	}
+	return ""
+}
+
+func (x *GroupWork) GetMessages() uint64 {
+	if x != nil {
+		return x.Messages
+	}
+	return 0
+}
+
+type ReleaseGroupRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Endpoint      string                 `protobuf:"bytes,1,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
+	Group         string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReleaseGroupRequest) Reset() {
+	*x = ReleaseGroupRequest{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReleaseGroupRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReleaseGroupRequest) ProtoMessage() {}
+
+func (x *ReleaseGroupRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReleaseGroupRequest.ProtoReflect.Descriptor instead.
+func (*ReleaseGroupRequest) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *ReleaseGroupRequest) GetEndpoint() string {
+	if x != nil {
+		return x.Endpoint
+	}
+	return ""
+}
+
+func (x *ReleaseGroupRequest) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+type ReleaseGroupResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Messages      uint64                 `protobuf:"varint,1,opt,name=messages,proto3" json:"messages,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReleaseGroupResponse) Reset() {
+	*x = ReleaseGroupResponse{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReleaseGroupResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReleaseGroupResponse) ProtoMessage() {}
+
+func (x *ReleaseGroupResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReleaseGroupResponse.ProtoReflect.Descriptor instead.
+func (*ReleaseGroupResponse) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *ReleaseGroupResponse) GetMessages() uint64 {
+	if x != nil {
+		return x.Messages
+	}
+	return 0
+}
+
 // From is a position in a store that keeps messages, see the retention of a store.
 type From struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2327,7 +3194,7 @@ type From struct {
 
 func (x *From) Reset() {
 	*x = From{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[21]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2339,7 +3206,7 @@ func (x *From) String() string {
 func (*From) ProtoMessage() {}
 
 func (x *From) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[21]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2352,7 +3219,7 @@ func (x *From) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use From.ProtoReflect.Descriptor instead.
 func (*From) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{21}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *From) GetId() uint64 {
@@ -2385,7 +3252,7 @@ type Settle struct {
 
 func (x *Settle) Reset() {
 	*x = Settle{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[22]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2397,7 +3264,7 @@ func (x *Settle) String() string {
 func (*Settle) ProtoMessage() {}
 
 func (x *Settle) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[22]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2410,7 +3277,7 @@ func (x *Settle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settle.ProtoReflect.Descriptor instead.
 func (*Settle) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{22}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Settle) GetAcks() []uint64 {
@@ -2468,7 +3335,7 @@ type Reject struct {
 
 func (x *Reject) Reset() {
 	*x = Reject{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[23]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2480,7 +3347,7 @@ func (x *Reject) String() string {
 func (*Reject) ProtoMessage() {}
 
 func (x *Reject) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[23]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2493,7 +3360,7 @@ func (x *Reject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reject.ProtoReflect.Descriptor instead.
 func (*Reject) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{23}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Reject) GetFirst() uint64 {
@@ -2529,7 +3396,7 @@ type Nack struct {
 
 func (x *Nack) Reset() {
 	*x = Nack{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[24]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2541,7 +3408,7 @@ func (x *Nack) String() string {
 func (*Nack) ProtoMessage() {}
 
 func (x *Nack) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[24]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2554,7 +3421,7 @@ func (x *Nack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Nack.ProtoReflect.Descriptor instead.
 func (*Nack) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{24}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Nack) GetFirst() uint64 {
@@ -2597,7 +3464,7 @@ type Extension struct {
 
 func (x *Extension) Reset() {
 	*x = Extension{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[25]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2609,7 +3476,7 @@ func (x *Extension) String() string {
 func (*Extension) ProtoMessage() {}
 
 func (x *Extension) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[25]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2622,7 +3489,7 @@ func (x *Extension) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Extension.ProtoReflect.Descriptor instead.
 func (*Extension) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{25}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Extension) GetFirst() uint64 {
@@ -2657,7 +3524,7 @@ type Credit struct {
 
 func (x *Credit) Reset() {
 	*x = Credit{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[26]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2669,7 +3536,7 @@ func (x *Credit) String() string {
 func (*Credit) ProtoMessage() {}
 
 func (x *Credit) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[26]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2682,7 +3549,7 @@ func (x *Credit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Credit.ProtoReflect.Descriptor instead.
 func (*Credit) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{26}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Credit) GetMessages() uint64 {
@@ -2722,7 +3589,7 @@ type SubscribeResponse struct {
 
 func (x *SubscribeResponse) Reset() {
 	*x = SubscribeResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[27]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2734,7 +3601,7 @@ func (x *SubscribeResponse) String() string {
 func (*SubscribeResponse) ProtoMessage() {}
 
 func (x *SubscribeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[27]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2747,7 +3614,7 @@ func (x *SubscribeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeResponse.ProtoReflect.Descriptor instead.
 func (*SubscribeResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{27}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SubscribeResponse) GetOpened() *SubscribeOpened {
@@ -2809,15 +3676,17 @@ type SubscribeOpened struct {
 	NoLocal        bool                   `protobuf:"varint,40,opt,name=no_local,json=noLocal,proto3" json:"no_local,omitempty"` // as asked for
 	Lineage        uint64                 `protobuf:"fixed64,13,opt,name=lineage,proto3" json:"lineage,omitempty"`               // of the durable, never 0. While it is the same, an id names the same message.
 	// Do not acknowledge deliveries of another lineage.
-	Rejects       bool   `protobuf:"varint,30,opt,name=rejects,proto3" json:"rejects,omitempty"`             // Settle.rejects is known to all servers of the cluster
-	FromId        uint64 `protobuf:"varint,20,opt,name=from_id,json=fromId,proto3" json:"from_id,omitempty"` // with created and SubscribeOpen.from: the first message that the durable may get
+	WaitsSince    int64  `protobuf:"varint,21,opt,name=waits_since,json=waitsSince,proto3" json:"waits_since,omitempty"` // not 0: the subscriber waits for its turn
+	Token         uint64 `protobuf:"varint,22,opt,name=token,proto3" json:"token,omitempty"`                             // of the group, if the subscriber is in one and does not wait
+	Rejects       bool   `protobuf:"varint,30,opt,name=rejects,proto3" json:"rejects,omitempty"`                         // Settle.rejects is known to all servers of the cluster
+	FromId        uint64 `protobuf:"varint,20,opt,name=from_id,json=fromId,proto3" json:"from_id,omitempty"`             // with created and SubscribeOpen.from: the first message that the durable may get
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SubscribeOpened) Reset() {
 	*x = SubscribeOpened{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[28]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2829,7 +3698,7 @@ func (x *SubscribeOpened) String() string {
 func (*SubscribeOpened) ProtoMessage() {}
 
 func (x *SubscribeOpened) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[28]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2842,7 +3711,7 @@ func (x *SubscribeOpened) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeOpened.ProtoReflect.Descriptor instead.
 func (*SubscribeOpened) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{28}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SubscribeOpened) GetSubscription() uint64 {
@@ -2943,6 +3812,20 @@ func (x *SubscribeOpened) GetLineage() uint64 {
 	return 0
 }
 
+func (x *SubscribeOpened) GetWaitsSince() int64 {
+	if x != nil {
+		return x.WaitsSince
+	}
+	return 0
+}
+
+func (x *SubscribeOpened) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
 func (x *SubscribeOpened) GetRejects() bool {
 	if x != nil {
 		return x.Rejects
@@ -2976,7 +3859,7 @@ type Delivery struct {
 
 func (x *Delivery) Reset() {
 	*x = Delivery{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[29]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2988,7 +3871,7 @@ func (x *Delivery) String() string {
 func (*Delivery) ProtoMessage() {}
 
 func (x *Delivery) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[29]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3001,7 +3884,7 @@ func (x *Delivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
 func (*Delivery) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{29}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Delivery) GetIds() []uint64 {
@@ -3077,7 +3960,7 @@ type Settled struct {
 
 func (x *Settled) Reset() {
 	*x = Settled{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[30]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3089,7 +3972,7 @@ func (x *Settled) String() string {
 func (*Settled) ProtoMessage() {}
 
 func (x *Settled) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[30]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3102,7 +3985,7 @@ func (x *Settled) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settled.ProtoReflect.Descriptor instead.
 func (*Settled) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{30}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Settled) GetToken() uint64 {
@@ -3141,7 +4024,7 @@ type BrowseRequest struct {
 
 func (x *BrowseRequest) Reset() {
 	*x = BrowseRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[31]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3153,7 +4036,7 @@ func (x *BrowseRequest) String() string {
 func (*BrowseRequest) ProtoMessage() {}
 
 func (x *BrowseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[31]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3166,7 +4049,7 @@ func (x *BrowseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrowseRequest.ProtoReflect.Descriptor instead.
 func (*BrowseRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{31}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *BrowseRequest) GetEndpoint() string {
@@ -3259,7 +4142,7 @@ type BrowseResponse struct {
 
 func (x *BrowseResponse) Reset() {
 	*x = BrowseResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[32]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3271,7 +4154,7 @@ func (x *BrowseResponse) String() string {
 func (*BrowseResponse) ProtoMessage() {}
 
 func (x *BrowseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[32]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3284,7 +4167,7 @@ func (x *BrowseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrowseResponse.ProtoReflect.Descriptor instead.
 func (*BrowseResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{32}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *BrowseResponse) GetOpened() *BrowseOpened {
@@ -3329,7 +4212,7 @@ type BrowseOpened struct {
 
 func (x *BrowseOpened) Reset() {
 	*x = BrowseOpened{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[33]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3341,7 +4224,7 @@ func (x *BrowseOpened) String() string {
 func (*BrowseOpened) ProtoMessage() {}
 
 func (x *BrowseOpened) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[33]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3354,7 +4237,7 @@ func (x *BrowseOpened) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrowseOpened.ProtoReflect.Descriptor instead.
 func (*BrowseOpened) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{33}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *BrowseOpened) GetServer() string {
@@ -3408,7 +4291,7 @@ type GetRealmRequest struct {
 
 func (x *GetRealmRequest) Reset() {
 	*x = GetRealmRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[34]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3420,7 +4303,7 @@ func (x *GetRealmRequest) String() string {
 func (*GetRealmRequest) ProtoMessage() {}
 
 func (x *GetRealmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[34]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3433,7 +4316,7 @@ func (x *GetRealmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRealmRequest.ProtoReflect.Descriptor instead.
 func (*GetRealmRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{34}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *GetRealmRequest) GetRevision() uint64 {
@@ -3456,7 +4339,7 @@ type GetRealmResponse struct {
 
 func (x *GetRealmResponse) Reset() {
 	*x = GetRealmResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[35]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3468,7 +4351,7 @@ func (x *GetRealmResponse) String() string {
 func (*GetRealmResponse) ProtoMessage() {}
 
 func (x *GetRealmResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[35]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3481,7 +4364,7 @@ func (x *GetRealmResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRealmResponse.ProtoReflect.Descriptor instead.
 func (*GetRealmResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{35}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *GetRealmResponse) GetRevision() uint64 {
@@ -3529,7 +4412,7 @@ type PlanRealmRequest struct {
 
 func (x *PlanRealmRequest) Reset() {
 	*x = PlanRealmRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[36]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3541,7 +4424,7 @@ func (x *PlanRealmRequest) String() string {
 func (*PlanRealmRequest) ProtoMessage() {}
 
 func (x *PlanRealmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[36]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3554,7 +4437,7 @@ func (x *PlanRealmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanRealmRequest.ProtoReflect.Descriptor instead.
 func (*PlanRealmRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{36}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *PlanRealmRequest) GetDocument() []byte {
@@ -3582,7 +4465,7 @@ type PlanRealmResponse struct {
 
 func (x *PlanRealmResponse) Reset() {
 	*x = PlanRealmResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[37]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3594,7 +4477,7 @@ func (x *PlanRealmResponse) String() string {
 func (*PlanRealmResponse) ProtoMessage() {}
 
 func (x *PlanRealmResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[37]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3607,7 +4490,7 @@ func (x *PlanRealmResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanRealmResponse.ProtoReflect.Descriptor instead.
 func (*PlanRealmResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{37}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *PlanRealmResponse) GetRevision() uint64 {
@@ -3644,7 +4527,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[38]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3656,7 +4539,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[38]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3669,7 +4552,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{38}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Change) GetPath() string {
@@ -3723,7 +4606,7 @@ type Held struct {
 
 func (x *Held) Reset() {
 	*x = Held{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[39]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3735,7 +4618,7 @@ func (x *Held) String() string {
 func (*Held) ProtoMessage() {}
 
 func (x *Held) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[39]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3748,7 +4631,7 @@ func (x *Held) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Held.ProtoReflect.Descriptor instead.
 func (*Held) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{39}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Held) GetMessages() uint64 {
@@ -3810,7 +4693,7 @@ type HeldDurable struct {
 
 func (x *HeldDurable) Reset() {
 	*x = HeldDurable{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[40]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3822,7 +4705,7 @@ func (x *HeldDurable) String() string {
 func (*HeldDurable) ProtoMessage() {}
 
 func (x *HeldDurable) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[40]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3835,7 +4718,7 @@ func (x *HeldDurable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldDurable.ProtoReflect.Descriptor instead.
 func (*HeldDurable) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{40}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *HeldDurable) GetName() string {
@@ -3867,7 +4750,7 @@ type ApplyRealmRequest struct {
 
 func (x *ApplyRealmRequest) Reset() {
 	*x = ApplyRealmRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[41]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3879,7 +4762,7 @@ func (x *ApplyRealmRequest) String() string {
 func (*ApplyRealmRequest) ProtoMessage() {}
 
 func (x *ApplyRealmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[41]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3892,7 +4775,7 @@ func (x *ApplyRealmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyRealmRequest.ProtoReflect.Descriptor instead.
 func (*ApplyRealmRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{41}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ApplyRealmRequest) GetDocument() []byte {
@@ -3955,7 +4838,7 @@ type ApplyRealmResponse struct {
 
 func (x *ApplyRealmResponse) Reset() {
 	*x = ApplyRealmResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[42]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3967,7 +4850,7 @@ func (x *ApplyRealmResponse) String() string {
 func (*ApplyRealmResponse) ProtoMessage() {}
 
 func (x *ApplyRealmResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[42]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3980,7 +4863,7 @@ func (x *ApplyRealmResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyRealmResponse.ProtoReflect.Descriptor instead.
 func (*ApplyRealmResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{42}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ApplyRealmResponse) GetRevision() uint64 {
@@ -4014,7 +4897,7 @@ type RealmHistoryRequest struct {
 
 func (x *RealmHistoryRequest) Reset() {
 	*x = RealmHistoryRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[43]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4026,7 +4909,7 @@ func (x *RealmHistoryRequest) String() string {
 func (*RealmHistoryRequest) ProtoMessage() {}
 
 func (x *RealmHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[43]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4039,7 +4922,7 @@ func (x *RealmHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RealmHistoryRequest.ProtoReflect.Descriptor instead.
 func (*RealmHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{43}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *RealmHistoryRequest) GetBefore() uint64 {
@@ -4066,7 +4949,7 @@ type RealmHistoryResponse struct {
 
 func (x *RealmHistoryResponse) Reset() {
 	*x = RealmHistoryResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[44]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4078,7 +4961,7 @@ func (x *RealmHistoryResponse) String() string {
 func (*RealmHistoryResponse) ProtoMessage() {}
 
 func (x *RealmHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[44]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4091,7 +4974,7 @@ func (x *RealmHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RealmHistoryResponse.ProtoReflect.Descriptor instead.
 func (*RealmHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{44}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *RealmHistoryResponse) GetRevisions() []*RealmRevision {
@@ -4121,7 +5004,7 @@ type RealmRevision struct {
 
 func (x *RealmRevision) Reset() {
 	*x = RealmRevision{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[45]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4133,7 +5016,7 @@ func (x *RealmRevision) String() string {
 func (*RealmRevision) ProtoMessage() {}
 
 func (x *RealmRevision) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[45]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4146,7 +5029,7 @@ func (x *RealmRevision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RealmRevision.ProtoReflect.Descriptor instead.
 func (*RealmRevision) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{45}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *RealmRevision) GetRevision() uint64 {
@@ -4195,7 +5078,7 @@ type LockRealmRequest struct {
 
 func (x *LockRealmRequest) Reset() {
 	*x = LockRealmRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[46]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4207,7 +5090,7 @@ func (x *LockRealmRequest) String() string {
 func (*LockRealmRequest) ProtoMessage() {}
 
 func (x *LockRealmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[46]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4220,7 +5103,7 @@ func (x *LockRealmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockRealmRequest.ProtoReflect.Descriptor instead.
 func (*LockRealmRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{46}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *LockRealmRequest) GetOwner() string {
@@ -4253,7 +5136,7 @@ type LockRealmResponse struct {
 
 func (x *LockRealmResponse) Reset() {
 	*x = LockRealmResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[47]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4265,7 +5148,7 @@ func (x *LockRealmResponse) String() string {
 func (*LockRealmResponse) ProtoMessage() {}
 
 func (x *LockRealmResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[47]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4278,7 +5161,7 @@ func (x *LockRealmResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockRealmResponse.ProtoReflect.Descriptor instead.
 func (*LockRealmResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{47}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *LockRealmResponse) GetLock() *RealmLock {
@@ -4299,7 +5182,7 @@ type RealmLock struct {
 
 func (x *RealmLock) Reset() {
 	*x = RealmLock{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[48]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4311,7 +5194,7 @@ func (x *RealmLock) String() string {
 func (*RealmLock) ProtoMessage() {}
 
 func (x *RealmLock) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[48]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4324,7 +5207,7 @@ func (x *RealmLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RealmLock.ProtoReflect.Descriptor instead.
 func (*RealmLock) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{48}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *RealmLock) GetOwner() string {
@@ -4358,7 +5241,7 @@ type UnlockRealmRequest struct {
 
 func (x *UnlockRealmRequest) Reset() {
 	*x = UnlockRealmRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[49]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4370,7 +5253,7 @@ func (x *UnlockRealmRequest) String() string {
 func (*UnlockRealmRequest) ProtoMessage() {}
 
 func (x *UnlockRealmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[49]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4383,7 +5266,7 @@ func (x *UnlockRealmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockRealmRequest.ProtoReflect.Descriptor instead.
 func (*UnlockRealmRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{49}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *UnlockRealmRequest) GetOwner() string {
@@ -4408,7 +5291,7 @@ type UnlockRealmResponse struct {
 
 func (x *UnlockRealmResponse) Reset() {
 	*x = UnlockRealmResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[50]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4420,7 +5303,7 @@ func (x *UnlockRealmResponse) String() string {
 func (*UnlockRealmResponse) ProtoMessage() {}
 
 func (x *UnlockRealmResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[50]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4433,7 +5316,7 @@ func (x *UnlockRealmResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockRealmResponse.ProtoReflect.Descriptor instead.
 func (*UnlockRealmResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{50}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{62}
 }
 
 type SuspendClusterRequest struct {
@@ -4445,7 +5328,7 @@ type SuspendClusterRequest struct {
 
 func (x *SuspendClusterRequest) Reset() {
 	*x = SuspendClusterRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[51]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4457,7 +5340,7 @@ func (x *SuspendClusterRequest) String() string {
 func (*SuspendClusterRequest) ProtoMessage() {}
 
 func (x *SuspendClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[51]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4470,7 +5353,7 @@ func (x *SuspendClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SuspendClusterRequest.ProtoReflect.Descriptor instead.
 func (*SuspendClusterRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{51}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *SuspendClusterRequest) GetCluster() string {
@@ -4489,7 +5372,7 @@ type SuspendClusterResponse struct {
 
 func (x *SuspendClusterResponse) Reset() {
 	*x = SuspendClusterResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[52]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4501,7 +5384,7 @@ func (x *SuspendClusterResponse) String() string {
 func (*SuspendClusterResponse) ProtoMessage() {}
 
 func (x *SuspendClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[52]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4514,7 +5397,7 @@ func (x *SuspendClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SuspendClusterResponse.ProtoReflect.Descriptor instead.
 func (*SuspendClusterResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{52}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *SuspendClusterResponse) GetRecalled() uint64 {
@@ -4533,7 +5416,7 @@ type ResumeClusterRequest struct {
 
 func (x *ResumeClusterRequest) Reset() {
 	*x = ResumeClusterRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[53]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4545,7 +5428,7 @@ func (x *ResumeClusterRequest) String() string {
 func (*ResumeClusterRequest) ProtoMessage() {}
 
 func (x *ResumeClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[53]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4558,7 +5441,7 @@ func (x *ResumeClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeClusterRequest.ProtoReflect.Descriptor instead.
 func (*ResumeClusterRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{53}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ResumeClusterRequest) GetCluster() string {
@@ -4576,7 +5459,7 @@ type ResumeClusterResponse struct {
 
 func (x *ResumeClusterResponse) Reset() {
 	*x = ResumeClusterResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[54]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4588,7 +5471,7 @@ func (x *ResumeClusterResponse) String() string {
 func (*ResumeClusterResponse) ProtoMessage() {}
 
 func (x *ResumeClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[54]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4601,7 +5484,7 @@ func (x *ResumeClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeClusterResponse.ProtoReflect.Descriptor instead.
 func (*ResumeClusterResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{54}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{66}
 }
 
 type SetReadOnlyRequest struct {
@@ -4615,7 +5498,7 @@ type SetReadOnlyRequest struct {
 
 func (x *SetReadOnlyRequest) Reset() {
 	*x = SetReadOnlyRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[55]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4627,7 +5510,7 @@ func (x *SetReadOnlyRequest) String() string {
 func (*SetReadOnlyRequest) ProtoMessage() {}
 
 func (x *SetReadOnlyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[55]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4640,7 +5523,7 @@ func (x *SetReadOnlyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReadOnlyRequest.ProtoReflect.Descriptor instead.
 func (*SetReadOnlyRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{55}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *SetReadOnlyRequest) GetCluster() string {
@@ -4674,7 +5557,7 @@ type SetReadOnlyResponse struct {
 
 func (x *SetReadOnlyResponse) Reset() {
 	*x = SetReadOnlyResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[56]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4686,7 +5569,7 @@ func (x *SetReadOnlyResponse) String() string {
 func (*SetReadOnlyResponse) ProtoMessage() {}
 
 func (x *SetReadOnlyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[56]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4699,7 +5582,7 @@ func (x *SetReadOnlyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReadOnlyResponse.ProtoReflect.Descriptor instead.
 func (*SetReadOnlyResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{56}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *SetReadOnlyResponse) GetUntil() string {
@@ -4726,7 +5609,7 @@ type LeadClusterRequest struct {
 
 func (x *LeadClusterRequest) Reset() {
 	*x = LeadClusterRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[57]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4738,7 +5621,7 @@ func (x *LeadClusterRequest) String() string {
 func (*LeadClusterRequest) ProtoMessage() {}
 
 func (x *LeadClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[57]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4751,7 +5634,7 @@ func (x *LeadClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeadClusterRequest.ProtoReflect.Descriptor instead.
 func (*LeadClusterRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{57}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *LeadClusterRequest) GetCluster() string {
@@ -4778,7 +5661,7 @@ type LeadClusterResponse struct {
 
 func (x *LeadClusterResponse) Reset() {
 	*x = LeadClusterResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[58]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4790,7 +5673,7 @@ func (x *LeadClusterResponse) String() string {
 func (*LeadClusterResponse) ProtoMessage() {}
 
 func (x *LeadClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[58]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4803,7 +5686,7 @@ func (x *LeadClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeadClusterResponse.ProtoReflect.Descriptor instead.
 func (*LeadClusterResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{58}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *LeadClusterResponse) GetServer() string {
@@ -4834,7 +5717,7 @@ type SaveClusterRequest struct {
 
 func (x *SaveClusterRequest) Reset() {
 	*x = SaveClusterRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[59]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4846,7 +5729,7 @@ func (x *SaveClusterRequest) String() string {
 func (*SaveClusterRequest) ProtoMessage() {}
 
 func (x *SaveClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[59]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4859,7 +5742,7 @@ func (x *SaveClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveClusterRequest.ProtoReflect.Descriptor instead.
 func (*SaveClusterRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{59}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *SaveClusterRequest) GetCluster() string {
@@ -4916,7 +5799,7 @@ type SaveClusterResponse struct {
 
 func (x *SaveClusterResponse) Reset() {
 	*x = SaveClusterResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[60]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4928,7 +5811,7 @@ func (x *SaveClusterResponse) String() string {
 func (*SaveClusterResponse) ProtoMessage() {}
 
 func (x *SaveClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[60]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4941,7 +5824,7 @@ func (x *SaveClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveClusterResponse.ProtoReflect.Descriptor instead.
 func (*SaveClusterResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{60}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *SaveClusterResponse) GetProgress() *StateProgress {
@@ -4977,7 +5860,7 @@ type StateProgress struct {
 
 func (x *StateProgress) Reset() {
 	*x = StateProgress{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[61]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4989,7 +5872,7 @@ func (x *StateProgress) String() string {
 func (*StateProgress) ProtoMessage() {}
 
 func (x *StateProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[61]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5002,7 +5885,7 @@ func (x *StateProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateProgress.ProtoReflect.Descriptor instead.
 func (*StateProgress) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{61}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *StateProgress) GetBytes() uint64 {
@@ -5040,7 +5923,7 @@ type StateSaved struct {
 
 func (x *StateSaved) Reset() {
 	*x = StateSaved{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[62]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5052,7 +5935,7 @@ func (x *StateSaved) String() string {
 func (*StateSaved) ProtoMessage() {}
 
 func (x *StateSaved) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[62]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5065,7 +5948,7 @@ func (x *StateSaved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateSaved.ProtoReflect.Descriptor instead.
 func (*StateSaved) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{62}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *StateSaved) GetServer() string {
@@ -5122,7 +6005,7 @@ type LoadClusterRequest struct {
 
 func (x *LoadClusterRequest) Reset() {
 	*x = LoadClusterRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[63]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5134,7 +6017,7 @@ func (x *LoadClusterRequest) String() string {
 func (*LoadClusterRequest) ProtoMessage() {}
 
 func (x *LoadClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[63]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5147,7 +6030,7 @@ func (x *LoadClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadClusterRequest.ProtoReflect.Descriptor instead.
 func (*LoadClusterRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{63}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *LoadClusterRequest) GetOpen() *LoadOpen {
@@ -5185,7 +6068,7 @@ type LoadOpen struct {
 
 func (x *LoadOpen) Reset() {
 	*x = LoadOpen{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[64]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5197,7 +6080,7 @@ func (x *LoadOpen) String() string {
 func (*LoadOpen) ProtoMessage() {}
 
 func (x *LoadOpen) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[64]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5210,7 +6093,7 @@ func (x *LoadOpen) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadOpen.ProtoReflect.Descriptor instead.
 func (*LoadOpen) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{64}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *LoadOpen) GetCluster() string {
@@ -5267,7 +6150,7 @@ type LoadClusterResponse struct {
 
 func (x *LoadClusterResponse) Reset() {
 	*x = LoadClusterResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[65]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5279,7 +6162,7 @@ func (x *LoadClusterResponse) String() string {
 func (*LoadClusterResponse) ProtoMessage() {}
 
 func (x *LoadClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[65]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5292,7 +6175,7 @@ func (x *LoadClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadClusterResponse.ProtoReflect.Descriptor instead.
 func (*LoadClusterResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{65}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *LoadClusterResponse) GetProgress() *StateProgress {
@@ -5326,7 +6209,7 @@ type LoadVerified struct {
 
 func (x *LoadVerified) Reset() {
 	*x = LoadVerified{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[66]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5338,7 +6221,7 @@ func (x *LoadVerified) String() string {
 func (*LoadVerified) ProtoMessage() {}
 
 func (x *LoadVerified) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[66]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5351,7 +6234,7 @@ func (x *LoadVerified) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadVerified.ProtoReflect.Descriptor instead.
 func (*LoadVerified) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{66}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *LoadVerified) GetLoad() uint64 {
@@ -5382,7 +6265,7 @@ type StateLoaded struct {
 
 func (x *StateLoaded) Reset() {
 	*x = StateLoaded{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[67]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5394,7 +6277,7 @@ func (x *StateLoaded) String() string {
 func (*StateLoaded) ProtoMessage() {}
 
 func (x *StateLoaded) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[67]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5407,7 +6290,7 @@ func (x *StateLoaded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateLoaded.ProtoReflect.Descriptor instead.
 func (*StateLoaded) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{67}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *StateLoaded) GetStateHash() string {
@@ -5465,7 +6348,7 @@ type StoreLoaded struct {
 
 func (x *StoreLoaded) Reset() {
 	*x = StoreLoaded{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[68]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5477,7 +6360,7 @@ func (x *StoreLoaded) String() string {
 func (*StoreLoaded) ProtoMessage() {}
 
 func (x *StoreLoaded) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[68]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5490,7 +6373,7 @@ func (x *StoreLoaded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreLoaded.ProtoReflect.Descriptor instead.
 func (*StoreLoaded) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{68}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *StoreLoaded) GetName() string {
@@ -5537,7 +6420,7 @@ type ReadStateRequest struct {
 
 func (x *ReadStateRequest) Reset() {
 	*x = ReadStateRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[69]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5549,7 +6432,7 @@ func (x *ReadStateRequest) String() string {
 func (*ReadStateRequest) ProtoMessage() {}
 
 func (x *ReadStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[69]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5562,7 +6445,7 @@ func (x *ReadStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadStateRequest.ProtoReflect.Descriptor instead.
 func (*ReadStateRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{69}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *ReadStateRequest) GetName() string {
@@ -5581,7 +6464,7 @@ type ReadStateResponse struct {
 
 func (x *ReadStateResponse) Reset() {
 	*x = ReadStateResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[70]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5593,7 +6476,7 @@ func (x *ReadStateResponse) String() string {
 func (*ReadStateResponse) ProtoMessage() {}
 
 func (x *ReadStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[70]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5606,7 +6489,7 @@ func (x *ReadStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadStateResponse.ProtoReflect.Descriptor instead.
 func (*ReadStateResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{70}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *ReadStateResponse) GetChunk() []byte {
@@ -5625,7 +6508,7 @@ type MarkLoadedRequest struct {
 
 func (x *MarkLoadedRequest) Reset() {
 	*x = MarkLoadedRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[71]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5637,7 +6520,7 @@ func (x *MarkLoadedRequest) String() string {
 func (*MarkLoadedRequest) ProtoMessage() {}
 
 func (x *MarkLoadedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[71]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5650,7 +6533,7 @@ func (x *MarkLoadedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkLoadedRequest.ProtoReflect.Descriptor instead.
 func (*MarkLoadedRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{71}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *MarkLoadedRequest) GetName() string {
@@ -5669,7 +6552,7 @@ type MarkLoadedResponse struct {
 
 func (x *MarkLoadedResponse) Reset() {
 	*x = MarkLoadedResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[72]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5681,7 +6564,7 @@ func (x *MarkLoadedResponse) String() string {
 func (*MarkLoadedResponse) ProtoMessage() {}
 
 func (x *MarkLoadedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[72]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5694,7 +6577,7 @@ func (x *MarkLoadedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkLoadedResponse.ProtoReflect.Descriptor instead.
 func (*MarkLoadedResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{72}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *MarkLoadedResponse) GetName() string {
@@ -5713,7 +6596,7 @@ type DiscardStateRequest struct {
 
 func (x *DiscardStateRequest) Reset() {
 	*x = DiscardStateRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[73]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5725,7 +6608,7 @@ func (x *DiscardStateRequest) String() string {
 func (*DiscardStateRequest) ProtoMessage() {}
 
 func (x *DiscardStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[73]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5738,7 +6621,7 @@ func (x *DiscardStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardStateRequest.ProtoReflect.Descriptor instead.
 func (*DiscardStateRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{73}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *DiscardStateRequest) GetName() string {
@@ -5756,7 +6639,7 @@ type DiscardStateResponse struct {
 
 func (x *DiscardStateResponse) Reset() {
 	*x = DiscardStateResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[74]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5768,7 +6651,7 @@ func (x *DiscardStateResponse) String() string {
 func (*DiscardStateResponse) ProtoMessage() {}
 
 func (x *DiscardStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[74]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5781,7 +6664,7 @@ func (x *DiscardStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardStateResponse.ProtoReflect.Descriptor instead.
 func (*DiscardStateResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{74}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{86}
 }
 
 type ForceQuorumRequest struct {
@@ -5795,7 +6678,7 @@ type ForceQuorumRequest struct {
 
 func (x *ForceQuorumRequest) Reset() {
 	*x = ForceQuorumRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[75]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5807,7 +6690,7 @@ func (x *ForceQuorumRequest) String() string {
 func (*ForceQuorumRequest) ProtoMessage() {}
 
 func (x *ForceQuorumRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[75]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5820,7 +6703,7 @@ func (x *ForceQuorumRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceQuorumRequest.ProtoReflect.Descriptor instead.
 func (*ForceQuorumRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{75}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *ForceQuorumRequest) GetCluster() string {
@@ -5855,7 +6738,7 @@ type ForceQuorumResponse struct {
 
 func (x *ForceQuorumResponse) Reset() {
 	*x = ForceQuorumResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[76]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5867,7 +6750,7 @@ func (x *ForceQuorumResponse) String() string {
 func (*ForceQuorumResponse) ProtoMessage() {}
 
 func (x *ForceQuorumResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[76]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5880,7 +6763,7 @@ func (x *ForceQuorumResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceQuorumResponse.ProtoReflect.Descriptor instead.
 func (*ForceQuorumResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{76}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *ForceQuorumResponse) GetMembers() []*QuorumMember {
@@ -5917,7 +6800,7 @@ type QuorumMember struct {
 
 func (x *QuorumMember) Reset() {
 	*x = QuorumMember{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[77]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5929,7 +6812,7 @@ func (x *QuorumMember) String() string {
 func (*QuorumMember) ProtoMessage() {}
 
 func (x *QuorumMember) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[77]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5942,7 +6825,7 @@ func (x *QuorumMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuorumMember.ProtoReflect.Descriptor instead.
 func (*QuorumMember) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{77}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *QuorumMember) GetName() string {
@@ -5990,7 +6873,7 @@ type ListStoresRequest struct {
 
 func (x *ListStoresRequest) Reset() {
 	*x = ListStoresRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[78]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6002,7 +6885,7 @@ func (x *ListStoresRequest) String() string {
 func (*ListStoresRequest) ProtoMessage() {}
 
 func (x *ListStoresRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[78]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6015,7 +6898,7 @@ func (x *ListStoresRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStoresRequest.ProtoReflect.Descriptor instead.
 func (*ListStoresRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{78}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *ListStoresRequest) GetCluster() string {
@@ -6042,7 +6925,7 @@ type ListStoresResponse struct {
 
 func (x *ListStoresResponse) Reset() {
 	*x = ListStoresResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[79]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6054,7 +6937,7 @@ func (x *ListStoresResponse) String() string {
 func (*ListStoresResponse) ProtoMessage() {}
 
 func (x *ListStoresResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[79]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6067,7 +6950,7 @@ func (x *ListStoresResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStoresResponse.ProtoReflect.Descriptor instead.
 func (*ListStoresResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{79}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *ListStoresResponse) GetClusters() []string {
@@ -6108,7 +6991,7 @@ type StoreInfo struct {
 
 func (x *StoreInfo) Reset() {
 	*x = StoreInfo{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[80]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6120,7 +7003,7 @@ func (x *StoreInfo) String() string {
 func (*StoreInfo) ProtoMessage() {}
 
 func (x *StoreInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[80]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6133,7 +7016,7 @@ func (x *StoreInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreInfo.ProtoReflect.Descriptor instead.
 func (*StoreInfo) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{80}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *StoreInfo) GetCluster() string {
@@ -6262,7 +7145,7 @@ type ListDurablesRequest struct {
 
 func (x *ListDurablesRequest) Reset() {
 	*x = ListDurablesRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[81]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6274,7 +7157,7 @@ func (x *ListDurablesRequest) String() string {
 func (*ListDurablesRequest) ProtoMessage() {}
 
 func (x *ListDurablesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[81]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6287,7 +7170,7 @@ func (x *ListDurablesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDurablesRequest.ProtoReflect.Descriptor instead.
 func (*ListDurablesRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{81}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *ListDurablesRequest) GetCluster() string {
@@ -6343,7 +7226,7 @@ type ListDurablesResponse struct {
 
 func (x *ListDurablesResponse) Reset() {
 	*x = ListDurablesResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[82]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6355,7 +7238,7 @@ func (x *ListDurablesResponse) String() string {
 func (*ListDurablesResponse) ProtoMessage() {}
 
 func (x *ListDurablesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[82]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6368,7 +7251,7 @@ func (x *ListDurablesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDurablesResponse.ProtoReflect.Descriptor instead.
 func (*ListDurablesResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{82}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *ListDurablesResponse) GetDurables() []*DurableInfo {
@@ -6421,7 +7304,7 @@ type DurableInfo struct {
 
 func (x *DurableInfo) Reset() {
 	*x = DurableInfo{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[83]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6433,7 +7316,7 @@ func (x *DurableInfo) String() string {
 func (*DurableInfo) ProtoMessage() {}
 
 func (x *DurableInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[83]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6446,7 +7329,7 @@ func (x *DurableInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DurableInfo.ProtoReflect.Descriptor instead.
 func (*DurableInfo) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{83}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *DurableInfo) GetCluster() string {
@@ -6600,7 +7483,7 @@ type SubscriberInfo struct {
 
 func (x *SubscriberInfo) Reset() {
 	*x = SubscriberInfo{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[84]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6612,7 +7495,7 @@ func (x *SubscriberInfo) String() string {
 func (*SubscriberInfo) ProtoMessage() {}
 
 func (x *SubscriberInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[84]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6625,7 +7508,7 @@ func (x *SubscriberInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscriberInfo.ProtoReflect.Descriptor instead.
 func (*SubscriberInfo) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{84}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *SubscriberInfo) GetProcess() uint64 {
@@ -6660,7 +7543,7 @@ type DeleteDurableRequest struct {
 
 func (x *DeleteDurableRequest) Reset() {
 	*x = DeleteDurableRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[85]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6672,7 +7555,7 @@ func (x *DeleteDurableRequest) String() string {
 func (*DeleteDurableRequest) ProtoMessage() {}
 
 func (x *DeleteDurableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[85]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6685,7 +7568,7 @@ func (x *DeleteDurableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteDurableRequest.ProtoReflect.Descriptor instead.
 func (*DeleteDurableRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{85}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *DeleteDurableRequest) GetCluster() string {
@@ -6717,7 +7600,7 @@ type DeleteDurableResponse struct {
 
 func (x *DeleteDurableResponse) Reset() {
 	*x = DeleteDurableResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[86]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6729,7 +7612,7 @@ func (x *DeleteDurableResponse) String() string {
 func (*DeleteDurableResponse) ProtoMessage() {}
 
 func (x *DeleteDurableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[86]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6742,7 +7625,7 @@ func (x *DeleteDurableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteDurableResponse.ProtoReflect.Descriptor instead.
 func (*DeleteDurableResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{86}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{98}
 }
 
 type PurgeRequest struct {
@@ -6757,7 +7640,7 @@ type PurgeRequest struct {
 
 func (x *PurgeRequest) Reset() {
 	*x = PurgeRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[87]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6769,7 +7652,7 @@ func (x *PurgeRequest) String() string {
 func (*PurgeRequest) ProtoMessage() {}
 
 func (x *PurgeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[87]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6782,7 +7665,7 @@ func (x *PurgeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeRequest.ProtoReflect.Descriptor instead.
 func (*PurgeRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{87}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *PurgeRequest) GetCluster() string {
@@ -6822,7 +7705,7 @@ type PurgeResponse struct {
 
 func (x *PurgeResponse) Reset() {
 	*x = PurgeResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[88]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6834,7 +7717,7 @@ func (x *PurgeResponse) String() string {
 func (*PurgeResponse) ProtoMessage() {}
 
 func (x *PurgeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[88]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6847,7 +7730,7 @@ func (x *PurgeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeResponse.ProtoReflect.Descriptor instead.
 func (*PurgeResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{88}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *PurgeResponse) GetMessages() uint64 {
@@ -6869,7 +7752,7 @@ type PauseDurableRequest struct {
 
 func (x *PauseDurableRequest) Reset() {
 	*x = PauseDurableRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[89]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6881,7 +7764,7 @@ func (x *PauseDurableRequest) String() string {
 func (*PauseDurableRequest) ProtoMessage() {}
 
 func (x *PauseDurableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[89]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6894,7 +7777,7 @@ func (x *PauseDurableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseDurableRequest.ProtoReflect.Descriptor instead.
 func (*PauseDurableRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{89}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *PauseDurableRequest) GetCluster() string {
@@ -6933,7 +7816,7 @@ type PauseDurableResponse struct {
 
 func (x *PauseDurableResponse) Reset() {
 	*x = PauseDurableResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[90]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6945,7 +7828,7 @@ func (x *PauseDurableResponse) String() string {
 func (*PauseDurableResponse) ProtoMessage() {}
 
 func (x *PauseDurableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[90]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6958,7 +7841,7 @@ func (x *PauseDurableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseDurableResponse.ProtoReflect.Descriptor instead.
 func (*PauseDurableResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{90}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{102}
 }
 
 type RewindDurableRequest struct {
@@ -6973,7 +7856,7 @@ type RewindDurableRequest struct {
 
 func (x *RewindDurableRequest) Reset() {
 	*x = RewindDurableRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[91]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6985,7 +7868,7 @@ func (x *RewindDurableRequest) String() string {
 func (*RewindDurableRequest) ProtoMessage() {}
 
 func (x *RewindDurableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[91]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6998,7 +7881,7 @@ func (x *RewindDurableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RewindDurableRequest.ProtoReflect.Descriptor instead.
 func (*RewindDurableRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{91}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *RewindDurableRequest) GetCluster() string {
@@ -7038,7 +7921,7 @@ type RewindDurableResponse struct {
 
 func (x *RewindDurableResponse) Reset() {
 	*x = RewindDurableResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[92]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7050,7 +7933,7 @@ func (x *RewindDurableResponse) String() string {
 func (*RewindDurableResponse) ProtoMessage() {}
 
 func (x *RewindDurableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[92]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7063,7 +7946,7 @@ func (x *RewindDurableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RewindDurableResponse.ProtoReflect.Descriptor instead.
 func (*RewindDurableResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{92}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *RewindDurableResponse) GetFromId() uint64 {
@@ -7086,7 +7969,7 @@ type UnsubscribeRequest struct {
 
 func (x *UnsubscribeRequest) Reset() {
 	*x = UnsubscribeRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[93]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7098,7 +7981,7 @@ func (x *UnsubscribeRequest) String() string {
 func (*UnsubscribeRequest) ProtoMessage() {}
 
 func (x *UnsubscribeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[93]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7111,7 +7994,7 @@ func (x *UnsubscribeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsubscribeRequest.ProtoReflect.Descriptor instead.
 func (*UnsubscribeRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{93}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *UnsubscribeRequest) GetEndpoint() string {
@@ -7157,7 +8040,7 @@ type UnsubscribeResponse struct {
 
 func (x *UnsubscribeResponse) Reset() {
 	*x = UnsubscribeResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[94]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7169,7 +8052,7 @@ func (x *UnsubscribeResponse) String() string {
 func (*UnsubscribeResponse) ProtoMessage() {}
 
 func (x *UnsubscribeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[94]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7182,7 +8065,7 @@ func (x *UnsubscribeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsubscribeResponse.ProtoReflect.Descriptor instead.
 func (*UnsubscribeResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{94}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{106}
 }
 
 type EnsureEndpointRequest struct {
@@ -7202,7 +8085,7 @@ type EnsureEndpointRequest struct {
 
 func (x *EnsureEndpointRequest) Reset() {
 	*x = EnsureEndpointRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[95]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7214,7 +8097,7 @@ func (x *EnsureEndpointRequest) String() string {
 func (*EnsureEndpointRequest) ProtoMessage() {}
 
 func (x *EnsureEndpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[95]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7227,7 +8110,7 @@ func (x *EnsureEndpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnsureEndpointRequest.ProtoReflect.Descriptor instead.
 func (*EnsureEndpointRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{95}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *EnsureEndpointRequest) GetName() string {
@@ -7304,7 +8187,7 @@ type EnsureEndpointResponse struct {
 
 func (x *EnsureEndpointResponse) Reset() {
 	*x = EnsureEndpointResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[96]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7316,7 +8199,7 @@ func (x *EnsureEndpointResponse) String() string {
 func (*EnsureEndpointResponse) ProtoMessage() {}
 
 func (x *EnsureEndpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[96]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7329,7 +8212,7 @@ func (x *EnsureEndpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnsureEndpointResponse.ProtoReflect.Descriptor instead.
 func (*EnsureEndpointResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{96}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *EnsureEndpointResponse) GetRevision() uint64 {
@@ -7361,7 +8244,7 @@ type ListClientsRequest struct {
 
 func (x *ListClientsRequest) Reset() {
 	*x = ListClientsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[97]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7373,7 +8256,7 @@ func (x *ListClientsRequest) String() string {
 func (*ListClientsRequest) ProtoMessage() {}
 
 func (x *ListClientsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[97]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7386,7 +8269,7 @@ func (x *ListClientsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListClientsRequest.ProtoReflect.Descriptor instead.
 func (*ListClientsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{97}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{109}
 }
 
 type ListClientsResponse struct {
@@ -7400,7 +8283,7 @@ type ListClientsResponse struct {
 
 func (x *ListClientsResponse) Reset() {
 	*x = ListClientsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[98]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7412,7 +8295,7 @@ func (x *ListClientsResponse) String() string {
 func (*ListClientsResponse) ProtoMessage() {}
 
 func (x *ListClientsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[98]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7425,7 +8308,7 @@ func (x *ListClientsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListClientsResponse.ProtoReflect.Descriptor instead.
 func (*ListClientsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{98}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *ListClientsResponse) GetServer() string {
@@ -7463,7 +8346,7 @@ type ClientInfo struct {
 
 func (x *ClientInfo) Reset() {
 	*x = ClientInfo{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[99]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7475,7 +8358,7 @@ func (x *ClientInfo) String() string {
 func (*ClientInfo) ProtoMessage() {}
 
 func (x *ClientInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[99]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7488,7 +8371,7 @@ func (x *ClientInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientInfo.ProtoReflect.Descriptor instead.
 func (*ClientInfo) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{99}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *ClientInfo) GetProcess() uint64 {
@@ -7547,7 +8430,7 @@ type ClientStream struct {
 
 func (x *ClientStream) Reset() {
 	*x = ClientStream{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[100]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7559,7 +8442,7 @@ func (x *ClientStream) String() string {
 func (*ClientStream) ProtoMessage() {}
 
 func (x *ClientStream) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[100]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7572,7 +8455,7 @@ func (x *ClientStream) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientStream.ProtoReflect.Descriptor instead.
 func (*ClientStream) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{100}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *ClientStream) GetWhat() string {
@@ -7627,7 +8510,7 @@ type DisconnectClientRequest struct {
 
 func (x *DisconnectClientRequest) Reset() {
 	*x = DisconnectClientRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[101]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7639,7 +8522,7 @@ func (x *DisconnectClientRequest) String() string {
 func (*DisconnectClientRequest) ProtoMessage() {}
 
 func (x *DisconnectClientRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[101]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7652,7 +8535,7 @@ func (x *DisconnectClientRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectClientRequest.ProtoReflect.Descriptor instead.
 func (*DisconnectClientRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{101}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *DisconnectClientRequest) GetClient() string {
@@ -7678,7 +8561,7 @@ type DisconnectClientResponse struct {
 
 func (x *DisconnectClientResponse) Reset() {
 	*x = DisconnectClientResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[102]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7690,7 +8573,7 @@ func (x *DisconnectClientResponse) String() string {
 func (*DisconnectClientResponse) ProtoMessage() {}
 
 func (x *DisconnectClientResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[102]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7703,7 +8586,7 @@ func (x *DisconnectClientResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectClientResponse.ProtoReflect.Descriptor instead.
 func (*DisconnectClientResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{102}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *DisconnectClientResponse) GetStreams() uint64 {
@@ -7721,7 +8604,7 @@ type CoreServersRequest struct {
 
 func (x *CoreServersRequest) Reset() {
 	*x = CoreServersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[103]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7733,7 +8616,7 @@ func (x *CoreServersRequest) String() string {
 func (*CoreServersRequest) ProtoMessage() {}
 
 func (x *CoreServersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[103]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7746,7 +8629,7 @@ func (x *CoreServersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoreServersRequest.ProtoReflect.Descriptor instead.
 func (*CoreServersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{103}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{115}
 }
 
 type CoreServersResponse struct {
@@ -7760,7 +8643,7 @@ type CoreServersResponse struct {
 
 func (x *CoreServersResponse) Reset() {
 	*x = CoreServersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[104]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7772,7 +8655,7 @@ func (x *CoreServersResponse) String() string {
 func (*CoreServersResponse) ProtoMessage() {}
 
 func (x *CoreServersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[104]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7785,7 +8668,7 @@ func (x *CoreServersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoreServersResponse.ProtoReflect.Descriptor instead.
 func (*CoreServersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{104}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *CoreServersResponse) GetRevision() uint64 {
@@ -7821,7 +8704,7 @@ type CoreServer struct {
 
 func (x *CoreServer) Reset() {
 	*x = CoreServer{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[105]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7833,7 +8716,7 @@ func (x *CoreServer) String() string {
 func (*CoreServer) ProtoMessage() {}
 
 func (x *CoreServer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[105]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7846,7 +8729,7 @@ func (x *CoreServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoreServer.ProtoReflect.Descriptor instead.
 func (*CoreServer) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{105}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *CoreServer) GetName() string {
@@ -7888,7 +8771,7 @@ type ChangeCoreServersRequest struct {
 
 func (x *ChangeCoreServersRequest) Reset() {
 	*x = ChangeCoreServersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[106]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7900,7 +8783,7 @@ func (x *ChangeCoreServersRequest) String() string {
 func (*ChangeCoreServersRequest) ProtoMessage() {}
 
 func (x *ChangeCoreServersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[106]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7913,7 +8796,7 @@ func (x *ChangeCoreServersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeCoreServersRequest.ProtoReflect.Descriptor instead.
 func (*ChangeCoreServersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{106}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *ChangeCoreServersRequest) GetServers() []string {
@@ -7946,7 +8829,7 @@ type ChangeCoreServersResponse struct {
 
 func (x *ChangeCoreServersResponse) Reset() {
 	*x = ChangeCoreServersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[107]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7958,7 +8841,7 @@ func (x *ChangeCoreServersResponse) String() string {
 func (*ChangeCoreServersResponse) ProtoMessage() {}
 
 func (x *ChangeCoreServersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[107]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7971,7 +8854,7 @@ func (x *ChangeCoreServersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeCoreServersResponse.ProtoReflect.Descriptor instead.
 func (*ChangeCoreServersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{107}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *ChangeCoreServersResponse) GetRevision() uint64 {
@@ -7993,7 +8876,7 @@ type PutUserRequest struct {
 
 func (x *PutUserRequest) Reset() {
 	*x = PutUserRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[108]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8005,7 +8888,7 @@ func (x *PutUserRequest) String() string {
 func (*PutUserRequest) ProtoMessage() {}
 
 func (x *PutUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[108]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8018,7 +8901,7 @@ func (x *PutUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutUserRequest.ProtoReflect.Descriptor instead.
 func (*PutUserRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{108}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *PutUserRequest) GetName() string {
@@ -8058,7 +8941,7 @@ type PutUserResponse struct {
 
 func (x *PutUserResponse) Reset() {
 	*x = PutUserResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[109]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8070,7 +8953,7 @@ func (x *PutUserResponse) String() string {
 func (*PutUserResponse) ProtoMessage() {}
 
 func (x *PutUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[109]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8083,7 +8966,7 @@ func (x *PutUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutUserResponse.ProtoReflect.Descriptor instead.
 func (*PutUserResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{109}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *PutUserResponse) GetDefined() bool {
@@ -8102,7 +8985,7 @@ type RemoveUserRequest struct {
 
 func (x *RemoveUserRequest) Reset() {
 	*x = RemoveUserRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[110]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8114,7 +8997,7 @@ func (x *RemoveUserRequest) String() string {
 func (*RemoveUserRequest) ProtoMessage() {}
 
 func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[110]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8127,7 +9010,7 @@ func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserRequest.ProtoReflect.Descriptor instead.
 func (*RemoveUserRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{110}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *RemoveUserRequest) GetName() string {
@@ -8145,7 +9028,7 @@ type RemoveUserResponse struct {
 
 func (x *RemoveUserResponse) Reset() {
 	*x = RemoveUserResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[111]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8157,7 +9040,7 @@ func (x *RemoveUserResponse) String() string {
 func (*RemoveUserResponse) ProtoMessage() {}
 
 func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[111]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8170,7 +9053,7 @@ func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserResponse.ProtoReflect.Descriptor instead.
 func (*RemoveUserResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{111}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{123}
 }
 
 type ListUsersRequest struct {
@@ -8181,7 +9064,7 @@ type ListUsersRequest struct {
 
 func (x *ListUsersRequest) Reset() {
 	*x = ListUsersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[112]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8193,7 +9076,7 @@ func (x *ListUsersRequest) String() string {
 func (*ListUsersRequest) ProtoMessage() {}
 
 func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[112]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8206,7 +9089,7 @@ func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersRequest.ProtoReflect.Descriptor instead.
 func (*ListUsersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{112}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{124}
 }
 
 type ListUsersResponse struct {
@@ -8219,7 +9102,7 @@ type ListUsersResponse struct {
 
 func (x *ListUsersResponse) Reset() {
 	*x = ListUsersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[113]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8231,7 +9114,7 @@ func (x *ListUsersResponse) String() string {
 func (*ListUsersResponse) ProtoMessage() {}
 
 func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[113]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8244,7 +9127,7 @@ func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersResponse.ProtoReflect.Descriptor instead.
 func (*ListUsersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{113}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *ListUsersResponse) GetUsers() []*User {
@@ -8272,7 +9155,7 @@ type User struct {
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[114]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8284,7 +9167,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[114]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8297,7 +9180,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{114}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *User) GetName() string {
@@ -8329,7 +9212,7 @@ type ExportUsersRequest struct {
 
 func (x *ExportUsersRequest) Reset() {
 	*x = ExportUsersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[115]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8341,7 +9224,7 @@ func (x *ExportUsersRequest) String() string {
 func (*ExportUsersRequest) ProtoMessage() {}
 
 func (x *ExportUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[115]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8354,7 +9237,7 @@ func (x *ExportUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportUsersRequest.ProtoReflect.Descriptor instead.
 func (*ExportUsersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{115}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{127}
 }
 
 type ExportUsersResponse struct {
@@ -8366,7 +9249,7 @@ type ExportUsersResponse struct {
 
 func (x *ExportUsersResponse) Reset() {
 	*x = ExportUsersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[116]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8378,7 +9261,7 @@ func (x *ExportUsersResponse) String() string {
 func (*ExportUsersResponse) ProtoMessage() {}
 
 func (x *ExportUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[116]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8391,7 +9274,7 @@ func (x *ExportUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportUsersResponse.ProtoReflect.Descriptor instead.
 func (*ExportUsersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{116}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *ExportUsersResponse) GetUsers() []*UserHash {
@@ -8411,7 +9294,7 @@ type UserHash struct {
 
 func (x *UserHash) Reset() {
 	*x = UserHash{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[117]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8423,7 +9306,7 @@ func (x *UserHash) String() string {
 func (*UserHash) ProtoMessage() {}
 
 func (x *UserHash) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[117]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8436,7 +9319,7 @@ func (x *UserHash) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserHash.ProtoReflect.Descriptor instead.
 func (*UserHash) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{117}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *UserHash) GetName() string {
@@ -8462,7 +9345,7 @@ type StopServerRequest struct {
 
 func (x *StopServerRequest) Reset() {
 	*x = StopServerRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[118]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8474,7 +9357,7 @@ func (x *StopServerRequest) String() string {
 func (*StopServerRequest) ProtoMessage() {}
 
 func (x *StopServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[118]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8487,7 +9370,7 @@ func (x *StopServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopServerRequest.ProtoReflect.Descriptor instead.
 func (*StopServerRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{118}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *StopServerRequest) GetServer() string {
@@ -8505,7 +9388,7 @@ type StopServerResponse struct {
 
 func (x *StopServerResponse) Reset() {
 	*x = StopServerResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[119]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8517,7 +9400,7 @@ func (x *StopServerResponse) String() string {
 func (*StopServerResponse) ProtoMessage() {}
 
 func (x *StopServerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[119]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8530,7 +9413,7 @@ func (x *StopServerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopServerResponse.ProtoReflect.Descriptor instead.
 func (*StopServerResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{119}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{131}
 }
 
 type StatusRequest struct {
@@ -8542,7 +9425,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[120]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8554,7 +9437,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[120]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8567,7 +9450,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{120}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *StatusRequest) GetProcessOnly() bool {
@@ -8594,7 +9477,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[121]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8606,7 +9489,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[121]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8619,7 +9502,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{121}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *StatusResponse) GetRealm() string {
@@ -8696,7 +9579,7 @@ type ReadOnly struct {
 
 func (x *ReadOnly) Reset() {
 	*x = ReadOnly{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[122]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8708,7 +9591,7 @@ func (x *ReadOnly) String() string {
 func (*ReadOnly) ProtoMessage() {}
 
 func (x *ReadOnly) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[122]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8721,7 +9604,7 @@ func (x *ReadOnly) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOnly.ProtoReflect.Descriptor instead.
 func (*ReadOnly) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{122}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *ReadOnly) GetUntil() string {
@@ -8754,7 +9637,7 @@ type ProcessStatus struct {
 
 func (x *ProcessStatus) Reset() {
 	*x = ProcessStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[123]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8766,7 +9649,7 @@ func (x *ProcessStatus) String() string {
 func (*ProcessStatus) ProtoMessage() {}
 
 func (x *ProcessStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[123]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8779,7 +9662,7 @@ func (x *ProcessStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessStatus.ProtoReflect.Descriptor instead.
 func (*ProcessStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{123}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *ProcessStatus) GetIncarnation() uint64 {
@@ -8848,7 +9731,7 @@ type ServerStatus struct {
 
 func (x *ServerStatus) Reset() {
 	*x = ServerStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[124]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8860,7 +9743,7 @@ func (x *ServerStatus) String() string {
 func (*ServerStatus) ProtoMessage() {}
 
 func (x *ServerStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[124]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8873,7 +9756,7 @@ func (x *ServerStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServerStatus.ProtoReflect.Descriptor instead.
 func (*ServerStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{124}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *ServerStatus) GetId() uint64 {
@@ -8962,7 +9845,7 @@ type ClusterStatus struct {
 
 func (x *ClusterStatus) Reset() {
 	*x = ClusterStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[125]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8974,7 +9857,7 @@ func (x *ClusterStatus) String() string {
 func (*ClusterStatus) ProtoMessage() {}
 
 func (x *ClusterStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[125]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8987,7 +9870,7 @@ func (x *ClusterStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatus.ProtoReflect.Descriptor instead.
 func (*ClusterStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{125}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *ClusterStatus) GetId() uint64 {
@@ -9107,7 +9990,7 @@ type OldState struct {
 
 func (x *OldState) Reset() {
 	*x = OldState{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[126]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9119,7 +10002,7 @@ func (x *OldState) String() string {
 func (*OldState) ProtoMessage() {}
 
 func (x *OldState) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[126]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9132,7 +10015,7 @@ func (x *OldState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OldState.ProtoReflect.Descriptor instead.
 func (*OldState) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{126}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *OldState) GetFile() string {
@@ -9185,7 +10068,7 @@ type ServiceStatus struct {
 
 func (x *ServiceStatus) Reset() {
 	*x = ServiceStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[127]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9197,7 +10080,7 @@ func (x *ServiceStatus) String() string {
 func (*ServiceStatus) ProtoMessage() {}
 
 func (x *ServiceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[127]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9210,7 +10093,7 @@ func (x *ServiceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceStatus.ProtoReflect.Descriptor instead.
 func (*ServiceStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{127}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *ServiceStatus) GetName() string {
@@ -9327,7 +10210,7 @@ type StoreStatus struct {
 
 func (x *StoreStatus) Reset() {
 	*x = StoreStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[128]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9339,7 +10222,7 @@ func (x *StoreStatus) String() string {
 func (*StoreStatus) ProtoMessage() {}
 
 func (x *StoreStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[128]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9352,7 +10235,7 @@ func (x *StoreStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreStatus.ProtoReflect.Descriptor instead.
 func (*StoreStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{128}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *StoreStatus) GetName() string {
@@ -9426,7 +10309,7 @@ type LetterFilter struct {
 
 func (x *LetterFilter) Reset() {
 	*x = LetterFilter{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[129]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9438,7 +10321,7 @@ func (x *LetterFilter) String() string {
 func (*LetterFilter) ProtoMessage() {}
 
 func (x *LetterFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[129]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9451,7 +10334,7 @@ func (x *LetterFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LetterFilter.ProtoReflect.Descriptor instead.
 func (*LetterFilter) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{129}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *LetterFilter) GetStore() string {
@@ -9508,7 +10391,7 @@ type DeadLettersRequest struct {
 
 func (x *DeadLettersRequest) Reset() {
 	*x = DeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[130]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9520,7 +10403,7 @@ func (x *DeadLettersRequest) String() string {
 func (*DeadLettersRequest) ProtoMessage() {}
 
 func (x *DeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[130]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9533,7 +10416,7 @@ func (x *DeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*DeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{130}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *DeadLettersRequest) GetStore() string {
@@ -9576,7 +10459,7 @@ type DeadLettersResponse struct {
 
 func (x *DeadLettersResponse) Reset() {
 	*x = DeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[131]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9588,7 +10471,7 @@ func (x *DeadLettersResponse) String() string {
 func (*DeadLettersResponse) ProtoMessage() {}
 
 func (x *DeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[131]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9601,7 +10484,7 @@ func (x *DeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*DeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{131}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *DeadLettersResponse) GetLetters() []*DeadLetter {
@@ -9650,7 +10533,7 @@ type DeadLetter struct {
 
 func (x *DeadLetter) Reset() {
 	*x = DeadLetter{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[132]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9662,7 +10545,7 @@ func (x *DeadLetter) String() string {
 func (*DeadLetter) ProtoMessage() {}
 
 func (x *DeadLetter) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[132]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9675,7 +10558,7 @@ func (x *DeadLetter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetter.ProtoReflect.Descriptor instead.
 func (*DeadLetter) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{132}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *DeadLetter) GetId() uint64 {
@@ -9759,7 +10642,7 @@ type RedriveDeadLettersRequest struct {
 
 func (x *RedriveDeadLettersRequest) Reset() {
 	*x = RedriveDeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[133]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9771,7 +10654,7 @@ func (x *RedriveDeadLettersRequest) String() string {
 func (*RedriveDeadLettersRequest) ProtoMessage() {}
 
 func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[133]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9784,7 +10667,7 @@ func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{133}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *RedriveDeadLettersRequest) GetStore() string {
@@ -9820,7 +10703,7 @@ type RedriveDeadLettersResponse struct {
 
 func (x *RedriveDeadLettersResponse) Reset() {
 	*x = RedriveDeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[134]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9832,7 +10715,7 @@ func (x *RedriveDeadLettersResponse) String() string {
 func (*RedriveDeadLettersResponse) ProtoMessage() {}
 
 func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[134]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9845,7 +10728,7 @@ func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{134}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *RedriveDeadLettersResponse) GetLetters() uint64 {
@@ -9888,7 +10771,7 @@ type LostOrigin struct {
 
 func (x *LostOrigin) Reset() {
 	*x = LostOrigin{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[135]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9900,7 +10783,7 @@ func (x *LostOrigin) String() string {
 func (*LostOrigin) ProtoMessage() {}
 
 func (x *LostOrigin) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[135]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9913,7 +10796,7 @@ func (x *LostOrigin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostOrigin.ProtoReflect.Descriptor instead.
 func (*LostOrigin) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{135}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *LostOrigin) GetStore() string {
@@ -9947,7 +10830,7 @@ type PurgeDeadLettersRequest struct {
 
 func (x *PurgeDeadLettersRequest) Reset() {
 	*x = PurgeDeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[136]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9959,7 +10842,7 @@ func (x *PurgeDeadLettersRequest) String() string {
 func (*PurgeDeadLettersRequest) ProtoMessage() {}
 
 func (x *PurgeDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[136]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9972,7 +10855,7 @@ func (x *PurgeDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*PurgeDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{136}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *PurgeDeadLettersRequest) GetStore() string {
@@ -10000,7 +10883,7 @@ type PurgeDeadLettersResponse struct {
 
 func (x *PurgeDeadLettersResponse) Reset() {
 	*x = PurgeDeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[137]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10012,7 +10895,7 @@ func (x *PurgeDeadLettersResponse) String() string {
 func (*PurgeDeadLettersResponse) ProtoMessage() {}
 
 func (x *PurgeDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[137]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10025,7 +10908,7 @@ func (x *PurgeDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*PurgeDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{137}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *PurgeDeadLettersResponse) GetLetters() uint64 {
@@ -10070,7 +10953,7 @@ type DurableStatus struct {
 
 func (x *DurableStatus) Reset() {
 	*x = DurableStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10082,7 +10965,7 @@ func (x *DurableStatus) String() string {
 func (*DurableStatus) ProtoMessage() {}
 
 func (x *DurableStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10095,7 +10978,7 @@ func (x *DurableStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DurableStatus.ProtoReflect.Descriptor instead.
 func (*DurableStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{138}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *DurableStatus) GetName() string {
@@ -10201,7 +11084,7 @@ type Transaction_Post struct {
 
 func (x *Transaction_Post) Reset() {
 	*x = Transaction_Post{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10213,7 +11096,7 @@ func (x *Transaction_Post) String() string {
 func (*Transaction_Post) ProtoMessage() {}
 
 func (x *Transaction_Post) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10263,7 +11146,7 @@ type Transaction_Acked struct {
 
 func (x *Transaction_Acked) Reset() {
 	*x = Transaction_Acked{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10275,7 +11158,7 @@ func (x *Transaction_Acked) String() string {
 func (*Transaction_Acked) ProtoMessage() {}
 
 func (x *Transaction_Acked) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10331,7 +11214,7 @@ type Transaction_Keys struct {
 
 func (x *Transaction_Keys) Reset() {
 	*x = Transaction_Keys{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10343,7 +11226,7 @@ func (x *Transaction_Keys) String() string {
 func (*Transaction_Keys) ProtoMessage() {}
 
 func (x *Transaction_Keys) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10393,7 +11276,7 @@ type Transaction_Condition struct {
 
 func (x *Transaction_Condition) Reset() {
 	*x = Transaction_Condition{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10405,7 +11288,7 @@ func (x *Transaction_Condition) String() string {
 func (*Transaction_Condition) ProtoMessage() {}
 
 func (x *Transaction_Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10513,7 +11396,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\aattempt\x18\x03 \x01(\rR\aattempt\x12\x1c\n" +
 	"\theartbeat\x18\x04 \x01(\bR\theartbeat\x12 \n" +
 	"\vtransaction\x18\x05 \x01(\bR\vtransaction\x12\x14\n" +
-	"\x05batch\x18\x0f \x01(\fR\x05batch\"\xfb\x04\n" +
+	"\x05batch\x18\x0f \x01(\fR\x05batch\"\xa6\x05\n" +
 	"\vTransaction\x122\n" +
 	"\x05posts\x18\x01 \x03(\v2\x1c.perdure.v1.Transaction.PostR\x05posts\x123\n" +
 	"\x05acked\x18\x02 \x03(\v2\x1d.perdure.v1.Transaction.AckedR\x05acked\x12A\n" +
@@ -10521,7 +11404,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"conditions\x18\x03 \x03(\v2!.perdure.v1.Transaction.ConditionR\n" +
 	"conditions\x126\n" +
 	"\adeletes\x18\n" +
-	" \x03(\v2\x1c.perdure.v1.Transaction.KeysR\adeletes\x1aR\n" +
+	" \x03(\v2\x1c.perdure.v1.Transaction.KeysR\adeletes\x12)\n" +
+	"\x06fences\x18\v \x03(\v2\x11.perdure.v1.FenceR\x06fences\x1aR\n" +
 	"\x04Post\x12\x1a\n" +
 	"\bendpoint\x18\x01 \x01(\tR\bendpoint\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\rR\x05bytes\x12\x18\n" +
@@ -10651,7 +11535,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x06opened\x18\x01 \x01(\v2\x16.perdure.v1.KeysOpenedR\x06opened\x12.\n" +
 	"\x06values\x18\x02 \x03(\v2\x16.perdure.v1.KeyedValueR\x06values\x12\x17\n" +
 	"\anext_id\x18\x03 \x01(\x04R\x06nextId\x12\x18\n" +
-	"\apresent\x18\x04 \x01(\bR\apresent\"\x82\x04\n" +
+	"\apresent\x18\x04 \x01(\bR\apresent\"\xa8\x04\n" +
 	"\rSubscribeOpen\x12\x1a\n" +
 	"\bendpoint\x18\x01 \x01(\tR\bendpoint\x12\x18\n" +
 	"\adurable\x18\x02 \x01(\tR\adurable\x12\x1e\n" +
@@ -10670,7 +11554,72 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"must_exist\x18\x14 \x01(\bR\tmustExist\x12'\n" +
 	"\x0fresumes_durable\x18\x15 \x01(\x04R\x0eresumesDurable\x12'\n" +
 	"\x0fresumes_lineage\x18\x16 \x01(\x06R\x0eresumesLineage\x12$\n" +
-	"\x04from\x18\x17 \x01(\v2\x10.perdure.v1.FromR\x04from\"*\n" +
+	"\x04from\x18\x17 \x01(\v2\x10.perdure.v1.FromR\x04from\x12$\n" +
+	"\x04turn\x18\x18 \x01(\v2\x10.perdure.v1.TurnR\x04turn\"b\n" +
+	"\x04Turn\x12\x16\n" +
+	"\x06weight\x18\x01 \x01(\rR\x06weight\x12\x14\n" +
+	"\x05since\x18\x02 \x01(\x03R\x05since\x12\x14\n" +
+	"\x05group\x18\x03 \x01(\tR\x05group\x12\x16\n" +
+	"\x06member\x18\x04 \x01(\x06R\x06member\"\x8d\x03\n" +
+	"\vJoinRequest\x12\x1a\n" +
+	"\bendpoint\x18\x01 \x01(\tR\bendpoint\x12\x12\n" +
+	"\x04lock\x18\x02 \x01(\bR\x04lock\x12\x12\n" +
+	"\x04name\x18\x03 \x01(\tR\x04name\x12\x16\n" +
+	"\x06member\x18\x04 \x01(\x06R\x06member\x12\x16\n" +
+	"\x06stream\x18\x05 \x01(\x04R\x06stream\x12\x16\n" +
+	"\x06client\x18\x06 \x01(\tR\x06client\x12\x19\n" +
+	"\blease_ms\x18\a \x01(\x04R\aleaseMs\x12\x14\n" +
+	"\x05about\x18\b \x01(\tR\x05about\x12\x16\n" +
+	"\x06weight\x18\t \x01(\rR\x06weight\x12\x16\n" +
+	"\x06sticky\x18\n" +
+	" \x01(\bR\x06sticky\x12\x1a\n" +
+	"\bobserver\x18\v \x01(\bR\bobserver\x12\x14\n" +
+	"\x05steal\x18\f \x01(\bR\x05steal\x12\x17\n" +
+	"\ano_wait\x18\r \x01(\bR\x06noWait\x12\x16\n" +
+	"\x06resume\x18\x0e \x01(\bR\x06resume\x12\x18\n" +
+	"\aprocess\x18\x10 \x01(\x04R\aprocess\x12\x14\n" +
+	"\x05leave\x18\x0f \x01(\bR\x05leave\"7\n" +
+	"\fJoinResponse\x12'\n" +
+	"\x05place\x18\x01 \x01(\v2\x11.perdure.v1.PlaceR\x05place\"\xa9\x01\n" +
+	"\x05Place\x12\x18\n" +
+	"\aordinal\x18\x01 \x01(\rR\aordinal\x12\x14\n" +
+	"\x05token\x18\x02 \x01(\x04R\x05token\x122\n" +
+	"\amembers\x18\x03 \x03(\v2\x18.perdure.v1.RosterMemberR\amembers\x12!\n" +
+	"\fheartbeat_ms\x18\x04 \x01(\x04R\vheartbeatMs\x12\x19\n" +
+	"\blease_ms\x18\x05 \x01(\x04R\aleaseMs\"\x9d\x01\n" +
+	"\fRosterMember\x12\x16\n" +
+	"\x06client\x18\x01 \x01(\tR\x06client\x12\x14\n" +
+	"\x05about\x18\x02 \x01(\tR\x05about\x12\x16\n" +
+	"\x06weight\x18\x03 \x01(\rR\x06weight\x12\x14\n" +
+	"\x05since\x18\x04 \x01(\x03R\x05since\x12\x19\n" +
+	"\blease_ms\x18\x05 \x01(\x04R\aleaseMs\x12\x16\n" +
+	"\x06absent\x18\x06 \x01(\bR\x06absent\"E\n" +
+	"\x05Fence\x12\x12\n" +
+	"\x04lock\x18\x01 \x01(\bR\x04lock\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
+	"\x05token\x18\x03 \x01(\x04R\x05token\"Z\n" +
+	"\x12ListRostersRequest\x12\x1a\n" +
+	"\bendpoint\x18\x01 \x01(\tR\bendpoint\x12\x14\n" +
+	"\x05locks\x18\x02 \x01(\bR\x05locks\x12\x12\n" +
+	"\x04from\x18\x03 \x01(\tR\x04from\"W\n" +
+	"\x13ListRostersResponse\x12,\n" +
+	"\arosters\x18\x01 \x03(\v2\x12.perdure.v1.RosterR\arosters\x12\x12\n" +
+	"\x04next\x18\x02 \x01(\tR\x04next\"\xa9\x01\n" +
+	"\x06Roster\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x16\n" +
+	"\x06sticky\x18\x03 \x01(\bR\x06sticky\x122\n" +
+	"\amembers\x18\x04 \x03(\v2\x18.perdure.v1.RosterMemberR\amembers\x12)\n" +
+	"\x04work\x18\x05 \x03(\v2\x15.perdure.v1.GroupWorkR\x04work\"W\n" +
+	"\tGroupWork\x12\x14\n" +
+	"\x05store\x18\x01 \x01(\tR\x05store\x12\x18\n" +
+	"\adurable\x18\x02 \x01(\tR\adurable\x12\x1a\n" +
+	"\bmessages\x18\x03 \x01(\x04R\bmessages\"G\n" +
+	"\x13ReleaseGroupRequest\x12\x1a\n" +
+	"\bendpoint\x18\x01 \x01(\tR\bendpoint\x12\x14\n" +
+	"\x05group\x18\x02 \x01(\tR\x05group\"2\n" +
+	"\x14ReleaseGroupResponse\x12\x1a\n" +
+	"\bmessages\x18\x01 \x01(\x04R\bmessages\"*\n" +
 	"\x04From\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x03R\x04time\"\xd1\x01\n" +
@@ -10706,7 +11655,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\theartbeat\x18\x03 \x01(\bR\theartbeat\x12'\n" +
 	"\x05error\x18\x04 \x01(\v2\x11.perdure.v1.ErrorR\x05error\x120\n" +
 	"\bdelivery\x18\x05 \x01(\v2\x14.perdure.v1.DeliveryR\bdelivery\x12\x14\n" +
-	"\x05batch\x18\x0f \x01(\fR\x05batch\"\xe8\x03\n" +
+	"\x05batch\x18\x0f \x01(\fR\x05batch\"\x9f\x04\n" +
 	"\x0fSubscribeOpened\x12\"\n" +
 	"\fsubscription\x18\x01 \x01(\x04R\fsubscription\x12\x1d\n" +
 	"\n" +
@@ -10724,7 +11673,10 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\acreated\x18\v \x01(\bR\acreated\x12\x14\n" +
 	"\x05store\x18\f \x01(\tR\x05store\x12\x19\n" +
 	"\bno_local\x18( \x01(\bR\anoLocal\x12\x18\n" +
-	"\alineage\x18\r \x01(\x06R\alineage\x12\x18\n" +
+	"\alineage\x18\r \x01(\x06R\alineage\x12\x1f\n" +
+	"\vwaits_since\x18\x15 \x01(\x03R\n" +
+	"waitsSince\x12\x14\n" +
+	"\x05token\x18\x16 \x01(\x04R\x05token\x12\x18\n" +
 	"\arejects\x18\x1e \x01(\bR\arejects\x12\x17\n" +
 	"\afrom_id\x18\x14 \x01(\x04R\x06fromId\"\xf8\x01\n" +
 	"\bDelivery\x12\x10\n" +
@@ -11289,7 +12241,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x14nonpersistent_missed\x18( \x01(\x04R\x13nonpersistentMissed\x1a:\n" +
 	"\fDroppedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01*\x98\f\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01*\xab\f\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17REASON_INVALID_ARGUMENT\x10\x01\x12\x1b\n" +
@@ -11317,7 +12269,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x10REASON_NOT_OWNER\x10(\x12\x17\n" +
 	"\x13REASON_FORCE_CLOSED\x10)\x12\x1a\n" +
 	"\x16REASON_DURABLE_DELETED\x10*\x12\x1d\n" +
-	"\x19REASON_ALREADY_SUBSCRIBED\x10+\x12\x17\n" +
+	"\x19REASON_ALREADY_SUBSCRIBED\x10+\x12\x11\n" +
+	"\rREASON_FENCED\x10/\x12\x17\n" +
 	"\x13REASON_NO_RETENTION\x10,\x12\x14\n" +
 	"\x10REASON_COMPACTED\x10.\x12\x15\n" +
 	"\x11REASON_NOT_LEADER\x10<\x12\x14\n" +
@@ -11364,20 +12317,24 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\rKIND_STANDARD\x10\x01\x12\x0f\n" +
 	"\vKIND_SHARED\x10\x02\x12\x13\n" +
 	"\x0fKIND_LAST_VALUE\x10\x03\x12\f\n" +
-	"\bKIND_MAP\x10\x042\xb7\x03\n" +
+	"\bKIND_MAP\x10\x042\xca\x04\n" +
 	"\bMessages\x12B\n" +
 	"\aResolve\x12\x1a.perdure.v1.ResolveRequest\x1a\x1b.perdure.v1.ResolveResponse\x12F\n" +
 	"\aPublish\x12\x1a.perdure.v1.PublishRequest\x1a\x1b.perdure.v1.PublishResponse(\x010\x01\x12L\n" +
-	"\tSubscribe\x12\x1c.perdure.v1.SubscribeRequest\x1a\x1d.perdure.v1.SubscribeResponse(\x010\x01\x12A\n" +
+	"\tSubscribe\x12\x1c.perdure.v1.SubscribeRequest\x1a\x1d.perdure.v1.SubscribeResponse(\x010\x01\x12R\n" +
+	"\x0fSubscribeInTurn\x12\x1c.perdure.v1.SubscribeRequest\x1a\x1d.perdure.v1.SubscribeResponse(\x010\x01\x12=\n" +
+	"\x04Join\x12\x17.perdure.v1.JoinRequest\x1a\x18.perdure.v1.JoinResponse(\x010\x01\x12A\n" +
 	"\x06Browse\x12\x19.perdure.v1.BrowseRequest\x1a\x1a.perdure.v1.BrowseResponse0\x01\x12B\n" +
 	"\aGetKeys\x12\x1a.perdure.v1.GetKeysRequest\x1a\x1b.perdure.v1.GetKeysResponse\x12J\n" +
-	"\tWatchKeys\x12\x1c.perdure.v1.WatchKeysRequest\x1a\x1d.perdure.v1.WatchKeysResponse0\x012\xd4\x18\n" +
+	"\tWatchKeys\x12\x1c.perdure.v1.WatchKeysRequest\x1a\x1d.perdure.v1.WatchKeysResponse0\x012\xf7\x19\n" +
 	"\x05Admin\x12E\n" +
 	"\bGetRealm\x12\x1b.perdure.v1.GetRealmRequest\x1a\x1c.perdure.v1.GetRealmResponse\x12H\n" +
 	"\tPlanRealm\x12\x1c.perdure.v1.PlanRealmRequest\x1a\x1d.perdure.v1.PlanRealmResponse\x12K\n" +
 	"\n" +
 	"ApplyRealm\x12\x1d.perdure.v1.ApplyRealmRequest\x1a\x1e.perdure.v1.ApplyRealmResponse\x12R\n" +
-	"\x11ApplyRealmKeeping\x12\x1d.perdure.v1.ApplyRealmRequest\x1a\x1e.perdure.v1.ApplyRealmResponse\x12Q\n" +
+	"\x11ApplyRealmKeeping\x12\x1d.perdure.v1.ApplyRealmRequest\x1a\x1e.perdure.v1.ApplyRealmResponse\x12N\n" +
+	"\vListRosters\x12\x1e.perdure.v1.ListRostersRequest\x1a\x1f.perdure.v1.ListRostersResponse\x12Q\n" +
+	"\fReleaseGroup\x12\x1f.perdure.v1.ReleaseGroupRequest\x1a .perdure.v1.ReleaseGroupResponse\x12Q\n" +
 	"\fRealmHistory\x12\x1f.perdure.v1.RealmHistoryRequest\x1a .perdure.v1.RealmHistoryResponse\x12H\n" +
 	"\tLockRealm\x12\x1c.perdure.v1.LockRealmRequest\x1a\x1d.perdure.v1.LockRealmResponse\x12N\n" +
 	"\vUnlockRealm\x12\x1e.perdure.v1.UnlockRealmRequest\x1a\x1f.perdure.v1.UnlockRealmResponse\x12W\n" +
@@ -11431,7 +12388,7 @@ func file_api_perdure_v1_perdure_proto_rawDescGZIP() []byte {
 }
 
 var file_api_perdure_v1_perdure_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_api_perdure_v1_perdure_proto_msgTypes = make([]protoimpl.MessageInfo, 146)
+var file_api_perdure_v1_perdure_proto_msgTypes = make([]protoimpl.MessageInfo, 158)
 var file_api_perdure_v1_perdure_proto_goTypes = []any{
 	(Reason)(0),                        // 0: perdure.v1.Reason
 	(Durability)(0),                    // 1: perdure.v1.Durability
@@ -11457,317 +12414,344 @@ var file_api_perdure_v1_perdure_proto_goTypes = []any{
 	(*WatchKeysRequest)(nil),           // 21: perdure.v1.WatchKeysRequest
 	(*WatchKeysResponse)(nil),          // 22: perdure.v1.WatchKeysResponse
 	(*SubscribeOpen)(nil),              // 23: perdure.v1.SubscribeOpen
-	(*From)(nil),                       // 24: perdure.v1.From
-	(*Settle)(nil),                     // 25: perdure.v1.Settle
-	(*Reject)(nil),                     // 26: perdure.v1.Reject
-	(*Nack)(nil),                       // 27: perdure.v1.Nack
-	(*Extension)(nil),                  // 28: perdure.v1.Extension
-	(*Credit)(nil),                     // 29: perdure.v1.Credit
-	(*SubscribeResponse)(nil),          // 30: perdure.v1.SubscribeResponse
-	(*SubscribeOpened)(nil),            // 31: perdure.v1.SubscribeOpened
-	(*Delivery)(nil),                   // 32: perdure.v1.Delivery
-	(*Settled)(nil),                    // 33: perdure.v1.Settled
-	(*BrowseRequest)(nil),              // 34: perdure.v1.BrowseRequest
-	(*BrowseResponse)(nil),             // 35: perdure.v1.BrowseResponse
-	(*BrowseOpened)(nil),               // 36: perdure.v1.BrowseOpened
-	(*GetRealmRequest)(nil),            // 37: perdure.v1.GetRealmRequest
-	(*GetRealmResponse)(nil),           // 38: perdure.v1.GetRealmResponse
-	(*PlanRealmRequest)(nil),           // 39: perdure.v1.PlanRealmRequest
-	(*PlanRealmResponse)(nil),          // 40: perdure.v1.PlanRealmResponse
-	(*Change)(nil),                     // 41: perdure.v1.Change
-	(*Held)(nil),                       // 42: perdure.v1.Held
-	(*HeldDurable)(nil),                // 43: perdure.v1.HeldDurable
-	(*ApplyRealmRequest)(nil),          // 44: perdure.v1.ApplyRealmRequest
-	(*ApplyRealmResponse)(nil),         // 45: perdure.v1.ApplyRealmResponse
-	(*RealmHistoryRequest)(nil),        // 46: perdure.v1.RealmHistoryRequest
-	(*RealmHistoryResponse)(nil),       // 47: perdure.v1.RealmHistoryResponse
-	(*RealmRevision)(nil),              // 48: perdure.v1.RealmRevision
-	(*LockRealmRequest)(nil),           // 49: perdure.v1.LockRealmRequest
-	(*LockRealmResponse)(nil),          // 50: perdure.v1.LockRealmResponse
-	(*RealmLock)(nil),                  // 51: perdure.v1.RealmLock
-	(*UnlockRealmRequest)(nil),         // 52: perdure.v1.UnlockRealmRequest
-	(*UnlockRealmResponse)(nil),        // 53: perdure.v1.UnlockRealmResponse
-	(*SuspendClusterRequest)(nil),      // 54: perdure.v1.SuspendClusterRequest
-	(*SuspendClusterResponse)(nil),     // 55: perdure.v1.SuspendClusterResponse
-	(*ResumeClusterRequest)(nil),       // 56: perdure.v1.ResumeClusterRequest
-	(*ResumeClusterResponse)(nil),      // 57: perdure.v1.ResumeClusterResponse
-	(*SetReadOnlyRequest)(nil),         // 58: perdure.v1.SetReadOnlyRequest
-	(*SetReadOnlyResponse)(nil),        // 59: perdure.v1.SetReadOnlyResponse
-	(*LeadClusterRequest)(nil),         // 60: perdure.v1.LeadClusterRequest
-	(*LeadClusterResponse)(nil),        // 61: perdure.v1.LeadClusterResponse
-	(*SaveClusterRequest)(nil),         // 62: perdure.v1.SaveClusterRequest
-	(*SaveClusterResponse)(nil),        // 63: perdure.v1.SaveClusterResponse
-	(*StateProgress)(nil),              // 64: perdure.v1.StateProgress
-	(*StateSaved)(nil),                 // 65: perdure.v1.StateSaved
-	(*LoadClusterRequest)(nil),         // 66: perdure.v1.LoadClusterRequest
-	(*LoadOpen)(nil),                   // 67: perdure.v1.LoadOpen
-	(*LoadClusterResponse)(nil),        // 68: perdure.v1.LoadClusterResponse
-	(*LoadVerified)(nil),               // 69: perdure.v1.LoadVerified
-	(*StateLoaded)(nil),                // 70: perdure.v1.StateLoaded
-	(*StoreLoaded)(nil),                // 71: perdure.v1.StoreLoaded
-	(*ReadStateRequest)(nil),           // 72: perdure.v1.ReadStateRequest
-	(*ReadStateResponse)(nil),          // 73: perdure.v1.ReadStateResponse
-	(*MarkLoadedRequest)(nil),          // 74: perdure.v1.MarkLoadedRequest
-	(*MarkLoadedResponse)(nil),         // 75: perdure.v1.MarkLoadedResponse
-	(*DiscardStateRequest)(nil),        // 76: perdure.v1.DiscardStateRequest
-	(*DiscardStateResponse)(nil),       // 77: perdure.v1.DiscardStateResponse
-	(*ForceQuorumRequest)(nil),         // 78: perdure.v1.ForceQuorumRequest
-	(*ForceQuorumResponse)(nil),        // 79: perdure.v1.ForceQuorumResponse
-	(*QuorumMember)(nil),               // 80: perdure.v1.QuorumMember
-	(*ListStoresRequest)(nil),          // 81: perdure.v1.ListStoresRequest
-	(*ListStoresResponse)(nil),         // 82: perdure.v1.ListStoresResponse
-	(*StoreInfo)(nil),                  // 83: perdure.v1.StoreInfo
-	(*ListDurablesRequest)(nil),        // 84: perdure.v1.ListDurablesRequest
-	(*ListDurablesResponse)(nil),       // 85: perdure.v1.ListDurablesResponse
-	(*DurableInfo)(nil),                // 86: perdure.v1.DurableInfo
-	(*SubscriberInfo)(nil),             // 87: perdure.v1.SubscriberInfo
-	(*DeleteDurableRequest)(nil),       // 88: perdure.v1.DeleteDurableRequest
-	(*DeleteDurableResponse)(nil),      // 89: perdure.v1.DeleteDurableResponse
-	(*PurgeRequest)(nil),               // 90: perdure.v1.PurgeRequest
-	(*PurgeResponse)(nil),              // 91: perdure.v1.PurgeResponse
-	(*PauseDurableRequest)(nil),        // 92: perdure.v1.PauseDurableRequest
-	(*PauseDurableResponse)(nil),       // 93: perdure.v1.PauseDurableResponse
-	(*RewindDurableRequest)(nil),       // 94: perdure.v1.RewindDurableRequest
-	(*RewindDurableResponse)(nil),      // 95: perdure.v1.RewindDurableResponse
-	(*UnsubscribeRequest)(nil),         // 96: perdure.v1.UnsubscribeRequest
-	(*UnsubscribeResponse)(nil),        // 97: perdure.v1.UnsubscribeResponse
-	(*EnsureEndpointRequest)(nil),      // 98: perdure.v1.EnsureEndpointRequest
-	(*EnsureEndpointResponse)(nil),     // 99: perdure.v1.EnsureEndpointResponse
-	(*ListClientsRequest)(nil),         // 100: perdure.v1.ListClientsRequest
-	(*ListClientsResponse)(nil),        // 101: perdure.v1.ListClientsResponse
-	(*ClientInfo)(nil),                 // 102: perdure.v1.ClientInfo
-	(*ClientStream)(nil),               // 103: perdure.v1.ClientStream
-	(*DisconnectClientRequest)(nil),    // 104: perdure.v1.DisconnectClientRequest
-	(*DisconnectClientResponse)(nil),   // 105: perdure.v1.DisconnectClientResponse
-	(*CoreServersRequest)(nil),         // 106: perdure.v1.CoreServersRequest
-	(*CoreServersResponse)(nil),        // 107: perdure.v1.CoreServersResponse
-	(*CoreServer)(nil),                 // 108: perdure.v1.CoreServer
-	(*ChangeCoreServersRequest)(nil),   // 109: perdure.v1.ChangeCoreServersRequest
-	(*ChangeCoreServersResponse)(nil),  // 110: perdure.v1.ChangeCoreServersResponse
-	(*PutUserRequest)(nil),             // 111: perdure.v1.PutUserRequest
-	(*PutUserResponse)(nil),            // 112: perdure.v1.PutUserResponse
-	(*RemoveUserRequest)(nil),          // 113: perdure.v1.RemoveUserRequest
-	(*RemoveUserResponse)(nil),         // 114: perdure.v1.RemoveUserResponse
-	(*ListUsersRequest)(nil),           // 115: perdure.v1.ListUsersRequest
-	(*ListUsersResponse)(nil),          // 116: perdure.v1.ListUsersResponse
-	(*User)(nil),                       // 117: perdure.v1.User
-	(*ExportUsersRequest)(nil),         // 118: perdure.v1.ExportUsersRequest
-	(*ExportUsersResponse)(nil),        // 119: perdure.v1.ExportUsersResponse
-	(*UserHash)(nil),                   // 120: perdure.v1.UserHash
-	(*StopServerRequest)(nil),          // 121: perdure.v1.StopServerRequest
-	(*StopServerResponse)(nil),         // 122: perdure.v1.StopServerResponse
-	(*StatusRequest)(nil),              // 123: perdure.v1.StatusRequest
-	(*StatusResponse)(nil),             // 124: perdure.v1.StatusResponse
-	(*ReadOnly)(nil),                   // 125: perdure.v1.ReadOnly
-	(*ProcessStatus)(nil),              // 126: perdure.v1.ProcessStatus
-	(*ServerStatus)(nil),               // 127: perdure.v1.ServerStatus
-	(*ClusterStatus)(nil),              // 128: perdure.v1.ClusterStatus
-	(*OldState)(nil),                   // 129: perdure.v1.OldState
-	(*ServiceStatus)(nil),              // 130: perdure.v1.ServiceStatus
-	(*StoreStatus)(nil),                // 131: perdure.v1.StoreStatus
-	(*LetterFilter)(nil),               // 132: perdure.v1.LetterFilter
-	(*DeadLettersRequest)(nil),         // 133: perdure.v1.DeadLettersRequest
-	(*DeadLettersResponse)(nil),        // 134: perdure.v1.DeadLettersResponse
-	(*DeadLetter)(nil),                 // 135: perdure.v1.DeadLetter
-	(*RedriveDeadLettersRequest)(nil),  // 136: perdure.v1.RedriveDeadLettersRequest
-	(*RedriveDeadLettersResponse)(nil), // 137: perdure.v1.RedriveDeadLettersResponse
-	(*LostOrigin)(nil),                 // 138: perdure.v1.LostOrigin
-	(*PurgeDeadLettersRequest)(nil),    // 139: perdure.v1.PurgeDeadLettersRequest
-	(*PurgeDeadLettersResponse)(nil),   // 140: perdure.v1.PurgeDeadLettersResponse
-	(*DurableStatus)(nil),              // 141: perdure.v1.DurableStatus
-	(*Transaction_Post)(nil),           // 142: perdure.v1.Transaction.Post
-	(*Transaction_Acked)(nil),          // 143: perdure.v1.Transaction.Acked
-	(*Transaction_Keys)(nil),           // 144: perdure.v1.Transaction.Keys
-	(*Transaction_Condition)(nil),      // 145: perdure.v1.Transaction.Condition
-	nil,                                // 146: perdure.v1.LoadOpen.RenameEntry
-	nil,                                // 147: perdure.v1.DurableInfo.DroppedEntry
-	nil,                                // 148: perdure.v1.DurableStatus.DroppedEntry
+	(*Turn)(nil),                       // 24: perdure.v1.Turn
+	(*JoinRequest)(nil),                // 25: perdure.v1.JoinRequest
+	(*JoinResponse)(nil),               // 26: perdure.v1.JoinResponse
+	(*Place)(nil),                      // 27: perdure.v1.Place
+	(*RosterMember)(nil),               // 28: perdure.v1.RosterMember
+	(*Fence)(nil),                      // 29: perdure.v1.Fence
+	(*ListRostersRequest)(nil),         // 30: perdure.v1.ListRostersRequest
+	(*ListRostersResponse)(nil),        // 31: perdure.v1.ListRostersResponse
+	(*Roster)(nil),                     // 32: perdure.v1.Roster
+	(*GroupWork)(nil),                  // 33: perdure.v1.GroupWork
+	(*ReleaseGroupRequest)(nil),        // 34: perdure.v1.ReleaseGroupRequest
+	(*ReleaseGroupResponse)(nil),       // 35: perdure.v1.ReleaseGroupResponse
+	(*From)(nil),                       // 36: perdure.v1.From
+	(*Settle)(nil),                     // 37: perdure.v1.Settle
+	(*Reject)(nil),                     // 38: perdure.v1.Reject
+	(*Nack)(nil),                       // 39: perdure.v1.Nack
+	(*Extension)(nil),                  // 40: perdure.v1.Extension
+	(*Credit)(nil),                     // 41: perdure.v1.Credit
+	(*SubscribeResponse)(nil),          // 42: perdure.v1.SubscribeResponse
+	(*SubscribeOpened)(nil),            // 43: perdure.v1.SubscribeOpened
+	(*Delivery)(nil),                   // 44: perdure.v1.Delivery
+	(*Settled)(nil),                    // 45: perdure.v1.Settled
+	(*BrowseRequest)(nil),              // 46: perdure.v1.BrowseRequest
+	(*BrowseResponse)(nil),             // 47: perdure.v1.BrowseResponse
+	(*BrowseOpened)(nil),               // 48: perdure.v1.BrowseOpened
+	(*GetRealmRequest)(nil),            // 49: perdure.v1.GetRealmRequest
+	(*GetRealmResponse)(nil),           // 50: perdure.v1.GetRealmResponse
+	(*PlanRealmRequest)(nil),           // 51: perdure.v1.PlanRealmRequest
+	(*PlanRealmResponse)(nil),          // 52: perdure.v1.PlanRealmResponse
+	(*Change)(nil),                     // 53: perdure.v1.Change
+	(*Held)(nil),                       // 54: perdure.v1.Held
+	(*HeldDurable)(nil),                // 55: perdure.v1.HeldDurable
+	(*ApplyRealmRequest)(nil),          // 56: perdure.v1.ApplyRealmRequest
+	(*ApplyRealmResponse)(nil),         // 57: perdure.v1.ApplyRealmResponse
+	(*RealmHistoryRequest)(nil),        // 58: perdure.v1.RealmHistoryRequest
+	(*RealmHistoryResponse)(nil),       // 59: perdure.v1.RealmHistoryResponse
+	(*RealmRevision)(nil),              // 60: perdure.v1.RealmRevision
+	(*LockRealmRequest)(nil),           // 61: perdure.v1.LockRealmRequest
+	(*LockRealmResponse)(nil),          // 62: perdure.v1.LockRealmResponse
+	(*RealmLock)(nil),                  // 63: perdure.v1.RealmLock
+	(*UnlockRealmRequest)(nil),         // 64: perdure.v1.UnlockRealmRequest
+	(*UnlockRealmResponse)(nil),        // 65: perdure.v1.UnlockRealmResponse
+	(*SuspendClusterRequest)(nil),      // 66: perdure.v1.SuspendClusterRequest
+	(*SuspendClusterResponse)(nil),     // 67: perdure.v1.SuspendClusterResponse
+	(*ResumeClusterRequest)(nil),       // 68: perdure.v1.ResumeClusterRequest
+	(*ResumeClusterResponse)(nil),      // 69: perdure.v1.ResumeClusterResponse
+	(*SetReadOnlyRequest)(nil),         // 70: perdure.v1.SetReadOnlyRequest
+	(*SetReadOnlyResponse)(nil),        // 71: perdure.v1.SetReadOnlyResponse
+	(*LeadClusterRequest)(nil),         // 72: perdure.v1.LeadClusterRequest
+	(*LeadClusterResponse)(nil),        // 73: perdure.v1.LeadClusterResponse
+	(*SaveClusterRequest)(nil),         // 74: perdure.v1.SaveClusterRequest
+	(*SaveClusterResponse)(nil),        // 75: perdure.v1.SaveClusterResponse
+	(*StateProgress)(nil),              // 76: perdure.v1.StateProgress
+	(*StateSaved)(nil),                 // 77: perdure.v1.StateSaved
+	(*LoadClusterRequest)(nil),         // 78: perdure.v1.LoadClusterRequest
+	(*LoadOpen)(nil),                   // 79: perdure.v1.LoadOpen
+	(*LoadClusterResponse)(nil),        // 80: perdure.v1.LoadClusterResponse
+	(*LoadVerified)(nil),               // 81: perdure.v1.LoadVerified
+	(*StateLoaded)(nil),                // 82: perdure.v1.StateLoaded
+	(*StoreLoaded)(nil),                // 83: perdure.v1.StoreLoaded
+	(*ReadStateRequest)(nil),           // 84: perdure.v1.ReadStateRequest
+	(*ReadStateResponse)(nil),          // 85: perdure.v1.ReadStateResponse
+	(*MarkLoadedRequest)(nil),          // 86: perdure.v1.MarkLoadedRequest
+	(*MarkLoadedResponse)(nil),         // 87: perdure.v1.MarkLoadedResponse
+	(*DiscardStateRequest)(nil),        // 88: perdure.v1.DiscardStateRequest
+	(*DiscardStateResponse)(nil),       // 89: perdure.v1.DiscardStateResponse
+	(*ForceQuorumRequest)(nil),         // 90: perdure.v1.ForceQuorumRequest
+	(*ForceQuorumResponse)(nil),        // 91: perdure.v1.ForceQuorumResponse
+	(*QuorumMember)(nil),               // 92: perdure.v1.QuorumMember
+	(*ListStoresRequest)(nil),          // 93: perdure.v1.ListStoresRequest
+	(*ListStoresResponse)(nil),         // 94: perdure.v1.ListStoresResponse
+	(*StoreInfo)(nil),                  // 95: perdure.v1.StoreInfo
+	(*ListDurablesRequest)(nil),        // 96: perdure.v1.ListDurablesRequest
+	(*ListDurablesResponse)(nil),       // 97: perdure.v1.ListDurablesResponse
+	(*DurableInfo)(nil),                // 98: perdure.v1.DurableInfo
+	(*SubscriberInfo)(nil),             // 99: perdure.v1.SubscriberInfo
+	(*DeleteDurableRequest)(nil),       // 100: perdure.v1.DeleteDurableRequest
+	(*DeleteDurableResponse)(nil),      // 101: perdure.v1.DeleteDurableResponse
+	(*PurgeRequest)(nil),               // 102: perdure.v1.PurgeRequest
+	(*PurgeResponse)(nil),              // 103: perdure.v1.PurgeResponse
+	(*PauseDurableRequest)(nil),        // 104: perdure.v1.PauseDurableRequest
+	(*PauseDurableResponse)(nil),       // 105: perdure.v1.PauseDurableResponse
+	(*RewindDurableRequest)(nil),       // 106: perdure.v1.RewindDurableRequest
+	(*RewindDurableResponse)(nil),      // 107: perdure.v1.RewindDurableResponse
+	(*UnsubscribeRequest)(nil),         // 108: perdure.v1.UnsubscribeRequest
+	(*UnsubscribeResponse)(nil),        // 109: perdure.v1.UnsubscribeResponse
+	(*EnsureEndpointRequest)(nil),      // 110: perdure.v1.EnsureEndpointRequest
+	(*EnsureEndpointResponse)(nil),     // 111: perdure.v1.EnsureEndpointResponse
+	(*ListClientsRequest)(nil),         // 112: perdure.v1.ListClientsRequest
+	(*ListClientsResponse)(nil),        // 113: perdure.v1.ListClientsResponse
+	(*ClientInfo)(nil),                 // 114: perdure.v1.ClientInfo
+	(*ClientStream)(nil),               // 115: perdure.v1.ClientStream
+	(*DisconnectClientRequest)(nil),    // 116: perdure.v1.DisconnectClientRequest
+	(*DisconnectClientResponse)(nil),   // 117: perdure.v1.DisconnectClientResponse
+	(*CoreServersRequest)(nil),         // 118: perdure.v1.CoreServersRequest
+	(*CoreServersResponse)(nil),        // 119: perdure.v1.CoreServersResponse
+	(*CoreServer)(nil),                 // 120: perdure.v1.CoreServer
+	(*ChangeCoreServersRequest)(nil),   // 121: perdure.v1.ChangeCoreServersRequest
+	(*ChangeCoreServersResponse)(nil),  // 122: perdure.v1.ChangeCoreServersResponse
+	(*PutUserRequest)(nil),             // 123: perdure.v1.PutUserRequest
+	(*PutUserResponse)(nil),            // 124: perdure.v1.PutUserResponse
+	(*RemoveUserRequest)(nil),          // 125: perdure.v1.RemoveUserRequest
+	(*RemoveUserResponse)(nil),         // 126: perdure.v1.RemoveUserResponse
+	(*ListUsersRequest)(nil),           // 127: perdure.v1.ListUsersRequest
+	(*ListUsersResponse)(nil),          // 128: perdure.v1.ListUsersResponse
+	(*User)(nil),                       // 129: perdure.v1.User
+	(*ExportUsersRequest)(nil),         // 130: perdure.v1.ExportUsersRequest
+	(*ExportUsersResponse)(nil),        // 131: perdure.v1.ExportUsersResponse
+	(*UserHash)(nil),                   // 132: perdure.v1.UserHash
+	(*StopServerRequest)(nil),          // 133: perdure.v1.StopServerRequest
+	(*StopServerResponse)(nil),         // 134: perdure.v1.StopServerResponse
+	(*StatusRequest)(nil),              // 135: perdure.v1.StatusRequest
+	(*StatusResponse)(nil),             // 136: perdure.v1.StatusResponse
+	(*ReadOnly)(nil),                   // 137: perdure.v1.ReadOnly
+	(*ProcessStatus)(nil),              // 138: perdure.v1.ProcessStatus
+	(*ServerStatus)(nil),               // 139: perdure.v1.ServerStatus
+	(*ClusterStatus)(nil),              // 140: perdure.v1.ClusterStatus
+	(*OldState)(nil),                   // 141: perdure.v1.OldState
+	(*ServiceStatus)(nil),              // 142: perdure.v1.ServiceStatus
+	(*StoreStatus)(nil),                // 143: perdure.v1.StoreStatus
+	(*LetterFilter)(nil),               // 144: perdure.v1.LetterFilter
+	(*DeadLettersRequest)(nil),         // 145: perdure.v1.DeadLettersRequest
+	(*DeadLettersResponse)(nil),        // 146: perdure.v1.DeadLettersResponse
+	(*DeadLetter)(nil),                 // 147: perdure.v1.DeadLetter
+	(*RedriveDeadLettersRequest)(nil),  // 148: perdure.v1.RedriveDeadLettersRequest
+	(*RedriveDeadLettersResponse)(nil), // 149: perdure.v1.RedriveDeadLettersResponse
+	(*LostOrigin)(nil),                 // 150: perdure.v1.LostOrigin
+	(*PurgeDeadLettersRequest)(nil),    // 151: perdure.v1.PurgeDeadLettersRequest
+	(*PurgeDeadLettersResponse)(nil),   // 152: perdure.v1.PurgeDeadLettersResponse
+	(*DurableStatus)(nil),              // 153: perdure.v1.DurableStatus
+	(*Transaction_Post)(nil),           // 154: perdure.v1.Transaction.Post
+	(*Transaction_Acked)(nil),          // 155: perdure.v1.Transaction.Acked
+	(*Transaction_Keys)(nil),           // 156: perdure.v1.Transaction.Keys
+	(*Transaction_Condition)(nil),      // 157: perdure.v1.Transaction.Condition
+	nil,                                // 158: perdure.v1.LoadOpen.RenameEntry
+	nil,                                // 159: perdure.v1.DurableInfo.DroppedEntry
+	nil,                                // 160: perdure.v1.DurableStatus.DroppedEntry
 }
 var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	0,   // 0: perdure.v1.Error.reason:type_name -> perdure.v1.Reason
 	5,   // 1: perdure.v1.Error.leader:type_name -> perdure.v1.Leader
 	4,   // 2: perdure.v1.Error.problems:type_name -> perdure.v1.Problem
-	41,  // 3: perdure.v1.Error.deletes:type_name -> perdure.v1.Change
+	53,  // 3: perdure.v1.Error.deletes:type_name -> perdure.v1.Change
 	5,   // 4: perdure.v1.ResolveResponse.leader:type_name -> perdure.v1.Leader
 	5,   // 5: perdure.v1.ResolveResponse.candidates:type_name -> perdure.v1.Leader
 	1,   // 6: perdure.v1.ResolveResponse.durability:type_name -> perdure.v1.Durability
 	8,   // 7: perdure.v1.ResolveResponse.state:type_name -> perdure.v1.StoreState
 	11,  // 8: perdure.v1.PublishRequest.open:type_name -> perdure.v1.PublishOpen
-	142, // 9: perdure.v1.Transaction.posts:type_name -> perdure.v1.Transaction.Post
-	143, // 10: perdure.v1.Transaction.acked:type_name -> perdure.v1.Transaction.Acked
-	145, // 11: perdure.v1.Transaction.conditions:type_name -> perdure.v1.Transaction.Condition
-	144, // 12: perdure.v1.Transaction.deletes:type_name -> perdure.v1.Transaction.Keys
-	13,  // 13: perdure.v1.PublishResponse.opened:type_name -> perdure.v1.PublishOpened
-	14,  // 14: perdure.v1.PublishResponse.outcomes:type_name -> perdure.v1.PublishOutcome
-	1,   // 15: perdure.v1.PublishOpened.durability:type_name -> perdure.v1.Durability
-	3,   // 16: perdure.v1.PublishOutcome.error:type_name -> perdure.v1.Error
-	23,  // 17: perdure.v1.SubscribeRequest.open:type_name -> perdure.v1.SubscribeOpen
-	25,  // 18: perdure.v1.SubscribeRequest.settle:type_name -> perdure.v1.Settle
-	29,  // 19: perdure.v1.SubscribeRequest.credit:type_name -> perdure.v1.Credit
-	16,  // 20: perdure.v1.SubscribeRequest.begun:type_name -> perdure.v1.Begun
-	2,   // 21: perdure.v1.KeysOpened.kind:type_name -> perdure.v1.Kind
-	2,   // 22: perdure.v1.GetKeysRequest.kind:type_name -> perdure.v1.Kind
-	17,  // 23: perdure.v1.GetKeysResponse.values:type_name -> perdure.v1.KeyedValue
-	18,  // 24: perdure.v1.GetKeysResponse.opened:type_name -> perdure.v1.KeysOpened
-	2,   // 25: perdure.v1.WatchKeysRequest.kind:type_name -> perdure.v1.Kind
-	18,  // 26: perdure.v1.WatchKeysResponse.opened:type_name -> perdure.v1.KeysOpened
-	17,  // 27: perdure.v1.WatchKeysResponse.values:type_name -> perdure.v1.KeyedValue
-	2,   // 28: perdure.v1.SubscribeOpen.kind:type_name -> perdure.v1.Kind
-	24,  // 29: perdure.v1.SubscribeOpen.from:type_name -> perdure.v1.From
-	27,  // 30: perdure.v1.Settle.nacks:type_name -> perdure.v1.Nack
-	28,  // 31: perdure.v1.Settle.extensions:type_name -> perdure.v1.Extension
-	26,  // 32: perdure.v1.Settle.rejects:type_name -> perdure.v1.Reject
-	31,  // 33: perdure.v1.SubscribeResponse.opened:type_name -> perdure.v1.SubscribeOpened
-	33,  // 34: perdure.v1.SubscribeResponse.settled:type_name -> perdure.v1.Settled
-	3,   // 35: perdure.v1.SubscribeResponse.error:type_name -> perdure.v1.Error
-	32,  // 36: perdure.v1.SubscribeResponse.delivery:type_name -> perdure.v1.Delivery
-	2,   // 37: perdure.v1.SubscribeOpened.kind:type_name -> perdure.v1.Kind
-	3,   // 38: perdure.v1.Settled.error:type_name -> perdure.v1.Error
-	36,  // 39: perdure.v1.BrowseResponse.opened:type_name -> perdure.v1.BrowseOpened
-	32,  // 40: perdure.v1.BrowseResponse.delivery:type_name -> perdure.v1.Delivery
-	51,  // 41: perdure.v1.GetRealmResponse.lock:type_name -> perdure.v1.RealmLock
-	41,  // 42: perdure.v1.PlanRealmResponse.changes:type_name -> perdure.v1.Change
-	4,   // 43: perdure.v1.PlanRealmResponse.warnings:type_name -> perdure.v1.Problem
-	42,  // 44: perdure.v1.Change.holds:type_name -> perdure.v1.Held
-	43,  // 45: perdure.v1.Held.dynamic:type_name -> perdure.v1.HeldDurable
-	41,  // 46: perdure.v1.ApplyRealmResponse.changes:type_name -> perdure.v1.Change
-	4,   // 47: perdure.v1.ApplyRealmResponse.warnings:type_name -> perdure.v1.Problem
-	48,  // 48: perdure.v1.RealmHistoryResponse.revisions:type_name -> perdure.v1.RealmRevision
-	51,  // 49: perdure.v1.LockRealmResponse.lock:type_name -> perdure.v1.RealmLock
-	64,  // 50: perdure.v1.SaveClusterResponse.progress:type_name -> perdure.v1.StateProgress
-	65,  // 51: perdure.v1.SaveClusterResponse.saved:type_name -> perdure.v1.StateSaved
-	67,  // 52: perdure.v1.LoadClusterRequest.open:type_name -> perdure.v1.LoadOpen
-	146, // 53: perdure.v1.LoadOpen.rename:type_name -> perdure.v1.LoadOpen.RenameEntry
-	64,  // 54: perdure.v1.LoadClusterResponse.progress:type_name -> perdure.v1.StateProgress
-	69,  // 55: perdure.v1.LoadClusterResponse.verified:type_name -> perdure.v1.LoadVerified
-	70,  // 56: perdure.v1.LoadClusterResponse.loaded:type_name -> perdure.v1.StateLoaded
-	71,  // 57: perdure.v1.StateLoaded.stores:type_name -> perdure.v1.StoreLoaded
-	80,  // 58: perdure.v1.ForceQuorumResponse.members:type_name -> perdure.v1.QuorumMember
-	83,  // 59: perdure.v1.ListStoresResponse.stores:type_name -> perdure.v1.StoreInfo
-	125, // 60: perdure.v1.StoreInfo.read_only:type_name -> perdure.v1.ReadOnly
-	86,  // 61: perdure.v1.ListDurablesResponse.durables:type_name -> perdure.v1.DurableInfo
-	2,   // 62: perdure.v1.DurableInfo.kind:type_name -> perdure.v1.Kind
-	147, // 63: perdure.v1.DurableInfo.dropped:type_name -> perdure.v1.DurableInfo.DroppedEntry
-	87,  // 64: perdure.v1.DurableInfo.subscribed:type_name -> perdure.v1.SubscriberInfo
-	24,  // 65: perdure.v1.RewindDurableRequest.from:type_name -> perdure.v1.From
-	4,   // 66: perdure.v1.EnsureEndpointResponse.warnings:type_name -> perdure.v1.Problem
-	102, // 67: perdure.v1.ListClientsResponse.clients:type_name -> perdure.v1.ClientInfo
-	103, // 68: perdure.v1.ClientInfo.streams:type_name -> perdure.v1.ClientStream
-	108, // 69: perdure.v1.CoreServersResponse.servers:type_name -> perdure.v1.CoreServer
-	117, // 70: perdure.v1.ListUsersResponse.users:type_name -> perdure.v1.User
-	120, // 71: perdure.v1.ExportUsersResponse.users:type_name -> perdure.v1.UserHash
-	127, // 72: perdure.v1.StatusResponse.servers:type_name -> perdure.v1.ServerStatus
-	128, // 73: perdure.v1.StatusResponse.clusters:type_name -> perdure.v1.ClusterStatus
-	126, // 74: perdure.v1.StatusResponse.process:type_name -> perdure.v1.ProcessStatus
-	125, // 75: perdure.v1.StatusResponse.read_only:type_name -> perdure.v1.ReadOnly
-	1,   // 76: perdure.v1.ClusterStatus.durability:type_name -> perdure.v1.Durability
-	130, // 77: perdure.v1.ClusterStatus.services:type_name -> perdure.v1.ServiceStatus
-	131, // 78: perdure.v1.ClusterStatus.stores:type_name -> perdure.v1.StoreStatus
-	129, // 79: perdure.v1.ClusterStatus.old_states:type_name -> perdure.v1.OldState
-	125, // 80: perdure.v1.ClusterStatus.read_only:type_name -> perdure.v1.ReadOnly
-	141, // 81: perdure.v1.StoreStatus.durables:type_name -> perdure.v1.DurableStatus
-	125, // 82: perdure.v1.StoreStatus.read_only:type_name -> perdure.v1.ReadOnly
-	132, // 83: perdure.v1.DeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	135, // 84: perdure.v1.DeadLettersResponse.letters:type_name -> perdure.v1.DeadLetter
-	132, // 85: perdure.v1.RedriveDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	138, // 86: perdure.v1.RedriveDeadLettersResponse.lost:type_name -> perdure.v1.LostOrigin
-	132, // 87: perdure.v1.PurgeDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	148, // 88: perdure.v1.DurableStatus.dropped:type_name -> perdure.v1.DurableStatus.DroppedEntry
-	6,   // 89: perdure.v1.Messages.Resolve:input_type -> perdure.v1.ResolveRequest
-	9,   // 90: perdure.v1.Messages.Publish:input_type -> perdure.v1.PublishRequest
-	15,  // 91: perdure.v1.Messages.Subscribe:input_type -> perdure.v1.SubscribeRequest
-	34,  // 92: perdure.v1.Messages.Browse:input_type -> perdure.v1.BrowseRequest
-	19,  // 93: perdure.v1.Messages.GetKeys:input_type -> perdure.v1.GetKeysRequest
-	21,  // 94: perdure.v1.Messages.WatchKeys:input_type -> perdure.v1.WatchKeysRequest
-	37,  // 95: perdure.v1.Admin.GetRealm:input_type -> perdure.v1.GetRealmRequest
-	39,  // 96: perdure.v1.Admin.PlanRealm:input_type -> perdure.v1.PlanRealmRequest
-	44,  // 97: perdure.v1.Admin.ApplyRealm:input_type -> perdure.v1.ApplyRealmRequest
-	44,  // 98: perdure.v1.Admin.ApplyRealmKeeping:input_type -> perdure.v1.ApplyRealmRequest
-	46,  // 99: perdure.v1.Admin.RealmHistory:input_type -> perdure.v1.RealmHistoryRequest
-	49,  // 100: perdure.v1.Admin.LockRealm:input_type -> perdure.v1.LockRealmRequest
-	52,  // 101: perdure.v1.Admin.UnlockRealm:input_type -> perdure.v1.UnlockRealmRequest
-	54,  // 102: perdure.v1.Admin.SuspendCluster:input_type -> perdure.v1.SuspendClusterRequest
-	56,  // 103: perdure.v1.Admin.ResumeCluster:input_type -> perdure.v1.ResumeClusterRequest
-	58,  // 104: perdure.v1.Admin.SetReadOnly:input_type -> perdure.v1.SetReadOnlyRequest
-	60,  // 105: perdure.v1.Admin.LeadCluster:input_type -> perdure.v1.LeadClusterRequest
-	133, // 106: perdure.v1.Admin.DeadLetters:input_type -> perdure.v1.DeadLettersRequest
-	136, // 107: perdure.v1.Admin.RedriveDeadLetters:input_type -> perdure.v1.RedriveDeadLettersRequest
-	139, // 108: perdure.v1.Admin.PurgeDeadLetters:input_type -> perdure.v1.PurgeDeadLettersRequest
-	62,  // 109: perdure.v1.Admin.SaveCluster:input_type -> perdure.v1.SaveClusterRequest
-	66,  // 110: perdure.v1.Admin.LoadCluster:input_type -> perdure.v1.LoadClusterRequest
-	72,  // 111: perdure.v1.Admin.ReadState:input_type -> perdure.v1.ReadStateRequest
-	74,  // 112: perdure.v1.Admin.MarkLoaded:input_type -> perdure.v1.MarkLoadedRequest
-	76,  // 113: perdure.v1.Admin.DiscardState:input_type -> perdure.v1.DiscardStateRequest
-	78,  // 114: perdure.v1.Admin.ForceQuorum:input_type -> perdure.v1.ForceQuorumRequest
-	81,  // 115: perdure.v1.Admin.ListStores:input_type -> perdure.v1.ListStoresRequest
-	84,  // 116: perdure.v1.Admin.ListDurables:input_type -> perdure.v1.ListDurablesRequest
-	23,  // 117: perdure.v1.Admin.EnsureDurable:input_type -> perdure.v1.SubscribeOpen
-	88,  // 118: perdure.v1.Admin.DeleteDurable:input_type -> perdure.v1.DeleteDurableRequest
-	90,  // 119: perdure.v1.Admin.Purge:input_type -> perdure.v1.PurgeRequest
-	92,  // 120: perdure.v1.Admin.PauseDurable:input_type -> perdure.v1.PauseDurableRequest
-	94,  // 121: perdure.v1.Admin.RewindDurable:input_type -> perdure.v1.RewindDurableRequest
-	96,  // 122: perdure.v1.Admin.Unsubscribe:input_type -> perdure.v1.UnsubscribeRequest
-	98,  // 123: perdure.v1.Admin.EnsureEndpoint:input_type -> perdure.v1.EnsureEndpointRequest
-	100, // 124: perdure.v1.Admin.ListClients:input_type -> perdure.v1.ListClientsRequest
-	104, // 125: perdure.v1.Admin.DisconnectClient:input_type -> perdure.v1.DisconnectClientRequest
-	106, // 126: perdure.v1.Admin.CoreServers:input_type -> perdure.v1.CoreServersRequest
-	109, // 127: perdure.v1.Admin.ChangeCoreServers:input_type -> perdure.v1.ChangeCoreServersRequest
-	111, // 128: perdure.v1.Admin.PutUser:input_type -> perdure.v1.PutUserRequest
-	113, // 129: perdure.v1.Admin.RemoveUser:input_type -> perdure.v1.RemoveUserRequest
-	115, // 130: perdure.v1.Admin.ListUsers:input_type -> perdure.v1.ListUsersRequest
-	118, // 131: perdure.v1.Admin.ExportUsers:input_type -> perdure.v1.ExportUsersRequest
-	121, // 132: perdure.v1.Admin.StopServer:input_type -> perdure.v1.StopServerRequest
-	123, // 133: perdure.v1.Admin.Status:input_type -> perdure.v1.StatusRequest
-	7,   // 134: perdure.v1.Messages.Resolve:output_type -> perdure.v1.ResolveResponse
-	12,  // 135: perdure.v1.Messages.Publish:output_type -> perdure.v1.PublishResponse
-	30,  // 136: perdure.v1.Messages.Subscribe:output_type -> perdure.v1.SubscribeResponse
-	35,  // 137: perdure.v1.Messages.Browse:output_type -> perdure.v1.BrowseResponse
-	20,  // 138: perdure.v1.Messages.GetKeys:output_type -> perdure.v1.GetKeysResponse
-	22,  // 139: perdure.v1.Messages.WatchKeys:output_type -> perdure.v1.WatchKeysResponse
-	38,  // 140: perdure.v1.Admin.GetRealm:output_type -> perdure.v1.GetRealmResponse
-	40,  // 141: perdure.v1.Admin.PlanRealm:output_type -> perdure.v1.PlanRealmResponse
-	45,  // 142: perdure.v1.Admin.ApplyRealm:output_type -> perdure.v1.ApplyRealmResponse
-	45,  // 143: perdure.v1.Admin.ApplyRealmKeeping:output_type -> perdure.v1.ApplyRealmResponse
-	47,  // 144: perdure.v1.Admin.RealmHistory:output_type -> perdure.v1.RealmHistoryResponse
-	50,  // 145: perdure.v1.Admin.LockRealm:output_type -> perdure.v1.LockRealmResponse
-	53,  // 146: perdure.v1.Admin.UnlockRealm:output_type -> perdure.v1.UnlockRealmResponse
-	55,  // 147: perdure.v1.Admin.SuspendCluster:output_type -> perdure.v1.SuspendClusterResponse
-	57,  // 148: perdure.v1.Admin.ResumeCluster:output_type -> perdure.v1.ResumeClusterResponse
-	59,  // 149: perdure.v1.Admin.SetReadOnly:output_type -> perdure.v1.SetReadOnlyResponse
-	61,  // 150: perdure.v1.Admin.LeadCluster:output_type -> perdure.v1.LeadClusterResponse
-	134, // 151: perdure.v1.Admin.DeadLetters:output_type -> perdure.v1.DeadLettersResponse
-	137, // 152: perdure.v1.Admin.RedriveDeadLetters:output_type -> perdure.v1.RedriveDeadLettersResponse
-	140, // 153: perdure.v1.Admin.PurgeDeadLetters:output_type -> perdure.v1.PurgeDeadLettersResponse
-	63,  // 154: perdure.v1.Admin.SaveCluster:output_type -> perdure.v1.SaveClusterResponse
-	68,  // 155: perdure.v1.Admin.LoadCluster:output_type -> perdure.v1.LoadClusterResponse
-	73,  // 156: perdure.v1.Admin.ReadState:output_type -> perdure.v1.ReadStateResponse
-	75,  // 157: perdure.v1.Admin.MarkLoaded:output_type -> perdure.v1.MarkLoadedResponse
-	77,  // 158: perdure.v1.Admin.DiscardState:output_type -> perdure.v1.DiscardStateResponse
-	79,  // 159: perdure.v1.Admin.ForceQuorum:output_type -> perdure.v1.ForceQuorumResponse
-	82,  // 160: perdure.v1.Admin.ListStores:output_type -> perdure.v1.ListStoresResponse
-	85,  // 161: perdure.v1.Admin.ListDurables:output_type -> perdure.v1.ListDurablesResponse
-	31,  // 162: perdure.v1.Admin.EnsureDurable:output_type -> perdure.v1.SubscribeOpened
-	89,  // 163: perdure.v1.Admin.DeleteDurable:output_type -> perdure.v1.DeleteDurableResponse
-	91,  // 164: perdure.v1.Admin.Purge:output_type -> perdure.v1.PurgeResponse
-	93,  // 165: perdure.v1.Admin.PauseDurable:output_type -> perdure.v1.PauseDurableResponse
-	95,  // 166: perdure.v1.Admin.RewindDurable:output_type -> perdure.v1.RewindDurableResponse
-	97,  // 167: perdure.v1.Admin.Unsubscribe:output_type -> perdure.v1.UnsubscribeResponse
-	99,  // 168: perdure.v1.Admin.EnsureEndpoint:output_type -> perdure.v1.EnsureEndpointResponse
-	101, // 169: perdure.v1.Admin.ListClients:output_type -> perdure.v1.ListClientsResponse
-	105, // 170: perdure.v1.Admin.DisconnectClient:output_type -> perdure.v1.DisconnectClientResponse
-	107, // 171: perdure.v1.Admin.CoreServers:output_type -> perdure.v1.CoreServersResponse
-	110, // 172: perdure.v1.Admin.ChangeCoreServers:output_type -> perdure.v1.ChangeCoreServersResponse
-	112, // 173: perdure.v1.Admin.PutUser:output_type -> perdure.v1.PutUserResponse
-	114, // 174: perdure.v1.Admin.RemoveUser:output_type -> perdure.v1.RemoveUserResponse
-	116, // 175: perdure.v1.Admin.ListUsers:output_type -> perdure.v1.ListUsersResponse
-	119, // 176: perdure.v1.Admin.ExportUsers:output_type -> perdure.v1.ExportUsersResponse
-	122, // 177: perdure.v1.Admin.StopServer:output_type -> perdure.v1.StopServerResponse
-	124, // 178: perdure.v1.Admin.Status:output_type -> perdure.v1.StatusResponse
-	134, // [134:179] is the sub-list for method output_type
-	89,  // [89:134] is the sub-list for method input_type
-	89,  // [89:89] is the sub-list for extension type_name
-	89,  // [89:89] is the sub-list for extension extendee
-	0,   // [0:89] is the sub-list for field type_name
+	154, // 9: perdure.v1.Transaction.posts:type_name -> perdure.v1.Transaction.Post
+	155, // 10: perdure.v1.Transaction.acked:type_name -> perdure.v1.Transaction.Acked
+	157, // 11: perdure.v1.Transaction.conditions:type_name -> perdure.v1.Transaction.Condition
+	156, // 12: perdure.v1.Transaction.deletes:type_name -> perdure.v1.Transaction.Keys
+	29,  // 13: perdure.v1.Transaction.fences:type_name -> perdure.v1.Fence
+	13,  // 14: perdure.v1.PublishResponse.opened:type_name -> perdure.v1.PublishOpened
+	14,  // 15: perdure.v1.PublishResponse.outcomes:type_name -> perdure.v1.PublishOutcome
+	1,   // 16: perdure.v1.PublishOpened.durability:type_name -> perdure.v1.Durability
+	3,   // 17: perdure.v1.PublishOutcome.error:type_name -> perdure.v1.Error
+	23,  // 18: perdure.v1.SubscribeRequest.open:type_name -> perdure.v1.SubscribeOpen
+	37,  // 19: perdure.v1.SubscribeRequest.settle:type_name -> perdure.v1.Settle
+	41,  // 20: perdure.v1.SubscribeRequest.credit:type_name -> perdure.v1.Credit
+	16,  // 21: perdure.v1.SubscribeRequest.begun:type_name -> perdure.v1.Begun
+	2,   // 22: perdure.v1.KeysOpened.kind:type_name -> perdure.v1.Kind
+	2,   // 23: perdure.v1.GetKeysRequest.kind:type_name -> perdure.v1.Kind
+	17,  // 24: perdure.v1.GetKeysResponse.values:type_name -> perdure.v1.KeyedValue
+	18,  // 25: perdure.v1.GetKeysResponse.opened:type_name -> perdure.v1.KeysOpened
+	2,   // 26: perdure.v1.WatchKeysRequest.kind:type_name -> perdure.v1.Kind
+	18,  // 27: perdure.v1.WatchKeysResponse.opened:type_name -> perdure.v1.KeysOpened
+	17,  // 28: perdure.v1.WatchKeysResponse.values:type_name -> perdure.v1.KeyedValue
+	2,   // 29: perdure.v1.SubscribeOpen.kind:type_name -> perdure.v1.Kind
+	36,  // 30: perdure.v1.SubscribeOpen.from:type_name -> perdure.v1.From
+	24,  // 31: perdure.v1.SubscribeOpen.turn:type_name -> perdure.v1.Turn
+	27,  // 32: perdure.v1.JoinResponse.place:type_name -> perdure.v1.Place
+	28,  // 33: perdure.v1.Place.members:type_name -> perdure.v1.RosterMember
+	32,  // 34: perdure.v1.ListRostersResponse.rosters:type_name -> perdure.v1.Roster
+	28,  // 35: perdure.v1.Roster.members:type_name -> perdure.v1.RosterMember
+	33,  // 36: perdure.v1.Roster.work:type_name -> perdure.v1.GroupWork
+	39,  // 37: perdure.v1.Settle.nacks:type_name -> perdure.v1.Nack
+	40,  // 38: perdure.v1.Settle.extensions:type_name -> perdure.v1.Extension
+	38,  // 39: perdure.v1.Settle.rejects:type_name -> perdure.v1.Reject
+	43,  // 40: perdure.v1.SubscribeResponse.opened:type_name -> perdure.v1.SubscribeOpened
+	45,  // 41: perdure.v1.SubscribeResponse.settled:type_name -> perdure.v1.Settled
+	3,   // 42: perdure.v1.SubscribeResponse.error:type_name -> perdure.v1.Error
+	44,  // 43: perdure.v1.SubscribeResponse.delivery:type_name -> perdure.v1.Delivery
+	2,   // 44: perdure.v1.SubscribeOpened.kind:type_name -> perdure.v1.Kind
+	3,   // 45: perdure.v1.Settled.error:type_name -> perdure.v1.Error
+	48,  // 46: perdure.v1.BrowseResponse.opened:type_name -> perdure.v1.BrowseOpened
+	44,  // 47: perdure.v1.BrowseResponse.delivery:type_name -> perdure.v1.Delivery
+	63,  // 48: perdure.v1.GetRealmResponse.lock:type_name -> perdure.v1.RealmLock
+	53,  // 49: perdure.v1.PlanRealmResponse.changes:type_name -> perdure.v1.Change
+	4,   // 50: perdure.v1.PlanRealmResponse.warnings:type_name -> perdure.v1.Problem
+	54,  // 51: perdure.v1.Change.holds:type_name -> perdure.v1.Held
+	55,  // 52: perdure.v1.Held.dynamic:type_name -> perdure.v1.HeldDurable
+	53,  // 53: perdure.v1.ApplyRealmResponse.changes:type_name -> perdure.v1.Change
+	4,   // 54: perdure.v1.ApplyRealmResponse.warnings:type_name -> perdure.v1.Problem
+	60,  // 55: perdure.v1.RealmHistoryResponse.revisions:type_name -> perdure.v1.RealmRevision
+	63,  // 56: perdure.v1.LockRealmResponse.lock:type_name -> perdure.v1.RealmLock
+	76,  // 57: perdure.v1.SaveClusterResponse.progress:type_name -> perdure.v1.StateProgress
+	77,  // 58: perdure.v1.SaveClusterResponse.saved:type_name -> perdure.v1.StateSaved
+	79,  // 59: perdure.v1.LoadClusterRequest.open:type_name -> perdure.v1.LoadOpen
+	158, // 60: perdure.v1.LoadOpen.rename:type_name -> perdure.v1.LoadOpen.RenameEntry
+	76,  // 61: perdure.v1.LoadClusterResponse.progress:type_name -> perdure.v1.StateProgress
+	81,  // 62: perdure.v1.LoadClusterResponse.verified:type_name -> perdure.v1.LoadVerified
+	82,  // 63: perdure.v1.LoadClusterResponse.loaded:type_name -> perdure.v1.StateLoaded
+	83,  // 64: perdure.v1.StateLoaded.stores:type_name -> perdure.v1.StoreLoaded
+	92,  // 65: perdure.v1.ForceQuorumResponse.members:type_name -> perdure.v1.QuorumMember
+	95,  // 66: perdure.v1.ListStoresResponse.stores:type_name -> perdure.v1.StoreInfo
+	137, // 67: perdure.v1.StoreInfo.read_only:type_name -> perdure.v1.ReadOnly
+	98,  // 68: perdure.v1.ListDurablesResponse.durables:type_name -> perdure.v1.DurableInfo
+	2,   // 69: perdure.v1.DurableInfo.kind:type_name -> perdure.v1.Kind
+	159, // 70: perdure.v1.DurableInfo.dropped:type_name -> perdure.v1.DurableInfo.DroppedEntry
+	99,  // 71: perdure.v1.DurableInfo.subscribed:type_name -> perdure.v1.SubscriberInfo
+	36,  // 72: perdure.v1.RewindDurableRequest.from:type_name -> perdure.v1.From
+	4,   // 73: perdure.v1.EnsureEndpointResponse.warnings:type_name -> perdure.v1.Problem
+	114, // 74: perdure.v1.ListClientsResponse.clients:type_name -> perdure.v1.ClientInfo
+	115, // 75: perdure.v1.ClientInfo.streams:type_name -> perdure.v1.ClientStream
+	120, // 76: perdure.v1.CoreServersResponse.servers:type_name -> perdure.v1.CoreServer
+	129, // 77: perdure.v1.ListUsersResponse.users:type_name -> perdure.v1.User
+	132, // 78: perdure.v1.ExportUsersResponse.users:type_name -> perdure.v1.UserHash
+	139, // 79: perdure.v1.StatusResponse.servers:type_name -> perdure.v1.ServerStatus
+	140, // 80: perdure.v1.StatusResponse.clusters:type_name -> perdure.v1.ClusterStatus
+	138, // 81: perdure.v1.StatusResponse.process:type_name -> perdure.v1.ProcessStatus
+	137, // 82: perdure.v1.StatusResponse.read_only:type_name -> perdure.v1.ReadOnly
+	1,   // 83: perdure.v1.ClusterStatus.durability:type_name -> perdure.v1.Durability
+	142, // 84: perdure.v1.ClusterStatus.services:type_name -> perdure.v1.ServiceStatus
+	143, // 85: perdure.v1.ClusterStatus.stores:type_name -> perdure.v1.StoreStatus
+	141, // 86: perdure.v1.ClusterStatus.old_states:type_name -> perdure.v1.OldState
+	137, // 87: perdure.v1.ClusterStatus.read_only:type_name -> perdure.v1.ReadOnly
+	153, // 88: perdure.v1.StoreStatus.durables:type_name -> perdure.v1.DurableStatus
+	137, // 89: perdure.v1.StoreStatus.read_only:type_name -> perdure.v1.ReadOnly
+	144, // 90: perdure.v1.DeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	147, // 91: perdure.v1.DeadLettersResponse.letters:type_name -> perdure.v1.DeadLetter
+	144, // 92: perdure.v1.RedriveDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	150, // 93: perdure.v1.RedriveDeadLettersResponse.lost:type_name -> perdure.v1.LostOrigin
+	144, // 94: perdure.v1.PurgeDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	160, // 95: perdure.v1.DurableStatus.dropped:type_name -> perdure.v1.DurableStatus.DroppedEntry
+	6,   // 96: perdure.v1.Messages.Resolve:input_type -> perdure.v1.ResolveRequest
+	9,   // 97: perdure.v1.Messages.Publish:input_type -> perdure.v1.PublishRequest
+	15,  // 98: perdure.v1.Messages.Subscribe:input_type -> perdure.v1.SubscribeRequest
+	15,  // 99: perdure.v1.Messages.SubscribeInTurn:input_type -> perdure.v1.SubscribeRequest
+	25,  // 100: perdure.v1.Messages.Join:input_type -> perdure.v1.JoinRequest
+	46,  // 101: perdure.v1.Messages.Browse:input_type -> perdure.v1.BrowseRequest
+	19,  // 102: perdure.v1.Messages.GetKeys:input_type -> perdure.v1.GetKeysRequest
+	21,  // 103: perdure.v1.Messages.WatchKeys:input_type -> perdure.v1.WatchKeysRequest
+	49,  // 104: perdure.v1.Admin.GetRealm:input_type -> perdure.v1.GetRealmRequest
+	51,  // 105: perdure.v1.Admin.PlanRealm:input_type -> perdure.v1.PlanRealmRequest
+	56,  // 106: perdure.v1.Admin.ApplyRealm:input_type -> perdure.v1.ApplyRealmRequest
+	56,  // 107: perdure.v1.Admin.ApplyRealmKeeping:input_type -> perdure.v1.ApplyRealmRequest
+	30,  // 108: perdure.v1.Admin.ListRosters:input_type -> perdure.v1.ListRostersRequest
+	34,  // 109: perdure.v1.Admin.ReleaseGroup:input_type -> perdure.v1.ReleaseGroupRequest
+	58,  // 110: perdure.v1.Admin.RealmHistory:input_type -> perdure.v1.RealmHistoryRequest
+	61,  // 111: perdure.v1.Admin.LockRealm:input_type -> perdure.v1.LockRealmRequest
+	64,  // 112: perdure.v1.Admin.UnlockRealm:input_type -> perdure.v1.UnlockRealmRequest
+	66,  // 113: perdure.v1.Admin.SuspendCluster:input_type -> perdure.v1.SuspendClusterRequest
+	68,  // 114: perdure.v1.Admin.ResumeCluster:input_type -> perdure.v1.ResumeClusterRequest
+	70,  // 115: perdure.v1.Admin.SetReadOnly:input_type -> perdure.v1.SetReadOnlyRequest
+	72,  // 116: perdure.v1.Admin.LeadCluster:input_type -> perdure.v1.LeadClusterRequest
+	145, // 117: perdure.v1.Admin.DeadLetters:input_type -> perdure.v1.DeadLettersRequest
+	148, // 118: perdure.v1.Admin.RedriveDeadLetters:input_type -> perdure.v1.RedriveDeadLettersRequest
+	151, // 119: perdure.v1.Admin.PurgeDeadLetters:input_type -> perdure.v1.PurgeDeadLettersRequest
+	74,  // 120: perdure.v1.Admin.SaveCluster:input_type -> perdure.v1.SaveClusterRequest
+	78,  // 121: perdure.v1.Admin.LoadCluster:input_type -> perdure.v1.LoadClusterRequest
+	84,  // 122: perdure.v1.Admin.ReadState:input_type -> perdure.v1.ReadStateRequest
+	86,  // 123: perdure.v1.Admin.MarkLoaded:input_type -> perdure.v1.MarkLoadedRequest
+	88,  // 124: perdure.v1.Admin.DiscardState:input_type -> perdure.v1.DiscardStateRequest
+	90,  // 125: perdure.v1.Admin.ForceQuorum:input_type -> perdure.v1.ForceQuorumRequest
+	93,  // 126: perdure.v1.Admin.ListStores:input_type -> perdure.v1.ListStoresRequest
+	96,  // 127: perdure.v1.Admin.ListDurables:input_type -> perdure.v1.ListDurablesRequest
+	23,  // 128: perdure.v1.Admin.EnsureDurable:input_type -> perdure.v1.SubscribeOpen
+	100, // 129: perdure.v1.Admin.DeleteDurable:input_type -> perdure.v1.DeleteDurableRequest
+	102, // 130: perdure.v1.Admin.Purge:input_type -> perdure.v1.PurgeRequest
+	104, // 131: perdure.v1.Admin.PauseDurable:input_type -> perdure.v1.PauseDurableRequest
+	106, // 132: perdure.v1.Admin.RewindDurable:input_type -> perdure.v1.RewindDurableRequest
+	108, // 133: perdure.v1.Admin.Unsubscribe:input_type -> perdure.v1.UnsubscribeRequest
+	110, // 134: perdure.v1.Admin.EnsureEndpoint:input_type -> perdure.v1.EnsureEndpointRequest
+	112, // 135: perdure.v1.Admin.ListClients:input_type -> perdure.v1.ListClientsRequest
+	116, // 136: perdure.v1.Admin.DisconnectClient:input_type -> perdure.v1.DisconnectClientRequest
+	118, // 137: perdure.v1.Admin.CoreServers:input_type -> perdure.v1.CoreServersRequest
+	121, // 138: perdure.v1.Admin.ChangeCoreServers:input_type -> perdure.v1.ChangeCoreServersRequest
+	123, // 139: perdure.v1.Admin.PutUser:input_type -> perdure.v1.PutUserRequest
+	125, // 140: perdure.v1.Admin.RemoveUser:input_type -> perdure.v1.RemoveUserRequest
+	127, // 141: perdure.v1.Admin.ListUsers:input_type -> perdure.v1.ListUsersRequest
+	130, // 142: perdure.v1.Admin.ExportUsers:input_type -> perdure.v1.ExportUsersRequest
+	133, // 143: perdure.v1.Admin.StopServer:input_type -> perdure.v1.StopServerRequest
+	135, // 144: perdure.v1.Admin.Status:input_type -> perdure.v1.StatusRequest
+	7,   // 145: perdure.v1.Messages.Resolve:output_type -> perdure.v1.ResolveResponse
+	12,  // 146: perdure.v1.Messages.Publish:output_type -> perdure.v1.PublishResponse
+	42,  // 147: perdure.v1.Messages.Subscribe:output_type -> perdure.v1.SubscribeResponse
+	42,  // 148: perdure.v1.Messages.SubscribeInTurn:output_type -> perdure.v1.SubscribeResponse
+	26,  // 149: perdure.v1.Messages.Join:output_type -> perdure.v1.JoinResponse
+	47,  // 150: perdure.v1.Messages.Browse:output_type -> perdure.v1.BrowseResponse
+	20,  // 151: perdure.v1.Messages.GetKeys:output_type -> perdure.v1.GetKeysResponse
+	22,  // 152: perdure.v1.Messages.WatchKeys:output_type -> perdure.v1.WatchKeysResponse
+	50,  // 153: perdure.v1.Admin.GetRealm:output_type -> perdure.v1.GetRealmResponse
+	52,  // 154: perdure.v1.Admin.PlanRealm:output_type -> perdure.v1.PlanRealmResponse
+	57,  // 155: perdure.v1.Admin.ApplyRealm:output_type -> perdure.v1.ApplyRealmResponse
+	57,  // 156: perdure.v1.Admin.ApplyRealmKeeping:output_type -> perdure.v1.ApplyRealmResponse
+	31,  // 157: perdure.v1.Admin.ListRosters:output_type -> perdure.v1.ListRostersResponse
+	35,  // 158: perdure.v1.Admin.ReleaseGroup:output_type -> perdure.v1.ReleaseGroupResponse
+	59,  // 159: perdure.v1.Admin.RealmHistory:output_type -> perdure.v1.RealmHistoryResponse
+	62,  // 160: perdure.v1.Admin.LockRealm:output_type -> perdure.v1.LockRealmResponse
+	65,  // 161: perdure.v1.Admin.UnlockRealm:output_type -> perdure.v1.UnlockRealmResponse
+	67,  // 162: perdure.v1.Admin.SuspendCluster:output_type -> perdure.v1.SuspendClusterResponse
+	69,  // 163: perdure.v1.Admin.ResumeCluster:output_type -> perdure.v1.ResumeClusterResponse
+	71,  // 164: perdure.v1.Admin.SetReadOnly:output_type -> perdure.v1.SetReadOnlyResponse
+	73,  // 165: perdure.v1.Admin.LeadCluster:output_type -> perdure.v1.LeadClusterResponse
+	146, // 166: perdure.v1.Admin.DeadLetters:output_type -> perdure.v1.DeadLettersResponse
+	149, // 167: perdure.v1.Admin.RedriveDeadLetters:output_type -> perdure.v1.RedriveDeadLettersResponse
+	152, // 168: perdure.v1.Admin.PurgeDeadLetters:output_type -> perdure.v1.PurgeDeadLettersResponse
+	75,  // 169: perdure.v1.Admin.SaveCluster:output_type -> perdure.v1.SaveClusterResponse
+	80,  // 170: perdure.v1.Admin.LoadCluster:output_type -> perdure.v1.LoadClusterResponse
+	85,  // 171: perdure.v1.Admin.ReadState:output_type -> perdure.v1.ReadStateResponse
+	87,  // 172: perdure.v1.Admin.MarkLoaded:output_type -> perdure.v1.MarkLoadedResponse
+	89,  // 173: perdure.v1.Admin.DiscardState:output_type -> perdure.v1.DiscardStateResponse
+	91,  // 174: perdure.v1.Admin.ForceQuorum:output_type -> perdure.v1.ForceQuorumResponse
+	94,  // 175: perdure.v1.Admin.ListStores:output_type -> perdure.v1.ListStoresResponse
+	97,  // 176: perdure.v1.Admin.ListDurables:output_type -> perdure.v1.ListDurablesResponse
+	43,  // 177: perdure.v1.Admin.EnsureDurable:output_type -> perdure.v1.SubscribeOpened
+	101, // 178: perdure.v1.Admin.DeleteDurable:output_type -> perdure.v1.DeleteDurableResponse
+	103, // 179: perdure.v1.Admin.Purge:output_type -> perdure.v1.PurgeResponse
+	105, // 180: perdure.v1.Admin.PauseDurable:output_type -> perdure.v1.PauseDurableResponse
+	107, // 181: perdure.v1.Admin.RewindDurable:output_type -> perdure.v1.RewindDurableResponse
+	109, // 182: perdure.v1.Admin.Unsubscribe:output_type -> perdure.v1.UnsubscribeResponse
+	111, // 183: perdure.v1.Admin.EnsureEndpoint:output_type -> perdure.v1.EnsureEndpointResponse
+	113, // 184: perdure.v1.Admin.ListClients:output_type -> perdure.v1.ListClientsResponse
+	117, // 185: perdure.v1.Admin.DisconnectClient:output_type -> perdure.v1.DisconnectClientResponse
+	119, // 186: perdure.v1.Admin.CoreServers:output_type -> perdure.v1.CoreServersResponse
+	122, // 187: perdure.v1.Admin.ChangeCoreServers:output_type -> perdure.v1.ChangeCoreServersResponse
+	124, // 188: perdure.v1.Admin.PutUser:output_type -> perdure.v1.PutUserResponse
+	126, // 189: perdure.v1.Admin.RemoveUser:output_type -> perdure.v1.RemoveUserResponse
+	128, // 190: perdure.v1.Admin.ListUsers:output_type -> perdure.v1.ListUsersResponse
+	131, // 191: perdure.v1.Admin.ExportUsers:output_type -> perdure.v1.ExportUsersResponse
+	134, // 192: perdure.v1.Admin.StopServer:output_type -> perdure.v1.StopServerResponse
+	136, // 193: perdure.v1.Admin.Status:output_type -> perdure.v1.StatusResponse
+	145, // [145:194] is the sub-list for method output_type
+	96,  // [96:145] is the sub-list for method input_type
+	96,  // [96:96] is the sub-list for extension type_name
+	96,  // [96:96] is the sub-list for extension extendee
+	0,   // [0:96] is the sub-list for field type_name
 }
 
 func init() { file_api_perdure_v1_perdure_proto_init() }
@@ -11781,7 +12765,7 @@ func file_api_perdure_v1_perdure_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_perdure_v1_perdure_proto_rawDesc), len(file_api_perdure_v1_perdure_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   146,
+			NumMessages:   158,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

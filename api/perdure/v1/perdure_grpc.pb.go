@@ -22,12 +22,14 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Messages_Resolve_FullMethodName   = "/perdure.v1.Messages/Resolve"
-	Messages_Publish_FullMethodName   = "/perdure.v1.Messages/Publish"
-	Messages_Subscribe_FullMethodName = "/perdure.v1.Messages/Subscribe"
-	Messages_Browse_FullMethodName    = "/perdure.v1.Messages/Browse"
-	Messages_GetKeys_FullMethodName   = "/perdure.v1.Messages/GetKeys"
-	Messages_WatchKeys_FullMethodName = "/perdure.v1.Messages/WatchKeys"
+	Messages_Resolve_FullMethodName         = "/perdure.v1.Messages/Resolve"
+	Messages_Publish_FullMethodName         = "/perdure.v1.Messages/Publish"
+	Messages_Subscribe_FullMethodName       = "/perdure.v1.Messages/Subscribe"
+	Messages_SubscribeInTurn_FullMethodName = "/perdure.v1.Messages/SubscribeInTurn"
+	Messages_Join_FullMethodName            = "/perdure.v1.Messages/Join"
+	Messages_Browse_FullMethodName          = "/perdure.v1.Messages/Browse"
+	Messages_GetKeys_FullMethodName         = "/perdure.v1.Messages/GetKeys"
+	Messages_WatchKeys_FullMethodName       = "/perdure.v1.Messages/WatchKeys"
 )
 
 // MessagesClient is the client API for Messages service.
@@ -46,6 +48,13 @@ type MessagesClient interface {
 	// Subscribe: the client sends open, then credit and settlements; the server
 	// answers opened, then deliveries, settlement results and heartbeats.
 	Subscribe(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[SubscribeRequest, SubscribeResponse], error)
+	// SubscribeInTurn is Subscribe with SubscribeOpen.turn. It is a call of its own, because earlier
+	// servers would ignore the field, and let the subscriber take over.
+	SubscribeInTurn(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[SubscribeRequest, SubscribeResponse], error)
+	// Join keeps a client in a group, or at a lock. The server sends its place, and again after each
+	// change. Empty frames are heartbeats. If the stream breaks while the server leads, the client
+	// has left. A new leader keeps its place for the lease.
+	Join(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[JoinRequest, JoinResponse], error)
 	// Browse reads messages and changes nothing. The server answers opened, then
 	// deliveries and heartbeats, and ends the stream after the last message.
 	Browse(ctx context.Context, in *BrowseRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[BrowseResponse], error)
@@ -101,9 +110,35 @@ func (c *messagesClient) Subscribe(ctx context.Context, opts ...grpc.CallOption)
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Messages_SubscribeClient = grpc.BidiStreamingClient[SubscribeRequest, SubscribeResponse]
 
+func (c *messagesClient) SubscribeInTurn(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[SubscribeRequest, SubscribeResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Messages_ServiceDesc.Streams[2], Messages_SubscribeInTurn_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[SubscribeRequest, SubscribeResponse]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Messages_SubscribeInTurnClient = grpc.BidiStreamingClient[SubscribeRequest, SubscribeResponse]
+
+func (c *messagesClient) Join(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[JoinRequest, JoinResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Messages_ServiceDesc.Streams[3], Messages_Join_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[JoinRequest, JoinResponse]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Messages_JoinClient = grpc.BidiStreamingClient[JoinRequest, JoinResponse]
+
 func (c *messagesClient) Browse(ctx context.Context, in *BrowseRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[BrowseResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Messages_ServiceDesc.Streams[2], Messages_Browse_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Messages_ServiceDesc.Streams[4], Messages_Browse_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -132,7 +167,7 @@ func (c *messagesClient) GetKeys(ctx context.Context, in *GetKeysRequest, opts .
 
 func (c *messagesClient) WatchKeys(ctx context.Context, in *WatchKeysRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchKeysResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Messages_ServiceDesc.Streams[3], Messages_WatchKeys_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Messages_ServiceDesc.Streams[5], Messages_WatchKeys_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -165,6 +200,13 @@ type MessagesServer interface {
 	// Subscribe: the client sends open, then credit and settlements; the server
 	// answers opened, then deliveries, settlement results and heartbeats.
 	Subscribe(grpc.BidiStreamingServer[SubscribeRequest, SubscribeResponse]) error
+	// SubscribeInTurn is Subscribe with SubscribeOpen.turn. It is a call of its own, because earlier
+	// servers would ignore the field, and let the subscriber take over.
+	SubscribeInTurn(grpc.BidiStreamingServer[SubscribeRequest, SubscribeResponse]) error
+	// Join keeps a client in a group, or at a lock. The server sends its place, and again after each
+	// change. Empty frames are heartbeats. If the stream breaks while the server leads, the client
+	// has left. A new leader keeps its place for the lease.
+	Join(grpc.BidiStreamingServer[JoinRequest, JoinResponse]) error
 	// Browse reads messages and changes nothing. The server answers opened, then
 	// deliveries and heartbeats, and ends the stream after the last message.
 	Browse(*BrowseRequest, grpc.ServerStreamingServer[BrowseResponse]) error
@@ -192,6 +234,12 @@ func (UnimplementedMessagesServer) Publish(grpc.BidiStreamingServer[PublishReque
 }
 func (UnimplementedMessagesServer) Subscribe(grpc.BidiStreamingServer[SubscribeRequest, SubscribeResponse]) error {
 	return status.Error(codes.Unimplemented, "method Subscribe not implemented")
+}
+func (UnimplementedMessagesServer) SubscribeInTurn(grpc.BidiStreamingServer[SubscribeRequest, SubscribeResponse]) error {
+	return status.Error(codes.Unimplemented, "method SubscribeInTurn not implemented")
+}
+func (UnimplementedMessagesServer) Join(grpc.BidiStreamingServer[JoinRequest, JoinResponse]) error {
+	return status.Error(codes.Unimplemented, "method Join not implemented")
 }
 func (UnimplementedMessagesServer) Browse(*BrowseRequest, grpc.ServerStreamingServer[BrowseResponse]) error {
 	return status.Error(codes.Unimplemented, "method Browse not implemented")
@@ -254,6 +302,20 @@ func _Messages_Subscribe_Handler(srv interface{}, stream grpc.ServerStream) erro
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Messages_SubscribeServer = grpc.BidiStreamingServer[SubscribeRequest, SubscribeResponse]
+
+func _Messages_SubscribeInTurn_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(MessagesServer).SubscribeInTurn(&grpc.GenericServerStream[SubscribeRequest, SubscribeResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Messages_SubscribeInTurnServer = grpc.BidiStreamingServer[SubscribeRequest, SubscribeResponse]
+
+func _Messages_Join_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(MessagesServer).Join(&grpc.GenericServerStream[JoinRequest, JoinResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Messages_JoinServer = grpc.BidiStreamingServer[JoinRequest, JoinResponse]
 
 func _Messages_Browse_Handler(srv interface{}, stream grpc.ServerStream) error {
 	m := new(BrowseRequest)
@@ -325,6 +387,18 @@ var Messages_ServiceDesc = grpc.ServiceDesc{
 			ClientStreams: true,
 		},
 		{
+			StreamName:    "SubscribeInTurn",
+			Handler:       _Messages_SubscribeInTurn_Handler,
+			ServerStreams: true,
+			ClientStreams: true,
+		},
+		{
+			StreamName:    "Join",
+			Handler:       _Messages_Join_Handler,
+			ServerStreams: true,
+			ClientStreams: true,
+		},
+		{
 			StreamName:    "Browse",
 			Handler:       _Messages_Browse_Handler,
 			ServerStreams: true,
@@ -343,6 +417,8 @@ const (
 	Admin_PlanRealm_FullMethodName          = "/perdure.v1.Admin/PlanRealm"
 	Admin_ApplyRealm_FullMethodName         = "/perdure.v1.Admin/ApplyRealm"
 	Admin_ApplyRealmKeeping_FullMethodName  = "/perdure.v1.Admin/ApplyRealmKeeping"
+	Admin_ListRosters_FullMethodName        = "/perdure.v1.Admin/ListRosters"
+	Admin_ReleaseGroup_FullMethodName       = "/perdure.v1.Admin/ReleaseGroup"
 	Admin_RealmHistory_FullMethodName       = "/perdure.v1.Admin/RealmHistory"
 	Admin_LockRealm_FullMethodName          = "/perdure.v1.Admin/LockRealm"
 	Admin_UnlockRealm_FullMethodName        = "/perdure.v1.Admin/UnlockRealm"
@@ -395,6 +471,9 @@ type AdminClient interface {
 	// (WOULD_DELETE). It is a call of its own, because earlier servers would ignore a
 	// field, and delete them.
 	ApplyRealmKeeping(ctx context.Context, in *ApplyRealmRequest, opts ...grpc.CallOption) (*ApplyRealmResponse, error)
+	// ListRosters and ReleaseGroup need the leader of the endpoint's cluster.
+	ListRosters(ctx context.Context, in *ListRostersRequest, opts ...grpc.CallOption) (*ListRostersResponse, error)
+	ReleaseGroup(ctx context.Context, in *ReleaseGroupRequest, opts ...grpc.CallOption) (*ReleaseGroupResponse, error)
 	// RealmHistory lists revisions, the newest first.
 	RealmHistory(ctx context.Context, in *RealmHistoryRequest, opts ...grpc.CallOption) (*RealmHistoryResponse, error)
 	// LockRealm takes the edit lock of the realm, or extends it. Until it expires, only its
@@ -533,6 +612,26 @@ func (c *adminClient) ApplyRealmKeeping(ctx context.Context, in *ApplyRealmReque
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ApplyRealmResponse)
 	err := c.cc.Invoke(ctx, Admin_ApplyRealmKeeping_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminClient) ListRosters(ctx context.Context, in *ListRostersRequest, opts ...grpc.CallOption) (*ListRostersResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListRostersResponse)
+	err := c.cc.Invoke(ctx, Admin_ListRosters_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminClient) ReleaseGroup(ctx context.Context, in *ReleaseGroupRequest, opts ...grpc.CallOption) (*ReleaseGroupResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReleaseGroupResponse)
+	err := c.cc.Invoke(ctx, Admin_ReleaseGroup_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -925,6 +1024,9 @@ type AdminServer interface {
 	// (WOULD_DELETE). It is a call of its own, because earlier servers would ignore a
 	// field, and delete them.
 	ApplyRealmKeeping(context.Context, *ApplyRealmRequest) (*ApplyRealmResponse, error)
+	// ListRosters and ReleaseGroup need the leader of the endpoint's cluster.
+	ListRosters(context.Context, *ListRostersRequest) (*ListRostersResponse, error)
+	ReleaseGroup(context.Context, *ReleaseGroupRequest) (*ReleaseGroupResponse, error)
 	// RealmHistory lists revisions, the newest first.
 	RealmHistory(context.Context, *RealmHistoryRequest) (*RealmHistoryResponse, error)
 	// LockRealm takes the edit lock of the realm, or extends it. Until it expires, only its
@@ -1040,6 +1142,12 @@ func (UnimplementedAdminServer) ApplyRealm(context.Context, *ApplyRealmRequest) 
 }
 func (UnimplementedAdminServer) ApplyRealmKeeping(context.Context, *ApplyRealmRequest) (*ApplyRealmResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ApplyRealmKeeping not implemented")
+}
+func (UnimplementedAdminServer) ListRosters(context.Context, *ListRostersRequest) (*ListRostersResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListRosters not implemented")
+}
+func (UnimplementedAdminServer) ReleaseGroup(context.Context, *ReleaseGroupRequest) (*ReleaseGroupResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReleaseGroup not implemented")
 }
 func (UnimplementedAdminServer) RealmHistory(context.Context, *RealmHistoryRequest) (*RealmHistoryResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RealmHistory not implemented")
@@ -1235,6 +1343,42 @@ func _Admin_ApplyRealmKeeping_Handler(srv interface{}, ctx context.Context, dec 
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(AdminServer).ApplyRealmKeeping(ctx, req.(*ApplyRealmRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Admin_ListRosters_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListRostersRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).ListRosters(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_ListRosters_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).ListRosters(ctx, req.(*ListRostersRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Admin_ReleaseGroup_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReleaseGroupRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).ReleaseGroup(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_ReleaseGroup_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).ReleaseGroup(ctx, req.(*ReleaseGroupRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1866,6 +2010,14 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ApplyRealmKeeping",
 			Handler:    _Admin_ApplyRealmKeeping_Handler,
+		},
+		{
+			MethodName: "ListRosters",
+			Handler:    _Admin_ListRosters_Handler,
+		},
+		{
+			MethodName: "ReleaseGroup",
+			Handler:    _Admin_ReleaseGroup_Handler,
 		},
 		{
 			MethodName: "RealmHistory",

@@ -25,6 +25,9 @@ type subOptions struct {
 	kind       string
 	match      string
 	ack        bool
+	standby    bool
+	group      string
+	weight     uint32
 	prefetch   int
 	count      int
 	idle       time.Duration
@@ -62,6 +65,9 @@ func SubCommand(p *cli.Program) *cobra.Command {
 	f.StringVar(&o.kind, "kind", "", "kind that the durable must have: standard, shared or last-value")
 	f.StringVar(&o.match, "match", "", "matcher of the durable, a JSON object")
 	f.BoolVar(&o.ack, "ack", false, "acknowledge printed messages")
+	f.BoolVar(&o.standby, "standby", false, "wait while the standard durable has a subscriber, instead of taking over")
+	f.StringVar(&o.group, "group", "", "join this group, and receive from the shared durable only as its active member")
+	f.Uint32Var(&o.weight, "weight", 0, "with --standby or --group: go before those with a lower weight")
 	f.IntVar(&o.prefetch, "prefetch", 0, "messages to hold unacknowledged; 0 is the durable's own with --ack, and 1,048,576 without")
 	f.IntVar(&o.count, "count", 0, "end after this many messages; 0 is never")
 	f.DurationVar(&o.idle, "idle-timeout", 0, "end when no message arrived for this long; 0 is never")
@@ -80,6 +86,10 @@ func (o *subOptions) check(cmd *cobra.Command) error {
 		return cli.Usagef(cmd, "--kind %q: it must be standard, shared or last-value", o.kind)
 	case o.durable != "" && o.subscriber != "":
 		return cli.Usagef(cmd, "both --durable and --subscriber given; one of them is enough")
+	case o.standby && (o.group != "" || o.kind != "" && o.kind != "standard"), o.group != "" && o.kind != "" && o.kind != "shared":
+		return cli.Usagef(cmd, "--standby is for standard durables, and --group for shared ones")
+	case o.weight > 0 && !o.standby && o.group == "":
+		return cli.Usagef(cmd, "--weight needs --standby or --group")
 	case o.count < 0:
 		return cli.Usagef(cmd, "--count %d: it cannot be negative", o.count)
 	case o.idle < 0:
@@ -102,6 +112,9 @@ func (o *subOptions) subscribe() []client.SubscribeOption {
 	}
 	if o.subscriber != "" {
 		list = append(list, client.SubscriberName(o.subscriber))
+	}
+	if o.standby {
+		list = append(list, client.Standby(), client.Weight(o.weight))
 	}
 	switch o.kind {
 	case "standard":
@@ -138,7 +151,15 @@ func sub(ctx context.Context, p *cli.Program, conn *cli.Connection, endpoint str
 		return err
 	}
 	defer cli.CloseClient(c)
-	s, err := c.Subscribe(ctx, endpoint, o.subscribe()...)
+	options := o.subscribe()
+	if o.group != "" {
+		g, err := c.Group(ctx, endpoint, o.group, client.Weight(o.weight))
+		if err != nil {
+			return err
+		}
+		options = append(options, client.InGroup(g))
+	}
+	s, err := c.Subscribe(ctx, endpoint, options...)
 	if errors.Is(err, client.ErrNoSuchDurable) {
 		return fmt.Errorf("%w; --durable NAME says which durable, or makes one", err)
 	}
@@ -153,6 +174,9 @@ func sub(ctx context.Context, p *cli.Program, conn *cli.Connection, endpoint str
 	}
 	if cli.IsTerminal(p.Stderr) {
 		fmt.Fprintf(p.Stderr, "perdure: subscribed %s durable %s of store %s\n", s.Kind(), usertext.Shown(s.Durable()), usertext.Shown(s.Store()))
+	}
+	if (o.standby || o.group != "") && !s.Active() {
+		fmt.Fprintln(p.Stderr, "perdure: standing by, because another subscriber is active")
 	}
 	print := printMessage[client.Delivery]
 	if output == cli.FormatJSON {

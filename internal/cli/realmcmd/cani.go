@@ -30,7 +30,7 @@ func realmCanICommand(p *cli.Program) *cobra.Command {
 			switch {
 			case len(args) == 1:
 				return realm.Permissions(), cobra.ShellCompDirectiveNoFileComp
-			case len(args) == 2 && args[1] == realm.MayAdminister.String():
+			case len(args) == 2 && (args[1] == realm.MayAdminister.String() || args[1] == realm.MayCoordinate.String()):
 				return p.CompleteCluster(cmd, nil, prefix)
 			case len(args) == 2:
 				return p.CompleteEndpoint(cmd, nil, prefix)
@@ -101,7 +101,7 @@ type answer struct {
 func judge(r *realm.Realm, who realm.Subject, may realm.Permission, name string) (answer, error) {
 	on, what := realm.Object{}, ""
 	switch {
-	case may == realm.MayAdminister:
+	case may.OnCluster():
 		on.Cluster, what = name, " cluster "+name
 		if name == "" {
 			what = " all clusters"

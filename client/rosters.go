@@ -1,0 +1,63 @@
+package client
+
+import (
+	"context"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+)
+
+// Roster describes a group or a lock.
+type Roster struct {
+	Name    string
+	Token   uint64      // of the first member
+	Sticky  bool        // of a group
+	Members []Member    // first the active member of a group, or the holder of a lock
+	Work    []GroupWork // of a group
+}
+
+// GroupWork counts the unfinished messages that a durable keeps for a group.
+type GroupWork struct {
+	Store, Durable string
+	Messages       uint64
+}
+
+// Groups lists the groups in the cluster of an endpoint, by name. A group without members is there
+// for as long as unfinished messages wait for it.
+func (a *Admin) Groups(ctx context.Context, endpoint string) ([]Roster, error) {
+	return a.rosters(ctx, "list groups", &perdurepb.ListRostersRequest{Endpoint: endpoint})
+}
+
+// Locks lists the locks that clients hold in the cluster of an endpoint, by name.
+func (a *Admin) Locks(ctx context.Context, endpoint string) ([]Roster, error) {
+	return a.rosters(ctx, "list locks", &perdurepb.ListRostersRequest{Endpoint: endpoint, Locks: true})
+}
+
+func (a *Admin) rosters(ctx context.Context, what string, request *perdurepb.ListRostersRequest) (list []Roster, err error) {
+	for {
+		page, err := ask(ctx, a.c, what, reads, unlessOld(a.c, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.ListRostersResponse, error) {
+			return admin.ListRosters(ctx, request)
+		}))
+		if err != nil {
+			return nil, err
+		}
+		for _, p := range page.Rosters {
+			r := Roster{Name: p.Name, Token: p.Token, Sticky: p.Sticky, Members: membersOf(p.Members)}
+			for _, w := range p.Work {
+				r.Work = append(r.Work, GroupWork{w.Store, w.Durable, w.Messages})
+			}
+			list = append(list, r)
+		}
+		if request.From = page.Next; page.Next == "" {
+			return list, nil
+		}
+	}
+}
+
+// ReleaseGroup lets other subscribers have the unfinished messages of a group that will not return,
+// and returns their number. It fails with ErrConflict while the group has members.
+func (a *Admin) ReleaseGroup(ctx context.Context, endpoint, group string) (uint64, error) {
+	r, err := ask(ctx, a.c, "release group", repeats, unlessOld(a.c, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.ReleaseGroupResponse, error) {
+		return admin.ReleaseGroup(ctx, &perdurepb.ReleaseGroupRequest{Endpoint: endpoint, Group: group})
+	}))
+	return r.GetMessages(), err
+}

@@ -1,0 +1,2 @@
+// Package groupcmd has the commands perdure group and perdure lock.
+package groupcmd

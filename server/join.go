@@ -1,0 +1,162 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	statepb "github.com/perdure/perdure/api/state/v1"
+	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/service"
+	"github.com/perdure/perdure/store"
+)
+
+// The leases that a client may ask for, in milliseconds.
+const minLease, maxLease = 100, 3_600_000
+
+// joinStream is the stream of a client in a group or at a lock.
+type joinStream struct {
+	server   *Server
+	stream   perdurepb.Messages_JoinServer
+	target   *target
+	seat     service.Seat
+	liveness *liveness
+	out      *outbox[struct{}]            // has one item while unsent is set
+	unsent   atomic.Pointer[store.Roster] // a slow client gets only the newest
+}
+
+// Join implements perdurepb.MessagesServer.
+func (s *Server) Join(stream perdurepb.Messages_JoinServer) error {
+	open, err := stream.Recv()
+	if err != nil {
+		return receiveFault(err)
+	}
+	t, err := s.target(open.GetEndpoint(), 0)
+	if err != nil {
+		return fault.Of(err)
+	}
+	ctx := stream.Context()
+	p := &joinStream{server: s, stream: stream, target: t, out: newOutbox[struct{}]()}
+	if err := p.prepare(ctx, open); err != nil {
+		return s.asFaultAt(err, t)
+	}
+	release, err := s.streams.addTo(t.store.ID, p.out.end)
+	if err != nil {
+		return err
+	}
+	defer release()
+	t.hosted.group.Go(func(cluster.Now) {
+		if err := t.hosted.service.Sit(&p.seat); err != nil {
+			p.out.end(err)
+		}
+	})
+	s.receive(p.out.end, p.receive)
+	err = converse(ctx, s.spawn, p.out, p.liveness, p.send, func() error { return stream.Send(&perdurepb.JoinResponse{}) })
+	if !s.stopping() { // else the client keeps its place, and continues at the next leader
+		p.vacate()
+	}
+	return s.streamEnd(ctx, err, t)
+}
+
+// prepare checks the request, and makes the seat.
+func (p *joinStream) prepare(ctx context.Context, m *perdurepb.JoinRequest) error {
+	t, name := p.target, store.RosterName{Lock: m.GetLock(), Name: m.GetName()}
+	bad := func(format string, args ...any) error {
+		return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, format, args...)
+	}
+	if err := message.ValidName(name.Name); err != nil {
+		return err
+	}
+	switch ms := m.GetLeaseMs(); {
+	case ms != 0 && (ms < minLease || ms > maxLease):
+		return bad("%v: a lease of %d ms; use 100 ms to 1 hour", name, ms)
+	case len(m.GetAbout()) > store.MaxDescriptor:
+		return bad("%v: the descriptor has %d bytes; at most %d are allowed", name, len(m.GetAbout()), store.MaxDescriptor)
+	case m.GetMember() == 0:
+		return bad("%v: the member has no id; choose a random one", name)
+	case name.Lock && (m.GetSticky() || m.GetWeight() > 0 || m.GetObserver()), !name.Lock && (m.GetSteal() || m.GetNoWait()):
+		return bad("%v: sticky, weight and observer are for groups; steal and no_wait are for locks", name)
+	}
+	if why := p.server.unknown(ctx, featureDurables, t.cluster); why != "" {
+		return bad("cluster %s can have groups and locks when %s", t.cluster.Name, why)
+	}
+	if f := t.readOnly(); f != nil && name.Lock && !m.GetResume() {
+		return f
+	}
+	lease := cmp.Or(time.Duration(m.GetLeaseMs())*time.Millisecond, t.cluster.Tuning.ClientTimeout)
+	// The last tenth of the lease is for replicating its end.
+	p.liveness = newLiveness(min(t.cluster.Tuning.ClientHeartbeat, lease/5), lease*9/10)
+	client := m.GetClient()
+	p.seat = service.Seat{
+		Join: &statepb.Join{
+			Lock: name.Lock, Name: name.Name, Member: m.GetMember(), Stream: m.GetStream(), About: m.GetAbout(), Weight: m.GetWeight(),
+			Client: strings.ToValidUTF8(client[:min(len(client), message.MaxNameLen)], ""),
+			Lease:  int64(lease), Sticky: m.GetSticky(), Resume: m.GetResume(), Steal: m.GetSteal(), NoWait: m.GetNoWait(),
+		},
+		Observer: m.GetObserver(),
+		Changed: func(r *store.Roster) {
+			if p.unsent.Swap(r) == nil {
+				p.out.put(struct{}{})
+			}
+		},
+		Refused: func(r store.Result) { p.out.end(fault.OfResult(r)) },
+		Ended: func(why perdurepb.Reason) {
+			if why == perdurepb.Reason_REASON_FORCE_CLOSED {
+				p.out.end(fault.Newf(why, "another client has stolen %v", name))
+				return
+			}
+			p.out.end(p.server.ending(why, "the stream of "+name.String()))
+		},
+	}
+	return nil
+}
+
+// receive reads heartbeats, and the request to leave.
+func (p *joinStream) receive() error {
+	for left := false; ; {
+		m, err := p.stream.Recv()
+		if err != nil {
+			return receiveFault(err)
+		}
+		if p.liveness.beat(); m.GetLeave() && !left {
+			left = true
+			p.vacate()
+		}
+	}
+}
+
+// vacate takes the client out of its roster. The stream ends without an error when that is stored.
+func (p *joinStream) vacate() {
+	h := p.target.hosted
+	h.group.Go(func(cluster.Now) { h.service.Vacate(&p.seat, func() { p.out.end(io.EOF) }) })
+}
+
+func (p *joinStream) send([]struct{}) error {
+	r := p.unsent.Swap(nil)
+	place := &perdurepb.Place{
+		Ordinal: uint32(r.Ordinal(p.seat.Join.Member)), HeartbeatMs: uint64(p.liveness.heartbeat.Milliseconds()),
+		LeaseMs: uint64(p.seat.Join.Lease / 1e6),
+	}
+	if place.Ordinal == 1 {
+		place.Token = r.Token
+	}
+	if !r.Lock {
+		place.Members = membersProto(r.Members)
+	}
+	return p.stream.Send(&perdurepb.JoinResponse{Place: place})
+}
+
+func membersProto(members []store.Member) (list []*perdurepb.RosterMember) {
+	for _, m := range members {
+		list = append(list, &perdurepb.RosterMember{
+			Client: m.Client, About: m.Descriptor, Weight: m.Weight, Since: m.Since, LeaseMs: uint64(m.Lease / 1e6), Absent: m.Absent,
+		})
+	}
+	return list
+}

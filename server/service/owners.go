@@ -1,0 +1,127 @@
+package service
+
+import (
+	"slices"
+
+	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/durable/dispatch"
+	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/store"
+)
+
+// ownership is the leader's part in keeping the unfinished messages of a durable for their groups.
+type ownership struct {
+	on     bool
+	lease  int64            // how long messages wait for a group without subscribers; 0 is for ever
+	loaded bool             // the dispatcher knows the owners in the record
+	ends   map[string]int64 // of the leases that run, in the time of dispatch
+	due    int64            // the first of them; 0 for none
+}
+
+// loadOwners tells a new dispatcher the owners in the record.
+func (s *Service) loadOwners(t *durableDispatch) {
+	if t.owners.loaded {
+		return
+	}
+	t.owners.loaded = true
+	d, _ := s.Machine.Durable(t.id)
+	for group, ids := range d.Owners {
+		ids.Runs(0, ^message.ID(0), func(first message.ID, n uint64) bool {
+			t.d.Own(group, first, first+message.ID(n-1))
+			return true
+		})
+	}
+}
+
+// reviseOwners ends the leases that are over, and replicates which messages have lost their owners.
+func (s *Service) reviseOwners(t *durableDispatch, now cluster.Now) {
+	s.loadOwners(t)
+	o := &t.owners
+	before := o.ends
+	o.ends, o.due = nil, 0
+	for group := range t.d.Deserted {
+		end, runs := before[group]
+		if !runs {
+			end = s.clock(now) + o.lease
+		}
+		switch {
+		case o.lease == 0:
+		case end <= s.clock(now):
+			t.d.Disown(group)
+		case o.ends == nil:
+			o.ends, o.due = map[string]int64{group: end}, end
+		default:
+			o.ends[group], o.due = end, min(o.due, end)
+		}
+	}
+	s.assign(t, "", t.d.Disowned(), nil)
+}
+
+// deliverOwned delivers messages to a subscriber of a group when the log has recorded their owner.
+func (s *Service) deliverOwned(t *durableDispatch, sub *Subscription, d Delivery) {
+	ids := d.Ranges
+	if ids == nil {
+		ids = []Range{{First: d.Batch.First, Last: d.Batch.Last()}}
+	}
+	s.assign(t, sub.Group, ids, func(store.Result) { s.assigned = append(s.assigned, assigned{sub, d}) })
+}
+
+// assigned is a delivery whose Assign was applied.
+type assigned struct {
+	to       *Subscription
+	delivery Delivery
+}
+
+// deliverAssigned runs at the end of an entry, because the same entry may depose a subscriber.
+func (s *Service) deliverAssigned() {
+	for _, a := range s.assigned {
+		if s.subs[a.to.ID] == a.to {
+			a.to.Deliver(a.delivery)
+		}
+	}
+	clear(s.assigned)
+	s.assigned = s.assigned[:0]
+}
+
+// assign replicates the owner of ids. then, if it is not nil, runs when all of that is applied.
+func (s *Service) assign(t *durableDispatch, group string, ids []dispatch.Run, then func(store.Result)) {
+	left := len(ids)
+	for some := range slices.Chunk(ids, maxRanges) {
+		is := issued{durable: t}
+		if left -= len(some); left == 0 {
+			is.then = then
+		}
+		s.enqueue(store.AppendAssign(nil, t.id, group, s.storeRanges(some)), is)
+	}
+}
+
+// Disown lets every subscriber have the unfinished messages of a group, in all durables, and returns
+// their number. done runs in a turn of the group when that is applied, or with an error if the caller
+// must try again.
+func (s *Service) Disown(group string, done func(error)) (n uint64) {
+	if !s.led || len(s.outdated) > 0 {
+		done(cluster.ErrNotLeader)
+		return 0
+	}
+	s.Machine.Durables(0, func(d store.Durable) bool {
+		if !d.Rules().GetByGroup() {
+			return true
+		}
+		if t, err := s.dispatchOf(d.ID()); err == nil {
+			s.loadOwners(t)
+			n += t.d.Disown(group)
+			s.assign(t, "", t.d.Disowned(), nil)
+			s.markReady(t)
+		}
+		return true
+	})
+	// An empty Tick changes nothing, and is applied after the assignments.
+	s.enqueue(store.AppendTick(nil, nil), issued{waiters: []waiter{{done: func(_, lost bool) {
+		if lost {
+			done(cluster.ErrUnknownOutcome)
+		} else {
+			done(nil)
+		}
+	}}}})
+	return n
+}

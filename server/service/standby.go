@@ -1,0 +1,136 @@
+package service
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/store"
+)
+
+// Two kinds of subscribers wait before they attach: a standby of a standard durable, until the
+// durable has no subscriber, and a subscriber in a group, until its member is the active one. Only
+// the leader knows them. A standby keeps its rank across leaders because its client repeats Since.
+
+// ErrNotActive means that the member of a subscriber is not the active one of its group.
+var ErrNotActive = errors.New("service: the subscriber is not the active member of its group")
+
+// Standby is a subscriber that waits for its turn.
+type Standby struct {
+	*Subscription
+	Weight uint32 // the highest goes first
+	Since  int64  // of equal weights, the earliest goes first
+	// Patience is how long a standard durable stays with a subscriber that has its attachment and no
+	// stream, in nanoseconds. That subscriber may be on its way from the last leader.
+	Patience int64
+	// Turn is called once, in a turn of the group, and must not block. The owner then attaches the
+	// subscription as usual. On a standard durable the subscription has a claim by then.
+	Turn func()
+}
+
+// bench has the standbys of a durable.
+type bench struct {
+	standbys []*Standby // the next one first
+	absent   uint64     // an attachment whose subscriber has no stream
+	until    int64      // it keeps the durable until then, in the time of dispatch
+}
+
+// Wait makes a subscriber wait for its turn, and reports whether it must. If not, Turn is not called.
+func (s *Service) Wait(x *Standby) (bool, error) {
+	if !s.led {
+		return false, cluster.ErrNotLeader
+	}
+	t, err := s.dispatchOf(x.Durable)
+	if err != nil {
+		return false, err
+	}
+	if t.standard {
+		d, _ := s.Machine.Durable(t.id)
+		a := d.Attachment()
+		if mine, free := a.Number != 0 && a.Process == x.Process, a.Number == 0 && len(t.standbys) == 0; (mine || free) && s.unclaimed(t) {
+			return !s.Claim(x.Subscription), nil
+		}
+	} else if s.active(x.Subscription) {
+		return false, nil
+	}
+	t.standbys = append(t.standbys, x)
+	slices.SortStableFunc(t.standbys, func(a, b *Standby) int { return cmp.Or(cmp.Compare(b.Weight, a.Weight), cmp.Compare(a.Since, b.Since)) })
+	s.markReady(t)
+	return true, nil
+}
+
+// Withdraw ends the wait of a subscriber, and its claim if it has one.
+func (s *Service) Withdraw(sub *Subscription) {
+	if t := s.durables[sub.Durable]; t != nil {
+		t.standbys = slices.DeleteFunc(t.standbys, func(x *Standby) bool { return x.Subscription == sub })
+	}
+	s.Unclaim(sub)
+}
+
+// unclaimed reports whether no subscriber has a standard durable, or is about to attach to it.
+func (s *Service) unclaimed(t *durableDispatch) bool {
+	if len(t.subs) > 0 {
+		return false
+	}
+	for c := range s.claims { // the order does not matter
+		if c.durable == t.id {
+			return false
+		}
+	}
+	return true
+}
+
+// promote gives a standard durable to its next standby, if the durable is free.
+func (s *Service) promote(t *durableDispatch, now cluster.Now) {
+	if !t.standard || len(t.standbys) == 0 || !s.unclaimed(t) {
+		t.until = 0
+		return
+	}
+	x := t.standbys[0]
+	if d, _ := s.Machine.Durable(t.id); d.Attachment().Number != 0 && d.Attachment().Number != t.newest {
+		if t.until == 0 || t.absent != d.Attachment().Number {
+			t.absent, t.until = d.Attachment().Number, s.clock(now)+x.Patience
+		}
+		if s.clock(now) < t.until {
+			return
+		}
+	}
+	t.standbys, t.until = slices.Delete(t.standbys, 0, 1), 0
+	s.Claim(x.Subscription)
+	x.Turn()
+}
+
+// active reports whether a subscriber is in no group, or is the active member of its group.
+func (s *Service) active(sub *Subscription) bool {
+	return sub.Group == "" || s.Roster(store.RosterName{Name: sub.Group}).Ordinal(sub.Member) == 1
+}
+
+// regroup gives the work of a group to its active member. The subscribers of a deposed member
+// connect again, and wait.
+func (s *Service) regroup(group string) {
+	for _, id := range sorted(s.durables) {
+		t := s.durables[id]
+		for _, sub := range s.Subscribers(id) {
+			if sub.Group == group && !s.active(sub) {
+				s.end(sub.ID, perdurepb.Reason_REASON_FENCED)
+			}
+		}
+		t.standbys = slices.DeleteFunc(t.standbys, func(x *Standby) bool {
+			turn := x.Group == group && s.active(x.Subscription)
+			if turn {
+				x.Turn()
+			}
+			return turn
+		})
+	}
+}
+
+// dismiss ends the streams of the standbys.
+func (b *bench) dismiss(why perdurepb.Reason) {
+	for _, x := range b.standbys {
+		x.Ended(why)
+	}
+	*b = bench{}
+}

@@ -1,0 +1,68 @@
+package server
+
+import (
+	"cmp"
+	"context"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/durable"
+	"github.com/perdure/perdure/durable/dispatch"
+	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/service"
+)
+
+// SubscribeInTurn implements perdurepb.MessagesServer.
+func (s *Server) SubscribeInTurn(stream perdurepb.Messages_SubscribeInTurnServer) error {
+	return s.Subscribe(stream)
+}
+
+// attachInTurn attaches a subscriber, unless it must wait for its turn. Then since is not 0, and
+// p.await attaches it later.
+func (p *subscribeStream) attachInTurn(ctx context.Context, turn *perdurepb.Turn, d durableInfo, credit dispatch.Credit) (lineage uint64, since int64, err error) {
+	t := p.target
+	switch standard := d.kind == durable.KindStandard; {
+	case turn == nil:
+		lineage, err = p.attach(ctx, d, credit)
+		return lineage, 0, err
+	case standard != (turn.GetGroup() == ""):
+		return 0, 0, fault.Newf(perdurepb.Reason_REASON_KIND_MISMATCH, "durable %s is %v; a standby needs a standard durable, and a group a shared one", d.name, d.kind)
+	case p.sub.Process == 0:
+		return 0, 0, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "a subscriber that waits for its turn must name its process")
+	}
+	p.sub.Group, p.sub.Member = turn.GetGroup(), turn.GetMember()
+	come := make(chan struct{})
+	x := &service.Standby{Subscription: p.sub, Weight: turn.GetWeight(), Patience: int64(t.cluster.Tuning.ClientTimeout), Turn: func() { close(come) }}
+	var waits bool
+	var refused error
+	var now uint64 // the lineage
+	if err := t.hosted.group.Do(ctx, func(at cluster.Now) {
+		logged, _ := t.hosted.service.Time()
+		x.Since = cmp.Or(turn.GetSince(), max(logged, at.Wall))
+		waits, refused = t.hosted.service.Wait(x)
+		now = p.lineage(t.hosted.service, d.id)
+	}); err != nil {
+		return 0, 0, err
+	}
+	if refused != nil {
+		return 0, 0, refused
+	}
+	if !waits {
+		lineage, err = p.attach(ctx, d, credit)
+		return lineage, 0, err
+	}
+	p.waitedIn = now
+	p.await = func() {
+		select {
+		case <-ctx.Done():
+		case <-come:
+			if _, err := p.attach(ctx, d, credit); err != nil {
+				p.out.end(err)
+			}
+			if ctx.Err() != nil || p.over.Load() { // the stream has ended meanwhile
+				p.detach()
+			}
+		}
+	}
+	return now, x.Since, nil
+}
