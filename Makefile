@@ -1,6 +1,6 @@
 # Few verbs. What each check does stands in .ci/run.
 
-.PHONY: check ci cross lint test short race watermill sim soak long-soak poison greedy bench proto fmt demo release
+.PHONY: check ci cross lint test short race watermill sim soak long-soak poison fencing takeover greedy bench proto fmt demo release
 
 SEED ?= 1
 SEEDS ?= 1
@@ -33,7 +33,7 @@ race:
 watermill: ## Watermill's own tests in all modes; those that restart servers run without the race detector
 	cd integration/watermill && CGO_ENABLED=1 go test -race -count 1 . && go test -count 1 -run 'Test/TestReconnect' .
 
-sim: ## make sim SEED=42 replays a seed; SEEDS= STEPS= FAULTS=default|all WORKLOAD=streams|kinds
+sim: ## make sim SEED=42 replays a seed; SEEDS= STEPS= FAULTS=default|all WORKLOAD=streams|kinds|groups
 	go test ./integration/sim -run TestSim -seed $(SEED) -seeds $(SEEDS) -steps $(STEPS) -workload $(WORKLOAD) -faults $(FAULTS)
 
 soak: ## the long form: 5,000 seeds
@@ -46,6 +46,13 @@ long-soak: ## 20,000 seeds in eight chunks, at low priority; SEED= is the first 
 
 poison: ## ten million messages, one of which always fails
 	PERDURE_POISON=10000000 go test ./integration/durables -run TestPoison -count=1 -v
+
+fencing: ## two holders of a lock never write with one token: 10,000 seeds, and 100 rounds of SIGSTOP
+	go test ./integration/sim -run 'TestSim$$' -workload groups -seed $(SEED) -seeds 10000 -steps 500 -workers 2 -timeout 0
+	go test ./integration/groups -run TestStoppedHolderIsFenced -count 1 -v -rounds 100
+
+takeover: ## how long standbys and members of groups need to take over
+	go test ./integration/groups -run '^$$' -bench Takeover -benchtime 10x
 
 greedy: ## what one greedy client with 10,000 connections costs the others, and the memory of the servers
 	go build -o $(GREEDY) ./cmd/perdure

@@ -102,6 +102,12 @@ const (
 	DeletionWatched
 	ValuesConflated
 	MapRead
+	TurnCame
+	JobStayed
+	LockStolen
+	LockKept
+	WriteWithToken
+	WriteFenced
 	events
 )
 
@@ -132,6 +138,8 @@ var eventNames = [events]string{
 	"message purged", "message replayed", "transaction recognised as repeated", "transaction refused",
 	"dead letter stored", "dead-letter store full", "dead letter redriven", "delivery timed out", "message waited for its key",
 	"deletion of a key watched", "values conflated", "map read",
+	"turn of a waiting subscriber came", "job redelivered within its group", "lock stolen", "lock kept on another stream",
+	"write with a token stored", "write fenced",
 }
 
 func (e Event) String() string { return eventNames[e] }

@@ -47,11 +47,7 @@ func (k *kinds) open() {
 	w := k.w
 	k.keys = 4 + w.rng.IntN(60)
 	k.define()
-	k.openLedger()
-	w.deployAgain(1, store.AppendDefine(nil, &w.definition, k.rules))
-	if w.setup.suspend > 0 {
-		w.operate()
-	}
+	k.deploy()
 	for range 2 {
 		k.producers = append(k.producers, k.newCaller())
 	}
@@ -63,6 +59,16 @@ func (k *kinds) open() {
 		x := &watcher{k: k, durable: d, values: map[string]store.Value{}}
 		k.watchers = append(k.watchers, x)
 		w.after(w.draw(int64(w.opts.Steps)*w.setup.pace/2), x.connect)
+	}
+}
+
+// deploy gives the definition to the ledger and to the cluster.
+func (k *kinds) deploy() {
+	w := k.w
+	k.openLedger()
+	w.deployAgain(1, store.AppendDefine(nil, &w.definition, k.rules))
+	if w.setup.suspend > 0 {
+		w.operate()
 	}
 }
 
@@ -110,6 +116,12 @@ func (k *kinds) define() {
 }
 
 func (k *kinds) act() {
+	k.actOnJobs()
+	k.table.act()
+}
+
+// actOnJobs lets the producers and the operator act.
+func (k *kinds) actOnJobs() {
 	w := k.w
 	for _, p := range k.producers {
 		if p.idle() && (w.fault(w.setup.publish/2) || k.more > 0) {
@@ -117,7 +129,6 @@ func (k *kinds) act() {
 			k.produce(p)
 		}
 	}
-	k.table.act()
 	w.cutSomeStream()
 	if !w.suspends && w.fault(w.setup.suspend) {
 		w.suspend()

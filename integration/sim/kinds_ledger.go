@@ -221,6 +221,8 @@ func (k *kinds) learnTransaction(c []byte, r store.Result) {
 		posts[i], rest = k.parse(rest[:p.Bytes]), rest[p.Bytes:]
 	}
 	switch want := k.decide(&t, posts); {
+	case r.Code == store.Fenced && len(t.Fences) > 0: // the histories of the clients check tokens
+		w.seen.hit(WriteFenced)
 	case want != r.Code:
 		w.judge.Failf("transaction %v has the result %v (%s), want %v", &t, r.Code, r.Detail, want)
 	case want == store.Conflict:

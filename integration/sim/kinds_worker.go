@@ -18,6 +18,9 @@ type worker struct {
 	caller  *caller
 	stream  *shift // the last one that opened
 	done    []job  // for the next transaction
+
+	waits  bool   // for its turn
+	member *rival // nil unless it is in a group
 }
 
 // shift is one stream of a worker.
@@ -26,6 +29,7 @@ type shift struct {
 	sub     *service.Subscription
 	term    uint64
 	rewinds uint64
+	token   uint64 // of its group
 }
 
 // job is a delivery.
@@ -71,13 +75,18 @@ func (x *worker) connect() {
 		}
 		c.node.call(func(cluster.Now) { x.attach(s) })
 	}
-	c.toServer(func() {
+	join := func() {
 		if x.durable == auditDurable {
 			c.node.propose(store.AppendAttach(nil, x.durable, x.process, s.sub.ID), attach)
 		} else {
 			attach(store.Result{}, nil)
 		}
-	})
+	}
+	if x.waits {
+		c.toServer(func() { c.node.call(func(cluster.Now) { x.await(s, join) }) })
+	} else {
+		c.toServer(join)
+	}
 	w.after(clientTimeout, func() {
 		if x.stream != s && !c.clientDone {
 			c.hangUp(errGone)
@@ -88,16 +97,20 @@ func (x *worker) connect() {
 // attach runs in a turn of the server's group.
 func (x *worker) attach(s *shift) {
 	n, w := s.node, s.w
+	defer n.svc.Unclaim(s.sub)
 	if s.serverDone || n.svc.Attach(s.sub, dispatch.Credit{Messages: 5 + w.setup.credit, Bytes: 1 << 30}) != nil {
 		s.end(errNotLeader)
 		return
 	}
 	d, _ := n.svc.Durable(x.durable)
 	s.term, s.rewinds = n.leads, d.Rewinds()
+	if x.member != nil {
+		s.token = n.svc.Roster(x.member.name()).Token
+	}
 	w.note(n.id, "attach", x.durable, s.sub.ID, s.rewinds)
 	s.released = func() {
 		n.call(func(cluster.Now) {
-			if x.leave(s); w.chance(0.3) {
+			if x.leave(s); x.member == nil && w.chance(0.3) {
 				n.svc.Leave(s.sub.ID, nil)
 			} else {
 				n.svc.Detach(s.sub.ID)
@@ -120,28 +133,39 @@ func (x *worker) leave(s *shift) {
 
 // deliver runs in a turn of the leader's group.
 func (x *worker) deliver(s *shift, d *service.Delivery) {
-	k, w, a := x.k, s.w, x.k.durables[x.durable]
+	w, a := s.w, x.k.durables[x.durable]
 	eachID(d, func(id message.ID) {
 		w.note(s.node.id, "deliver", x.durable, s.sub.ID, uint64(id))
-		if w.judge.AppliedBy(s.node.replicaID) == w.judge.Last() { // else the ledger is ahead of this leader
-			k.checkDelivery(a, s, id)
+		if x.member != nil {
+			x.member.g.checkJob(s, id)
+		} else {
+			x.checkHolder(s, id, d.Timeout)
 		}
-		at := tenure{s.term, s.rewinds, id}
-		if h := a.holders[at]; h.by != nil && h.entry >= k.resumed {
-			if h.until == 0 || w.now < h.until {
-				w.judge.Failf("message %v of durable %d has two holders in term %d: subscriptions %d and %d", id, x.durable, s.term, h.by.sub.ID, s.sub.ID)
-			}
-			w.seen.hit(AckTimedOut)
-		}
-		h := holding{by: s, entry: s.node.svc.Applied()}
-		if d.Timeout > 0 {
-			h.until = w.now + d.Timeout
-		}
-		if a.holders[at] = h; s.rewinds >= a.replayed[id] {
+		if s.rewinds >= a.replayed[id] {
 			delete(a.unseen, id)
 		}
 		s.toClient(func() { w.after(w.draw(w.setup.think), func() { x.handle(job{s, id}) }) })
 	})
+}
+
+// checkHolder checks a delivery at the moment of its dispatch, and records its holder.
+func (x *worker) checkHolder(s *shift, id message.ID, timeout int64) {
+	k, w, a := x.k, s.w, x.k.durables[x.durable]
+	if w.judge.AppliedBy(s.node.replicaID) == w.judge.Last() { // else the ledger is ahead of this leader
+		k.checkDelivery(a, s, id)
+	}
+	at := tenure{s.term, s.rewinds, id}
+	if h := a.holders[at]; h.by != nil && h.entry >= k.resumed {
+		if h.until == 0 || w.now < h.until {
+			w.judge.Failf("message %v of durable %d has two holders in term %d: subscriptions %d and %d", id, x.durable, s.term, h.by.sub.ID, s.sub.ID)
+		}
+		w.seen.hit(AckTimedOut)
+	}
+	h := holding{by: s, entry: s.node.svc.Applied()}
+	if timeout > 0 {
+		h.until = w.now + timeout
+	}
+	a.holders[at] = h
 }
 
 // checkDelivery checks that a leader may deliver a message now.
@@ -200,14 +224,16 @@ func (x *worker) handle(j job) {
 	case w.fault(w.setup.delayNack):
 		nack(service.Failed, w.draw(1500*ms))
 	case w.fault(w.setup.nack / 2):
-		nack(service.Released, 0)
+		if nack(service.Released, 0); x.member != nil && x.durable == workDurable {
+			x.member.g.owners[j.id] = ""
+		}
 	case w.fault(w.setup.nack / 2):
 		x.settle(j, service.Settlement{Rejects: []service.Reject{{Range: r, Reason: "poison"}}})
 	case x.durable == workDurable:
 		x.done = append(x.done, j)
 		x.commit()
 		return
-	case x.stream.rewinds == j.on.rewinds: // a later stream of the same lineage takes it, too
+	case x.stream.term != 0 && x.stream.rewinds == j.on.rewinds: // a later stream of the same lineage takes it, too
 		x.settle(job{x.stream, j.id}, service.Settlement{Acks: []service.Range{r}})
 	}
 	j.on.grant()
@@ -257,6 +283,9 @@ func (x *worker) commit() {
 			t.settle(x.durable, j.id)
 			t.Settles[len(t.Settles)-1].Strict = x.k.w.opts.Mutant != LaxTransaction
 		}
+	}
+	if x.member != nil {
+		t.Fences = x.member.fence(jobs[0].on.token)
 	}
 	t.post(resultStore, 0, results...)
 	x.caller.call(t, func(r store.Result, _ bool) {

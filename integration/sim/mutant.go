@@ -56,12 +56,21 @@ const (
 	StaleGet       Mutant = "stale-get"       // a replica reads the map without asking the leader
 )
 
+// The bugs that can be planted in the workload Groups.
+const (
+	NoFence  Mutant = "no-fence"  // the token of a write is not compared
+	AnyGroup Mutant = "any-group" // unfinished jobs go to any group
+)
+
 var kindsMutants = []Mutant{ForgetKey, SkipReplayed, LoseLetter, LaxTransaction, WatchBehind, StaleGet}
 
 // Workload returns the workload that finds the bug.
 func (m Mutant) Workload() Workload {
 	if slices.Contains(kindsMutants, m) {
 		return Kinds
+	}
+	if m == NoFence || m == AnyGroup {
+		return Groups
 	}
 	return Streams
 }
@@ -71,7 +80,7 @@ func Mutants() []Mutant {
 	return append([]Mutant{
 		AckUnstored, ForgetHard, ApplyTwice, DropPending, DropSessions, MapOrder, KeepSuffix, CollectPending, LocalClock,
 		CompactFar, ConfirmEarly, SecondSession, LoseRelease, RejoinOld, UnknownRefused, DeafQuiet, EchoHears, AdoptUnasked, VoteEarly, PromoteEarly, ReuseReplica,
-		LeastSource, OldMessages, OldAck, ReadLocally,
+		LeastSource, OldMessages, OldAck, ReadLocally, NoFence, AnyGroup,
 	}, kindsMutants...)
 }
 

@@ -31,8 +31,8 @@ type Options struct {
 // Replay returns the command that repeats the run.
 func (o Options) Replay() string {
 	s := fmt.Sprintf("go test ./integration/sim -run 'TestSim$' -seed %d -seeds 1 -steps %d -faults %s", o.Seed, o.Steps, o.Faults)
-	if o.Workload == Kinds {
-		s += " -workload kinds"
+	if o.Workload != "" {
+		s += " -workload " + string(o.Workload)
 	}
 	if o.Mutant != NoMutant {
 		s += " -mutant " + string(o.Mutant)

@@ -19,13 +19,13 @@ var (
 	seedsFlag    = flag.Int("seeds", few(20, 3), "how many seeds")
 	stepsFlag    = flag.Int("steps", 2000, "steps of a run")
 	faultsFlag   = flag.String("faults", "default", "what goes wrong: none, default (a subset drawn from the seed) or all")
-	workloadFlag = flag.String("workload", "streams", "the clients: streams or kinds")
+	workloadFlag = flag.String("workload", "streams", "the clients: streams, kinds or groups")
 	mutantFlag   = flag.String("mutant", "", "a bug to plant")
 	workersFlag  = flag.Int("workers", 1, "processes that share the seeds: seeds of one process run one after the other")
 	traceFlag    = flag.Bool("trace", false, "print the last events also of runs in which all is well")
 )
 
-var workloads = []Workload{Streams, Kinds}
+var workloads = []Workload{Streams, Kinds, Groups}
 
 // few returns the number of runs: n, or raced with the race detector.
 func few(n, raced int) int {
@@ -100,7 +100,7 @@ func spread(t *testing.T, workers int) {
 func TestSameSeedSameRun(t *testing.T) {
 	hashes := map[uint64]uint64{}
 	for seed := uint64(1); seed <= uint64(few(5, 2)); seed++ {
-		o := Options{Seed: seed, Steps: 700, Faults: AllFaults, Workload: workloads[seed%2]}
+		o := Options{Seed: seed, Steps: 700, Faults: AllFaults, Workload: workloads[seed%3]}
 		first, second := run(t, o), run(t, o)
 		if first.Hash != second.Hash || fmt.Sprint(first.Err) != fmt.Sprint(second.Err) {
 			t.Errorf("seed %d: one run has hash %016x (%v), the next %016x (%v)", seed, first.Hash, first.Err, second.Hash, second.Err)
@@ -143,8 +143,8 @@ func TestSometimes(t *testing.T) {
 			faults = AllFaults
 		}
 		o := Options{Seed: seed, Steps: *stepsFlag, Faults: faults}
-		if seed%5 == 0 {
-			o.Workload = Kinds
+		if seed%5 < 2 {
+			o.Workload = workloads[seed%3]
 		}
 		r := run(t, o)
 		if r.Err != nil {

@@ -16,6 +16,7 @@ type Workload string
 const (
 	Streams Workload = "streams" // publishers with windows, and standard and shared durables; the default
 	Kinds   Workload = "kinds"   // every kind of durable, transactions, dead letters and replays
+	Groups  Workload = "groups"  // a lock, groups with their work, and standbys
 )
 
 // workload is the clients of a run, with their model.

@@ -87,10 +87,15 @@ func newWorld(o Options) *world {
 		opts: o, setup: drawSetup(o), rng: rand.New(rand.NewPCG(o.Seed, 0x3014d)), judge: model.New(), seen: newCounters(),
 		now: second, homes: map[uint64]uint64{}, cuts: map[[2]uint64]int64{}, holes: map[[2]uint64]int64{}, proposed: map[uint64]*tally{}, reigns: map[uint64]*reign{}, hash: xxhash.New(), trace: make([]note, 0, traceLen),
 	}
-	w.work = streams{w}
-	if o.Workload == Kinds {
+	switch o.Workload {
+	case Kinds:
 		w.work = &kinds{w: w}
-		// Only the model of Streams follows these.
+	case Groups:
+		w.work = &teams{kinds: &kinds{w: w}}
+	default:
+		w.work = streams{w}
+	}
+	if _, follows := w.work.(streams); !follows { // the other models do not follow these
 		w.setup.adopt, w.setup.amnesia = 0, 0
 	}
 	for range w.setup.replicas {
@@ -133,7 +138,7 @@ func (w *world) run() {
 	for i, n := range w.nodes {
 		if w.fault(0.1) && i < (len(w.nodes)+1)/2 {
 			w.after(w.draw(5*second), func() { // the node takes part in the formation late
-				if !n.up && !n.fenced {
+				if !n.up && !n.fenced && !n.left {
 					n.start()
 				}
 			})
