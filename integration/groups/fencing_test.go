@@ -44,18 +44,18 @@ func write(ctx context.Context, c *client.Client) error {
 		if err != nil {
 			return err
 		}
-		fmt.Println("granted", began, now(), l.Token(), 0)
+		say("granted", began, now(), l.Token(), 0)
 		for err == nil {
 			var r client.Receipt
 			began = now()
 			if r, err = p.PublishFenced(ctx, l.Fence(), &message.Message{Body: fmt.Append(nil, l.Token(), os.Getpid())}); err == nil {
-				fmt.Println("wrote", began, now(), l.Token(), uint64(r.ID))
+				say("wrote", began, now(), l.Token(), uint64(r.ID))
 			}
 		}
 		if !errors.Is(err, client.ErrFenced) {
 			return err
 		}
-		fmt.Println("fenced", began, now(), l.Token(), 0)
+		say("fenced", began, now(), l.Token(), 0)
 		_ = l.Return(ctx) // it is lost
 	}
 }

@@ -38,8 +38,13 @@ func TestMain(m *testing.M) {
 	} else if err == nil {
 		err = hold(ctx, c, role)
 	}
-	fmt.Println("error", err)
+	say("error", err)
 	os.Exit(1)
+}
+
+// say sends a line from a client to the test.
+func say(words ...any) {
+	fmt.Println(words...) //nolint:house // the process is a command, and owns its standard output
 }
 
 func definition(profile string) string {

@@ -4,7 +4,6 @@ package groups
 
 import (
 	"context"
-	"fmt"
 	"math/rand/v2"
 	"slices"
 	"syscall"
@@ -28,7 +27,7 @@ func hold(ctx context.Context, c *client.Client, role string) error {
 	}
 	s, err := c.Subscribe(ctx, "jobs", client.Durable(role), option)
 	for what := "subscribed"; err == nil; what = "received" {
-		fmt.Println(what)
+		say(what)
 		_, err = s.Receive(ctx)
 	}
 	return err

@@ -33,12 +33,14 @@ clusters:
           - {name: picking, type: shared, matcher: '{"origin":"ZRH"}'}
           - {name: audit, type: standard}
           - {name: prices, type: last-value, key: article, message_ttl: 24h}
+          - {name: engines, type: shared, redelivery: group}
           - {name: workers, type: shared, key_order: true, backoff: [1s, 10s, 1m], ack_timeout: 30s, redelivery: lease, group_lease: 1m, max_deliveries: 5, dead_letter: failed}
           - {name: screens, type: standard, message_limit: 5000, byte_limit: 2MiB, discard: newest, discard_failed: true}
         templates:
           - {name: by-shop, type: standard, prefetch: 100}
           - {name: by-town, type: standard}
           - {name: by-article, type: last-value, key: article, message_ttl: 24h, durable_ttl: 48h}
+          - {name: by-engine, type: shared, redelivery: group}
           - {name: by-worker, type: shared, key_order: true, backoff: [1s, 10s], ack_timeout: 30s, redelivery: lease, group_lease: 1m, max_deliveries: 5, dead_letter: failed}
           - {name: by-screen, type: standard, message_limit: 5000, byte_limit: 2MiB, discard: newest, discard_failed: true}
       - name: returns

@@ -62,7 +62,7 @@ func SubCommand(p *cli.Program) *cobra.Command {
 	f := cmd.Flags()
 	f.StringVar(&o.durable, "durable", "", "name of the durable")
 	f.StringVar(&o.subscriber, "subscriber", "", "name that the endpoint maps to a durable")
-	f.StringVar(&o.kind, "kind", "", "kind that the durable must have: standard, shared or last-value")
+	f.StringVar(&o.kind, "kind", "", "kind that the durable must have: standard, shared, last-value or map")
 	f.StringVar(&o.match, "match", "", "matcher of the durable, a JSON object")
 	f.BoolVar(&o.ack, "ack", false, "acknowledge printed messages")
 	f.BoolVar(&o.standby, "standby", false, "wait while the standard durable has a subscriber, instead of taking over")
@@ -82,8 +82,8 @@ func SubCommand(p *cli.Program) *cobra.Command {
 
 func (o *subOptions) check(cmd *cobra.Command) error {
 	switch {
-	case o.kind != "" && o.kind != "standard" && o.kind != "shared" && o.kind != "last-value":
-		return cli.Usagef(cmd, "--kind %q: it must be standard, shared or last-value", o.kind)
+	case o.kind != "" && o.kind != "standard" && o.kind != "shared" && o.kind != "last-value" && o.kind != "map":
+		return cli.Usagef(cmd, "--kind %q: it must be standard, shared, last-value or map", o.kind)
 	case o.durable != "" && o.subscriber != "":
 		return cli.Usagef(cmd, "both --durable and --subscriber given; one of them is enough")
 	case o.standby && (o.group != "" || o.kind != "" && o.kind != "standard"), o.group != "" && o.kind != "" && o.kind != "shared":
@@ -123,6 +123,8 @@ func (o *subOptions) subscribe() []client.SubscribeOption {
 		list = append(list, client.Shared())
 	case "last-value":
 		list = append(list, client.LastValue())
+	case "map":
+		list = append(list, client.KindMap)
 	}
 	if o.match != "" {
 		list = append(list, client.Match(o.match))
