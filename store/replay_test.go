@@ -112,13 +112,17 @@ func TestReplayAndLimits(t *testing.T) {
 	}
 }
 
-// A message is settled while its back-off runs. A replay brings it back without that back-off.
+// A message is settled while its back-off runs, and the replica restarts. A replay brings the message
+// back without that back-off.
 func TestReplayDuringBackoff(t *testing.T) {
 	r := newRig(t)
 	x := r.define(&statepb.Store{}, &statepb.StoreRules{All: &statepb.Rules{}}, standard(10, "audit"))
 	r.want(OK, AppendPublish(nil, 1, x, 1, 1, plainBatch(t, 1, 3)))
 	r.want(OK, AppendHold(nil, 10, int64(time.Hour), []Range{{1, 3}}))
 	r.want(OK, AppendSettle(nil, 10, []Range{{1, 2}}))
+	pages := disk{}
+	pages.save(t, r.m)
+	r.m = pages.load(t, r.index)
 	r.want(OK, AppendRewind(nil, 10, &statepb.Start{Id: 1}))
 	r.replay(100, nil)
 	if id, n, ok := r.durable(10).NextDue(0); id != 1 || n != 2 || !ok {
