@@ -27,6 +27,9 @@ const (
 	letterEvery = time.Second
 )
 
+// unknownIDsHelp describes letterFlags.withIDs.
+const unknownIDsHelp = "An ID that names no letter is an error. The exit status is 3 if other IDs name letters, and 1 if none does."
+
 // DeadLetterCommand returns perdure deadletter.
 func DeadLetterCommand(p *cli.Program) *cobra.Command {
 	cmd := p.Group(&cobra.Command{
@@ -70,6 +73,47 @@ func (o *letterFlags) parse(cmd *cobra.Command, ids []string) error {
 		o.which.IDs = append(o.which.IDs, id)
 	}
 	return nil
+}
+
+// filtered reports whether a flag selects letters.
+func (o *letterFlags) filtered() bool {
+	return o.which.Store != "" || o.which.Durable != "" || o.which.Matcher != ""
+}
+
+// withIDs calls do, and fails if an id names no letter. It calls do as long as one of the letters exists,
+// so that a command which has ended halfway can be repeated.
+func (o *letterFlags) withIDs(ctx context.Context, a *client.Admin, store string, do func() error) error {
+	if len(o.which.IDs) == 0 {
+		return do()
+	}
+	found := map[message.ID]bool{}
+	for l, err := range a.DeadLetters(ctx, store, o.which) {
+		if err != nil {
+			return err
+		}
+		found[l.ID] = true
+	}
+	var missing []string
+	for _, id := range slices.Compact(slices.Sorted(slices.Values(o.which.IDs))) {
+		if !found[id] {
+			missing = append(missing, id.String())
+		}
+	}
+	if len(missing) == 0 {
+		return do()
+	}
+	text := fmt.Sprintf("store %s has no dead letter %s", cli.Cell(store), strings.Join(missing, ", "))
+	if o.filtered() {
+		text += " that the flags select"
+	}
+	text += fmt.Sprintf("; perdure deadletter ls %s lists the ids", cli.ShellQuote(store))
+	if len(found) == 0 {
+		return cli.Failuref("NOT_FOUND", "%s", text)
+	}
+	if err := do(); err != nil {
+		return fmt.Errorf("%w; also, %s", err, text)
+	}
+	return cli.Incomplete("some ids were skipped", []string{text})
 }
 
 // storeAndIDs accepts the name of a store, and perhaps ids.
@@ -148,7 +192,7 @@ func lettersCommand(p *cli.Program) *cobra.Command {
 			}
 			if n == 0 && !list.json {
 				such := ""
-				if o.which.Store != "" || o.which.Durable != "" || o.which.Matcher != "" {
+				if o.filtered() {
 					such = "such "
 				}
 				fmt.Fprintf(p.Stderr, "perdure: store %s has no %sdead letters\n", cli.Cell(args[0]), such)
@@ -294,7 +338,7 @@ func redriveCommand(p *cli.Program) *cobra.Command {
 			"publishes them to an endpoint instead, which must lead to a store of the same cluster. Without ids and\n" +
 			"flags, it sends all letters that the store has.\n\n" +
 			"Each letter moves in one step, so the command may be repeated after an error. Letters whose durable\n" +
-			"does not exist any more stay; then the exit status is 3.",
+			"does not exist any more stay; then the exit status is 3.\n\n" + unknownIDsHelp,
 		Example: "  perdure deadletter redrive failed\n" +
 			"  perdure deadletter redrive failed 12 13\n" +
 			"  perdure deadletter redrive failed --durable old-billing --to orders",
@@ -312,24 +356,31 @@ func redriveCommand(p *cli.Program) *cobra.Command {
 			return err
 		}
 		return conn.CallLong(cmd.Context(), "deadletter", func(ctx context.Context, c *client.Client) error {
-			o.which.Progress = progress(p, "sent")
-			done, err := c.Admin().RedriveDeadLetters(ctx, args[0], o.which, *to)
-			if err != nil {
-				return after(done.Letters, "sent", err)
-			}
-			if *output == cli.FormatJSON {
-				err = p.WriteJSON(p.Stdout, done)
-			} else {
-				_, err = fmt.Fprintf(p.Stdout, "%s sent\n", cli.CountOf(done.Letters, "letter"))
-			}
-			var lost []string
-			for _, l := range done.Lost {
-				lost = append(lost, fmt.Sprintf("%s from durable %s of store %s", cli.CountOf(l.Letters, "letter"), usertext.Shown(l.Durable), usertext.Shown(l.Store)))
-			}
-			return errors.Join(err, cli.Incomplete("these letters stay, because their durable does not exist any more or takes no single messages; send them with --to ENDPOINT", lost))
+			return o.withIDs(ctx, c.Admin(), args[0], func() error {
+				return redrive(ctx, p, c.Admin(), args[0], o.which, *to, *output)
+			})
 		})
 	}
 	return cmd
+}
+
+// redrive sends letters back, or to an endpoint, and prints the result.
+func redrive(ctx context.Context, p *cli.Program, a *client.Admin, store string, which client.Letters, to string, output cli.Format) error {
+	which.Progress = progress(p, "sent")
+	done, err := a.RedriveDeadLetters(ctx, store, which, to)
+	if err != nil {
+		return after(done.Letters, "sent", err)
+	}
+	if output == cli.FormatJSON {
+		err = p.WriteJSON(p.Stdout, done)
+	} else {
+		_, err = fmt.Fprintf(p.Stdout, "%s sent\n", cli.CountOf(done.Letters, "letter"))
+	}
+	var lost []string
+	for _, l := range done.Lost {
+		lost = append(lost, fmt.Sprintf("%s from durable %s of store %s", cli.CountOf(l.Letters, "letter"), usertext.Shown(l.Durable), usertext.Shown(l.Store)))
+	}
+	return errors.Join(err, cli.Incomplete("these letters stay, because their durable does not exist any more or takes no single messages; send them with --to ENDPOINT", lost))
 }
 
 // after adds to an error how much was done before it.
@@ -351,7 +402,7 @@ func purgeLettersCommand(p *cli.Program) *cobra.Command {
 		Use:   "purge STORE [ID]...",
 		Short: "Delete dead letters for good",
 		Long: "Counts the letters, asks, and deletes them. Without ids and flags, it deletes all letters that the store\n" +
-			"has. Durables of the store that subscribers use keep their copies.",
+			"has. Durables of the store that subscribers use keep their copies.\n\n" + unknownIDsHelp,
 		Example: "  perdure deadletter purge failed --dry-run\n" +
 			"  perdure deadletter purge failed --durable billing --yes",
 		Args: storeAndIDs, ValidArgsFunction: completeLetterStore(p),
@@ -366,36 +417,43 @@ func purgeLettersCommand(p *cli.Program) *cobra.Command {
 			return err
 		}
 		return conn.CallLong(cmd.Context(), "deadletter", func(ctx context.Context, c *client.Client) error {
-			if !*yes || *dryRun {
-				n := uint64(0)
-				count := progress(p, "counted")
-				for l, err := range c.Admin().DeadLetters(ctx, args[0], o.which) {
-					if err != nil {
-						return err
-					}
-					n++
-					o.which.Until = l.ID
-					count(n)
-				}
-				if *dryRun {
-					return reportPurged(p, *output, purged{n, true})
-				}
-				if n > 0 && p.Ask(fmt.Sprintf("Delete %s of store %s for good? [y/N]", cli.CountOf(n, "letter"), cli.Cell(args[0]))) != "y" {
-					return errors.New("nothing was deleted")
-				}
-				if n == 0 {
-					return reportPurged(p, *output, purged{})
-				}
-			}
-			o.which.Progress = progress(p, "deleted")
-			n, err := c.Admin().PurgeDeadLetters(ctx, args[0], o.which)
-			if err != nil {
-				return after(n, "deleted", err)
-			}
-			return reportPurged(p, *output, purged{Letters: n})
+			return o.withIDs(ctx, c.Admin(), args[0], func() error {
+				return purgeLetters(ctx, p, c.Admin(), args[0], o.which, *yes, *dryRun, *output)
+			})
 		})
 	}
 	return cmd
+}
+
+// purgeLetters deletes letters, and prints the result. Without yes, it asks first.
+func purgeLetters(ctx context.Context, p *cli.Program, a *client.Admin, store string, which client.Letters, yes, dryRun bool, output cli.Format) error {
+	if !yes || dryRun {
+		n := uint64(0)
+		count := progress(p, "counted")
+		for l, err := range a.DeadLetters(ctx, store, which) {
+			if err != nil {
+				return err
+			}
+			n++
+			which.Until = l.ID
+			count(n)
+		}
+		if dryRun {
+			return reportPurged(p, output, purged{n, true})
+		}
+		if n > 0 && p.Ask(fmt.Sprintf("Delete %s of store %s for good? [y/N]", cli.CountOf(n, "letter"), cli.Cell(store))) != "y" {
+			return errors.New("nothing was deleted")
+		}
+		if n == 0 {
+			return reportPurged(p, output, purged{})
+		}
+	}
+	which.Progress = progress(p, "deleted")
+	n, err := a.PurgeDeadLetters(ctx, store, which)
+	if err != nil {
+		return after(n, "deleted", err)
+	}
+	return reportPurged(p, output, purged{Letters: n})
 }
 
 func reportPurged(p *cli.Program, output cli.Format, done purged) error {
