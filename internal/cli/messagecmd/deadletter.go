@@ -60,6 +60,9 @@ func newLetterFlags(cmd *cobra.Command) *letterFlags {
 
 // parse checks the flags and ids.
 func (o *letterFlags) parse(cmd *cobra.Command, ids []string) error {
+	if err := notEmpty(cmd, "store", "durable", "match", "to"); err != nil {
+		return err
+	}
 	if o.which.Matcher != "" {
 		if _, err := message.ParseMatcher(o.which.Matcher); err != nil {
 			return cli.Usagef(cmd, "--match: %w", err)

@@ -278,6 +278,7 @@ func durablePurgeCommand(p *cli.Program) *cobra.Command {
 		ValidArgsFunction: p.CompleteDurable,
 	}
 	until := cmd.Flags().String("until-id", "", "keep the messages behind this id")
+	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error { return notEmpty(cmd, "until-id") }
 	return destroying(p, cmd, destruction{
 		find: func(ctx context.Context, a *client.Admin, names []string) (*DestroyedView, error) {
 			s, err := a.Store(ctx, names[0])

@@ -31,6 +31,17 @@ func namesOf(what ...string) cobra.PositionalArgs {
 	}
 }
 
+// notEmpty refuses an empty value of flags that restrict what a command changes. Otherwise an unset
+// variable of a script would lift the restriction.
+func notEmpty(cmd *cobra.Command, flags ...string) error {
+	for _, name := range flags {
+		if f := cmd.Flags().Lookup(name); f != nil && f.Changed && f.Value.String() == "" {
+			return cli.Usagef(cmd, "--%s is empty; give a value, or omit the flag", name)
+		}
+	}
+	return nil
+}
+
 // calling completes a command that asks servers and prints a result.
 func calling(cmd *cobra.Command, do func(ctx context.Context, a *client.Admin, args []string, output cli.Format) error) *cobra.Command {
 	conn := cli.ConnectionFlags(cmd)
