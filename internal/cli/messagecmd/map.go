@@ -175,31 +175,45 @@ func mapPutCommand(p *cli.Program) *cobra.Command {
 	var revision string
 	cmd.Flags().DurationVar(&ttl, "ttl", 0, "delete the keys after this time, unless they are set again; 0 is never")
 	cmd.Flags().StringVar(&revision, "if-revision", "", "only if the key's message has this id; 0: only if there is no such key")
-	return mapping(p, cmd, false, nil, func(ctx context.Context, m *client.Map, args []string, output cli.Format) error {
-		var opts []client.PutOption
-		if ttl != 0 {
-			opts = append(opts, client.WithTTL(ttl))
-		}
-		if revision != "" {
-			id, err := parseID(revision)
-			if err != nil || len(args) != 2 {
-				return cli.Usagef(cmd, "--if-revision %s: it needs one KEY, and an id as perdure map ls prints it", revision)
-			}
-			_, err = m.PutIf(ctx, args[0], []byte(args[1]), id, opts...)
+	var values map[string][]byte
+	var id message.ID
+	// Opening the map may create it, so the arguments are checked first.
+	cmd.PreRunE = func(cmd *cobra.Command, args []string) (err error) {
+		if values, err = parseValues(cmd, args[2:]); err != nil {
 			return err
 		}
-		values := map[string][]byte{}
-		for i := 0; i < len(args); i += 2 {
-			if _, twice := values[args[i]]; twice {
-				return cli.Usagef(cmd, "key %s is there twice", usertext.Shown(args[i]))
-			}
-			if args[i] == "" {
-				return cli.Usagef(cmd, "a KEY is empty")
-			}
-			values[args[i]] = []byte(args[i+1])
+		if ttl < 0 {
+			return cli.Usagef(cmd, "--ttl %v: it cannot be negative", ttl)
 		}
-		return m.PutMany(ctx, values, opts...)
+		if revision != "" {
+			if id, err = parseID(revision); err != nil || len(values) != 1 {
+				return cli.Usagef(cmd, "--if-revision %s: it needs one KEY, and an id as perdure map ls prints it", revision)
+			}
+		}
+		return notEmpty(cmd, "if-revision")
+	}
+	return mapping(p, cmd, false, nil, func(ctx context.Context, m *client.Map, args []string, _ cli.Format) error {
+		if revision != "" {
+			_, err := m.PutIf(ctx, args[0], []byte(args[1]), id, client.WithTTL(ttl))
+			return err
+		}
+		return m.PutMany(ctx, values, client.WithTTL(ttl))
 	})
+}
+
+// parseValues reads pairs of KEY and VALUE.
+func parseValues(cmd *cobra.Command, args []string) (map[string][]byte, error) {
+	values := map[string][]byte{}
+	for i := 0; i < len(args); i += 2 {
+		if _, twice := values[args[i]]; twice {
+			return nil, cli.Usagef(cmd, "key %s is there twice", usertext.Shown(args[i]))
+		}
+		if args[i] == "" {
+			return nil, cli.Usagef(cmd, "a KEY is empty")
+		}
+		values[args[i]] = []byte(args[i+1])
+	}
+	return values, nil
 }
 
 func mapDeleteCommand(p *cli.Program) *cobra.Command {
