@@ -3,6 +3,7 @@ package messagecmd
 import (
 	"context"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -48,6 +49,10 @@ func durableRewindCommand(p *cli.Program) *cobra.Command {
 		}
 		if output == cli.FormatJSON {
 			return showDurable(ctx, p, a, args[0], args[1], output)
+		}
+		if first == math.MaxUint64 { // the server has found no message from that time on
+			_, err = fmt.Fprintf(p.Stdout, "durable %s has nothing to deliver again: store %s retains no message from that time on\n", cli.Cell(args[1]), cli.Cell(args[0]))
+			return err
 		}
 		_, err = fmt.Fprintf(p.Stdout, "durable %s delivers again from message %v on\n", cli.Cell(args[1]), first)
 		return err
