@@ -70,6 +70,9 @@ func (r *letterRig) failed() (n uint64, why string) {
 			for _, d := range s.Durables {
 				if d.Name == "billing" {
 					n, why = d.Failed, d.FailedWhy
+					if n > 0 && why != "" && !strings.Contains(strings.Join(c.Warnings, "\n"), why) {
+						r.t.Errorf("no warning says %q: %q", why, c.Warnings)
+					}
 				}
 			}
 		}

@@ -9,7 +9,8 @@ import (
 
 // RewindDurable makes a durable deliver messages again that its store retains: those from a
 // position on that match its matcher, in the order of the store. It returns the id of the first
-// message that may come again. Subscribers stay subscribed. Messages that they hold are
+// message that may come again, or the highest message.ID if no message is recent enough.
+// Subscribers stay subscribed. Messages that they hold are
 // delivered again too, and acknowledgements from before have no effect.
 func (a *Admin) RewindDurable(ctx context.Context, store, name string, from StartOption) (message.ID, error) {
 	r, err := ask(ctx, a.c, "rewind durable", once, unlessOld(a.c, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.RewindDurableResponse, error) {

@@ -321,8 +321,11 @@ func (s *Server) PauseDurable(ctx context.Context, m *perdurepb.PauseDurableRequ
 	if err != nil {
 		return nil, fault.Of(err)
 	}
-	id, paused := uint64(0), false
-	err = t.onDurable(ctx, m.GetDurable(), func(_ *service.Service, d store.Durable) { id, paused = d.ID(), d.Paused() })
+	id, paused, keyed := uint64(0), false, false
+	err = t.onDurable(ctx, m.GetDurable(), func(_ *service.Service, d store.Durable) { id, paused, keyed = d.ID(), d.Paused(), d.Kind().Keyed() })
+	if err == nil && keyed && m.GetPaused() {
+		err = fault.Newf(perdurepb.Reason_REASON_KIND_MISMATCH, "durable %s keeps the newest value of each key, and cannot be paused; make its store read-only to stop changes", m.GetDurable())
+	}
 	if err == nil && paused != m.GetPaused() {
 		if err = s.knowsDurables(ctx, t.cluster); err == nil {
 			_, err = t.propose(ctx, store.AppendPause(nil, id, m.GetPaused()))

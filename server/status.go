@@ -98,7 +98,21 @@ func (s *Server) clusterStatus(ctx context.Context, v *catalog.View, c *catalog.
 	}
 	out.Warnings = append(out.Warnings, out.Problems...)
 	out.Warnings = append(out.Warnings, s.arrivals(ctx, c)...)
+	out.Warnings = append(out.Warnings, stuckLetters(out.Stores)...)
 	return out
+}
+
+// stuckLetters names the first durable of each store whose failed messages cannot become dead letters.
+func stuckLetters(stores []*perdurepb.StoreStatus) (warnings []string) {
+	for _, st := range stores {
+		for _, d := range st.Durables {
+			if d.Failed > 0 && d.FailedWhy != "" {
+				warnings = append(warnings, fmt.Sprintf("failed messages stay in durable %s of store %s: %s", d.Name, st.Name, d.FailedWhy))
+				break
+			}
+		}
+	}
+	return warnings
 }
 
 // serviceStatus describes a service. For a service on this server it includes the

@@ -156,7 +156,7 @@ func (r *restoration) define(ctx context.Context) error {
 		return err
 	case len(plan.Changes) > 0:
 		c := plan.Changes[0]
-		return errorf(Different, "the realm has another definition than the backup (%s of them, the first: %s %s): restore to empty servers, or apply %s first",
+		return errorf(Different, "the realm has another definition than the backup (%s, the first: %s %s): restore to servers without a definition, or apply %s first",
 			usertext.Count(len(plan.Changes), "change"), c.Action, c.Path, file)
 	}
 	return nil
