@@ -46,11 +46,14 @@ func TestForceEndsAllReplicas(t *testing.T) {
 	t.Parallel()
 	nodes := three(t)
 	nodes[0].apply(threeRealm)
-	source := nodes[0].realm
+	var source *realmNode
 	for _, n := range nodes {
 		n.until("it has a replica of the realm group", func() bool { return n.realm.member().Leader })
 	}
-	nodes[0].until("all replicas end", func() bool { // again if a server has written something meanwhile
+	tries := 0
+	nodes[0].until("all replicas end", func() bool { // only the server with the newest record succeeds
+		source = nodes[tries%len(nodes)].realm
+		tries++
 		members := map[string]realmMember{}
 		for _, n := range nodes {
 			members[n.config.Name] = n.realm.member()
