@@ -73,7 +73,7 @@ func secured() string {
 	for _, p := range realm.Permissions() {
 		on := ", endpoints: [flights]"
 		switch p {
-		case "administer":
+		case "administer", "coordinate":
 			on = ", clusters: ['*']"
 		case "read-realm", "write-realm":
 			on = ""
