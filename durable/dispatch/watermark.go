@@ -27,7 +27,7 @@ func (d *Dispatcher) WantWatermark() (message.ID, bool) {
 		return 0, false
 	}
 	n := min(max(minRaise, 2*(d.credit+d.total[held])), maxRaise)
-	if w >= d.cursor && uint64(w-d.cursor) >= n/2 {
+	if next := max(d.cursor, d.skip); w >= next && uint64(w-next) >= n/2 {
 		return 0, false
 	}
 	first, count, ok := d.src.NextDue(max(w+1, d.cursor, d.skip))

@@ -136,3 +136,31 @@ func TestDelaysOfEarlierVersions(t *testing.T) {
 		t.Error("the delay is not in the state")
 	}
 }
+
+// A durable continues above its watermark if the messages below it are gone, or wait for their time.
+func TestWatermarkPassesSkippedMessages(t *testing.T) {
+	t.Run("discarded", func(t *testing.T) {
+		r := newRig(t)
+		r.rule(&statepb.Rules{MessageLimit: 2000})
+		s := r.subscribe(delays, 1, 1)
+		for range 5 {
+			r.publish(1000)
+		}
+		r.nack(s, 1) // grants credit
+		s.wantIDs(t, 1, 3001)
+	})
+	t.Run("delayed", func(t *testing.T) {
+		r := newRig(t)
+		s := r.subscribe(delays, 1, 10)
+		r.publish(1)
+		var b message.Builder
+		for range 1100 {
+			if err := b.Add(&message.Message{DeliverAt: time.Unix(0, r.now().Wall).Add(time.Hour)}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		r.run(b.AppendTo(store.AppendPublishMoreHeader(nil, flights, 0, 0, 0), message.Options{}))
+		r.publish(1)
+		s.wantIDs(t, 1, 1102)
+	})
+}
