@@ -169,10 +169,10 @@ func (m *Machine) adopt(a *adoption, g *staging) {
 		moveParts(d.more.parts)
 		d.watermark, d.matched, d.acked = h.from.watermark, h.from.matched, h.from.acked
 		d.attach, d.number = h.from.attach, max(d.number, h.from.number)
-		m.rule(d)
 		m.events.touch(d)
 		m.events.attach(d)
 	}
+	m.each(s, m.rule) // durables that the file lacks may need a clock too
 	if f.more == nil && s.more != nil {
 		// The definition has rules that need the time. The messages are as old as when they were saved.
 		s.more.clock.lost = []lost{{time: g.state.time - m.now(s)}}

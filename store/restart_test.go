@@ -93,3 +93,26 @@ func TestRewoundMessagesDoNotWait(t *testing.T) {
 		}
 	}
 }
+
+// A store keeps its clock if only durables need it that the loaded state lacks.
+func TestLoadFromBeforeRetention(t *testing.T) {
+	from := newRig(t)
+	from.deploy(&statepb.Store{}, standard(10, "a"))
+	var file bytes.Buffer
+	about, _, err := from.m.Save(&file, statefile.Manifest{}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := newRig(t)
+	x := r.define(&statepb.Store{}, &statepb.StoreRules{All: &statepb.Rules{MessageTtl: int64(time.Hour)}}, standard(10, "a"))
+	r.want(OK, AppendCloseSession(nil, x))
+	r.load(file.Bytes(), about)
+	if r.restarted().Hash() != r.m.Hash() {
+		t.Error("a restart changes the state")
+	}
+	r.want(OK, AppendResume(nil))
+	r.want(OK, AppendPublish(nil, 1, 0, 0, 0, plainBatch(t, 1, 3)))
+	if r.pass(2 * time.Hour); r.m.Stats()[0].Retained != 0 {
+		t.Error("the messages are retained after two hours")
+	}
+}
