@@ -116,3 +116,26 @@ func TestLoadFromBeforeRetention(t *testing.T) {
 		t.Error("the messages are retained after two hours")
 	}
 }
+
+// Replicas agree on a load of an extended state, although one of them restarts after each part.
+func TestRestartsDuringExtendedLoad(t *testing.T) {
+	from := newRig(t)
+	from.deploy(&statepb.Store{}, standard(10, "a"))
+	from.want(OK, AppendPause(nil, 10, true))
+	var file bytes.Buffer
+	about, _, err := from.m.Save(&file, statefile.Manifest{}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, list := parts(t, file.Bytes(), 1)
+	p := newTwins(t, 1, 1)
+	p.do(AppendDeploy(nil, &statepb.Deploy{Revision: 1, Stores: []*statepb.Store{{Id: 1, Name: "flights", Durables: []*statepb.Durable{standard(10, "a")}}}}))
+	p.do(AppendSuspend(nil, 0))
+	p.do(AppendLoadBegin(nil, begin(7, about, 1)))
+	for i := range list {
+		p.do(AppendLoadPart(nil, 7, uint64(i), &list[i]))
+	}
+	if p.do(AppendLoadCommit(nil, 7, uint64(len(list)))); !p.other.Paused(10) {
+		t.Error("the loaded durable is not paused")
+	}
+}

@@ -318,6 +318,7 @@ func (m *Machine) loadPart(c []byte, index uint64, offset uint32) Result {
 		}
 	}
 	g.next++
+	g.state.touchMeta() // the part may have made the state extended
 	m.touchLoads()
 	return Result{Last: g.next}
 }
