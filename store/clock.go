@@ -70,21 +70,24 @@ func (m *Machine) bridge(gap int64) {
 		s.more.clock.shift += min(gap, maxGap)
 		m.alarms.running = 1 // the leader's alarms are new
 	}
-	for _, d := range m.durables {
-		m.linger(d)
-	}
+	m.linger(gap)
 }
 
 // linger leaves a dynamic durable at least half of its time to live under a new leader. Without a
-// leader, its subscribers could not connect.
-func (m *Machine) linger(d *durableState) {
-	ttl := d.rules.GetDurableTtl()
-	if ttl == 0 || !d.dynamic {
-		return
-	}
-	if r, latest := &d.extend().record, m.now(d.store)-ttl/2; r.used < latest {
-		r.touch()
-		r.used = latest
+// leader, its subscribers could not connect. gap is the time since the last entry. If it is 0, a
+// later entry brings the time without a leader, and linger must run again.
+func (m *Machine) linger(gap int64) {
+	m.lingering = false
+	for _, d := range m.durables {
+		ttl := d.rules.GetDurableTtl()
+		if ttl == 0 || !d.dynamic {
+			continue
+		}
+		m.lingering = gap == 0
+		if r, latest := &d.extend().record, m.now(d.store)-ttl/2; r.used < latest {
+			r.touch()
+			r.used = latest
+		}
 	}
 }
 

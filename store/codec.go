@@ -78,7 +78,7 @@ func (d *decoder) end() error {
 
 func (m *meta) appendTo(dst []byte) []byte {
 	dst = putInts(dst, uint64(m.time), uint64(m.running), m.term, m.revision, m.session, m.dynamic, m.used, m.invalid)
-	if bits := flags(m.suspended, m.extended); bits != 0 { // else the page ends, as it did in versions that knew no suspension
+	if bits := flags(m.suspended, m.extended, m.lingering); bits != 0 { // else the page ends, as it did in versions that knew no suspension
 		dst = putInts(dst, bits)
 	}
 	return dst
@@ -89,8 +89,8 @@ func (m *meta) decode(b []byte) error {
 	*m = meta{time: d.time(), running: d.time(), term: d.uint64(), revision: d.uint64(),
 		session: d.uint64(), dynamic: d.uint64(), used: d.uint64(), invalid: d.uint64()}
 	if len(d.b) > 0 {
-		bits := d.int(3)
-		m.suspended, m.extended = bits&1 != 0, bits&2 != 0
+		bits := d.int(7)
+		m.suspended, m.extended, m.lingering = bits&1 != 0, bits&2 != 0, bits&4 != 0
 		d.failed = d.failed || bits == 0
 	}
 	return d.end()

@@ -59,6 +59,7 @@ type meta struct {
 
 	suspended bool
 	extended  bool // see Machine.Extended; it never becomes false
+	lingering bool // see Machine.linger; only in an extended state
 }
 
 // scratch is memory that Apply uses again and again.
@@ -134,6 +135,9 @@ func (m *Machine) advance(term uint64, stamp int64) {
 	if term == m.term && !m.suspended {
 		m.running += now - m.time
 		m.curb(now - m.time)
+		if m.lingering {
+			m.linger(now - m.time)
+		}
 	} else if !m.suspended {
 		m.bridge(now - m.time)
 	}

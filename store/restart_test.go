@@ -139,3 +139,23 @@ func TestRestartsDuringExtendedLoad(t *testing.T) {
 		t.Error("the loaded durable is not paused")
 	}
 }
+
+// The time without a leader comes with the second entry of the next one. Subscribers still have
+// half of the time to live to return.
+func TestUsedDurablesOutliveAnElection(t *testing.T) {
+	r := newRig(t)
+	r.define(&statepb.Store{}, &statepb.StoreRules{Templates: []*statepb.Rules{{Template: "t", DurableTtl: int64(10 * time.Second)}}})
+	d := r.want(OK, AppendCreateDurable(nil, &statepb.CreateDurable{Store: 1, Name: "d", Kind: 1, Template: "t"})).Durable
+	r.pass(time.Minute, d)
+	r.term++
+	r.now -= 1e6 // the entry has the time of the one before
+	r.entry()
+	r.m = r.restarted()
+	r.now += int64(20 * time.Second)
+	r.pass(4 * time.Second)
+	r.durable(d)
+	r.pass(2 * time.Second)
+	if _, ok := r.m.Durable(d); ok {
+		t.Error("the durable is there, although no subscriber has returned")
+	}
+}
