@@ -159,3 +159,26 @@ func TestUsedDurablesOutliveAnElection(t *testing.T) {
 		t.Error("the durable is there, although no subscriber has returned")
 	}
 }
+
+// A new time to live begins with its definition, also if the durable had one where it was saved.
+func TestNewTimeToLiveAfterLoad(t *testing.T) {
+	rules := &statepb.StoreRules{Templates: []*statepb.Rules{{Template: "t", DurableTtl: int64(time.Minute)}}}
+	from := newRig(t)
+	from.define(&statepb.Store{}, rules)
+	from.want(OK, AppendCreateDurable(nil, &statepb.CreateDurable{Store: 1, Name: "d", Kind: 1, Template: "t"}))
+	var file bytes.Buffer
+	about, _, err := from.m.Save(&file, statefile.Manifest{}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := newRig(t)
+	r.want(OK, AppendCloseSession(nil, r.deploy(&statepb.Store{})))
+	r.load(file.Bytes(), about)
+	r.want(OK, AppendResume(nil))
+	r.pass(time.Minute)
+	r.define(&statepb.Store{}, rules)
+	r.pass(50 * time.Second)
+	if _, ok := r.m.DurableByName(1, "d"); !ok {
+		t.Error("the durable is gone after 50 seconds")
+	}
+}

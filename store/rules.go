@@ -97,11 +97,12 @@ func (m *Machine) setRules(raw []byte, set *statepb.RuleSet) {
 	}
 	m.rules.take(raw, set)
 	for _, d := range m.durables {
-		m.rule(d)
-		if d.more != nil && d.more.record.used != 0 && d.rules.GetDurableTtl() == 0 {
+		continues := d.rules.GetDurableTtl() > 0 && m.rules.of(d).GetDurableTtl() > 0
+		if d.more != nil && d.more.record.used != 0 && !continues {
 			d.more.record.touch()
 			d.more.record.used = 0
 		}
+		m.rule(d)
 	}
 }
 
