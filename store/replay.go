@@ -156,7 +156,7 @@ func (x *index) want(first message.ID, n uint64) (messages, bytes uint64) {
 // there is none.
 func (x *index) at(t int64) message.ID {
 	first := ^message.ID(0)
-	from := x.since(t)
+	from := x.since(max(t, 1))
 	for page, at, ok := x.find(from); ok && page < len(x.pages); page, at = page+1, 0 {
 		p := x.pages[page]
 		x.open(p)

@@ -125,3 +125,13 @@ func TestReplayDuringBackoff(t *testing.T) {
 		t.Errorf("%d messages from %v on may be delivered, want 2 from 1 on", n, id)
 	}
 }
+
+// Clients send 0 for every time up to 1970.
+func TestRewindToTimeZero(t *testing.T) {
+	r := newRig(t)
+	x := r.define(&statepb.Store{}, &statepb.StoreRules{All: &statepb.Rules{}}, standard(10, "a"))
+	r.want(OK, AppendPublish(nil, 1, x, 1, 1, plainBatch(t, 1, 3)))
+	if got := r.want(OK, AppendRewind(nil, 10, &statepb.Start{})); got.First != 1 {
+		t.Errorf("the replay begins at %v, want 1", got.First)
+	}
+}
