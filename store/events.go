@@ -49,7 +49,7 @@ type Lost struct {
 
 func (e *events) lose(durable uint64, r Range) {
 	if n := len(e.lost); n > 0 {
-		if l := &e.lost[n-1]; l.Durable == durable && l.Last+1 == r.First {
+		if l := &e.lost[n-1]; l.Durable == durable && r.First != 0 && l.Last+1 == r.First {
 			l.Last = r.Last
 			return
 		}

@@ -123,3 +123,16 @@ func TestOrderLooksAheadOnlySoFar(t *testing.T) {
 		t.Fatalf("after these are gone, %d messages are known", known)
 	}
 }
+
+// One entry discards the newest messages and purges the others. Their keys are free again.
+func TestPurgeBehindDiscard(t *testing.T) {
+	r := newRig(t)
+	r.define(2, &statepb.Rules{KeyOrder: true, MessageLimit: 2, DiscardNewest: true})
+	s := r.subscribe(delays, 1, 100)
+	r.publish(2)
+	r.learn()
+	r.seal(publish(1), store.AppendPurge(nil, &statepb.Purge{Durable: delays}))
+	r.publish(2)
+	r.learn()
+	s.wantIDs(t, 1, 2, 4, 5)
+}
