@@ -177,9 +177,7 @@ func (s *Service) handOut(t *durableDispatch, now cluster.Now) {
 	s.limitDeliveries(t)
 	s.noteFailures(t)
 	s.next = t.d.Next(s.clock(now), s.next[:0])
-	if t.rules.Timeout > 0 {
-		s.overdue(t)
-	}
+	s.overdue(t) // also without a timeout: earlier rules may have had one
 	for i := range s.next {
 		d := &s.next[i]
 		sub := s.subs[d.Sub]

@@ -164,3 +164,14 @@ func TestWatermarkPassesSkippedMessages(t *testing.T) {
 		s.wantIDs(t, 1, 1102)
 	})
 }
+
+// A delivery keeps its deadline when the definition removes the timeout. Its message returns.
+func TestOverdueAfterTimeoutIsRemoved(t *testing.T) {
+	r := newRig(t)
+	r.rule(&statepb.Rules{AckTimeout: 1e9, Backoff: []int64{1e9}})
+	s := r.subscribe(delays, 1, 10)
+	r.publish(1)
+	r.rule(&statepb.Rules{Backoff: []int64{1e9}})
+	r.passBy(3 * time.Second)
+	s.wantIDs(t, 1, 1)
+}
