@@ -137,3 +137,27 @@ func TestLoadBeginsWithoutSubscribers(t *testing.T) {
 		t.Errorf("%d messages are pending of 5 that were loaded", n)
 	}
 }
+
+// The leader continues a replay that was under way when the state was saved.
+func TestLoadedReplayContinues(t *testing.T) {
+	r := newRig(t)
+	r.run(store.AppendDefine(nil, &statepb.Deploy{Revision: 2, Stores: []*statepb.Store{
+		{Id: flights, Name: "flights", Durables: []*statepb.Durable{{Id: audit, Name: "audit", Kind: uint32(durable.KindStandard)}}},
+	}}, &statepb.RuleSet{Stores: []*statepb.StoreRules{{Store: flights, All: &statepb.Rules{}}}}))
+	r.publish(3)
+	r.run(store.AppendPurge(nil, &statepb.Purge{Store: flights})) // so that saving needs no log
+	r.run(store.AppendRewind(nil, audit, &statepb.Start{Id: 1}))
+	var file bytes.Buffer
+	if _, _, err := r.s.Save(&file, statefile.Manifest{}, nil); err != nil {
+		t.Fatal(err)
+	}
+	r.run(store.AppendBackfill(nil, &statepb.Backfill{Durable: audit, Next: 1, End: 3, All: true}))
+	asked := false
+	r.s.OnReplay = func() { asked = true }
+	r.suspend()
+	r.load(file.Bytes())
+	r.resume()
+	if n := len(r.s.Replays()); n != 1 || !asked {
+		t.Errorf("%d replays are under way; the server is told: %v", n, asked)
+	}
+}

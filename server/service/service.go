@@ -341,6 +341,9 @@ func (s *Service) restart() {
 	for i := range on {
 		on[i] = issued{upkeep: on[i].upkeep, advance: on[i].advance}
 	}
+	if len(s.Machine.Replays()) > 0 {
+		s.replay()
+	}
 }
 
 // dismiss ends all dispatch and all streams of clients.
