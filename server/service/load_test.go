@@ -161,3 +161,13 @@ func TestLoadedReplayContinues(t *testing.T) {
 		t.Errorf("%d replays are under way; the server is told: %v", n, asked)
 	}
 }
+
+// A snapshot may change any key.
+func TestSnapshotWakesWatchers(t *testing.T) {
+	s, woken := New(), false
+	s.Watch(&Watcher{Durable: audit, Wake: func() { woken = true }})
+	s.Reset()
+	if err := s.Loaded(9); err != nil || !woken {
+		t.Errorf("woken: %v, error: %v", woken, err)
+	}
+}

@@ -110,6 +110,7 @@ func (s *Service) unleadSuspended() {
 func (s *Service) Loaded(applied uint64) error {
 	err := s.Machine.Loaded(applied)
 	s.tell()
+	s.watchers.wakeAll()
 	return err
 }
 
