@@ -1,6 +1,7 @@
 package service
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/perdure/perdure/cluster"
@@ -180,6 +181,9 @@ func (s *Service) failuresOf(t *durableDispatch, n uint64) Failures {
 func (s *Service) Buried(durable uint64) {
 	if t := s.durables[durable]; t != nil {
 		t.failing.pause, t.failing.why = 0, ""
+		if d, ok := s.Machine.Durable(durable); ok {
+			maps.DeleteFunc(t.failing.reasons, func(id message.ID, _ string) bool { return !d.Pending().Contains(id) })
+		}
 	}
 }
 

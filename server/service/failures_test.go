@@ -147,3 +147,20 @@ func TestFailuresAreSkipped(t *testing.T) {
 		t.Fatalf("the next round begins with %+v", f)
 	}
 }
+
+// Rejected messages keep their reasons, although the durable never runs out of failed messages.
+func TestReasonsOfManyRejects(t *testing.T) {
+	const step = 1024
+	r := newRig(t)
+	s := r.subscribe(delays, 1, 2*maxReasons)
+	for range maxReasons/step + 1 {
+		first := r.publish(step).First
+		r.s.Settle(s.ID, Settlement{Rejects: []Reject{{Range: Range{First: first, Last: first + step - 1}, Reason: "late"}}}, r.now())
+		r.settle()
+		f, _, _ := r.s.NextFailures(step, r.now())
+		if m := f.Messages[0]; !m.Rejected || m.Reason != "late" {
+			t.Fatalf("%+v", m)
+		}
+		r.bury(f)
+	}
+}
