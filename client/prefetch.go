@@ -52,6 +52,9 @@ func (s *Subscription) prefetched(c *chunk) {
 	if c.left > 0 {
 		p.unsettled[c] = struct{}{}
 	}
+	if c.timeout > MaxNackDelay {
+		c.timeout = 0 // servers refuse so long an extension
+	}
 	if c.timeout > 0 {
 		c.arrived = time.Now()
 		p.watch(c)

@@ -105,3 +105,25 @@ endpoints: [{name: flights, store: flights}]
 		}
 	}
 }
+
+// An ack_timeout may be longer than the longest extension that servers accept.
+func TestVeryLongTimeoutIsNotExtended(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.durable.ackTimeoutMs = 2 * uint64(client.MaxNackDelay.Milliseconds())
+		c := w.connect()
+		defer closeAll(t, c)
+		w.durable.add(numbered(1)...)
+		s := subscribe(t, c)
+		time.Sleep(time.Second)
+		if err := receive(t, s).AckSync(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		w.with(func() {
+			for _, m := range w.settles {
+				if len(m.Extensions) > 0 {
+					t.Errorf("the client asks for %v", m.Extensions)
+				}
+			}
+		})
+	})
+}
