@@ -93,3 +93,92 @@ func TestRewoundMessagesDoNotWait(t *testing.T) {
 		}
 	}
 }
+
+// A store keeps its clock if only durables need it that the loaded state lacks.
+func TestLoadFromBeforeRetention(t *testing.T) {
+	from := newRig(t)
+	from.deploy(&statepb.Store{}, standard(10, "a"))
+	var file bytes.Buffer
+	about, _, err := from.m.Save(&file, statefile.Manifest{}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := newRig(t)
+	x := r.define(&statepb.Store{}, &statepb.StoreRules{All: &statepb.Rules{MessageTtl: int64(time.Hour)}}, standard(10, "a"))
+	r.want(OK, AppendCloseSession(nil, x))
+	r.load(file.Bytes(), about)
+	if r.restarted().Hash() != r.m.Hash() {
+		t.Error("a restart changes the state")
+	}
+	r.want(OK, AppendResume(nil))
+	r.want(OK, AppendPublish(nil, 1, 0, 0, 0, plainBatch(t, 1, 3)))
+	if r.pass(2 * time.Hour); r.m.Stats()[0].Retained != 0 {
+		t.Error("the messages are retained after two hours")
+	}
+}
+
+// Replicas agree on a load of an extended state, although one of them restarts after each part.
+func TestRestartsDuringExtendedLoad(t *testing.T) {
+	from := newRig(t)
+	from.deploy(&statepb.Store{}, standard(10, "a"))
+	from.want(OK, AppendPause(nil, 10, true))
+	var file bytes.Buffer
+	about, _, err := from.m.Save(&file, statefile.Manifest{}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, list := parts(t, file.Bytes(), 1)
+	p := newTwins(t, 1, 1)
+	p.do(AppendDeploy(nil, &statepb.Deploy{Revision: 1, Stores: []*statepb.Store{{Id: 1, Name: "flights", Durables: []*statepb.Durable{standard(10, "a")}}}}))
+	p.do(AppendSuspend(nil, 0))
+	p.do(AppendLoadBegin(nil, begin(7, about, 1)))
+	for i := range list {
+		p.do(AppendLoadPart(nil, 7, uint64(i), &list[i]))
+	}
+	if p.do(AppendLoadCommit(nil, 7, uint64(len(list)))); !p.other.Paused(10) {
+		t.Error("the loaded durable is not paused")
+	}
+}
+
+// The time without a leader comes with the second entry of the next one. Subscribers still have
+// half of the time to live to return.
+func TestUsedDurablesOutliveAnElection(t *testing.T) {
+	r := newRig(t)
+	r.define(&statepb.Store{}, &statepb.StoreRules{Templates: []*statepb.Rules{{Template: "t", DurableTtl: int64(10 * time.Second)}}})
+	d := r.want(OK, AppendCreateDurable(nil, &statepb.CreateDurable{Store: 1, Name: "d", Kind: 1, Template: "t"})).Durable
+	r.pass(time.Minute, d)
+	r.term++
+	r.now -= 1e6 // the entry has the time of the one before
+	r.entry()
+	r.m = r.restarted()
+	r.now += int64(20 * time.Second)
+	r.pass(4 * time.Second)
+	r.durable(d)
+	r.pass(2 * time.Second)
+	if _, ok := r.m.Durable(d); ok {
+		t.Error("the durable is there, although no subscriber has returned")
+	}
+}
+
+// A new time to live begins with its definition, also if the durable had one where it was saved.
+func TestNewTimeToLiveAfterLoad(t *testing.T) {
+	rules := &statepb.StoreRules{Templates: []*statepb.Rules{{Template: "t", DurableTtl: int64(time.Minute)}}}
+	from := newRig(t)
+	from.define(&statepb.Store{}, rules)
+	from.want(OK, AppendCreateDurable(nil, &statepb.CreateDurable{Store: 1, Name: "d", Kind: 1, Template: "t"}))
+	var file bytes.Buffer
+	about, _, err := from.m.Save(&file, statefile.Manifest{}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := newRig(t)
+	r.want(OK, AppendCloseSession(nil, r.deploy(&statepb.Store{})))
+	r.load(file.Bytes(), about)
+	r.want(OK, AppendResume(nil))
+	r.pass(time.Minute)
+	r.define(&statepb.Store{}, rules)
+	r.pass(50 * time.Second)
+	if _, ok := r.m.DurableByName(1, "d"); !ok {
+		t.Error("the durable is gone after 50 seconds")
+	}
+}
