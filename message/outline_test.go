@@ -1,0 +1,56 @@
+package message
+
+import (
+	"bytes"
+	"errors"
+	"testing"
+	"time"
+)
+
+func readerOf(raw []byte) func(from, to int) ([]byte, error) {
+	return func(from, to int) ([]byte, error) { return raw[from:to], nil }
+}
+
+func TestOutlineFindsEveryMessage(t *testing.T) {
+	check := func(b Batch, want []*Message) {
+		t.Helper()
+		o, raw := b.Outline(), bytes.Clone(b.Bytes())
+		clear(b.Bytes()) // the outline must not share them
+		for i, m := range want {
+			one, err := o.Value(i, readerOf(raw))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if o.bare {
+				m.Key, m.DeliverAt = "", time.Time{}
+			}
+			sameMessages(t, one, []*Message{m})
+		}
+		if _, err := o.Value(len(want), readerOf(raw)); !errors.Is(err, ErrRange) {
+			t.Fatalf("a message after the last: %v", err)
+		}
+	}
+	for seed := range uint64(200) {
+		check(newGen(seed).batch(t, Options{}))
+	}
+	for _, last := range []*Message{{Body: []byte("b")}, {Key: "k", Body: []byte("b")}, {TTL: time.Hour}} {
+		want := []*Message{{Body: []byte("a")}, {}, last}
+		check(encode(t, Options{}, want...), want)
+	}
+}
+
+// Bytes that do not belong to the outline cause no panic, and no read outside the batch.
+func FuzzOutline(f *testing.F) {
+	b := encode(f, Options{}, new(Message).SetInt("n", 1), &Message{Key: "k", Body: []byte("body")})
+	f.Add(b.Bytes())
+	f.Add(bytes.Repeat([]byte{0xff}, len(b.Bytes())))
+	f.Fuzz(func(_ *testing.T, other []byte) {
+		raw := make([]byte, len(b.Bytes()))
+		copy(raw, other)
+		for i := range b.Count() {
+			if one, err := b.Outline().Value(i, readerOf(raw)); err == nil {
+				_, _ = one.Message(0)
+			}
+		}
+	})
+}
