@@ -1,0 +1,103 @@
+package raftlog
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/perdure/perdure/cluster/journal"
+)
+
+// Sums are the checksums that an EntryReader needs to verify parts of an entry. They depend
+// only on its data, so they stay valid when the entry moves.
+type Sums = journal.Sums
+
+// summedLeast is the size from which an entry gets Sums. Reading all of a smaller entry
+// costs about as much as reading a part.
+const summedLeast = 8 << 10
+
+// ErrOutside means that a reader asked for bytes that an entry does not have.
+var ErrOutside = errors.New("raftlog: the bytes are outside the entry")
+
+// EntryReader reads parts of the data of one committed entry. It belongs to one goroutine,
+// and need not be closed.
+type EntryReader struct {
+	log   *Log
+	index uint64
+	sums  Sums
+	place *placed // once it was looked up
+	whole []byte  // once all of the entry was read
+}
+
+// EntryReader returns a reader of the entry at index. sums come from an earlier reader of
+// that entry. If they are nil, the reader reads the whole entry, once.
+func (l *Log) EntryReader(index uint64, sums Sums) EntryReader {
+	return EntryReader{log: l, index: index, sums: sums}
+}
+
+// Index returns the index of the entry.
+func (r *EntryReader) Index() uint64 { return r.index }
+
+// Read returns the bytes [from, to) of the entry's data, verified. They stay valid, and the
+// caller must not change them. Errors are those of Log.Command, or wrap ErrOutside.
+func (r *EntryReader) Read(from, to int) ([]byte, error) {
+	if r.whole == nil {
+		if part, ok := r.readPart(from, to); ok {
+			return part, nil
+		}
+		// Command finds out whether the entry is unwritten, moved, collected or damaged.
+		var err error
+		if r.whole, err = r.log.Command(r.index); err != nil {
+			return nil, err
+		}
+	}
+	if from < 0 || from > to || to > len(r.whole) {
+		return nil, fmt.Errorf("%w: %d to %d of %d", ErrOutside, from, to, len(r.whole))
+	}
+	return r.whole[from:to:to], nil
+}
+
+// NewSums returns the sums for later readers after a Read, once. It returns nil if the
+// reader was given sums, or if they would save nothing.
+func (r *EntryReader) NewSums() Sums {
+	if r.sums != nil || len(r.whole) < summedLeast || r.log.engine.journal == nil {
+		return nil
+	}
+	r.sums = journal.NewSums(r.whole)
+	return r.sums
+}
+
+// readPart reads from the journal, and reports whether the bytes are there and intact.
+func (r *EntryReader) readPart(from, to int) ([]byte, bool) {
+	s := r.log.engine.journal
+	if r.sums == nil || s == nil {
+		return nil, false
+	}
+	r.log.mu.RLock()
+	generation, closed := r.log.mu.generation, r.log.mu.closed
+	r.log.mu.RUnlock()
+	s.life.RLock()
+	defer s.life.RUnlock()
+	if closed || s.life.closed {
+		return nil, false
+	}
+	if r.place == nil {
+		p, err := s.lookUpUnlocked(generation, r.index)
+		if err != nil || p == nil {
+			return nil, false
+		}
+		r.place = p
+	}
+	part, err := s.journal.ReadPart(r.place.at, r.sums, from, to)
+	return part, err == nil
+}
+
+// lookUpUnlocked is lookUp without holding mu while Pebble reads, because appends wait for mu.
+func (s *journalShelf) lookUpUnlocked(generation uint32, index uint64) (*placed, error) {
+	s.mu.RLock()
+	if p := s.mu.hot[generation].find(index); p != nil {
+		defer s.mu.RUnlock()
+		return new(*p), nil
+	}
+	s.mu.RUnlock()
+	return s.coldOne(s.db, generation, index)
+}
