@@ -8,6 +8,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/cluster/raftlog"
 	"github.com/perdure/perdure/durable"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/fault"
@@ -22,6 +23,8 @@ const (
 	maxKeysAnswer = 24 << 20
 	// changedMost is how often keys are looked up again that change before they are read.
 	changedMost = 50
+	// aloneCost is about how many bytes of a batch can be read in the time that one message takes alone.
+	aloneCost = 8 << 10
 )
 
 // keysTarget finds the service that reads keys. Without staleness that is the leader. When this
@@ -166,23 +169,30 @@ func (t *target) getKeys(ctx context.Context, s *Server, m *perdurepb.GetKeysReq
 	return fault.Newf(perdurepb.Reason_REASON_OVERLOADED, "the keys change faster than the server can read them; try again")
 }
 
-// keyReader reads the messages of keys from the log. It keeps the batch that it has read last.
+// keyReader reads the messages of keys from the log. The first reader of a batch reads its whole
+// entry, and leaves checksums and an outline in the cache. With these, later readers read only the
+// message that they want. A keyReader belongs to one goroutine.
 type keyReader struct {
-	log    cluster.Log
+	log    *raftlog.Log
 	copy   uint64 // of the replica whose log it is
 	values *valueCache
-	// alive returns which of the messages of a batch are the newest of their keys.
-	alive  func(*store.Batch) []store.Range
-	first  message.ID
-	batch  message.Batch
+	// alive returns which of the messages of a batch are the newest of their keys. It returns none
+	// if the durable has more than most keys.
+	alive func(b *store.Batch, most uint64) []store.Range
+
+	entry  raftlog.EntryReader // of the entry that was read last
+	last   valueAt             // the batch that was read last
+	streak int                 // how many of its messages were wanted in a row
+	batch  message.Batch       // the present messages: all of that batch, or one
+	first  message.ID          // of the present messages
 	whole  message.Message
 	single message.Builder
 }
 
 func (t *target) keyReader(ctx context.Context, s *Server, name string) keyReader {
-	alive := func(b *store.Batch) (runs []store.Range) {
+	alive := func(b *store.Batch, most uint64) (runs []store.Range) {
 		_ = t.do(ctx, func(svc *service.Service) { // without an answer, the values are read one by one
-			if d, err := t.keyedDurable(svc, name); err == nil {
+			if d, err := t.keyedDurable(svc, name); err == nil && d.Pending().Len() <= most {
 				d.Pending().Runs(b.First, b.Last(), func(id message.ID, n uint64) bool {
 					runs = append(runs, store.Range{First: id, Last: id + message.ID(n) - 1})
 					return true
@@ -191,7 +201,7 @@ func (t *target) keyReader(ctx context.Context, s *Server, name string) keyReade
 		})
 		return runs
 	}
-	return keyReader{log: t.hosted.group.Log(), copy: t.hosted.copy, values: &s.values, alive: alive}
+	return keyReader{log: t.hosted.log, copy: t.hosted.copy, values: &s.values, alive: alive}
 }
 
 // all reads the messages of keys for one answer. Those without a message get an empty value.
@@ -214,28 +224,81 @@ func (k *keyReader) all(found []store.Value) ([]*perdurepb.KeyedValue, error) {
 	return out, nil
 }
 
-// open makes the batch of a key's message the present one.
+// has reports whether the message of a key is among the present ones.
+func (k *keyReader) has(v *store.Value) bool {
+	return v.ID >= k.first && v.ID-k.first < message.ID(k.batch.Count())
+}
+
+// open makes the message of a key present. It reads the message alone if it can. When the caller
+// has wanted so many messages of a batch that the whole would have been cheaper, it reads the whole.
 func (k *keyReader) open(v *store.Value) error {
-	if k.first == v.Batch.First {
+	if k.has(v) {
 		return nil
 	}
-	data, err := k.log.Command(v.Batch.Index)
+	at := placeOf(k.copy, v).ofBatch()
+	if k.entry.Index() != at.entry {
+		sums, _ := k.values.sums.get(at.ofEntry())
+		k.entry = k.log.EntryReader(at.entry, sums)
+	}
+	if k.last != at {
+		k.last, k.streak = at, 0
+	}
+	k.streak++
+	outline, ok := k.values.outlines.get(at)
+	if !ok || k.streak*aloneCost >= int(v.Batch.Bytes) {
+		return k.openBatch(v)
+	}
+	one, err := outline.Value(int(v.ID-v.Batch.First), func(from, to int) ([]byte, error) { return k.bytes(v, from, to) })
+	if errors.Is(err, message.ErrCorrupt) || errors.Is(err, message.ErrRange) {
+		return damagedKey(v, err)
+	}
+	k.batch, k.first = one, v.ID
+	return err
+}
+
+// openBatch makes all messages of the batch of a key present.
+func (k *keyReader) openBatch(v *store.Value) error {
+	data, err := k.bytes(v, 0, int(v.Batch.Bytes))
 	if err != nil {
 		return err
 	}
-	from, to := uint64(v.Batch.Offset), uint64(v.Batch.Offset)+uint64(v.Batch.Bytes)
-	if to > uint64(len(data)) {
-		return damagedKey(v, fmt.Errorf("the entry has %d bytes, the batch ends at %d", len(data), to))
-	}
-	k.first = 0
-	if k.batch, err = message.OpenBatch(data[from:to:to]); err != nil {
+	batch, err := message.OpenBatch(data)
+	if err != nil {
 		return damagedKey(v, err)
 	}
-	if k.batch.Count() != int(v.Batch.Count) {
-		return damagedKey(v, fmt.Errorf("it has %d messages, not %d", k.batch.Count(), v.Batch.Count))
+	if batch.Count() != int(v.Batch.Count) {
+		return damagedKey(v, fmt.Errorf("it has %d messages, not %d", batch.Count(), v.Batch.Count))
 	}
-	k.first = v.Batch.First
+	k.batch, k.first = batch, v.Batch.First
+	if costly(batch) {
+		if outline := batch.Outline(); outline != nil {
+			k.values.outlines.put(k.last, outline, outline.NameBytes(), outlinesMost)
+		}
+	}
 	return nil
+}
+
+// costly reports whether reading all of a batch costs more than reading one message alone.
+func costly(b message.Batch) bool {
+	h := b.Header()
+	return b.Count() > 1 && h.HeadRawLen+h.BodyRawLen > aloneCost
+}
+
+// bytes returns the bytes [from, to) of the batch of a key, verified.
+func (k *keyReader) bytes(v *store.Value, from, to int) ([]byte, error) {
+	data, err := k.entry.Read(int(v.Batch.Offset)+from, int(v.Batch.Offset)+to)
+	if errors.Is(err, raftlog.ErrOutside) {
+		return nil, damagedKey(v, err)
+	}
+	if sums := k.entry.NewSums(); sums != nil {
+		k.values.sums.put(k.last.ofEntry(), sums, 4*len(sums), sumsMost)
+	}
+	return data, err
+}
+
+// matches reports whether the message of a key matches. The message must be present.
+func (k *keyReader) matches(m *message.Matcher, v *store.Value) bool {
+	return m.Match(k.batch, int(v.ID-k.first))
 }
 
 // read reads the message of a key. The error is cluster.ErrCollected if the key has changed since.
@@ -245,11 +308,12 @@ func (k *keyReader) read(v *store.Value, out *perdurepb.KeyedValue) error {
 	if k.values.get(at, out) {
 		return nil
 	}
-	known := k.first == v.Batch.First
+	known := k.has(v)
+	_, outlined := k.values.outlines.get(at.ofBatch())
 	if err := k.open(v); err != nil {
 		return err
 	}
-	if !known && v.Batch.Count > 1 {
+	if !known && !outlined && costly(k.batch) {
 		k.keepAll(v)
 	}
 	if err := k.take(v, out); err != nil {
@@ -259,10 +323,13 @@ func (k *keyReader) read(v *store.Value, out *perdurepb.KeyedValue) error {
 	return nil
 }
 
-// keepAll puts the values of a batch into the cache that was just read. Otherwise the whole batch
-// would be read again for each of them.
+// keepAll puts the values of the present batch into the cache. That batch had no outline: it was
+// read for the first time, or it is compressed. keepAll does nothing if the durable seems too large
+// for the cache, because the values would only displace each other.
 func (k *keyReader) keepAll(v *store.Value) {
-	for _, r := range k.alive(&v.Batch) {
+	h := k.batch.Header()
+	each := itemBytes + (h.HeadRawLen+h.BodyRawLen)/h.Count
+	for _, r := range k.alive(&v.Batch, uint64(valuesMost/each)) {
 		for id := r.First; id <= r.Last; id++ {
 			other, out := *v, perdurepb.KeyedValue{}
 			if other.ID = id; id != v.ID && k.take(&other, &out) == nil {
@@ -272,9 +339,9 @@ func (k *keyReader) keepAll(v *store.Value) {
 	}
 }
 
-// take decodes a message of the present batch.
+// take decodes one of the present messages.
 func (k *keyReader) take(v *store.Value, out *perdurepb.KeyedValue) error {
-	if err := k.batch.Decode(int(v.ID-v.Batch.First), &k.whole); err != nil {
+	if err := k.batch.Decode(int(v.ID-k.first), &k.whole); err != nil {
 		return damagedKey(v, err)
 	}
 	out.Body = k.whole.Body

@@ -5,21 +5,36 @@ import (
 	"sync"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/cluster/raftlog"
+	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/store"
 )
 
-// valuesMost bounds the values that a server keeps in memory, in bytes.
-const valuesMost = 64 << 20
+// The limits of a valueCache, in bytes. At its limit, each part drops its oldest items.
+const (
+	// valuesMost bounds the values that a server keeps in memory.
+	valuesMost = 64 << 20
+	// valueMost bounds one of them, so that it does not displace too many others.
+	valueMost = valuesMost / 64
+	// sumsMost is enough for 15 GiB of log entries of 1 MiB, or 8 GiB of entries of 64 KiB.
+	sumsMost = 64 << 20
+	// outlinesMost is enough for about as many batches of these sizes.
+	outlinesMost = sumsMost / 2
+	// itemBytes is about what an item takes beside its content.
+	itemBytes = 240
+)
 
-// valueCache has values of keys that were read last. A value is found by the place of its message
-// in the log of a replica, where nothing ever changes. So the cache cannot be outdated: who asks
-// knows from the state machine which message is the newest.
+// valueCache has values of keys that were read last, and the means to read other values without
+// their whole log entries. An item is found by a place in the log of a replica, where nothing ever
+// changes. So the cache cannot be outdated: the caller knows from the state machine which message
+// is the newest.
 type valueCache struct {
-	mu sync.Mutex
-	// New values go into the first half. When it is full, it becomes the second one.
-	halves [2]map[valueAt]*perdurepb.KeyedValue
-	bytes  int // of the first half
+	values   placeCache[keptValue]
+	outlines placeCache[*message.Outline] // of batches
+	sums     placeCache[raftlog.Sums]     // of entries
 }
+
+type keptValue struct{ body, message []byte }
 
 type valueAt struct {
 	copy, entry uint64 // of the replica, and in its log
@@ -30,39 +45,65 @@ func placeOf(replica uint64, v *store.Value) valueAt {
 	return valueAt{replica, v.Batch.Index, v.Batch.Offset, uint32(v.ID - v.Batch.First)}
 }
 
+func (p valueAt) ofBatch() valueAt { return valueAt{copy: p.copy, entry: p.entry, offset: p.offset} }
+func (p valueAt) ofEntry() valueAt { return valueAt{copy: p.copy, entry: p.entry} }
+
 // get fills in the message of a value, if the cache has it.
 func (c *valueCache) get(at valueAt, out *perdurepb.KeyedValue) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	v := c.halves[0][at]
-	if v == nil {
-		if v = c.halves[1][at]; v == nil {
-			return false
-		}
-		delete(c.halves[1], at)
-		c.add(at, v)
-	}
-	out.Body, out.Message = v.Body, v.Message
-	return true
+	v, ok := c.values.get(at)
+	out.Body, out.Message = v.body, v.message
+	return ok
 }
 
-// put keeps a copy of a value.
+// put keeps a value. It replaces the body by a copy, so that neither the cache nor an answer
+// holds the memory of a whole entry.
 func (c *valueCache) put(at valueAt, v *perdurepb.KeyedValue) {
-	if len(v.Body)+len(v.Message) > valuesMost/64 {
+	if len(v.Body)+len(v.Message) > valueMost {
 		return
 	}
-	kept := &perdurepb.KeyedValue{Body: bytes.Clone(v.Body), Message: bytes.Clone(v.Message)}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.add(at, kept)
+	v.Body = bytes.Clone(v.Body)
+	c.values.put(at, keptValue{v.Body, v.Message}, cap(v.Body)+cap(v.Message), valuesMost)
 }
 
-// add puts a value into the first half. The caller holds the lock.
-func (c *valueCache) add(at valueAt, v *perdurepb.KeyedValue) {
-	const each = 300 // bytes, about, that an entry takes beside the value
-	if c.bytes > valuesMost/2 || c.halves[0] == nil {
-		c.halves[0], c.halves[1], c.bytes = map[valueAt]*perdurepb.KeyedValue{}, c.halves[0], 0
+// placeCache keeps items by their place in a log: first in, first out. Any goroutine may use it.
+type placeCache[V any] struct {
+	mu struct {
+		sync.Mutex
+		items map[valueAt]V
+		order []cachedPlace // oldest first
+		bytes int
 	}
-	c.halves[0][at] = v
-	c.bytes += each + len(v.Body) + len(v.Message)
+}
+
+type cachedPlace struct {
+	at    valueAt
+	bytes int
+}
+
+func (c *placeCache[V]) get(at valueAt) (V, bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	v, ok := c.mu.items[at]
+	return v, ok
+}
+
+// put adds an item whose content has size bytes, and drops the oldest items beyond most bytes.
+func (c *placeCache[V]) put(at valueAt, v V, size, most int) {
+	m := &c.mu
+	m.Lock()
+	defer m.Unlock()
+	if _, ok := m.items[at]; ok {
+		return
+	}
+	if m.items == nil {
+		m.items = map[valueAt]V{}
+	}
+	m.items[at] = v
+	m.order = append(m.order, cachedPlace{at, itemBytes + size})
+	m.bytes += itemBytes + size
+	for m.bytes > most {
+		delete(m.items, m.order[0].at)
+		m.bytes -= m.order[0].bytes
+		m.order = m.order[1:]
+	}
 }

@@ -277,7 +277,7 @@ func (w *keyWatch) value(f *store.Value) (*perdurepb.KeyedValue, error) {
 	}
 	if !w.matcher.All() {
 		err := w.read.open(f)
-		if err == nil && !w.matcher.Match(w.read.batch, int(f.ID-f.Batch.First)) {
+		if err == nil && !w.read.matches(w.matcher, f) {
 			if v.Deleted = true; f.ID <= w.until {
 				return nil, nil
 			}
