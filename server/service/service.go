@@ -378,6 +378,9 @@ func (s *Service) restart() {
 	// Groups and locks continue.
 	s.queued = slices.DeleteFunc(s.queued, func(q queued) bool { return q.durable != nil })
 	s.urgent = len(s.queued) > 0
+	if len(s.Machine.Replays()) > 0 {
+		s.replay()
+	}
 }
 
 // dismiss ends all dispatch and all streams of clients.
