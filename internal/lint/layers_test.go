@@ -16,6 +16,8 @@ var layers = []layer{
 	{"api/perdure/v1", of("internal/recycle")},
 	{"api/peer/v1", nil},
 	{"api/state/v1", nil},
+	{"api/table/v1", nil},
+	{"internal/tablelog", of("api/table/v1")},
 	{"internal/fleet", nil},
 	{"internal/flights", nil},
 	{"internal/lint", nil},
@@ -56,7 +58,7 @@ var layers = []layer{
 		"api/perdure/v1", "api/state/v1", "internal/wholefile")},
 	{"server", of("api/...", "message", "realm/...", "durable/...", "store/...", "cluster/...", "server/...", "internal/usertext", "internal/loglimit", "internal/certs", "internal/passwords")},
 
-	{"client", of("api/perdure/v1", "message", "internal/passwords", "internal/records")},
+	{"client", of("api/perdure/v1", "api/table/v1", "message", "internal/passwords", "internal/records", "internal/tablelog")},
 	{"client/backup", of("client", "realm", "store/statefile", "internal/wholefile", "internal/usertext")},
 	{"internal/outcome", of("client")},
 	{"client/importer", of("client", "message", "message/portable", "realm", "internal/outcome", "internal/usertext")},
