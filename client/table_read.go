@@ -1,0 +1,144 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	tablepb "github.com/perdure/perdure/api/table/v1"
+	"github.com/perdure/perdure/message"
+)
+
+// storeGap is a range of ids for which a store has no messages.
+type storeGap struct{ first, last message.ID }
+
+func (g *storeGap) Error() string {
+	switch {
+	case g.first == g.last:
+		return fmt.Sprintf("the store does not have message %v", g.first)
+	case g.last.Counter() == 0:
+		return fmt.Sprintf("the store may lack messages between %v and epoch %d", g.first, g.last.Epoch())
+	}
+	return fmt.Sprintf("the store does not have the messages %v to %v", g.first, g.last)
+}
+
+func isStoreGap(err error) bool {
+	var gap *storeGap
+	return errors.As(err, &gap)
+}
+
+// browse passes stored messages to take, and returns the server's description of the store.
+func (f *tableFeed) browse(ctx context.Context, r *perdurepb.BrowseRequest, take func(Stored) error) (*perdurepb.BrowseOpened, error) {
+	c := f.t.c
+	r.Endpoint, r.Name, r.Process = f.t.endpoint, c.cfg.name, c.process
+	b := &browser{c: c, endpoint: r.Endpoint, request: r}
+	var refused error
+	err := b.run(ctx, func(m Stored, _ error) bool {
+		refused = take(m)
+		return refused == nil
+	})
+	if err = cmp.Or(refused, err); err != nil {
+		return nil, err
+	}
+	return b.link.opened, nil
+}
+
+// head returns the name, lineage and last id of the store. If lineage is not 0 and the store has
+// another one, the error is ErrEpochChanged.
+func (f *tableFeed) head(ctx context.Context, lineage uint64) (*perdurepb.BrowseOpened, error) {
+	return f.browse(ctx, &perdurepb.BrowseRequest{FromId: math.MaxUint64, Lineage: lineage}, func(Stored) error { return nil })
+}
+
+// tableReader turns consecutive messages into frames of changes. The feed's goroutine owns it.
+type tableReader struct {
+	feed     *tableFeed
+	lineage  uint64
+	position message.ID // includes the pending rows
+	sink     frameSink
+	skips    bool   // missing messages are not an error
+	gaps     uint64 // that were skipped
+
+	encoder rowEncoder
+	pending []*tablepb.Row
+	bytes   int // of pending
+	flushed time.Time
+}
+
+// reader returns a reader of the messages that follow some rows.
+func (f *tableFeed) reader(after *tableRows, sink frameSink) *tableReader {
+	return &tableReader{feed: f, lineage: after.begin.Lineage, position: after.position, sink: sink, flushed: time.Now()}
+}
+
+// add takes message i of a batch as the next message.
+func (r *tableReader) add(id message.ID, stamp int64, b message.Batch, i int) error {
+	r.position = id
+	keys := b.Keys(r.feed.cfg.key)
+	key := keys.Key(i, nil)
+	if len(key) == 0 {
+		return nil
+	}
+	data, err := r.encoder.cut(b, i)
+	if err != nil {
+		return refusal(ErrCorrupt, err, "message %v: %v", id, err)
+	}
+	row := &tablepb.Row{Key: string(key), Id: uint64(id), Stamp: stamp, Message: data}
+	r.pending = append(r.pending, row)
+	if r.bytes += rowBytes(row); r.bytes >= tableFrameBytes {
+		return r.flush()
+	}
+	return nil
+}
+
+// flush passes the pending rows and the position to the sink.
+func (r *tableReader) flush() error {
+	err := r.sink(&tablepb.Frame{Rows: r.pending, Position: uint64(r.position)})
+	r.pending, r.bytes, r.flushed = nil, 0, time.Now()
+	return err
+}
+
+// catchUp reads all messages after the position that were confirmed before the call. If one is
+// missing, the error is a *storeGap.
+func (r *tableReader) catchUp(ctx context.Context) error {
+	request := &perdurepb.BrowseRequest{FromId: uint64(r.position) + 1, Lineage: r.lineage}
+	head, err := r.feed.browse(ctx, request, func(m Stored) error {
+		if err := r.skipTo(ctx, m.id-1); err != nil {
+			return err
+		}
+		return r.add(m.id, m.f.delivery.Stamp, m.f.batch, m.pos)
+	})
+	if err != nil {
+		return err
+	}
+	if err := r.skipTo(ctx, message.ID(head.LastId)); err != nil {
+		return err
+	}
+	return r.flush()
+}
+
+// skipTo moves the position over ids for which the store has no messages, if that is allowed.
+func (r *tableReader) skipTo(ctx context.Context, id message.ID) error {
+	if id < r.position {
+		return refusal(ErrCorrupt, nil, "the table includes message %v, but its store ends at %v; delete the table's log, and start it without peers", r.position, id)
+	}
+	complete := id == r.position
+	if !complete && id.Counter() == 0 && r.position != 0 {
+		// A new epoch begins, and no id says where the old one ended. But a store drops its oldest
+		// messages first. If it still has the one at the position, it has dropped no later one.
+		request := &perdurepb.BrowseRequest{FromId: uint64(r.position), UntilId: uint64(r.position), Lineage: r.lineage}
+		if _, err := r.feed.browse(ctx, request, func(Stored) error { complete = true; return nil }); err != nil {
+			return err
+		}
+	}
+	if !complete {
+		if !r.skips {
+			return &storeGap{r.position + 1, id}
+		}
+		r.gaps++
+	}
+	r.position = id
+	return nil
+}

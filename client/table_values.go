@@ -1,0 +1,69 @@
+package client
+
+import (
+	"context"
+	"time"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	tablepb "github.com/perdure/perdure/api/table/v1"
+	"github.com/perdure/perdure/message"
+)
+
+// followValues mirrors a last-value or map durable until its stream ends. Each stream starts with all
+// values, because a client cannot tell whether the durable was deleted and created again meanwhile.
+func (f *tableFeed) followValues(ctx context.Context) error {
+	f.durable = f.cfg.lastValues
+	w := f.t.c.follow(f.t.endpoint, &perdurepb.WatchKeysRequest{Durable: f.durable})
+	if err := w.connect(ctx, nil); err != nil {
+		return err
+	}
+	l, o := w.link, w.opened
+	defer l.cancel(ErrClosed)
+	if f.cfg.key != "" && f.cfg.key != o.KeyField {
+		return refusal(ErrInvalidArgument, nil, "durable %q has the key field %q, not %q", f.durable, o.KeyField, f.cfg.key)
+	}
+	rows := newTableRows(&tablepb.Begin{Store: o.Store, KeyField: o.KeyField, LastValues: f.durable, Lineage: o.Lineage})
+	watchdog := time.AfterFunc(l.silence, func() {
+		l.way.Load().silent()
+		l.cancel(silence(l.address, l.silence))
+	})
+	defer watchdog.Stop()
+	var encoder rowEncoder
+	for {
+		watchdog.Reset(l.silence)
+		r, err := l.stream.Recv()
+		if err != nil {
+			return l.reason(err)
+		}
+		frame, err := encoder.values(r, o.KeyField)
+		if err != nil {
+			return err
+		}
+		if f.rows == rows {
+			f.t.apply(frame)
+		} else if rows.apply(frame); r.Present {
+			if err := f.install(rows, "store"); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// values returns the values of a durable as rows.
+func (e *rowEncoder) values(r *perdurepb.WatchKeysResponse, field string) (_ *tablepb.Frame, err error) {
+	frame := &tablepb.Frame{Position: r.NextId}
+	for _, v := range r.Values {
+		row := &tablepb.Row{Key: v.Key, Id: v.Id, Stamp: v.Stamp, Message: v.Message}
+		if !v.Deleted && len(v.Message) == 0 {
+			m := message.Message{Body: v.Body}
+			if field == "" {
+				m.Key = v.Key
+			}
+			if row.Message, err = e.encode(&m); err != nil {
+				return nil, encodingError(err)
+			}
+		}
+		frame.Rows = append(frame.Rows, row)
+	}
+	return frame, nil
+}
