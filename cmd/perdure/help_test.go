@@ -20,6 +20,7 @@ import (
 	"github.com/perdure/perdure/internal/cli/devcmd"
 	"github.com/perdure/perdure/internal/cli/messagecmd"
 	"github.com/perdure/perdure/internal/cli/realmcmd"
+	"github.com/perdure/perdure/internal/cli/tablecmd"
 	"github.com/perdure/perdure/store/statefile"
 )
 
@@ -66,6 +67,7 @@ func TestJSONKeysAreDocumented(t *testing.T) {
 		clustercmd.StatusView{}, clustercmd.ServerStatusView{}, clustercmd.ProcessView{}, clustercmd.ClusterStatusView{}, clustercmd.ServiceStatusView{}, clustercmd.StoreStatusView{}, clustercmd.DurableStatusView{},
 		messagecmd.DurableView{}, messagecmd.DestroyedView{}, client.StoreInfo{}, client.DurableInfo{}, client.SubscriberInfo{}, client.ClientInfo{}, client.ClientStream{},
 		clustercmd.ReadOnlyView{}, cli.ReadOnlyResult{}, client.ReadOnly{},
+		tablecmd.ReadyView{}, tablecmd.EventView{}, client.TableStatus{},
 		clustercmd.SuspendView{}, clustercmd.SuspendResult{}, realmcmd.PlanView{}, realmcmd.RealmView{}, realmcmd.HistoryView{}, realmcmd.DiffView{}, realmcmd.FormatView{}, client.RealmRevision{}, client.RealmLock{}, client.Held{}, client.Change{}, client.Problem{}, cli.DevState{}, devcmd.Result{}, devcmd.Succession{}, cli.VersionInfo{},
 		statefile.Manifest{}, statefile.Summary{}, statefile.StoreSummary{}, statefile.DurableSummary{}, statefile.Difference{}, statefile.Totals{},
 		clustercmd.SavedView{}, clustercmd.SavedFile{}, clustercmd.LoadedView{}, clustercmd.LoadedStore{}, clustercmd.StateVerified{}, clustercmd.StateDiff{}, clustercmd.BackupResult{}, backup.Manifest{}, backup.Cluster{}, backup.File{}, backup.Missing{}, client.Users{}, client.User{}, messagecmd.ImportResult{}, messagecmd.ImportCheck{}, clustercmd.ShutdownView{}, clustercmd.LeadView{}, clustercmd.HealthView{}, clustercmd.ClusterHealth{}, clustercmd.HealthProblem{}, clustercmd.StoppedServer{},

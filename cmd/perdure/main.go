@@ -17,6 +17,7 @@ import (
 	"github.com/perdure/perdure/internal/cli/devcmd"
 	"github.com/perdure/perdure/internal/cli/messagecmd"
 	"github.com/perdure/perdure/internal/cli/realmcmd"
+	"github.com/perdure/perdure/internal/cli/tablecmd"
 	"github.com/perdure/perdure/internal/cli/tlscmd"
 	"github.com/perdure/perdure/internal/cli/usercmd"
 )
@@ -69,7 +70,7 @@ func root(p *cli.Program) *cobra.Command {
 	})
 	root.AddCommand(
 		serverCommand(p), devcmd.Command(p), democmd.Command(p),
-		realmcmd.Command(p), clustercmd.Command(p), clustercmd.StatusCommand(p), messagecmd.PubCommand(p), messagecmd.SubCommand(p), messagecmd.BrowseCommand(p),
+		realmcmd.Command(p), clustercmd.Command(p), clustercmd.StatusCommand(p), messagecmd.PubCommand(p), messagecmd.SubCommand(p), messagecmd.BrowseCommand(p), tablecmd.Command(p),
 		messagecmd.StoreCommand(p), messagecmd.DurableCommand(p), messagecmd.MapCommand(p), messagecmd.ClientCommand(p), messagecmd.DeadLetterCommand(p), realmcmd.EndpointCommand(p), clustercmd.StateCommand(p), clustercmd.BackupCommand(p), clustercmd.RestoreCommand(p), benchcmd.Command(p), tlscmd.Command(p), usercmd.Command(p), p.VersionCommand(), p.CompletionCommand(),
 	)
 	root.SetHelpCommand(p.HelpCommand())

@@ -72,6 +72,7 @@ var layers = []layer{
 	{"internal/cli/realmcmd", of("internal/cli", "client", "realm", "internal/usertext")},
 	{"internal/cli/clustercmd", of("internal/cli", "client", "client/backup", "realm", "store/statefile", "message/...", "internal/usertext", "internal/wholefile")},
 	{"internal/cli/messagecmd", of("internal/cli", "internal/cli/clustercmd", "client", "client/importer", "realm", "store/statefile", "message/...", "internal/outcome", "internal/usertext")},
+	{"internal/cli/tablecmd", of("internal/cli", "client", "message", "internal/certs", "internal/usertext")},
 	{"internal/cli/devcmd", of("internal/cli", "internal/cli/clustercmd", "internal/cli/realmcmd", "client", "realm", "internal/fleet", "internal/certs", "internal/wholefile")},
 	{"internal/cli/democmd", of("internal/cli", "client", "message", "internal/fleet", "internal/flights")},
 	{"internal/cli/benchcmd", of("internal/cli", "client", "bench", "realm", "internal/usertext")},
