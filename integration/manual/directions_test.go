@@ -69,6 +69,12 @@ var directions = map[string]map[string]direction{
 		"perdure user add admin":                                           {instead: "perdure user add admin --help", why: asksPassword},
 		"perdure user ls --user admin":                                     {instead: "perdure user ls --user admin --help", why: asksPassword},
 	},
+	"docs/tables.md": {
+		"perdure table serve orders --key guest --log-dir b --listen 127.0.0.1:7501 --peers 127.0.0.1:7500": {prints: "source: peer"},
+
+		`perdure table query 127.0.0.1:7510 '{"state":"open"}' --once`: {prints: "message 3\nrow     bob  2  " + `{"guest":"bob","state":"open"}` + "\nend"},
+		"perdure table query 127.0.0.1:7502 --once -o json":            {prints: `"body":"2410"}` + "\n" + `{"event":"end"`},
+	},
 	"docs/state-files.md": {
 		"perdure state diff main.state old.state": {status: 1, prints: "flights"},
 	},
@@ -92,6 +98,7 @@ var definitions = map[string]string{
 	"durables.yaml": "docs/durables.md",
 	"realm.yaml":    "docs/realm.md",
 	"server.yaml":   "docs/server.md",
+	"tables.yaml":   "docs/tables.md",
 	"secure.yaml":   "docs/security.md",
 }
 
@@ -183,9 +190,9 @@ func (r *reader) saveStates() {
 	r.run("perdure cluster backup main --output main.state")
 }
 
-// redirect replaces the directories that belong to the machine by those of the reader.
+// redirect replaces the directories and ports that belong to the machine by those of the reader.
 func (r *reader) redirect(command string) string {
-	return strings.NewReplacer("/backups/", r.path("backups")+"/", "/etc/perdure/", r.path("")+"/").Replace(command)
+	return strings.NewReplacer("/backups/", r.path("backups")+"/", "/etc/perdure/", r.path("")+"/").Replace(r.redirectTables(command))
 }
 
 var lengths = regexp.MustCompile(`--(count|duration|runs|kills) \S+`)

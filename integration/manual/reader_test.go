@@ -34,13 +34,15 @@ type reader struct {
 	ports   []int      // of perdure server: three for each
 	typed   []string   // commands of the page
 
+	tables map[string]string // free addresses, by the address of a table on the page
+
 	tests    bool    // the page has Go tests
 	snippets []block // of Go
 }
 
 // newReader prepares a directory with files. bin has the program.
 func newReader(t *testing.T, p page, bin string, files map[string]string) *reader {
-	r := &reader{t: t, page: p, dir: t.TempDir(), connect: "127.0.0.1:1"} // where no server listens
+	r := &reader{t: t, page: p, dir: t.TempDir(), tables: map[string]string{}, connect: "127.0.0.1:1"} // where no server listens
 	r.environ = slices.DeleteFunc(os.Environ(), func(kv string) bool { return strings.HasPrefix(kv, "PERDURE_") })
 	r.environ = append(r.environ,
 		"PATH="+bin+string(os.PathListSeparator)+os.Getenv("PATH"), "TMPDIR="+r.path("tmp"),
@@ -127,6 +129,8 @@ func (r *reader) expect(status int, command string) string {
 		return r.startDev(command)
 	case command == "perdure server" || strings.HasPrefix(command, "perdure server --"):
 		return r.startServers(command)
+	case strings.HasPrefix(command, "perdure table serve ") || strings.HasPrefix(command, "perdure table front "):
+		return r.startTable(command)
 	case strings.HasPrefix(command, "perdure bench "):
 		length := "50ms"
 		if strings.Contains(command, ".json") {
