@@ -40,6 +40,9 @@ var rules = map[string]rule{
 	// To create a durable, package server asks for realm.MayCreateDurables too.
 	perdurepb.Messages_Subscribe_FullMethodName: onEndpoint(realm.MaySubscribe),
 
+	perdurepb.Messages_Inbox_FullMethodName: onEndpoint(realm.MayPublish),
+	perdurepb.Messages_Reply_FullMethodName: onEndpoint(realm.MaySubscribe),
+
 	perdurepb.Admin_GetRealm_FullMethodName:          onRealm(realm.MayReadRealm),
 	perdurepb.Admin_PlanRealm_FullMethodName:         onRealm(realm.MayReadRealm),
 	perdurepb.Admin_ApplyRealm_FullMethodName:        onRealm(realm.MayWriteRealm),

@@ -83,6 +83,7 @@ type Server struct {
 	guarded     guarded
 	barred      barred
 	ensuring    ensuring
+	inboxes     inboxes
 	inflating   turns
 	metrics     metrics
 	shortages   shortages

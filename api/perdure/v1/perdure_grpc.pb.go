@@ -25,6 +25,8 @@ const (
 	Messages_Resolve_FullMethodName   = "/perdure.v1.Messages/Resolve"
 	Messages_Publish_FullMethodName   = "/perdure.v1.Messages/Publish"
 	Messages_Subscribe_FullMethodName = "/perdure.v1.Messages/Subscribe"
+	Messages_Inbox_FullMethodName     = "/perdure.v1.Messages/Inbox"
+	Messages_Reply_FullMethodName     = "/perdure.v1.Messages/Reply"
 	Messages_Browse_FullMethodName    = "/perdure.v1.Messages/Browse"
 	Messages_GetKeys_FullMethodName   = "/perdure.v1.Messages/GetKeys"
 	Messages_WatchKeys_FullMethodName = "/perdure.v1.Messages/WatchKeys"
@@ -46,6 +48,10 @@ type MessagesClient interface {
 	// Subscribe: the client sends open, then credit and settlements; the server
 	// answers opened, then deliveries, settlement results and heartbeats.
 	Subscribe(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[SubscribeRequest, SubscribeResponse], error)
+	// Inbox receives the replies to a client's requests, and Reply sends replies. Both need the
+	// leader, which passes replies on and does not store them. See RepliesRequest.
+	Inbox(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[RepliesRequest, RepliesResponse], error)
+	Reply(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[RepliesRequest, RepliesResponse], error)
 	// Browse reads messages and changes nothing. The server answers opened, then
 	// deliveries and heartbeats, and ends the stream after the last message.
 	Browse(ctx context.Context, in *BrowseRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[BrowseResponse], error)
@@ -101,9 +107,35 @@ func (c *messagesClient) Subscribe(ctx context.Context, opts ...grpc.CallOption)
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Messages_SubscribeClient = grpc.BidiStreamingClient[SubscribeRequest, SubscribeResponse]
 
+func (c *messagesClient) Inbox(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[RepliesRequest, RepliesResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Messages_ServiceDesc.Streams[2], Messages_Inbox_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[RepliesRequest, RepliesResponse]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Messages_InboxClient = grpc.BidiStreamingClient[RepliesRequest, RepliesResponse]
+
+func (c *messagesClient) Reply(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[RepliesRequest, RepliesResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Messages_ServiceDesc.Streams[3], Messages_Reply_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[RepliesRequest, RepliesResponse]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Messages_ReplyClient = grpc.BidiStreamingClient[RepliesRequest, RepliesResponse]
+
 func (c *messagesClient) Browse(ctx context.Context, in *BrowseRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[BrowseResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Messages_ServiceDesc.Streams[2], Messages_Browse_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Messages_ServiceDesc.Streams[4], Messages_Browse_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -132,7 +164,7 @@ func (c *messagesClient) GetKeys(ctx context.Context, in *GetKeysRequest, opts .
 
 func (c *messagesClient) WatchKeys(ctx context.Context, in *WatchKeysRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchKeysResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Messages_ServiceDesc.Streams[3], Messages_WatchKeys_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Messages_ServiceDesc.Streams[5], Messages_WatchKeys_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -165,6 +197,10 @@ type MessagesServer interface {
 	// Subscribe: the client sends open, then credit and settlements; the server
 	// answers opened, then deliveries, settlement results and heartbeats.
 	Subscribe(grpc.BidiStreamingServer[SubscribeRequest, SubscribeResponse]) error
+	// Inbox receives the replies to a client's requests, and Reply sends replies. Both need the
+	// leader, which passes replies on and does not store them. See RepliesRequest.
+	Inbox(grpc.BidiStreamingServer[RepliesRequest, RepliesResponse]) error
+	Reply(grpc.BidiStreamingServer[RepliesRequest, RepliesResponse]) error
 	// Browse reads messages and changes nothing. The server answers opened, then
 	// deliveries and heartbeats, and ends the stream after the last message.
 	Browse(*BrowseRequest, grpc.ServerStreamingServer[BrowseResponse]) error
@@ -192,6 +228,12 @@ func (UnimplementedMessagesServer) Publish(grpc.BidiStreamingServer[PublishReque
 }
 func (UnimplementedMessagesServer) Subscribe(grpc.BidiStreamingServer[SubscribeRequest, SubscribeResponse]) error {
 	return status.Error(codes.Unimplemented, "method Subscribe not implemented")
+}
+func (UnimplementedMessagesServer) Inbox(grpc.BidiStreamingServer[RepliesRequest, RepliesResponse]) error {
+	return status.Error(codes.Unimplemented, "method Inbox not implemented")
+}
+func (UnimplementedMessagesServer) Reply(grpc.BidiStreamingServer[RepliesRequest, RepliesResponse]) error {
+	return status.Error(codes.Unimplemented, "method Reply not implemented")
 }
 func (UnimplementedMessagesServer) Browse(*BrowseRequest, grpc.ServerStreamingServer[BrowseResponse]) error {
 	return status.Error(codes.Unimplemented, "method Browse not implemented")
@@ -254,6 +296,20 @@ func _Messages_Subscribe_Handler(srv interface{}, stream grpc.ServerStream) erro
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Messages_SubscribeServer = grpc.BidiStreamingServer[SubscribeRequest, SubscribeResponse]
+
+func _Messages_Inbox_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(MessagesServer).Inbox(&grpc.GenericServerStream[RepliesRequest, RepliesResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Messages_InboxServer = grpc.BidiStreamingServer[RepliesRequest, RepliesResponse]
+
+func _Messages_Reply_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(MessagesServer).Reply(&grpc.GenericServerStream[RepliesRequest, RepliesResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Messages_ReplyServer = grpc.BidiStreamingServer[RepliesRequest, RepliesResponse]
 
 func _Messages_Browse_Handler(srv interface{}, stream grpc.ServerStream) error {
 	m := new(BrowseRequest)
@@ -321,6 +377,18 @@ var Messages_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "Subscribe",
 			Handler:       _Messages_Subscribe_Handler,
+			ServerStreams: true,
+			ClientStreams: true,
+		},
+		{
+			StreamName:    "Inbox",
+			Handler:       _Messages_Inbox_Handler,
+			ServerStreams: true,
+			ClientStreams: true,
+		},
+		{
+			StreamName:    "Reply",
+			Handler:       _Messages_Reply_Handler,
 			ServerStreams: true,
 			ClientStreams: true,
 		},
