@@ -36,6 +36,9 @@ var (
 	// ErrUnsupported means that all servers run earlier versions, which do not have the call.
 	ErrUnsupported = newSentinel("UNSUPPORTED", "the servers run an earlier version")
 
+	// ErrNoReplier means that no durable wants a request, so no subscriber will receive it.
+	ErrNoReplier = newSentinel("NO_REPLIER", "no durable wants the request")
+
 	// ErrNotFound matches each of ErrNoSuchEndpoint, ErrNoSuchStore, ErrNoSuchDurable,
 	// ErrNoSuchCluster, ErrNoSuchLoad and ErrNoSuchFile.
 	ErrNotFound = newSentinel("NOT_FOUND", "not found")

@@ -1,0 +1,141 @@
+package client
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/message"
+)
+
+const (
+	// DefaultRequestTimeout is how long Request waits if its context has no deadline.
+	DefaultRequestTimeout = 30 * time.Second
+	// requestRetry is how long the client tries to store a request. A time to live begins only in the
+	// store, so a request that was stored after a long outage would be delivered long after its deadline.
+	requestRetry = 5 * time.Second
+	// replyHeader says where the reply goes. perdurepb.RepliesRequest has the format.
+	replyHeader = "perdure-reply-to"
+)
+
+// Request publishes a message to an endpoint, and returns the first reply of a subscriber: see
+// [Delivery.Reply]. No other client can read the reply. Request does not change m, and many goroutines
+// may call it at once.
+//
+// It waits until the deadline of ctx, or for DefaultRequestTimeout if there is none. The remaining
+// time becomes the time to live of the request, unless m has a shorter one. Request gives up earlier
+// if it cannot store the request within five seconds.
+//
+// ErrOutcomeUnknown, joined with the cause, means that no reply came, but a subscriber may have
+// processed the request. After any other error no subscriber gets it. ErrNoReplier means that no
+// durable wants the request.
+func (c *Client) Request(ctx context.Context, endpoint string, m *message.Message) (message.Message, error) {
+	if m == nil {
+		return message.Message{}, errNilMessage
+	}
+	if err := message.ValidName(endpoint); err != nil {
+		return message.Message{}, refusal(ErrInvalidName, err, "endpoint: %v", err)
+	}
+	if _, ok := ctx.Deadline(); !ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, DefaultRequestTimeout)
+		defer cancel()
+	}
+	n, err := c.courier(courierKey{endpoint: endpoint, inbox: true})
+	if err != nil {
+		return message.Message{}, err
+	}
+	reply, err := n.request(ctx, *m)
+	if err != nil {
+		return message.Message{}, during(err, "request to %q", endpoint)
+	}
+	return reply, nil
+}
+
+// request publishes a request, and waits for its reply.
+func (n *courier) request(ctx context.Context, m message.Message) (message.Message, error) {
+	ctx, cancel := n.bind(ctx)
+	defer cancel()
+	number, answer, err := n.expect(ctx)
+	if err != nil {
+		return message.Message{}, err
+	}
+	defer n.forget(number)
+	m.Headers = slices.Clone(m.Headers)
+	m.SetHeader(replyHeader, fmt.Sprintf("%x%016x", perdurepb.InboxAddress(n.secret), number))
+	if err = n.publish(ctx, &m); err == nil {
+		select {
+		case a := <-answer:
+			return decodeReply(a.batch)
+		case <-ctx.Done():
+			err = unknown(fmt.Errorf("the request was stored, but no reply came: %w", context.Cause(ctx)))
+		}
+	}
+	select {
+	case a := <-answer: // a reply may overtake the confirmation of its request
+		return decodeReply(a.batch)
+	default:
+		return message.Message{}, err
+	}
+}
+
+func decodeReply(batch []byte) (m message.Message, err error) {
+	b, err := message.ParseBatch(batch)
+	if err == nil {
+		m, err = b.Message(0)
+	}
+	if err != nil {
+		return m, unknown(refusal(ErrBatchCorrupt, err, "the reply does not decode: %v", err))
+	}
+	return m, nil
+}
+
+// publish stores a request, once the inbox is open.
+func (n *courier) publish(ctx context.Context, m *message.Message) error {
+	if _, err := n.connected(ctx); err != nil {
+		return err
+	}
+	p, err := n.publisher(ctx)
+	if err != nil {
+		return err
+	}
+	deadline, _ := ctx.Deadline()
+	if left := max(time.Until(deadline), time.Millisecond); m.TTL == 0 || m.TTL > left {
+		m.TTL = left
+	}
+	// The request is a batch of its own, because Interested describes a whole batch.
+	receipts, err := p.PublishBatch(ctx, []*message.Message{m})
+	if err != nil {
+		return err
+	}
+	if r := receipts[0]; !r.Interested && r.ID != 0 { // without an id, the store has forgotten the receipt
+		return refusal(ErrNoReplier, nil, "no durable of store %s wants the request; start a replier, or check the matcher of its durable", r.Store)
+	}
+	return nil
+}
+
+// publisher returns the publisher of requests. One caller opens it, and the others wait.
+func (n *courier) publisher(ctx context.Context) (*Publisher, error) {
+	var p *Publisher
+	select {
+	case p = <-n.sender:
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	defer func() { n.sender <- p }()
+	if p != nil && !p.ended() {
+		return p, nil
+	}
+	if p != nil {
+		_ = p.Close(ctx) // it has ended, and only its place is given back
+	}
+	retry := requestRetry
+	if n.c.cfg.retry != RetryForever {
+		retry = min(retry, n.c.cfg.retry)
+	}
+	p, err := n.c.Publisher(ctx, n.endpoint, WithRetry(retry), WithWindow(MaxWindowBatches, DefaultWindowBytes),
+		publisherOption(func(cfg *publisherConfig) { cfg.confirm = true }))
+	return p, err
+}

@@ -1,0 +1,111 @@
+package client
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/hex"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/message"
+)
+
+// replyTimeout bounds a call of Reply. By default, a requester does not wait longer.
+const replyTimeout = DefaultRequestTimeout
+
+// IsRequest reports whether the message comes from [Client.Request], so that Reply can answer it. It is
+// false for the values of last-value and map durables.
+func (d Delivery) IsRequest() bool {
+	_, _, ok := d.replyTo()
+	return ok
+}
+
+// replyTo returns the address of the requester's inbox, and the number of the request.
+func (d Delivery) replyTo() (inbox []byte, request uint64, ok bool) {
+	m, err := d.Message()
+	if err != nil || d.event() != nil {
+		return nil, 0, false
+	}
+	text, _ := m.Header(replyHeader)
+	b, err := hex.DecodeString(text)
+	if err != nil || len(b) != perdurepb.InboxAddressSize+8 {
+		return nil, 0, false
+	}
+	return b[:perdurepb.InboxAddressSize], binary.BigEndian.Uint64(b[perdurepb.InboxAddressSize:]), true
+}
+
+// Reply answers a request, and reports whether the requester's client has confirmed the reply. That
+// client drops the reply if its call of Request has already returned. The cluster does not store
+// replies, so Reply sends m again after a change of leader, until ctx ends or for 30 seconds.
+//
+// If the requester is gone, Reply returns false within a few seconds. That is not an error, because
+// processing the request again would not help. With ErrOutcomeUnknown the requester may have the reply.
+// ErrInvalidArgument means that the delivery is not a request, or that m is not valid.
+//
+// Reply does not settle the delivery. Acknowledge it afterwards: then another subscriber gets the
+// request if this one dies before it has replied.
+func (d Delivery) Reply(ctx context.Context, m *message.Message) (confirmed bool, err error) {
+	inbox, request, ok := d.replyTo()
+	switch {
+	case d.c == nil:
+		return false, errNoDelivery
+	case m == nil:
+		return false, errNilMessage
+	case !ok:
+		return false, refusal(ErrInvalidArgument, nil, "message %v of durable %s is not a request; check IsRequest before Reply", d.id, d.Durable())
+	}
+	var b message.Builder
+	b.SetMaxMessageSize(message.HardMaxMessageSize) // the server checks the limit of the store
+	if err := b.Add(m); err != nil {
+		return false, encodingError(err)
+	}
+	batch, _ := b.Finish(message.Options{}, nil)
+	n, err := d.c.sub.c.courier(courierKey{endpoint: d.c.sub.endpoint})
+	if err != nil {
+		return false, err
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, replyTimeout, ErrTimeout)
+	defer cancel()
+	if confirmed, err = n.reply(ctx, inbox, &perdurepb.Reply{Request: request, Batch: batch}); err != nil {
+		return false, during(err, "reply to message %v of %q", d.id, n.endpoint)
+	}
+	return confirmed, nil
+}
+
+// reply sends a reply until it has a final outcome.
+func (n *courier) reply(ctx context.Context, inbox []byte, r *perdurepb.Reply) (confirmed bool, err error) {
+	ctx, cancel := n.bind(ctx)
+	defer cancel()
+	ticket, answer, err := n.expect(ctx)
+	if err != nil {
+		return false, err
+	}
+	defer n.forget(ticket)
+	var wait pauses
+	for sent := false; ; {
+		l, err := n.connected(ctx)
+		if err != nil {
+			if sent {
+				err = unknown(err)
+			}
+			return false, err
+		}
+		select {
+		case l.out <- &perdurepb.RepliesRequest{Reply: r, Inbox: inbox, Ticket: ticket}:
+			sent = true
+		case <-l.ctx.Done():
+		case <-ctx.Done():
+		}
+		select {
+		case a := <-answer:
+			if e := a.outcome.GetError(); e != nil {
+				return false, errorOf(e)
+			}
+			if !a.outcome.GetAgain() {
+				return a.outcome.GetReceived(), nil
+			}
+			sleep(ctx, wait.next())
+		case <-l.ctx.Done():
+		case <-ctx.Done():
+		}
+	}
+}
