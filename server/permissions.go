@@ -45,6 +45,9 @@ var rules = map[string]rule{
 	perdurepb.Admin_ListRosters_FullMethodName:  onRealm(realm.MayReadRealm),
 	perdurepb.Admin_ReleaseGroup_FullMethodName: onClusterOfEndpoint(realm.MayAdminister),
 
+	perdurepb.Messages_Inbox_FullMethodName: onEndpoint(realm.MayPublish),
+	perdurepb.Messages_Reply_FullMethodName: onEndpoint(realm.MaySubscribe),
+
 	perdurepb.Admin_GetRealm_FullMethodName:          onRealm(realm.MayReadRealm),
 	perdurepb.Admin_PlanRealm_FullMethodName:         onRealm(realm.MayReadRealm),
 	perdurepb.Admin_ApplyRealm_FullMethodName:        onRealm(realm.MayWriteRealm),

@@ -875,6 +875,294 @@ func (x *StoreState) GetReadOnlyWhy() string {
 	return ""
 }
 
+// RepliesRequest is a client's frame of Inbox or Reply. The first frame has the endpoint. Empty
+// frames are heartbeats, in both directions. A requester that will not return closes its side.
+//
+// The address of an inbox is the first 16 bytes of the SHA-256 of its secret. It is valid for all
+// endpoints of one store. A request is a message with the header perdure-reply-to. Its value has 48
+// hexadecimal digits: the address, and a random number of the request (8 bytes, big endian).
+type RepliesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Endpoint      string                 `protobuf:"bytes,1,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
+	Secret        []byte                 `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`      // Inbox, first frame: 32 random bytes; an earlier stream with them ends
+	Received      uint64                 `protobuf:"varint,3,opt,name=received,proto3" json:"received,omitempty"` // Inbox: confirms so many more replies, in their order
+	Reply         *Reply                 `protobuf:"bytes,4,opt,name=reply,proto3" json:"reply,omitempty"`        // Reply
+	Inbox         []byte                 `protobuf:"bytes,5,opt,name=inbox,proto3" json:"inbox,omitempty"`        // with reply: the address
+	Ticket        uint64                 `protobuf:"varint,6,opt,name=ticket,proto3" json:"ticket,omitempty"`     // with reply: any number; the outcome repeats it
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RepliesRequest) Reset() {
+	*x = RepliesRequest{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RepliesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RepliesRequest) ProtoMessage() {}
+
+func (x *RepliesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RepliesRequest.ProtoReflect.Descriptor instead.
+func (*RepliesRequest) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *RepliesRequest) GetEndpoint() string {
+	if x != nil {
+		return x.Endpoint
+	}
+	return ""
+}
+
+func (x *RepliesRequest) GetSecret() []byte {
+	if x != nil {
+		return x.Secret
+	}
+	return nil
+}
+
+func (x *RepliesRequest) GetReceived() uint64 {
+	if x != nil {
+		return x.Received
+	}
+	return 0
+}
+
+func (x *RepliesRequest) GetReply() *Reply {
+	if x != nil {
+		return x.Reply
+	}
+	return nil
+}
+
+func (x *RepliesRequest) GetInbox() []byte {
+	if x != nil {
+		return x.Inbox
+	}
+	return nil
+}
+
+func (x *RepliesRequest) GetTicket() uint64 {
+	if x != nil {
+		return x.Ticket
+	}
+	return 0
+}
+
+// RepliesResponse is a server's frame of Inbox or Reply. The first frame has the two times.
+type RepliesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	HeartbeatMs   uint64                 `protobuf:"varint,1,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"`
+	TimeoutMs     uint64                 `protobuf:"varint,2,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
+	Reply         *Reply                 `protobuf:"bytes,3,opt,name=reply,proto3" json:"reply,omitempty"`             // Inbox
+	Outcomes      []*ReplyOutcome        `protobuf:"bytes,4,rep,name=outcomes,proto3" json:"outcomes,omitempty"`       // Reply: one for each reply, in any order
+	Unsupported   string                 `protobuf:"bytes,5,opt,name=unsupported,proto3" json:"unsupported,omitempty"` // Inbox, as the only frame: names servers that must be upgraded first
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RepliesResponse) Reset() {
+	*x = RepliesResponse{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RepliesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RepliesResponse) ProtoMessage() {}
+
+func (x *RepliesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RepliesResponse.ProtoReflect.Descriptor instead.
+func (*RepliesResponse) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *RepliesResponse) GetHeartbeatMs() uint64 {
+	if x != nil {
+		return x.HeartbeatMs
+	}
+	return 0
+}
+
+func (x *RepliesResponse) GetTimeoutMs() uint64 {
+	if x != nil {
+		return x.TimeoutMs
+	}
+	return 0
+}
+
+func (x *RepliesResponse) GetReply() *Reply {
+	if x != nil {
+		return x.Reply
+	}
+	return nil
+}
+
+func (x *RepliesResponse) GetOutcomes() []*ReplyOutcome {
+	if x != nil {
+		return x.Outcomes
+	}
+	return nil
+}
+
+func (x *RepliesResponse) GetUnsupported() string {
+	if x != nil {
+		return x.Unsupported
+	}
+	return ""
+}
+
+type Reply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Request       uint64                 `protobuf:"fixed64,1,opt,name=request,proto3" json:"request,omitempty"` // the number of the request
+	Batch         []byte                 `protobuf:"bytes,2,opt,name=batch,proto3" json:"batch,omitempty"`       // one message, not compressed
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Reply) Reset() {
+	*x = Reply{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Reply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Reply) ProtoMessage() {}
+
+func (x *Reply) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Reply.ProtoReflect.Descriptor instead.
+func (*Reply) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *Reply) GetRequest() uint64 {
+	if x != nil {
+		return x.Request
+	}
+	return 0
+}
+
+func (x *Reply) GetBatch() []byte {
+	if x != nil {
+		return x.Batch
+	}
+	return nil
+}
+
+// ReplyOutcome has at most one of received, again and error. With none, the requester is gone.
+type ReplyOutcome struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Ticket        uint64                 `protobuf:"varint,1,opt,name=ticket,proto3" json:"ticket,omitempty"`
+	Received      bool                   `protobuf:"varint,2,opt,name=received,proto3" json:"received,omitempty"` // the requester has confirmed the reply
+	Again         bool                   `protobuf:"varint,3,opt,name=again,proto3" json:"again,omitempty"`       // send it again soon: the inbox is full, or the requester may reconnect
+	Error         *Error                 `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`        // the reply is not valid
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReplyOutcome) Reset() {
+	*x = ReplyOutcome{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReplyOutcome) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReplyOutcome) ProtoMessage() {}
+
+func (x *ReplyOutcome) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReplyOutcome.ProtoReflect.Descriptor instead.
+func (*ReplyOutcome) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *ReplyOutcome) GetTicket() uint64 {
+	if x != nil {
+		return x.Ticket
+	}
+	return 0
+}
+
+func (x *ReplyOutcome) GetReceived() bool {
+	if x != nil {
+		return x.Received
+	}
+	return false
+}
+
+func (x *ReplyOutcome) GetAgain() bool {
+	if x != nil {
+		return x.Again
+	}
+	return false
+}
+
+func (x *ReplyOutcome) GetError() *Error {
+	if x != nil {
+		return x.Error
+	}
+	return nil
+}
+
 // PublishRequest: exactly one of open, batch, heartbeat. batch is the last
 // field on the wire, so that servers pass it on without copying.
 //
@@ -894,7 +1182,7 @@ type PublishRequest struct {
 
 func (x *PublishRequest) Reset() {
 	*x = PublishRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[6]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -906,7 +1194,7 @@ func (x *PublishRequest) String() string {
 func (*PublishRequest) ProtoMessage() {}
 
 func (x *PublishRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[6]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -919,7 +1207,7 @@ func (x *PublishRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishRequest.ProtoReflect.Descriptor instead.
 func (*PublishRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{6}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *PublishRequest) GetOpen() *PublishOpen {
@@ -980,7 +1268,7 @@ type Transaction struct {
 
 func (x *Transaction) Reset() {
 	*x = Transaction{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[7]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -992,7 +1280,7 @@ func (x *Transaction) String() string {
 func (*Transaction) ProtoMessage() {}
 
 func (x *Transaction) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[7]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1005,7 +1293,7 @@ func (x *Transaction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Transaction.ProtoReflect.Descriptor instead.
 func (*Transaction) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{7}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Transaction) GetPosts() []*Transaction_Post {
@@ -1059,7 +1347,7 @@ type PublishOpen struct {
 
 func (x *PublishOpen) Reset() {
 	*x = PublishOpen{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[8]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1071,7 +1359,7 @@ func (x *PublishOpen) String() string {
 func (*PublishOpen) ProtoMessage() {}
 
 func (x *PublishOpen) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[8]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1084,7 +1372,7 @@ func (x *PublishOpen) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishOpen.ProtoReflect.Descriptor instead.
 func (*PublishOpen) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{8}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *PublishOpen) GetEndpoint() string {
@@ -1158,7 +1446,7 @@ type PublishResponse struct {
 
 func (x *PublishResponse) Reset() {
 	*x = PublishResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[9]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1170,7 +1458,7 @@ func (x *PublishResponse) String() string {
 func (*PublishResponse) ProtoMessage() {}
 
 func (x *PublishResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[9]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1183,7 +1471,7 @@ func (x *PublishResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishResponse.ProtoReflect.Descriptor instead.
 func (*PublishResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{9}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *PublishResponse) GetOpened() *PublishOpened {
@@ -1245,7 +1533,7 @@ type PublishOpened struct {
 
 func (x *PublishOpened) Reset() {
 	*x = PublishOpened{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[10]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1257,7 +1545,7 @@ func (x *PublishOpened) String() string {
 func (*PublishOpened) ProtoMessage() {}
 
 func (x *PublishOpened) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[10]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1270,7 +1558,7 @@ func (x *PublishOpened) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishOpened.ProtoReflect.Descriptor instead.
 func (*PublishOpened) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{10}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *PublishOpened) GetSession() uint64 {
@@ -1402,7 +1690,7 @@ type PublishOutcome struct {
 
 func (x *PublishOutcome) Reset() {
 	*x = PublishOutcome{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[11]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1414,7 +1702,7 @@ func (x *PublishOutcome) String() string {
 func (*PublishOutcome) ProtoMessage() {}
 
 func (x *PublishOutcome) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[11]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1427,7 +1715,7 @@ func (x *PublishOutcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishOutcome.ProtoReflect.Descriptor instead.
 func (*PublishOutcome) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{11}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *PublishOutcome) GetSequence() uint64 {
@@ -1508,7 +1796,7 @@ type SubscribeRequest struct {
 
 func (x *SubscribeRequest) Reset() {
 	*x = SubscribeRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[12]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1520,7 +1808,7 @@ func (x *SubscribeRequest) String() string {
 func (*SubscribeRequest) ProtoMessage() {}
 
 func (x *SubscribeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[12]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1533,7 +1821,7 @@ func (x *SubscribeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeRequest.ProtoReflect.Descriptor instead.
 func (*SubscribeRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{12}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SubscribeRequest) GetOpen() *SubscribeOpen {
@@ -1589,7 +1877,7 @@ type Begun struct {
 
 func (x *Begun) Reset() {
 	*x = Begun{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[13]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1601,7 +1889,7 @@ func (x *Begun) String() string {
 func (*Begun) ProtoMessage() {}
 
 func (x *Begun) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[13]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1614,7 +1902,7 @@ func (x *Begun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Begun.ProtoReflect.Descriptor instead.
 func (*Begun) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{13}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Begun) GetIds() []uint64 {
@@ -1640,7 +1928,7 @@ type KeyedValue struct {
 
 func (x *KeyedValue) Reset() {
 	*x = KeyedValue{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[14]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1652,7 +1940,7 @@ func (x *KeyedValue) String() string {
 func (*KeyedValue) ProtoMessage() {}
 
 func (x *KeyedValue) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[14]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1665,7 +1953,7 @@ func (x *KeyedValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyedValue.ProtoReflect.Descriptor instead.
 func (*KeyedValue) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{14}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *KeyedValue) GetKey() string {
@@ -1735,7 +2023,7 @@ type KeysOpened struct {
 
 func (x *KeysOpened) Reset() {
 	*x = KeysOpened{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[15]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1747,7 +2035,7 @@ func (x *KeysOpened) String() string {
 func (*KeysOpened) ProtoMessage() {}
 
 func (x *KeysOpened) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[15]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1760,7 +2048,7 @@ func (x *KeysOpened) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeysOpened.ProtoReflect.Descriptor instead.
 func (*KeysOpened) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{15}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *KeysOpened) GetServer() string {
@@ -1847,7 +2135,7 @@ type GetKeysRequest struct {
 
 func (x *GetKeysRequest) Reset() {
 	*x = GetKeysRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[16]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1859,7 +2147,7 @@ func (x *GetKeysRequest) String() string {
 func (*GetKeysRequest) ProtoMessage() {}
 
 func (x *GetKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[16]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1872,7 +2160,7 @@ func (x *GetKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetKeysRequest.ProtoReflect.Descriptor instead.
 func (*GetKeysRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{16}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GetKeysRequest) GetEndpoint() string {
@@ -1928,7 +2216,7 @@ type GetKeysResponse struct {
 
 func (x *GetKeysResponse) Reset() {
 	*x = GetKeysResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[17]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1940,7 +2228,7 @@ func (x *GetKeysResponse) String() string {
 func (*GetKeysResponse) ProtoMessage() {}
 
 func (x *GetKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[17]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1953,7 +2241,7 @@ func (x *GetKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetKeysResponse.ProtoReflect.Descriptor instead.
 func (*GetKeysResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{17}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GetKeysResponse) GetValues() []*KeyedValue {
@@ -1996,7 +2284,7 @@ type WatchKeysRequest struct {
 
 func (x *WatchKeysRequest) Reset() {
 	*x = WatchKeysRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[18]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2008,7 +2296,7 @@ func (x *WatchKeysRequest) String() string {
 func (*WatchKeysRequest) ProtoMessage() {}
 
 func (x *WatchKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[18]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2021,7 +2309,7 @@ func (x *WatchKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchKeysRequest.ProtoReflect.Descriptor instead.
 func (*WatchKeysRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{18}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *WatchKeysRequest) GetEndpoint() string {
@@ -2113,7 +2401,7 @@ type WatchKeysResponse struct {
 
 func (x *WatchKeysResponse) Reset() {
 	*x = WatchKeysResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[19]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2125,7 +2413,7 @@ func (x *WatchKeysResponse) String() string {
 func (*WatchKeysResponse) ProtoMessage() {}
 
 func (x *WatchKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[19]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2138,7 +2426,7 @@ func (x *WatchKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchKeysResponse.ProtoReflect.Descriptor instead.
 func (*WatchKeysResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{19}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *WatchKeysResponse) GetOpened() *KeysOpened {
@@ -2195,7 +2483,7 @@ type SubscribeOpen struct {
 
 func (x *SubscribeOpen) Reset() {
 	*x = SubscribeOpen{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[20]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2207,7 +2495,7 @@ func (x *SubscribeOpen) String() string {
 func (*SubscribeOpen) ProtoMessage() {}
 
 func (x *SubscribeOpen) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[20]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2220,7 +2508,7 @@ func (x *SubscribeOpen) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeOpen.ProtoReflect.Descriptor instead.
 func (*SubscribeOpen) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{20}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *SubscribeOpen) GetEndpoint() string {
@@ -2350,7 +2638,7 @@ type Turn struct {
 
 func (x *Turn) Reset() {
 	*x = Turn{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[21]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2362,7 +2650,7 @@ func (x *Turn) String() string {
 func (*Turn) ProtoMessage() {}
 
 func (x *Turn) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[21]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2375,7 +2663,7 @@ func (x *Turn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Turn.ProtoReflect.Descriptor instead.
 func (*Turn) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{21}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Turn) GetWeight() uint32 {
@@ -2431,7 +2719,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[22]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2443,7 +2731,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[22]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2456,7 +2744,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{22}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *JoinRequest) GetEndpoint() string {
@@ -2580,7 +2868,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[23]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2592,7 +2880,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[23]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2605,7 +2893,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{23}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *JoinResponse) GetPlace() *Place {
@@ -2629,7 +2917,7 @@ type Place struct {
 
 func (x *Place) Reset() {
 	*x = Place{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[24]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2641,7 +2929,7 @@ func (x *Place) String() string {
 func (*Place) ProtoMessage() {}
 
 func (x *Place) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[24]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2654,7 +2942,7 @@ func (x *Place) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Place.ProtoReflect.Descriptor instead.
 func (*Place) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{24}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Place) GetOrdinal() uint32 {
@@ -2706,7 +2994,7 @@ type RosterMember struct {
 
 func (x *RosterMember) Reset() {
 	*x = RosterMember{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[25]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2718,7 +3006,7 @@ func (x *RosterMember) String() string {
 func (*RosterMember) ProtoMessage() {}
 
 func (x *RosterMember) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[25]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2731,7 +3019,7 @@ func (x *RosterMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RosterMember.ProtoReflect.Descriptor instead.
 func (*RosterMember) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{25}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RosterMember) GetClient() string {
@@ -2788,7 +3076,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[26]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2800,7 +3088,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[26]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2813,7 +3101,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{26}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Fence) GetLock() bool {
@@ -2848,7 +3136,7 @@ type ListRostersRequest struct {
 
 func (x *ListRostersRequest) Reset() {
 	*x = ListRostersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[27]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2860,7 +3148,7 @@ func (x *ListRostersRequest) String() string {
 func (*ListRostersRequest) ProtoMessage() {}
 
 func (x *ListRostersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[27]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2873,7 +3161,7 @@ func (x *ListRostersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRostersRequest.ProtoReflect.Descriptor instead.
 func (*ListRostersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{27}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ListRostersRequest) GetEndpoint() string {
@@ -2907,7 +3195,7 @@ type ListRostersResponse struct {
 
 func (x *ListRostersResponse) Reset() {
 	*x = ListRostersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[28]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2919,7 +3207,7 @@ func (x *ListRostersResponse) String() string {
 func (*ListRostersResponse) ProtoMessage() {}
 
 func (x *ListRostersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[28]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2932,7 +3220,7 @@ func (x *ListRostersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRostersResponse.ProtoReflect.Descriptor instead.
 func (*ListRostersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{28}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ListRostersResponse) GetRosters() []*Roster {
@@ -2963,7 +3251,7 @@ type Roster struct {
 
 func (x *Roster) Reset() {
 	*x = Roster{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[29]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2975,7 +3263,7 @@ func (x *Roster) String() string {
 func (*Roster) ProtoMessage() {}
 
 func (x *Roster) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[29]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2988,7 +3276,7 @@ func (x *Roster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Roster.ProtoReflect.Descriptor instead.
 func (*Roster) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{29}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Roster) GetName() string {
@@ -3038,7 +3326,7 @@ type GroupWork struct {
 
 func (x *GroupWork) Reset() {
 	*x = GroupWork{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[30]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3050,7 +3338,7 @@ func (x *GroupWork) String() string {
 func (*GroupWork) ProtoMessage() {}
 
 func (x *GroupWork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[30]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3063,7 +3351,7 @@ func (x *GroupWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupWork.ProtoReflect.Descriptor instead.
 func (*GroupWork) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{30}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *GroupWork) GetStore() string {
@@ -3097,7 +3385,7 @@ type ReleaseGroupRequest struct {
 
 func (x *ReleaseGroupRequest) Reset() {
 	*x = ReleaseGroupRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[31]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3109,7 +3397,7 @@ func (x *ReleaseGroupRequest) String() string {
 func (*ReleaseGroupRequest) ProtoMessage() {}
 
 func (x *ReleaseGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[31]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3122,7 +3410,7 @@ func (x *ReleaseGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseGroupRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseGroupRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{31}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ReleaseGroupRequest) GetEndpoint() string {
@@ -3148,7 +3436,7 @@ type ReleaseGroupResponse struct {
 
 func (x *ReleaseGroupResponse) Reset() {
 	*x = ReleaseGroupResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[32]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3160,7 +3448,7 @@ func (x *ReleaseGroupResponse) String() string {
 func (*ReleaseGroupResponse) ProtoMessage() {}
 
 func (x *ReleaseGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[32]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3173,7 +3461,7 @@ func (x *ReleaseGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseGroupResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseGroupResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{32}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ReleaseGroupResponse) GetMessages() uint64 {
@@ -3194,7 +3482,7 @@ type From struct {
 
 func (x *From) Reset() {
 	*x = From{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[33]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3206,7 +3494,7 @@ func (x *From) String() string {
 func (*From) ProtoMessage() {}
 
 func (x *From) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[33]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3219,7 +3507,7 @@ func (x *From) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use From.ProtoReflect.Descriptor instead.
 func (*From) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{33}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *From) GetId() uint64 {
@@ -3252,7 +3540,7 @@ type Settle struct {
 
 func (x *Settle) Reset() {
 	*x = Settle{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[34]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3264,7 +3552,7 @@ func (x *Settle) String() string {
 func (*Settle) ProtoMessage() {}
 
 func (x *Settle) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[34]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3277,7 +3565,7 @@ func (x *Settle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settle.ProtoReflect.Descriptor instead.
 func (*Settle) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{34}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Settle) GetAcks() []uint64 {
@@ -3335,7 +3623,7 @@ type Reject struct {
 
 func (x *Reject) Reset() {
 	*x = Reject{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[35]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3347,7 +3635,7 @@ func (x *Reject) String() string {
 func (*Reject) ProtoMessage() {}
 
 func (x *Reject) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[35]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3360,7 +3648,7 @@ func (x *Reject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reject.ProtoReflect.Descriptor instead.
 func (*Reject) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{35}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Reject) GetFirst() uint64 {
@@ -3396,7 +3684,7 @@ type Nack struct {
 
 func (x *Nack) Reset() {
 	*x = Nack{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[36]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3408,7 +3696,7 @@ func (x *Nack) String() string {
 func (*Nack) ProtoMessage() {}
 
 func (x *Nack) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[36]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3421,7 +3709,7 @@ func (x *Nack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Nack.ProtoReflect.Descriptor instead.
 func (*Nack) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{36}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Nack) GetFirst() uint64 {
@@ -3464,7 +3752,7 @@ type Extension struct {
 
 func (x *Extension) Reset() {
 	*x = Extension{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[37]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3476,7 +3764,7 @@ func (x *Extension) String() string {
 func (*Extension) ProtoMessage() {}
 
 func (x *Extension) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[37]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3489,7 +3777,7 @@ func (x *Extension) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Extension.ProtoReflect.Descriptor instead.
 func (*Extension) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{37}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Extension) GetFirst() uint64 {
@@ -3524,7 +3812,7 @@ type Credit struct {
 
 func (x *Credit) Reset() {
 	*x = Credit{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[38]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3536,7 +3824,7 @@ func (x *Credit) String() string {
 func (*Credit) ProtoMessage() {}
 
 func (x *Credit) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[38]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3549,7 +3837,7 @@ func (x *Credit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Credit.ProtoReflect.Descriptor instead.
 func (*Credit) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{38}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Credit) GetMessages() uint64 {
@@ -3589,7 +3877,7 @@ type SubscribeResponse struct {
 
 func (x *SubscribeResponse) Reset() {
 	*x = SubscribeResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[39]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3601,7 +3889,7 @@ func (x *SubscribeResponse) String() string {
 func (*SubscribeResponse) ProtoMessage() {}
 
 func (x *SubscribeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[39]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3614,7 +3902,7 @@ func (x *SubscribeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeResponse.ProtoReflect.Descriptor instead.
 func (*SubscribeResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{39}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SubscribeResponse) GetOpened() *SubscribeOpened {
@@ -3686,7 +3974,7 @@ type SubscribeOpened struct {
 
 func (x *SubscribeOpened) Reset() {
 	*x = SubscribeOpened{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[40]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3698,7 +3986,7 @@ func (x *SubscribeOpened) String() string {
 func (*SubscribeOpened) ProtoMessage() {}
 
 func (x *SubscribeOpened) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[40]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3711,7 +3999,7 @@ func (x *SubscribeOpened) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeOpened.ProtoReflect.Descriptor instead.
 func (*SubscribeOpened) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{40}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SubscribeOpened) GetSubscription() uint64 {
@@ -3859,7 +4147,7 @@ type Delivery struct {
 
 func (x *Delivery) Reset() {
 	*x = Delivery{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[41]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3871,7 +4159,7 @@ func (x *Delivery) String() string {
 func (*Delivery) ProtoMessage() {}
 
 func (x *Delivery) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[41]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3884,7 +4172,7 @@ func (x *Delivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
 func (*Delivery) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{41}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Delivery) GetIds() []uint64 {
@@ -3960,7 +4248,7 @@ type Settled struct {
 
 func (x *Settled) Reset() {
 	*x = Settled{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[42]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3972,7 +4260,7 @@ func (x *Settled) String() string {
 func (*Settled) ProtoMessage() {}
 
 func (x *Settled) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[42]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3985,7 +4273,7 @@ func (x *Settled) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settled.ProtoReflect.Descriptor instead.
 func (*Settled) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{42}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Settled) GetToken() uint64 {
@@ -4024,7 +4312,7 @@ type BrowseRequest struct {
 
 func (x *BrowseRequest) Reset() {
 	*x = BrowseRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[43]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4036,7 +4324,7 @@ func (x *BrowseRequest) String() string {
 func (*BrowseRequest) ProtoMessage() {}
 
 func (x *BrowseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[43]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4049,7 +4337,7 @@ func (x *BrowseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrowseRequest.ProtoReflect.Descriptor instead.
 func (*BrowseRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{43}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *BrowseRequest) GetEndpoint() string {
@@ -4142,7 +4430,7 @@ type BrowseResponse struct {
 
 func (x *BrowseResponse) Reset() {
 	*x = BrowseResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[44]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4154,7 +4442,7 @@ func (x *BrowseResponse) String() string {
 func (*BrowseResponse) ProtoMessage() {}
 
 func (x *BrowseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[44]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4167,7 +4455,7 @@ func (x *BrowseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrowseResponse.ProtoReflect.Descriptor instead.
 func (*BrowseResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{44}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *BrowseResponse) GetOpened() *BrowseOpened {
@@ -4212,7 +4500,7 @@ type BrowseOpened struct {
 
 func (x *BrowseOpened) Reset() {
 	*x = BrowseOpened{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[45]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4224,7 +4512,7 @@ func (x *BrowseOpened) String() string {
 func (*BrowseOpened) ProtoMessage() {}
 
 func (x *BrowseOpened) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[45]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4237,7 +4525,7 @@ func (x *BrowseOpened) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrowseOpened.ProtoReflect.Descriptor instead.
 func (*BrowseOpened) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{45}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *BrowseOpened) GetServer() string {
@@ -4291,7 +4579,7 @@ type GetRealmRequest struct {
 
 func (x *GetRealmRequest) Reset() {
 	*x = GetRealmRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[46]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4303,7 +4591,7 @@ func (x *GetRealmRequest) String() string {
 func (*GetRealmRequest) ProtoMessage() {}
 
 func (x *GetRealmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[46]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4316,7 +4604,7 @@ func (x *GetRealmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRealmRequest.ProtoReflect.Descriptor instead.
 func (*GetRealmRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{46}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *GetRealmRequest) GetRevision() uint64 {
@@ -4339,7 +4627,7 @@ type GetRealmResponse struct {
 
 func (x *GetRealmResponse) Reset() {
 	*x = GetRealmResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[47]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4351,7 +4639,7 @@ func (x *GetRealmResponse) String() string {
 func (*GetRealmResponse) ProtoMessage() {}
 
 func (x *GetRealmResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[47]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4364,7 +4652,7 @@ func (x *GetRealmResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRealmResponse.ProtoReflect.Descriptor instead.
 func (*GetRealmResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{47}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *GetRealmResponse) GetRevision() uint64 {
@@ -4412,7 +4700,7 @@ type PlanRealmRequest struct {
 
 func (x *PlanRealmRequest) Reset() {
 	*x = PlanRealmRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[48]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4424,7 +4712,7 @@ func (x *PlanRealmRequest) String() string {
 func (*PlanRealmRequest) ProtoMessage() {}
 
 func (x *PlanRealmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[48]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4437,7 +4725,7 @@ func (x *PlanRealmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanRealmRequest.ProtoReflect.Descriptor instead.
 func (*PlanRealmRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{48}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *PlanRealmRequest) GetDocument() []byte {
@@ -4465,7 +4753,7 @@ type PlanRealmResponse struct {
 
 func (x *PlanRealmResponse) Reset() {
 	*x = PlanRealmResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[49]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4477,7 +4765,7 @@ func (x *PlanRealmResponse) String() string {
 func (*PlanRealmResponse) ProtoMessage() {}
 
 func (x *PlanRealmResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[49]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4490,7 +4778,7 @@ func (x *PlanRealmResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanRealmResponse.ProtoReflect.Descriptor instead.
 func (*PlanRealmResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{49}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *PlanRealmResponse) GetRevision() uint64 {
@@ -4527,7 +4815,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[50]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4539,7 +4827,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[50]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4552,7 +4840,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{50}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Change) GetPath() string {
@@ -4606,7 +4894,7 @@ type Held struct {
 
 func (x *Held) Reset() {
 	*x = Held{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[51]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4618,7 +4906,7 @@ func (x *Held) String() string {
 func (*Held) ProtoMessage() {}
 
 func (x *Held) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[51]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4631,7 +4919,7 @@ func (x *Held) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Held.ProtoReflect.Descriptor instead.
 func (*Held) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{51}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Held) GetMessages() uint64 {
@@ -4693,7 +4981,7 @@ type HeldDurable struct {
 
 func (x *HeldDurable) Reset() {
 	*x = HeldDurable{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[52]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4705,7 +4993,7 @@ func (x *HeldDurable) String() string {
 func (*HeldDurable) ProtoMessage() {}
 
 func (x *HeldDurable) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[52]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4718,7 +5006,7 @@ func (x *HeldDurable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldDurable.ProtoReflect.Descriptor instead.
 func (*HeldDurable) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{52}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *HeldDurable) GetName() string {
@@ -4750,7 +5038,7 @@ type ApplyRealmRequest struct {
 
 func (x *ApplyRealmRequest) Reset() {
 	*x = ApplyRealmRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[53]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4762,7 +5050,7 @@ func (x *ApplyRealmRequest) String() string {
 func (*ApplyRealmRequest) ProtoMessage() {}
 
 func (x *ApplyRealmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[53]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4775,7 +5063,7 @@ func (x *ApplyRealmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyRealmRequest.ProtoReflect.Descriptor instead.
 func (*ApplyRealmRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{53}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ApplyRealmRequest) GetDocument() []byte {
@@ -4838,7 +5126,7 @@ type ApplyRealmResponse struct {
 
 func (x *ApplyRealmResponse) Reset() {
 	*x = ApplyRealmResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[54]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4850,7 +5138,7 @@ func (x *ApplyRealmResponse) String() string {
 func (*ApplyRealmResponse) ProtoMessage() {}
 
 func (x *ApplyRealmResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[54]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4863,7 +5151,7 @@ func (x *ApplyRealmResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyRealmResponse.ProtoReflect.Descriptor instead.
 func (*ApplyRealmResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{54}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ApplyRealmResponse) GetRevision() uint64 {
@@ -4897,7 +5185,7 @@ type RealmHistoryRequest struct {
 
 func (x *RealmHistoryRequest) Reset() {
 	*x = RealmHistoryRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[55]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4909,7 +5197,7 @@ func (x *RealmHistoryRequest) String() string {
 func (*RealmHistoryRequest) ProtoMessage() {}
 
 func (x *RealmHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[55]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4922,7 +5210,7 @@ func (x *RealmHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RealmHistoryRequest.ProtoReflect.Descriptor instead.
 func (*RealmHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{55}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *RealmHistoryRequest) GetBefore() uint64 {
@@ -4949,7 +5237,7 @@ type RealmHistoryResponse struct {
 
 func (x *RealmHistoryResponse) Reset() {
 	*x = RealmHistoryResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[56]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4961,7 +5249,7 @@ func (x *RealmHistoryResponse) String() string {
 func (*RealmHistoryResponse) ProtoMessage() {}
 
 func (x *RealmHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[56]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4974,7 +5262,7 @@ func (x *RealmHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RealmHistoryResponse.ProtoReflect.Descriptor instead.
 func (*RealmHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{56}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *RealmHistoryResponse) GetRevisions() []*RealmRevision {
@@ -5004,7 +5292,7 @@ type RealmRevision struct {
 
 func (x *RealmRevision) Reset() {
 	*x = RealmRevision{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[57]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5016,7 +5304,7 @@ func (x *RealmRevision) String() string {
 func (*RealmRevision) ProtoMessage() {}
 
 func (x *RealmRevision) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[57]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5029,7 +5317,7 @@ func (x *RealmRevision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RealmRevision.ProtoReflect.Descriptor instead.
 func (*RealmRevision) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{57}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *RealmRevision) GetRevision() uint64 {
@@ -5078,7 +5366,7 @@ type LockRealmRequest struct {
 
 func (x *LockRealmRequest) Reset() {
 	*x = LockRealmRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[58]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5090,7 +5378,7 @@ func (x *LockRealmRequest) String() string {
 func (*LockRealmRequest) ProtoMessage() {}
 
 func (x *LockRealmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[58]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5103,7 +5391,7 @@ func (x *LockRealmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockRealmRequest.ProtoReflect.Descriptor instead.
 func (*LockRealmRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{58}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *LockRealmRequest) GetOwner() string {
@@ -5136,7 +5424,7 @@ type LockRealmResponse struct {
 
 func (x *LockRealmResponse) Reset() {
 	*x = LockRealmResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[59]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5148,7 +5436,7 @@ func (x *LockRealmResponse) String() string {
 func (*LockRealmResponse) ProtoMessage() {}
 
 func (x *LockRealmResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[59]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5161,7 +5449,7 @@ func (x *LockRealmResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockRealmResponse.ProtoReflect.Descriptor instead.
 func (*LockRealmResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{59}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *LockRealmResponse) GetLock() *RealmLock {
@@ -5182,7 +5470,7 @@ type RealmLock struct {
 
 func (x *RealmLock) Reset() {
 	*x = RealmLock{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[60]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5194,7 +5482,7 @@ func (x *RealmLock) String() string {
 func (*RealmLock) ProtoMessage() {}
 
 func (x *RealmLock) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[60]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5207,7 +5495,7 @@ func (x *RealmLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RealmLock.ProtoReflect.Descriptor instead.
 func (*RealmLock) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{60}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *RealmLock) GetOwner() string {
@@ -5241,7 +5529,7 @@ type UnlockRealmRequest struct {
 
 func (x *UnlockRealmRequest) Reset() {
 	*x = UnlockRealmRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[61]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5253,7 +5541,7 @@ func (x *UnlockRealmRequest) String() string {
 func (*UnlockRealmRequest) ProtoMessage() {}
 
 func (x *UnlockRealmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[61]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5266,7 +5554,7 @@ func (x *UnlockRealmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockRealmRequest.ProtoReflect.Descriptor instead.
 func (*UnlockRealmRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{61}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *UnlockRealmRequest) GetOwner() string {
@@ -5291,7 +5579,7 @@ type UnlockRealmResponse struct {
 
 func (x *UnlockRealmResponse) Reset() {
 	*x = UnlockRealmResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[62]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5303,7 +5591,7 @@ func (x *UnlockRealmResponse) String() string {
 func (*UnlockRealmResponse) ProtoMessage() {}
 
 func (x *UnlockRealmResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[62]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5316,7 +5604,7 @@ func (x *UnlockRealmResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockRealmResponse.ProtoReflect.Descriptor instead.
 func (*UnlockRealmResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{62}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{66}
 }
 
 type SuspendClusterRequest struct {
@@ -5328,7 +5616,7 @@ type SuspendClusterRequest struct {
 
 func (x *SuspendClusterRequest) Reset() {
 	*x = SuspendClusterRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[63]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5340,7 +5628,7 @@ func (x *SuspendClusterRequest) String() string {
 func (*SuspendClusterRequest) ProtoMessage() {}
 
 func (x *SuspendClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[63]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5353,7 +5641,7 @@ func (x *SuspendClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SuspendClusterRequest.ProtoReflect.Descriptor instead.
 func (*SuspendClusterRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{63}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *SuspendClusterRequest) GetCluster() string {
@@ -5372,7 +5660,7 @@ type SuspendClusterResponse struct {
 
 func (x *SuspendClusterResponse) Reset() {
 	*x = SuspendClusterResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[64]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5384,7 +5672,7 @@ func (x *SuspendClusterResponse) String() string {
 func (*SuspendClusterResponse) ProtoMessage() {}
 
 func (x *SuspendClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[64]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5397,7 +5685,7 @@ func (x *SuspendClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SuspendClusterResponse.ProtoReflect.Descriptor instead.
 func (*SuspendClusterResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{64}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *SuspendClusterResponse) GetRecalled() uint64 {
@@ -5416,7 +5704,7 @@ type ResumeClusterRequest struct {
 
 func (x *ResumeClusterRequest) Reset() {
 	*x = ResumeClusterRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[65]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5428,7 +5716,7 @@ func (x *ResumeClusterRequest) String() string {
 func (*ResumeClusterRequest) ProtoMessage() {}
 
 func (x *ResumeClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[65]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5441,7 +5729,7 @@ func (x *ResumeClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeClusterRequest.ProtoReflect.Descriptor instead.
 func (*ResumeClusterRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{65}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ResumeClusterRequest) GetCluster() string {
@@ -5459,7 +5747,7 @@ type ResumeClusterResponse struct {
 
 func (x *ResumeClusterResponse) Reset() {
 	*x = ResumeClusterResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[66]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5471,7 +5759,7 @@ func (x *ResumeClusterResponse) String() string {
 func (*ResumeClusterResponse) ProtoMessage() {}
 
 func (x *ResumeClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[66]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5484,7 +5772,7 @@ func (x *ResumeClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeClusterResponse.ProtoReflect.Descriptor instead.
 func (*ResumeClusterResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{66}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{70}
 }
 
 type SetReadOnlyRequest struct {
@@ -5498,7 +5786,7 @@ type SetReadOnlyRequest struct {
 
 func (x *SetReadOnlyRequest) Reset() {
 	*x = SetReadOnlyRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[67]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5510,7 +5798,7 @@ func (x *SetReadOnlyRequest) String() string {
 func (*SetReadOnlyRequest) ProtoMessage() {}
 
 func (x *SetReadOnlyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[67]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5523,7 +5811,7 @@ func (x *SetReadOnlyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReadOnlyRequest.ProtoReflect.Descriptor instead.
 func (*SetReadOnlyRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{67}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *SetReadOnlyRequest) GetCluster() string {
@@ -5557,7 +5845,7 @@ type SetReadOnlyResponse struct {
 
 func (x *SetReadOnlyResponse) Reset() {
 	*x = SetReadOnlyResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[68]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5569,7 +5857,7 @@ func (x *SetReadOnlyResponse) String() string {
 func (*SetReadOnlyResponse) ProtoMessage() {}
 
 func (x *SetReadOnlyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[68]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5582,7 +5870,7 @@ func (x *SetReadOnlyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReadOnlyResponse.ProtoReflect.Descriptor instead.
 func (*SetReadOnlyResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{68}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *SetReadOnlyResponse) GetUntil() string {
@@ -5609,7 +5897,7 @@ type LeadClusterRequest struct {
 
 func (x *LeadClusterRequest) Reset() {
 	*x = LeadClusterRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[69]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5621,7 +5909,7 @@ func (x *LeadClusterRequest) String() string {
 func (*LeadClusterRequest) ProtoMessage() {}
 
 func (x *LeadClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[69]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5634,7 +5922,7 @@ func (x *LeadClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeadClusterRequest.ProtoReflect.Descriptor instead.
 func (*LeadClusterRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{69}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *LeadClusterRequest) GetCluster() string {
@@ -5661,7 +5949,7 @@ type LeadClusterResponse struct {
 
 func (x *LeadClusterResponse) Reset() {
 	*x = LeadClusterResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[70]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5673,7 +5961,7 @@ func (x *LeadClusterResponse) String() string {
 func (*LeadClusterResponse) ProtoMessage() {}
 
 func (x *LeadClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[70]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5686,7 +5974,7 @@ func (x *LeadClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeadClusterResponse.ProtoReflect.Descriptor instead.
 func (*LeadClusterResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{70}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *LeadClusterResponse) GetServer() string {
@@ -5717,7 +6005,7 @@ type SaveClusterRequest struct {
 
 func (x *SaveClusterRequest) Reset() {
 	*x = SaveClusterRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[71]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5729,7 +6017,7 @@ func (x *SaveClusterRequest) String() string {
 func (*SaveClusterRequest) ProtoMessage() {}
 
 func (x *SaveClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[71]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5742,7 +6030,7 @@ func (x *SaveClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveClusterRequest.ProtoReflect.Descriptor instead.
 func (*SaveClusterRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{71}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *SaveClusterRequest) GetCluster() string {
@@ -5799,7 +6087,7 @@ type SaveClusterResponse struct {
 
 func (x *SaveClusterResponse) Reset() {
 	*x = SaveClusterResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[72]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5811,7 +6099,7 @@ func (x *SaveClusterResponse) String() string {
 func (*SaveClusterResponse) ProtoMessage() {}
 
 func (x *SaveClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[72]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5824,7 +6112,7 @@ func (x *SaveClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveClusterResponse.ProtoReflect.Descriptor instead.
 func (*SaveClusterResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{72}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *SaveClusterResponse) GetProgress() *StateProgress {
@@ -5860,7 +6148,7 @@ type StateProgress struct {
 
 func (x *StateProgress) Reset() {
 	*x = StateProgress{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[73]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5872,7 +6160,7 @@ func (x *StateProgress) String() string {
 func (*StateProgress) ProtoMessage() {}
 
 func (x *StateProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[73]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5885,7 +6173,7 @@ func (x *StateProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateProgress.ProtoReflect.Descriptor instead.
 func (*StateProgress) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{73}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *StateProgress) GetBytes() uint64 {
@@ -5923,7 +6211,7 @@ type StateSaved struct {
 
 func (x *StateSaved) Reset() {
 	*x = StateSaved{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[74]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5935,7 +6223,7 @@ func (x *StateSaved) String() string {
 func (*StateSaved) ProtoMessage() {}
 
 func (x *StateSaved) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[74]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5948,7 +6236,7 @@ func (x *StateSaved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateSaved.ProtoReflect.Descriptor instead.
 func (*StateSaved) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{74}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *StateSaved) GetServer() string {
@@ -6005,7 +6293,7 @@ type LoadClusterRequest struct {
 
 func (x *LoadClusterRequest) Reset() {
 	*x = LoadClusterRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[75]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6017,7 +6305,7 @@ func (x *LoadClusterRequest) String() string {
 func (*LoadClusterRequest) ProtoMessage() {}
 
 func (x *LoadClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[75]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6030,7 +6318,7 @@ func (x *LoadClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadClusterRequest.ProtoReflect.Descriptor instead.
 func (*LoadClusterRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{75}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *LoadClusterRequest) GetOpen() *LoadOpen {
@@ -6068,7 +6356,7 @@ type LoadOpen struct {
 
 func (x *LoadOpen) Reset() {
 	*x = LoadOpen{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[76]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6080,7 +6368,7 @@ func (x *LoadOpen) String() string {
 func (*LoadOpen) ProtoMessage() {}
 
 func (x *LoadOpen) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[76]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6093,7 +6381,7 @@ func (x *LoadOpen) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadOpen.ProtoReflect.Descriptor instead.
 func (*LoadOpen) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{76}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *LoadOpen) GetCluster() string {
@@ -6150,7 +6438,7 @@ type LoadClusterResponse struct {
 
 func (x *LoadClusterResponse) Reset() {
 	*x = LoadClusterResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[77]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6162,7 +6450,7 @@ func (x *LoadClusterResponse) String() string {
 func (*LoadClusterResponse) ProtoMessage() {}
 
 func (x *LoadClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[77]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6175,7 +6463,7 @@ func (x *LoadClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadClusterResponse.ProtoReflect.Descriptor instead.
 func (*LoadClusterResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{77}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *LoadClusterResponse) GetProgress() *StateProgress {
@@ -6209,7 +6497,7 @@ type LoadVerified struct {
 
 func (x *LoadVerified) Reset() {
 	*x = LoadVerified{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[78]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6221,7 +6509,7 @@ func (x *LoadVerified) String() string {
 func (*LoadVerified) ProtoMessage() {}
 
 func (x *LoadVerified) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[78]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6234,7 +6522,7 @@ func (x *LoadVerified) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadVerified.ProtoReflect.Descriptor instead.
 func (*LoadVerified) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{78}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *LoadVerified) GetLoad() uint64 {
@@ -6265,7 +6553,7 @@ type StateLoaded struct {
 
 func (x *StateLoaded) Reset() {
 	*x = StateLoaded{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[79]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6277,7 +6565,7 @@ func (x *StateLoaded) String() string {
 func (*StateLoaded) ProtoMessage() {}
 
 func (x *StateLoaded) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[79]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6290,7 +6578,7 @@ func (x *StateLoaded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateLoaded.ProtoReflect.Descriptor instead.
 func (*StateLoaded) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{79}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *StateLoaded) GetStateHash() string {
@@ -6348,7 +6636,7 @@ type StoreLoaded struct {
 
 func (x *StoreLoaded) Reset() {
 	*x = StoreLoaded{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[80]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6360,7 +6648,7 @@ func (x *StoreLoaded) String() string {
 func (*StoreLoaded) ProtoMessage() {}
 
 func (x *StoreLoaded) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[80]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6373,7 +6661,7 @@ func (x *StoreLoaded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreLoaded.ProtoReflect.Descriptor instead.
 func (*StoreLoaded) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{80}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *StoreLoaded) GetName() string {
@@ -6420,7 +6708,7 @@ type ReadStateRequest struct {
 
 func (x *ReadStateRequest) Reset() {
 	*x = ReadStateRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[81]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6432,7 +6720,7 @@ func (x *ReadStateRequest) String() string {
 func (*ReadStateRequest) ProtoMessage() {}
 
 func (x *ReadStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[81]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6445,7 +6733,7 @@ func (x *ReadStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadStateRequest.ProtoReflect.Descriptor instead.
 func (*ReadStateRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{81}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *ReadStateRequest) GetName() string {
@@ -6464,7 +6752,7 @@ type ReadStateResponse struct {
 
 func (x *ReadStateResponse) Reset() {
 	*x = ReadStateResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[82]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6476,7 +6764,7 @@ func (x *ReadStateResponse) String() string {
 func (*ReadStateResponse) ProtoMessage() {}
 
 func (x *ReadStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[82]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6489,7 +6777,7 @@ func (x *ReadStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadStateResponse.ProtoReflect.Descriptor instead.
 func (*ReadStateResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{82}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *ReadStateResponse) GetChunk() []byte {
@@ -6508,7 +6796,7 @@ type MarkLoadedRequest struct {
 
 func (x *MarkLoadedRequest) Reset() {
 	*x = MarkLoadedRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[83]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6520,7 +6808,7 @@ func (x *MarkLoadedRequest) String() string {
 func (*MarkLoadedRequest) ProtoMessage() {}
 
 func (x *MarkLoadedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[83]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6533,7 +6821,7 @@ func (x *MarkLoadedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkLoadedRequest.ProtoReflect.Descriptor instead.
 func (*MarkLoadedRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{83}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *MarkLoadedRequest) GetName() string {
@@ -6552,7 +6840,7 @@ type MarkLoadedResponse struct {
 
 func (x *MarkLoadedResponse) Reset() {
 	*x = MarkLoadedResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[84]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6564,7 +6852,7 @@ func (x *MarkLoadedResponse) String() string {
 func (*MarkLoadedResponse) ProtoMessage() {}
 
 func (x *MarkLoadedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[84]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6577,7 +6865,7 @@ func (x *MarkLoadedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkLoadedResponse.ProtoReflect.Descriptor instead.
 func (*MarkLoadedResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{84}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *MarkLoadedResponse) GetName() string {
@@ -6596,7 +6884,7 @@ type DiscardStateRequest struct {
 
 func (x *DiscardStateRequest) Reset() {
 	*x = DiscardStateRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[85]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6608,7 +6896,7 @@ func (x *DiscardStateRequest) String() string {
 func (*DiscardStateRequest) ProtoMessage() {}
 
 func (x *DiscardStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[85]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6621,7 +6909,7 @@ func (x *DiscardStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardStateRequest.ProtoReflect.Descriptor instead.
 func (*DiscardStateRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{85}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *DiscardStateRequest) GetName() string {
@@ -6639,7 +6927,7 @@ type DiscardStateResponse struct {
 
 func (x *DiscardStateResponse) Reset() {
 	*x = DiscardStateResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[86]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6651,7 +6939,7 @@ func (x *DiscardStateResponse) String() string {
 func (*DiscardStateResponse) ProtoMessage() {}
 
 func (x *DiscardStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[86]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6664,7 +6952,7 @@ func (x *DiscardStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardStateResponse.ProtoReflect.Descriptor instead.
 func (*DiscardStateResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{86}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{90}
 }
 
 type ForceQuorumRequest struct {
@@ -6678,7 +6966,7 @@ type ForceQuorumRequest struct {
 
 func (x *ForceQuorumRequest) Reset() {
 	*x = ForceQuorumRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[87]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6690,7 +6978,7 @@ func (x *ForceQuorumRequest) String() string {
 func (*ForceQuorumRequest) ProtoMessage() {}
 
 func (x *ForceQuorumRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[87]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6703,7 +6991,7 @@ func (x *ForceQuorumRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceQuorumRequest.ProtoReflect.Descriptor instead.
 func (*ForceQuorumRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{87}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *ForceQuorumRequest) GetCluster() string {
@@ -6738,7 +7026,7 @@ type ForceQuorumResponse struct {
 
 func (x *ForceQuorumResponse) Reset() {
 	*x = ForceQuorumResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[88]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6750,7 +7038,7 @@ func (x *ForceQuorumResponse) String() string {
 func (*ForceQuorumResponse) ProtoMessage() {}
 
 func (x *ForceQuorumResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[88]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6763,7 +7051,7 @@ func (x *ForceQuorumResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceQuorumResponse.ProtoReflect.Descriptor instead.
 func (*ForceQuorumResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{88}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *ForceQuorumResponse) GetMembers() []*QuorumMember {
@@ -6800,7 +7088,7 @@ type QuorumMember struct {
 
 func (x *QuorumMember) Reset() {
 	*x = QuorumMember{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[89]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6812,7 +7100,7 @@ func (x *QuorumMember) String() string {
 func (*QuorumMember) ProtoMessage() {}
 
 func (x *QuorumMember) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[89]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6825,7 +7113,7 @@ func (x *QuorumMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuorumMember.ProtoReflect.Descriptor instead.
 func (*QuorumMember) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{89}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *QuorumMember) GetName() string {
@@ -6873,7 +7161,7 @@ type ListStoresRequest struct {
 
 func (x *ListStoresRequest) Reset() {
 	*x = ListStoresRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[90]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6885,7 +7173,7 @@ func (x *ListStoresRequest) String() string {
 func (*ListStoresRequest) ProtoMessage() {}
 
 func (x *ListStoresRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[90]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6898,7 +7186,7 @@ func (x *ListStoresRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStoresRequest.ProtoReflect.Descriptor instead.
 func (*ListStoresRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{90}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *ListStoresRequest) GetCluster() string {
@@ -6925,7 +7213,7 @@ type ListStoresResponse struct {
 
 func (x *ListStoresResponse) Reset() {
 	*x = ListStoresResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[91]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6937,7 +7225,7 @@ func (x *ListStoresResponse) String() string {
 func (*ListStoresResponse) ProtoMessage() {}
 
 func (x *ListStoresResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[91]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6950,7 +7238,7 @@ func (x *ListStoresResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStoresResponse.ProtoReflect.Descriptor instead.
 func (*ListStoresResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{91}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *ListStoresResponse) GetClusters() []string {
@@ -6991,7 +7279,7 @@ type StoreInfo struct {
 
 func (x *StoreInfo) Reset() {
 	*x = StoreInfo{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[92]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7003,7 +7291,7 @@ func (x *StoreInfo) String() string {
 func (*StoreInfo) ProtoMessage() {}
 
 func (x *StoreInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[92]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7016,7 +7304,7 @@ func (x *StoreInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreInfo.ProtoReflect.Descriptor instead.
 func (*StoreInfo) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{92}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *StoreInfo) GetCluster() string {
@@ -7145,7 +7433,7 @@ type ListDurablesRequest struct {
 
 func (x *ListDurablesRequest) Reset() {
 	*x = ListDurablesRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[93]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7157,7 +7445,7 @@ func (x *ListDurablesRequest) String() string {
 func (*ListDurablesRequest) ProtoMessage() {}
 
 func (x *ListDurablesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[93]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7170,7 +7458,7 @@ func (x *ListDurablesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDurablesRequest.ProtoReflect.Descriptor instead.
 func (*ListDurablesRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{93}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *ListDurablesRequest) GetCluster() string {
@@ -7226,7 +7514,7 @@ type ListDurablesResponse struct {
 
 func (x *ListDurablesResponse) Reset() {
 	*x = ListDurablesResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[94]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7238,7 +7526,7 @@ func (x *ListDurablesResponse) String() string {
 func (*ListDurablesResponse) ProtoMessage() {}
 
 func (x *ListDurablesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[94]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7251,7 +7539,7 @@ func (x *ListDurablesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDurablesResponse.ProtoReflect.Descriptor instead.
 func (*ListDurablesResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{94}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *ListDurablesResponse) GetDurables() []*DurableInfo {
@@ -7304,7 +7592,7 @@ type DurableInfo struct {
 
 func (x *DurableInfo) Reset() {
 	*x = DurableInfo{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[95]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7316,7 +7604,7 @@ func (x *DurableInfo) String() string {
 func (*DurableInfo) ProtoMessage() {}
 
 func (x *DurableInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[95]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7329,7 +7617,7 @@ func (x *DurableInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DurableInfo.ProtoReflect.Descriptor instead.
 func (*DurableInfo) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{95}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *DurableInfo) GetCluster() string {
@@ -7483,7 +7771,7 @@ type SubscriberInfo struct {
 
 func (x *SubscriberInfo) Reset() {
 	*x = SubscriberInfo{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[96]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7495,7 +7783,7 @@ func (x *SubscriberInfo) String() string {
 func (*SubscriberInfo) ProtoMessage() {}
 
 func (x *SubscriberInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[96]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7508,7 +7796,7 @@ func (x *SubscriberInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscriberInfo.ProtoReflect.Descriptor instead.
 func (*SubscriberInfo) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{96}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *SubscriberInfo) GetProcess() uint64 {
@@ -7543,7 +7831,7 @@ type DeleteDurableRequest struct {
 
 func (x *DeleteDurableRequest) Reset() {
 	*x = DeleteDurableRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[97]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7555,7 +7843,7 @@ func (x *DeleteDurableRequest) String() string {
 func (*DeleteDurableRequest) ProtoMessage() {}
 
 func (x *DeleteDurableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[97]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7568,7 +7856,7 @@ func (x *DeleteDurableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteDurableRequest.ProtoReflect.Descriptor instead.
 func (*DeleteDurableRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{97}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *DeleteDurableRequest) GetCluster() string {
@@ -7600,7 +7888,7 @@ type DeleteDurableResponse struct {
 
 func (x *DeleteDurableResponse) Reset() {
 	*x = DeleteDurableResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[98]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7612,7 +7900,7 @@ func (x *DeleteDurableResponse) String() string {
 func (*DeleteDurableResponse) ProtoMessage() {}
 
 func (x *DeleteDurableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[98]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7625,7 +7913,7 @@ func (x *DeleteDurableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteDurableResponse.ProtoReflect.Descriptor instead.
 func (*DeleteDurableResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{98}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{102}
 }
 
 type PurgeRequest struct {
@@ -7640,7 +7928,7 @@ type PurgeRequest struct {
 
 func (x *PurgeRequest) Reset() {
 	*x = PurgeRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[99]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7652,7 +7940,7 @@ func (x *PurgeRequest) String() string {
 func (*PurgeRequest) ProtoMessage() {}
 
 func (x *PurgeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[99]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7665,7 +7953,7 @@ func (x *PurgeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeRequest.ProtoReflect.Descriptor instead.
 func (*PurgeRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{99}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *PurgeRequest) GetCluster() string {
@@ -7705,7 +7993,7 @@ type PurgeResponse struct {
 
 func (x *PurgeResponse) Reset() {
 	*x = PurgeResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[100]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7717,7 +8005,7 @@ func (x *PurgeResponse) String() string {
 func (*PurgeResponse) ProtoMessage() {}
 
 func (x *PurgeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[100]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7730,7 +8018,7 @@ func (x *PurgeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeResponse.ProtoReflect.Descriptor instead.
 func (*PurgeResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{100}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *PurgeResponse) GetMessages() uint64 {
@@ -7752,7 +8040,7 @@ type PauseDurableRequest struct {
 
 func (x *PauseDurableRequest) Reset() {
 	*x = PauseDurableRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[101]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7764,7 +8052,7 @@ func (x *PauseDurableRequest) String() string {
 func (*PauseDurableRequest) ProtoMessage() {}
 
 func (x *PauseDurableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[101]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7777,7 +8065,7 @@ func (x *PauseDurableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseDurableRequest.ProtoReflect.Descriptor instead.
 func (*PauseDurableRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{101}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *PauseDurableRequest) GetCluster() string {
@@ -7816,7 +8104,7 @@ type PauseDurableResponse struct {
 
 func (x *PauseDurableResponse) Reset() {
 	*x = PauseDurableResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[102]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7828,7 +8116,7 @@ func (x *PauseDurableResponse) String() string {
 func (*PauseDurableResponse) ProtoMessage() {}
 
 func (x *PauseDurableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[102]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7841,7 +8129,7 @@ func (x *PauseDurableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseDurableResponse.ProtoReflect.Descriptor instead.
 func (*PauseDurableResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{102}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{106}
 }
 
 type RewindDurableRequest struct {
@@ -7856,7 +8144,7 @@ type RewindDurableRequest struct {
 
 func (x *RewindDurableRequest) Reset() {
 	*x = RewindDurableRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[103]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7868,7 +8156,7 @@ func (x *RewindDurableRequest) String() string {
 func (*RewindDurableRequest) ProtoMessage() {}
 
 func (x *RewindDurableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[103]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7881,7 +8169,7 @@ func (x *RewindDurableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RewindDurableRequest.ProtoReflect.Descriptor instead.
 func (*RewindDurableRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{103}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *RewindDurableRequest) GetCluster() string {
@@ -7921,7 +8209,7 @@ type RewindDurableResponse struct {
 
 func (x *RewindDurableResponse) Reset() {
 	*x = RewindDurableResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[104]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7933,7 +8221,7 @@ func (x *RewindDurableResponse) String() string {
 func (*RewindDurableResponse) ProtoMessage() {}
 
 func (x *RewindDurableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[104]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7946,7 +8234,7 @@ func (x *RewindDurableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RewindDurableResponse.ProtoReflect.Descriptor instead.
 func (*RewindDurableResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{104}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *RewindDurableResponse) GetFromId() uint64 {
@@ -7969,7 +8257,7 @@ type UnsubscribeRequest struct {
 
 func (x *UnsubscribeRequest) Reset() {
 	*x = UnsubscribeRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[105]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7981,7 +8269,7 @@ func (x *UnsubscribeRequest) String() string {
 func (*UnsubscribeRequest) ProtoMessage() {}
 
 func (x *UnsubscribeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[105]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7994,7 +8282,7 @@ func (x *UnsubscribeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsubscribeRequest.ProtoReflect.Descriptor instead.
 func (*UnsubscribeRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{105}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *UnsubscribeRequest) GetEndpoint() string {
@@ -8040,7 +8328,7 @@ type UnsubscribeResponse struct {
 
 func (x *UnsubscribeResponse) Reset() {
 	*x = UnsubscribeResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[106]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8052,7 +8340,7 @@ func (x *UnsubscribeResponse) String() string {
 func (*UnsubscribeResponse) ProtoMessage() {}
 
 func (x *UnsubscribeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[106]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8065,7 +8353,7 @@ func (x *UnsubscribeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsubscribeResponse.ProtoReflect.Descriptor instead.
 func (*UnsubscribeResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{106}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{110}
 }
 
 type EnsureEndpointRequest struct {
@@ -8085,7 +8373,7 @@ type EnsureEndpointRequest struct {
 
 func (x *EnsureEndpointRequest) Reset() {
 	*x = EnsureEndpointRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[107]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8097,7 +8385,7 @@ func (x *EnsureEndpointRequest) String() string {
 func (*EnsureEndpointRequest) ProtoMessage() {}
 
 func (x *EnsureEndpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[107]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8110,7 +8398,7 @@ func (x *EnsureEndpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnsureEndpointRequest.ProtoReflect.Descriptor instead.
 func (*EnsureEndpointRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{107}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *EnsureEndpointRequest) GetName() string {
@@ -8187,7 +8475,7 @@ type EnsureEndpointResponse struct {
 
 func (x *EnsureEndpointResponse) Reset() {
 	*x = EnsureEndpointResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[108]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8199,7 +8487,7 @@ func (x *EnsureEndpointResponse) String() string {
 func (*EnsureEndpointResponse) ProtoMessage() {}
 
 func (x *EnsureEndpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[108]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8212,7 +8500,7 @@ func (x *EnsureEndpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnsureEndpointResponse.ProtoReflect.Descriptor instead.
 func (*EnsureEndpointResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{108}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *EnsureEndpointResponse) GetRevision() uint64 {
@@ -8244,7 +8532,7 @@ type ListClientsRequest struct {
 
 func (x *ListClientsRequest) Reset() {
 	*x = ListClientsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[109]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8256,7 +8544,7 @@ func (x *ListClientsRequest) String() string {
 func (*ListClientsRequest) ProtoMessage() {}
 
 func (x *ListClientsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[109]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8269,7 +8557,7 @@ func (x *ListClientsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListClientsRequest.ProtoReflect.Descriptor instead.
 func (*ListClientsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{109}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{113}
 }
 
 type ListClientsResponse struct {
@@ -8283,7 +8571,7 @@ type ListClientsResponse struct {
 
 func (x *ListClientsResponse) Reset() {
 	*x = ListClientsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[110]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8295,7 +8583,7 @@ func (x *ListClientsResponse) String() string {
 func (*ListClientsResponse) ProtoMessage() {}
 
 func (x *ListClientsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[110]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8308,7 +8596,7 @@ func (x *ListClientsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListClientsResponse.ProtoReflect.Descriptor instead.
 func (*ListClientsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{110}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *ListClientsResponse) GetServer() string {
@@ -8346,7 +8634,7 @@ type ClientInfo struct {
 
 func (x *ClientInfo) Reset() {
 	*x = ClientInfo{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[111]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8358,7 +8646,7 @@ func (x *ClientInfo) String() string {
 func (*ClientInfo) ProtoMessage() {}
 
 func (x *ClientInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[111]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8371,7 +8659,7 @@ func (x *ClientInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientInfo.ProtoReflect.Descriptor instead.
 func (*ClientInfo) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{111}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *ClientInfo) GetProcess() uint64 {
@@ -8430,7 +8718,7 @@ type ClientStream struct {
 
 func (x *ClientStream) Reset() {
 	*x = ClientStream{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[112]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8442,7 +8730,7 @@ func (x *ClientStream) String() string {
 func (*ClientStream) ProtoMessage() {}
 
 func (x *ClientStream) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[112]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8455,7 +8743,7 @@ func (x *ClientStream) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientStream.ProtoReflect.Descriptor instead.
 func (*ClientStream) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{112}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *ClientStream) GetWhat() string {
@@ -8510,7 +8798,7 @@ type DisconnectClientRequest struct {
 
 func (x *DisconnectClientRequest) Reset() {
 	*x = DisconnectClientRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[113]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8522,7 +8810,7 @@ func (x *DisconnectClientRequest) String() string {
 func (*DisconnectClientRequest) ProtoMessage() {}
 
 func (x *DisconnectClientRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[113]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8535,7 +8823,7 @@ func (x *DisconnectClientRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectClientRequest.ProtoReflect.Descriptor instead.
 func (*DisconnectClientRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{113}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *DisconnectClientRequest) GetClient() string {
@@ -8561,7 +8849,7 @@ type DisconnectClientResponse struct {
 
 func (x *DisconnectClientResponse) Reset() {
 	*x = DisconnectClientResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[114]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8573,7 +8861,7 @@ func (x *DisconnectClientResponse) String() string {
 func (*DisconnectClientResponse) ProtoMessage() {}
 
 func (x *DisconnectClientResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[114]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8586,7 +8874,7 @@ func (x *DisconnectClientResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectClientResponse.ProtoReflect.Descriptor instead.
 func (*DisconnectClientResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{114}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *DisconnectClientResponse) GetStreams() uint64 {
@@ -8604,7 +8892,7 @@ type CoreServersRequest struct {
 
 func (x *CoreServersRequest) Reset() {
 	*x = CoreServersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[115]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8616,7 +8904,7 @@ func (x *CoreServersRequest) String() string {
 func (*CoreServersRequest) ProtoMessage() {}
 
 func (x *CoreServersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[115]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8629,7 +8917,7 @@ func (x *CoreServersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoreServersRequest.ProtoReflect.Descriptor instead.
 func (*CoreServersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{115}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{119}
 }
 
 type CoreServersResponse struct {
@@ -8643,7 +8931,7 @@ type CoreServersResponse struct {
 
 func (x *CoreServersResponse) Reset() {
 	*x = CoreServersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[116]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8655,7 +8943,7 @@ func (x *CoreServersResponse) String() string {
 func (*CoreServersResponse) ProtoMessage() {}
 
 func (x *CoreServersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[116]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8668,7 +8956,7 @@ func (x *CoreServersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoreServersResponse.ProtoReflect.Descriptor instead.
 func (*CoreServersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{116}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *CoreServersResponse) GetRevision() uint64 {
@@ -8704,7 +8992,7 @@ type CoreServer struct {
 
 func (x *CoreServer) Reset() {
 	*x = CoreServer{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[117]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8716,7 +9004,7 @@ func (x *CoreServer) String() string {
 func (*CoreServer) ProtoMessage() {}
 
 func (x *CoreServer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[117]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8729,7 +9017,7 @@ func (x *CoreServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoreServer.ProtoReflect.Descriptor instead.
 func (*CoreServer) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{117}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *CoreServer) GetName() string {
@@ -8771,7 +9059,7 @@ type ChangeCoreServersRequest struct {
 
 func (x *ChangeCoreServersRequest) Reset() {
 	*x = ChangeCoreServersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[118]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8783,7 +9071,7 @@ func (x *ChangeCoreServersRequest) String() string {
 func (*ChangeCoreServersRequest) ProtoMessage() {}
 
 func (x *ChangeCoreServersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[118]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8796,7 +9084,7 @@ func (x *ChangeCoreServersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeCoreServersRequest.ProtoReflect.Descriptor instead.
 func (*ChangeCoreServersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{118}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *ChangeCoreServersRequest) GetServers() []string {
@@ -8829,7 +9117,7 @@ type ChangeCoreServersResponse struct {
 
 func (x *ChangeCoreServersResponse) Reset() {
 	*x = ChangeCoreServersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[119]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8841,7 +9129,7 @@ func (x *ChangeCoreServersResponse) String() string {
 func (*ChangeCoreServersResponse) ProtoMessage() {}
 
 func (x *ChangeCoreServersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[119]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8854,7 +9142,7 @@ func (x *ChangeCoreServersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeCoreServersResponse.ProtoReflect.Descriptor instead.
 func (*ChangeCoreServersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{119}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *ChangeCoreServersResponse) GetRevision() uint64 {
@@ -8876,7 +9164,7 @@ type PutUserRequest struct {
 
 func (x *PutUserRequest) Reset() {
 	*x = PutUserRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[120]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8888,7 +9176,7 @@ func (x *PutUserRequest) String() string {
 func (*PutUserRequest) ProtoMessage() {}
 
 func (x *PutUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[120]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8901,7 +9189,7 @@ func (x *PutUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutUserRequest.ProtoReflect.Descriptor instead.
 func (*PutUserRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{120}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *PutUserRequest) GetName() string {
@@ -8941,7 +9229,7 @@ type PutUserResponse struct {
 
 func (x *PutUserResponse) Reset() {
 	*x = PutUserResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[121]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8953,7 +9241,7 @@ func (x *PutUserResponse) String() string {
 func (*PutUserResponse) ProtoMessage() {}
 
 func (x *PutUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[121]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8966,7 +9254,7 @@ func (x *PutUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutUserResponse.ProtoReflect.Descriptor instead.
 func (*PutUserResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{121}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *PutUserResponse) GetDefined() bool {
@@ -8985,7 +9273,7 @@ type RemoveUserRequest struct {
 
 func (x *RemoveUserRequest) Reset() {
 	*x = RemoveUserRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[122]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8997,7 +9285,7 @@ func (x *RemoveUserRequest) String() string {
 func (*RemoveUserRequest) ProtoMessage() {}
 
 func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[122]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9010,7 +9298,7 @@ func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserRequest.ProtoReflect.Descriptor instead.
 func (*RemoveUserRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{122}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *RemoveUserRequest) GetName() string {
@@ -9028,7 +9316,7 @@ type RemoveUserResponse struct {
 
 func (x *RemoveUserResponse) Reset() {
 	*x = RemoveUserResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[123]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9040,7 +9328,7 @@ func (x *RemoveUserResponse) String() string {
 func (*RemoveUserResponse) ProtoMessage() {}
 
 func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[123]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9053,7 +9341,7 @@ func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserResponse.ProtoReflect.Descriptor instead.
 func (*RemoveUserResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{123}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{127}
 }
 
 type ListUsersRequest struct {
@@ -9064,7 +9352,7 @@ type ListUsersRequest struct {
 
 func (x *ListUsersRequest) Reset() {
 	*x = ListUsersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[124]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9076,7 +9364,7 @@ func (x *ListUsersRequest) String() string {
 func (*ListUsersRequest) ProtoMessage() {}
 
 func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[124]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9089,7 +9377,7 @@ func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersRequest.ProtoReflect.Descriptor instead.
 func (*ListUsersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{124}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{128}
 }
 
 type ListUsersResponse struct {
@@ -9102,7 +9390,7 @@ type ListUsersResponse struct {
 
 func (x *ListUsersResponse) Reset() {
 	*x = ListUsersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[125]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9114,7 +9402,7 @@ func (x *ListUsersResponse) String() string {
 func (*ListUsersResponse) ProtoMessage() {}
 
 func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[125]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9127,7 +9415,7 @@ func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersResponse.ProtoReflect.Descriptor instead.
 func (*ListUsersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{125}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *ListUsersResponse) GetUsers() []*User {
@@ -9155,7 +9443,7 @@ type User struct {
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[126]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9167,7 +9455,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[126]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9180,7 +9468,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{126}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *User) GetName() string {
@@ -9212,7 +9500,7 @@ type ExportUsersRequest struct {
 
 func (x *ExportUsersRequest) Reset() {
 	*x = ExportUsersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[127]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9224,7 +9512,7 @@ func (x *ExportUsersRequest) String() string {
 func (*ExportUsersRequest) ProtoMessage() {}
 
 func (x *ExportUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[127]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9237,7 +9525,7 @@ func (x *ExportUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportUsersRequest.ProtoReflect.Descriptor instead.
 func (*ExportUsersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{127}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{131}
 }
 
 type ExportUsersResponse struct {
@@ -9249,7 +9537,7 @@ type ExportUsersResponse struct {
 
 func (x *ExportUsersResponse) Reset() {
 	*x = ExportUsersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[128]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9261,7 +9549,7 @@ func (x *ExportUsersResponse) String() string {
 func (*ExportUsersResponse) ProtoMessage() {}
 
 func (x *ExportUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[128]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9274,7 +9562,7 @@ func (x *ExportUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportUsersResponse.ProtoReflect.Descriptor instead.
 func (*ExportUsersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{128}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *ExportUsersResponse) GetUsers() []*UserHash {
@@ -9294,7 +9582,7 @@ type UserHash struct {
 
 func (x *UserHash) Reset() {
 	*x = UserHash{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[129]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9306,7 +9594,7 @@ func (x *UserHash) String() string {
 func (*UserHash) ProtoMessage() {}
 
 func (x *UserHash) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[129]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9319,7 +9607,7 @@ func (x *UserHash) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserHash.ProtoReflect.Descriptor instead.
 func (*UserHash) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{129}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *UserHash) GetName() string {
@@ -9345,7 +9633,7 @@ type StopServerRequest struct {
 
 func (x *StopServerRequest) Reset() {
 	*x = StopServerRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[130]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9357,7 +9645,7 @@ func (x *StopServerRequest) String() string {
 func (*StopServerRequest) ProtoMessage() {}
 
 func (x *StopServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[130]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9370,7 +9658,7 @@ func (x *StopServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopServerRequest.ProtoReflect.Descriptor instead.
 func (*StopServerRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{130}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *StopServerRequest) GetServer() string {
@@ -9388,7 +9676,7 @@ type StopServerResponse struct {
 
 func (x *StopServerResponse) Reset() {
 	*x = StopServerResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[131]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9400,7 +9688,7 @@ func (x *StopServerResponse) String() string {
 func (*StopServerResponse) ProtoMessage() {}
 
 func (x *StopServerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[131]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9413,7 +9701,7 @@ func (x *StopServerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopServerResponse.ProtoReflect.Descriptor instead.
 func (*StopServerResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{131}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{135}
 }
 
 type StatusRequest struct {
@@ -9425,7 +9713,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[132]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9437,7 +9725,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[132]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9450,7 +9738,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{132}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *StatusRequest) GetProcessOnly() bool {
@@ -9477,7 +9765,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[133]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9489,7 +9777,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[133]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9502,7 +9790,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{133}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *StatusResponse) GetRealm() string {
@@ -9579,7 +9867,7 @@ type ReadOnly struct {
 
 func (x *ReadOnly) Reset() {
 	*x = ReadOnly{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[134]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9591,7 +9879,7 @@ func (x *ReadOnly) String() string {
 func (*ReadOnly) ProtoMessage() {}
 
 func (x *ReadOnly) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[134]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9604,7 +9892,7 @@ func (x *ReadOnly) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOnly.ProtoReflect.Descriptor instead.
 func (*ReadOnly) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{134}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *ReadOnly) GetUntil() string {
@@ -9637,7 +9925,7 @@ type ProcessStatus struct {
 
 func (x *ProcessStatus) Reset() {
 	*x = ProcessStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[135]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9649,7 +9937,7 @@ func (x *ProcessStatus) String() string {
 func (*ProcessStatus) ProtoMessage() {}
 
 func (x *ProcessStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[135]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9662,7 +9950,7 @@ func (x *ProcessStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessStatus.ProtoReflect.Descriptor instead.
 func (*ProcessStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{135}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *ProcessStatus) GetIncarnation() uint64 {
@@ -9731,7 +10019,7 @@ type ServerStatus struct {
 
 func (x *ServerStatus) Reset() {
 	*x = ServerStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[136]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9743,7 +10031,7 @@ func (x *ServerStatus) String() string {
 func (*ServerStatus) ProtoMessage() {}
 
 func (x *ServerStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[136]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9756,7 +10044,7 @@ func (x *ServerStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServerStatus.ProtoReflect.Descriptor instead.
 func (*ServerStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{136}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *ServerStatus) GetId() uint64 {
@@ -9845,7 +10133,7 @@ type ClusterStatus struct {
 
 func (x *ClusterStatus) Reset() {
 	*x = ClusterStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[137]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9857,7 +10145,7 @@ func (x *ClusterStatus) String() string {
 func (*ClusterStatus) ProtoMessage() {}
 
 func (x *ClusterStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[137]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9870,7 +10158,7 @@ func (x *ClusterStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatus.ProtoReflect.Descriptor instead.
 func (*ClusterStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{137}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *ClusterStatus) GetId() uint64 {
@@ -9990,7 +10278,7 @@ type OldState struct {
 
 func (x *OldState) Reset() {
 	*x = OldState{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10002,7 +10290,7 @@ func (x *OldState) String() string {
 func (*OldState) ProtoMessage() {}
 
 func (x *OldState) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10015,7 +10303,7 @@ func (x *OldState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OldState.ProtoReflect.Descriptor instead.
 func (*OldState) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{138}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *OldState) GetFile() string {
@@ -10068,7 +10356,7 @@ type ServiceStatus struct {
 
 func (x *ServiceStatus) Reset() {
 	*x = ServiceStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10080,7 +10368,7 @@ func (x *ServiceStatus) String() string {
 func (*ServiceStatus) ProtoMessage() {}
 
 func (x *ServiceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10093,7 +10381,7 @@ func (x *ServiceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceStatus.ProtoReflect.Descriptor instead.
 func (*ServiceStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{139}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *ServiceStatus) GetName() string {
@@ -10210,7 +10498,7 @@ type StoreStatus struct {
 
 func (x *StoreStatus) Reset() {
 	*x = StoreStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10222,7 +10510,7 @@ func (x *StoreStatus) String() string {
 func (*StoreStatus) ProtoMessage() {}
 
 func (x *StoreStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10235,7 +10523,7 @@ func (x *StoreStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreStatus.ProtoReflect.Descriptor instead.
 func (*StoreStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{140}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *StoreStatus) GetName() string {
@@ -10309,7 +10597,7 @@ type LetterFilter struct {
 
 func (x *LetterFilter) Reset() {
 	*x = LetterFilter{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10321,7 +10609,7 @@ func (x *LetterFilter) String() string {
 func (*LetterFilter) ProtoMessage() {}
 
 func (x *LetterFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10334,7 +10622,7 @@ func (x *LetterFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LetterFilter.ProtoReflect.Descriptor instead.
 func (*LetterFilter) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{141}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *LetterFilter) GetStore() string {
@@ -10391,7 +10679,7 @@ type DeadLettersRequest struct {
 
 func (x *DeadLettersRequest) Reset() {
 	*x = DeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10403,7 +10691,7 @@ func (x *DeadLettersRequest) String() string {
 func (*DeadLettersRequest) ProtoMessage() {}
 
 func (x *DeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10416,7 +10704,7 @@ func (x *DeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*DeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{142}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *DeadLettersRequest) GetStore() string {
@@ -10459,7 +10747,7 @@ type DeadLettersResponse struct {
 
 func (x *DeadLettersResponse) Reset() {
 	*x = DeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10471,7 +10759,7 @@ func (x *DeadLettersResponse) String() string {
 func (*DeadLettersResponse) ProtoMessage() {}
 
 func (x *DeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10484,7 +10772,7 @@ func (x *DeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*DeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{143}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *DeadLettersResponse) GetLetters() []*DeadLetter {
@@ -10533,7 +10821,7 @@ type DeadLetter struct {
 
 func (x *DeadLetter) Reset() {
 	*x = DeadLetter{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10545,7 +10833,7 @@ func (x *DeadLetter) String() string {
 func (*DeadLetter) ProtoMessage() {}
 
 func (x *DeadLetter) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10558,7 +10846,7 @@ func (x *DeadLetter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetter.ProtoReflect.Descriptor instead.
 func (*DeadLetter) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{144}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *DeadLetter) GetId() uint64 {
@@ -10642,7 +10930,7 @@ type RedriveDeadLettersRequest struct {
 
 func (x *RedriveDeadLettersRequest) Reset() {
 	*x = RedriveDeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10654,7 +10942,7 @@ func (x *RedriveDeadLettersRequest) String() string {
 func (*RedriveDeadLettersRequest) ProtoMessage() {}
 
 func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10667,7 +10955,7 @@ func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{145}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *RedriveDeadLettersRequest) GetStore() string {
@@ -10703,7 +10991,7 @@ type RedriveDeadLettersResponse struct {
 
 func (x *RedriveDeadLettersResponse) Reset() {
 	*x = RedriveDeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10715,7 +11003,7 @@ func (x *RedriveDeadLettersResponse) String() string {
 func (*RedriveDeadLettersResponse) ProtoMessage() {}
 
 func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10728,7 +11016,7 @@ func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{146}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *RedriveDeadLettersResponse) GetLetters() uint64 {
@@ -10771,7 +11059,7 @@ type LostOrigin struct {
 
 func (x *LostOrigin) Reset() {
 	*x = LostOrigin{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10783,7 +11071,7 @@ func (x *LostOrigin) String() string {
 func (*LostOrigin) ProtoMessage() {}
 
 func (x *LostOrigin) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10796,7 +11084,7 @@ func (x *LostOrigin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostOrigin.ProtoReflect.Descriptor instead.
 func (*LostOrigin) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{147}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *LostOrigin) GetStore() string {
@@ -10830,7 +11118,7 @@ type PurgeDeadLettersRequest struct {
 
 func (x *PurgeDeadLettersRequest) Reset() {
 	*x = PurgeDeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10842,7 +11130,7 @@ func (x *PurgeDeadLettersRequest) String() string {
 func (*PurgeDeadLettersRequest) ProtoMessage() {}
 
 func (x *PurgeDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10855,7 +11143,7 @@ func (x *PurgeDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*PurgeDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{148}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *PurgeDeadLettersRequest) GetStore() string {
@@ -10883,7 +11171,7 @@ type PurgeDeadLettersResponse struct {
 
 func (x *PurgeDeadLettersResponse) Reset() {
 	*x = PurgeDeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10895,7 +11183,7 @@ func (x *PurgeDeadLettersResponse) String() string {
 func (*PurgeDeadLettersResponse) ProtoMessage() {}
 
 func (x *PurgeDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10908,7 +11196,7 @@ func (x *PurgeDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*PurgeDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{149}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *PurgeDeadLettersResponse) GetLetters() uint64 {
@@ -10953,7 +11241,7 @@ type DurableStatus struct {
 
 func (x *DurableStatus) Reset() {
 	*x = DurableStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10965,7 +11253,7 @@ func (x *DurableStatus) String() string {
 func (*DurableStatus) ProtoMessage() {}
 
 func (x *DurableStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10978,7 +11266,7 @@ func (x *DurableStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DurableStatus.ProtoReflect.Descriptor instead.
 func (*DurableStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{150}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *DurableStatus) GetName() string {
@@ -11084,7 +11372,7 @@ type Transaction_Post struct {
 
 func (x *Transaction_Post) Reset() {
 	*x = Transaction_Post{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11096,7 +11384,7 @@ func (x *Transaction_Post) String() string {
 func (*Transaction_Post) ProtoMessage() {}
 
 func (x *Transaction_Post) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11109,7 +11397,7 @@ func (x *Transaction_Post) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Transaction_Post.ProtoReflect.Descriptor instead.
 func (*Transaction_Post) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{7, 0}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{11, 0}
 }
 
 func (x *Transaction_Post) GetEndpoint() string {
@@ -11146,7 +11434,7 @@ type Transaction_Acked struct {
 
 func (x *Transaction_Acked) Reset() {
 	*x = Transaction_Acked{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11158,7 +11446,7 @@ func (x *Transaction_Acked) String() string {
 func (*Transaction_Acked) ProtoMessage() {}
 
 func (x *Transaction_Acked) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11171,7 +11459,7 @@ func (x *Transaction_Acked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Transaction_Acked.ProtoReflect.Descriptor instead.
 func (*Transaction_Acked) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{7, 1}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{11, 1}
 }
 
 func (x *Transaction_Acked) GetEndpoint() string {
@@ -11214,7 +11502,7 @@ type Transaction_Keys struct {
 
 func (x *Transaction_Keys) Reset() {
 	*x = Transaction_Keys{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11226,7 +11514,7 @@ func (x *Transaction_Keys) String() string {
 func (*Transaction_Keys) ProtoMessage() {}
 
 func (x *Transaction_Keys) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11239,7 +11527,7 @@ func (x *Transaction_Keys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Transaction_Keys.ProtoReflect.Descriptor instead.
 func (*Transaction_Keys) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{7, 2}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{11, 2}
 }
 
 func (x *Transaction_Keys) GetEndpoint() string {
@@ -11276,7 +11564,7 @@ type Transaction_Condition struct {
 
 func (x *Transaction_Condition) Reset() {
 	*x = Transaction_Condition{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11288,7 +11576,7 @@ func (x *Transaction_Condition) String() string {
 func (*Transaction_Condition) ProtoMessage() {}
 
 func (x *Transaction_Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11301,7 +11589,7 @@ func (x *Transaction_Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Transaction_Condition.ProtoReflect.Descriptor instead.
 func (*Transaction_Condition) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{7, 3}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{11, 3}
 }
 
 func (x *Transaction_Condition) GetEndpoint() string {
@@ -11389,7 +11677,29 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x05epoch\x18\x02 \x01(\rR\x05epoch\x12\x1c\n" +
 	"\tsuspended\x18\x03 \x01(\bR\tsuspended\x12\x1b\n" +
 	"\tread_only\x18\x04 \x01(\bR\breadOnly\x12\"\n" +
-	"\rread_only_why\x18\x05 \x01(\tR\vreadOnlyWhy\"\xc9\x01\n" +
+	"\rread_only_why\x18\x05 \x01(\tR\vreadOnlyWhy\"\xb7\x01\n" +
+	"\x0eRepliesRequest\x12\x1a\n" +
+	"\bendpoint\x18\x01 \x01(\tR\bendpoint\x12\x16\n" +
+	"\x06secret\x18\x02 \x01(\fR\x06secret\x12\x1a\n" +
+	"\breceived\x18\x03 \x01(\x04R\breceived\x12'\n" +
+	"\x05reply\x18\x04 \x01(\v2\x11.perdure.v1.ReplyR\x05reply\x12\x14\n" +
+	"\x05inbox\x18\x05 \x01(\fR\x05inbox\x12\x16\n" +
+	"\x06ticket\x18\x06 \x01(\x04R\x06ticket\"\xd4\x01\n" +
+	"\x0fRepliesResponse\x12!\n" +
+	"\fheartbeat_ms\x18\x01 \x01(\x04R\vheartbeatMs\x12\x1d\n" +
+	"\n" +
+	"timeout_ms\x18\x02 \x01(\x04R\ttimeoutMs\x12'\n" +
+	"\x05reply\x18\x03 \x01(\v2\x11.perdure.v1.ReplyR\x05reply\x124\n" +
+	"\boutcomes\x18\x04 \x03(\v2\x18.perdure.v1.ReplyOutcomeR\boutcomes\x12 \n" +
+	"\vunsupported\x18\x05 \x01(\tR\vunsupported\"7\n" +
+	"\x05Reply\x12\x18\n" +
+	"\arequest\x18\x01 \x01(\x06R\arequest\x12\x14\n" +
+	"\x05batch\x18\x02 \x01(\fR\x05batch\"\x81\x01\n" +
+	"\fReplyOutcome\x12\x16\n" +
+	"\x06ticket\x18\x01 \x01(\x04R\x06ticket\x12\x1a\n" +
+	"\breceived\x18\x02 \x01(\bR\breceived\x12\x14\n" +
+	"\x05again\x18\x03 \x01(\bR\x05again\x12'\n" +
+	"\x05error\x18\x04 \x01(\v2\x11.perdure.v1.ErrorR\x05error\"\xc9\x01\n" +
 	"\x0ePublishRequest\x12+\n" +
 	"\x04open\x18\x01 \x01(\v2\x17.perdure.v1.PublishOpenR\x04open\x12\x1a\n" +
 	"\bsequence\x18\x02 \x01(\x04R\bsequence\x12\x18\n" +
@@ -12317,13 +12627,15 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\rKIND_STANDARD\x10\x01\x12\x0f\n" +
 	"\vKIND_SHARED\x10\x02\x12\x13\n" +
 	"\x0fKIND_LAST_VALUE\x10\x03\x12\f\n" +
-	"\bKIND_MAP\x10\x042\xca\x04\n" +
+	"\bKIND_MAP\x10\x042\xd6\x05\n" +
 	"\bMessages\x12B\n" +
 	"\aResolve\x12\x1a.perdure.v1.ResolveRequest\x1a\x1b.perdure.v1.ResolveResponse\x12F\n" +
 	"\aPublish\x12\x1a.perdure.v1.PublishRequest\x1a\x1b.perdure.v1.PublishResponse(\x010\x01\x12L\n" +
 	"\tSubscribe\x12\x1c.perdure.v1.SubscribeRequest\x1a\x1d.perdure.v1.SubscribeResponse(\x010\x01\x12R\n" +
 	"\x0fSubscribeInTurn\x12\x1c.perdure.v1.SubscribeRequest\x1a\x1d.perdure.v1.SubscribeResponse(\x010\x01\x12=\n" +
-	"\x04Join\x12\x17.perdure.v1.JoinRequest\x1a\x18.perdure.v1.JoinResponse(\x010\x01\x12A\n" +
+	"\x04Join\x12\x17.perdure.v1.JoinRequest\x1a\x18.perdure.v1.JoinResponse(\x010\x01\x12D\n" +
+	"\x05Inbox\x12\x1a.perdure.v1.RepliesRequest\x1a\x1b.perdure.v1.RepliesResponse(\x010\x01\x12D\n" +
+	"\x05Reply\x12\x1a.perdure.v1.RepliesRequest\x1a\x1b.perdure.v1.RepliesResponse(\x010\x01\x12A\n" +
 	"\x06Browse\x12\x19.perdure.v1.BrowseRequest\x1a\x1a.perdure.v1.BrowseResponse0\x01\x12B\n" +
 	"\aGetKeys\x12\x1a.perdure.v1.GetKeysRequest\x1a\x1b.perdure.v1.GetKeysResponse\x12J\n" +
 	"\tWatchKeys\x12\x1c.perdure.v1.WatchKeysRequest\x1a\x1d.perdure.v1.WatchKeysResponse0\x012\xf7\x19\n" +
@@ -12388,7 +12700,7 @@ func file_api_perdure_v1_perdure_proto_rawDescGZIP() []byte {
 }
 
 var file_api_perdure_v1_perdure_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_api_perdure_v1_perdure_proto_msgTypes = make([]protoimpl.MessageInfo, 158)
+var file_api_perdure_v1_perdure_proto_msgTypes = make([]protoimpl.MessageInfo, 162)
 var file_api_perdure_v1_perdure_proto_goTypes = []any{
 	(Reason)(0),                        // 0: perdure.v1.Reason
 	(Durability)(0),                    // 1: perdure.v1.Durability
@@ -12399,359 +12711,371 @@ var file_api_perdure_v1_perdure_proto_goTypes = []any{
 	(*ResolveRequest)(nil),             // 6: perdure.v1.ResolveRequest
 	(*ResolveResponse)(nil),            // 7: perdure.v1.ResolveResponse
 	(*StoreState)(nil),                 // 8: perdure.v1.StoreState
-	(*PublishRequest)(nil),             // 9: perdure.v1.PublishRequest
-	(*Transaction)(nil),                // 10: perdure.v1.Transaction
-	(*PublishOpen)(nil),                // 11: perdure.v1.PublishOpen
-	(*PublishResponse)(nil),            // 12: perdure.v1.PublishResponse
-	(*PublishOpened)(nil),              // 13: perdure.v1.PublishOpened
-	(*PublishOutcome)(nil),             // 14: perdure.v1.PublishOutcome
-	(*SubscribeRequest)(nil),           // 15: perdure.v1.SubscribeRequest
-	(*Begun)(nil),                      // 16: perdure.v1.Begun
-	(*KeyedValue)(nil),                 // 17: perdure.v1.KeyedValue
-	(*KeysOpened)(nil),                 // 18: perdure.v1.KeysOpened
-	(*GetKeysRequest)(nil),             // 19: perdure.v1.GetKeysRequest
-	(*GetKeysResponse)(nil),            // 20: perdure.v1.GetKeysResponse
-	(*WatchKeysRequest)(nil),           // 21: perdure.v1.WatchKeysRequest
-	(*WatchKeysResponse)(nil),          // 22: perdure.v1.WatchKeysResponse
-	(*SubscribeOpen)(nil),              // 23: perdure.v1.SubscribeOpen
-	(*Turn)(nil),                       // 24: perdure.v1.Turn
-	(*JoinRequest)(nil),                // 25: perdure.v1.JoinRequest
-	(*JoinResponse)(nil),               // 26: perdure.v1.JoinResponse
-	(*Place)(nil),                      // 27: perdure.v1.Place
-	(*RosterMember)(nil),               // 28: perdure.v1.RosterMember
-	(*Fence)(nil),                      // 29: perdure.v1.Fence
-	(*ListRostersRequest)(nil),         // 30: perdure.v1.ListRostersRequest
-	(*ListRostersResponse)(nil),        // 31: perdure.v1.ListRostersResponse
-	(*Roster)(nil),                     // 32: perdure.v1.Roster
-	(*GroupWork)(nil),                  // 33: perdure.v1.GroupWork
-	(*ReleaseGroupRequest)(nil),        // 34: perdure.v1.ReleaseGroupRequest
-	(*ReleaseGroupResponse)(nil),       // 35: perdure.v1.ReleaseGroupResponse
-	(*From)(nil),                       // 36: perdure.v1.From
-	(*Settle)(nil),                     // 37: perdure.v1.Settle
-	(*Reject)(nil),                     // 38: perdure.v1.Reject
-	(*Nack)(nil),                       // 39: perdure.v1.Nack
-	(*Extension)(nil),                  // 40: perdure.v1.Extension
-	(*Credit)(nil),                     // 41: perdure.v1.Credit
-	(*SubscribeResponse)(nil),          // 42: perdure.v1.SubscribeResponse
-	(*SubscribeOpened)(nil),            // 43: perdure.v1.SubscribeOpened
-	(*Delivery)(nil),                   // 44: perdure.v1.Delivery
-	(*Settled)(nil),                    // 45: perdure.v1.Settled
-	(*BrowseRequest)(nil),              // 46: perdure.v1.BrowseRequest
-	(*BrowseResponse)(nil),             // 47: perdure.v1.BrowseResponse
-	(*BrowseOpened)(nil),               // 48: perdure.v1.BrowseOpened
-	(*GetRealmRequest)(nil),            // 49: perdure.v1.GetRealmRequest
-	(*GetRealmResponse)(nil),           // 50: perdure.v1.GetRealmResponse
-	(*PlanRealmRequest)(nil),           // 51: perdure.v1.PlanRealmRequest
-	(*PlanRealmResponse)(nil),          // 52: perdure.v1.PlanRealmResponse
-	(*Change)(nil),                     // 53: perdure.v1.Change
-	(*Held)(nil),                       // 54: perdure.v1.Held
-	(*HeldDurable)(nil),                // 55: perdure.v1.HeldDurable
-	(*ApplyRealmRequest)(nil),          // 56: perdure.v1.ApplyRealmRequest
-	(*ApplyRealmResponse)(nil),         // 57: perdure.v1.ApplyRealmResponse
-	(*RealmHistoryRequest)(nil),        // 58: perdure.v1.RealmHistoryRequest
-	(*RealmHistoryResponse)(nil),       // 59: perdure.v1.RealmHistoryResponse
-	(*RealmRevision)(nil),              // 60: perdure.v1.RealmRevision
-	(*LockRealmRequest)(nil),           // 61: perdure.v1.LockRealmRequest
-	(*LockRealmResponse)(nil),          // 62: perdure.v1.LockRealmResponse
-	(*RealmLock)(nil),                  // 63: perdure.v1.RealmLock
-	(*UnlockRealmRequest)(nil),         // 64: perdure.v1.UnlockRealmRequest
-	(*UnlockRealmResponse)(nil),        // 65: perdure.v1.UnlockRealmResponse
-	(*SuspendClusterRequest)(nil),      // 66: perdure.v1.SuspendClusterRequest
-	(*SuspendClusterResponse)(nil),     // 67: perdure.v1.SuspendClusterResponse
-	(*ResumeClusterRequest)(nil),       // 68: perdure.v1.ResumeClusterRequest
-	(*ResumeClusterResponse)(nil),      // 69: perdure.v1.ResumeClusterResponse
-	(*SetReadOnlyRequest)(nil),         // 70: perdure.v1.SetReadOnlyRequest
-	(*SetReadOnlyResponse)(nil),        // 71: perdure.v1.SetReadOnlyResponse
-	(*LeadClusterRequest)(nil),         // 72: perdure.v1.LeadClusterRequest
-	(*LeadClusterResponse)(nil),        // 73: perdure.v1.LeadClusterResponse
-	(*SaveClusterRequest)(nil),         // 74: perdure.v1.SaveClusterRequest
-	(*SaveClusterResponse)(nil),        // 75: perdure.v1.SaveClusterResponse
-	(*StateProgress)(nil),              // 76: perdure.v1.StateProgress
-	(*StateSaved)(nil),                 // 77: perdure.v1.StateSaved
-	(*LoadClusterRequest)(nil),         // 78: perdure.v1.LoadClusterRequest
-	(*LoadOpen)(nil),                   // 79: perdure.v1.LoadOpen
-	(*LoadClusterResponse)(nil),        // 80: perdure.v1.LoadClusterResponse
-	(*LoadVerified)(nil),               // 81: perdure.v1.LoadVerified
-	(*StateLoaded)(nil),                // 82: perdure.v1.StateLoaded
-	(*StoreLoaded)(nil),                // 83: perdure.v1.StoreLoaded
-	(*ReadStateRequest)(nil),           // 84: perdure.v1.ReadStateRequest
-	(*ReadStateResponse)(nil),          // 85: perdure.v1.ReadStateResponse
-	(*MarkLoadedRequest)(nil),          // 86: perdure.v1.MarkLoadedRequest
-	(*MarkLoadedResponse)(nil),         // 87: perdure.v1.MarkLoadedResponse
-	(*DiscardStateRequest)(nil),        // 88: perdure.v1.DiscardStateRequest
-	(*DiscardStateResponse)(nil),       // 89: perdure.v1.DiscardStateResponse
-	(*ForceQuorumRequest)(nil),         // 90: perdure.v1.ForceQuorumRequest
-	(*ForceQuorumResponse)(nil),        // 91: perdure.v1.ForceQuorumResponse
-	(*QuorumMember)(nil),               // 92: perdure.v1.QuorumMember
-	(*ListStoresRequest)(nil),          // 93: perdure.v1.ListStoresRequest
-	(*ListStoresResponse)(nil),         // 94: perdure.v1.ListStoresResponse
-	(*StoreInfo)(nil),                  // 95: perdure.v1.StoreInfo
-	(*ListDurablesRequest)(nil),        // 96: perdure.v1.ListDurablesRequest
-	(*ListDurablesResponse)(nil),       // 97: perdure.v1.ListDurablesResponse
-	(*DurableInfo)(nil),                // 98: perdure.v1.DurableInfo
-	(*SubscriberInfo)(nil),             // 99: perdure.v1.SubscriberInfo
-	(*DeleteDurableRequest)(nil),       // 100: perdure.v1.DeleteDurableRequest
-	(*DeleteDurableResponse)(nil),      // 101: perdure.v1.DeleteDurableResponse
-	(*PurgeRequest)(nil),               // 102: perdure.v1.PurgeRequest
-	(*PurgeResponse)(nil),              // 103: perdure.v1.PurgeResponse
-	(*PauseDurableRequest)(nil),        // 104: perdure.v1.PauseDurableRequest
-	(*PauseDurableResponse)(nil),       // 105: perdure.v1.PauseDurableResponse
-	(*RewindDurableRequest)(nil),       // 106: perdure.v1.RewindDurableRequest
-	(*RewindDurableResponse)(nil),      // 107: perdure.v1.RewindDurableResponse
-	(*UnsubscribeRequest)(nil),         // 108: perdure.v1.UnsubscribeRequest
-	(*UnsubscribeResponse)(nil),        // 109: perdure.v1.UnsubscribeResponse
-	(*EnsureEndpointRequest)(nil),      // 110: perdure.v1.EnsureEndpointRequest
-	(*EnsureEndpointResponse)(nil),     // 111: perdure.v1.EnsureEndpointResponse
-	(*ListClientsRequest)(nil),         // 112: perdure.v1.ListClientsRequest
-	(*ListClientsResponse)(nil),        // 113: perdure.v1.ListClientsResponse
-	(*ClientInfo)(nil),                 // 114: perdure.v1.ClientInfo
-	(*ClientStream)(nil),               // 115: perdure.v1.ClientStream
-	(*DisconnectClientRequest)(nil),    // 116: perdure.v1.DisconnectClientRequest
-	(*DisconnectClientResponse)(nil),   // 117: perdure.v1.DisconnectClientResponse
-	(*CoreServersRequest)(nil),         // 118: perdure.v1.CoreServersRequest
-	(*CoreServersResponse)(nil),        // 119: perdure.v1.CoreServersResponse
-	(*CoreServer)(nil),                 // 120: perdure.v1.CoreServer
-	(*ChangeCoreServersRequest)(nil),   // 121: perdure.v1.ChangeCoreServersRequest
-	(*ChangeCoreServersResponse)(nil),  // 122: perdure.v1.ChangeCoreServersResponse
-	(*PutUserRequest)(nil),             // 123: perdure.v1.PutUserRequest
-	(*PutUserResponse)(nil),            // 124: perdure.v1.PutUserResponse
-	(*RemoveUserRequest)(nil),          // 125: perdure.v1.RemoveUserRequest
-	(*RemoveUserResponse)(nil),         // 126: perdure.v1.RemoveUserResponse
-	(*ListUsersRequest)(nil),           // 127: perdure.v1.ListUsersRequest
-	(*ListUsersResponse)(nil),          // 128: perdure.v1.ListUsersResponse
-	(*User)(nil),                       // 129: perdure.v1.User
-	(*ExportUsersRequest)(nil),         // 130: perdure.v1.ExportUsersRequest
-	(*ExportUsersResponse)(nil),        // 131: perdure.v1.ExportUsersResponse
-	(*UserHash)(nil),                   // 132: perdure.v1.UserHash
-	(*StopServerRequest)(nil),          // 133: perdure.v1.StopServerRequest
-	(*StopServerResponse)(nil),         // 134: perdure.v1.StopServerResponse
-	(*StatusRequest)(nil),              // 135: perdure.v1.StatusRequest
-	(*StatusResponse)(nil),             // 136: perdure.v1.StatusResponse
-	(*ReadOnly)(nil),                   // 137: perdure.v1.ReadOnly
-	(*ProcessStatus)(nil),              // 138: perdure.v1.ProcessStatus
-	(*ServerStatus)(nil),               // 139: perdure.v1.ServerStatus
-	(*ClusterStatus)(nil),              // 140: perdure.v1.ClusterStatus
-	(*OldState)(nil),                   // 141: perdure.v1.OldState
-	(*ServiceStatus)(nil),              // 142: perdure.v1.ServiceStatus
-	(*StoreStatus)(nil),                // 143: perdure.v1.StoreStatus
-	(*LetterFilter)(nil),               // 144: perdure.v1.LetterFilter
-	(*DeadLettersRequest)(nil),         // 145: perdure.v1.DeadLettersRequest
-	(*DeadLettersResponse)(nil),        // 146: perdure.v1.DeadLettersResponse
-	(*DeadLetter)(nil),                 // 147: perdure.v1.DeadLetter
-	(*RedriveDeadLettersRequest)(nil),  // 148: perdure.v1.RedriveDeadLettersRequest
-	(*RedriveDeadLettersResponse)(nil), // 149: perdure.v1.RedriveDeadLettersResponse
-	(*LostOrigin)(nil),                 // 150: perdure.v1.LostOrigin
-	(*PurgeDeadLettersRequest)(nil),    // 151: perdure.v1.PurgeDeadLettersRequest
-	(*PurgeDeadLettersResponse)(nil),   // 152: perdure.v1.PurgeDeadLettersResponse
-	(*DurableStatus)(nil),              // 153: perdure.v1.DurableStatus
-	(*Transaction_Post)(nil),           // 154: perdure.v1.Transaction.Post
-	(*Transaction_Acked)(nil),          // 155: perdure.v1.Transaction.Acked
-	(*Transaction_Keys)(nil),           // 156: perdure.v1.Transaction.Keys
-	(*Transaction_Condition)(nil),      // 157: perdure.v1.Transaction.Condition
-	nil,                                // 158: perdure.v1.LoadOpen.RenameEntry
-	nil,                                // 159: perdure.v1.DurableInfo.DroppedEntry
-	nil,                                // 160: perdure.v1.DurableStatus.DroppedEntry
+	(*RepliesRequest)(nil),             // 9: perdure.v1.RepliesRequest
+	(*RepliesResponse)(nil),            // 10: perdure.v1.RepliesResponse
+	(*Reply)(nil),                      // 11: perdure.v1.Reply
+	(*ReplyOutcome)(nil),               // 12: perdure.v1.ReplyOutcome
+	(*PublishRequest)(nil),             // 13: perdure.v1.PublishRequest
+	(*Transaction)(nil),                // 14: perdure.v1.Transaction
+	(*PublishOpen)(nil),                // 15: perdure.v1.PublishOpen
+	(*PublishResponse)(nil),            // 16: perdure.v1.PublishResponse
+	(*PublishOpened)(nil),              // 17: perdure.v1.PublishOpened
+	(*PublishOutcome)(nil),             // 18: perdure.v1.PublishOutcome
+	(*SubscribeRequest)(nil),           // 19: perdure.v1.SubscribeRequest
+	(*Begun)(nil),                      // 20: perdure.v1.Begun
+	(*KeyedValue)(nil),                 // 21: perdure.v1.KeyedValue
+	(*KeysOpened)(nil),                 // 22: perdure.v1.KeysOpened
+	(*GetKeysRequest)(nil),             // 23: perdure.v1.GetKeysRequest
+	(*GetKeysResponse)(nil),            // 24: perdure.v1.GetKeysResponse
+	(*WatchKeysRequest)(nil),           // 25: perdure.v1.WatchKeysRequest
+	(*WatchKeysResponse)(nil),          // 26: perdure.v1.WatchKeysResponse
+	(*SubscribeOpen)(nil),              // 27: perdure.v1.SubscribeOpen
+	(*Turn)(nil),                       // 28: perdure.v1.Turn
+	(*JoinRequest)(nil),                // 29: perdure.v1.JoinRequest
+	(*JoinResponse)(nil),               // 30: perdure.v1.JoinResponse
+	(*Place)(nil),                      // 31: perdure.v1.Place
+	(*RosterMember)(nil),               // 32: perdure.v1.RosterMember
+	(*Fence)(nil),                      // 33: perdure.v1.Fence
+	(*ListRostersRequest)(nil),         // 34: perdure.v1.ListRostersRequest
+	(*ListRostersResponse)(nil),        // 35: perdure.v1.ListRostersResponse
+	(*Roster)(nil),                     // 36: perdure.v1.Roster
+	(*GroupWork)(nil),                  // 37: perdure.v1.GroupWork
+	(*ReleaseGroupRequest)(nil),        // 38: perdure.v1.ReleaseGroupRequest
+	(*ReleaseGroupResponse)(nil),       // 39: perdure.v1.ReleaseGroupResponse
+	(*From)(nil),                       // 40: perdure.v1.From
+	(*Settle)(nil),                     // 41: perdure.v1.Settle
+	(*Reject)(nil),                     // 42: perdure.v1.Reject
+	(*Nack)(nil),                       // 43: perdure.v1.Nack
+	(*Extension)(nil),                  // 44: perdure.v1.Extension
+	(*Credit)(nil),                     // 45: perdure.v1.Credit
+	(*SubscribeResponse)(nil),          // 46: perdure.v1.SubscribeResponse
+	(*SubscribeOpened)(nil),            // 47: perdure.v1.SubscribeOpened
+	(*Delivery)(nil),                   // 48: perdure.v1.Delivery
+	(*Settled)(nil),                    // 49: perdure.v1.Settled
+	(*BrowseRequest)(nil),              // 50: perdure.v1.BrowseRequest
+	(*BrowseResponse)(nil),             // 51: perdure.v1.BrowseResponse
+	(*BrowseOpened)(nil),               // 52: perdure.v1.BrowseOpened
+	(*GetRealmRequest)(nil),            // 53: perdure.v1.GetRealmRequest
+	(*GetRealmResponse)(nil),           // 54: perdure.v1.GetRealmResponse
+	(*PlanRealmRequest)(nil),           // 55: perdure.v1.PlanRealmRequest
+	(*PlanRealmResponse)(nil),          // 56: perdure.v1.PlanRealmResponse
+	(*Change)(nil),                     // 57: perdure.v1.Change
+	(*Held)(nil),                       // 58: perdure.v1.Held
+	(*HeldDurable)(nil),                // 59: perdure.v1.HeldDurable
+	(*ApplyRealmRequest)(nil),          // 60: perdure.v1.ApplyRealmRequest
+	(*ApplyRealmResponse)(nil),         // 61: perdure.v1.ApplyRealmResponse
+	(*RealmHistoryRequest)(nil),        // 62: perdure.v1.RealmHistoryRequest
+	(*RealmHistoryResponse)(nil),       // 63: perdure.v1.RealmHistoryResponse
+	(*RealmRevision)(nil),              // 64: perdure.v1.RealmRevision
+	(*LockRealmRequest)(nil),           // 65: perdure.v1.LockRealmRequest
+	(*LockRealmResponse)(nil),          // 66: perdure.v1.LockRealmResponse
+	(*RealmLock)(nil),                  // 67: perdure.v1.RealmLock
+	(*UnlockRealmRequest)(nil),         // 68: perdure.v1.UnlockRealmRequest
+	(*UnlockRealmResponse)(nil),        // 69: perdure.v1.UnlockRealmResponse
+	(*SuspendClusterRequest)(nil),      // 70: perdure.v1.SuspendClusterRequest
+	(*SuspendClusterResponse)(nil),     // 71: perdure.v1.SuspendClusterResponse
+	(*ResumeClusterRequest)(nil),       // 72: perdure.v1.ResumeClusterRequest
+	(*ResumeClusterResponse)(nil),      // 73: perdure.v1.ResumeClusterResponse
+	(*SetReadOnlyRequest)(nil),         // 74: perdure.v1.SetReadOnlyRequest
+	(*SetReadOnlyResponse)(nil),        // 75: perdure.v1.SetReadOnlyResponse
+	(*LeadClusterRequest)(nil),         // 76: perdure.v1.LeadClusterRequest
+	(*LeadClusterResponse)(nil),        // 77: perdure.v1.LeadClusterResponse
+	(*SaveClusterRequest)(nil),         // 78: perdure.v1.SaveClusterRequest
+	(*SaveClusterResponse)(nil),        // 79: perdure.v1.SaveClusterResponse
+	(*StateProgress)(nil),              // 80: perdure.v1.StateProgress
+	(*StateSaved)(nil),                 // 81: perdure.v1.StateSaved
+	(*LoadClusterRequest)(nil),         // 82: perdure.v1.LoadClusterRequest
+	(*LoadOpen)(nil),                   // 83: perdure.v1.LoadOpen
+	(*LoadClusterResponse)(nil),        // 84: perdure.v1.LoadClusterResponse
+	(*LoadVerified)(nil),               // 85: perdure.v1.LoadVerified
+	(*StateLoaded)(nil),                // 86: perdure.v1.StateLoaded
+	(*StoreLoaded)(nil),                // 87: perdure.v1.StoreLoaded
+	(*ReadStateRequest)(nil),           // 88: perdure.v1.ReadStateRequest
+	(*ReadStateResponse)(nil),          // 89: perdure.v1.ReadStateResponse
+	(*MarkLoadedRequest)(nil),          // 90: perdure.v1.MarkLoadedRequest
+	(*MarkLoadedResponse)(nil),         // 91: perdure.v1.MarkLoadedResponse
+	(*DiscardStateRequest)(nil),        // 92: perdure.v1.DiscardStateRequest
+	(*DiscardStateResponse)(nil),       // 93: perdure.v1.DiscardStateResponse
+	(*ForceQuorumRequest)(nil),         // 94: perdure.v1.ForceQuorumRequest
+	(*ForceQuorumResponse)(nil),        // 95: perdure.v1.ForceQuorumResponse
+	(*QuorumMember)(nil),               // 96: perdure.v1.QuorumMember
+	(*ListStoresRequest)(nil),          // 97: perdure.v1.ListStoresRequest
+	(*ListStoresResponse)(nil),         // 98: perdure.v1.ListStoresResponse
+	(*StoreInfo)(nil),                  // 99: perdure.v1.StoreInfo
+	(*ListDurablesRequest)(nil),        // 100: perdure.v1.ListDurablesRequest
+	(*ListDurablesResponse)(nil),       // 101: perdure.v1.ListDurablesResponse
+	(*DurableInfo)(nil),                // 102: perdure.v1.DurableInfo
+	(*SubscriberInfo)(nil),             // 103: perdure.v1.SubscriberInfo
+	(*DeleteDurableRequest)(nil),       // 104: perdure.v1.DeleteDurableRequest
+	(*DeleteDurableResponse)(nil),      // 105: perdure.v1.DeleteDurableResponse
+	(*PurgeRequest)(nil),               // 106: perdure.v1.PurgeRequest
+	(*PurgeResponse)(nil),              // 107: perdure.v1.PurgeResponse
+	(*PauseDurableRequest)(nil),        // 108: perdure.v1.PauseDurableRequest
+	(*PauseDurableResponse)(nil),       // 109: perdure.v1.PauseDurableResponse
+	(*RewindDurableRequest)(nil),       // 110: perdure.v1.RewindDurableRequest
+	(*RewindDurableResponse)(nil),      // 111: perdure.v1.RewindDurableResponse
+	(*UnsubscribeRequest)(nil),         // 112: perdure.v1.UnsubscribeRequest
+	(*UnsubscribeResponse)(nil),        // 113: perdure.v1.UnsubscribeResponse
+	(*EnsureEndpointRequest)(nil),      // 114: perdure.v1.EnsureEndpointRequest
+	(*EnsureEndpointResponse)(nil),     // 115: perdure.v1.EnsureEndpointResponse
+	(*ListClientsRequest)(nil),         // 116: perdure.v1.ListClientsRequest
+	(*ListClientsResponse)(nil),        // 117: perdure.v1.ListClientsResponse
+	(*ClientInfo)(nil),                 // 118: perdure.v1.ClientInfo
+	(*ClientStream)(nil),               // 119: perdure.v1.ClientStream
+	(*DisconnectClientRequest)(nil),    // 120: perdure.v1.DisconnectClientRequest
+	(*DisconnectClientResponse)(nil),   // 121: perdure.v1.DisconnectClientResponse
+	(*CoreServersRequest)(nil),         // 122: perdure.v1.CoreServersRequest
+	(*CoreServersResponse)(nil),        // 123: perdure.v1.CoreServersResponse
+	(*CoreServer)(nil),                 // 124: perdure.v1.CoreServer
+	(*ChangeCoreServersRequest)(nil),   // 125: perdure.v1.ChangeCoreServersRequest
+	(*ChangeCoreServersResponse)(nil),  // 126: perdure.v1.ChangeCoreServersResponse
+	(*PutUserRequest)(nil),             // 127: perdure.v1.PutUserRequest
+	(*PutUserResponse)(nil),            // 128: perdure.v1.PutUserResponse
+	(*RemoveUserRequest)(nil),          // 129: perdure.v1.RemoveUserRequest
+	(*RemoveUserResponse)(nil),         // 130: perdure.v1.RemoveUserResponse
+	(*ListUsersRequest)(nil),           // 131: perdure.v1.ListUsersRequest
+	(*ListUsersResponse)(nil),          // 132: perdure.v1.ListUsersResponse
+	(*User)(nil),                       // 133: perdure.v1.User
+	(*ExportUsersRequest)(nil),         // 134: perdure.v1.ExportUsersRequest
+	(*ExportUsersResponse)(nil),        // 135: perdure.v1.ExportUsersResponse
+	(*UserHash)(nil),                   // 136: perdure.v1.UserHash
+	(*StopServerRequest)(nil),          // 137: perdure.v1.StopServerRequest
+	(*StopServerResponse)(nil),         // 138: perdure.v1.StopServerResponse
+	(*StatusRequest)(nil),              // 139: perdure.v1.StatusRequest
+	(*StatusResponse)(nil),             // 140: perdure.v1.StatusResponse
+	(*ReadOnly)(nil),                   // 141: perdure.v1.ReadOnly
+	(*ProcessStatus)(nil),              // 142: perdure.v1.ProcessStatus
+	(*ServerStatus)(nil),               // 143: perdure.v1.ServerStatus
+	(*ClusterStatus)(nil),              // 144: perdure.v1.ClusterStatus
+	(*OldState)(nil),                   // 145: perdure.v1.OldState
+	(*ServiceStatus)(nil),              // 146: perdure.v1.ServiceStatus
+	(*StoreStatus)(nil),                // 147: perdure.v1.StoreStatus
+	(*LetterFilter)(nil),               // 148: perdure.v1.LetterFilter
+	(*DeadLettersRequest)(nil),         // 149: perdure.v1.DeadLettersRequest
+	(*DeadLettersResponse)(nil),        // 150: perdure.v1.DeadLettersResponse
+	(*DeadLetter)(nil),                 // 151: perdure.v1.DeadLetter
+	(*RedriveDeadLettersRequest)(nil),  // 152: perdure.v1.RedriveDeadLettersRequest
+	(*RedriveDeadLettersResponse)(nil), // 153: perdure.v1.RedriveDeadLettersResponse
+	(*LostOrigin)(nil),                 // 154: perdure.v1.LostOrigin
+	(*PurgeDeadLettersRequest)(nil),    // 155: perdure.v1.PurgeDeadLettersRequest
+	(*PurgeDeadLettersResponse)(nil),   // 156: perdure.v1.PurgeDeadLettersResponse
+	(*DurableStatus)(nil),              // 157: perdure.v1.DurableStatus
+	(*Transaction_Post)(nil),           // 158: perdure.v1.Transaction.Post
+	(*Transaction_Acked)(nil),          // 159: perdure.v1.Transaction.Acked
+	(*Transaction_Keys)(nil),           // 160: perdure.v1.Transaction.Keys
+	(*Transaction_Condition)(nil),      // 161: perdure.v1.Transaction.Condition
+	nil,                                // 162: perdure.v1.LoadOpen.RenameEntry
+	nil,                                // 163: perdure.v1.DurableInfo.DroppedEntry
+	nil,                                // 164: perdure.v1.DurableStatus.DroppedEntry
 }
 var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	0,   // 0: perdure.v1.Error.reason:type_name -> perdure.v1.Reason
 	5,   // 1: perdure.v1.Error.leader:type_name -> perdure.v1.Leader
 	4,   // 2: perdure.v1.Error.problems:type_name -> perdure.v1.Problem
-	53,  // 3: perdure.v1.Error.deletes:type_name -> perdure.v1.Change
+	57,  // 3: perdure.v1.Error.deletes:type_name -> perdure.v1.Change
 	5,   // 4: perdure.v1.ResolveResponse.leader:type_name -> perdure.v1.Leader
 	5,   // 5: perdure.v1.ResolveResponse.candidates:type_name -> perdure.v1.Leader
 	1,   // 6: perdure.v1.ResolveResponse.durability:type_name -> perdure.v1.Durability
 	8,   // 7: perdure.v1.ResolveResponse.state:type_name -> perdure.v1.StoreState
-	11,  // 8: perdure.v1.PublishRequest.open:type_name -> perdure.v1.PublishOpen
-	154, // 9: perdure.v1.Transaction.posts:type_name -> perdure.v1.Transaction.Post
-	155, // 10: perdure.v1.Transaction.acked:type_name -> perdure.v1.Transaction.Acked
-	157, // 11: perdure.v1.Transaction.conditions:type_name -> perdure.v1.Transaction.Condition
-	156, // 12: perdure.v1.Transaction.deletes:type_name -> perdure.v1.Transaction.Keys
-	29,  // 13: perdure.v1.Transaction.fences:type_name -> perdure.v1.Fence
-	13,  // 14: perdure.v1.PublishResponse.opened:type_name -> perdure.v1.PublishOpened
-	14,  // 15: perdure.v1.PublishResponse.outcomes:type_name -> perdure.v1.PublishOutcome
-	1,   // 16: perdure.v1.PublishOpened.durability:type_name -> perdure.v1.Durability
-	3,   // 17: perdure.v1.PublishOutcome.error:type_name -> perdure.v1.Error
-	23,  // 18: perdure.v1.SubscribeRequest.open:type_name -> perdure.v1.SubscribeOpen
-	37,  // 19: perdure.v1.SubscribeRequest.settle:type_name -> perdure.v1.Settle
-	41,  // 20: perdure.v1.SubscribeRequest.credit:type_name -> perdure.v1.Credit
-	16,  // 21: perdure.v1.SubscribeRequest.begun:type_name -> perdure.v1.Begun
-	2,   // 22: perdure.v1.KeysOpened.kind:type_name -> perdure.v1.Kind
-	2,   // 23: perdure.v1.GetKeysRequest.kind:type_name -> perdure.v1.Kind
-	17,  // 24: perdure.v1.GetKeysResponse.values:type_name -> perdure.v1.KeyedValue
-	18,  // 25: perdure.v1.GetKeysResponse.opened:type_name -> perdure.v1.KeysOpened
-	2,   // 26: perdure.v1.WatchKeysRequest.kind:type_name -> perdure.v1.Kind
-	18,  // 27: perdure.v1.WatchKeysResponse.opened:type_name -> perdure.v1.KeysOpened
-	17,  // 28: perdure.v1.WatchKeysResponse.values:type_name -> perdure.v1.KeyedValue
-	2,   // 29: perdure.v1.SubscribeOpen.kind:type_name -> perdure.v1.Kind
-	36,  // 30: perdure.v1.SubscribeOpen.from:type_name -> perdure.v1.From
-	24,  // 31: perdure.v1.SubscribeOpen.turn:type_name -> perdure.v1.Turn
-	27,  // 32: perdure.v1.JoinResponse.place:type_name -> perdure.v1.Place
-	28,  // 33: perdure.v1.Place.members:type_name -> perdure.v1.RosterMember
-	32,  // 34: perdure.v1.ListRostersResponse.rosters:type_name -> perdure.v1.Roster
-	28,  // 35: perdure.v1.Roster.members:type_name -> perdure.v1.RosterMember
-	33,  // 36: perdure.v1.Roster.work:type_name -> perdure.v1.GroupWork
-	39,  // 37: perdure.v1.Settle.nacks:type_name -> perdure.v1.Nack
-	40,  // 38: perdure.v1.Settle.extensions:type_name -> perdure.v1.Extension
-	38,  // 39: perdure.v1.Settle.rejects:type_name -> perdure.v1.Reject
-	43,  // 40: perdure.v1.SubscribeResponse.opened:type_name -> perdure.v1.SubscribeOpened
-	45,  // 41: perdure.v1.SubscribeResponse.settled:type_name -> perdure.v1.Settled
-	3,   // 42: perdure.v1.SubscribeResponse.error:type_name -> perdure.v1.Error
-	44,  // 43: perdure.v1.SubscribeResponse.delivery:type_name -> perdure.v1.Delivery
-	2,   // 44: perdure.v1.SubscribeOpened.kind:type_name -> perdure.v1.Kind
-	3,   // 45: perdure.v1.Settled.error:type_name -> perdure.v1.Error
-	48,  // 46: perdure.v1.BrowseResponse.opened:type_name -> perdure.v1.BrowseOpened
-	44,  // 47: perdure.v1.BrowseResponse.delivery:type_name -> perdure.v1.Delivery
-	63,  // 48: perdure.v1.GetRealmResponse.lock:type_name -> perdure.v1.RealmLock
-	53,  // 49: perdure.v1.PlanRealmResponse.changes:type_name -> perdure.v1.Change
-	4,   // 50: perdure.v1.PlanRealmResponse.warnings:type_name -> perdure.v1.Problem
-	54,  // 51: perdure.v1.Change.holds:type_name -> perdure.v1.Held
-	55,  // 52: perdure.v1.Held.dynamic:type_name -> perdure.v1.HeldDurable
-	53,  // 53: perdure.v1.ApplyRealmResponse.changes:type_name -> perdure.v1.Change
-	4,   // 54: perdure.v1.ApplyRealmResponse.warnings:type_name -> perdure.v1.Problem
-	60,  // 55: perdure.v1.RealmHistoryResponse.revisions:type_name -> perdure.v1.RealmRevision
-	63,  // 56: perdure.v1.LockRealmResponse.lock:type_name -> perdure.v1.RealmLock
-	76,  // 57: perdure.v1.SaveClusterResponse.progress:type_name -> perdure.v1.StateProgress
-	77,  // 58: perdure.v1.SaveClusterResponse.saved:type_name -> perdure.v1.StateSaved
-	79,  // 59: perdure.v1.LoadClusterRequest.open:type_name -> perdure.v1.LoadOpen
-	158, // 60: perdure.v1.LoadOpen.rename:type_name -> perdure.v1.LoadOpen.RenameEntry
-	76,  // 61: perdure.v1.LoadClusterResponse.progress:type_name -> perdure.v1.StateProgress
-	81,  // 62: perdure.v1.LoadClusterResponse.verified:type_name -> perdure.v1.LoadVerified
-	82,  // 63: perdure.v1.LoadClusterResponse.loaded:type_name -> perdure.v1.StateLoaded
-	83,  // 64: perdure.v1.StateLoaded.stores:type_name -> perdure.v1.StoreLoaded
-	92,  // 65: perdure.v1.ForceQuorumResponse.members:type_name -> perdure.v1.QuorumMember
-	95,  // 66: perdure.v1.ListStoresResponse.stores:type_name -> perdure.v1.StoreInfo
-	137, // 67: perdure.v1.StoreInfo.read_only:type_name -> perdure.v1.ReadOnly
-	98,  // 68: perdure.v1.ListDurablesResponse.durables:type_name -> perdure.v1.DurableInfo
-	2,   // 69: perdure.v1.DurableInfo.kind:type_name -> perdure.v1.Kind
-	159, // 70: perdure.v1.DurableInfo.dropped:type_name -> perdure.v1.DurableInfo.DroppedEntry
-	99,  // 71: perdure.v1.DurableInfo.subscribed:type_name -> perdure.v1.SubscriberInfo
-	36,  // 72: perdure.v1.RewindDurableRequest.from:type_name -> perdure.v1.From
-	4,   // 73: perdure.v1.EnsureEndpointResponse.warnings:type_name -> perdure.v1.Problem
-	114, // 74: perdure.v1.ListClientsResponse.clients:type_name -> perdure.v1.ClientInfo
-	115, // 75: perdure.v1.ClientInfo.streams:type_name -> perdure.v1.ClientStream
-	120, // 76: perdure.v1.CoreServersResponse.servers:type_name -> perdure.v1.CoreServer
-	129, // 77: perdure.v1.ListUsersResponse.users:type_name -> perdure.v1.User
-	132, // 78: perdure.v1.ExportUsersResponse.users:type_name -> perdure.v1.UserHash
-	139, // 79: perdure.v1.StatusResponse.servers:type_name -> perdure.v1.ServerStatus
-	140, // 80: perdure.v1.StatusResponse.clusters:type_name -> perdure.v1.ClusterStatus
-	138, // 81: perdure.v1.StatusResponse.process:type_name -> perdure.v1.ProcessStatus
-	137, // 82: perdure.v1.StatusResponse.read_only:type_name -> perdure.v1.ReadOnly
-	1,   // 83: perdure.v1.ClusterStatus.durability:type_name -> perdure.v1.Durability
-	142, // 84: perdure.v1.ClusterStatus.services:type_name -> perdure.v1.ServiceStatus
-	143, // 85: perdure.v1.ClusterStatus.stores:type_name -> perdure.v1.StoreStatus
-	141, // 86: perdure.v1.ClusterStatus.old_states:type_name -> perdure.v1.OldState
-	137, // 87: perdure.v1.ClusterStatus.read_only:type_name -> perdure.v1.ReadOnly
-	153, // 88: perdure.v1.StoreStatus.durables:type_name -> perdure.v1.DurableStatus
-	137, // 89: perdure.v1.StoreStatus.read_only:type_name -> perdure.v1.ReadOnly
-	144, // 90: perdure.v1.DeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	147, // 91: perdure.v1.DeadLettersResponse.letters:type_name -> perdure.v1.DeadLetter
-	144, // 92: perdure.v1.RedriveDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	150, // 93: perdure.v1.RedriveDeadLettersResponse.lost:type_name -> perdure.v1.LostOrigin
-	144, // 94: perdure.v1.PurgeDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	160, // 95: perdure.v1.DurableStatus.dropped:type_name -> perdure.v1.DurableStatus.DroppedEntry
-	6,   // 96: perdure.v1.Messages.Resolve:input_type -> perdure.v1.ResolveRequest
-	9,   // 97: perdure.v1.Messages.Publish:input_type -> perdure.v1.PublishRequest
-	15,  // 98: perdure.v1.Messages.Subscribe:input_type -> perdure.v1.SubscribeRequest
-	15,  // 99: perdure.v1.Messages.SubscribeInTurn:input_type -> perdure.v1.SubscribeRequest
-	25,  // 100: perdure.v1.Messages.Join:input_type -> perdure.v1.JoinRequest
-	46,  // 101: perdure.v1.Messages.Browse:input_type -> perdure.v1.BrowseRequest
-	19,  // 102: perdure.v1.Messages.GetKeys:input_type -> perdure.v1.GetKeysRequest
-	21,  // 103: perdure.v1.Messages.WatchKeys:input_type -> perdure.v1.WatchKeysRequest
-	49,  // 104: perdure.v1.Admin.GetRealm:input_type -> perdure.v1.GetRealmRequest
-	51,  // 105: perdure.v1.Admin.PlanRealm:input_type -> perdure.v1.PlanRealmRequest
-	56,  // 106: perdure.v1.Admin.ApplyRealm:input_type -> perdure.v1.ApplyRealmRequest
-	56,  // 107: perdure.v1.Admin.ApplyRealmKeeping:input_type -> perdure.v1.ApplyRealmRequest
-	30,  // 108: perdure.v1.Admin.ListRosters:input_type -> perdure.v1.ListRostersRequest
-	34,  // 109: perdure.v1.Admin.ReleaseGroup:input_type -> perdure.v1.ReleaseGroupRequest
-	58,  // 110: perdure.v1.Admin.RealmHistory:input_type -> perdure.v1.RealmHistoryRequest
-	61,  // 111: perdure.v1.Admin.LockRealm:input_type -> perdure.v1.LockRealmRequest
-	64,  // 112: perdure.v1.Admin.UnlockRealm:input_type -> perdure.v1.UnlockRealmRequest
-	66,  // 113: perdure.v1.Admin.SuspendCluster:input_type -> perdure.v1.SuspendClusterRequest
-	68,  // 114: perdure.v1.Admin.ResumeCluster:input_type -> perdure.v1.ResumeClusterRequest
-	70,  // 115: perdure.v1.Admin.SetReadOnly:input_type -> perdure.v1.SetReadOnlyRequest
-	72,  // 116: perdure.v1.Admin.LeadCluster:input_type -> perdure.v1.LeadClusterRequest
-	145, // 117: perdure.v1.Admin.DeadLetters:input_type -> perdure.v1.DeadLettersRequest
-	148, // 118: perdure.v1.Admin.RedriveDeadLetters:input_type -> perdure.v1.RedriveDeadLettersRequest
-	151, // 119: perdure.v1.Admin.PurgeDeadLetters:input_type -> perdure.v1.PurgeDeadLettersRequest
-	74,  // 120: perdure.v1.Admin.SaveCluster:input_type -> perdure.v1.SaveClusterRequest
-	78,  // 121: perdure.v1.Admin.LoadCluster:input_type -> perdure.v1.LoadClusterRequest
-	84,  // 122: perdure.v1.Admin.ReadState:input_type -> perdure.v1.ReadStateRequest
-	86,  // 123: perdure.v1.Admin.MarkLoaded:input_type -> perdure.v1.MarkLoadedRequest
-	88,  // 124: perdure.v1.Admin.DiscardState:input_type -> perdure.v1.DiscardStateRequest
-	90,  // 125: perdure.v1.Admin.ForceQuorum:input_type -> perdure.v1.ForceQuorumRequest
-	93,  // 126: perdure.v1.Admin.ListStores:input_type -> perdure.v1.ListStoresRequest
-	96,  // 127: perdure.v1.Admin.ListDurables:input_type -> perdure.v1.ListDurablesRequest
-	23,  // 128: perdure.v1.Admin.EnsureDurable:input_type -> perdure.v1.SubscribeOpen
-	100, // 129: perdure.v1.Admin.DeleteDurable:input_type -> perdure.v1.DeleteDurableRequest
-	102, // 130: perdure.v1.Admin.Purge:input_type -> perdure.v1.PurgeRequest
-	104, // 131: perdure.v1.Admin.PauseDurable:input_type -> perdure.v1.PauseDurableRequest
-	106, // 132: perdure.v1.Admin.RewindDurable:input_type -> perdure.v1.RewindDurableRequest
-	108, // 133: perdure.v1.Admin.Unsubscribe:input_type -> perdure.v1.UnsubscribeRequest
-	110, // 134: perdure.v1.Admin.EnsureEndpoint:input_type -> perdure.v1.EnsureEndpointRequest
-	112, // 135: perdure.v1.Admin.ListClients:input_type -> perdure.v1.ListClientsRequest
-	116, // 136: perdure.v1.Admin.DisconnectClient:input_type -> perdure.v1.DisconnectClientRequest
-	118, // 137: perdure.v1.Admin.CoreServers:input_type -> perdure.v1.CoreServersRequest
-	121, // 138: perdure.v1.Admin.ChangeCoreServers:input_type -> perdure.v1.ChangeCoreServersRequest
-	123, // 139: perdure.v1.Admin.PutUser:input_type -> perdure.v1.PutUserRequest
-	125, // 140: perdure.v1.Admin.RemoveUser:input_type -> perdure.v1.RemoveUserRequest
-	127, // 141: perdure.v1.Admin.ListUsers:input_type -> perdure.v1.ListUsersRequest
-	130, // 142: perdure.v1.Admin.ExportUsers:input_type -> perdure.v1.ExportUsersRequest
-	133, // 143: perdure.v1.Admin.StopServer:input_type -> perdure.v1.StopServerRequest
-	135, // 144: perdure.v1.Admin.Status:input_type -> perdure.v1.StatusRequest
-	7,   // 145: perdure.v1.Messages.Resolve:output_type -> perdure.v1.ResolveResponse
-	12,  // 146: perdure.v1.Messages.Publish:output_type -> perdure.v1.PublishResponse
-	42,  // 147: perdure.v1.Messages.Subscribe:output_type -> perdure.v1.SubscribeResponse
-	42,  // 148: perdure.v1.Messages.SubscribeInTurn:output_type -> perdure.v1.SubscribeResponse
-	26,  // 149: perdure.v1.Messages.Join:output_type -> perdure.v1.JoinResponse
-	47,  // 150: perdure.v1.Messages.Browse:output_type -> perdure.v1.BrowseResponse
-	20,  // 151: perdure.v1.Messages.GetKeys:output_type -> perdure.v1.GetKeysResponse
-	22,  // 152: perdure.v1.Messages.WatchKeys:output_type -> perdure.v1.WatchKeysResponse
-	50,  // 153: perdure.v1.Admin.GetRealm:output_type -> perdure.v1.GetRealmResponse
-	52,  // 154: perdure.v1.Admin.PlanRealm:output_type -> perdure.v1.PlanRealmResponse
-	57,  // 155: perdure.v1.Admin.ApplyRealm:output_type -> perdure.v1.ApplyRealmResponse
-	57,  // 156: perdure.v1.Admin.ApplyRealmKeeping:output_type -> perdure.v1.ApplyRealmResponse
-	31,  // 157: perdure.v1.Admin.ListRosters:output_type -> perdure.v1.ListRostersResponse
-	35,  // 158: perdure.v1.Admin.ReleaseGroup:output_type -> perdure.v1.ReleaseGroupResponse
-	59,  // 159: perdure.v1.Admin.RealmHistory:output_type -> perdure.v1.RealmHistoryResponse
-	62,  // 160: perdure.v1.Admin.LockRealm:output_type -> perdure.v1.LockRealmResponse
-	65,  // 161: perdure.v1.Admin.UnlockRealm:output_type -> perdure.v1.UnlockRealmResponse
-	67,  // 162: perdure.v1.Admin.SuspendCluster:output_type -> perdure.v1.SuspendClusterResponse
-	69,  // 163: perdure.v1.Admin.ResumeCluster:output_type -> perdure.v1.ResumeClusterResponse
-	71,  // 164: perdure.v1.Admin.SetReadOnly:output_type -> perdure.v1.SetReadOnlyResponse
-	73,  // 165: perdure.v1.Admin.LeadCluster:output_type -> perdure.v1.LeadClusterResponse
-	146, // 166: perdure.v1.Admin.DeadLetters:output_type -> perdure.v1.DeadLettersResponse
-	149, // 167: perdure.v1.Admin.RedriveDeadLetters:output_type -> perdure.v1.RedriveDeadLettersResponse
-	152, // 168: perdure.v1.Admin.PurgeDeadLetters:output_type -> perdure.v1.PurgeDeadLettersResponse
-	75,  // 169: perdure.v1.Admin.SaveCluster:output_type -> perdure.v1.SaveClusterResponse
-	80,  // 170: perdure.v1.Admin.LoadCluster:output_type -> perdure.v1.LoadClusterResponse
-	85,  // 171: perdure.v1.Admin.ReadState:output_type -> perdure.v1.ReadStateResponse
-	87,  // 172: perdure.v1.Admin.MarkLoaded:output_type -> perdure.v1.MarkLoadedResponse
-	89,  // 173: perdure.v1.Admin.DiscardState:output_type -> perdure.v1.DiscardStateResponse
-	91,  // 174: perdure.v1.Admin.ForceQuorum:output_type -> perdure.v1.ForceQuorumResponse
-	94,  // 175: perdure.v1.Admin.ListStores:output_type -> perdure.v1.ListStoresResponse
-	97,  // 176: perdure.v1.Admin.ListDurables:output_type -> perdure.v1.ListDurablesResponse
-	43,  // 177: perdure.v1.Admin.EnsureDurable:output_type -> perdure.v1.SubscribeOpened
-	101, // 178: perdure.v1.Admin.DeleteDurable:output_type -> perdure.v1.DeleteDurableResponse
-	103, // 179: perdure.v1.Admin.Purge:output_type -> perdure.v1.PurgeResponse
-	105, // 180: perdure.v1.Admin.PauseDurable:output_type -> perdure.v1.PauseDurableResponse
-	107, // 181: perdure.v1.Admin.RewindDurable:output_type -> perdure.v1.RewindDurableResponse
-	109, // 182: perdure.v1.Admin.Unsubscribe:output_type -> perdure.v1.UnsubscribeResponse
-	111, // 183: perdure.v1.Admin.EnsureEndpoint:output_type -> perdure.v1.EnsureEndpointResponse
-	113, // 184: perdure.v1.Admin.ListClients:output_type -> perdure.v1.ListClientsResponse
-	117, // 185: perdure.v1.Admin.DisconnectClient:output_type -> perdure.v1.DisconnectClientResponse
-	119, // 186: perdure.v1.Admin.CoreServers:output_type -> perdure.v1.CoreServersResponse
-	122, // 187: perdure.v1.Admin.ChangeCoreServers:output_type -> perdure.v1.ChangeCoreServersResponse
-	124, // 188: perdure.v1.Admin.PutUser:output_type -> perdure.v1.PutUserResponse
-	126, // 189: perdure.v1.Admin.RemoveUser:output_type -> perdure.v1.RemoveUserResponse
-	128, // 190: perdure.v1.Admin.ListUsers:output_type -> perdure.v1.ListUsersResponse
-	131, // 191: perdure.v1.Admin.ExportUsers:output_type -> perdure.v1.ExportUsersResponse
-	134, // 192: perdure.v1.Admin.StopServer:output_type -> perdure.v1.StopServerResponse
-	136, // 193: perdure.v1.Admin.Status:output_type -> perdure.v1.StatusResponse
-	145, // [145:194] is the sub-list for method output_type
-	96,  // [96:145] is the sub-list for method input_type
-	96,  // [96:96] is the sub-list for extension type_name
-	96,  // [96:96] is the sub-list for extension extendee
-	0,   // [0:96] is the sub-list for field type_name
+	11,  // 8: perdure.v1.RepliesRequest.reply:type_name -> perdure.v1.Reply
+	11,  // 9: perdure.v1.RepliesResponse.reply:type_name -> perdure.v1.Reply
+	12,  // 10: perdure.v1.RepliesResponse.outcomes:type_name -> perdure.v1.ReplyOutcome
+	3,   // 11: perdure.v1.ReplyOutcome.error:type_name -> perdure.v1.Error
+	15,  // 12: perdure.v1.PublishRequest.open:type_name -> perdure.v1.PublishOpen
+	158, // 13: perdure.v1.Transaction.posts:type_name -> perdure.v1.Transaction.Post
+	159, // 14: perdure.v1.Transaction.acked:type_name -> perdure.v1.Transaction.Acked
+	161, // 15: perdure.v1.Transaction.conditions:type_name -> perdure.v1.Transaction.Condition
+	160, // 16: perdure.v1.Transaction.deletes:type_name -> perdure.v1.Transaction.Keys
+	33,  // 17: perdure.v1.Transaction.fences:type_name -> perdure.v1.Fence
+	17,  // 18: perdure.v1.PublishResponse.opened:type_name -> perdure.v1.PublishOpened
+	18,  // 19: perdure.v1.PublishResponse.outcomes:type_name -> perdure.v1.PublishOutcome
+	1,   // 20: perdure.v1.PublishOpened.durability:type_name -> perdure.v1.Durability
+	3,   // 21: perdure.v1.PublishOutcome.error:type_name -> perdure.v1.Error
+	27,  // 22: perdure.v1.SubscribeRequest.open:type_name -> perdure.v1.SubscribeOpen
+	41,  // 23: perdure.v1.SubscribeRequest.settle:type_name -> perdure.v1.Settle
+	45,  // 24: perdure.v1.SubscribeRequest.credit:type_name -> perdure.v1.Credit
+	20,  // 25: perdure.v1.SubscribeRequest.begun:type_name -> perdure.v1.Begun
+	2,   // 26: perdure.v1.KeysOpened.kind:type_name -> perdure.v1.Kind
+	2,   // 27: perdure.v1.GetKeysRequest.kind:type_name -> perdure.v1.Kind
+	21,  // 28: perdure.v1.GetKeysResponse.values:type_name -> perdure.v1.KeyedValue
+	22,  // 29: perdure.v1.GetKeysResponse.opened:type_name -> perdure.v1.KeysOpened
+	2,   // 30: perdure.v1.WatchKeysRequest.kind:type_name -> perdure.v1.Kind
+	22,  // 31: perdure.v1.WatchKeysResponse.opened:type_name -> perdure.v1.KeysOpened
+	21,  // 32: perdure.v1.WatchKeysResponse.values:type_name -> perdure.v1.KeyedValue
+	2,   // 33: perdure.v1.SubscribeOpen.kind:type_name -> perdure.v1.Kind
+	40,  // 34: perdure.v1.SubscribeOpen.from:type_name -> perdure.v1.From
+	28,  // 35: perdure.v1.SubscribeOpen.turn:type_name -> perdure.v1.Turn
+	31,  // 36: perdure.v1.JoinResponse.place:type_name -> perdure.v1.Place
+	32,  // 37: perdure.v1.Place.members:type_name -> perdure.v1.RosterMember
+	36,  // 38: perdure.v1.ListRostersResponse.rosters:type_name -> perdure.v1.Roster
+	32,  // 39: perdure.v1.Roster.members:type_name -> perdure.v1.RosterMember
+	37,  // 40: perdure.v1.Roster.work:type_name -> perdure.v1.GroupWork
+	43,  // 41: perdure.v1.Settle.nacks:type_name -> perdure.v1.Nack
+	44,  // 42: perdure.v1.Settle.extensions:type_name -> perdure.v1.Extension
+	42,  // 43: perdure.v1.Settle.rejects:type_name -> perdure.v1.Reject
+	47,  // 44: perdure.v1.SubscribeResponse.opened:type_name -> perdure.v1.SubscribeOpened
+	49,  // 45: perdure.v1.SubscribeResponse.settled:type_name -> perdure.v1.Settled
+	3,   // 46: perdure.v1.SubscribeResponse.error:type_name -> perdure.v1.Error
+	48,  // 47: perdure.v1.SubscribeResponse.delivery:type_name -> perdure.v1.Delivery
+	2,   // 48: perdure.v1.SubscribeOpened.kind:type_name -> perdure.v1.Kind
+	3,   // 49: perdure.v1.Settled.error:type_name -> perdure.v1.Error
+	52,  // 50: perdure.v1.BrowseResponse.opened:type_name -> perdure.v1.BrowseOpened
+	48,  // 51: perdure.v1.BrowseResponse.delivery:type_name -> perdure.v1.Delivery
+	67,  // 52: perdure.v1.GetRealmResponse.lock:type_name -> perdure.v1.RealmLock
+	57,  // 53: perdure.v1.PlanRealmResponse.changes:type_name -> perdure.v1.Change
+	4,   // 54: perdure.v1.PlanRealmResponse.warnings:type_name -> perdure.v1.Problem
+	58,  // 55: perdure.v1.Change.holds:type_name -> perdure.v1.Held
+	59,  // 56: perdure.v1.Held.dynamic:type_name -> perdure.v1.HeldDurable
+	57,  // 57: perdure.v1.ApplyRealmResponse.changes:type_name -> perdure.v1.Change
+	4,   // 58: perdure.v1.ApplyRealmResponse.warnings:type_name -> perdure.v1.Problem
+	64,  // 59: perdure.v1.RealmHistoryResponse.revisions:type_name -> perdure.v1.RealmRevision
+	67,  // 60: perdure.v1.LockRealmResponse.lock:type_name -> perdure.v1.RealmLock
+	80,  // 61: perdure.v1.SaveClusterResponse.progress:type_name -> perdure.v1.StateProgress
+	81,  // 62: perdure.v1.SaveClusterResponse.saved:type_name -> perdure.v1.StateSaved
+	83,  // 63: perdure.v1.LoadClusterRequest.open:type_name -> perdure.v1.LoadOpen
+	162, // 64: perdure.v1.LoadOpen.rename:type_name -> perdure.v1.LoadOpen.RenameEntry
+	80,  // 65: perdure.v1.LoadClusterResponse.progress:type_name -> perdure.v1.StateProgress
+	85,  // 66: perdure.v1.LoadClusterResponse.verified:type_name -> perdure.v1.LoadVerified
+	86,  // 67: perdure.v1.LoadClusterResponse.loaded:type_name -> perdure.v1.StateLoaded
+	87,  // 68: perdure.v1.StateLoaded.stores:type_name -> perdure.v1.StoreLoaded
+	96,  // 69: perdure.v1.ForceQuorumResponse.members:type_name -> perdure.v1.QuorumMember
+	99,  // 70: perdure.v1.ListStoresResponse.stores:type_name -> perdure.v1.StoreInfo
+	141, // 71: perdure.v1.StoreInfo.read_only:type_name -> perdure.v1.ReadOnly
+	102, // 72: perdure.v1.ListDurablesResponse.durables:type_name -> perdure.v1.DurableInfo
+	2,   // 73: perdure.v1.DurableInfo.kind:type_name -> perdure.v1.Kind
+	163, // 74: perdure.v1.DurableInfo.dropped:type_name -> perdure.v1.DurableInfo.DroppedEntry
+	103, // 75: perdure.v1.DurableInfo.subscribed:type_name -> perdure.v1.SubscriberInfo
+	40,  // 76: perdure.v1.RewindDurableRequest.from:type_name -> perdure.v1.From
+	4,   // 77: perdure.v1.EnsureEndpointResponse.warnings:type_name -> perdure.v1.Problem
+	118, // 78: perdure.v1.ListClientsResponse.clients:type_name -> perdure.v1.ClientInfo
+	119, // 79: perdure.v1.ClientInfo.streams:type_name -> perdure.v1.ClientStream
+	124, // 80: perdure.v1.CoreServersResponse.servers:type_name -> perdure.v1.CoreServer
+	133, // 81: perdure.v1.ListUsersResponse.users:type_name -> perdure.v1.User
+	136, // 82: perdure.v1.ExportUsersResponse.users:type_name -> perdure.v1.UserHash
+	143, // 83: perdure.v1.StatusResponse.servers:type_name -> perdure.v1.ServerStatus
+	144, // 84: perdure.v1.StatusResponse.clusters:type_name -> perdure.v1.ClusterStatus
+	142, // 85: perdure.v1.StatusResponse.process:type_name -> perdure.v1.ProcessStatus
+	141, // 86: perdure.v1.StatusResponse.read_only:type_name -> perdure.v1.ReadOnly
+	1,   // 87: perdure.v1.ClusterStatus.durability:type_name -> perdure.v1.Durability
+	146, // 88: perdure.v1.ClusterStatus.services:type_name -> perdure.v1.ServiceStatus
+	147, // 89: perdure.v1.ClusterStatus.stores:type_name -> perdure.v1.StoreStatus
+	145, // 90: perdure.v1.ClusterStatus.old_states:type_name -> perdure.v1.OldState
+	141, // 91: perdure.v1.ClusterStatus.read_only:type_name -> perdure.v1.ReadOnly
+	157, // 92: perdure.v1.StoreStatus.durables:type_name -> perdure.v1.DurableStatus
+	141, // 93: perdure.v1.StoreStatus.read_only:type_name -> perdure.v1.ReadOnly
+	148, // 94: perdure.v1.DeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	151, // 95: perdure.v1.DeadLettersResponse.letters:type_name -> perdure.v1.DeadLetter
+	148, // 96: perdure.v1.RedriveDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	154, // 97: perdure.v1.RedriveDeadLettersResponse.lost:type_name -> perdure.v1.LostOrigin
+	148, // 98: perdure.v1.PurgeDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	164, // 99: perdure.v1.DurableStatus.dropped:type_name -> perdure.v1.DurableStatus.DroppedEntry
+	6,   // 100: perdure.v1.Messages.Resolve:input_type -> perdure.v1.ResolveRequest
+	13,  // 101: perdure.v1.Messages.Publish:input_type -> perdure.v1.PublishRequest
+	19,  // 102: perdure.v1.Messages.Subscribe:input_type -> perdure.v1.SubscribeRequest
+	19,  // 103: perdure.v1.Messages.SubscribeInTurn:input_type -> perdure.v1.SubscribeRequest
+	29,  // 104: perdure.v1.Messages.Join:input_type -> perdure.v1.JoinRequest
+	9,   // 105: perdure.v1.Messages.Inbox:input_type -> perdure.v1.RepliesRequest
+	9,   // 106: perdure.v1.Messages.Reply:input_type -> perdure.v1.RepliesRequest
+	50,  // 107: perdure.v1.Messages.Browse:input_type -> perdure.v1.BrowseRequest
+	23,  // 108: perdure.v1.Messages.GetKeys:input_type -> perdure.v1.GetKeysRequest
+	25,  // 109: perdure.v1.Messages.WatchKeys:input_type -> perdure.v1.WatchKeysRequest
+	53,  // 110: perdure.v1.Admin.GetRealm:input_type -> perdure.v1.GetRealmRequest
+	55,  // 111: perdure.v1.Admin.PlanRealm:input_type -> perdure.v1.PlanRealmRequest
+	60,  // 112: perdure.v1.Admin.ApplyRealm:input_type -> perdure.v1.ApplyRealmRequest
+	60,  // 113: perdure.v1.Admin.ApplyRealmKeeping:input_type -> perdure.v1.ApplyRealmRequest
+	34,  // 114: perdure.v1.Admin.ListRosters:input_type -> perdure.v1.ListRostersRequest
+	38,  // 115: perdure.v1.Admin.ReleaseGroup:input_type -> perdure.v1.ReleaseGroupRequest
+	62,  // 116: perdure.v1.Admin.RealmHistory:input_type -> perdure.v1.RealmHistoryRequest
+	65,  // 117: perdure.v1.Admin.LockRealm:input_type -> perdure.v1.LockRealmRequest
+	68,  // 118: perdure.v1.Admin.UnlockRealm:input_type -> perdure.v1.UnlockRealmRequest
+	70,  // 119: perdure.v1.Admin.SuspendCluster:input_type -> perdure.v1.SuspendClusterRequest
+	72,  // 120: perdure.v1.Admin.ResumeCluster:input_type -> perdure.v1.ResumeClusterRequest
+	74,  // 121: perdure.v1.Admin.SetReadOnly:input_type -> perdure.v1.SetReadOnlyRequest
+	76,  // 122: perdure.v1.Admin.LeadCluster:input_type -> perdure.v1.LeadClusterRequest
+	149, // 123: perdure.v1.Admin.DeadLetters:input_type -> perdure.v1.DeadLettersRequest
+	152, // 124: perdure.v1.Admin.RedriveDeadLetters:input_type -> perdure.v1.RedriveDeadLettersRequest
+	155, // 125: perdure.v1.Admin.PurgeDeadLetters:input_type -> perdure.v1.PurgeDeadLettersRequest
+	78,  // 126: perdure.v1.Admin.SaveCluster:input_type -> perdure.v1.SaveClusterRequest
+	82,  // 127: perdure.v1.Admin.LoadCluster:input_type -> perdure.v1.LoadClusterRequest
+	88,  // 128: perdure.v1.Admin.ReadState:input_type -> perdure.v1.ReadStateRequest
+	90,  // 129: perdure.v1.Admin.MarkLoaded:input_type -> perdure.v1.MarkLoadedRequest
+	92,  // 130: perdure.v1.Admin.DiscardState:input_type -> perdure.v1.DiscardStateRequest
+	94,  // 131: perdure.v1.Admin.ForceQuorum:input_type -> perdure.v1.ForceQuorumRequest
+	97,  // 132: perdure.v1.Admin.ListStores:input_type -> perdure.v1.ListStoresRequest
+	100, // 133: perdure.v1.Admin.ListDurables:input_type -> perdure.v1.ListDurablesRequest
+	27,  // 134: perdure.v1.Admin.EnsureDurable:input_type -> perdure.v1.SubscribeOpen
+	104, // 135: perdure.v1.Admin.DeleteDurable:input_type -> perdure.v1.DeleteDurableRequest
+	106, // 136: perdure.v1.Admin.Purge:input_type -> perdure.v1.PurgeRequest
+	108, // 137: perdure.v1.Admin.PauseDurable:input_type -> perdure.v1.PauseDurableRequest
+	110, // 138: perdure.v1.Admin.RewindDurable:input_type -> perdure.v1.RewindDurableRequest
+	112, // 139: perdure.v1.Admin.Unsubscribe:input_type -> perdure.v1.UnsubscribeRequest
+	114, // 140: perdure.v1.Admin.EnsureEndpoint:input_type -> perdure.v1.EnsureEndpointRequest
+	116, // 141: perdure.v1.Admin.ListClients:input_type -> perdure.v1.ListClientsRequest
+	120, // 142: perdure.v1.Admin.DisconnectClient:input_type -> perdure.v1.DisconnectClientRequest
+	122, // 143: perdure.v1.Admin.CoreServers:input_type -> perdure.v1.CoreServersRequest
+	125, // 144: perdure.v1.Admin.ChangeCoreServers:input_type -> perdure.v1.ChangeCoreServersRequest
+	127, // 145: perdure.v1.Admin.PutUser:input_type -> perdure.v1.PutUserRequest
+	129, // 146: perdure.v1.Admin.RemoveUser:input_type -> perdure.v1.RemoveUserRequest
+	131, // 147: perdure.v1.Admin.ListUsers:input_type -> perdure.v1.ListUsersRequest
+	134, // 148: perdure.v1.Admin.ExportUsers:input_type -> perdure.v1.ExportUsersRequest
+	137, // 149: perdure.v1.Admin.StopServer:input_type -> perdure.v1.StopServerRequest
+	139, // 150: perdure.v1.Admin.Status:input_type -> perdure.v1.StatusRequest
+	7,   // 151: perdure.v1.Messages.Resolve:output_type -> perdure.v1.ResolveResponse
+	16,  // 152: perdure.v1.Messages.Publish:output_type -> perdure.v1.PublishResponse
+	46,  // 153: perdure.v1.Messages.Subscribe:output_type -> perdure.v1.SubscribeResponse
+	46,  // 154: perdure.v1.Messages.SubscribeInTurn:output_type -> perdure.v1.SubscribeResponse
+	30,  // 155: perdure.v1.Messages.Join:output_type -> perdure.v1.JoinResponse
+	10,  // 156: perdure.v1.Messages.Inbox:output_type -> perdure.v1.RepliesResponse
+	10,  // 157: perdure.v1.Messages.Reply:output_type -> perdure.v1.RepliesResponse
+	51,  // 158: perdure.v1.Messages.Browse:output_type -> perdure.v1.BrowseResponse
+	24,  // 159: perdure.v1.Messages.GetKeys:output_type -> perdure.v1.GetKeysResponse
+	26,  // 160: perdure.v1.Messages.WatchKeys:output_type -> perdure.v1.WatchKeysResponse
+	54,  // 161: perdure.v1.Admin.GetRealm:output_type -> perdure.v1.GetRealmResponse
+	56,  // 162: perdure.v1.Admin.PlanRealm:output_type -> perdure.v1.PlanRealmResponse
+	61,  // 163: perdure.v1.Admin.ApplyRealm:output_type -> perdure.v1.ApplyRealmResponse
+	61,  // 164: perdure.v1.Admin.ApplyRealmKeeping:output_type -> perdure.v1.ApplyRealmResponse
+	35,  // 165: perdure.v1.Admin.ListRosters:output_type -> perdure.v1.ListRostersResponse
+	39,  // 166: perdure.v1.Admin.ReleaseGroup:output_type -> perdure.v1.ReleaseGroupResponse
+	63,  // 167: perdure.v1.Admin.RealmHistory:output_type -> perdure.v1.RealmHistoryResponse
+	66,  // 168: perdure.v1.Admin.LockRealm:output_type -> perdure.v1.LockRealmResponse
+	69,  // 169: perdure.v1.Admin.UnlockRealm:output_type -> perdure.v1.UnlockRealmResponse
+	71,  // 170: perdure.v1.Admin.SuspendCluster:output_type -> perdure.v1.SuspendClusterResponse
+	73,  // 171: perdure.v1.Admin.ResumeCluster:output_type -> perdure.v1.ResumeClusterResponse
+	75,  // 172: perdure.v1.Admin.SetReadOnly:output_type -> perdure.v1.SetReadOnlyResponse
+	77,  // 173: perdure.v1.Admin.LeadCluster:output_type -> perdure.v1.LeadClusterResponse
+	150, // 174: perdure.v1.Admin.DeadLetters:output_type -> perdure.v1.DeadLettersResponse
+	153, // 175: perdure.v1.Admin.RedriveDeadLetters:output_type -> perdure.v1.RedriveDeadLettersResponse
+	156, // 176: perdure.v1.Admin.PurgeDeadLetters:output_type -> perdure.v1.PurgeDeadLettersResponse
+	79,  // 177: perdure.v1.Admin.SaveCluster:output_type -> perdure.v1.SaveClusterResponse
+	84,  // 178: perdure.v1.Admin.LoadCluster:output_type -> perdure.v1.LoadClusterResponse
+	89,  // 179: perdure.v1.Admin.ReadState:output_type -> perdure.v1.ReadStateResponse
+	91,  // 180: perdure.v1.Admin.MarkLoaded:output_type -> perdure.v1.MarkLoadedResponse
+	93,  // 181: perdure.v1.Admin.DiscardState:output_type -> perdure.v1.DiscardStateResponse
+	95,  // 182: perdure.v1.Admin.ForceQuorum:output_type -> perdure.v1.ForceQuorumResponse
+	98,  // 183: perdure.v1.Admin.ListStores:output_type -> perdure.v1.ListStoresResponse
+	101, // 184: perdure.v1.Admin.ListDurables:output_type -> perdure.v1.ListDurablesResponse
+	47,  // 185: perdure.v1.Admin.EnsureDurable:output_type -> perdure.v1.SubscribeOpened
+	105, // 186: perdure.v1.Admin.DeleteDurable:output_type -> perdure.v1.DeleteDurableResponse
+	107, // 187: perdure.v1.Admin.Purge:output_type -> perdure.v1.PurgeResponse
+	109, // 188: perdure.v1.Admin.PauseDurable:output_type -> perdure.v1.PauseDurableResponse
+	111, // 189: perdure.v1.Admin.RewindDurable:output_type -> perdure.v1.RewindDurableResponse
+	113, // 190: perdure.v1.Admin.Unsubscribe:output_type -> perdure.v1.UnsubscribeResponse
+	115, // 191: perdure.v1.Admin.EnsureEndpoint:output_type -> perdure.v1.EnsureEndpointResponse
+	117, // 192: perdure.v1.Admin.ListClients:output_type -> perdure.v1.ListClientsResponse
+	121, // 193: perdure.v1.Admin.DisconnectClient:output_type -> perdure.v1.DisconnectClientResponse
+	123, // 194: perdure.v1.Admin.CoreServers:output_type -> perdure.v1.CoreServersResponse
+	126, // 195: perdure.v1.Admin.ChangeCoreServers:output_type -> perdure.v1.ChangeCoreServersResponse
+	128, // 196: perdure.v1.Admin.PutUser:output_type -> perdure.v1.PutUserResponse
+	130, // 197: perdure.v1.Admin.RemoveUser:output_type -> perdure.v1.RemoveUserResponse
+	132, // 198: perdure.v1.Admin.ListUsers:output_type -> perdure.v1.ListUsersResponse
+	135, // 199: perdure.v1.Admin.ExportUsers:output_type -> perdure.v1.ExportUsersResponse
+	138, // 200: perdure.v1.Admin.StopServer:output_type -> perdure.v1.StopServerResponse
+	140, // 201: perdure.v1.Admin.Status:output_type -> perdure.v1.StatusResponse
+	151, // [151:202] is the sub-list for method output_type
+	100, // [100:151] is the sub-list for method input_type
+	100, // [100:100] is the sub-list for extension type_name
+	100, // [100:100] is the sub-list for extension extendee
+	0,   // [0:100] is the sub-list for field type_name
 }
 
 func init() { file_api_perdure_v1_perdure_proto_init() }
@@ -12765,7 +13089,7 @@ func file_api_perdure_v1_perdure_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_perdure_v1_perdure_proto_rawDesc), len(file_api_perdure_v1_perdure_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   158,
+			NumMessages:   162,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

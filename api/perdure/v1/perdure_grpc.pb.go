@@ -27,6 +27,8 @@ const (
 	Messages_Subscribe_FullMethodName       = "/perdure.v1.Messages/Subscribe"
 	Messages_SubscribeInTurn_FullMethodName = "/perdure.v1.Messages/SubscribeInTurn"
 	Messages_Join_FullMethodName            = "/perdure.v1.Messages/Join"
+	Messages_Inbox_FullMethodName           = "/perdure.v1.Messages/Inbox"
+	Messages_Reply_FullMethodName           = "/perdure.v1.Messages/Reply"
 	Messages_Browse_FullMethodName          = "/perdure.v1.Messages/Browse"
 	Messages_GetKeys_FullMethodName         = "/perdure.v1.Messages/GetKeys"
 	Messages_WatchKeys_FullMethodName       = "/perdure.v1.Messages/WatchKeys"
@@ -55,6 +57,10 @@ type MessagesClient interface {
 	// change. Empty frames are heartbeats. If the stream breaks while the server leads, the client
 	// has left. A new leader keeps its place for the lease.
 	Join(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[JoinRequest, JoinResponse], error)
+	// Inbox receives the replies to a client's requests, and Reply sends replies. Both need the
+	// leader, which passes replies on and does not store them. See RepliesRequest.
+	Inbox(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[RepliesRequest, RepliesResponse], error)
+	Reply(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[RepliesRequest, RepliesResponse], error)
 	// Browse reads messages and changes nothing. The server answers opened, then
 	// deliveries and heartbeats, and ends the stream after the last message.
 	Browse(ctx context.Context, in *BrowseRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[BrowseResponse], error)
@@ -136,9 +142,35 @@ func (c *messagesClient) Join(ctx context.Context, opts ...grpc.CallOption) (grp
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Messages_JoinClient = grpc.BidiStreamingClient[JoinRequest, JoinResponse]
 
+func (c *messagesClient) Inbox(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[RepliesRequest, RepliesResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Messages_ServiceDesc.Streams[4], Messages_Inbox_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[RepliesRequest, RepliesResponse]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Messages_InboxClient = grpc.BidiStreamingClient[RepliesRequest, RepliesResponse]
+
+func (c *messagesClient) Reply(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[RepliesRequest, RepliesResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Messages_ServiceDesc.Streams[5], Messages_Reply_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[RepliesRequest, RepliesResponse]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Messages_ReplyClient = grpc.BidiStreamingClient[RepliesRequest, RepliesResponse]
+
 func (c *messagesClient) Browse(ctx context.Context, in *BrowseRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[BrowseResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Messages_ServiceDesc.Streams[4], Messages_Browse_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Messages_ServiceDesc.Streams[6], Messages_Browse_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -167,7 +199,7 @@ func (c *messagesClient) GetKeys(ctx context.Context, in *GetKeysRequest, opts .
 
 func (c *messagesClient) WatchKeys(ctx context.Context, in *WatchKeysRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchKeysResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Messages_ServiceDesc.Streams[5], Messages_WatchKeys_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Messages_ServiceDesc.Streams[7], Messages_WatchKeys_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -207,6 +239,10 @@ type MessagesServer interface {
 	// change. Empty frames are heartbeats. If the stream breaks while the server leads, the client
 	// has left. A new leader keeps its place for the lease.
 	Join(grpc.BidiStreamingServer[JoinRequest, JoinResponse]) error
+	// Inbox receives the replies to a client's requests, and Reply sends replies. Both need the
+	// leader, which passes replies on and does not store them. See RepliesRequest.
+	Inbox(grpc.BidiStreamingServer[RepliesRequest, RepliesResponse]) error
+	Reply(grpc.BidiStreamingServer[RepliesRequest, RepliesResponse]) error
 	// Browse reads messages and changes nothing. The server answers opened, then
 	// deliveries and heartbeats, and ends the stream after the last message.
 	Browse(*BrowseRequest, grpc.ServerStreamingServer[BrowseResponse]) error
@@ -240,6 +276,12 @@ func (UnimplementedMessagesServer) SubscribeInTurn(grpc.BidiStreamingServer[Subs
 }
 func (UnimplementedMessagesServer) Join(grpc.BidiStreamingServer[JoinRequest, JoinResponse]) error {
 	return status.Error(codes.Unimplemented, "method Join not implemented")
+}
+func (UnimplementedMessagesServer) Inbox(grpc.BidiStreamingServer[RepliesRequest, RepliesResponse]) error {
+	return status.Error(codes.Unimplemented, "method Inbox not implemented")
+}
+func (UnimplementedMessagesServer) Reply(grpc.BidiStreamingServer[RepliesRequest, RepliesResponse]) error {
+	return status.Error(codes.Unimplemented, "method Reply not implemented")
 }
 func (UnimplementedMessagesServer) Browse(*BrowseRequest, grpc.ServerStreamingServer[BrowseResponse]) error {
 	return status.Error(codes.Unimplemented, "method Browse not implemented")
@@ -316,6 +358,20 @@ func _Messages_Join_Handler(srv interface{}, stream grpc.ServerStream) error {
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Messages_JoinServer = grpc.BidiStreamingServer[JoinRequest, JoinResponse]
+
+func _Messages_Inbox_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(MessagesServer).Inbox(&grpc.GenericServerStream[RepliesRequest, RepliesResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Messages_InboxServer = grpc.BidiStreamingServer[RepliesRequest, RepliesResponse]
+
+func _Messages_Reply_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(MessagesServer).Reply(&grpc.GenericServerStream[RepliesRequest, RepliesResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Messages_ReplyServer = grpc.BidiStreamingServer[RepliesRequest, RepliesResponse]
 
 func _Messages_Browse_Handler(srv interface{}, stream grpc.ServerStream) error {
 	m := new(BrowseRequest)
@@ -395,6 +451,18 @@ var Messages_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "Join",
 			Handler:       _Messages_Join_Handler,
+			ServerStreams: true,
+			ClientStreams: true,
+		},
+		{
+			StreamName:    "Inbox",
+			Handler:       _Messages_Inbox_Handler,
+			ServerStreams: true,
+			ClientStreams: true,
+		},
+		{
+			StreamName:    "Reply",
+			Handler:       _Messages_Reply_Handler,
 			ServerStreams: true,
 			ClientStreams: true,
 		},
