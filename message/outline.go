@@ -32,6 +32,9 @@ func (b Batch) Outline() *Outline {
 // NameBytes returns how much memory the outline needs beyond its fixed size.
 func (o *Outline) NameBytes() int { return len(o.dict.b) }
 
+// DirectoryEnd returns where the directory ends in the batch. Each call of Value reads from it.
+func (o *Outline) DirectoryEnd() int { return HeaderSize + o.count*o.stride }
+
 // Value returns a Batch whose only message is message i. That Batch can be matched and
 // decoded, but it has no encoded bytes and no header. If no message of the outlined batch
 // has fields, headers or a TTL, Value saves a read and omits key and deliver-at.

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -248,7 +249,13 @@ func (k *keyReader) open(v *store.Value) error {
 	if !ok || k.streak*aloneCost >= int(v.Batch.Bytes) {
 		return k.openBatch(v)
 	}
-	one, err := outline.Value(int(v.ID-v.Batch.First), func(from, to int) ([]byte, error) { return k.bytes(v, from, to) })
+	directory, _ := k.values.directories.get(at)
+	one, err := outline.Value(int(v.ID-v.Batch.First), func(from, to int) ([]byte, error) {
+		if to <= len(directory) {
+			return directory[from:to], nil
+		}
+		return k.bytes(v, from, to)
+	})
 	if errors.Is(err, message.ErrCorrupt) || errors.Is(err, message.ErrRange) {
 		return damagedKey(v, err)
 	}
@@ -273,6 +280,8 @@ func (k *keyReader) openBatch(v *store.Value) error {
 	if costly(batch) {
 		if outline := batch.Outline(); outline != nil {
 			k.values.outlines.put(k.last, outline, outline.NameBytes(), outlinesMost)
+			directory := bytes.Clone(data[:outline.DirectoryEnd()])
+			k.values.directories.put(k.last, directory, cap(directory), directoriesMost)
 		}
 	}
 	return nil
@@ -319,7 +328,9 @@ func (k *keyReader) read(v *store.Value, out *perdurepb.KeyedValue) error {
 	if err := k.take(v, out); err != nil {
 		return err
 	}
-	k.values.put(at, out)
+	if alone := outlined && k.batch.Count() == 1; !alone || k.values.admits() {
+		k.values.put(at, out)
+	}
 	return nil
 }
 

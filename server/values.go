@@ -3,6 +3,7 @@ package server
 import (
 	"bytes"
 	"sync"
+	"sync/atomic"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster/raftlog"
@@ -20,6 +21,8 @@ const (
 	sumsMost = 64 << 20
 	// outlinesMost is enough for about as many batches of these sizes.
 	outlinesMost = sumsMost / 2
+	// directoriesMost is enough for a million messages. The others take one more read.
+	directoriesMost = 8 << 20
 	// itemBytes is about what an item takes beside its content.
 	itemBytes = 240
 )
@@ -29,10 +32,21 @@ const (
 // changes. So the cache cannot be outdated: the caller knows from the state machine which message
 // is the newest.
 type valueCache struct {
-	values   placeCache[keptValue]
-	outlines placeCache[*message.Outline] // of batches
-	sums     placeCache[raftlog.Sums]     // of entries
+	values      placeCache[keptValue]
+	outlines    placeCache[*message.Outline] // of batches
+	sums        placeCache[raftlog.Sums]     // of entries
+	directories placeCache[[]byte]           // of batches, with the header before them
+	alone       atomic.Uint64                // counts the values that were read alone
 }
+
+// admits reports whether to keep a value that was read alone. Reading it again costs little more
+// than keeping it. So a full cache takes only a sample, which soon includes the keys that are read often.
+func (c *valueCache) admits() bool {
+	return c.values.size() < valuesMost-valueMost || c.alone.Add(1)%admitEvery == 0
+}
+
+// admitEvery says that a full cache keeps one of so many values that were read alone.
+const admitEvery = 8
 
 type keptValue struct{ body, message []byte }
 
@@ -85,6 +99,12 @@ func (c *placeCache[V]) get(at valueAt) (V, bool) {
 	defer c.mu.Unlock()
 	v, ok := c.mu.items[at]
 	return v, ok
+}
+
+func (c *placeCache[V]) size() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.mu.bytes
 }
 
 // put adds an item whose content has size bytes, and drops the oldest items beyond most bytes.

@@ -190,3 +190,19 @@ func TestValueCacheDropsTheOldest(t *testing.T) {
 		}
 	}
 }
+
+func TestValueThatIsReadOftenEntersAFullCache(t *testing.T) {
+	r := newValueRig(t, raftlog.Async, 500, false, message.Options{})
+	r.get(r.reader(), 0)
+	for i, each := range []int64{1, 2} { // reads with the directory, and without it
+		r.cache.values.put(valueAt{}, keptValue{}, valuesMost-itemBytes, valuesMost)
+		r.fs.reads.Store(0)
+		for range 3 * admitEvery {
+			r.get(r.reader(), i+1)
+		}
+		if n := r.fs.reads.Load(); n != each*admitEvery {
+			t.Errorf("%d reads, want %d", n, each*admitEvery)
+		}
+		r.cache.directories = placeCache[[]byte]{}
+	}
+}
