@@ -34,8 +34,9 @@ func table(r *run) (*Figures, error) {
 	}
 	value := make([]byte, r.load.Size)
 	r.enter("fill", func() int64 { return 0 })
-	for first := 0; first < mapKeys; first += 1000 {
-		if err := maps[0].PutMany(r.ctx, someValues(value, 1000, func(i int) int { return first + i })); err != nil {
+	each := min(1000, max(1, 1_024_000/max(1, len(value)))) // that fit into a batch
+	for first := 0; first < mapKeys; first += each {
+		if err := maps[0].PutMany(r.ctx, someValues(value, min(each, mapKeys-first), func(i int) int { return first + i })); err != nil {
 			return nil, err
 		}
 	}

@@ -92,10 +92,11 @@ func (f *tableFeed) repeat(ctx context.Context) error {
 		switch {
 		case ctx.Err() != nil:
 			return ErrClosed
-		case isStoreGap(err), errors.Is(err, ErrEpochChanged), errors.Is(err, ErrCompacted):
+		case isStoreGap(err), errors.Is(err, ErrEpochChanged), errors.Is(err, ErrCompacted), f.cfg.lastValues != "" && errors.Is(err, ErrDurableDeleted):
 			f.distrust()
 		case errors.Is(err, ErrForceClosed):
 			return during(err, "another subscriber uses durable %s; a copy of a table's directory must not include the file \"durable\"", f.durable)
+		case f.cfg.lastValues != "" && f.t.c.cfg.retry != RetryNever && mayResume(err) && !errors.Is(err, ErrTimeout): // a stream broke
 		case f.rows == nil:
 			return err // the client has retried for as long as its options say
 		case mayResume(err), errors.Is(err, ErrTimeout), errors.Is(err, ErrDurableDeleted), errors.Is(err, ErrAlreadySubscribed):

@@ -105,7 +105,7 @@ func (r *tableReader) flush() error {
 func (r *tableReader) catchUp(ctx context.Context) error {
 	request := &perdurepb.BrowseRequest{FromId: uint64(r.position) + 1, Lineage: r.lineage}
 	head, err := r.feed.browse(ctx, request, func(m Stored) error {
-		if err := r.skipTo(ctx, m.id-1); err != nil {
+		if err := r.skipTo(m.id - 1); err != nil {
 			return err
 		}
 		return r.add(m.id, m.f.delivery.Stamp, m.f.batch, m.pos)
@@ -113,27 +113,18 @@ func (r *tableReader) catchUp(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := r.skipTo(ctx, message.ID(head.LastId)); err != nil {
+	if err := r.skipTo(message.ID(head.LastId)); err != nil {
 		return err
 	}
 	return r.flush()
 }
 
 // skipTo moves the position over ids for which the store has no messages, if that is allowed.
-func (r *tableReader) skipTo(ctx context.Context, id message.ID) error {
+func (r *tableReader) skipTo(id message.ID) error {
 	if id < r.position {
 		return refusal(ErrCorrupt, nil, "the table includes message %v, but its store ends at %v; delete the table's log, and start it without peers", r.position, id)
 	}
-	complete := id == r.position
-	if !complete && id.Counter() == 0 && r.position != 0 {
-		// A new epoch begins, and no id says where the old one ended. But a store drops its oldest
-		// messages first. If it still has the one at the position, it has dropped no later one.
-		request := &perdurepb.BrowseRequest{FromId: uint64(r.position), UntilId: uint64(r.position), Lineage: r.lineage}
-		if _, err := r.feed.browse(ctx, request, func(Stored) error { complete = true; return nil }); err != nil {
-			return err
-		}
-	}
-	if !complete {
+	if id > r.position { // also at the end of an epoch: no id says where that ended
 		if !r.skips {
 			return &storeGap{r.position + 1, id}
 		}

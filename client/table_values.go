@@ -51,7 +51,11 @@ func (f *tableFeed) followValues(ctx context.Context) error {
 
 // values returns the values of a durable as rows.
 func (e *rowEncoder) values(r *perdurepb.WatchKeysResponse, field string) (_ *tablepb.Frame, err error) {
-	frame := &tablepb.Frame{Position: r.NextId}
+	frame := new(tablepb.Frame)
+	// Other frames may leave out a change before NextId, because a later one replaces it.
+	if heartbeat := len(r.Values) == 0; r.Complete || r.Present || heartbeat {
+		frame.Position = r.NextId
+	}
 	for _, v := range r.Values {
 		row := &tablepb.Row{Key: v.Key, Id: v.Id, Stamp: v.Stamp, Message: v.Message}
 		if !v.Deleted && len(v.Message) == 0 {

@@ -328,8 +328,10 @@ func (k *keyReader) read(v *store.Value, out *perdurepb.KeyedValue) error {
 	if err := k.take(v, out); err != nil {
 		return err
 	}
-	if alone := outlined && k.batch.Count() == 1; !alone || k.values.admits() {
+	if alone := outlined && k.batch.Count() == 1; len(out.Body) <= valueMost && (!alone || k.values.admits()) {
 		k.values.put(at, out)
+	} else {
+		out.Body = bytes.Clone(out.Body) // else the answer may keep a whole entry for each value
 	}
 	return nil
 }
@@ -360,7 +362,7 @@ func (k *keyReader) take(v *store.Value, out *perdurepb.KeyedValue) error {
 		return nil
 	}
 	k.single.Reset()
-	k.single.SetMaxMessageSize(message.HardMaxMessageSize)
+	k.single.AllowReserved() // it may be a dead letter
 	if err := k.single.Add(&k.whole); err != nil {
 		return damagedKey(v, err)
 	}

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"math"
 	"strings"
 	"time"
 
@@ -33,6 +34,7 @@ type keyWatch struct {
 	request *perdurepb.WatchKeysRequest
 	opened  *perdurepb.KeysOpened
 	matcher *message.Matcher
+	durable uint64 // its id
 	read    keyReader
 	held    *meter.Call
 
@@ -98,10 +100,9 @@ func (w *keyWatch) run(ctx context.Context) error {
 	if known := w.request.GetLineage(); known != 0 && known != o.GetLineage() {
 		return w.replaced()
 	}
-	var durable uint64
 	if err := t.do(ctx, func(svc *service.Service) {
 		if d, ok := svc.DurableByName(t.store.ID, o.GetDurable()); ok {
-			durable = d.ID()
+			w.durable = d.ID()
 		}
 		if st, ok := svc.Store(t.store.ID); ok && w.at == 0 && w.until == 0 {
 			w.until = st.LastID()
@@ -109,7 +110,7 @@ func (w *keyWatch) run(ctx context.Context) error {
 	}); err != nil {
 		return err
 	}
-	watcher := &service.Watcher{Durable: durable, Wake: func() {
+	watcher := &service.Watcher{Durable: w.durable, Wake: func() {
 		select {
 		case w.wake <- struct{}{}:
 		default:
@@ -171,6 +172,7 @@ func (w *keyWatch) wait(ctx context.Context, beat <-chan time.Time) error {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-beat:
+			w.read = w.target.keyReader(ctx, w.server, w.opened.GetDurable()) // an idle watcher keeps no entry
 			if !w.held.Left() {
 				continue // the client has something to read
 			}
@@ -194,8 +196,10 @@ func (w *keyWatch) look(ctx context.Context) (values []store.Value, more bool, e
 		switch {
 		case w.server.storeLineage(svc, t) != w.opened.GetLineage():
 			err = w.replaced()
-		case !found || !d.Kind().Keyed():
+		case !found || !d.Kind().Keyed() || d.ID() != w.durable && d.Dynamic():
 			err = keyedDeleted(w.opened.GetDurable())
+		case d.ID() != w.durable:
+			err = fault.Newf(perdurepb.Reason_REASON_COMPACTED, "the definition has adopted or replaced durable %s; begin with the present values", d.Name())
 		case !leads && w.request.GetStaleMs() == 0:
 			err = w.server.notLeader(t)
 		case st.LastID() < max(w.at, w.until):
@@ -217,7 +221,12 @@ func (w *keyWatch) look(ctx context.Context) (values []store.Value, more bool, e
 			return
 		}
 		values = d.Changes(nil, w.at, w.until, watchKeys)
-		if more = len(values) == watchKeys; more {
+		more = len(values) == watchKeys
+		if more && !w.present && !w.request.GetOnce() && w.until != 0 && values[watchKeys-1].ID >= w.until {
+			// Keys that have changed since the watcher began belong to the present values, too.
+			values, more = d.Changes(values, values[watchKeys-1].ID, w.until, math.MaxInt), false
+		}
+		if more {
 			w.at = values[len(values)-1].ID
 		} else {
 			w.at = st.LastID()
@@ -256,6 +265,7 @@ func (w *keyWatch) send(ctx context.Context, found []store.Value, all bool) erro
 	if !w.scans {
 		r.NextId = uint64(w.at)
 	}
+	r.Complete = all && len(w.owed) == 0
 	if !w.present && w.at >= w.until && !w.scans && len(w.owed) == 0 && (all || !w.request.GetOnce()) {
 		w.present, r.Present = true, true
 	}

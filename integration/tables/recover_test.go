@@ -2,6 +2,7 @@ package tables
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -151,7 +152,7 @@ func TestLoadedState(t *testing.T) {
 	r := newRig(t, 1, "kept")
 	admin, log := r.c.Admin(), client.TableLog(t.TempDir())
 	r.publish("a=1")
-	expect := r.watch(r.open("store", "a=1").Query(r.ctx, ""))
+	expect := r.watch(r.open("store", "a=1", client.AcceptGaps()).Query(r.ctx, ""))
 	expect("begin a=1 end")
 	var state bytes.Buffer
 	_, err := admin.SaveCluster(r.ctx, "main", client.SaveRequest{Online: true, Out: func() (io.Writer, error) { state.Reset(); return &state, nil }})
@@ -169,5 +170,8 @@ func TestLoadedState(t *testing.T) {
 	expect("begin a=1 end")
 	r.publish("c=3")
 	expect("c=3")
-	r.open("store", "a=1 c=3", log)
+	if _, err := r.c.Table(r.ctx, r.endpoint, client.Key("k")); !errors.Is(err, client.ErrTableGap) {
+		t.Errorf("a table cannot know where the earlier epoch ended: %v", err)
+	}
+	r.open("store", "a=1 c=3", log, client.AcceptGaps())
 }

@@ -2395,6 +2395,7 @@ type WatchKeysResponse struct {
 	Values        []*KeyedValue          `protobuf:"bytes,2,rep,name=values,proto3" json:"values,omitempty"`
 	NextId        uint64                 `protobuf:"varint,3,opt,name=next_id,json=nextId,proto3" json:"next_id,omitempty"` // the client has everything up to and including this id
 	Present       bool                   `protobuf:"varint,4,opt,name=present,proto3" json:"present,omitempty"`             // all present values were sent
+	Complete      bool                   `protobuf:"varint,5,opt,name=complete,proto3" json:"complete,omitempty"`           // no change is outstanding: the client has all keys as they were at next_id
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2453,6 +2454,13 @@ func (x *WatchKeysResponse) GetNextId() uint64 {
 func (x *WatchKeysResponse) GetPresent() bool {
 	if x != nil {
 		return x.Present
+	}
+	return false
+}
+
+func (x *WatchKeysResponse) GetComplete() bool {
+	if x != nil {
+		return x.Complete
 	}
 	return false
 }
@@ -11840,12 +11848,13 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\alineage\x18\t \x01(\x04R\alineage\x12\x12\n" +
 	"\x04once\x18\n" +
 	" \x01(\bR\x04once\x12\x19\n" +
-	"\bstale_ms\x18\v \x01(\x04R\astaleMs\"\xa6\x01\n" +
+	"\bstale_ms\x18\v \x01(\x04R\astaleMs\"\xc2\x01\n" +
 	"\x11WatchKeysResponse\x12.\n" +
 	"\x06opened\x18\x01 \x01(\v2\x16.perdure.v1.KeysOpenedR\x06opened\x12.\n" +
 	"\x06values\x18\x02 \x03(\v2\x16.perdure.v1.KeyedValueR\x06values\x12\x17\n" +
 	"\anext_id\x18\x03 \x01(\x04R\x06nextId\x12\x18\n" +
-	"\apresent\x18\x04 \x01(\bR\apresent\"\xa8\x04\n" +
+	"\apresent\x18\x04 \x01(\bR\apresent\x12\x1a\n" +
+	"\bcomplete\x18\x05 \x01(\bR\bcomplete\"\xa8\x04\n" +
 	"\rSubscribeOpen\x12\x1a\n" +
 	"\bendpoint\x18\x01 \x01(\tR\bendpoint\x12\x18\n" +
 	"\adurable\x18\x02 \x01(\tR\adurable\x12\x1e\n" +

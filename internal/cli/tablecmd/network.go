@@ -82,6 +82,8 @@ func (l *listening) secure(cmd *cobra.Command, logger *slog.Logger) (*tls.Config
 	switch plain := !l.files.Given(); {
 	case err != nil:
 		return nil, cli.Usagef(cmd, "--listen %q: want HOST:PORT, as in 127.0.0.1:7500", l.address)
+	case cmd.Flags().Changed("allow") && len(l.allow) == 0:
+		return nil, cli.Usagef(cmd, "--allow is empty; give a name, or omit the flag")
 	case plain && len(l.allow) > 0:
 		return nil, cli.Usagef(cmd, "--allow needs certificates; give %s", all)
 	case plain && !l.insecure && host != "localhost" && !net.ParseIP(host).IsLoopback():

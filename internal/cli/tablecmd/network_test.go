@@ -17,6 +17,7 @@ func TestListeningFlags(t *testing.T) {
 		"--listen :7500":                       "there is no TLS",
 		"--listen 0.0.0.0:7500":                "there is no TLS",
 		"--listen 7500":                        "HOST:PORT",
+		"--allow=":                             "is empty",
 		"--allow ada":                          "needs certificates",
 		"--table-tls-cert c --table-tls-key k": "needs all of",
 	} {
