@@ -91,7 +91,7 @@ func (m *meta) decode(b []byte) error {
 	if len(d.b) > 0 {
 		bits := d.int(7)
 		m.suspended, m.extended, m.lingering = bits&1 != 0, bits&2 != 0, bits&4 != 0
-		d.failed = d.failed || bits == 0
+		d.failed = d.failed || bits == 0 || m.lingering && !m.extended
 	}
 	return d.end()
 }
