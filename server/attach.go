@@ -238,8 +238,11 @@ func (p *subscribeStream) attach(ctx context.Context, d durableInfo, credit disp
 	}
 	if d.kind == durable.KindStandard {
 		claimed := false
-		if err := t.do(ctx, func(svc *service.Service) { claimed = svc.Claim(p.sub) }); err != nil {
+		if err := t.do(ctx, func(svc *service.Service) { claimed = (!p.inTurn || svc.HasTurn(p.sub)) && svc.Claim(p.sub) }); err != nil {
 			return 0, err
+		}
+		if !claimed && p.inTurn {
+			return 0, service.ErrForceClosed // its client waits again
 		}
 		if !claimed {
 			return 0, fault.Newf(perdurepb.Reason_REASON_ALREADY_SUBSCRIBED, "this client already subscribes to durable %s, and a standard durable has only one subscriber; close the other subscription", d.name)

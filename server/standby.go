@@ -30,9 +30,10 @@ func (p *subscribeStream) attachInTurn(ctx context.Context, turn *perdurepb.Turn
 	case p.sub.Process == 0:
 		return 0, 0, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "a subscriber that waits for its turn must name its process")
 	}
-	p.sub.Group, p.sub.Member = turn.GetGroup(), turn.GetMember()
+	p.inTurn, p.sub.Group, p.sub.Member = true, turn.GetGroup(), turn.GetMember()
 	come := make(chan struct{})
 	x := &service.Standby{Subscription: p.sub, Weight: turn.GetWeight(), Patience: int64(t.cluster.Tuning.ClientTimeout), Turn: func() { close(come) }}
+	x.Waited = turn.GetSince() != 0
 	var waits bool
 	var refused error
 	var now uint64 // the lineage

@@ -53,6 +53,7 @@ type subscribeStream struct {
 	from     message.ID // the first message that a new durable may get; 0: only new ones
 	at       []int      // scratch
 
+	inTurn   bool   // the subscriber must not displace another one
 	await    func() // attaches a subscriber that waits for its turn; nil for others
 	waitedIn uint64 // the lineage that such a subscriber was told
 	token    uint64 // of the subscriber's group, when it attached
@@ -167,7 +168,10 @@ func (p *subscribeStream) leave(ids []uint64) error {
 		begun = append(begun, service.Range{First: message.ID(r[0]), Last: message.ID(r[1])})
 	}
 	h := p.target.hosted
-	h.group.Go(func(cluster.Now) { h.service.Leave(p.sub.ID, begun) })
+	h.group.Go(func(cluster.Now) {
+		h.service.Withdraw(p.sub)
+		h.service.Leave(p.sub.ID, begun)
+	})
 	return nil
 }
 

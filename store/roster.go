@@ -108,6 +108,8 @@ type rosters struct {
 	byName btree.Map[string, *Roster]
 	byPage map[uint64]*Roster // for look-ups only
 	absent bool               // some member may be absent; not saved
+
+	reported, before uint64 // token at the last two calls of Revised; not saved
 }
 
 func (l *rosters) add(r *Roster) {
@@ -175,7 +177,14 @@ func (m *Machine) Rosters(from RosterName, yield func(*Roster) bool) {
 func (m *Machine) Revised() []RosterName {
 	names := m.events.revised
 	m.events.revised = names[:0]
+	m.rosters.before, m.rosters.reported = m.rosters.reported, m.rosters.token
 	return names
+}
+
+// Renewed reports whether a roster that Revised has just returned got a new token, or has ended.
+func (m *Machine) Renewed(name RosterName) bool {
+	r := m.Roster(name)
+	return r == nil || r.Token > m.rosters.before
 }
 
 // AppendJoin appends a Join: a client enters a roster, or continues there on another stream.

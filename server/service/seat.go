@@ -111,7 +111,7 @@ func (s *Service) revised(name store.RosterName) {
 			x.Ended(perdurepb.Reason_REASON_NOT_LEADER)
 		}
 	}
-	if !name.Lock {
+	if !name.Lock && s.Renewed(name) {
 		s.regroup(name.Name)
 	}
 }

@@ -22,6 +22,7 @@ type Standby struct {
 	*Subscription
 	Weight uint32 // the highest goes first
 	Since  int64  // of equal weights, the earliest goes first
+	Waited bool   // it was waiting on its last stream, so it is not the active subscriber
 	// Patience is how long a standard durable stays with a subscriber that has its attachment and no
 	// stream, in nanoseconds. That subscriber may be on its way from the last leader.
 	Patience int64
@@ -34,7 +35,8 @@ type Standby struct {
 type bench struct {
 	standbys []*Standby // the next one first
 	absent   uint64     // an attachment whose subscriber has no stream
-	until    int64      // it keeps the durable until then, in the time of dispatch
+	kept     int64      // it keeps the durable until then, in the time of dispatch
+	until    int64      // kept while a standby waits for that time, and otherwise 0
 }
 
 // Wait makes a subscriber wait for its turn, and reports whether it must. If not, Turn is not called.
@@ -49,7 +51,7 @@ func (s *Service) Wait(x *Standby) (bool, error) {
 	if t.standard {
 		d, _ := s.Machine.Durable(t.id)
 		a := d.Attachment()
-		if mine, free := a.Number != 0 && a.Process == x.Process, a.Number == 0 && len(t.standbys) == 0; (mine || free) && s.unclaimed(t) {
+		if mine, free := a.Number != 0 && a.Process == x.Process && !x.Waited, a.Number == 0 && len(t.standbys) == 0; (mine || free) && s.unclaimed(t) {
 			return !s.Claim(x.Subscription), nil
 		}
 	} else if s.active(x.Subscription) {
@@ -65,8 +67,26 @@ func (s *Service) Wait(x *Standby) (bool, error) {
 func (s *Service) Withdraw(sub *Subscription) {
 	if t := s.durables[sub.Durable]; t != nil {
 		t.standbys = slices.DeleteFunc(t.standbys, func(x *Standby) bool { return x.Subscription == sub })
+		if d, ok := s.Machine.Durable(t.id); ok && t.standard {
+			if a := d.Attachment(); a.Process == sub.Process && a.Nonce == sub.ID {
+				t.absent, t.kept = a.Number, 0 // no standby needs to wait for it
+				s.markReady(t)
+			}
+		}
 	}
 	s.Unclaim(sub)
+}
+
+// HasTurn reports whether a standby that got its turn may still attach: it has its claim, and no other
+// subscriber has come since.
+func (s *Service) HasTurn(sub *Subscription) bool {
+	for c, id := range s.claims { // the order does not matter
+		if c.durable == sub.Durable && id != sub.ID {
+			return false
+		}
+	}
+	t := s.durables[sub.Durable]
+	return t != nil && len(t.subs) == 0 && s.claims[claim{sub.Durable, sub.Process}] == sub.ID
 }
 
 // unclaimed reports whether no subscriber has a standard durable, or is about to attach to it.
@@ -90,10 +110,11 @@ func (s *Service) promote(t *durableDispatch, now cluster.Now) {
 	}
 	x := t.standbys[0]
 	if d, _ := s.Machine.Durable(t.id); d.Attachment().Number != 0 && d.Attachment().Number != t.newest {
-		if t.until == 0 || t.absent != d.Attachment().Number {
-			t.absent, t.until = d.Attachment().Number, s.clock(now)+x.Patience
+		if t.absent != d.Attachment().Number {
+			t.absent, t.kept = d.Attachment().Number, s.clock(now)+x.Patience
 		}
-		if s.clock(now) < t.until {
+		if s.clock(now) < t.kept {
+			t.until = t.kept
 			return
 		}
 	}
@@ -107,13 +128,13 @@ func (s *Service) active(sub *Subscription) bool {
 	return sub.Group == "" || s.Roster(store.RosterName{Name: sub.Group}).Ordinal(sub.Member) == 1
 }
 
-// regroup gives the work of a group to its active member. The subscribers of a deposed member
-// connect again, and wait.
+// regroup gives the work of a group to its active member, after the token has changed. All attached
+// subscribers have an outdated token, even if their member is active again. So they connect again.
 func (s *Service) regroup(group string) {
 	for _, id := range sorted(s.durables) {
 		t := s.durables[id]
 		for _, sub := range s.Subscribers(id) {
-			if sub.Group == group && !s.active(sub) {
+			if sub.Group == group {
 				s.end(sub.ID, perdurepb.Reason_REASON_FENCED)
 			}
 		}

@@ -1,0 +1,97 @@
+package service
+
+import (
+	"testing"
+
+	"github.com/perdure/perdure/store"
+)
+
+const standbyPatience = 5000 * millisecond
+
+// candidate is a standby of the standard durable.
+type candidate struct {
+	Standby
+	turn bool
+}
+
+func (r *rig) standBy(process uint64, waited bool) *candidate {
+	r.t.Helper()
+	c := &candidate{}
+	c.Standby = Standby{Subscription: r.make(delays, process).Subscription, Waited: waited, Patience: standbyPatience, Turn: func() { c.turn = true }}
+	c.Durable = audit // make would replicate an attachment
+	waits, err := r.s.Wait(&c.Standby)
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	c.turn = !waits
+	r.settle()
+	return c
+}
+
+func (c *candidate) wantTurn(t *testing.T, want bool) {
+	t.Helper()
+	if c.turn != want {
+		t.Fatalf("the standby of process %d has its turn: %v, want %v", c.Process, c.turn, want)
+	}
+}
+
+// newLeaderRig returns a new leader. Process 1 had the standard durable under the last one.
+func newLeaderRig(t *testing.T) *rig {
+	r := newRig(t)
+	r.subscribe(audit, 1, 10)
+	r.unlead()
+	r.lead()
+	return r
+}
+
+func TestStandbyIsPatientUnderANewLeader(t *testing.T) {
+	r := newLeaderRig(t)
+	first, second := r.standBy(2, true), r.standBy(3, true)
+	r.pass(standbyPatience - 1)
+	first.wantTurn(t, false)
+	r.pass(1)
+	first.wantTurn(t, true)
+	second.wantTurn(t, false)
+}
+
+// The active subscriber returns before all standbys, including those of its own process.
+func TestStandbyLetsTheActiveSubscriberReturn(t *testing.T) {
+	r := newLeaderRig(t)
+	sibling := r.standBy(1, true)
+	sibling.wantTurn(t, false)
+	r.standBy(1, false).wantTurn(t, true)
+	r.pass(2 * standbyPatience)
+	sibling.wantTurn(t, false)
+}
+
+func TestStandbyDoesNotRestartThePatience(t *testing.T) {
+	r := newLeaderRig(t)
+	r.s.Withdraw(r.standBy(2, false).Subscription)
+	r.pass(standbyPatience)
+	r.standBy(2, true).wantTurn(t, true)
+}
+
+func TestStandbyFollowsOneThatFailedWhileAttaching(t *testing.T) {
+	r := newRig(t)
+	first, second := r.standBy(1, false), r.standBy(2, false)
+	r.run(store.AppendAttach(nil, audit, first.Process, first.ID))
+	second.wantTurn(t, false)
+	r.s.Withdraw(first.Subscription)
+	r.settle()
+	second.wantTurn(t, true)
+}
+
+// A standby must not attach after its stream has closed, or after another subscriber has come.
+func TestStandbyLosesItsTurn(t *testing.T) {
+	r := newRig(t)
+	first, second := r.standBy(1, false), r.standBy(2, false)
+	r.s.Withdraw(first.Subscription)
+	r.settle()
+	if r.s.HasTurn(first.Subscription) || !r.s.HasTurn(second.Subscription) {
+		t.Fatal("the turn has not passed to the second standby")
+	}
+	r.subscribe(audit, 3, 10)
+	if r.s.HasTurn(second.Subscription) {
+		t.Fatal("a standby may displace the active subscriber")
+	}
+}
