@@ -14,8 +14,8 @@ type ownership struct {
 	on     bool
 	lease  int64            // how long messages wait for a group without subscribers; 0 is for ever
 	loaded bool             // the dispatcher knows the owners in the record
-	ends   map[string]int64 // of the leases that run, in the time of dispatch
-	due    int64            // the first of them; 0 for none
+	began  map[string]int64 // the leases that run, in the time of dispatch
+	due    int64            // when the first of them ends; 0 for none
 }
 
 // loadOwners tells a new dispatcher the owners in the record.
@@ -37,21 +37,21 @@ func (s *Service) loadOwners(t *durableDispatch) {
 func (s *Service) reviseOwners(t *durableDispatch, now cluster.Now) {
 	s.loadOwners(t)
 	o := &t.owners
-	before := o.ends
-	o.ends, o.due = nil, 0
+	before := o.began
+	o.began, o.due = nil, 0
 	for group := range t.d.Deserted {
-		end, runs := before[group]
+		began, runs := before[group]
 		if !runs {
-			end = s.clock(now) + o.lease
+			began = s.clock(now)
 		}
-		switch {
+		switch end := began + o.lease; {
 		case o.lease == 0:
 		case end <= s.clock(now):
 			t.d.Disown(group)
-		case o.ends == nil:
-			o.ends, o.due = map[string]int64{group: end}, end
+		case o.began == nil:
+			o.began, o.due = map[string]int64{group: began}, end
 		default:
-			o.ends[group], o.due = end, min(o.due, end)
+			o.began[group], o.due = began, min(o.due, end)
 		}
 	}
 	s.assign(t, "", t.d.Disowned(), nil)
