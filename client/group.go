@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"fmt"
 	"iter"
 	"time"
 
@@ -32,6 +33,7 @@ func (s GroupState) Active() bool { return s.Ordinal == 1 }
 type Member struct {
 	Ordinal    int
 	Client     string // see WithName
+	ClientID   string // for Admin.DisconnectClient; only Admin.Groups and Admin.Locks tell it
 	Descriptor string
 	Weight     uint32
 	Lease      time.Duration
@@ -45,6 +47,9 @@ func membersOf(list []*perdurepb.RosterMember) []Member {
 		members[i] = Member{
 			Ordinal: i + 1, Client: m.Client, Descriptor: m.About, Weight: m.Weight,
 			Lease: time.Duration(m.LeaseMs) * time.Millisecond, Since: time.Unix(0, m.Since), Connected: !m.Absent,
+		}
+		if m.Process != 0 {
+			members[i].ClientID = fmt.Sprintf("%016x", m.Process)
 		}
 	}
 	return members

@@ -309,3 +309,16 @@ func TestRedeliveryOfGroups(t *testing.T) {
 	}
 	x.gets(other, "2")
 }
+
+// An operator disconnects the holder of a lock. The holder learns that from the leader, not from its lease.
+func TestDisconnectedHolder(t *testing.T) {
+	x := startTeam(t)
+	l, err := x.Connect(t).Lock(x.ctx, "flights", "L")
+	x.want(err, nil)
+	list, err := x.c.Admin().Locks(x.ctx, "flights")
+	x.want(err, nil)
+	_, err = x.c.Admin().DisconnectClient(x.ctx, list[0].Members[0].ClientID, time.Minute)
+	x.want(err, nil)
+	<-l.Done()
+	x.want(l.Err(), client.ErrDisconnected)
+}

@@ -64,7 +64,7 @@ func (l *Lock) Done() <-chan struct{} { return l.seat.ctx.Done() }
 // and ErrFenced if it has lost it.
 func (l *Lock) Err() error {
 	err := context.Cause(l.seat.ctx)
-	if err == nil || errors.Is(err, ErrClosed) {
+	if err == nil || errors.Is(err, ErrClosed) || errors.Is(err, ErrFenced) {
 		return err
 	}
 	return refusal(ErrFenced, err, "%s", sentence(err, "lock %q is lost", l.fence.Name))

@@ -150,11 +150,16 @@ func (s *seat) run(l *seatLink) {
 			s.end(err)
 			return
 		}
-		if errors.Is(err, ErrClientTimeout) {
-			s.forfeit()
+		if errors.Is(err, ErrClientTimeout) || errors.Is(err, ErrDisconnected) || errors.Is(err, ErrUnauthenticated) {
+			s.forfeit(err) // the leader has ended the stream, and still leads
 		}
 		brief.pause(s.ctx, time.Since(began))
 		if l, err = s.connect(s.ctx, err); err != nil {
+			select {
+			case <-s.leaving: // the last leader may have stored that without an answer
+				err = ErrClosed
+			default:
+			}
 			s.end(err)
 			return
 		}
@@ -224,14 +229,14 @@ func (s *seat) lapse() {
 	over := !time.Now().Before(s.mu.until)
 	s.mu.Unlock()
 	if over {
-		s.forfeit()
+		s.forfeit(refusal(ErrClientTimeout, nil, "the client and the leader did not hear each other within the lease"))
 	}
 }
 
 // forfeit gives the place up. A member of a group joins again, but a lock stays lost.
-func (s *seat) forfeit() {
+func (s *seat) forfeit(why error) {
 	if s.lockToken() != 0 {
-		s.stop(refusal(ErrClientTimeout, nil, "the client and the leader did not hear each other within the lease"))
+		s.stop(why)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -201,7 +201,7 @@ func (p *subscribeStream) durable(ctx context.Context, open *perdurepb.Subscribe
 			return d, false, fault.Newf(perdurepb.Reason_REASON_NO_SUCH_DURABLE, "durable %s was deleted meanwhile", name)
 		}
 	}
-	if k := open.GetKind(); k != perdurepb.Kind_KIND_UNSPECIFIED && durable.Kind(k) != d.kind {
+	if k := open.GetKind(); open.GetTurn() == nil && k != perdurepb.Kind_KIND_UNSPECIFIED && durable.Kind(k) != d.kind {
 		return d, false, fault.Newf(perdurepb.Reason_REASON_KIND_MISMATCH, "durable %s is %v, not %v; ask for its kind, or use another name", name, d.kind, durable.Kind(k))
 	}
 	if matcher != "" && matcher != orAll(d.matcher) {

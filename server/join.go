@@ -75,7 +75,7 @@ func (p *joinStream) prepare(ctx context.Context, m *perdurepb.JoinRequest) erro
 	}
 	switch ms := m.GetLeaseMs(); {
 	case ms != 0 && (ms < minLease || ms > maxLease):
-		return bad("%v: a lease of %d ms; use 100 ms to 1 hour", name, ms)
+		return bad("%v: the lease must be 100 ms to 1 hour", name)
 	case len(m.GetAbout()) > store.MaxDescriptor:
 		return bad("%v: the descriptor has %d bytes; at most %d are allowed", name, len(m.GetAbout()), store.MaxDescriptor)
 	case m.GetMember() == 0:
@@ -95,7 +95,7 @@ func (p *joinStream) prepare(ctx context.Context, m *perdurepb.JoinRequest) erro
 	client := m.GetClient()
 	p.seat = service.Seat{
 		Join: &statepb.Join{
-			Lock: name.Lock, Name: name.Name, Member: m.GetMember(), Stream: m.GetStream(), About: m.GetAbout(), Weight: m.GetWeight(),
+			Lock: name.Lock, Name: name.Name, Member: m.GetMember(), Stream: m.GetStream(), Process: m.GetProcess(), About: m.GetAbout(), Weight: m.GetWeight(),
 			Client: strings.ToValidUTF8(client[:min(len(client), message.MaxNameLen)], ""),
 			Lease:  int64(lease), Sticky: m.GetSticky(), Resume: m.GetResume(), Steal: m.GetSteal(), NoWait: m.GetNoWait(),
 		},

@@ -285,6 +285,9 @@ func (r *reconciler) open(h *hosted, c *catalog.ClusterView) error {
 	svc.OnReadOnly = func(entry uint64, list []store.ReadOnlyStore) { h.readOnly.Store(&readOnlyStoresSince{entry, list}) }
 	svc.OnSuspend = func(suspended bool) {
 		h.suspended.Store(suspended)
+		if _, leads := svc.Leads(); leads && !suspended && len(svc.Replays()) > 0 {
+			svc.OnReplay()
+		}
 		r.again()
 	}
 	g, err := cluster.StartGroup[store.Result](r.server.host, cluster.GroupConfig{

@@ -38,6 +38,7 @@ var unrecorded = []string{
 	perdurepb.Admin_GetRealm_FullMethodName, perdurepb.Admin_PlanRealm_FullMethodName, perdurepb.Admin_CoreServers_FullMethodName,
 	perdurepb.Admin_ListStores_FullMethodName, perdurepb.Admin_ListDurables_FullMethodName, perdurepb.Admin_ListClients_FullMethodName,
 	perdurepb.Messages_SubscribeInTurn_FullMethodName, perdurepb.Messages_Join_FullMethodName, perdurepb.Admin_ListRosters_FullMethodName,
+	perdurepb.Messages_Inbox_FullMethodName, perdurepb.Messages_Reply_FullMethodName,
 	perdurepb.Admin_Status_FullMethodName, perdurepb.Admin_ListUsers_FullMethodName,
 	healthpb.Health_Check_FullMethodName, healthpb.Health_List_FullMethodName, healthpb.Health_Watch_FullMethodName,
 }

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"time"
 
@@ -60,17 +61,17 @@ func (s *Server) whenAsked(h *hosted, step func() bool) func() {
 }
 
 // replay brings each replay of the cluster one step further. It returns false if there is none,
-// or this server does not lead.
+// if this server does not lead, or if the cluster is suspended.
 func (s *Server) replay(h *hosted) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), proposeTimeout)
 	defer cancel()
 	var list []store.Replay
 	if err := h.group.Do(ctx, func(cluster.Now) {
-		if _, leads := h.service.Leads(); leads {
+		if _, leads := h.service.Leads(); leads && !h.service.Suspended() {
 			list = h.service.Replays()
 		}
 	}); err != nil || len(list) == 0 {
-		return false
+		return errors.Is(err, context.DeadlineExceeded)
 	}
 	for _, r := range list {
 		if err := s.backfill(ctx, h, r); err != nil {

@@ -40,6 +40,9 @@ func listRosters(svc *service.Service, from store.RosterName) *perdurepb.ListRos
 		}
 		members += len(r.Members)
 		found[r.Name] = &perdurepb.Roster{Name: r.Name, Token: r.Token, Sticky: r.Sticky, Members: membersProto(r.Members)}
+		for i, m := range found[r.Name].Members {
+			m.Process = r.Members[i].Process
+		}
 		return true
 	})
 	svc.Durables(0, func(d store.Durable) bool {

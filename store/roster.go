@@ -58,6 +58,7 @@ type Roster struct {
 type Member struct {
 	ID         uint64 // random; only the client and the servers know it
 	Stream     uint64 // counts the streams of the client
+	Process    uint64 // of the client
 	Client     string
 	Descriptor string
 	Weight     uint32
@@ -131,7 +132,7 @@ func (l *rosters) AppendPage(dst []byte, page uint64) ([]byte, *durable.Mark) {
 	}
 	dst = putInts(putText(dst, r.Name), flags(r.Lock, r.Sticky), r.Token, uint64(len(r.Members)))
 	for _, x := range r.Members {
-		dst = putInts(dst, x.ID, x.Stream, uint64(x.Weight), uint64(x.Lease), uint64(x.Since), flags(x.Absent), uint64(x.until))
+		dst = putInts(dst, x.ID, x.Stream, x.Process, uint64(x.Weight), uint64(x.Lease), uint64(x.Since), flags(x.Absent), uint64(x.until))
 		dst = putText(putText(dst, x.Client), x.Descriptor)
 	}
 	return dst, &r.mark
@@ -149,7 +150,7 @@ func (l *rosters) load(page uint64, value []byte) error {
 	r.Lock, r.Sticky, r.Token = bits&1 != 0, bits&2 != 0, d.uint64()
 	for range d.int(MaxMembers) {
 		r.Members = append(r.Members, Member{
-			ID: d.uint64(), Stream: d.uint64(), Weight: d.uint32(), Lease: int64(d.int(maxTTL)), Since: d.time(),
+			ID: d.uint64(), Stream: d.uint64(), Process: d.uint64(), Weight: d.uint32(), Lease: int64(d.int(maxTTL)), Since: d.time(),
 			Absent: d.int(1) == 1, until: d.time(), Client: d.text(), Descriptor: d.text(),
 		})
 	}
@@ -208,7 +209,7 @@ func (m *Machine) join(c *statepb.Join) Result {
 	if refused := m.admits(name, r, c); refused.Code != OK {
 		return refused
 	}
-	x := Member{ID: c.Member, Stream: c.Stream, Client: c.Client, Descriptor: c.About, Weight: c.Weight, Lease: c.Lease, Since: m.time}
+	x := Member{ID: c.Member, Stream: c.Stream, Process: c.Process, Client: c.Client, Descriptor: c.About, Weight: c.Weight, Lease: c.Lease, Since: m.time}
 	switch {
 	case r == nil:
 		token := m.nextToken()
@@ -238,7 +239,7 @@ func (m *Machine) admits(name RosterName, r *Roster, c *statepb.Join) Result {
 		return Result{Code: Conflict, Detail: fmt.Sprintf("the cluster has %d groups and locks, which is its limit; return or leave some", MaxRosters)}
 	case r == nil || c.Steal:
 	case c.NoWait:
-		return Result{Code: Conflict, Detail: fmt.Sprintf("client %q holds %v", r.Members[0].Client, name)}
+		return Result{Code: Conflict, Detail: fmt.Sprintf("%v has a holder", name)}
 	case c.Sticky != r.Sticky:
 		return Result{Code: Conflict, Detail: fmt.Sprintf("the members of %v have sticky set to %v; join in the same way", name, r.Sticky)}
 	case len(r.Members) >= MaxMembers:
@@ -286,7 +287,7 @@ func (m *Machine) fence(f *statepb.Fence) Result {
 	case r == nil:
 		return Result{Code: Fenced, Detail: fmt.Sprintf("token %d is outdated: no client of this cluster has %v; nothing was written", f.Token, name)}
 	case r.Token != f.Token:
-		return Result{Code: Fenced, Detail: fmt.Sprintf("token %d is outdated: %v has passed to client %q; nothing was written", f.Token, name, r.Members[0].Client)}
+		return Result{Code: Fenced, Detail: fmt.Sprintf("token %d is outdated: %v has passed to another client; nothing was written", f.Token, name)}
 	}
 	return Result{}
 }

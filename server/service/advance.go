@@ -48,7 +48,7 @@ func (s *Service) advance(dst [][]byte, now cluster.Now) [][]byte {
 	}
 	used := a.unused
 	for _, id := range sorted(s.durables) {
-		if t := s.durables[id]; len(t.subs) > 0 && s.expires(id) {
+		if t := s.durables[id]; len(t.subs)+len(t.standbys) > 0 && s.expires(id) {
 			used = append(used, id)
 		}
 	}

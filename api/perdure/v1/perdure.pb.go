@@ -2995,7 +2995,8 @@ type RosterMember struct {
 	Weight        uint32                 `protobuf:"varint,3,opt,name=weight,proto3" json:"weight,omitempty"`
 	Since         int64                  `protobuf:"varint,4,opt,name=since,proto3" json:"since,omitempty"` // cluster time of joining, ns since 1970
 	LeaseMs       uint64                 `protobuf:"varint,5,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
-	Absent        bool                   `protobuf:"varint,6,opt,name=absent,proto3" json:"absent,omitempty"` // it has not reached the present leader
+	Absent        bool                   `protobuf:"varint,6,opt,name=absent,proto3" json:"absent,omitempty"`    // it has not reached the present leader
+	Process       uint64                 `protobuf:"fixed64,7,opt,name=process,proto3" json:"process,omitempty"` // as in ClientInfo; only in answers of ListRosters
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3070,6 +3071,13 @@ func (x *RosterMember) GetAbsent() bool {
 		return x.Absent
 	}
 	return false
+}
+
+func (x *RosterMember) GetProcess() uint64 {
+	if x != nil {
+		return x.Process
+	}
+	return 0
 }
 
 // Fence is a condition of a transaction: the group or lock has this token.
@@ -11905,14 +11913,15 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\x122\n" +
 	"\amembers\x18\x03 \x03(\v2\x18.perdure.v1.RosterMemberR\amembers\x12!\n" +
 	"\fheartbeat_ms\x18\x04 \x01(\x04R\vheartbeatMs\x12\x19\n" +
-	"\blease_ms\x18\x05 \x01(\x04R\aleaseMs\"\x9d\x01\n" +
+	"\blease_ms\x18\x05 \x01(\x04R\aleaseMs\"\xb7\x01\n" +
 	"\fRosterMember\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x14\n" +
 	"\x05about\x18\x02 \x01(\tR\x05about\x12\x16\n" +
 	"\x06weight\x18\x03 \x01(\rR\x06weight\x12\x14\n" +
 	"\x05since\x18\x04 \x01(\x03R\x05since\x12\x19\n" +
 	"\blease_ms\x18\x05 \x01(\x04R\aleaseMs\x12\x16\n" +
-	"\x06absent\x18\x06 \x01(\bR\x06absent\"E\n" +
+	"\x06absent\x18\x06 \x01(\bR\x06absent\x12\x18\n" +
+	"\aprocess\x18\a \x01(\x06R\aprocess\"E\n" +
 	"\x05Fence\x12\x12\n" +
 	"\x04lock\x18\x01 \x01(\bR\x04lock\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +

@@ -2450,6 +2450,7 @@ type Join struct {
 	Resume        bool                   `protobuf:"varint,10,opt,name=resume,proto3" json:"resume,omitempty"`               // refuse the client if it is not a member any more
 	Steal         bool                   `protobuf:"varint,11,opt,name=steal,proto3" json:"steal,omitempty"`                 // it replaces the holder of the lock
 	NoWait        bool                   `protobuf:"varint,12,opt,name=no_wait,json=noWait,proto3" json:"no_wait,omitempty"` // refuse it if the lock has a holder
+	Process       uint64                 `protobuf:"fixed64,13,opt,name=process,proto3" json:"process,omitempty"`            // of the client, for operators
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2566,6 +2567,13 @@ func (x *Join) GetNoWait() bool {
 		return x.NoWait
 	}
 	return false
+}
+
+func (x *Join) GetProcess() uint64 {
+	if x != nil {
+		return x.Process
+	}
+	return 0
 }
 
 // Leave removes a member, unless it has joined on a later stream.
@@ -2945,7 +2953,7 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\x04next\x18\x02 \x01(\x04R\x04next\x12\x10\n" +
 	"\x03end\x18\x03 \x01(\x04R\x03end\x12\x10\n" +
 	"\x03all\x18\x04 \x01(\bR\x03all\x12\x16\n" +
-	"\x06ranges\x18\x05 \x03(\x04R\x06ranges\"\x99\x02\n" +
+	"\x06ranges\x18\x05 \x03(\x04R\x06ranges\"\xb3\x02\n" +
 	"\x04Join\x12\x12\n" +
 	"\x04lock\x18\x01 \x01(\bR\x04lock\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -2959,7 +2967,8 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\x06resume\x18\n" +
 	" \x01(\bR\x06resume\x12\x14\n" +
 	"\x05steal\x18\v \x01(\bR\x05steal\x12\x17\n" +
-	"\ano_wait\x18\f \x01(\bR\x06noWait\"_\n" +
+	"\ano_wait\x18\f \x01(\bR\x06noWait\x12\x18\n" +
+	"\aprocess\x18\r \x01(\x06R\aprocess\"_\n" +
 	"\x05Leave\x12\x12\n" +
 	"\x04lock\x18\x01 \x01(\bR\x04lock\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +

@@ -15,6 +15,7 @@ import (
 type memberView struct {
 	Ordinal    int       `json:"ordinal"`
 	Client     string    `json:"client"`
+	ClientID   string    `json:"client_id"`
 	Descriptor string    `json:"descriptor"`
 	Weight     uint32    `json:"weight"`
 	LeaseMs    int64     `json:"lease_ms"`
@@ -25,16 +26,16 @@ type memberView struct {
 func viewsOf(members []client.Member) []memberView {
 	views := make([]memberView, len(members))
 	for i, m := range members {
-		views[i] = memberView{m.Ordinal, m.Client, m.Descriptor, m.Weight, m.Lease.Milliseconds(), m.Since.UTC(), m.Connected}
+		views[i] = memberView{m.Ordinal, m.Client, m.ClientID, m.Descriptor, m.Weight, m.Lease.Milliseconds(), m.Since.UTC(), m.Connected}
 	}
 	return views
 }
 
-// name returns the client's name for a table.
+// name returns the client's id and name for a table.
 func (m memberView) name() string {
-	name := cli.Cell(m.Client)
-	if m.Client == "" {
-		name = "(no name)"
+	name := m.ClientID
+	if m.Client != "" {
+		name += " " + cli.Cell(m.Client)
 	}
 	if !m.Connected {
 		name += " (reconnecting)"

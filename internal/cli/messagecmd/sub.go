@@ -88,6 +88,8 @@ func (o *subOptions) check(cmd *cobra.Command) error {
 		return cli.Usagef(cmd, "both --durable and --subscriber given; one of them is enough")
 	case o.standby && (o.group != "" || o.kind != "" && o.kind != "standard"), o.group != "" && o.kind != "" && o.kind != "shared":
 		return cli.Usagef(cmd, "--standby is for standard durables, and --group for shared ones")
+	case o.group == "" && cmd.Flags().Changed("group"):
+		return cli.Usagef(cmd, "--group is empty; give a name, or omit the flag")
 	case o.weight > 0 && !o.standby && o.group == "":
 		return cli.Usagef(cmd, "--weight needs --standby or --group")
 	case o.count < 0:
