@@ -120,7 +120,7 @@ func (f *tableFeed) followMessages(ctx context.Context) error {
 	if f.rows != nil && f.rows.begin.Lineage != before.Lineage {
 		f.distrust()
 	}
-	sub, err := f.t.c.Subscribe(ctx, f.t.endpoint, Durable(f.durable), Standard(), Prefetch(tablePrefetch))
+	sub, err := f.subscribe(ctx)
 	if err != nil {
 		return err
 	}
@@ -140,6 +140,19 @@ func (f *tableFeed) followMessages(ctx context.Context) error {
 		err = f.receive(ctx, r, lineage)
 	}
 	return err
+}
+
+// subscribe subscribes to the table's durable. The retry duration of the client limits only this call.
+// So the subscription outlasts a suspension of the cluster, and the table stays current meanwhile.
+func (f *tableFeed) subscribe(ctx context.Context) (*Subscription, error) {
+	retry := f.t.c.cfg.retry
+	if retry > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, retry, ErrTimeout)
+		defer cancel()
+		retry = RetryForever
+	}
+	return f.t.c.Subscribe(ctx, f.t.endpoint, Durable(f.durable), Standard(), Prefetch(tablePrefetch), WithRetry(retry))
 }
 
 // receive applies the next deliveries. It acknowledges them when the log has them.
