@@ -99,8 +99,8 @@ func (s *serving) run(cmd *cobra.Command, args []string) error {
 				logger.Warn("table could not clean up", "err", err)
 			}
 		}
-		if errors.Is(err, client.ErrTableGap) {
-			return fmt.Errorf("%w (--peers, --accept-gaps)", err)
+		if gap, ok := errors.AsType[*client.Error](err); ok && errors.Is(gap, client.ErrTableGap) {
+			return cli.Failuref(gap.Reason, "%s; see --peers and --accept-gaps", gap.Message)
 		}
 		return err
 	})
