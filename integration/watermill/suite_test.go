@@ -45,9 +45,31 @@ func suiteThrough(t *testing.T, servers *perduretest.Cluster, features tests.Fea
 		if err != nil {
 			t.Fatal(err)
 		}
+		if strings.Contains(t.Name(), "/TestReconnect/") {
+			return through(p), lateLast(t, s)
+		}
 		return through(p), s
 	}
 	tests.TestPubSub(t, features, func(t *testing.T) (wmmessage.Publisher, wmmessage.Subscriber) { return in(t, "group") }, in)
+}
+
+// lateLast holds back the last of the 10,000 messages of TestReconnect. That test compares
+// its lists when this message arrives, and does not wait for the goroutine that lists the
+// published messages. A message can arrive before Publish returns.
+func lateLast(t *testing.T, s wmmessage.Subscriber) wmmessage.Subscriber {
+	seen := map[string]bool{}
+	late, err := wmmessage.MessageTransformSubscriberDecorator(func(m *wmmessage.Message) {
+		if seen[m.UUID] {
+			return
+		}
+		if seen[m.UUID] = true; len(seen) == 10_000 {
+			time.Sleep(time.Second)
+		}
+	})(s)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return late
 }
 
 // Groups are shared durables.
