@@ -7,22 +7,32 @@ type Watcher struct {
 	// Wake runs in a turn of the group and must not block. It is also called when the replica
 	// begins or ceases to lead, and when the durable is deleted or replaced.
 	Wake func()
+
+	place int // among the watchers of the durable, from 1; 0 while it does not watch
 }
 
-// watchers are those of each durable.
-type watchers map[uint64]map[*Watcher]struct{}
+// watchers are those of each durable. They are woken in a fixed order, so that the simulator can
+// replay a run.
+type watchers map[uint64][]*Watcher
 
 // Watch adds a watcher.
 func (s *Service) Watch(w *Watcher) {
-	if s.watchers[w.Durable] == nil {
-		s.watchers[w.Durable] = map[*Watcher]struct{}{}
+	if w.place == 0 {
+		s.watchers[w.Durable] = append(s.watchers[w.Durable], w)
+		w.place = len(s.watchers[w.Durable])
 	}
-	s.watchers[w.Durable][w] = struct{}{}
 }
 
 // Unwatch removes a watcher. It may be called again.
 func (s *Service) Unwatch(w *Watcher) {
-	if delete(s.watchers[w.Durable], w); len(s.watchers[w.Durable]) == 0 {
+	all := s.watchers[w.Durable]
+	if w.place == 0 || w.place > len(all) || all[w.place-1] != w {
+		return
+	}
+	last := len(all) - 1
+	all[w.place-1], all[last].place = all[last], w.place
+	all[last], w.place = nil, 0
+	if s.watchers[w.Durable] = all[:last]; last == 0 {
 		delete(s.watchers, w.Durable)
 	}
 }
@@ -53,13 +63,13 @@ func (s *Service) usedKeys(dst []uint64) []uint64 {
 }
 
 func (w watchers) wake(durable uint64) {
-	for one := range w[durable] {
+	for _, one := range w[durable] {
 		one.Wake()
 	}
 }
 
 func (w watchers) wakeAll() {
-	for durable := range w {
+	for _, durable := range sorted(w) {
 		w.wake(durable)
 	}
 }
