@@ -143,7 +143,8 @@ func TestSometimes(t *testing.T) {
 			faults = AllFaults
 		}
 		o := Options{Seed: seed, Steps: *stepsFlag, Faults: faults}
-		if seed%5 < 2 {
+		// The rarest events need a lost majority, and only the workload Streams loses one.
+		if seed%5 == 0 || seed%5 == 1 && seed <= 60 {
 			o.Workload = workloads[seed%3]
 		}
 		r := run(t, o)
