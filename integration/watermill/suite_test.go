@@ -2,6 +2,7 @@ package watermill_test
 
 import (
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -46,30 +47,48 @@ func suiteThrough(t *testing.T, servers *perduretest.Cluster, features tests.Fea
 			t.Fatal(err)
 		}
 		if strings.Contains(t.Name(), "/TestReconnect/") {
-			return through(p), lateLast(t, s)
+			return publishFirst(t, through(p), s)
 		}
 		return through(p), s
 	}
 	tests.TestPubSub(t, features, func(t *testing.T) (wmmessage.Publisher, wmmessage.Subscriber) { return in(t, "group") }, in)
 }
 
-// lateLast holds back the last of the 10,000 messages of TestReconnect. That test compares
-// its lists when this message arrives, and does not wait for the goroutine that lists the
-// published messages. A message can arrive before Publish returns.
-func lateLast(t *testing.T, s wmmessage.Subscriber) wmmessage.Subscriber {
-	seen := map[string]bool{}
-	late, err := wmmessage.MessageTransformSubscriberDecorator(func(m *wmmessage.Message) {
-		if seen[m.UUID] {
-			return
-		}
-		if seen[m.UUID] = true; len(seen) == 10_000 {
-			time.Sleep(time.Second)
+// reconnectMessages is the number of messages that TestReconnect publishes.
+const reconnectMessages = 10_000
+
+// counted closes done when TestReconnect has published all of its messages.
+type counted struct {
+	wmmessage.Publisher
+	n    atomic.Int64
+	done chan struct{}
+}
+
+func (c *counted) Publish(topic string, messages ...*wmmessage.Message) error {
+	err := c.Publisher.Publish(topic, messages...)
+	if err == nil && c.n.Add(int64(len(messages))) == reconnectMessages {
+		close(c.done)
+	}
+	return err
+}
+
+// publishFirst holds back deliveries in the last tenth of TestReconnect until every Publish has
+// returned. That test compares its lists when the last message arrives, and does not wait for
+// its publishers. A message can arrive before its Publish returns.
+func publishFirst(t *testing.T, p wmmessage.Publisher, s wmmessage.Subscriber) (wmmessage.Publisher, wmmessage.Subscriber) {
+	c, seen := &counted{Publisher: p, done: make(chan struct{})}, map[string]bool{}
+	held, err := wmmessage.MessageTransformSubscriberDecorator(func(m *wmmessage.Message) {
+		if seen[m.UUID] = true; len(seen) > reconnectMessages*9/10 {
+			select {
+			case <-c.done:
+			case <-t.Context().Done():
+			}
 		}
 	})(s)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return late
+	return c, held
 }
 
 // Groups are shared durables.
