@@ -137,14 +137,15 @@ func TestSometimes(t *testing.T) {
 	var seen Seen
 	// Some events are rare, and each change of the product moves them to other seeds. So
 	// there are more runs while one is missing.
-	for seed := uint64(1); seed <= uint64(few(60, 4)) || !underRace && seed <= 300 && len(unseen(&seen)) > 0; seed++ {
+	for seed := uint64(1); seed <= uint64(few(60, 4)) || !underRace && seed <= 500 && len(unseen(&seen)) > 0; seed++ {
 		faults := DefaultFaults
 		if seed%2 == 0 {
 			faults = AllFaults
 		}
 		o := Options{Seed: seed, Steps: *stepsFlag, Faults: faults}
-		// The rarest events need a lost majority, and only the workload Streams loses one.
-		if seed%5 == 0 || seed%5 == 1 && seed <= 60 {
+		if seed > 60 {
+			o.Workload = workloadOf(unseen(&seen)[0])
+		} else if seed%5 < 2 {
 			o.Workload = workloads[seed%3]
 		}
 		r := run(t, o)
@@ -157,6 +158,17 @@ func TestSometimes(t *testing.T) {
 		t.Errorf("never seen: %v", events)
 	}
 	t.Logf("seen:\n%v", seen)
+}
+
+// workloadOf returns a workload in which an event happens.
+func workloadOf(e Event) Workload {
+	switch {
+	case e >= TurnCame:
+		return Groups
+	case e >= MessagePurged:
+		return Kinds
+	}
+	return Streams
 }
 
 // unseen returns the events that are missing, except those that are seldom.
