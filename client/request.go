@@ -24,7 +24,7 @@ const (
 // [Delivery.Reply]. No other client can read the reply. Request does not change m, and many goroutines
 // may call it at once.
 //
-// It waits until the deadline of ctx, or for DefaultRequestTimeout if there is none. The remaining
+// It waits until the deadline of ctx, or for DefaultRequestTimeout without a deadline. The remaining
 // time becomes the time to live of the request, unless m has a shorter one. Request gives up earlier
 // if it cannot store the request within five seconds.
 //
