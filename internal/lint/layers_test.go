@@ -21,6 +21,7 @@ var layers = []layer{
 	{"internal/fleet", nil},
 	{"internal/flights", nil},
 	{"internal/lint", nil},
+	{"internal/testtier", nil},
 	{"internal/wholefile", nil},
 	{"internal/usertext", nil},
 	{"internal/loglimit", nil},
@@ -104,7 +105,7 @@ var layers = []layer{
 
 // testOnly packages hold harnesses. Only tests and integration import them, so
 // that no testing code is linked into the program.
-var testOnly = []string{"cluster/clustertest", "perduretest"}
+var testOnly = []string{"cluster/clustertest", "internal/testtier", "perduretest"}
 
 type layer struct {
 	dir string

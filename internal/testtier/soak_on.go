@@ -1,0 +1,5 @@
+//go:build soak
+
+package testtier
+
+const soak = true
