@@ -39,17 +39,21 @@ var directions = map[string]map[string]direction{
 		"perdure bench machine": {once: true},
 	},
 	"docs/operations.md": {
-		"perdure server drain s1":                                    {instead: "perdure server drain s1 --help", why: drains},
-		"perdure server replace s1 s4":                               {instead: "perdure server replace s1 s4 --help", why: drains},
-		"perdure server remove s1":                                   {instead: "perdure server remove s1 --help", why: "it needs a server that is stopped for good; the tests of cmd/perdure run it"},
-		"perdure cluster suspend side":                               {instead: "perdure cluster suspend side --help", why: setAside},
-		"perdure cluster load side --from-server s4 FILE --replace":  {instead: "perdure cluster load side --from-server s4 FILE --replace --help", why: setAside},
-		"perdure cluster resume side":                                {instead: "perdure cluster resume side --help", why: setAside},
-		"perdure realm core s1,s2,s4":                                {instead: "perdure realm core s1,s2,s4 --help", why: drains},
-		"perdure realm core s1,s2,s3,s4,s5":                          {instead: "perdure realm core s1,s2,s3,s4,s5 --help", why: drains},
-		"perdure realm force-quorum demo":                            {before: (*reader).loseMajority, instead: "perdure realm force-quorum demo --yes-lose-data demo", why: asks},
-		"perdure cluster force-quorum main":                          {instead: "perdure cluster force-quorum main --yes-lose-data main", why: asks},
-		"perdure store export main flights -o csv > flights.csv":     {before: (*reader).publishFlights},
+		"perdure server drain s1":                                {instead: "perdure server drain s1 --help", why: drains},
+		"perdure server replace s1 s4":                           {instead: "perdure server replace s1 s4 --help", why: drains},
+		"perdure server remove s1":                               {instead: "perdure server remove s1 --help", why: "it needs a server that is stopped for good; the tests of cmd/perdure run it"},
+		"perdure realm core s1,s2,s4":                            {instead: "perdure realm core s1,s2,s4 --help", why: drains},
+		"perdure realm core s1,s2,s3,s4,s5":                      {instead: "perdure realm core s1,s2,s3,s4,s5 --help", why: drains},
+		"perdure store export main flights -o csv > flights.csv": {before: (*reader).publishFlights},
+	},
+	"docs/failures.md": {
+		"perdure realm force-quorum demo":                           {before: (*reader).loseMajority, instead: "perdure realm force-quorum demo --yes-lose-data demo", why: asks},
+		"perdure cluster force-quorum main":                         {instead: "perdure cluster force-quorum main --yes-lose-data main", why: asks},
+		"perdure cluster suspend side":                              {instead: "perdure cluster suspend side --help", why: setAside},
+		"perdure cluster load side --from-server s4 FILE --replace": {instead: "perdure cluster load side --from-server s4 FILE --replace --help", why: setAside},
+		"perdure cluster resume side":                               {instead: "perdure cluster resume side --help", why: setAside},
+	},
+	"docs/backup.md": {
 		"perdure cluster restore main main.state":                    {before: (*reader).replaceRealm},
 		"perdure cluster load main main.state --replace":             {before: func(r *reader) { r.run("perdure cluster suspend main") }},
 		"perdure cluster backup main":                                {before: func(r *reader) { r.run("perdure cluster resume main") }},
@@ -96,6 +100,11 @@ var preparations = map[string]func(*reader){
 		r.write("orders.csv", "_body\none pizza\n")
 		r.run("perdure dev --realm shop.yaml")
 	},
+	"docs/backup.md": func(r *reader) {
+		r.replaceRealm()
+		r.publishFlights()
+	},
+	"docs/failures.md":    (*reader).replaceRealm,
 	"docs/realm.md":       func(r *reader) { r.run("perdure dev") },
 	"docs/state-files.md": (*reader).saveStates,
 	"docs/upgrading.md":   (*reader).replaceRealm,
