@@ -12,7 +12,9 @@
 //     fmt.Print and no package-wide logger outside commands (rules_test.go);
 //   - shape: package comments that go doc shows, package names, size of
 //     interfaces (shape_test.go);
-//   - ignore comments: each gives its reason (ignore_test.go).
+//   - ignore comments: each gives its reason (ignore_test.go);
+//   - pages: the symbols, files and links that they name exist (architecture_test.go,
+//     docs_test.go).
 //
 // It does not judge what the compiler, go vet and staticcheck judge already,
 // and it cannot see that a map is ranged over into state: the state hash and
