@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/perdure/perdure/server"
+	"github.com/perdure/perdure/internal/version"
 )
 
 // VersionInfo is the output of `version -o json`.
@@ -53,15 +53,15 @@ func (p *Program) VersionCommand() *cobra.Command {
 
 // ReadVersion returns the version of this program, with the revision from the build information.
 func ReadVersion() VersionInfo {
-	v := VersionInfo{Version: server.BuildVersion(), Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
-	v.Revision, v.Modified = strings.CutSuffix(cmp.Or(server.BuildRevision(), "unknown"), "+dirty")
+	v := VersionInfo{Version: version.Build(), Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
+	v.Revision, v.Modified = strings.CutSuffix(cmp.Or(version.Revision(), "unknown"), "+dirty")
 	return v
 }
 
 // BuildText returns the version of a server with its commit, if that is known.
-func BuildText(version, revision string) string {
+func BuildText(release, revision string) string {
 	if revision == "" {
-		return version
+		return release
 	}
-	return version + " (" + revision + ")"
+	return release + " (" + revision + ")"
 }

@@ -12,6 +12,7 @@ import (
 // compiler allows; but see testOnly.
 var layers = []layer{
 	{"internal/heap", nil},
+	{"internal/version", nil},
 	{"internal/recycle", nil},
 	{"api/perdure/v1", of("internal/recycle")},
 	{"api/peer/v1", nil},
@@ -66,7 +67,7 @@ var layers = []layer{
 	{"server/states", of("server/fault", "server/service", "cluster", "store", "store/statefile", "message", "realm", "realm/catalog",
 		"api/perdure/v1", "api/state/v1", "internal/wholefile", "internal/eventlog", "internal/usertext")},
 	{"server", of("api/...", "message", "realm/...", "durable/...", "store/...", "cluster/...", "server/...", "internal/usertext", "internal/loglimit", "internal/certs", "internal/passwords",
-		"internal/eventlog", "internal/histogram", "internal/loglevel")},
+		"internal/eventlog", "internal/histogram", "internal/loglevel", "internal/version")},
 
 	{"client", of("api/perdure/v1", "api/table/v1", "message", "internal/passwords", "internal/records", "internal/tablelog", "internal/eventlog")},
 	{"client/tracing", of("client", "message", "internal/spannames")},
@@ -82,7 +83,7 @@ var layers = []layer{
 
 	// The command line. The kit comes first, then the groups of commands.
 	{"internal/contexts", of("client", "realm", "internal/usertext", "internal/wholefile")},
-	{"internal/cli", of("server", "internal/contexts", "store/statefile", "realm", "client", "message", "api/perdure/v1", "internal/fleet", "internal/usertext", "internal/certs")},
+	{"internal/cli", of("internal/version", "internal/contexts", "store/statefile", "realm", "client", "message", "api/perdure/v1", "internal/fleet", "internal/usertext", "internal/certs")},
 	{"internal/cli/tlscmd", of("internal/cli", "internal/certs", "internal/wholefile", "message")},
 	{"internal/cli/usercmd", of("internal/cli", "client")},
 	{"internal/cli/realmcmd", of("internal/cli", "client", "realm", "internal/usertext")},

@@ -116,7 +116,7 @@ var goSettings = []string{"CGO_ENABLED=0", "GOFLAGS=-mod=readonly", "GOWORK=off"
 // build compiles the program. deploy/container/Containerfile has the same flags.
 func (s *source) build(target, to string) error {
 	system, arch, _ := strings.Cut(target, "/")
-	stamps := fmt.Sprintf("-w -X %[1]s/server.stampedVersion=%[2]s -X %[1]s/server.stampedRevision=%[3]s", modulePath, s.version, s.revision)
+	stamps := fmt.Sprintf("-w -X %[1]s/internal/version.stampedVersion=%[2]s -X %[1]s/internal/version.stampedRevision=%[3]s", modulePath, s.version, s.revision)
 	_, err := s.output(append([]string{"GOOS=" + system, "GOARCH=" + arch}, goSettings...),
 		"go", "build", "-trimpath", "-buildvcs=false", "-ldflags", stamps, "-o", to, "./cmd/perdure")
 	return err
