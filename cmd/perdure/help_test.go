@@ -14,6 +14,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/client/backup"
+	"github.com/perdure/perdure/client/health"
 	"github.com/perdure/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/cli/clustercmd"
 	"github.com/perdure/perdure/internal/cli/contextcmd"
@@ -73,7 +74,7 @@ func TestJSONKeysAreDocumented(t *testing.T) {
 		tablecmd.ReadyView{}, tablecmd.EventView{}, client.TableStatus{},
 		clustercmd.SuspendView{}, clustercmd.SuspendResult{}, realmcmd.PlanView{}, realmcmd.RealmView{}, realmcmd.HistoryView{}, realmcmd.DiffView{}, realmcmd.FormatView{}, client.RealmRevision{}, client.RealmLock{}, client.Held{}, client.Change{}, client.Problem{}, cli.DevState{}, devcmd.Result{}, devcmd.Succession{}, cli.VersionInfo{},
 		statefile.Manifest{}, statefile.Summary{}, statefile.StoreSummary{}, statefile.DurableSummary{}, statefile.Difference{}, statefile.Totals{},
-		clustercmd.SavedView{}, clustercmd.SavedFile{}, clustercmd.LoadedView{}, clustercmd.LoadedStore{}, clustercmd.StateVerified{}, clustercmd.StateDiff{}, clustercmd.BackupResult{}, backup.Manifest{}, backup.Cluster{}, backup.File{}, backup.Missing{}, client.Users{}, client.User{}, messagecmd.ImportResult{}, messagecmd.ImportCheck{}, clustercmd.ShutdownView{}, clustercmd.LeadView{}, clustercmd.HealthView{}, clustercmd.ClusterHealth{}, clustercmd.HealthProblem{}, clustercmd.StoppedServer{},
+		clustercmd.SavedView{}, clustercmd.SavedFile{}, clustercmd.LoadedView{}, clustercmd.LoadedStore{}, clustercmd.StateVerified{}, clustercmd.StateDiff{}, clustercmd.BackupResult{}, backup.Manifest{}, backup.Cluster{}, backup.File{}, backup.Missing{}, client.Users{}, client.User{}, messagecmd.ImportResult{}, messagecmd.ImportCheck{}, clustercmd.ShutdownView{}, clustercmd.LeadView{}, health.Report{}, health.Cluster{}, health.Problem{}, clustercmd.StoppedServer{},
 	} {
 		for field := range reflect.TypeOf(v).Fields() {
 			key, _, _ := strings.Cut(field.Tag.Get("json"), ",")

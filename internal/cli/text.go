@@ -2,7 +2,6 @@ package cli
 
 import (
 	"fmt"
-	"strconv"
 	"strings"
 	"time"
 
@@ -13,31 +12,10 @@ import (
 func CountOf[T ~int | ~uint64](n T, noun string) string { return usertext.Count(n, noun) }
 
 // ShellQuote quotes a text if a shell would not read it as one word.
-func ShellQuote(text string) string {
-	if text == "" {
-		return "''"
-	}
-	plain := func(r rune) bool {
-		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("-_./:,+@%=", r)
-	}
-	for _, r := range text {
-		if !plain(r) {
-			if strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r == 0x7f }) {
-				return "$" + "'" + strings.ReplaceAll(strings.Trim(strconv.Quote(text), `"`), "'", `\'`) + "'"
-			}
-			return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
-		}
-	}
-	return text
-}
+func ShellQuote(text string) string { return usertext.ShellQuote(text) }
 
 // Cell formats a text for a table. It shows an unknown text, which is empty, as a dash.
-func Cell(text string) string {
-	if text == "" {
-		return "-"
-	}
-	return usertext.Shown(text)
-}
+func Cell(text string) string { return usertext.Cell(text) }
 
 // RedirectHint returns the end of an error about an unknown format s. If s looks like the name of
 // a file, the text says how to write the output to that file.
@@ -49,20 +27,7 @@ func RedirectHint(s string) string {
 }
 
 // BytesText formats a number of bytes with a binary unit, such as 1.5 KiB.
-func BytesText(n uint64) string {
-	const unit = 1024
-	if n < unit {
-		return fmt.Sprintf("%d B", n)
-	}
-	value, prefix := float64(n), ""
-	for _, p := range []string{"Ki", "Mi", "Gi", "Ti"} {
-		value, prefix = value/unit, p
-		if value < unit {
-			break
-		}
-	}
-	return fmt.Sprintf("%.1f %sB", value, prefix)
-}
+func BytesText(n uint64) string { return usertext.Bytes(n) }
 
 // Grouped formats a number with a comma between thousands.
 func Grouped[T ~int | ~int64 | ~uint64](n T) string { return usertext.Grouped(n) }

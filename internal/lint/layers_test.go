@@ -71,6 +71,7 @@ var layers = []layer{
 
 	{"client", of("api/perdure/v1", "api/table/v1", "message", "internal/passwords", "internal/records", "internal/tablelog", "internal/eventlog")},
 	{"client/tracing", of("client", "message", "internal/spannames")},
+	{"client/health", of("client", "internal/usertext")},
 	{"client/backup", of("client", "realm", "store/statefile", "internal/wholefile", "internal/usertext")},
 	{"internal/outcome", of("client")},
 	{"client/importer", of("client", "message", "message/portable", "realm", "internal/outcome", "internal/usertext")},
@@ -87,7 +88,7 @@ var layers = []layer{
 	{"internal/cli/tlscmd", of("internal/cli", "internal/certs", "internal/wholefile", "message")},
 	{"internal/cli/usercmd", of("internal/cli", "client")},
 	{"internal/cli/realmcmd", of("internal/cli", "client", "realm", "internal/usertext")},
-	{"internal/cli/clustercmd", of("internal/cli", "client", "client/backup", "realm", "store/statefile", "message/...", "internal/usertext", "internal/wholefile")},
+	{"internal/cli/clustercmd", of("internal/cli", "client", "client/health", "client/backup", "realm", "store/statefile", "message/...", "internal/usertext", "internal/wholefile")},
 	{"internal/cli/messagecmd", of("internal/cli", "internal/cli/clustercmd", "client", "client/importer", "realm", "store/statefile", "message/...", "internal/outcome", "internal/usertext")},
 	{"internal/cli/tablecmd", of("internal/cli", "client", "message", "internal/certs", "internal/usertext")},
 	{"internal/cli/devcmd", of("internal/cli", "internal/contexts", "internal/cli/clustercmd", "internal/cli/realmcmd", "client", "realm", "internal/fleet", "internal/certs", "internal/wholefile")},
@@ -98,7 +99,7 @@ var layers = []layer{
 	{"examples/...", of("client", "message", "internal/fleet")},
 	{"internal/cli/democmd", of("internal/cli", "client", "message", "internal/fleet", "internal/flights")},
 	{"internal/cli/benchcmd", of("internal/cli", "client", "bench", "realm", "internal/usertext")},
-	{"cmd/perdure", of("internal/cli/...", "server", "server/console", "server/httpapi", "internal/fleet", "internal/heap", "internal/loglevel")},
+	{"cmd/perdure", of("internal/cli/...", "client", "client/health", "server", "server/console", "server/httpapi", "internal/fleet", "internal/heap", "internal/loglevel")},
 
 	{"integration/...", of("api/...", "message", "realm/...", "durable/...", "store/...", "cluster/...", "server/...",
 		"client", "bench", "internal/flights", "integration/...")},

@@ -10,5 +10,6 @@
 //
 // [Shown] and [ShownLines] escape characters that a terminal or a browser would not
 // display as such. [Harmless] does so for whole output, also JSON.
-// [Plain] shortens the text of an error. [Count] and [Grouped] write numbers.
+// [Plain] shortens the text of an error. [Count], [Grouped] and [Bytes] write numbers.
+// [ShellQuote] writes a word of a command that the user may copy.
 package usertext

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/health"
 	"github.com/perdure/perdure/internal/cli"
 	"github.com/perdure/perdure/realm"
 )
@@ -245,7 +246,9 @@ func hasMoved(s *client.Status, c *client.ClusterStatus) bool {
 	}
 	running := 0
 	for _, svc := range c.Voters() {
-		running += btoi(svc.Running())
+		if svc.Running() {
+			running++
+		}
 	}
 	return !c.Resizing || c.Leader != "" && 2*running > len(c.Voters()) && slices.ContainsFunc(c.Services, down) &&
 		!slices.ContainsFunc(c.Services, func(svc client.ServiceStatus) bool { return !svc.Running() && !down(svc) })
@@ -256,7 +259,7 @@ func copying(s *client.Status) string {
 	for _, c := range s.Clusters {
 		for _, svc := range c.Services {
 			if svc.State == "rejoining" {
-				return svc.Name + ": " + toCome(svc.LagEntries, returningOf(&svc).ArrivedBytes)
+				return svc.Name + ": " + health.ToCome(svc.LagEntries, returningOf(&svc).ArrivedBytes)
 			}
 		}
 	}

@@ -4,30 +4,8 @@ import (
 	"context"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/health"
 )
 
-// Examination combines the results of perdure cluster health and perdure status --check.
-type Examination struct {
-	HealthView
-	Attention []string `json:"attention"`
-}
-
-// Examine returns an *Examination of the realm. It is healthy if no cluster and no server needs attention.
-func Examine(ctx context.Context, c *client.Client) (any, error) {
-	var first, last *client.Status
-	view, err := awaitHealth(ctx, false, func(ctx context.Context) (*client.Status, error) {
-		s, err := askStatus(ctx, c)
-		if err == nil && (first == nil || ctx.Err() == nil) {
-			if last = s; first == nil {
-				first = s
-			}
-		}
-		return s, err
-	}, nil)
-	if err != nil {
-		return nil, err
-	}
-	e := &Examination{*view, append([]string{}, attention(last, commitsOf(first))...)}
-	e.Healthy = e.Healthy && len(e.Attention) == 0
-	return e, nil
-}
+// Examine is [health.Examine] in the form that the tests of package httpapi need.
+func Examine(ctx context.Context, c *client.Client) (any, error) { return health.Examine(ctx, c) }

@@ -5,18 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/health"
 	"github.com/perdure/perdure/internal/cli"
 )
-
-// lookAgain is the time between two looks at the clusters. A service that does not have
-// after this time what was committed before it is behind.
-const lookAgain = 500 * time.Millisecond
 
 func clusterHealthCommand(p *cli.Program) *cobra.Command {
 	wait := false
@@ -40,14 +35,7 @@ func clusterHealthCommand(p *cli.Program) *cobra.Command {
 		return conn.Call(cmd.Context(), "cluster health", func(ctx context.Context, c *client.Client) error {
 			meter := p.Meter(cli.Step{What: "checking the clusters"})
 			defer meter.End()
-			view, err := awaitHealth(ctx, wait, func(ctx context.Context) (*client.Status, error) {
-				s, err := c.Admin().Status(ctx)
-				if err == nil {
-					meter.Note(firstProblem(s, args))
-					err = stillForming(ctx, c, s)
-				}
-				return s, err
-			}, args)
+			view, err := health.Check(ctx, c, health.Options{Clusters: args, Wait: wait, Progress: func(r *health.Report) { meter.Note(firstProblem(r)) }})
 			if err != nil {
 				return err
 			}
@@ -57,91 +45,29 @@ func clusterHealthCommand(p *cli.Program) *cobra.Command {
 	return cmd
 }
 
-// firstProblem says what the named clusters, or all, are waiting for. It is empty if all is well.
-func firstProblem(s *client.Status, names []string) string {
-	view, err := healthIn(s, nil, names)
-	if err != nil {
-		return ""
-	}
-	for _, h := range view.Clusters {
+// firstProblem says what the clusters are waiting for. It is empty if all is well.
+func firstProblem(r *health.Report) string {
+	for _, h := range r.Clusters {
 		if len(h.Problems) > 0 {
-			return HealthProblem{Service: h.Problems[0].Service, Server: h.Problems[0].Server, What: h.Problems[0].What}.String()
+			p := h.Problems[0]
+			p.Do = ""
+			return p.String()
 		}
 	}
 	return ""
 }
 
-// awaitHealth returns the health of the named clusters, or of all if there are no names. With
-// wait it looks again until they are healthy or ctx ends.
-func awaitHealth(ctx context.Context, wait bool, ask func(context.Context) (*client.Status, error), names []string) (*HealthView, error) {
-	var before committed
-	var last *HealthView
-	for {
-		s, err := ask(ctx)
-		switch {
-		case ctx.Err() != nil && last != nil:
-			return last, nil // this answer may lack servers that had no time to answer
-		case err != nil && (!wait || ctx.Err() != nil || !errors.Is(err, client.ErrRealmForming)):
-			return nil, err
-		case err == nil:
-			now := commitsOf(s)
-			looked := before != nil
-			if !looked {
-				before = now
-			}
-			if last, err = healthIn(s, before, names); err != nil {
-				return nil, err
-			}
-			before = now
-			if last.Healthy || !wait && (looked || !last.lags()) {
-				return last, nil
-			}
-		}
-		select {
-		case <-ctx.Done():
-			if last == nil {
-				return nil, err
-			}
-			return last, nil
-		case <-time.After(lookAgain):
-		}
-	}
-}
-
-// lags reports whether a service was behind, which a second look may not confirm.
-func (v *HealthView) lags() bool {
-	return slices.ContainsFunc(v.Clusters, func(h ClusterHealth) bool { return h.UpToDate < h.Voting })
-}
-
-// healthIn examines the named clusters of a status, or all.
-func healthIn(s *client.Status, before committed, names []string) (*HealthView, error) {
-	view := &HealthView{Healthy: true, Clusters: []ClusterHealth{}}
-	for _, name := range names {
-		if !slices.ContainsFunc(s.Clusters, func(c client.ClusterStatus) bool { return c.Name == name || c.PartOf == name }) {
-			return nil, cli.Failuref("NO_SUCH_CLUSTER", "no cluster %q in the realm's revision %d", name, s.Revision)
-		}
-	}
-	for i := range s.Clusters {
-		if len(names) == 0 || slices.Contains(names, s.Clusters[i].Name) || slices.Contains(names, s.Clusters[i].PartOf) {
-			h := healthOf(s, &s.Clusters[i], before)
-			view.Clusters = append(view.Clusters, h)
-			view.Healthy = view.Healthy && h.Healthy
-		}
-	}
-	return view, nil
-}
-
-func printHealth(p *cli.Program, view *HealthView, output cli.Format) error {
+func printHealth(p *cli.Program, view *health.Report, output cli.Format) error {
 	if output == cli.FormatJSON {
 		return p.WriteJSON(p.Stdout, view)
 	}
 	var text bytes.Buffer
-	view.print(&layout{w: &text, width: p.Width()})
+	printReport(&layout{w: &text, width: p.Width()}, view)
 	_, err := p.Stdout.Write(text.Bytes())
 	return err
 }
 
-func (v *HealthView) print(l *layout) {
+func printReport(l *layout, v *health.Report) {
 	for i := range v.Clusters {
 		h := &v.Clusters[i]
 		l.say("cluster %s: %v", cli.Cell(h.Name), h)
@@ -155,7 +81,7 @@ func (v *HealthView) print(l *layout) {
 }
 
 // needsAttention returns the error that sets the exit status, or nil if all is well.
-func needsAttention(view *HealthView) error {
+func needsAttention(view *health.Report) error {
 	ill := 0
 	for _, h := range view.Clusters {
 		if !h.Healthy {

@@ -3,7 +3,6 @@ package clustercmd
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -13,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/health"
 	"github.com/perdure/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/message"
@@ -47,7 +47,7 @@ func StatusCommand(p *cli.Program) *cobra.Command {
 				ask := func(ctx context.Context) (*client.Status, error) {
 					ctx, cancel := context.WithTimeout(ctx, conn.Timeout)
 					defer cancel()
-					return askStatus(ctx, c)
+					return health.Status(ctx, c)
 				}
 				if *output == cli.FormatTable && p.CanShowLive() {
 					return cli.ShowLive(ctx, p, watchEvery, ask, &liveStatus{fresh: cli.Freshness{Every: watchEvery}})
@@ -56,7 +56,7 @@ func StatusCommand(p *cli.Program) *cobra.Command {
 			})
 		}
 		return conn.Call(cmd.Context(), "status", func(ctx context.Context, c *client.Client) error {
-			s, err := askStatus(ctx, c)
+			s, err := health.Status(ctx, c)
 			if err != nil {
 				return err
 			}
@@ -74,36 +74,11 @@ func StatusCommand(p *cli.Program) *cobra.Command {
 	return cmd
 }
 
-// askStatus returns the status of a realm that is formed.
-func askStatus(ctx context.Context, c *client.Client) (*client.Status, error) {
-	s, err := c.Admin().Status(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return s, stillForming(ctx, c, s)
-}
-
-// checkStatus returns the error that lists what needs attention, or nil. If a service is behind, it
-// looks again: under load, there is always something on its way.
+// checkStatus returns the error that lists what needs attention, or nil.
 func checkStatus(ctx context.Context, c *client.Client, s *client.Status) error {
-	before := commitsOf(s)
-	view, err := healthIn(s, before, nil)
-	if err != nil {
+	list, err := health.Attention(ctx, c, s)
+	if err != nil || len(list) == 0 {
 		return err
-	}
-	if view.lags() {
-		select {
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-time.After(lookAgain):
-		}
-		if s, err = askStatus(ctx, c); err != nil {
-			return err
-		}
-	}
-	list := attention(s, before)
-	if len(list) == 0 {
-		return nil
 	}
 	return &cli.NeedsAttention{What: "something needs attention", List: list}
 }
@@ -118,25 +93,6 @@ func statusText(view StatusView, output cli.Format, width int) ([]byte, error) {
 	}
 	printStatus(&text, view, width)
 	return []byte(usertext.ShownLines(text.String())), nil
-}
-
-// formingPatience limits how long the command asks what a new realm waits for.
-const formingPatience = time.Second
-
-// stillForming returns the error that says what a new realm waits for. While the realm forms, the
-// servers answer status with an empty result.
-func stillForming(ctx context.Context, c *client.Client, s *client.Status) error {
-	if s.Realm != "" || s.Revision != 0 {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, formingPatience)
-	defer cancel()
-	_, err := c.Admin().GetRealm(ctx, 0)
-	var answered *client.Error
-	if errors.Is(err, client.ErrRealmForming) && errors.As(err, &answered) {
-		return answered
-	}
-	return nil
 }
 
 func printStatus(w io.Writer, v StatusView, width int) {
@@ -178,7 +134,7 @@ func printStatus(w io.Writer, v StatusView, width int) {
 	printVersions(l, v)
 	for _, s := range v.Servers {
 		if s.Problem != "" {
-			l.say("%s", realmProblem(s.Name, s.Problem))
+			l.say("%s", health.CoreProblem(s.Name, s.Problem))
 		}
 	}
 	for _, warning := range v.Warnings {

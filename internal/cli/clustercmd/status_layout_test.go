@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/health"
 	"github.com/perdure/perdure/internal/cli"
 )
 
@@ -32,10 +33,6 @@ func failingOver() *client.Status {
 
 func TestStatusAndHealthFitTheTerminal(t *testing.T) {
 	s := failingOver()
-	health, err := healthIn(s, nil, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
 	both := []string{`-1 +down `, `-2 +candidate .*54,321`, `98,765,432 .*north .*87,654,321 +1,024`, `entries are still to come`, `paused`, `needs attention`}
 	for width, patterns := range map[int][]string{
 		80:  {`no room for: peers, operators, state hash`},
@@ -43,7 +40,7 @@ func TestStatusAndHealthFitTheTerminal(t *testing.T) {
 	} {
 		var text strings.Builder
 		printStatus(&text, viewOf(s), width)
-		health.print(&layout{w: &text, width: width})
+		printReport(&layout{w: &text, width: width}, health.Judge(s))
 		for line := range strings.SplitSeq(text.String(), "\n") {
 			if cli.TextWidth(line) > width || strings.HasSuffix(line, "...") {
 				t.Errorf("%q does not fit %d columns", line, width)

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/health"
 )
 
 func TestStatusCells(t *testing.T) {
@@ -41,7 +42,7 @@ func TestStatusOfReadReplicas(t *testing.T) {
 			t.Errorf("%q is not in\n%s", want, text.String())
 		}
 	}
-	h := healthOf(s, &s.Clusters[0], nil)
+	h := health.Judge(s).Clusters[0]
 	if h.Services != 1 || h.Voting != 1 || h.Missing != 0 || len(h.Problems) != 1 || !strings.Contains(h.Problems[0].What, "copies the data") {
 		t.Errorf("health %+v", h)
 	}

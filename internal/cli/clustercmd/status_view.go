@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/health"
 )
 
 // StatusView is the output of `status -o json`. Its keys are stable. It omits other facts that the
@@ -94,7 +95,7 @@ func (s *ServiceStatusView) detail() string {
 		list = append(list, "read replica")
 	}
 	if s.State == "rejoining" {
-		list = append(list, toCome(s.LagEntries, s.ArrivedBytes))
+		list = append(list, health.ToCome(s.LagEntries, s.ArrivedBytes))
 	}
 	if len(s.WaitsFor) > 0 {
 		list = append(list, "waits for servers that do not answer or must be upgraded: "+strings.Join(s.WaitsFor, ", "))
@@ -159,12 +160,13 @@ func viewOf(s *client.Status) StatusView {
 		}
 		v.Servers = append(v.Servers, server)
 	}
+	judged := health.Judge(s).Clusters
 	for i, x := range s.Clusters {
 		c := ClusterStatusView{
 			Name: x.Name, PartOf: x.PartOf, Durability: x.Durability, Leader: x.Leader, Epoch: x.Epoch, Term: x.Term, Suspended: x.Suspended, ReadOnly: x.ReadOnly,
 			Services: []ServiceStatusView{}, Stores: []StoreStatusView{}, Warnings: x.Warnings, Level: x.Level, LevelWaits: x.LevelWaits,
 		}
-		if h := healthOf(s, &s.Clusters[i], nil); h.Leader == "" {
+		if h := judged[i]; h.Leader == "" {
 			for _, problem := range h.Problems {
 				c.Unavailable = append(c.Unavailable, problem.String())
 			}

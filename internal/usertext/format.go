@@ -1,0 +1,50 @@
+package usertext
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+)
+
+// ShellQuote quotes a text if a shell would not read it as one word.
+func ShellQuote(text string) string {
+	if text == "" {
+		return "''"
+	}
+	plain := func(r rune) bool {
+		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("-_./:,+@%=", r)
+	}
+	for _, r := range text {
+		if !plain(r) {
+			if strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r == 0x7f }) {
+				return "$" + "'" + strings.ReplaceAll(strings.Trim(strconv.Quote(text), `"`), "'", `\'`) + "'"
+			}
+			return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+		}
+	}
+	return text
+}
+
+// Cell formats a text for a table. It shows an unknown text, which is empty, as a dash.
+func Cell(text string) string {
+	if text == "" {
+		return "-"
+	}
+	return Shown(text)
+}
+
+// Bytes formats a number of bytes with a binary unit, such as 1.5 KiB.
+func Bytes(n uint64) string {
+	const unit = 1024
+	if n < unit {
+		return fmt.Sprintf("%d B", n)
+	}
+	value, prefix := float64(n), ""
+	for _, p := range []string{"Ki", "Mi", "Gi", "Ti"} {
+		value, prefix = value/unit, p
+		if value < unit {
+			break
+		}
+	}
+	return fmt.Sprintf("%.1f %sB", value, prefix)
+}
