@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/internal/cli"
-	"github.com/perdure/perdure/internal/cli/clustercmd"
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/cmd/perdure/internal/clustercmd"
 )
 
 // If the timeout ends while a suspended cluster waits for acknowledgements, the error says so and

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/perdure/perdure/internal/cli"
-	"github.com/perdure/perdure/internal/cli/devcmd"
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/cmd/perdure/internal/devcmd"
 )
 
 // A command takes its servers from the flag, the variable, a running dev, or the default, in this

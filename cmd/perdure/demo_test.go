@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/perdure/perdure/internal/cli/democmd"
+	"github.com/perdure/perdure/cmd/perdure/internal/democmd"
 )
 
 // TestDemo runs a short demo: three servers, of which one is killed and restarted.

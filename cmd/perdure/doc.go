@@ -3,7 +3,7 @@
 // subscribe.
 //
 // Package internal/cli has what the commands share. Each group of commands has a package
-// below it. The commands write results to standard output and everything else to standard
+// beside it. The commands write results to standard output and everything else to standard
 // error, so that output can be piped. The exit status is 0 for success, 1 for failure, 2 for
 // a usage error, and 3 if only a part was done. The text of an error says what happened and
 // what to do, and ends with a stable reason code. With -o json the error is an object.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/perdure/perdure/internal/cli"
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 )
 
 // Commands escape the messages and matchers of clients for a terminal. They escape text and JSON in

@@ -4,7 +4,7 @@ import (
 	"io"
 	"log/slog"
 
-	"github.com/perdure/perdure/internal/cli"
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/loglevel"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/perdure/perdure/internal/cli"
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 )
 
 func TestManPagesHaveTheHelp(t *testing.T) {

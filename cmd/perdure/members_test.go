@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/internal/cli"
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 )
 
 var memberRounds = flag.Int("member-rounds", 1, "rounds of TestChangesOfMembersEnd")

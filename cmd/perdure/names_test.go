@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/perdure/perdure/internal/cli"
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 )
 
 // freeArguments are the words of usage lines that name nothing which exists on servers.

@@ -14,8 +14,8 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/client/backup"
-	"github.com/perdure/perdure/internal/cli"
-	"github.com/perdure/perdure/internal/cli/clustercmd"
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/cmd/perdure/internal/clustercmd"
 	"github.com/perdure/perdure/internal/wholefile"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server"

@@ -12,8 +12,8 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/client/health"
-	"github.com/perdure/perdure/internal/cli"
-	"github.com/perdure/perdure/internal/cli/clustercmd"
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/cmd/perdure/internal/clustercmd"
 	"github.com/perdure/perdure/internal/heap"
 	"github.com/perdure/perdure/server"
 	"github.com/perdure/perdure/server/console"

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/internal/cli/tablecmd"
+	"github.com/perdure/perdure/cmd/perdure/internal/tablecmd"
 	"github.com/perdure/perdure/internal/fleet"
 	"github.com/perdure/perdure/internal/flights"
 	"github.com/perdure/perdure/message"

@@ -10,8 +10,8 @@ import (
 	"time"
 	"unsafe"
 
-	"github.com/perdure/perdure/internal/cli"
-	"github.com/perdure/perdure/internal/cli/devcmd"
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/cmd/perdure/internal/devcmd"
 	"github.com/perdure/perdure/internal/fleet"
 )
 

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/perdure/perdure/internal/cli"
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 )
 
 // Flags and variables accept the usual spellings of numbers and times.

@@ -1,3 +1,4 @@
+// Package clustercmd forwards to package health.
 package clustercmd
 
 import (

@@ -1,0 +1,116 @@
+package clustercmd
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/message/portable"
+	"github.com/perdure/perdure/store/statefile"
+)
+
+// ExportFormat is the format of exported messages, and the value of -o. An import reads each format.
+type ExportFormat struct {
+	format      portable.Format
+	spreadsheet bool // keep spreadsheets from reading cells as formulas
+}
+
+// exportNames maps the values of -o to formats.
+var exportNames = map[string]portable.Format{
+	"json": portable.JSONLines, "csv": portable.CSV,
+	string(cli.FormatTable): portable.JSONLines, // PERDURE_OUTPUT=table is meant for other commands
+}
+
+func (f *ExportFormat) String() string {
+	if f.format == portable.CSV {
+		return "csv"
+	}
+	return "json"
+}
+
+// Set implements [pflag.Value].
+func (f *ExportFormat) Set(s string) error {
+	format, known := exportNames[s]
+	if !known {
+		return fmt.Errorf("%q is neither json nor csv%s", s, cli.RedirectHint(s))
+	}
+	f.format = format
+	return nil
+}
+
+// Type implements [pflag.Value].
+func (f *ExportFormat) Type() string { return "json|csv" }
+
+// ExportFlag declares the flags for the format of an export.
+func ExportFlag(cmd *cobra.Command) *ExportFormat {
+	f := ExportFormat{format: portable.JSONLines}
+	cmd.Flags().VarP(&f, "output", "o", "how to print: an object or a row for each message")
+	_ = cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"json", "csv"}, cobra.ShellCompDirectiveNoFileComp))
+	cmd.Flags().BoolVar(&f.spreadsheet, "for-spreadsheet", false, "with -o csv: put ' before text that a spreadsheet would read as a formula; an import keeps the '")
+	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
+		if f.spreadsheet && f.format != portable.CSV {
+			return cli.Usagef(cmd, "--for-spreadsheet is for -o csv")
+		}
+		return nil
+	}
+	return &f
+}
+
+// SelectionFlags declares the flags that select messages of a state, except for --store. The caller
+// calls parse after the flags were parsed.
+func SelectionFlags(cmd *cobra.Command, sel *statefile.Selection) (parse func() error) {
+	cmd.Flags().StringVar(&sel.Durable, "durable", "", "only what is pending in durables of this name")
+	matcher := cmd.Flags().String("matcher", "", "only messages that match, such as {\"origin\":\"LAS\"}")
+	return func() (err error) {
+		if *matcher != "" {
+			if sel.Matcher, err = message.ParseMatcher(*matcher); err != nil {
+				return cli.Usagef(cmd, "--matcher: %w", err)
+			}
+		}
+		return nil
+	}
+}
+
+// Export verifies the file, and then prints the selected messages.
+func (f *StateFile) Export(p *cli.Program, sel statefile.Selection, format ExportFormat) error {
+	meter := p.Meter(cli.Step{})
+	defer meter.End()
+	f.Show(meter, "checking")
+	if _, _, err := f.Verify(); err != nil {
+		return err
+	}
+	f.Show(meter, "exporting")
+	in, err := f.Start()
+	if err != nil {
+		return err
+	}
+	return export(p, in, sel, format)
+}
+
+// export prints the selected messages of a verified state file.
+func export(p *cli.Program, in io.Reader, sel statefile.Selection, f ExportFormat) error {
+	out := bufio.NewWriterSize(p.Stdout, 1<<16)
+	to := io.Writer(out)
+	if f.format != portable.CSV {
+		to = cli.ForJSON(out)
+	}
+	w := portable.NewWriter(to, f.format)
+	if f.spreadsheet {
+		w.ForSpreadsheet()
+	}
+	err := statefile.Export(in, sel, func(m *statefile.Message) error {
+		return w.Write(&portable.Record{
+			Store: m.Store, Durables: m.Durables, ID: m.ID, Stamp: time.Unix(0, m.Stamp), Count: uint64(m.Ended), Message: &m.Message,
+		})
+	})
+	if err == nil {
+		err = w.Close()
+	}
+	return errors.Join(err, out.Flush())
+}

@@ -1,0 +1,63 @@
+package clustercmd
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+)
+
+// LeadView is the output of `cluster lead -o json`.
+type LeadView struct {
+	Cluster string `json:"cluster"`
+	Service string `json:"service"`
+	Server  string `json:"server"`
+	// Preferred is another service, which gets the leadership back by itself.
+	Preferred string `json:"preferred,omitempty"`
+}
+
+func clusterLeadCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "lead CLUSTER SERVICE",
+		Short: "Make a service the leader of its cluster",
+		Long: "The present leader waits until the service has everything, and hands leadership over, as it\n" +
+			"does when its server stops. Clients continue with the new leader by themselves. If the service\n" +
+			"cannot lead, nothing changes, and the command says why. You can repeat the command.",
+		Example: "  perdure cluster lead main main-2\n" +
+			"  perdure cluster lead main main-1 -o json",
+		Args: func(cmd *cobra.Command, args []string) error {
+			switch {
+			case len(args) < 2:
+				return cli.Usagef(cmd, "give the names of a CLUSTER and of its SERVICE; perdure status lists them")
+			case len(args) > 2:
+				return cli.Usagef(cmd, "unknown argument %q; give one CLUSTER and one SERVICE", args[2])
+			}
+			return nil
+		},
+	}
+	conn := cli.ConnectionFlags(cmd)
+	output := cli.OutputFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := conn.Check(cmd); err != nil {
+			return err
+		}
+		return conn.Call(cmd.Context(), "cluster lead", func(ctx context.Context, c *client.Client) error {
+			l, err := c.Admin().LeadCluster(ctx, args[0], args[1])
+			if err != nil {
+				return err
+			}
+			if *output == cli.FormatJSON {
+				return p.WriteJSON(p.Stdout, LeadView{args[0], args[1], l.Server, l.Preferred})
+			}
+			if l.Preferred != "" {
+				fmt.Fprintf(p.Stderr, "perdure: warning: the realm definition prefers service %s: it leads again when it has been up to date for 30 s\n", cli.Cell(l.Preferred))
+			}
+			_, err = fmt.Fprintf(p.Stdout, "cluster %s: led by service %s on server %s\n", cli.Cell(args[0]), cli.Cell(args[1]), cli.Cell(l.Server))
+			return err
+		})
+	}
+	return cmd
+}

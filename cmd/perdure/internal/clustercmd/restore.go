@@ -1,0 +1,132 @@
+package clustercmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/backup"
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+)
+
+// RestoreCommand returns perdure restore.
+func RestoreCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "restore DIR",
+		Short: "Restore a backup of perdure backup --all",
+		Long: "Checks every file in DIR, applies its realm definition to servers that have none, and loads the\n" +
+			"clusters. It resumes them when all are loaded. The command changes nothing if servers are missing,\n" +
+			"if they have another definition, or if a cluster has been used. After a failure, repeat it: it\n" +
+			"continues. Clusters that were suspended again since then stay suspended.\n\n" +
+			"The definition names servers. If yours have other names, give --map-server.\n\n" +
+			"--check proves without servers that DIR can be restored, and names the servers that it needs. It\n" +
+			"ends with 1 if the backup is damaged or unfinished. It ends with 3 if the backup can be restored,\n" +
+			"but has gaps, such as a missing cluster.\n\n" +
+			"The users of the backup get their passwords and rights back. So give --user, if the backup has users.",
+		Example: "  perdure restore /backups/2026-11-22\n" +
+			"  perdure restore /backups/2026-11-22 --check\n" +
+			"  perdure restore /backups/2026-11-22 --map-server s4=s3 -o json",
+		Args: cli.OneArg("DIR"),
+	}
+	check := cmd.Flags().Bool("check", false, "only prove that DIR can be restored; needs no server")
+	pairs := cmd.Flags().StringArray("map-server", nil, "OLD=NEW: server NEW gets the services of server OLD; repeatable")
+	conn := cli.ConnectionFlags(cmd)
+	output := cli.OutputFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		servers, err := parsePairs(cmd, "--map-server", "server", *pairs)
+		if err == nil && !*check {
+			err = conn.Check(cmd)
+		}
+		if err != nil {
+			return err
+		}
+		b, err := readBackup(cmd.Context(), p, args[0], !*check) // find damage before waiting for servers
+		if err != nil {
+			return backupFailure(err)
+		}
+		needed, err := b.Servers(backup.WithServerMap(servers))
+		if err != nil {
+			return backupFailure(err)
+		}
+		if *check {
+			if err := printChecked(p, args[0], b.Manifest, needed, *output); err != nil {
+				return err
+			}
+			return cli.Incomplete("the backup is not complete", b.Manifest.Gaps())
+		}
+		var kept []string
+		if err := conn.Work(cmd.Context(), "restore", func(ctx context.Context, c *client.Client) (err error) {
+			kept, err = b.Restore(ctx, c, backup.WithServerMap(servers), backup.WithProgress(backupMeter(p, "checked")))
+			return err
+		}); err != nil {
+			return RestoreFailure(err, args[0], b.Manifest)
+		}
+		return printBackup(p, "restored", args[0], b.Manifest, kept, *output)
+	}
+	return cmd
+}
+
+// readBackup reads and verifies a backup, and prints its warnings. With gaps, these include its gaps.
+func readBackup(ctx context.Context, p *cli.Program, dir string, gaps bool) (*backup.Backup, error) {
+	b, err := backup.Read(dir)
+	if err != nil {
+		return nil, err
+	}
+	if gaps {
+		for _, gap := range b.Manifest.Gaps() {
+			fmt.Fprintf(p.Stderr, "perdure: warning: the backup is not complete: %s\n", gap)
+		}
+		for _, c := range b.Manifest.Missing {
+			fmt.Fprintf(p.Stderr, "perdure: warning: cluster %s begins empty\n", cli.Cell(c.Name))
+		}
+	}
+	meter := p.Meter(cli.Step{What: "checking " + dir})
+	err = b.Verify(ctx)
+	meter.End()
+	if err != nil {
+		return nil, err
+	}
+	for _, note := range b.Notes() {
+		fmt.Fprintf(p.Stderr, "perdure: warning: %s\n", note)
+	}
+	return b, nil
+}
+
+// printChecked prints the result of --check.
+func printChecked(p *cli.Program, dir string, m *backup.Manifest, servers []string, output cli.Format) error {
+	if output == cli.FormatJSON {
+		return p.WriteJSON(p.Stdout, BackupResult{Dir: dir, Manifest: m, Servers: servers})
+	}
+	what := "can be restored"
+	if len(servers) > 0 {
+		what += " to " + cli.Cell(strings.Join(servers, ", "))
+	}
+	return printBackup(p, what, dir, m, nil, output)
+}
+
+// RestoreFailure adds to the error of a failed restoration the commands that help.
+func RestoreFailure(err error, dir string, m *backup.Manifest) error {
+	var unfinished *backup.UnfinishedError
+	var refused *backup.Error
+	switch {
+	case errors.As(err, &unfinished) && unfinished.Loaded:
+		err = fmt.Errorf("cluster %s is loaded and not resumed; repeat the command: %w", unfinished.Cluster, unfinished.Err)
+	case errors.As(err, &unfinished):
+		err = fmt.Errorf("cluster %s: repeat the command to continue: %w", unfinished.Cluster, unfinished.Err)
+	case m.Users != nil && (errors.Is(err, client.ErrUnauthenticated) || errors.Is(err, client.ErrPermissionDenied)):
+		err = fmt.Errorf("the users of the backup are restored, and have their rights again; repeat the command with --user and one of them: %w", err)
+	case errors.As(err, &refused) && refused.Reason == backup.NotEmpty:
+		for _, c := range m.Clusters {
+			if c.Name == refused.Cluster {
+				err = fmt.Errorf("%w, or delete its messages and replace them with perdure cluster suspend %[2]s and perdure cluster load %[2]s %[3]s --replace",
+					err, cli.ShellQuote(c.Name), cli.ShellQuote(filepath.Join(dir, c.File.Name)))
+			}
+		}
+	}
+	return backupFailure(err)
+}

@@ -1,0 +1,97 @@
+package clustercmd
+
+import (
+	"fmt"
+	"io"
+	"sync"
+	"time"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+)
+
+// StateMeter shows the progress of state files. On a terminal it uses a [cli.Meter]; otherwise it
+// prints a line each second. Several goroutines may report to it.
+type StateMeter struct {
+	w     io.Writer
+	meter *cli.Meter // nil if w is not a terminal
+	what  string     // the verb for the counted bytes, such as "saved"
+
+	mu      sync.Mutex
+	files   map[string]client.StateProgress
+	loading bool
+	began   time.Time // start of the present phase
+	base    uint64    // bytes that were done at that time
+	last    uint64    // bytes at the last update
+	shown   time.Time // time of the last update
+}
+
+// NewStateMeter returns a meter. It shows the verb what, such as "saved".
+func NewStateMeter(p *cli.Program, what string) *StateMeter {
+	now := time.Now()
+	return &StateMeter{w: p.Stderr, meter: p.Meter(cli.Step{What: what}), what: what, files: map[string]client.StateProgress{}, began: now, shown: now}
+}
+
+// Of returns the function that reports the progress of one of the files.
+func (m *StateMeter) Of(file string) func(client.StateProgress) {
+	return func(now client.StateProgress) {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.files[file] = now
+		if now.Loading && !m.loading {
+			m.loading, m.began, m.base, m.what = true, time.Now(), m.sum().Bytes, "loaded"
+		}
+		if m.meter != nil {
+			m.meter.Update(func(s *cli.Step) { *s = m.step() })
+		} else if time.Since(m.shown) >= time.Second {
+			m.shown = time.Now()
+			m.show()
+		}
+	}
+}
+
+// step counts messages if their total is known, because the size of a file is not.
+func (m *StateMeter) step() cli.Step {
+	sum := m.sum()
+	if sum.TotalMessages > 0 {
+		return cli.Step{What: m.what, Done: sum.Messages, Total: sum.TotalMessages, Noun: "message", Note: cli.BytesText(sum.Bytes)}
+	}
+	s := cli.Step{What: m.what, Done: sum.Bytes}
+	if sum.Messages > 0 {
+		s.Note = cli.CountOf(sum.Messages, "message")
+	}
+	return s
+}
+
+// sum adds up all files.
+func (m *StateMeter) sum() (sum client.StateProgress) {
+	for _, f := range m.files {
+		sum.Bytes, sum.Messages, sum.TotalMessages = sum.Bytes+f.Bytes, sum.Messages+f.Messages, sum.TotalMessages+f.TotalMessages
+	}
+	return sum
+}
+
+// rateAfter is the shortest time over which a rate is meaningful.
+const rateAfter = time.Second / 2
+
+func (m *StateMeter) show() {
+	sum := m.sum()
+	text := fmt.Sprintf("%s %s", m.what, cli.BytesText(sum.Bytes))
+	switch {
+	case sum.TotalMessages > 0:
+		text += fmt.Sprintf(", %s of %s", cli.Grouped(sum.Messages), cli.CountOf(sum.TotalMessages, "message"))
+	case sum.Messages > 0:
+		text += ", " + cli.CountOf(sum.Messages, "message")
+	}
+	if sum.Bytes < m.last { // the transfer started again
+		m.began, m.base = time.Now(), sum.Bytes
+	}
+	m.last = sum.Bytes
+	if took := time.Since(m.began); took >= rateAfter {
+		text += fmt.Sprintf(", %s/s", cli.BytesText(uint64(float64(sum.Bytes-m.base)/took.Seconds())))
+	}
+	fmt.Fprintln(m.w, text)
+}
+
+// End clears the line on a terminal.
+func (m *StateMeter) End() { m.meter.End() }

@@ -1,0 +1,68 @@
+package clustercmd
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/internal/usertext"
+)
+
+// sorting sorts names by a property, in the order in which the properties appear.
+type sorting struct {
+	properties []string
+	names      map[string][]string
+}
+
+func (s *sorting) add(property, name string) {
+	if s.names == nil {
+		s.names = map[string][]string{}
+	}
+	if s.names[property] == nil {
+		s.properties = append(s.properties, property)
+	}
+	s.names[property] = append(s.names[property], name)
+}
+
+// text lists the names only if their properties differ.
+func (s *sorting) text(preposition string) string {
+	list := slices.Clone(s.properties)
+	for i := 0; len(list) > 1 && i < len(list); i++ {
+		list[i] += " " + preposition + " " + strings.Join(s.names[list[i]], ", ")
+	}
+	return usertext.Shown(strings.Join(list, "; "))
+}
+
+// printVersions prints the versions of the servers and the levels of the groups. It names the servers
+// for which the next level waits.
+func printVersions(l *layout, v StatusView) {
+	var versions, levels sorting
+	var newest uint32
+	for _, s := range v.Servers {
+		if s.Version != "" {
+			versions.add(cli.BuildText(s.Version, s.BuildRevision), s.Name)
+			newest = max(newest, s.NewestLevel)
+		}
+	}
+	if versions.names == nil {
+		return
+	}
+	levels.add(fmt.Sprint(v.Level), "the realm")
+	for _, c := range v.Clusters {
+		if slices.ContainsFunc(c.Services, func(s ServiceStatusView) bool { return s.StateHash != "" }) { // else no replica has told its level
+			levels.add(fmt.Sprint(c.Level), c.Name)
+		}
+	}
+	l.say("version %s", versions.text("on"))
+	l.say("level %s", levels.text("in"))
+	var behind []string
+	for _, s := range v.Servers {
+		if s.Version != "" && s.NewestLevel < newest {
+			behind = append(behind, s.Name)
+		}
+	}
+	if len(behind) > 0 {
+		l.say("level %d waits for the upgrade of %s", newest, usertext.Shown(strings.Join(behind, ", ")))
+	}
+}

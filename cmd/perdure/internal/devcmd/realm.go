@@ -1,0 +1,139 @@
+package devcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/cmd/perdure/internal/realmcmd"
+	"github.com/perdure/perdure/internal/fleet"
+	"github.com/perdure/perdure/realm"
+)
+
+// DefaultRealm returns the realm definition that perdure dev gives to new servers. It has one store
+// and an endpoint of the same name. Subscribers create durables as they need them.
+func DefaultRealm(nodes []*fleet.Node) string {
+	var b strings.Builder
+	b.WriteString("realm: dev\nclusters:\n  - name: main\n    services:\n")
+	for i, n := range nodes {
+		fmt.Fprintf(&b, "      - {name: main-%d, server: %s}\n", i+1, n.Name)
+	}
+	fmt.Fprintf(&b, "    stores:\n      - name: default\n"+
+		"endpoints:\n  - {name: default, store: default, templates: [%s, %s]}\n", realm.BuiltinStandard, realm.BuiltinShared)
+	return b.String()
+}
+
+// establish applies the definition given, or the default one if the servers have none. It returns
+// the realm that the servers then have.
+func (d *dev) establish(ctx context.Context, given *realmcmd.File) (*realm.Realm, error) {
+	c, err := connect(ctx, d.dir, d.fleet.Connect())
+	if err != nil {
+		return nil, err
+	}
+	defer cli.CloseClient(c)
+	document := DefaultRealm(d.fleet.Nodes)
+	if d.security != nil {
+		document += rights
+		if err := d.security.addUsers(ctx, c); err != nil {
+			return nil, err
+		}
+	}
+	if given == nil {
+		if err := applyDefault(ctx, c, document); err != nil {
+			return nil, fmt.Errorf("apply the default realm: %w", err)
+		}
+		if d.security != nil {
+			if err := addRights(ctx, c); err != nil {
+				return nil, err
+			}
+		}
+		return realmcmd.Definition(ctx, c, 0)
+	}
+	done, err := realmcmd.Apply(ctx, c, given, realmcmd.ApplyOptions{AllowDelete: d.allowDelete, NoWait: d.someLost})
+	var deletes *cli.WouldDelete
+	if errors.As(err, &deletes) {
+		return nil, err
+	}
+	if err != nil {
+		return nil, fmt.Errorf("apply %s: %w", given.Name, err)
+	}
+	for _, w := range done.Plan.Warnings {
+		fmt.Fprintln(d.p.Stderr, cli.ProblemLine(given.Name, w))
+	}
+	return given.Parsed, nil
+}
+
+// applyDefault applies a definition unless the servers have one from an earlier dev. It asks first,
+// because that realm may be read-only, locked or suspended.
+func applyDefault(ctx context.Context, c *client.Client, document string) error {
+	if r, err := c.Admin().GetRealm(ctx, 0); err == nil && r.Revision > 0 {
+		return nil
+	}
+	_, err := c.Admin().ApplyRealm(ctx, []byte(document), "the default realm", client.IfRevision(0))
+	if errors.Is(err, client.ErrRevisionConflict) {
+		return nil
+	}
+	return err
+}
+
+// hints returns commands to paste. They fit the realm, and use only clusters that are ready.
+// connect is empty if commands find the servers without it.
+func hints(r *realm.Realm, list []clusterHealth, connect, dir string, s *security) string {
+	ready := func(cluster string) bool {
+		return slices.ContainsFunc(list, func(h clusterHealth) bool { return h.name == cluster && h.ready() })
+	}
+	if connect != "" {
+		connect = " --connect " + connect
+	}
+	var b strings.Builder
+	at := slices.IndexFunc(r.Endpoints, func(e realm.Endpoint) bool {
+		c, _ := r.Store(e.Store)
+		return c != nil && ready(c.Name)
+	})
+	if len(r.Endpoints) == 0 {
+		b.WriteString("The realm has no endpoint, so clients cannot publish or subscribe yet; apply one with\nperdure realm apply FILE. ")
+	}
+	b.WriteString("In another terminal:\n\n" + s.hints())
+	if at >= 0 {
+		e := &r.Endpoints[at]
+		name := cli.ShellQuote(e.Name)
+		if durable, ok := anyDurable(r, e); ok {
+			fmt.Fprintf(&b, "  perdure sub %s%s%s\n", name, durable, connect)
+		}
+		fmt.Fprintf(&b, "  perdure pub %s hi%s\n", name, connect)
+	}
+	fmt.Fprintf(&b, "  perdure status%s\n", connect)
+	for _, c := range r.Clusters {
+		if !ready(c.Name) {
+			continue
+		}
+		which := ""
+		if len(r.Clusters) > 1 {
+			which = " --cluster " + cli.ShellQuote(c.Name)
+		}
+		fmt.Fprintf(&b, "  perdure dev kill leader%s --data %s\n", which, cli.ShellQuote(dir))
+		break
+	}
+	return b.String() + s.afterword()
+}
+
+// anyDurable returns the flag with which sub gets a durable from an endpoint. The flag is "" if the
+// endpoint has a default durable. ok is false if there is no durable to subscribe to.
+func anyDurable(r *realm.Realm, e *realm.Endpoint) (flag string, ok bool) {
+	if e.DefaultDurable != "" {
+		return "", true
+	}
+	if len(e.Templates) > 0 {
+		return " --durable d", true
+	}
+	for i := range r.Clusters {
+		if s := r.Clusters[i].Store(e.Store); s != nil && len(s.Durables) > 0 {
+			return " --durable " + cli.ShellQuote(s.Durables[0].Name), true
+		}
+	}
+	return "", false
+}

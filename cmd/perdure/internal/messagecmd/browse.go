@@ -1,0 +1,161 @@
+package messagecmd
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/realm"
+)
+
+// browseOptions are the flags of perdure browse.
+type browseOptions struct {
+	durable string
+	match   string
+	id      string
+	since   string
+	count   int
+	stale   time.Duration
+}
+
+// BrowseCommand returns perdure browse.
+func BrowseCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "browse ENDPOINT",
+		Short: "Print stored messages without receiving them",
+		Long: "Prints the messages that some durable has not acknowledged, in the order of their ids, and ends\n" +
+			"after the last one. With --durable it prints those that this durable has not acknowledged. It\n" +
+			"changes nothing: subscribers still receive the messages, and no delivery is counted.\n\n" +
+			"Any server of the store's cluster can answer, and the output has everything that was confirmed\n" +
+			"before. With --stale, messages of that last time may be missing. The command then also works\n" +
+			"while the cluster has no leader.\n\n" +
+			"With -o json it prints JSON Lines, as perdure sub does.",
+		Example: "  perdure browse default\n" +
+			"  perdure browse default --durable d --count 3 -o json\n" +
+			"  perdure browse flights --match '{\"origin\":\"LAS\"}' --from-time 10m",
+		Args: cli.OneArg("ENDPOINT"),
+	}
+	var o browseOptions
+	cmd.Flags().StringVar(&o.durable, "durable", "", "only messages that this durable has not acknowledged")
+	return browsing(p, cmd, &o, func(_ context.Context, _ *client.Client, args []string) (string, []client.BrowseOption, error) {
+		return args[0], nil, nil
+	})
+}
+
+// browsing completes a command that prints stored messages. find returns the endpoint that leads to them, and
+// further options.
+func browsing(p *cli.Program, cmd *cobra.Command, o *browseOptions, find func(ctx context.Context, c *client.Client, args []string) (string, []client.BrowseOption, error)) *cobra.Command {
+	conn := cli.ConnectionFlags(cmd)
+	output := cli.OutputFlag(cmd)
+	f := cmd.Flags()
+	f.StringVar(&o.match, "match", "", "only messages that match, a JSON object")
+	f.StringVar(&o.id, "from-id", "", "leave out the messages before this id")
+	f.StringVar(&o.since, "from-time", "", "leave out the messages before this time, such as 2026-03-04T10:00:00Z, or 10m for the last ten minutes")
+	f.IntVar(&o.count, "count", o.count, "end after this many messages; 0 is never")
+	f.DurationVar(&o.stale, "stale", 0, "allow that messages are missing which were confirmed within this time")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		options, err := o.parse(cmd, time.Now())
+		if err := errors.Join(conn.Check(cmd), err); err != nil {
+			return err
+		}
+		return conn.Work(cmd.Context(), "browse", func(ctx context.Context, c *client.Client) error {
+			endpoint, more, err := find(ctx, c, args)
+			if err != nil {
+				return err
+			}
+			return browse(ctx, c, endpoint, append(options, more...), p.Stdout, *output)
+		})
+	}
+	return cmd
+}
+
+// parse checks the flags, and returns what they mean.
+func (o *browseOptions) parse(cmd *cobra.Command, now time.Time) ([]client.BrowseOption, error) {
+	list := []client.BrowseOption{client.OfDurable(o.durable), client.Limit(o.count), client.Stale(o.stale)}
+	switch {
+	case o.count < 0:
+		return nil, cli.Usagef(cmd, "--count %d: it cannot be negative", o.count)
+	case o.stale < 0:
+		return nil, cli.Usagef(cmd, "--stale %v: it cannot be negative", o.stale)
+	}
+	if o.match != "" {
+		if _, err := message.ParseMatcher(o.match); err != nil {
+			return nil, cli.Usagef(cmd, "--match: %w", err)
+		}
+		list = append(list, client.Matching(o.match))
+	}
+	starts, err := startsOf(cmd, o.id, o.since, now)
+	for _, s := range starts {
+		list = append(list, s)
+	}
+	return list, err
+}
+
+// startsOf returns what the flags --from-id and --from-time say. Each may be empty.
+func startsOf(cmd *cobra.Command, from, since string, now time.Time) (list []client.StartOption, err error) {
+	if from != "" {
+		id, err := parseID(from)
+		if err != nil {
+			return nil, cli.Usagef(cmd, "--from-id %q: it must be an id, as perdure browse prints it", from)
+		}
+		list = append(list, client.FromID(id))
+	}
+	if since != "" {
+		at, problem := message.ParseTime(since)
+		if ago, err := realm.ParseDuration(since); err == nil && ago >= 0 {
+			at, problem = now.Add(-ago), ""
+		}
+		if problem != "" {
+			return nil, cli.Usagef(cmd, "--from-time %q: it must be a time, such as 2026-03-04T10:00:00Z, or how long ago, such as 10m", since)
+		}
+		list = append(list, client.FromTime(at))
+	}
+	return list, nil
+}
+
+// browse prints messages until there are no more.
+func browse(ctx context.Context, c *client.Client, endpoint string, options []client.BrowseOption, w io.Writer, output cli.Format) error {
+	print := printMessage[client.Stored]
+	if output == cli.FormatJSON {
+		print = printMessageJSON[client.Stored]
+	}
+	var text bytes.Buffer // a write for each message would take longer than reading it
+	flush := func() error {
+		_, err := w.Write(text.Bytes())
+		text.Reset()
+		return err
+	}
+	for m, err := range c.Browse(ctx, endpoint, options...) {
+		if err == nil {
+			err = print(&text, m)
+		}
+		if err != nil {
+			return errors.Join(flush(), err)
+		}
+		if text.Len() >= subTogetherBytes {
+			if err := flush(); err != nil {
+				return err
+			}
+		}
+	}
+	return flush()
+}
+
+// parseID reads an id as text or JSON output shows it.
+func parseID(s string) (message.ID, error) {
+	s = strings.TrimSpace(s)
+	if id, err := message.ParseID(s); err == nil {
+		return id, nil
+	}
+	n, err := strconv.ParseUint(s, 10, 64)
+	return message.ID(n), err
+}

@@ -1,0 +1,146 @@
+package messagecmd
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+)
+
+// ClientCommand returns perdure client.
+func ClientCommand(p *cli.Program) *cobra.Command {
+	cmd := p.Group(&cobra.Command{
+		Use:     "client",
+		Short:   "List and disconnect clients",
+		Example: "  perdure client ls\n  perdure client disconnect worker --for 10m",
+	})
+	cmd.AddCommand(clientListCommand(p), clientDisconnectCommand(p))
+	return cmd
+}
+
+func clientListCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "ls",
+		Short: "List the clients that publish, subscribe or browse",
+		Long: "Lists the clients of all servers, with what they do and how many messages they hold without having\n" +
+			"acknowledged them.",
+		Example: "  perdure client ls\n  perdure client ls -o json",
+		Args:    cli.NoArgs,
+	}
+	return calling(cmd, func(ctx context.Context, a *client.Admin, _ []string, output cli.Format) error {
+		list, err := a.Clients(ctx)
+		if err != nil && len(list) == 0 {
+			return err
+		}
+		if output == cli.FormatJSON {
+			if err := p.WriteJSON(p.Stdout, struct {
+				Clients []client.ClientInfo `json:"clients"`
+			}{append([]client.ClientInfo{}, list...)}); err != nil {
+				return err
+			}
+			return partly(err)
+		}
+		var rows [][]any
+		for _, c := range list {
+			first := []any{cli.Cell(c.Name), cli.Cell(c.ID), cli.Cell(fromText(&c)), cli.Cell(strings.Join(c.Servers, ","))}
+			for _, s := range c.Streams {
+				rows = append(rows, append(first[:4:4], cli.Grouped(s.Unacked), streamText(&s)))
+				first = []any{"", "", "", ""}
+			}
+		}
+		if len(rows) == 0 {
+			fmt.Fprintln(p.Stdout, "no client publishes, subscribes or browses")
+			return partly(err)
+		}
+		cli.PrintTable(p.Stdout, []string{"client", "id", "from", "server", "unacked", "does"}, rows)
+		return partly(err)
+	})
+}
+
+// fromText says who the client is, and where.
+func fromText(c *client.ClientInfo) string {
+	from := c.Address
+	if host, _, err := net.SplitHostPort(from); err == nil {
+		from = host
+	}
+	if c.User != "" {
+		from = c.User + "@" + from
+	}
+	return from
+}
+
+func streamText(s *client.ClientStream) string {
+	text := s.What + " " + s.Endpoint
+	if s.Durable != "" {
+		text += " " + s.Durable
+	}
+	if s.Count > 1 {
+		text += fmt.Sprintf(" (%d times)", s.Count)
+	}
+	return cli.Cell(text)
+}
+
+func clientDisconnectCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "disconnect CLIENT",
+		Short: "End everything that a client publishes and subscribes to",
+		Long: "Ends the streams of a client, which gets the reason DISCONNECTED. CLIENT is a name or an id that perdure\n" +
+			"client ls prints. A name stands for all clients that have it. The client connects again at once, unless\n" +
+			"--for keeps it out for a while. Servers that restart forget that. To keep a user out, change the permissions.",
+		Example: "  perdure client disconnect worker\n  perdure client disconnect worker --for 10m",
+		Args:    cli.OneArg("CLIENT"),
+		ValidArgsFunction: func(cmd *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
+			if len(args) > 0 {
+				return nil, cobra.ShellCompDirectiveNoFileComp
+			}
+			return p.CompleteFrom(cmd, func(ctx context.Context, c *client.Client) (names []string, err error) {
+				list, err := c.Admin().Clients(ctx)
+				for _, o := range list {
+					if strings.HasPrefix(o.Name, prefix) {
+						names = append(names, o.Name)
+					}
+				}
+				return names, err
+			}), cobra.ShellCompDirectiveNoFileComp
+		},
+	}
+	out := cmd.Flags().Duration("for", 0, "keep the client out for this time")
+	return calling(cmd, func(ctx context.Context, a *client.Admin, args []string, output cli.Format) error {
+		if *out < 0 {
+			return cli.Usagef(cmd, "--for %v: it cannot be negative", *out)
+		}
+		n, err := a.DisconnectClient(ctx, args[0], *out)
+		if err == nil && n == 0 && *out == 0 {
+			return cli.Failuref("NOT_FOUND", "no connected client has the name or id %q; perdure client ls lists them", args[0])
+		}
+		if err != nil && n == 0 {
+			return err
+		}
+		until := ""
+		if *out > 0 {
+			until = time.Now().Add(*out).Format(time.RFC3339)
+		}
+		if output == cli.FormatJSON {
+			if err := p.WriteJSON(p.Stdout, struct {
+				Client  string `json:"client"`
+				Streams uint64 `json:"streams"`
+				Until   string `json:"until,omitempty"`
+			}{args[0], n, until}); err != nil {
+				return err
+			}
+			return partly(err)
+		}
+		fmt.Fprintf(p.Stdout, "client %s: %s ended", cli.Cell(args[0]), cli.CountOf(n, "stream"))
+		if until != "" {
+			fmt.Fprintf(p.Stdout, "; kept out until %s", until)
+		}
+		fmt.Fprintln(p.Stdout)
+		return partly(err)
+	})
+}

@@ -1,0 +1,485 @@
+package messagecmd
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/internal/usertext"
+	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/realm"
+)
+
+const (
+	// letterRows is how many letters are printed as one table, so that any number can be listed.
+	letterRows = 1000
+	// letterEvery is how often the commands report their progress.
+	letterEvery = time.Second
+)
+
+// unknownIDsHelp describes letterFlags.withIDs.
+const unknownIDsHelp = "An ID that names no letter is an error. The exit status is 3 if other IDs name letters, and 1 if none does."
+
+// DeadLetterCommand returns perdure deadletter.
+func DeadLetterCommand(p *cli.Program) *cobra.Command {
+	cmd := p.Group(&cobra.Command{
+		Use:   "deadletter",
+		Short: "Manage messages that could not be processed",
+		Long: "A durable gives up a message that a subscriber rejects, or whose deliveries have failed as often as\n" +
+			"max_deliveries allows. The message then goes to the store that the durable names as its dead_letter.",
+		Example: "  perdure deadletter ls failed\n" +
+			"  perdure deadletter show failed 12\n" +
+			"  perdure deadletter redrive failed --durable billing\n" +
+			"  perdure deadletter purge failed --match '{\"test\":true}'",
+	})
+	cmd.AddCommand(lettersCommand(p), letterCommand(p), redriveCommand(p), purgeLettersCommand(p))
+	return cmd
+}
+
+// letterFlags select letters.
+type letterFlags struct{ which client.Letters }
+
+func newLetterFlags(cmd *cobra.Command) *letterFlags {
+	var o letterFlags
+	f := cmd.Flags()
+	f.StringVar(&o.which.Store, "store", "", "only letters that come from this store")
+	f.StringVar(&o.which.Durable, "durable", "", "only letters that come from this durable")
+	f.StringVar(&o.which.Matcher, "match", "", "only letters that match, a JSON object")
+	return &o
+}
+
+// parse checks the flags and ids.
+func (o *letterFlags) parse(cmd *cobra.Command, ids []string) error {
+	if err := notEmpty(cmd, "store", "durable", "match", "to"); err != nil {
+		return err
+	}
+	if o.which.Matcher != "" {
+		if _, err := message.ParseMatcher(o.which.Matcher); err != nil {
+			return cli.Usagef(cmd, "--match: %w", err)
+		}
+	}
+	for _, text := range ids {
+		id, err := parseID(text)
+		if err != nil || id == 0 {
+			return cli.Usagef(cmd, "%q is not an id, as perdure deadletter ls prints it", text)
+		}
+		o.which.IDs = append(o.which.IDs, id)
+	}
+	return nil
+}
+
+// filtered reports whether a flag selects letters.
+func (o *letterFlags) filtered() bool {
+	return o.which.Store != "" || o.which.Durable != "" || o.which.Matcher != ""
+}
+
+// withIDs calls do, and fails if an id names no letter. It calls do as long as one of the letters exists,
+// so that a command which has ended halfway can be repeated.
+func (o *letterFlags) withIDs(ctx context.Context, a *client.Admin, store string, do func() error) error {
+	if len(o.which.IDs) == 0 {
+		return do()
+	}
+	found := map[message.ID]bool{}
+	for l, err := range a.DeadLetters(ctx, store, o.which) {
+		if err != nil {
+			return err
+		}
+		found[l.ID] = true
+	}
+	var missing []string
+	for _, id := range slices.Compact(slices.Sorted(slices.Values(o.which.IDs))) {
+		if !found[id] {
+			missing = append(missing, id.String())
+		}
+	}
+	if len(missing) == 0 {
+		return do()
+	}
+	text := fmt.Sprintf("store %s has no dead letter %s", cli.Cell(store), strings.Join(missing, ", "))
+	if o.filtered() {
+		text += " that the flags select"
+	}
+	text += fmt.Sprintf("; perdure deadletter ls %s lists the ids", cli.ShellQuote(store))
+	if len(found) == 0 {
+		return cli.Failuref("NOT_FOUND", "%s", text)
+	}
+	if err := do(); err != nil {
+		return fmt.Errorf("%w; also, %s", err, text)
+	}
+	return cli.Incomplete("some ids were skipped", []string{text})
+}
+
+// storeAndIDs accepts the name of a store, and perhaps ids.
+func storeAndIDs(cmd *cobra.Command, args []string) error {
+	if len(args) == 0 {
+		return cli.Usagef(cmd, "STORE is missing: name the store with the dead letters")
+	}
+	return nil
+}
+
+// completeLetterStore completes the name of a store that takes dead letters.
+func completeLetterStore(p *cli.Program) func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
+	return func(cmd *cobra.Command, args []string, prefix string) (names []string, _ cobra.ShellCompDirective) {
+		if len(args) == 0 {
+			names = p.CompleteFrom(cmd, func(ctx context.Context, c *client.Client) ([]string, error) {
+				return cli.RealmNames(ctx, c, letterStores)
+			})
+			names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, prefix) })
+		}
+		return names, cobra.ShellCompDirectiveNoFileComp
+	}
+}
+
+func letterStores(r *realm.Realm) []string {
+	stores := map[string]bool{}
+	for _, c := range r.Clusters {
+		for _, s := range c.Stores {
+			for _, d := range s.Durables {
+				stores[d.DeadLetter] = true
+			}
+			for _, t := range s.Templates {
+				stores[t.DeadLetter] = true
+			}
+		}
+	}
+	delete(stores, "")
+	return slices.Sorted(maps.Keys(stores))
+}
+
+func lettersCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "ls STORE",
+		Short: "List dead letters",
+		Long: "Lists the letters of a store, the oldest first: why each one is there, how many deliveries had failed,\n" +
+			"and where it comes from.\n\n" +
+			"With -o json it prints JSON Lines.",
+		Example: "  perdure deadletter ls failed\n" +
+			"  perdure deadletter ls failed --durable billing --count 10 -o json",
+		Args: cli.OneArg("STORE"), ValidArgsFunction: completeLetterStore(p),
+	}
+	o := newLetterFlags(cmd)
+	count := cmd.Flags().Int("count", 0, "end after this many letters; 0 is never")
+	conn := cli.ConnectionFlags(cmd)
+	output := cli.OutputFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		err := errors.Join(conn.Check(cmd), o.parse(cmd, nil))
+		if err == nil && *count < 0 {
+			err = cli.Usagef(cmd, "--count %d: it cannot be negative", *count)
+		}
+		if err != nil {
+			return err
+		}
+		return conn.Work(cmd.Context(), "deadletter", func(ctx context.Context, c *client.Client) error {
+			list := letterList{w: p.Stdout, json: *output == cli.FormatJSON}
+			n := 0
+			for l, err := range c.Admin().DeadLetters(ctx, args[0], o.which) {
+				if err == nil {
+					err = list.add(&l)
+				}
+				if err != nil {
+					return errors.Join(list.end(), err)
+				}
+				if n++; n == *count {
+					break
+				}
+			}
+			if n == 0 && !list.json {
+				such := ""
+				if o.filtered() {
+					such = "such "
+				}
+				fmt.Fprintf(p.Stderr, "perdure: store %s has no %sdead letters\n", cli.Cell(args[0]), such)
+			}
+			return list.end()
+		})
+	}
+	return cmd
+}
+
+// letterList prints letters in pages.
+type letterList struct {
+	w    io.Writer
+	json bool
+	rows [][]any
+	text bytes.Buffer
+}
+
+func (l *letterList) add(x *client.DeadLetter) error {
+	if l.json {
+		if err := cli.WriteJSONLine(&l.text, x); err != nil || l.text.Len() < subTogetherBytes {
+			return err
+		}
+		return l.end()
+	}
+	why := x.Reason
+	if x.Error != "" {
+		why += ": " + x.Error
+	}
+	l.rows = append(l.rows, []any{x.ID, x.Time.UTC().Format(time.RFC3339), x.Store, x.Durable, x.OriginID, x.Deliveries, brief(why)})
+	if len(l.rows) == letterRows {
+		return l.end()
+	}
+	return nil
+}
+
+// end prints what is left.
+func (l *letterList) end() error {
+	if len(l.rows) > 0 {
+		cli.PrintTable(l.w, []string{"id", "time", "store", "durable", "origin", "deliveries", "reason"}, l.rows)
+		l.rows = l.rows[:0]
+	}
+	_, err := l.w.Write(l.text.Bytes())
+	l.text.Reset()
+	return err
+}
+
+// briefly is how much of a reason a table shows, in characters.
+const briefly = 80
+
+func brief(reason string) string {
+	if r := []rune(reason); len(r) > briefly {
+		return string(r[:briefly]) + "..."
+	}
+	return reason
+}
+
+// letterView is a letter with its message, as JSON shows it.
+type letterView struct {
+	client.DeadLetter
+	Message MessageView `json:"message"`
+}
+
+func letterCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "show STORE ID...",
+		Short:   "Print dead letters with their content",
+		Long:    "Prints the reason and the origin of letters, and their messages. With -o json it prints JSON Lines.",
+		Example: "  perdure deadletter show failed 12\n  perdure deadletter show failed 12 13 -o json",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) < 2 {
+				return cli.Usagef(cmd, "give STORE and an ID; perdure deadletter ls STORE lists the ids")
+			}
+			return nil
+		},
+		ValidArgsFunction: completeLetterStore(p),
+	}
+	conn := cli.ConnectionFlags(cmd)
+	output := cli.OutputFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		var o letterFlags
+		if err := errors.Join(conn.Check(cmd), o.parse(cmd, args[1:])); err != nil {
+			return err
+		}
+		o.which.Content = true
+		return conn.Work(cmd.Context(), "deadletter", func(ctx context.Context, c *client.Client) error {
+			missing := map[message.ID]bool{}
+			for _, id := range o.which.IDs {
+				missing[id] = true
+			}
+			for l, err := range c.Admin().DeadLetters(ctx, args[0], o.which) {
+				if err != nil {
+					return err
+				}
+				delete(missing, l.ID)
+				if err := showLetter(p.Stdout, &l, *output == cli.FormatJSON); err != nil {
+					return err
+				}
+			}
+			if len(missing) > 0 {
+				return cli.Failuref("NOT_FOUND", "store %s has no dead letter %v", cli.Cell(args[0]), slices.Sorted(maps.Keys(missing))[0])
+			}
+			return nil
+		})
+	}
+	return cmd
+}
+
+func showLetter(w io.Writer, l *client.DeadLetter, json bool) error {
+	if json {
+		return cli.WriteJSONLine(w, letterView{*l, newMessageView(l.ID, l.Time, 0, l.Message)})
+	}
+	m := *l.Message
+	m.DropReserved() // they are in the lines above
+	var b strings.Builder
+	fmt.Fprintf(&b, "letter      %v of %s\n", l.ID, l.Time.UTC().Format(time.RFC3339))
+	fmt.Fprintf(&b, "reason      %s\n", usertext.Shown(l.Reason))
+	if l.Error != "" {
+		fmt.Fprintf(&b, "error       %s\n", usertext.Shown(l.Error))
+	}
+	fmt.Fprintf(&b, "deliveries  %d failed\n", l.Deliveries)
+	fmt.Fprintf(&b, "origin      message %v of %s, durable %s of store %s\n", l.OriginID, l.OriginTime.UTC().Format(time.RFC3339), usertext.Shown(l.Durable), usertext.Shown(l.Store))
+	for _, h := range m.Headers {
+		fmt.Fprintf(&b, "header      %s\n", usertext.Shown(h.Name+"="+h.Value))
+	}
+	if len(m.Fields) > 0 {
+		fmt.Fprintf(&b, "fields      %s\n", usertext.Shown(string(m.AppendJSON(nil))))
+	}
+	fmt.Fprintf(&b, "body        %s\n\n", usertext.Shown(string(m.Body)))
+	_, err := io.WriteString(w, b.String())
+	return err
+}
+
+// progress reports how many letters are done, on standard error: with a meter on a terminal, and
+// elsewhere with a line now and then. total is 0 if it is unknown. The caller calls end.
+func progress(p *cli.Program, verb string, total uint64) (report func(uint64), end func()) {
+	meter := p.Meter(cli.Step{What: verb, Total: total, Noun: "letter"})
+	last := time.Now()
+	return func(letters uint64) {
+		if meter != nil {
+			meter.Update(func(s *cli.Step) { s.Done = letters })
+		} else if time.Since(last) >= letterEvery {
+			last = time.Now()
+			fmt.Fprintf(p.Stderr, "perdure: %s %s so far\n", cli.CountOf(letters, "letter"), verb)
+		}
+	}, meter.End
+}
+
+func redriveCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "redrive STORE [ID]...",
+		Short: "Send dead letters back",
+		Long: "Sends letters back to the durables that have given them up, and to no other durable. With --to it\n" +
+			"publishes them to an endpoint instead, which must lead to a store of the same cluster. Without ids and\n" +
+			"flags, it sends all letters that the store has.\n\n" +
+			"Each letter moves in one step, so the command may be repeated after an error. Letters whose durable\n" +
+			"does not exist any more stay; then the exit status is 3.\n\n" + unknownIDsHelp,
+		Example: "  perdure deadletter redrive failed\n" +
+			"  perdure deadletter redrive failed 12 13\n" +
+			"  perdure deadletter redrive failed --durable old-billing --to orders",
+		Args: storeAndIDs, ValidArgsFunction: completeLetterStore(p),
+	}
+	o := newLetterFlags(cmd)
+	to := cmd.Flags().String("to", "", "publish to this endpoint instead")
+	conn := cli.ConnectionFlags(cmd)
+	output := cli.OutputFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := errors.Join(conn.Check(cmd), o.parse(cmd, args[1:])); err != nil {
+			return err
+		}
+		return conn.Work(cmd.Context(), "deadletter", func(ctx context.Context, c *client.Client) error {
+			return o.withIDs(ctx, c.Admin(), args[0], func() error {
+				return redrive(ctx, p, c.Admin(), args[0], o.which, *to, *output)
+			})
+		})
+	}
+	return cmd
+}
+
+// redrive sends letters back, or to an endpoint, and prints the result.
+func redrive(ctx context.Context, p *cli.Program, a *client.Admin, store string, which client.Letters, to string, output cli.Format) error {
+	report, end := progress(p, "sent", uint64(len(which.IDs)))
+	defer end()
+	which.Progress = report
+	done, err := a.RedriveDeadLetters(ctx, store, which, to)
+	if err != nil {
+		return after(done.Letters, "sent", err)
+	}
+	if output == cli.FormatJSON {
+		err = p.WriteJSON(p.Stdout, done)
+	} else {
+		_, err = fmt.Fprintf(p.Stdout, "%s sent\n", cli.CountOf(done.Letters, "letter"))
+	}
+	var lost []string
+	for _, l := range done.Lost {
+		lost = append(lost, fmt.Sprintf("%s from durable %s of store %s", cli.CountOf(l.Letters, "letter"), usertext.Shown(l.Durable), usertext.Shown(l.Store)))
+	}
+	return errors.Join(err, cli.Incomplete("these letters stay, because their durable does not exist any more or takes no single messages; send them with --to ENDPOINT", lost))
+}
+
+// after adds to an error how much was done before it.
+func after(letters uint64, verb string, err error) error {
+	if letters == 0 {
+		return err
+	}
+	return fmt.Errorf("%s %s, then: %w; repeat the command for the rest", cli.CountOf(letters, "letter"), verb, err)
+}
+
+// purged is the output of purge with -o json.
+type purged struct {
+	Letters uint64 `json:"letters"`
+	DryRun  bool   `json:"dry_run,omitempty"` // nothing was deleted
+}
+
+func purgeLettersCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "purge STORE [ID]...",
+		Short: "Delete dead letters for good",
+		Long: "Counts the letters, asks, and deletes them. Without ids and flags, it deletes all letters that the store\n" +
+			"has. Durables of the store that subscribers use keep their copies.\n\n" + unknownIDsHelp,
+		Example: "  perdure deadletter purge failed --dry-run\n" +
+			"  perdure deadletter purge failed --durable billing --yes",
+		Args: storeAndIDs, ValidArgsFunction: completeLetterStore(p),
+	}
+	o := newLetterFlags(cmd)
+	yes := cli.YesFlag(cmd)
+	dryRun := cmd.Flags().Bool("dry-run", false, "only say what would be deleted")
+	conn := cli.ConnectionFlags(cmd)
+	output := cli.OutputFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := errors.Join(conn.Check(cmd), o.parse(cmd, args[1:]), p.CheckYes(cmd, *yes || *dryRun)); err != nil {
+			return err
+		}
+		return conn.Work(cmd.Context(), "deadletter", func(ctx context.Context, c *client.Client) error {
+			return o.withIDs(ctx, c.Admin(), args[0], func() error {
+				return purgeLetters(ctx, p, c.Admin(), args[0], o.which, *yes, *dryRun, *output)
+			})
+		})
+	}
+	return cmd
+}
+
+// purgeLetters deletes letters, and prints the result. Without yes, it asks first.
+func purgeLetters(ctx context.Context, p *cli.Program, a *client.Admin, store string, which client.Letters, yes, dryRun bool, output cli.Format) error {
+	n := uint64(0)
+	if !yes || dryRun {
+		count, end := progress(p, "counted", 0)
+		defer end()
+		for l, err := range a.DeadLetters(ctx, store, which) {
+			if err != nil {
+				return err
+			}
+			n++
+			which.Until = l.ID
+			count(n)
+		}
+		if dryRun {
+			return reportPurged(p, output, purged{n, true})
+		}
+		if n > 0 && p.Ask(fmt.Sprintf("Delete %s of store %s for good? [y/N]", cli.CountOf(n, "letter"), cli.Cell(store))) != "y" {
+			return errors.New("nothing was deleted")
+		}
+		if n == 0 {
+			return reportPurged(p, output, purged{})
+		}
+	}
+	report, end := progress(p, "deleted", n)
+	defer end()
+	which.Progress = report
+	n, err := a.PurgeDeadLetters(ctx, store, which)
+	if err != nil {
+		return after(n, "deleted", err)
+	}
+	return reportPurged(p, output, purged{Letters: n})
+}
+
+func reportPurged(p *cli.Program, output cli.Format, done purged) error {
+	if output == cli.FormatJSON {
+		return p.WriteJSON(p.Stdout, done)
+	}
+	verb := "deleted"
+	if done.DryRun {
+		verb = "would be deleted"
+	}
+	_, err := fmt.Fprintf(p.Stdout, "%s %s\n", cli.CountOf(done.Letters, "letter"), verb)
+	return err
+}

@@ -1,0 +1,360 @@
+package messagecmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/internal/usertext"
+	"github.com/perdure/perdure/message"
+)
+
+// DurableCommand returns perdure durable.
+func DurableCommand(p *cli.Program) *cobra.Command {
+	cmd := p.Group(&cobra.Command{
+		Use:   "durable",
+		Short: "List, create, delete, purge and pause durables",
+		Long: "A durable keeps the messages of a store that it wants, until they are acknowledged. The realm definition\n" +
+			"lists static durables. Clients create dynamic ones.",
+		Example: "  perdure durable ls\n" +
+			"  perdure durable show default d\n" +
+			"  perdure durable purge default d",
+	})
+	cmd.AddCommand(durableListCommand(p), durableShowCommand(p), durableCreateCommand(p), durableDeleteCommand(p), durablePurgeCommand(p),
+		durablePeekCommand(p), durableRewindCommand(p), durablePauseCommand(p, true), durablePauseCommand(p, false))
+	return cmd
+}
+
+// DurableView is a durable with -o json.
+type DurableView struct {
+	client.DurableInfo
+	TTL     float64 `json:"durable_ttl_s,omitempty"`
+	Expires float64 `json:"expires_in_s,omitempty"`
+}
+
+func durableView(d *client.DurableInfo) DurableView {
+	return DurableView{*d, d.TTL.Seconds(), d.Expires.Seconds()}
+}
+
+func durableListCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "ls [STORE]",
+		Short:   "List durables",
+		Long:    "Lists the durables of a store or, without STORE, of all stores. perdure store ls only counts them.",
+		Example: "  perdure durable ls\n  perdure durable ls default --prefix worker-",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return nil
+			}
+			return namesOf("STORE")(cmd, args)
+		},
+	}
+	prefix := cmd.Flags().String("prefix", "", "only durables whose names begin so")
+	return calling(cmd, func(ctx context.Context, a *client.Admin, args []string, output cli.Format) error {
+		var missing error
+		stores := args
+		if len(args) == 0 {
+			all, err := a.Stores(ctx)
+			if err != nil && len(all) == 0 {
+				return err
+			}
+			missing = err
+			for _, s := range all {
+				stores = append(stores, s.Name)
+			}
+		}
+		list := []DurableView{}
+		for _, store := range stores {
+			for d, err := range a.Durables(ctx, store, *prefix) {
+				if errors.Is(err, client.ErrNoSuchStore) && len(args) == 0 {
+					break // it was deleted a moment ago
+				}
+				if err != nil {
+					return err
+				}
+				list = append(list, durableView(&d))
+			}
+		}
+		if output == cli.FormatJSON {
+			if err := p.WriteJSON(p.Stdout, struct {
+				Durables []DurableView `json:"durables"`
+			}{list}); err != nil {
+				return err
+			}
+			return partly(missing)
+		}
+		rows := make([][]any, len(list))
+		pending, paused := uint64(0), 0
+		for i, d := range list {
+			state := "active"
+			if d.Paused {
+				state = "paused"
+				paused++
+			}
+			pending += d.Pending
+			rows[i] = []any{cli.Cell(d.Store), cli.Cell(d.Name), d.Type, cli.PendingText(d.Pending, d.Delayed), cli.Grouped(d.Unacked), cli.Grouped(d.Subscribers), state}
+		}
+		if len(rows) > 0 {
+			cli.PrintTable(p.Stdout, []string{"store", "durable", "type", "pending", "unacked", "subscribers", "state"}, rows)
+			fmt.Fprintln(p.Stdout)
+		}
+		fmt.Fprintf(p.Stdout, "%s, %s pending, %d paused\n", cli.CountOf(len(list), "durable"), cli.CountOf(pending, "message"), paused)
+		return partly(missing)
+	})
+}
+
+func durableShowCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "show STORE DURABLE",
+		Short:   "Describe a durable and its subscribers",
+		Example: "  perdure durable show default d\n  perdure durable show default d -o json",
+		Args:    namesOf("STORE", "DURABLE"),
+	}
+	return calling(cmd, func(ctx context.Context, a *client.Admin, args []string, output cli.Format) error {
+		return showDurable(ctx, p, a, args[0], args[1], output)
+	})
+}
+
+func showDurable(ctx context.Context, p *cli.Program, a *client.Admin, store, name string, output cli.Format) error {
+	d, err := a.Durable(ctx, store, name)
+	if err != nil {
+		return err
+	}
+	if output == cli.FormatJSON {
+		return p.WriteJSON(p.Stdout, durableView(d))
+	}
+	made := "static: the realm definition lists it"
+	if d.Dynamic {
+		made = "dynamic, from " + cli.Cell(d.Template)
+	}
+	state := "active"
+	if d.Paused {
+		state = "paused: nothing is delivered until perdure durable resume"
+	}
+	pending := cli.CountOf(d.Pending, "message")
+	if d.Pending > 0 {
+		pending += ", about " + cli.BytesText(d.Bytes)
+	}
+	if d.Delayed > 0 {
+		pending += fmt.Sprintf("; %s due, %s delayed", cli.Grouped(d.Pending-d.Delayed), cli.Grouped(d.Delayed))
+	}
+	fields := []field{
+		{"durable", cli.Cell(d.Name)}, {"store", cli.Cell(d.Store)}, {"cluster", cli.Cell(d.Cluster)}, {"type", d.Type}, {"made", made}, {"state", state},
+		{"matcher", d.Matcher}, {"prefetch", cli.Grouped(d.Prefetch)},
+		{"pending", pending},
+		{"unacked", cli.Grouped(d.Unacked)}, {"acknowledged", cli.Grouped(d.Acked)},
+	}
+	for _, dropped := range []struct {
+		why string
+		n   uint64
+	}{
+		{"discarded", d.Dropped.Discarded}, {"expired", d.Dropped.Expired}, {"failed", d.Dropped.Failed},
+		{"purged", d.Dropped.Purged}, {"superseded", d.Dropped.Superseded},
+	} {
+		if dropped.n > 0 {
+			fields = append(fields, field{dropped.why, cli.Grouped(dropped.n)})
+		}
+	}
+	if text := d.StuckKeys.String(); text != "" {
+		fields = append(fields, field{"stuck", usertext.Shown(text)})
+	}
+	if d.TTL > 0 {
+		left := "not while it has subscribers"
+		if d.Subscribers == 0 {
+			left = "in " + seconds(d.Expires)
+		}
+		fields = append(fields, field{"durable_ttl", seconds(d.TTL)}, field{"expires", left})
+	}
+	fields = append(fields, field{"subscribers", cli.Grouped(d.Subscribers)})
+	if err := printFields(p.Stdout, fields); err != nil || len(d.Subscribed) == 0 {
+		return err
+	}
+	rows := make([][]any, len(d.Subscribed))
+	for i, s := range d.Subscribed {
+		rows[i] = []any{cli.Cell(s.Name), cli.Cell(s.Client), cli.Grouped(s.Unacked)}
+	}
+	fmt.Fprintln(p.Stdout)
+	cli.PrintTable(p.Stdout, []string{"client", "id", "unacked"}, rows)
+	return nil
+}
+
+func durableCreateCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "create ENDPOINT DURABLE",
+		Short: "Create a durable without subscribing to it",
+		Long: "Creates a dynamic durable from a template of the endpoint, as a subscriber would. It keeps the messages that\n" +
+			"are published from now on. If the durable exists already with the same properties, nothing changes.",
+		Example: "  perdure durable create default d\n  perdure durable create default las --kind shared --match '{\"origin\":\"LAS\"}'",
+		Args:    namesOf("ENDPOINT", "DURABLE"),
+	}
+	kind := cmd.Flags().String("kind", "standard", "standard, shared, last-value or map")
+	match := cmd.Flags().String("match", "", "only messages that match, a JSON object")
+	_ = cmd.RegisterFlagCompletionFunc("kind", cobra.FixedCompletions([]string{"standard", "shared", "last-value", "map"}, cobra.ShellCompDirectiveNoFileComp))
+	return calling(cmd, func(ctx context.Context, a *client.Admin, args []string, output cli.Format) error {
+		kinds := []client.Kind{client.KindStandard, client.KindShared, client.KindLastValue, client.KindMap}
+		i := slices.IndexFunc(kinds, func(k client.Kind) bool { return strings.EqualFold(k.String(), *kind) })
+		if i < 0 {
+			return cli.Usagef(cmd, "--kind %q: it must be standard, shared, last-value or map", *kind)
+		}
+		options := []client.SubscribeOption{kinds[i]}
+		if *match != "" {
+			if _, err := message.ParseMatcher(*match); err != nil {
+				return cli.Usagef(cmd, "--match: %w", err)
+			}
+			options = append(options, client.Match(*match))
+		}
+		created, err := a.EnsureDurable(ctx, args[0], args[1], options...)
+		if err != nil {
+			return err
+		}
+		if output == cli.FormatJSON {
+			return p.WriteJSON(p.Stdout, struct {
+				Endpoint string `json:"endpoint"`
+				Durable  string `json:"durable"`
+				Created  bool   `json:"created"`
+			}{args[0], args[1], created})
+		}
+		done := "created"
+		if !created {
+			done = "exists already"
+		}
+		_, err = fmt.Fprintf(p.Stdout, "durable %s %s\n", cli.Cell(args[1]), done)
+		return err
+	})
+}
+
+// findDurable says what a durable has to lose, and whether it is dynamic.
+func findDurable(ctx context.Context, a *client.Admin, args []string) (v *DestroyedView, dynamic bool, err error) {
+	d, err := a.Durable(ctx, args[0], args[1])
+	if err != nil {
+		return nil, false, err
+	}
+	return &DestroyedView{Store: d.Store, Durable: d.Name, Messages: d.Pending, Bytes: d.Bytes, Subscribers: d.Subscribers}, d.Dynamic, nil
+}
+
+func durableDeleteCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "delete STORE DURABLE...",
+		Short: "Delete dynamic durables with their messages",
+		Long: "Deletes durables that clients created, with all messages that they have not acknowledged. Their subscriptions\n" +
+			"end with DURABLE_DELETED. Other durables keep their messages. This cannot be undone.\n" +
+			"To delete a static durable, remove it from the realm definition.",
+		Example: "  perdure durable delete default d --dry-run\n  perdure durable delete default d --yes",
+		Args:    namesOf("STORE", "DURABLE..."),
+	}
+	return destroying(p, cmd, destruction{
+		find: func(ctx context.Context, a *client.Admin, names []string) (*DestroyedView, error) {
+			v, dynamic, err := findDurable(ctx, a, names)
+			if err == nil && !dynamic {
+				err = cli.Failuref("INVALID_ARGUMENT", "%s belongs to the realm definition; remove it there, with perdure realm edit. perdure durable purge deletes only its messages", v.name())
+			}
+			return v, err
+		},
+		tell: func(v *DestroyedView) string {
+			text := fmt.Sprintf("This deletes %s with %s, for good.", v.name(), v.held())
+			if v.Subscribers > 0 {
+				text += fmt.Sprintf(" It has %s, whose subscriptions end.", cli.CountOf(v.Subscribers, "subscriber"))
+			}
+			return text
+		},
+		do: func(ctx context.Context, a *client.Admin, v *DestroyedView) (uint64, error) {
+			return v.Messages, a.DeleteDurable(ctx, v.Store, v.Durable)
+		},
+		done: "%s is deleted, with %s",
+	})
+}
+
+func durablePurgeCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "purge STORE DURABLE...",
+		Short: "Delete the messages of durables, for good",
+		Long: "Deletes the messages that the durable has at this moment, also those that subscribers hold. Later messages,\n" +
+			"the durable and its subscribers stay, and other durables keep their messages. This cannot be undone.",
+		Example: "  perdure durable purge default d --dry-run\n  perdure durable purge default d --yes\n  perdure durable purge default d --until-id 1200 --yes",
+		Args:    namesOf("STORE", "DURABLE..."),
+	}
+	until := cmd.Flags().String("until-id", "", "keep the messages behind this id")
+	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error { return notEmpty(cmd, "until-id") }
+	return destroying(p, cmd, destruction{
+		find: func(ctx context.Context, a *client.Admin, names []string) (*DestroyedView, error) {
+			s, err := a.Store(ctx, names[0])
+			if err != nil {
+				return nil, err
+			}
+			last := s.LastID
+			if *until != "" {
+				if last, err = parseID(*until); err != nil || last == 0 {
+					return nil, cli.Usagef(cmd, "--until-id %q: it must be an id, as perdure durable peek prints it", *until)
+				}
+			}
+			v, _, err := findDurable(ctx, a, names)
+			if err == nil {
+				v.last = last
+			}
+			return v, err
+		},
+		tell: func(v *DestroyedView) string {
+			if *until != "" {
+				return fmt.Sprintf("This deletes the messages up to id %v from %s, which has %s, for good.", v.last, v.name(), v.held())
+			}
+			return fmt.Sprintf("This deletes %s from %s, for good.%s", v.held(), v.name(), v.subscribers())
+		},
+		do: func(ctx context.Context, a *client.Admin, v *DestroyedView) (uint64, error) {
+			if v.last == 0 {
+				return 0, nil
+			}
+			return a.PurgeDurable(ctx, v.Store, v.Durable, v.last)
+		},
+		done: "%s: %s deleted",
+	})
+}
+
+func durablePeekCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "peek STORE DURABLE",
+		Short: "Print the next messages of a durable without receiving them",
+		Long: "Prints messages that the durable has not acknowledged, as perdure browse does, the oldest first. It uses an\n" +
+			"endpoint that leads to the store, and needs the permission to browse there.",
+		Example: "  perdure durable peek default d\n  perdure durable peek default d --count 1 -o json",
+		Args:    namesOf("STORE", "DURABLE"),
+	}
+	o := &browseOptions{count: 10}
+	return browsing(p, cmd, o, func(ctx context.Context, c *client.Client, args []string) (string, []client.BrowseOption, error) {
+		endpoint, _, err := endpointOf(ctx, c, args)
+		return endpoint, []client.BrowseOption{client.OfDurable(args[1])}, err
+	})
+}
+
+func durablePauseCommand(p *cli.Program, pause bool) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "resume STORE DURABLE",
+		Short:   "Continue the deliveries of a paused durable",
+		Args:    namesOf("STORE", "DURABLE"),
+		Example: "  perdure durable resume default d",
+	}
+	if pause {
+		cmd.Use, cmd.Short, cmd.Example = "pause STORE DURABLE", "Stop the deliveries of a durable for a while", "  perdure durable pause default d"
+		cmd.Long = "Delivers nothing from the durable until perdure durable resume, also after a restart or with another leader.\n" +
+			"Subscribers stay connected, and can acknowledge the messages that they hold. The durable keeps new messages."
+	}
+	return calling(cmd, func(ctx context.Context, a *client.Admin, args []string, output cli.Format) error {
+		do, done := a.ResumeDurable, "delivers again"
+		if pause {
+			do, done = a.PauseDurable, "is paused"
+		}
+		if err := do(ctx, args[0], args[1]); err != nil {
+			return err
+		}
+		if output == cli.FormatJSON {
+			return showDurable(ctx, p, a, args[0], args[1], output)
+		}
+		_, err := fmt.Fprintf(p.Stdout, "durable %s %s\n", cli.Cell(args[1]), done)
+		return err
+	})
+}

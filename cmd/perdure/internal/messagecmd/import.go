@@ -1,0 +1,157 @@
+package messagecmd
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/importer"
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/message/portable"
+)
+
+// importing is a run of perdure store import.
+type importing struct {
+	p              *cli.Program
+	conn           *cli.Connection
+	cluster, store string
+	file           string // - is standard input
+	options        importer.Options
+	flags          string // the flags that the command to continue needs
+	output         cli.Format
+}
+
+func storeImportCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "import CLUSTER STORE {FILE | -}",
+		Short: "Publish the messages of a file into a store",
+		Long: "Publishes the messages of a file in order through the store's endpoint, and waits until all are\n" +
+			"confirmed; - is standard input. The file is the output of store export or sub -o json, or your\n" +
+			"own CSV. Each column of your own CSV is a field. Its type is string, unless the name ends with\n" +
+			"another type, as in delay:int64 (or float64, bool, bytes, time). With --format objects the\n" +
+			"members of each JSON object are the fields. The first line that cannot be read ends the import.\n" +
+			"--dry-run reads the file, and shows its columns and first message.\n\n" +
+			"An import that ends early leaves a session file, FILE.import or the one that --session names.\n" +
+			"Run the same command again to continue: nothing is stored twice. The servers remember the\n" +
+			"session for an hour. After that, --new-session continues behind the last confirmed message;\n" +
+			"messages that were in flight may then be stored twice.",
+		Example: "  perdure store import main flights flights.jsonl\n" +
+			"  perdure store import main flights flights.csv -o json\n" +
+			"  perdure store import main flights flights.csv --dry-run\n" +
+			"  perdure store import main flights - --format csv --session flights.import < flights.csv",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) != 3 {
+				return cli.Usagef(cmd, "give CLUSTER, STORE and FILE; you gave %s", cli.CountOf(len(args), "argument"))
+			}
+			return nil
+		},
+	}
+	var o importer.Options
+	conn := cli.ConnectionFlags(cmd)
+	format := cmd.Flags().String("format", "", "jsonl, csv or objects; unless given, csv for .csv, .tsv and .tab files, and jsonl for others")
+	cmd.Flags().Var((*separator)(&o.Separator), "separator", "separator of the cells of CSV: a character, or tab; detected unless given")
+	cmd.Flags().StringVar(&o.Session, "session", "", "file that records the progress; FILE.import unless given, none for -")
+	cmd.Flags().BoolVar(&o.Again, "new-session", false, "continue under a new publisher session if the servers have forgotten the old one")
+	cli.Alias(cmd, "new-session", "again")
+	dryRun := cmd.Flags().Bool("dry-run", false, "only read the file, and show its columns and first message")
+	output := cli.OutputFlag(cmd)
+	_ = cmd.RegisterFlagCompletionFunc("format", cobra.FixedCompletions([]string{"jsonl", "csv", "objects"}, cobra.ShellCompDirectiveNoFileComp))
+	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
+		if err := conn.Check(cmd); err != nil {
+			return err
+		}
+		if o.Format, err = portable.FindFormat(*format, args[2]); err != nil {
+			return cli.Usagef(cmd, "--format %w", err)
+		}
+		o.Timeout = conn.Timeout
+		r := &importing{
+			p: p, conn: conn, cluster: args[0], store: args[1], file: args[2],
+			options: o, flags: importFlags(cmd), output: *output,
+		}
+		if *dryRun {
+			return withImportFlags(r.check(cmd.Context()))
+		}
+		return withImportFlags(r.run(cmd.Context()))
+	}
+	return cmd
+}
+
+// separator is the value of --separator. 0 means that the import detects it.
+type separator byte
+
+func (s *separator) String() string {
+	switch *s {
+	case 0:
+		return ""
+	case '\t':
+		return "tab"
+	}
+	return string(rune(*s))
+}
+
+// Set implements [pflag.Value].
+func (s *separator) Set(text string) error {
+	switch {
+	case strings.EqualFold(text, "tab") || text == `\t`:
+		text = "\t"
+	case len(text) != 1 || !portable.ValidSeparator(text[0]):
+		return fmt.Errorf("%q: it must be one character of ASCII, such as ';', or tab", text)
+	}
+	*s = separator(text[0])
+	return nil
+}
+
+// Type implements [pflag.Value].
+func (s *separator) Type() string { return "character" }
+
+// importFlags returns the flags that the command to continue needs.
+func importFlags(cmd *cobra.Command) string {
+	var b strings.Builder
+	cmd.Flags().Visit(func(f *pflag.Flag) {
+		if _, there := f.Annotations[cli.FromVariable]; there || f.Name == "new-session" || f.Name == "output" {
+			return
+		}
+		fmt.Fprintf(&b, " --%s %s", f.Name, cli.ShellQuote(f.Value.String()))
+	})
+	return b.String()
+}
+
+// formatFlags names the flags that may help to read a file.
+var formatFlags = map[portable.Remedy]string{
+	portable.TryCSV:       "; if the file is CSV, give --format csv",
+	portable.TryJSONLines: "; give --format jsonl for what export printed, or --format objects to make each member a field",
+	portable.TryObjects:   "; with --format objects each member becomes a field",
+	portable.TrySeparator: "; name it with --separator",
+}
+
+// withImportFlags adds to an error of the import the flag that may help.
+func withImportFlags(err error) error {
+	var wrong *importer.Error
+	if !errors.As(err, &wrong) {
+		return err
+	}
+	flag := ""
+	var text *portable.Error
+	switch {
+	case wrong.Session:
+		flag = " with --session"
+	case errors.Is(wrong, client.ErrSessionUnknown):
+		flag = "; continue behind the stored lines with --new-session, or remove the file to start again"
+	case errors.As(wrong, &text):
+		flag = formatFlags[text.Try]
+	}
+	return cli.Failuref(wrong.Reason, "%w", &reworded{strings.Replace(err.Error(), wrong.Message, wrong.Message+flag, 1), err})
+}
+
+// reworded is an error with another text.
+type reworded struct {
+	text string
+	err  error
+}
+
+func (e *reworded) Error() string { return e.text }
+func (e *reworded) Unwrap() error { return e.err }

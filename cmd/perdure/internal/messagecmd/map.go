@@ -1,0 +1,338 @@
+package messagecmd
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/internal/usertext"
+	"github.com/perdure/perdure/message"
+)
+
+// MapCommand returns perdure map.
+func MapCommand(p *cli.Program) *cobra.Command {
+	cmd := p.Group(&cobra.Command{
+		Use:   "map",
+		Short: "Read and change the keys of a map",
+		Long: "A map is a durable of the type map: it keeps the newest message of each key. The commands need an endpoint of\n" +
+			"its store. They also read and change last-value durables.",
+		Example: "  perdure map put orders seats 12A Ada 12B Bob\n" +
+			"  perdure map get orders seats 12A\n" +
+			"  perdure map ls orders seats --prefix 12",
+	})
+	cmd.AddCommand(mapListCommand(p), mapGetCommand(p), mapPutCommand(p), mapDeleteCommand(p), mapWatchCommand(p))
+	return cmd
+}
+
+// existing is for commands that must not create a map when its name is mistyped.
+var existing = []client.MapOption{client.MustExist()}
+
+// mapArgs accepts ENDPOINT and DURABLE, and what follows them.
+func mapArgs(least int, what string) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		if len(args) < 2+least || least == 0 && len(args) > 2 {
+			return cli.Usagef(cmd, "give ENDPOINT DURABLE%s; you gave %s", what, cli.CountOf(len(args), "argument"))
+		}
+		return nil
+	}
+}
+
+// mapping completes a command that uses a map. long says that it may take longer than --timeout. Without
+// the option MustExist, the command creates the map.
+func mapping(p *cli.Program, cmd *cobra.Command, long bool, opts []client.MapOption, do func(ctx context.Context, m *client.Map, args []string, output cli.Format) error) *cobra.Command {
+	conn := cli.ConnectionFlags(cmd)
+	output := cli.OutputFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := conn.Check(cmd); err != nil {
+			return err
+		}
+		call := conn.Call
+		if long {
+			call = conn.CallLong
+		}
+		return call(cmd.Context(), "map", func(ctx context.Context, c *client.Client) error {
+			m, err := c.Map(ctx, args[0], args[1], opts...)
+			if err != nil {
+				return err
+			}
+			return do(ctx, m, args[2:], *output)
+		})
+	}
+	return cmd
+}
+
+// entryOf makes an entry readable.
+type entryOf struct{ client.Entry }
+
+func (e entryOf) ID() message.ID        { return e.Revision }
+func (e entryOf) Stamp() time.Time      { return e.Time }
+func (e entryOf) DeliveryCount() int    { return 0 }
+func (e entryOf) FailedDeliveries() int { return 0 }
+
+// printEntry prints a key with its message.
+func printEntry(w io.Writer, e client.Entry, output cli.Format) error {
+	m, err := e.Message()
+	if err != nil {
+		return fmt.Errorf("key %s: %w", usertext.Shown(e.Key), err)
+	}
+	m.Key = e.Key // the durable may take its keys from a field
+	if output == cli.FormatJSON {
+		v := newMessageView(e.Revision, e.Time, 0, &m)
+		v.Version = e.Version()
+		return cli.WriteJSONLine(w, v)
+	}
+	if _, err := fmt.Fprintf(w, "%s  ", usertext.Shown(e.Key)); err != nil {
+		return err
+	}
+	return printMessage(w, entryOf{e})
+}
+
+func mapListCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "ls ENDPOINT DURABLE",
+		Short: "Print keys with their messages, in order",
+		Long: "Prints the keys as they were at one moment. Each line has the key, the id of its message, and the message.\n" +
+			"With -o json it prints JSON Lines, as perdure sub does.",
+		Example: "  perdure map ls orders seats\n  perdure map ls orders seats --prefix 12 -o json",
+		Args:    mapArgs(0, ""),
+	}
+	prefix := cmd.Flags().String("prefix", "", "only keys that begin so")
+	return mapping(p, cmd, true, existing, func(ctx context.Context, m *client.Map, _ []string, output cli.Format) error {
+		var text bytes.Buffer
+		for e, err := range m.Range(ctx, *prefix) {
+			if err == nil {
+				err = printEntry(&text, e, output)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		_, err := p.Stdout.Write(text.Bytes())
+		return err
+	})
+}
+
+func mapGetCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "get ENDPOINT DURABLE KEY...",
+		Short: "Print the value of keys",
+		Long: "Prints the body of the message of each KEY, as it is, and a line end. With -o json it prints JSON Lines, as\n" +
+			"perdure sub does. If there is no such key, the command fails, after it has printed the others.",
+		Example: "  perdure map get orders seats 12A\n  perdure map get orders seats 12A 12B -o json",
+		Args:    mapArgs(1, " KEY..."),
+	}
+	return mapping(p, cmd, false, existing, func(ctx context.Context, m *client.Map, keys []string, output cli.Format) error {
+		found, err := m.GetMany(ctx, keys)
+		if err != nil {
+			return err
+		}
+		var missing []error
+		for _, e := range found {
+			switch {
+			case !e.Exists():
+				missing = append(missing, fmt.Errorf("there is no key %s", usertext.Shown(e.Key)))
+			case output == cli.FormatJSON:
+				err = printEntry(p.Stdout, e, output)
+			case cli.IsTerminal(p.Stdout):
+				_, err = fmt.Fprintln(p.Stdout, usertext.Shown(string(e.Value)))
+			default:
+				_, err = p.Stdout.Write(append(bytes.Clone(e.Value), '\n'))
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return errors.Join(missing...)
+	})
+}
+
+func mapPutCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "put ENDPOINT DURABLE KEY VALUE [KEY VALUE]...",
+		Short: "Set the values of keys, all or none",
+		Long: "Sets the value of each KEY. Either all values are set, or none. With --if-revision the command sets one key,\n" +
+			"and only if its message has that id; 0 means that there is no such key yet. If the map does not exist, the\n" +
+			"command creates it. After a restore, an id may belong to another value; --if-version notices that.",
+		Example: "  perdure map put orders seats 12A Ada 12B Bob\n" +
+			"  perdure map put orders seats 14C Cid --if-revision 0\n" +
+			"  perdure map put orders seats 14C Cid --ttl 15m",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) < 4 || len(args)%2 != 0 {
+				return cli.Usagef(cmd, "give ENDPOINT DURABLE, and a VALUE after each KEY; you gave %s", cli.CountOf(len(args), "argument"))
+			}
+			return nil
+		},
+	}
+	var ttl time.Duration
+	var revision string
+	cmd.Flags().DurationVar(&ttl, "ttl", 0, "delete the keys after this time, unless they are set again; 0 is never")
+	cmd.Flags().StringVar(&revision, "if-revision", "", "only if the key's message has this id; 0: only if there is no such key")
+	version := ifVersionFlag(cmd)
+	var values map[string][]byte
+	var id message.ID
+	// Opening the map may create it, so the arguments are checked first.
+	cmd.PreRunE = func(cmd *cobra.Command, args []string) (err error) {
+		if values, err = parseValues(cmd, args[2:]); err != nil {
+			return err
+		}
+		if ttl < 0 {
+			return cli.Usagef(cmd, "--ttl %v: it cannot be negative", ttl)
+		}
+		if revision != "" {
+			if id, err = parseID(revision); err != nil || len(values) != 1 {
+				return cli.Usagef(cmd, "--if-revision %s: it needs one KEY, and an id as perdure map ls prints it", revision)
+			}
+		}
+		if revision != "" && version.given() {
+			return cli.Usagef(cmd, "give --if-revision or --if-version, not both")
+		}
+		if err := version.check(len(values)); err != nil {
+			return err
+		}
+		return notEmpty(cmd, "if-revision")
+	}
+	return mapping(p, cmd, false, nil, func(ctx context.Context, m *client.Map, args []string, _ cli.Format) error {
+		if revision != "" {
+			_, err := m.PutIf(ctx, args[0], []byte(args[1]), id, client.WithTTL(ttl))
+			return err
+		}
+		if version.given() {
+			_, err := m.PutIfVersion(ctx, args[0], []byte(args[1]), version.Version, client.WithTTL(ttl))
+			return err
+		}
+		return m.PutMany(ctx, values, client.WithTTL(ttl))
+	})
+}
+
+// ifVersion is the flag --if-version.
+type ifVersion struct {
+	client.Version // set by check
+	cmd            *cobra.Command
+	text           string
+}
+
+func ifVersionFlag(cmd *cobra.Command) *ifVersion {
+	f := &ifVersion{cmd: cmd}
+	cmd.Flags().StringVar(&f.text, "if-version", "", "only if the key has this version, as perdure map get -o json prints it")
+	return f
+}
+
+func (f *ifVersion) given() bool { return f.cmd.Flags().Changed("if-version") }
+
+// check reads the version, for a command with so many keys.
+func (f *ifVersion) check(keys int) (err error) {
+	if !f.given() {
+		return nil
+	}
+	if f.Version, err = client.ParseVersion(f.text); err != nil || keys != 1 {
+		return cli.Usagef(f.cmd, "--if-version %s: it needs one KEY, and a version as perdure map get -o json prints it", usertext.Shown(f.text))
+	}
+	return nil
+}
+
+// parseValues reads pairs of KEY and VALUE.
+func parseValues(cmd *cobra.Command, args []string) (map[string][]byte, error) {
+	values := map[string][]byte{}
+	for i := 0; i < len(args); i += 2 {
+		if _, twice := values[args[i]]; twice {
+			return nil, cli.Usagef(cmd, "key %s is there twice", usertext.Shown(args[i]))
+		}
+		if args[i] == "" {
+			return nil, cli.Usagef(cmd, "a KEY is empty")
+		}
+		values[args[i]] = []byte(args[i+1])
+	}
+	return values, nil
+}
+
+func mapDeleteCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "delete ENDPOINT DURABLE KEY...",
+		Short:   "Delete keys, all at once",
+		Long:    "Deletes keys with their values. Keys that do not exist are no error.",
+		Example: "  perdure map delete orders seats 12A 12B",
+		Args:    mapArgs(1, " KEY..."),
+	}
+	version := ifVersionFlag(cmd)
+	cmd.PreRunE = func(_ *cobra.Command, args []string) error { return version.check(len(args) - 2) }
+	return mapping(p, cmd, false, existing, func(ctx context.Context, m *client.Map, keys []string, _ cli.Format) error {
+		if version.given() {
+			return m.DeleteIfVersion(ctx, keys[0], version.Version)
+		}
+		return m.Delete(ctx, keys...)
+	})
+}
+
+func mapWatchCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "watch ENDPOINT DURABLE",
+		Short: "Print the keys, and then their changes",
+		Long: "Prints the present keys in the order in which they were set, and then each change, until Ctrl-C. If keys change\n" +
+			"faster than the command prints them, it leaves out values that newer ones have replaced.",
+		Example: "  perdure map watch orders seats\n  perdure map watch orders seats --prefix 12 -o json",
+		Args:    mapArgs(0, ""),
+	}
+	prefix := cmd.Flags().String("prefix", "", "only keys that begin so")
+	return mapping(p, cmd, true, existing, func(ctx context.Context, m *client.Map, _ []string, output cli.Format) error {
+		print := printKey
+		if output == cli.FormatJSON {
+			print = printKeyJSON
+		}
+		for d, err := range m.Watch(ctx, client.WithPrefix(*prefix)) {
+			if err == nil {
+				err = print(p.Stdout, d)
+			}
+			if err != nil && ctx.Err() == nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// printKey prints what a last-value or map durable delivers.
+func printKey(w io.Writer, d client.Delivery) error {
+	switch {
+	case d.EndOfSnapshot():
+		_, err := fmt.Fprintln(w, "-- these were all present values; changes follow")
+		return err
+	case d.Deleted():
+		_, err := fmt.Fprintf(w, "%s  %v  deleted\n", usertext.Shown(d.Key()), d.ID())
+		return err
+	}
+	if _, err := fmt.Fprintf(w, "%s  ", usertext.Shown(d.Key())); err != nil {
+		return err
+	}
+	return printMessage(w, d)
+}
+
+// KeyView is what `sub -o json` prints of a last-value or map durable when there is no message.
+type KeyView struct {
+	ID            uint64 `json:"id,omitempty"`
+	Key           string `json:"key,omitempty"`
+	Deleted       bool   `json:"deleted,omitempty"`
+	EndOfSnapshot bool   `json:"end_of_snapshot,omitempty"`
+}
+
+func printKeyJSON(w io.Writer, d client.Delivery) error {
+	if d.EndOfSnapshot() || d.Deleted() {
+		return cli.WriteJSONLine(w, KeyView{uint64(d.ID()), d.Key(), d.Deleted(), d.EndOfSnapshot()})
+	}
+	m, err := d.Message()
+	if err != nil {
+		return fmt.Errorf("message %v: %w", d.ID(), err)
+	}
+	if m.Key == "" {
+		m.Key = d.Key()
+	}
+	v := newMessageView(d.ID(), d.Stamp(), 0, &m)
+	v.Version = d.Version()
+	return cli.WriteJSONLine(w, v)
+}

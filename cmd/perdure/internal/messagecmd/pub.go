@@ -1,0 +1,193 @@
+package messagecmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/internal/usertext"
+	"github.com/perdure/perdure/message"
+)
+
+// pubWaiting limits the messages whose outcome is awaited. The publisher's own window limits batches
+// and bytes.
+const pubWaiting = 64 << 10
+
+// PubResult is the output of `pub -o json`.
+type PubResult struct {
+	Endpoint   string     `json:"endpoint"`
+	Store      string     `json:"store"`
+	Published  int        `json:"published"`
+	Confirmed  int        `json:"confirmed"`
+	Duplicates int        `json:"duplicates"`
+	FirstID    message.ID `json:"first_id"`
+	LastID     message.ID `json:"last_id"`
+	Interested bool       `json:"interested"`
+	Confirms   bool       `json:"confirms"` // false: publisher_mode noconfirm
+}
+
+// PubCommand returns perdure pub.
+func PubCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "pub ENDPOINT [BODY...]",
+		Short: "Publish messages",
+		Long: "Publishes a message for each BODY or, without any, for each line of standard input, and\n" +
+			"waits until all are confirmed. Line ends and byte order marks are not published, and UTF-16\n" +
+			"becomes UTF-8.\n\n" +
+			"With --jsonl each line of FILE, or of standard input for -, is a JSON object whose members\n" +
+			"become typed fields: a string stays a string, an integer is an int64, other numbers are\n" +
+			"float64, null is no field, an object is a nested message, and an array of one kind is an\n" +
+			"array. The first line that cannot be read, or that is refused, ends the command. The error\n" +
+			"names the line.\n\n" +
+			"If the command stops early, it lists the lines that are confirmed, the lines that may or may\n" +
+			"not be stored, and the command to continue. Within one run each message is stored once. A\n" +
+			"second run does not know what the first one stored.\n\n" +
+			"With --ttl nobody gets a message that was not delivered in time. With --at or --delay a\n" +
+			"message waits in the store, and later messages overtake it.\n\n" +
+			"--timeout also limits how long a message is retried while no leader accepts it.",
+		Example: "  perdure pub default hi\n" +
+			"  perdure pub default one two three --header source=shell\n" +
+			"  seq 100 | perdure pub default\n" +
+			"  perdure pub default 'call back' --delay 30m --ttl 2h\n" +
+			"  perdure pub flights --jsonl flights.jsonl -o json",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return cli.Usagef(cmd, "no ENDPOINT given")
+			}
+			return nil
+		},
+	}
+	conn := cli.ConnectionFlags(cmd)
+	output := cli.OutputFlag(cmd)
+	jsonl := cmd.Flags().String("jsonl", "", "publish the JSON objects of a file, one a line; - is standard input")
+	headers := cmd.Flags().StringArray("header", nil, "header NAME=VALUE of every message; may be repeated")
+	timing := timingFlags(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := conn.Check(cmd); err != nil {
+			return err
+		}
+		if *jsonl != "" && len(args) > 1 {
+			return cli.Usagef(cmd, "both BODY and --jsonl given; one of them is enough")
+		}
+		list, err := parseHeaders(cmd, *headers)
+		if err != nil {
+			return err
+		}
+		common, err := timing()
+		if err != nil {
+			return err
+		}
+		in, err := pubSource(p, args[1:], *jsonl)
+		if err != nil {
+			return err
+		}
+		defer in.close()
+		in.timing = common
+		in.headers, in.flags = list, sameFlags(cmd, *headers)
+		return pub(cmd.Context(), p, conn, args[0], in, *output)
+	}
+	return cmd
+}
+
+func parseHeaders(cmd *cobra.Command, given []string) ([]message.Header, error) {
+	var list []message.Header
+	for _, h := range given {
+		name, value, ok := strings.Cut(h, "=")
+		if !ok {
+			return nil, cli.Usagef(cmd, "--header %q: want NAME=VALUE", h)
+		}
+		if err := message.ValidHeader(name); err != nil {
+			return nil, cli.Usagef(cmd, "--header %q: %w", h, err)
+		}
+		if !utf8.ValidString(value) {
+			return nil, cli.Usagef(cmd, "--header %q: the value is not UTF-8", h)
+		}
+		if slices.ContainsFunc(list, func(o message.Header) bool { return o.Name == name }) {
+			return nil, cli.Usagef(cmd, "--header %q: header %q was given before", h, name)
+		}
+		list = append(list, message.Header{Name: name, Value: value})
+	}
+	return list, nil
+}
+
+// pub publishes all messages of the input and prints the result. After a failure, its error says how
+// far it came.
+func pub(ctx context.Context, p *cli.Program, conn *cli.Connection, endpoint string, in *pubInput, output cli.Format) error {
+	c, err := conn.Open(ctx, "pub")
+	if err != nil {
+		return err
+	}
+	defer closeAtOnceAfter(ctx, c)
+	pub, err := c.Publisher(ctx, endpoint)
+	if err != nil {
+		return err
+	}
+	var meter *cli.Meter
+	if in.lines != p.Stdin || !p.Interactive() { // a meter would overwrite what the user types
+		meter = p.Meter(cli.Step{What: "publishing", Noun: "line"})
+	}
+	defer meter.End()
+	if in.lines == nil {
+		meter.Update(func(s *cli.Step) { s.Total, s.Noun = uint64(len(in.bodies)), "message" })
+	}
+	defer countLines(ctx, in.lines, meter)()
+	publishing, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	way := make(chan sent, pubWaiting)
+	counted := make(chan *tally, 1)
+	go func() { counted <- awaitOutcomes(ctx, way, conn.Timeout, stop, meter) }()
+	stopped := in.each(publishing, func(line int, m *message.Message) error {
+		f := pub.PublishAsync(publishing, m)
+		if err := f.Refused(); err != nil {
+			return err
+		}
+		way <- sent{f, line}
+		return nil
+	})
+	close(way)
+	t := <-counted
+	switch err = t.err; {
+	case err == nil:
+		err = stopped
+	case errors.Is(stopped, err):
+	default:
+		err = errors.Join(err, stopped)
+	}
+	if err != nil {
+		return &cli.PartialError{Err: err, Progress: in.progress(endpoint, t)}
+	}
+	if in.odd != "" && output != cli.FormatJSON {
+		fmt.Fprintln(p.Stderr, "perdure: "+in.odd)
+	}
+	return printPublished(p, endpoint, t, output)
+}
+
+// printPublished prints the result of a successful run.
+func printPublished(p *cli.Program, endpoint string, t *tally, output cli.Format) error {
+	r := t.result(endpoint)
+	switch {
+	case output == cli.FormatJSON:
+		return p.WriteJSON(p.Stdout, r)
+	case !r.Confirms:
+		_, err := fmt.Fprintf(p.Stdout, "handed %s to %s, which confirms nothing (publisher_mode: noconfirm)\n", cli.CountOf(r.Published, "message"), usertext.Shown(endpoint))
+		return err
+	}
+	_, err := fmt.Fprintf(p.Stdout, "published %s to %s, confirmed %s%s\n", cli.Grouped(r.Published), usertext.Shown(endpoint), cli.Grouped(r.Confirmed), idRange(r))
+	if r.Published > 0 && !r.Interested {
+		fmt.Fprintln(p.Stderr, "perdure: no durable wants the messages, so none was stored; subscribe first, as with: perdure sub "+cli.ShellQuote(endpoint)+" --durable NAME")
+	}
+	return err
+}
+
+func idRange(r PubResult) string {
+	if r.FirstID == 0 {
+		return ""
+	}
+	return fmt.Sprintf(", store %s, ids %v to %v", usertext.Shown(r.Store), r.FirstID, r.LastID)
+}

@@ -1,0 +1,234 @@
+package messagecmd
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"unicode/utf8"
+
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/internal/usertext"
+	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/message/portable"
+)
+
+// pubInput is the source of the messages.
+type pubInput struct {
+	name    string // of the source, for errors about a line
+	bodies  []string
+	lines   io.Reader // nil if there are bodies
+	file    *os.File  // the file to close, or nil
+	jsonl   bool
+	headers []message.Header
+	timing  message.Message // its TTL, times of delivery and Key are those of every message
+	flags   string          // the flags that the command to continue needs
+
+	// each sets these:
+	encoding string // the original encoding of lines that were converted to UTF-8
+	odd      string // the first body that the user may not have meant, and why
+}
+
+func pubSource(p *cli.Program, bodies []string, jsonl string) (*pubInput, error) {
+	in := &pubInput{name: "stdin", bodies: bodies, jsonl: jsonl != ""}
+	switch {
+	case jsonl != "" && jsonl != "-":
+		f, err := os.Open(jsonl)
+		if err != nil {
+			return nil, err
+		}
+		in.name, in.lines, in.file = jsonl, f, f
+	case len(bodies) == 0:
+		in.lines = p.Stdin
+	}
+	return in, nil
+}
+
+func (in *pubInput) close() {
+	if in.file != nil {
+		_ = in.file.Close()
+	}
+}
+
+// each calls do for every message in order, with the number of its line or BODY. It stops when ctx
+// ends or do fails. The error of do gets the place of the message.
+func (in *pubInput) each(ctx context.Context, do func(int, *message.Message) error) error {
+	if in.lines == nil {
+		for i, body := range in.bodies {
+			if ctx.Err() != nil {
+				return context.Cause(ctx)
+			}
+			in.look(fmt.Sprintf("BODY %d", i+1), []byte(body))
+			if err := do(i+1, in.complete(&message.Message{Body: []byte(body)})); err != nil {
+				return fmt.Errorf("BODY %d: %w", i+1, err)
+			}
+		}
+		return nil
+	}
+	text := usertext.NewReader(in.lines)
+	next := nextLine(text)
+	if in.jsonl {
+		next = nextObject(text)
+	}
+	for line := range readAhead(ctx, next) {
+		in.encoding = text.Encoding() // known from the first line on, and constant
+		if ctx.Err() != nil {
+			break
+		}
+		place := fmt.Sprintf("%s:%d", in.name, line.number)
+		if line.err != nil {
+			return fmt.Errorf("%s: %w", place, line.err)
+		}
+		if !in.jsonl {
+			in.look(place, line.message.Body)
+		}
+		if err := do(line.number, in.complete(line.message)); err != nil {
+			return fmt.Errorf("%s: %w", place, err)
+		}
+	}
+	return context.Cause(ctx)
+}
+
+// complete gives m what every message of the command has.
+func (in *pubInput) complete(m *message.Message) *message.Message {
+	m.Headers = in.headers
+	m.TTL, m.DeliverAt, m.DeliverAfter, m.Key = in.timing.TTL, in.timing.DeliverAt, in.timing.DeliverAfter, in.timing.Key
+	return m
+}
+
+// look records the first body that the user may not have meant. The command publishes it unchanged,
+// because a body may have any bytes.
+func (in *pubInput) look(place string, body []byte) {
+	switch {
+	case in.odd != "":
+	case !utf8.Valid(body):
+		in.odd = fmt.Sprintf("%s is not UTF-8 and was published as bytes; if it is text, %s", place, usertext.NotUTF8(body))
+	case in.lines != nil && bytes.IndexByte(body, '\r') >= 0:
+		in.odd = fmt.Sprintf("%s has carriage returns in it and was published as one message; "+
+			"if each ends a line, convert the text with: tr '\\r' '\\n'", place)
+	}
+}
+
+// linesAhead limits how many lines are read before they are published, so that reading and
+// publishing overlap.
+const linesAhead = 256
+
+// pubLine is a message of the input, or the reason why there are no more.
+type pubLine struct {
+	number  int
+	message *message.Message
+	err     error
+}
+
+// readAhead yields lines until ctx ends or a line has an error. It yields that line, too, except at
+// io.EOF. After ctx has ended, a goroutine may stay blocked in the reader until the process ends.
+func readAhead(ctx context.Context, next func() pubLine) func(yield func(pubLine) bool) {
+	lines := make(chan pubLine, linesAhead)
+	go func() {
+		defer close(lines)
+		for {
+			line := next()
+			if line.err == io.EOF {
+				return
+			}
+			select {
+			case lines <- line:
+			case <-ctx.Done():
+				return
+			}
+			if line.err != nil {
+				return
+			}
+		}
+	}()
+	return func(yield func(pubLine) bool) {
+		for {
+			select {
+			case line, more := <-lines:
+				if !more || !yield(line) {
+					return
+				}
+			case <-ctx.Done():
+				return
+			}
+		}
+	}
+}
+
+// nextLine returns a function that returns each line of a text as a message.
+func nextLine(in io.Reader) func() pubLine {
+	s := bufio.NewScanner(in)
+	s.Buffer(make([]byte, 64<<10), message.HardMaxMessageSize)
+	s.Split(splitLines)
+	number := 0
+	return func() pubLine {
+		number++
+		if s.Scan() {
+			return pubLine{number: number, message: &message.Message{Body: bytes.Clone(s.Bytes())}}
+		}
+		err := s.Err()
+		kind := new(usertext.KindError)
+		switch {
+		case err == nil:
+			err = io.EOF
+		case errors.Is(err, bufio.ErrTooLong):
+			err = cli.Failuref("MESSAGE_TOO_LARGE", "the line is longer than %d bytes, the largest message", message.HardMaxMessageSize)
+		case errors.As(err, &kind):
+			err = cli.Failuref("INVALID_ARGUMENT", "%w", err)
+		}
+		return pubLine{number: number, err: err}
+	}
+}
+
+// splitLines splits at \n, and removes any \r before it. Any other \r belongs to the message,
+// because some formats separate their parts with it.
+func splitLines(data []byte, atEOF bool) (advance int, token []byte, err error) {
+	line, advance := data, len(data)
+	if i := bytes.IndexByte(data, '\n'); i >= 0 {
+		line, advance = data[:i], i+1
+	} else if !atEOF || len(data) == 0 {
+		return 0, nil, nil
+	}
+	for len(line) > 0 && line[len(line)-1] == '\r' {
+		line = line[:len(line)-1]
+	}
+	return advance, line, nil
+}
+
+// nextObject returns a function that returns each line of JSON Lines as a message.
+func nextObject(in io.Reader) func() pubLine {
+	r := portable.NewReader(in, portable.Objects)
+	return func() pubLine {
+		m, err := r.Next()
+		number, _ := r.Line()
+		wrong := new(portable.Error)
+		switch {
+		case err == nil && exported(m):
+			err = cli.Failuref("INVALID_ARGUMENT", "this is a message as perdure export and sub print it: publish it with perdure store import, "+
+				"which has --format objects to make each member a field")
+		case !errors.As(err, &wrong):
+		case errors.Is(err, message.ErrTooLarge) && wrong.Column == 0:
+			err = cli.Failuref("MESSAGE_TOO_LARGE", "%w", wrong.Err)
+		case wrong.Try == portable.TryCSV:
+			err = cli.Failuref("INVALID_ARGUMENT", "%w; without --jsonl each line is published as text, and perdure store import reads CSV", wrong.Err)
+		case wrong.Column == 0:
+			err = cli.Failuref("INVALID_ARGUMENT", "%w", wrong.Err)
+		default:
+			err = cli.Failuref("INVALID_ARGUMENT", "at column %d, %w", wrong.Column, wrong.Err)
+		}
+		return pubLine{number, m, err}
+	}
+}
+
+// exported reports whether the fields of m are the members of an exported message.
+func exported(m *message.Message) bool {
+	for _, name := range []string{"id", "stamp", "count", "fields", "headers"} {
+		if _, found := m.Get(name); !found {
+			return false
+		}
+	}
+	return true
+}

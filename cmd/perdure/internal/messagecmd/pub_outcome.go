@@ -1,0 +1,189 @@
+package messagecmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/internal/outcome"
+	"github.com/perdure/perdure/message"
+)
+
+// closeAtOnceAfter closes a client. If ctx has ended, it does not wait for messages in flight.
+func closeAtOnceAfter(ctx context.Context, c *client.Client) {
+	if ctx.Err() != nil {
+		_ = c.Close(ctx) // the outcome of messages in flight is unknown anyway
+		return
+	}
+	cli.CloseClient(c)
+}
+
+// sent is a published message without an outcome, with the number of its line or BODY.
+type sent struct {
+	client.Future
+	line int
+}
+
+// verdict is the kind of a message's outcome.
+type verdict uint8
+
+const (
+	confirmed verdict = iota
+	handed            // sent to an endpoint that confirms nothing
+	unknown           // the message may be stored
+	unstored          // the message is not stored, and will not be
+)
+
+// tally counts the outcomes of a run's messages.
+type tally struct {
+	counts [4]int             // by verdict
+	lines  [4][]cli.LineRange // by verdict, ascending
+	before verdict            // of the previous message
+	last   int                // line of the previous message; 0 before the first
+	next   int                // the first line that is neither confirmed nor handed; 0 if there is none
+
+	store       string
+	duplicates  int
+	first, high message.ID
+	interested  bool
+	err         error // the first error
+}
+
+// awaitOutcomes waits for outcomes in order. At the first error it stops the publishing. It receives
+// from way until that is closed.
+func awaitOutcomes(ctx context.Context, way <-chan sent, timeout time.Duration, stop context.CancelCauseFunc, meter *cli.Meter) *tally {
+	t := &tally{}
+	outcome.Each(ctx, way, timeout, func(one sent, receipt client.Receipt, err error) {
+		t.count(cli.LineRange{First: one.line, Last: one.line}, 1, receipt, err)
+		meter.Update(func(s *cli.Step) { s.Done = uint64(one.line) })
+		if err != nil && t.err == nil {
+			t.err = err
+			stop(err)
+		}
+	})
+	return t
+}
+
+// count records the outcome of the next n messages, and their lines. r is the receipt of the first
+// of them.
+func (t *tally) count(lines cli.LineRange, n int, r client.Receipt, err error) {
+	v := confirmed
+	switch {
+	case errors.Is(err, client.ErrOutcomeUnknown):
+		v = unknown
+	case err != nil:
+		v = unstored
+	case !r.Confirmed:
+		v = handed
+	}
+	if err == nil {
+		t.store, t.interested = r.Store, t.interested || r.Interested
+		if r.Duplicate {
+			t.duplicates += n
+		}
+		if r.ID != 0 {
+			t.high = r.ID + message.ID(n-1)
+			if t.first == 0 {
+				t.first = r.ID
+			}
+		}
+	} else if t.next == 0 {
+		t.next = lines.First
+	}
+	t.counts[v] += n
+	if n := len(t.lines[v]); n > 0 && t.before == v {
+		t.lines[v][n-1].Last = lines.Last // blank lines in between belong to the range
+	} else {
+		t.lines[v] = append(t.lines[v], lines)
+	}
+	t.before, t.last = v, lines.Last
+}
+
+// published returns how many messages are stored or may be stored.
+func (t *tally) published() int { return t.counts[confirmed] + t.counts[handed] + t.counts[unknown] }
+
+func (t *tally) result(endpoint string) PubResult {
+	return PubResult{
+		Endpoint: endpoint, Store: t.store, Published: t.published(), Confirmed: t.counts[confirmed],
+		Duplicates: t.duplicates, FirstID: t.first, LastID: t.high, Interested: t.interested, Confirms: t.counts[handed] == 0,
+	}
+}
+
+// progress returns the progress in lines of the input.
+func (t *tally) progress() *cli.Progress {
+	g := &cli.Progress{
+		Published: t.published(), Confirmed: t.counts[confirmed], Unknown: t.counts[unknown], LastID: t.high, Confirms: t.counts[handed] == 0,
+		ConfirmedLines: append([]cli.LineRange{}, t.lines[confirmed]...), UnknownLines: append([]cli.LineRange{}, t.lines[unknown]...),
+		Next: t.next, Noun: "line", Handed: t.lines[handed], NotStored: t.lines[unstored],
+	}
+	if g.Next == 0 {
+		g.Next = t.last + 1
+	}
+	for _, r := range g.ConfirmedLines {
+		if r.First > g.Next {
+			g.OutOfOrder = append(g.OutOfOrder, r)
+		}
+	}
+	return g
+}
+
+// progress returns the progress, with the command that publishes the rest of the input.
+func (in *pubInput) progress(endpoint string, t *tally) *cli.Progress {
+	g := t.progress()
+	g.Continue = in.rest(endpoint, g.Next)
+	if in.lines == nil {
+		g.Noun = "BODY"
+	}
+	return g
+}
+
+// rest returns the command that publishes the input from a line or BODY on.
+func (in *pubInput) rest(endpoint string, next int) string {
+	pub := "perdure pub " + cli.ShellQuote(endpoint)
+	switch {
+	case in.lines == nil && next > len(in.bodies):
+		return "nothing; every BODY was published"
+	case in.lines == nil:
+		for _, body := range in.bodies[next-1:] {
+			pub += " " + cli.ShellQuote(body)
+		}
+		return pub + in.flags
+	case in.jsonl:
+		pub += " --jsonl -"
+	}
+	file := "FILE"
+	if in.file != nil {
+		file = cli.ShellQuote(in.name)
+	}
+	if in.encoding != "" {
+		return fmt.Sprintf("iconv -f %s -t UTF-8 %s | tail -n +%d | %s%s", in.encoding, file, next, pub, in.flags)
+	}
+	return fmt.Sprintf("tail -n +%d %s | %s%s", next, file, pub, in.flags)
+}
+
+// sameFlags returns the flags that the command to continue needs. It omits flags from the
+// environment, because their variables still exist then.
+func sameFlags(cmd *cobra.Command, headers []string) string {
+	var b strings.Builder
+	cmd.Flags().Visit(func(f *pflag.Flag) {
+		if _, there := f.Annotations[cli.FromVariable]; there {
+			return
+		}
+		switch f.Name {
+		case "connect", "context", "timeout", "ttl", "at", "delay", "key":
+			fmt.Fprintf(&b, " --%s %s", f.Name, cli.ShellQuote(f.Value.String()))
+		case "header":
+			for _, h := range headers {
+				b.WriteString(" --header " + cli.ShellQuote(h))
+			}
+		}
+	})
+	return b.String()
+}

@@ -1,0 +1,60 @@
+package messagecmd
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+)
+
+func durableRewindCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "rewind STORE DURABLE",
+		Short: "Deliver messages of a durable again",
+		Long: "Delivers messages again that the store retains and the durable wants, in the order of the store. The store must\n" +
+			"have retention in the realm definition. Subscribers stay connected; messages that they hold come again, too.\n" +
+			"The messages do not count for the limits of the durable, and its message_ttl begins again for them.",
+		Example: "  perdure durable rewind orders billing --earliest\n  perdure durable rewind orders billing --from-time 30m",
+		Args:    namesOf("STORE", "DURABLE"),
+	}
+	id := cmd.Flags().String("from-id", "", "the first message, by its id")
+	since := cmd.Flags().String("from-time", "", "the first message, by its time or its age")
+	earliest := cmd.Flags().Bool("earliest", false, "all messages that the store retains")
+	return calling(cmd, func(ctx context.Context, a *client.Admin, args []string, output cli.Format) error {
+		given := 0
+		for _, start := range []bool{*id != "", *since != "", *earliest} {
+			if start {
+				given++
+			}
+		}
+		if given != 1 {
+			return cli.Usagef(cmd, "say where to begin, with one of --earliest, --from-time and --from-id")
+		}
+		from := client.FromEarliest()
+		starts, err := startsOf(cmd, *id, *since, time.Now())
+		if err != nil {
+			return err
+		}
+		if !*earliest && len(starts) > 0 {
+			from = starts[0]
+		}
+		first, err := a.RewindDurable(ctx, args[0], args[1], from)
+		if err != nil {
+			return err
+		}
+		if output == cli.FormatJSON {
+			return showDurable(ctx, p, a, args[0], args[1], output)
+		}
+		if first == math.MaxUint64 { // the server has found no message from that time on
+			_, err = fmt.Fprintf(p.Stdout, "durable %s has nothing to deliver again: store %s retains no message from that time on\n", cli.Cell(args[1]), cli.Cell(args[0]))
+			return err
+		}
+		_, err = fmt.Fprintf(p.Stdout, "durable %s delivers again from message %v on\n", cli.Cell(args[1]), first)
+		return err
+	})
+}

@@ -1,0 +1,103 @@
+package messagecmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/cmd/perdure/internal/clustercmd"
+	"github.com/perdure/perdure/store/statefile"
+)
+
+// StoreCommand returns perdure store.
+func StoreCommand(p *cli.Program) *cobra.Command {
+	cmd := p.Group(&cobra.Command{
+		Use:   "store",
+		Short: "List, browse, purge, export and import stores",
+		Long: "Shows stores, and deletes, exports or imports their messages. Exports are text: JSON Lines or CSV. An\n" +
+			"imported message equals the exported one, but has a new id. The realm definition creates and deletes\n" +
+			"stores: see perdure realm, and perdure endpoint create.",
+		Example: "  perdure store ls\n" +
+			"  perdure store export main flights > flights.jsonl\n" +
+			"  perdure store import main flights flights.jsonl",
+	})
+	cmd.AddCommand(storeListCommand(p), storeShowCommand(p), storeBrowseCommand(p), storePurgeCommand(p), storeExportCommand(p), storeImportCommand(p))
+	return cmd
+}
+
+func storeExportCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "export CLUSTER STORE",
+		Short: "Print the messages of a store, as JSON Lines or CSV",
+		Long: "Prints the messages that some durable has not acknowledged, in the order of their ids. It shows\n" +
+			"the state at one moment, while publishers and subscribers continue. The command keeps the messages\n" +
+			"in a temporary file until it has received and checked all of them. It also exports suspended\n" +
+			"clusters.\n" +
+			"--durable and --matcher select messages. The key durables lists the durables that still want a\n" +
+			"message.",
+		Example: "  perdure store export main flights > flights.jsonl\n" +
+			"  perdure store export main flights -o csv > flights.csv\n" +
+			"  perdure store export main flights --durable delays --matcher '{\"origin\":\"LAS\"}'",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) != 2 {
+				return cli.Usagef(cmd, "give CLUSTER and STORE; you gave %s", cli.CountOf(len(args), "argument"))
+			}
+			return nil
+		},
+	}
+	var sel statefile.Selection
+	parse := clustercmd.SelectionFlags(cmd, &sel)
+	conn := cli.ConnectionFlags(cmd)
+	output := clustercmd.ExportFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := conn.Check(cmd); err != nil {
+			return err
+		}
+		if err := parse(); err != nil {
+			return err
+		}
+		sel.Store = args[1]
+		return conn.Work(cmd.Context(), "store export", func(ctx context.Context, c *client.Client) error {
+			return exportStore(ctx, p, c, args[0], sel, *output)
+		})
+	}
+	return cmd
+}
+
+// exportStore receives the state of the store into a temporary file. It prints the messages after it
+// has received and verified all of them.
+func exportStore(ctx context.Context, p *cli.Program, c *client.Client, cluster string, sel statefile.Selection, f clustercmd.ExportFormat) (err error) {
+	temp, err := os.CreateTemp("", "perdure-export-*")
+	if err != nil {
+		return fmt.Errorf("temporary file: %w", err)
+	}
+	// Remove the file's name now: if the reader of standard output ends, a write to that pipe
+	// ends this process at once. Systems that do not allow this for an open file remove it at the
+	// end.
+	if os.Remove(temp.Name()) == nil {
+		defer func() { err = errors.Join(err, temp.Close()) }()
+	} else {
+		defer func() { err = errors.Join(err, temp.Close(), os.Remove(temp.Name())) }()
+	}
+	meter := clustercmd.NewStateMeter(p, "received")
+	_, err = c.Admin().SaveCluster(ctx, cluster, client.SaveRequest{
+		Stores: []string{sel.Store}, Online: true, Progress: meter.Of(""),
+		Out: func() (io.Writer, error) {
+			if _, err := temp.Seek(0, io.SeekStart); err != nil {
+				return nil, err
+			}
+			return temp, temp.Truncate(0)
+		},
+	})
+	meter.End()
+	if err != nil {
+		return err
+	}
+	return clustercmd.ReadState(ctx, temp).Export(p, sel, f)
+}

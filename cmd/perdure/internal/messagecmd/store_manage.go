@@ -1,0 +1,159 @@
+package messagecmd
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/realm"
+)
+
+func storeListCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "ls",
+		Short: "List stores",
+		Long: "Lists the stores of all clusters, with the number of their durables. PENDING is the sum over the durables,\n" +
+			"so a message that two of them want counts twice.",
+		Example: "  perdure store ls\n  perdure store ls -o json",
+		Args:    cli.NoArgs,
+	}
+	return calling(cmd, func(ctx context.Context, a *client.Admin, _ []string, output cli.Format) error {
+		list, err := a.Stores(ctx)
+		if err != nil && len(list) == 0 {
+			return err
+		}
+		if output == cli.FormatJSON {
+			if err := p.WriteJSON(p.Stdout, struct {
+				Stores []client.StoreInfo `json:"stores"`
+			}{append([]client.StoreInfo{}, list...)}); err != nil {
+				return err
+			}
+		} else {
+			rows := make([][]any, len(list))
+			for i, s := range list {
+				rows[i] = []any{cli.Cell(s.Name), cli.Cell(s.Cluster), cli.Grouped(s.Messages), cli.BytesText(s.Bytes), cli.Grouped(s.Durables), cli.Grouped(s.Pending), cli.Grouped(s.Subscribers)}
+			}
+			cli.PrintTable(p.Stdout, []string{"store", "cluster", "messages", "size", "durables", "pending", "subscribers"}, rows)
+		}
+		return partly(err)
+	})
+}
+
+// partly returns the error of a command that has printed a part.
+func partly(err error) error {
+	if err == nil {
+		return nil
+	}
+	return cli.Incomplete("the list is not complete", strings.Split(err.Error(), "\n"))
+}
+
+func storeShowCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "show STORE",
+		Short:   "Describe a store",
+		Example: "  perdure store show default\n  perdure store show default -o json",
+		Args:    namesOf("STORE"),
+	}
+	return calling(cmd, func(ctx context.Context, a *client.Admin, args []string, output cli.Format) error {
+		s, err := a.Store(ctx, args[0])
+		if err != nil {
+			return err
+		}
+		if output == cli.FormatJSON {
+			return p.WriteJSON(p.Stdout, s)
+		}
+		limit := func(n uint64, text string) string {
+			if n == 0 {
+				return ""
+			}
+			return ", at most " + text
+		}
+		fields := []field{
+			{"store", cli.Cell(s.Name)}, {"cluster", cli.Cell(s.Cluster)},
+			{"messages", cli.Grouped(s.Messages) + limit(s.MessageLimit, cli.Grouped(s.MessageLimit))},
+			{"size", cli.BytesText(s.Bytes) + limit(s.ByteLimit, cli.BytesText(s.ByteLimit))},
+			{"retained", some(s.Retained)},
+			{"last id", s.LastID},
+			{"durables", fmt.Sprintf("%s, %s of them dynamic", cli.Grouped(s.Durables), cli.Grouped(s.Dynamic))},
+			{"pending", cli.PendingText(s.Pending, s.Delayed)}, {"unacked", cli.Grouped(s.Unacked)}, {"subscribers", cli.Grouped(s.Subscribers)},
+			{"endpoints", cli.Cell(strings.Join(s.Endpoints, ", "))},
+		}
+		if s.ReadOnly != nil {
+			fields = append(fields, field{"read-only", cli.Cell(s.ReadOnly.Why)})
+		}
+		return printFields(p.Stdout, fields)
+	})
+}
+
+func storeBrowseCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "browse STORE",
+		Short: "Print the messages of a store without receiving them",
+		Long: "Prints the messages as perdure browse does. It uses an endpoint that leads to the store, and needs the\n" +
+			"permission to browse there.",
+		Example: "  perdure store browse default\n  perdure store browse default --count 3 -o json",
+		Args:    namesOf("STORE"),
+	}
+	return browsing(p, cmd, &browseOptions{}, endpointOf)
+}
+
+// endpointOf returns an endpoint that leads to the store in the first argument. If a second one names a
+// durable, it prefers an endpoint that reaches it.
+func endpointOf(ctx context.Context, c *client.Client, args []string) (string, []client.BrowseOption, error) {
+	s, err := c.Admin().Store(ctx, args[0])
+	if err != nil {
+		return "", nil, err
+	}
+	if len(s.Endpoints) == 0 {
+		return "", nil, cli.Failuref("NO_SUCH_ENDPOINT", "no endpoint leads to store %s; add one with perdure endpoint create NAME --store %s", s.Name, cli.ShellQuote(s.Name))
+	}
+	if len(args) > 1 && len(s.Endpoints) > 1 {
+		newest, err := c.Admin().GetRealm(ctx, 0)
+		if err != nil {
+			return "", nil, err
+		}
+		r, err := realm.Parse("the present definition", newest.Document)
+		if err != nil {
+			return "", nil, err
+		}
+		if i := slices.IndexFunc(r.Endpoints, func(e realm.Endpoint) bool { return e.Store == s.Name && e.Reaches(args[1]) }); i >= 0 {
+			return r.Endpoints[i].Name, nil, nil
+		}
+	}
+	return s.Endpoints[0], nil, nil
+}
+
+func storePurgeCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "purge STORE",
+		Short: "Delete all messages of a store, for good",
+		Long: "Deletes the messages that the store has at this moment, from all of its durables, and those that it retains.\n" +
+			"Later messages and the durables stay. This cannot be undone.",
+		Example: "  perdure store purge default --dry-run\n  perdure store purge default --yes",
+		Args:    namesOf("STORE"),
+	}
+	return destroying(p, cmd, destruction{
+		find: func(ctx context.Context, a *client.Admin, names []string) (*DestroyedView, error) {
+			s, err := a.Store(ctx, names[0])
+			if err != nil {
+				return nil, err
+			}
+			return &DestroyedView{Store: s.Name, Messages: s.Messages, Bytes: s.Bytes, Subscribers: s.Subscribers, last: s.LastID, durables: s.Durables}, nil
+		},
+		tell: func(v *DestroyedView) string {
+			return fmt.Sprintf("This deletes %s from %s of %s, for good.%s", v.held(), cli.CountOf(v.durables, "durable"), v.name(), v.subscribers())
+		},
+		do: func(ctx context.Context, a *client.Admin, v *DestroyedView) (uint64, error) {
+			if v.last == 0 {
+				return 0, nil
+			}
+			return a.PurgeStore(ctx, v.Store, v.last)
+		},
+		done: "%s: %s deleted",
+	})
+}

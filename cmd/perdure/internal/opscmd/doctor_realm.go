@@ -1,0 +1,248 @@
+package opscmd
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/internal/usertext"
+)
+
+// maxSkew is how far clocks may differ, beyond the error of the measurement.
+const maxSkew = time.Second
+
+// judge checks what the servers say. version is that of this command.
+func (r *report) judge(e *examination, version string, now time.Time) {
+	var answered []client.Diagnosis
+	for _, d := range e.servers {
+		if r.reach(e.status, d) {
+			answered = append(answered, d)
+			r.machine(d.Report, now)
+		}
+	}
+	r.otherwise("reach", "this machine reaches %s", cli.CountOf(len(e.servers), "server"))
+	r.quorums(e.status)
+	r.warnings(e.status)
+	if len(answered) == 0 {
+		return
+	}
+	r.peers(answered)
+	r.versions(answered, version)
+	r.clocks(answered)
+	for _, d := range answered {
+		for _, why := range d.Report.Unready {
+			r.add("ready", warning, d.Server, "perdure cluster health and perdure events say more", "%s", why)
+		}
+		if e.open && exposed(d.Report.Listeners[0].GetAddress()) {
+			r.add("security", warning, d.Server, "add a section security to the realm definition", "other machines can connect, and every client may do everything")
+		}
+	}
+	r.otherwise("ready", "%s ready", isAre(len(answered), "server"))
+	r.otherwise("security", "all listeners use TLS")
+}
+
+func isAre(n int, noun string) string {
+	if n == 1 {
+		return cli.CountOf(n, noun) + " is"
+	}
+	return cli.CountOf(n, noun) + " are"
+}
+
+// reach checks the way from this machine to a server, and reports whether the server has described itself.
+func (r *report) reach(s *client.Status, d client.Diagnosis) bool {
+	switch {
+	case d.Problem == nil && d.Relayed:
+		r.add("reach", warning, d.Server, "open the way to that address, or correct --advertise-client; relayed calls are slower", "%s accepts no connection from this machine; another server relays the calls", d.Address)
+	case d.Problem == nil:
+	case d.Problem.Reason == "UNSUPPORTED":
+		r.add("versions", warning, d.Server, "finish the upgrade", "runs an earlier version, 0.1.0, so its machine is not checked")
+	case d.Problem.Reason == "PERMISSION_DENIED":
+		r.add("security", warning, d.Server, "run doctor as a user with the permission administer on all clusters", "the machine is not checked: permission denied")
+	case !needed(s, d.Server):
+		r.add("reach", note, d.Server, "start it only if you want to give it services", "does not answer, and the realm does not need it")
+	default:
+		r.add("reach", broken, d.Server, "start the server; if it runs, check its --advertise-client and the firewall", "%s", d.Problem.Message)
+	}
+	return d.Problem == nil && len(d.Report.Listeners) > 0
+}
+
+// needed reports whether a server is a core server or has a service.
+func needed(s *client.Status, server string) bool {
+	return slices.ContainsFunc(s.Servers, func(x client.ServerStatus) bool { return x.Name == server && x.Core }) ||
+		slices.ContainsFunc(s.Clusters, func(c client.ClusterStatus) bool {
+			return slices.ContainsFunc(c.Services, func(svc client.ServiceStatus) bool { return svc.Server == server })
+		})
+}
+
+// peers checks the connections between the servers that answer.
+func (r *report) peers(answered []client.Diagnosis) {
+	var slowest time.Duration
+	for _, d := range answered {
+		for _, p := range d.Report.Peers {
+			if !slices.ContainsFunc(answered, func(o client.Diagnosis) bool { return o.Server == p.Name }) {
+				continue // the check reach reports it
+			}
+			if slowest = max(slowest, time.Duration(p.RoundTrip)); !p.Outgoing {
+				r.add("peers", broken, d.Server, "check the firewall, --core, --advertise-peer and the peer certificates", "%s",
+					strings.TrimSuffix("has no connection to "+p.Name+" at "+p.Address+": "+p.Problem, ": "))
+			}
+		}
+	}
+	if len(answered) > 1 {
+		r.otherwise("peers", "%d servers reach each other; longest round trip %v", len(answered), rounded(slowest))
+	}
+}
+
+func (r *report) versions(answered []client.Diagnosis, own string) {
+	servers, versions := map[string][]string{}, map[string]bool{}
+	for _, d := range answered {
+		version := d.Report.Version
+		if version == "0.1.0-dev" {
+			version = "0.2.0" // it reports that, and 0.1.0 gives no report
+		}
+		build := cli.BuildText(version, d.Report.BuildRevision)
+		servers[build], versions[version] = append(servers[build], d.Server), true
+	}
+	var list []string
+	for _, version := range slices.Sorted(maps.Keys(servers)) {
+		list = append(list, version+" on "+strings.Join(servers[version], ", "))
+	}
+	switch {
+	case len(servers) > 1:
+		r.add("versions", warning, "", "finish the upgrade: new features wait until all servers have them", "the servers differ: %s", strings.Join(list, "; "))
+	case !versions[own]:
+		r.add("versions", note, "", "use the command of the servers' version to have all their features", "this command is %s; %s", own, list[0])
+	}
+	r.otherwise("versions", "%s; this command is %s", list[0], own)
+}
+
+// clocks compares the servers with each other, and with this machine.
+func (r *report) clocks(answered []client.Diagnosis) {
+	// first is certainly ahead of this machine by the most, and last by the least.
+	first, last, doubt := answered[0], answered[0], time.Duration(0)
+	for _, d := range answered {
+		if d.Skew-d.SkewError > first.Skew-first.SkewError {
+			first = d
+		}
+		if d.Skew+d.SkewError < last.Skew+last.SkewError {
+			last = d
+		}
+		doubt = max(doubt, d.SkewError)
+	}
+	const advice = "synchronize the clocks, as with NTP: stamps, expiry, tokens and the order of events depend on them"
+	ahead, behind := first.Skew-first.SkewError, last.Skew+last.SkewError
+	switch {
+	case ahead-behind > maxSkew:
+		r.add("clock", warning, "", advice, "the clock of %s is %v ahead of that of %s", first.Server, rounded(first.Skew-last.Skew), last.Server)
+	case ahead > maxSkew:
+		r.add("clock", warning, "", advice, "the clock of this machine is %v behind that of %s", rounded(first.Skew), first.Server)
+	case behind < -maxSkew:
+		r.add("clock", warning, "", advice, "the clock of this machine is %v ahead of that of %s", rounded(-last.Skew), last.Server)
+	default:
+		r.add("clock", fine, "", "", "all clocks are within %v of this machine's", rounded(max(ahead, -behind, 0)+2*doubt))
+	}
+}
+
+// rounded returns a duration with three digits at most.
+func rounded(d time.Duration) time.Duration {
+	unit := time.Microsecond
+	for d/unit >= 1000 && unit < time.Second {
+		unit *= 10
+	}
+	return d.Round(unit)
+}
+
+// warnings adds the warnings of perdure status, except those that the checks ready and quorum report.
+func (r *report) warnings(s *client.Status) {
+	const advice = "perdure status and perdure events say more"
+	for _, text := range s.Warnings {
+		r.add("status", warning, "", advice, "%s", usertext.Shown(text))
+	}
+	for _, c := range s.Clusters {
+		for _, text := range c.Warnings {
+			if !slices.Contains(c.Problems, text) && !r.sharesServer(c.Name, text) {
+				r.add("status", warning, "", advice, "cluster %s: %s", c.Name, usertext.Shown(text))
+			}
+		}
+	}
+}
+
+// sharesServer reports whether a warning is about two services of a cluster on one server, and the
+// check quorum has reported that server.
+func (r *report) sharesServer(cluster, text string) bool {
+	return slices.ContainsFunc(r.Findings, func(f finding) bool {
+		return f.Check == "quorum" && strings.Contains(f.Text, " of cluster "+cluster+",") && strings.Contains(text, " are both on server "+f.Server+":")
+	})
+}
+
+// quorums checks how many failures the realm and each cluster survive.
+func (r *report) quorums(s *client.Status) {
+	core, up := 0, 0
+	for _, server := range s.Servers {
+		if server.Core {
+			core++
+			if server.Up && server.Problem == "" {
+				up++
+			}
+		}
+	}
+	if core > 0 {
+		r.quorum("the realm", "core server", core, up)
+	}
+	if s.Revision == 0 && s.RealmID == "" {
+		r.add("quorum", note, "", "start all core servers; if the realm has existed before, they have its definition", "no server that answers knows the realm")
+	} else if s.Revision == 0 {
+		r.add("quorum", note, "", "run perdure realm apply FILE", "there is no realm definition yet")
+	}
+	for i := range s.Clusters {
+		r.cluster(&s.Clusters[i])
+	}
+	r.otherwise("quorum", "the realm and %s survive the loss of a server", cli.CountOf(len(s.Clusters), "cluster"))
+	if len(s.Clusters) > 0 {
+		r.otherwise("durability", "every confirmed message is on the disks of a majority")
+	}
+}
+
+func (r *report) cluster(c *client.ClusterStatus) {
+	voters, running, on := c.Voters(), 0, map[string]string{}
+	for _, svc := range voters {
+		if svc.Running() {
+			running++
+		}
+		if other, ok := on[svc.Server]; ok {
+			r.add("quorum", warning, svc.Server, "move one to another server in the realm definition", "has the services %s and %s of cluster %s, so one failure takes both", other, svc.Name, c.Name)
+		}
+		on[svc.Server] = svc.Name
+	}
+	r.quorum("cluster "+c.Name, "service", len(voters), running)
+	for _, text := range c.Problems {
+		r.add("ready", warning, "", "perdure cluster health and perdure events say more", "cluster %s: %s", c.Name, text)
+	}
+	const advice = "if these messages must not be lost, use durability sync"
+	switch c.Durability {
+	case "memory":
+		r.add("durability", note, "", advice, "cluster %s has durability memory: it loses all messages if its servers restart together", c.Name)
+	case "async":
+		r.add("durability", note, "", advice, "cluster %s has durability async: it loses its last messages if its machines lose power together", c.Name)
+	}
+}
+
+// quorum checks a group of n members, of which some run.
+func (r *report) quorum(what, member string, n, running int) {
+	majority := n/2 + 1
+	switch {
+	case running < majority:
+		r.add("quorum", broken, "", "start the servers that are down", "%s has no majority: it has %d of %s, and needs %d", what, running, cli.CountOf(n, member), majority)
+	case running < n && running == majority:
+		r.add("quorum", warning, "", "start the servers that are down before you stop another", "%s has %d of %s, and stops at the next failure", what, running, cli.CountOf(n, member))
+	case running < n:
+		r.add("quorum", warning, "", "start the servers that are down", "%s has %d of %s", what, running, cli.CountOf(n, member))
+	case n == 1:
+		r.add("quorum", note, "", "use three in production", "%s has 1 %s, and survives no failure", what, member)
+	case n%2 == 0:
+		r.add("quorum", warning, "", "use an odd number", "%s has %s, and survives no more failures than with %d", what, cli.CountOf(n, member), n-1)
+	}
+}

@@ -1,0 +1,68 @@
+package realmcmd
+
+import (
+	"bytes"
+	"fmt"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+)
+
+// changeView is a change in JSON, with the messages that it deletes or the data that it copies.
+type changeView struct {
+	client.Change
+	Holds  *cli.HeldMessages `json:"holds,omitempty"`
+	Copies *copiedData       `json:"copies,omitempty"`
+}
+
+// printChanges prints the changes of a plan, or those that were applied.
+func printChanges(p *cli.Program, file, what string, o *Impact, output cli.Format) error {
+	if output == cli.FormatJSON {
+		return p.WriteJSON(p.Stdout, o.view())
+	}
+	plan := o.Plan
+	for _, w := range plan.Warnings {
+		fmt.Fprintln(p.Stderr, cli.ProblemLine(file, w))
+	}
+	var text bytes.Buffer
+	var rows [][]any
+	for _, c := range plan.Changes {
+		effect := ""
+		if h, deletes := o.holds[c.Path]; deletes && c.Destroys {
+			effect = h.String()
+		}
+		if d, copies := o.copies[c.Path]; copies {
+			effect = d.String()
+		}
+		rows = append(rows, []any{c.Action, c.Path, c.Detail, effect})
+	}
+	if len(rows) > 0 {
+		cli.PrintTable(&text, []string{"action", "path", "detail", "effect"}, rows)
+	}
+	fmt.Fprintf(&text, "%s revision %d: %s\n", what, plan.Revision, cli.CountOf(len(rows), "change"))
+	_, err := p.Stdout.Write(text.Bytes())
+	return err
+}
+
+// PlanView is the output of `realm plan -o json` and `realm apply -o json`.
+type PlanView struct {
+	Revision uint64           `json:"revision"`
+	Changes  []changeView     `json:"changes"`
+	Warnings []client.Problem `json:"warnings"`
+}
+
+func (o *Impact) view() PlanView {
+	v := PlanView{Revision: o.Plan.Revision, Changes: []changeView{}, Warnings: []client.Problem{}}
+	for _, c := range o.Plan.Changes {
+		view := changeView{Change: c}
+		if h, deletes := o.holds[c.Path]; deletes && c.Destroys {
+			view.Holds = &h
+		}
+		if d, copies := o.copies[c.Path]; copies {
+			view.Copies = &d
+		}
+		v.Changes = append(v.Changes, view)
+	}
+	v.Warnings = append(v.Warnings, o.Plan.Warnings...)
+	return v
+}

@@ -1,0 +1,173 @@
+package realmcmd
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"regexp"
+	"strconv"
+
+	"github.com/rogpeppe/go-internal/diff"
+	"github.com/spf13/cobra"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/internal/usertext"
+	"github.com/perdure/perdure/realm"
+)
+
+// DiffView is the output of `realm diff -o json`.
+type DiffView struct {
+	From    string          `json:"from"` // a revision or a file; empty: before the first revision
+	To      string          `json:"to"`
+	Changes []client.Change `json:"changes"`
+	Text    string          `json:"text,omitempty"` // with --text
+}
+
+// side is a definition that is compared.
+type side struct {
+	name     string
+	document []byte
+	parsed   *realm.Realm // nil: nothing is defined
+}
+
+var number = regexp.MustCompile(`^[0-9]+$`)
+
+func diffCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "diff [REV] [REV|FILE]",
+		Short: "Show the changes between two revisions, or from a revision to a file",
+		Long: "Without arguments, the command shows what the newest revision has changed. With one revision it shows the\n" +
+			"changes from that to the newest one, and with a file those from the newest revision to the file. The name\n" +
+			"of a file that is a number needs a path, such as ./7. With --text the command compares the documents line\n" +
+			"by line, comments included.",
+		Example: "  perdure realm diff\n" +
+			"  perdure realm diff 3\n" +
+			"  perdure realm diff 3 5 --text\n" +
+			"  perdure realm diff realm.yaml",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) > 2 {
+				return cli.Usagef(cmd, "unknown argument %q; two revisions or files are enough", args[2])
+			}
+			return nil
+		},
+		ValidArgsFunction: func(cmd *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
+			names, _ := completeRevision(p)(cmd, args, prefix)
+			return names, cobra.ShellCompDirectiveDefault // files, too
+		},
+	}
+	conn := cli.ConnectionFlags(cmd)
+	output := cli.OutputFlag(cmd)
+	text := cmd.Flags().Bool("text", false, "compare the documents line by line")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		files := make([]*File, len(args))
+		for i, arg := range args {
+			if number.MatchString(arg) {
+				continue
+			}
+			var err error
+			if files[i], err = checkedFile(p, cmd, conn, arg); err != nil {
+				return err
+			}
+		}
+		if err := conn.Check(cmd); err != nil {
+			return err
+		}
+		return conn.Call(cmd.Context(), "realm diff", func(ctx context.Context, c *client.Client) error {
+			from, to, err := sides(ctx, cmd, c, args, files)
+			if err != nil {
+				return err
+			}
+			return printDiff(p, from, to, *text, *output)
+		})
+	}
+	return cmd
+}
+
+// sides returns the two definitions to compare. files has those of the arguments that are files.
+func sides(ctx context.Context, cmd *cobra.Command, c *client.Client, args []string, files []*File) (from, to *side, err error) {
+	list := make([]*side, len(args))
+	for i, arg := range args {
+		if files[i] != nil {
+			list[i] = &side{files[i].Name, files[i].data, files[i].Parsed}
+			continue
+		}
+		revision, err := strconv.ParseUint(arg, 10, 64)
+		if err != nil || revision == 0 {
+			return nil, nil, cli.Usagef(cmd, "%s is not a revision; they count from 1", arg)
+		}
+		if list[i], err = revisionSide(c.Admin().GetRealm(ctx, revision)); err != nil {
+			return nil, nil, err
+		}
+	}
+	if len(list) == 2 {
+		return list[0], list[1], nil
+	}
+	newest, err := c.Admin().GetRealm(ctx, 0)
+	if err != nil {
+		return nil, nil, err
+	}
+	last, err := revisionSide(newest, nil)
+	switch {
+	case err != nil:
+		return nil, nil, err
+	case len(list) == 1 && files[0] == nil:
+		return list[0], last, nil
+	case len(list) == 1:
+		return last, list[0], nil
+	}
+	previous, err := before(ctx, c, newest.Revision)
+	if err != nil || previous == nil {
+		return &side{}, last, err
+	}
+	from, err = revisionSide(previous, nil)
+	return from, last, err
+}
+
+func revisionSide(r *client.Realm, err error) (*side, error) {
+	if err != nil {
+		return nil, err
+	}
+	name := fmt.Sprintf("revision %d", r.Revision)
+	parsed, err := realm.Parse(name, r.Document)
+	return &side{name, r.Document, parsed}, err
+}
+
+func printDiff(p *cli.Program, from, to *side, text bool, output cli.Format) error {
+	v := DiffView{From: from.name, To: to.name, Changes: []client.Change{}}
+	for _, c := range realm.Diff(from.parsed, to.parsed) {
+		v.Changes = append(v.Changes, client.Change{Path: c.Path, Action: string(c.Action), Detail: c.Detail, Destroys: c.Destroys})
+	}
+	if text {
+		v.Text = lineDiff(from, to)
+	}
+	if output == cli.FormatJSON {
+		return p.WriteJSON(p.Stdout, v)
+	}
+	if text {
+		_, err := fmt.Fprint(p.Stdout, usertext.ShownLines(v.Text))
+		return err
+	}
+	var out bytes.Buffer
+	if len(v.Changes) > 0 {
+		rows := make([][]any, len(v.Changes))
+		for i, c := range v.Changes {
+			rows[i] = []any{c.Action, c.Path, c.Detail}
+		}
+		cli.PrintTable(&out, []string{"action", "path", "detail"}, rows)
+	}
+	start := "nothing"
+	if from.name != "" {
+		start = usertext.Shown(from.name)
+	}
+	fmt.Fprintf(&out, "from %s to %s: %s\n", start, usertext.Shown(to.name), cli.CountOf(len(v.Changes), "change"))
+	_, err := p.Stdout.Write(out.Bytes())
+	return err
+}
+
+// lineDiff returns the differences of two documents as diff -u prints them.
+func lineDiff(from, to *side) string {
+	out := diff.Diff(from.name, from.document, to.name, to.document)
+	_, out, _ = bytes.Cut(out, []byte("\n")) // the command line of diff
+	return string(out)
+}

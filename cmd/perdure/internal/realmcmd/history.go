@@ -1,0 +1,92 @@
+package realmcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+)
+
+// HistoryView is the output of `realm history -o json`.
+type HistoryView struct {
+	Revisions []client.RealmRevision `json:"revisions"`
+}
+
+func historyCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "history",
+		Short: "List the revisions of the realm definition",
+		Long: "Lists the newest revisions first: when each was applied, from which file, and how many changes it made.\n" +
+			"perdure realm diff shows the changes, and perdure realm get --revision the document.",
+		Example: "  perdure realm history\n" +
+			"  perdure realm history --limit 3 -o json",
+		Args: cli.NoArgs,
+	}
+	conn := cli.ConnectionFlags(cmd)
+	output := cli.OutputFlag(cmd)
+	limit := cmd.Flags().Uint("limit", 20, "how many revisions; 0 is all")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if err := conn.Check(cmd); err != nil {
+			return err
+		}
+		return conn.Call(cmd.Context(), "realm history", func(ctx context.Context, c *client.Client) error {
+			list, err := c.Admin().RealmHistory(ctx, int(min(*limit, 1<<30)))
+			if err != nil {
+				return err
+			}
+			if *output == cli.FormatJSON {
+				return p.WriteJSON(p.Stdout, HistoryView{append([]client.RealmRevision{}, list...)})
+			}
+			rows := make([][]any, len(list))
+			for i, r := range list {
+				rows[i] = []any{r.Revision, r.AppliedAt.Local().Format(time.DateTime), r.Changes, r.File}
+			}
+			cli.PrintTable(p.Stdout, []string{"revision", "applied at", "changes", "file"}, rows)
+			return nil
+		})
+	}
+	return cmd
+}
+
+// completeRevision completes the number of a revision, if a server answers in time.
+func completeRevision(p *cli.Program) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
+		return p.CompleteFrom(cmd, func(ctx context.Context, c *client.Client) ([]string, error) {
+			list, err := c.Admin().RealmHistory(ctx, 50)
+			names := make([]string, len(list))
+			for i, r := range list {
+				names[i] = fmt.Sprintf("%d\t%s, %s", r.Revision, r.AppliedAt.Local().Format(time.DateTime), cli.Cell(r.File))
+			}
+			return slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, prefix) }), err
+		}), cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveKeepOrder
+	}
+}
+
+// before returns the revision before another one, or nil for the first revision.
+func before(ctx context.Context, c *client.Client, revision uint64) (*client.Realm, error) {
+	list, err := c.Admin().RealmHistory(ctx, 10) // somebody may apply another one just now
+	previous := revision - 1
+	if err == nil {
+		// Numbers have gaps after the realm group was formed again.
+		previous = 0
+		for _, r := range list {
+			if r.Revision < revision {
+				previous = r.Revision
+				break
+			}
+		}
+	} else if !errors.Is(err, client.ErrUnsupported) {
+		return nil, err
+	}
+	if previous == 0 {
+		return nil, nil
+	}
+	return c.Admin().GetRealm(ctx, previous)
+}

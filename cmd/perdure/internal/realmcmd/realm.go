@@ -1,0 +1,286 @@
+package realmcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/internal/usertext"
+	"github.com/perdure/perdure/realm"
+)
+
+// File is a valid realm definition from a file.
+type File struct {
+	Name   string
+	data   []byte // the document in a form that servers of every version read alike
+	Parsed *realm.Realm
+}
+
+// Command returns perdure realm.
+func Command(p *cli.Program) *cobra.Command {
+	cmd := p.Group(&cobra.Command{
+		Use:   "realm",
+		Short: "Check, plan, apply, edit and show the realm definition",
+		Long: "The realm definition says which clusters, services, stores, durables and endpoints exist.\n" +
+			"It is one YAML or JSON document; FILE may be - for standard input.",
+		Example: "  perdure realm validate realm.yaml\n" +
+			"  perdure realm plan realm.yaml\n" +
+			"  perdure realm apply realm.yaml",
+	})
+	cmd.AddCommand(realmValidateCommand(p), realmPlanCommand(p), realmApplyCommand(p), realmGetCommand(p), realmCoreCommand(p), realmReadOnlyCommand(p, true), realmReadOnlyCommand(p, false), realmForceQuorumCommand(p),
+		historyCommand(p), realmCanICommand(p), diffCommand(p), rollbackCommand(p), editCommand(p), lockCommand(p), unlockCommand(p), fmtCommand(p), schemaCommand(p), upgradeCommand(p))
+	return cmd
+}
+
+// readFile reads and checks a definition. It returns nil if path is empty. The error of an invalid
+// definition is a *realm.Problems.
+func readFile(p *cli.Program, path string) (*File, error) {
+	if path == "" {
+		return nil, nil
+	}
+	f := &File{Name: path}
+	if path == "-" {
+		f.Name = "stdin"
+	}
+	typed, err := readTyped(p, path)
+	if err != nil {
+		return nil, err
+	}
+	f.Parsed, f.data, err = realm.Read(f.Name, typed)
+	return f, err
+}
+
+// readTyped returns the bytes of a definition.
+func readTyped(p *cli.Program, path string) ([]byte, error) {
+	in := p.Stdin
+	if path != "-" {
+		file, err := os.Open(path)
+		if err != nil {
+			return nil, fmt.Errorf("realm definition: %w", err)
+		}
+		defer file.Close() // it was only read
+		in = file
+	}
+	// UTF-16 takes up to twice the bytes. With a little more, a document that is too large is
+	// recognised as such.
+	typed, err := io.ReadAll(io.LimitReader(in, 2*realm.MaxDocument+8))
+	if err != nil {
+		return nil, fmt.Errorf("realm definition: %w", err)
+	}
+	return typed, nil
+}
+
+func realmValidateCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "validate FILE",
+		Short: "Check a definition without a server",
+		Long: "Prints each problem on a line, as FILE:LINE:COL: PATH: problem; remedy. The command ends with 1 if\n" +
+			"the definition has errors, and with 0 if it only has warnings.",
+		Example: "  perdure realm validate realm.yaml\n" +
+			"  perdure realm validate -o json - < realm.yaml",
+		Args: cli.OneArg("FILE"),
+	}
+	output := cli.OutputFlag(cmd)
+	cmd.RunE = func(_ *cobra.Command, args []string) error {
+		f, err := readFile(p, args[0])
+		var problems *realm.Problems
+		if err != nil && !errors.As(err, &problems) {
+			return err
+		}
+		list := realm.Problems{}
+		if problems != nil {
+			list = *problems
+		} else {
+			list = append(list, f.Parsed.Warnings()...)
+		}
+		if *output == cli.FormatJSON {
+			result := struct {
+				Valid    bool             `json:"valid"`
+				Problems []client.Problem `json:"problems"`
+			}{problems == nil, cli.ClientProblems(list)}
+			if err := p.WriteJSON(p.Stdout, result); err != nil {
+				return err
+			}
+		} else {
+			for _, problem := range list {
+				fmt.Fprintln(p.Stdout, usertext.Shown(problem.String()))
+			}
+		}
+		if problems != nil {
+			return &cli.AlreadyReported{Err: err}
+		}
+		if *output == cli.FormatTable {
+			fmt.Fprintf(p.Stdout, "%s: valid: realm %s, %s, %s\n",
+				usertext.Shown(f.Name), usertext.Shown(f.Parsed.Name), cli.CountOf(len(f.Parsed.Clusters), "cluster"), cli.CountOf(len(f.Parsed.Endpoints), "endpoint"))
+		}
+		return nil
+	}
+	return cmd
+}
+
+func realmPlanCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "plan FILE",
+		Short: "Show what applying a definition would change",
+		Long: "Shows each change. For each deletion it also shows how many messages are stored, and how many are\n" +
+			"pending on durables, including those that subscribers created. For each new, moved or changed\n" +
+			"service it shows about how much data is copied from the leader to which server.",
+		Example: "  perdure realm plan realm.yaml\n" +
+			"  perdure realm plan realm.yaml -o json",
+		Args: cli.OneArg("FILE"),
+	}
+	conn := cli.ConnectionFlags(cmd)
+	output := cli.OutputFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		f, err := checkedFile(p, cmd, conn, args[0])
+		if err != nil {
+			return err
+		}
+		return conn.Call(cmd.Context(), "realm plan", func(ctx context.Context, c *client.Client) error {
+			seen, err := planImpact(ctx, c, f)
+			if err != nil {
+				return err
+			}
+			if err := printChanges(p, f.Name, "the plan starts from", seen, *output); err != nil {
+				return err
+			}
+			if *output == cli.FormatTable && seen.refusal(f.Name) != nil {
+				fmt.Fprintln(p.Stderr, "perdure: applying it would delete messages; realm apply refuses that without --allow-delete")
+			}
+			if *output == cli.FormatTable && seen.opens() {
+				fmt.Fprintln(p.Stderr, "perdure: applying it would remove all permissions; realm apply refuses that without --allow-open")
+			}
+			return nil
+		})
+	}
+	return cmd
+}
+
+func realmApplyCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "apply FILE",
+		Short: "Apply a definition to the realm",
+		Long: "Applies a definition, and waits until every cluster has adopted it.\n" +
+			"With --expected-revision the command changes nothing if another definition was applied meanwhile.\n\n" +
+			"Applying deletes everything that the definition omits. Without --allow-delete the command refuses\n" +
+			"to delete stored messages. It also refuses if it cannot look up whether there are any. Without\n" +
+			"--allow-open it refuses to remove the section security.",
+		Example: "  perdure realm apply realm.yaml\n" +
+			"  perdure realm apply realm.yaml --expected-revision 7\n" +
+			"  perdure realm apply realm.yaml --no-wait\n" +
+			"  perdure realm apply realm.yaml --allow-delete",
+		Args: cli.OneArg("FILE"),
+	}
+	conn := cli.ConnectionFlags(cmd)
+	output := cli.OutputFlag(cmd)
+	expected := cmd.Flags().Uint64("expected-revision", 0, "apply only if this is the newest revision")
+	_ = cmd.RegisterFlagCompletionFunc("expected-revision", completeRevision(p))
+	var how ApplyOptions
+	cmd.Flags().BoolVar(&how.NoWait, "no-wait", false, "return when the definition is stored")
+	allowFlags(cmd, &how)
+	owner := cli.EditFlags(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		f, err := checkedFile(p, cmd, conn, args[0])
+		if err != nil {
+			return err
+		}
+		if cmd.Flags().Changed("expected-revision") {
+			how.revision = expected
+		}
+		how.edit = owner.Options(p)
+		return conn.Call(cmd.Context(), "realm apply", func(ctx context.Context, c *client.Client) error {
+			defer p.Meter(cli.Step{What: "applying " + f.Name, Note: "waiting for the clusters"}).End()
+			applied, err := Apply(ctx, c, f, how)
+			if err != nil {
+				return err
+			}
+			return printChanges(p, f.Name, "applied as", applied, *output)
+		})
+	}
+	return cmd
+}
+
+// checkedFile checks the flags, and reads and checks the definition. Commands call it before they
+// connect, because a server is not needed to find errors in the definition.
+func checkedFile(p *cli.Program, cmd *cobra.Command, conn *cli.Connection, path string) (*File, error) {
+	if err := conn.Check(cmd); err != nil {
+		return nil, err
+	}
+	return ReadValid(p, path)
+}
+
+// ReadValid reads a definition. It returns nil if path is empty. The error of an invalid definition
+// is a *cli.InvalidRealm.
+func ReadValid(p *cli.Program, path string) (*File, error) {
+	f, err := readFile(p, path)
+	var problems *realm.Problems
+	if errors.As(err, &problems) {
+		return nil, &cli.InvalidRealm{File: path, Problems: *problems}
+	}
+	return f, err
+}
+
+// RealmView is the output of `realm get -o json`.
+type RealmView struct {
+	Revision  uint64            `json:"revision"`
+	AppliedAt string            `json:"applied_at"`
+	File      string            `json:"file"`
+	Document  string            `json:"document"`
+	Lock      *client.RealmLock `json:"lock,omitempty"`
+}
+
+// resolve returns a definition with all its defaults.
+func resolve(r *client.Realm) ([]byte, error) {
+	parsed, err := realm.Parse(fmt.Sprintf("revision %d", r.Revision), r.Document)
+	if err != nil {
+		return nil, err
+	}
+	return realm.Marshal(parsed)
+}
+
+func realmGetCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "get",
+		Short: "Print the definition as it was applied",
+		Long: "With --resolved the command prints every value, defaults included, in the order of the documentation.\n" +
+			"That document has no comments.",
+		Example: "  perdure realm get > realm.yaml\n" +
+			"  perdure realm get --revision 3\n" +
+			"  perdure realm get --resolved\n" +
+			"  perdure realm get -o json",
+		Args: cli.NoArgs,
+	}
+	conn := cli.ConnectionFlags(cmd)
+	output := cli.OutputFlag(cmd)
+	revision := cmd.Flags().Uint64("revision", 0, "which revision; 0 is the newest")
+	resolved := cmd.Flags().Bool("resolved", false, "write out all defaults")
+	_ = cmd.RegisterFlagCompletionFunc("revision", completeRevision(p))
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if err := conn.Check(cmd); err != nil {
+			return err
+		}
+		return conn.Call(cmd.Context(), "realm get", func(ctx context.Context, c *client.Client) error {
+			r, err := c.Admin().GetRealm(ctx, *revision)
+			if err != nil {
+				return err
+			}
+			if *resolved {
+				if r.Document, err = resolve(r); err != nil {
+					return err
+				}
+			}
+			if *output == cli.FormatJSON {
+				return p.WriteJSON(p.Stdout, RealmView{r.Revision, r.AppliedAt, r.File, string(r.Document), r.Lock})
+			}
+			_, err = p.Stdout.Write(r.Document)
+			return err
+		})
+	}
+	return cmd
+}

@@ -1,0 +1,292 @@
+// Package tlscmd has the commands of perdure tls. They create the certificates of a realm, as
+// files on this machine.
+package tlscmd
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/internal/certs"
+	"github.com/perdure/perdure/internal/wholefile"
+	"github.com/perdure/perdure/message"
+)
+
+const (
+	clientCA = "ca"      // signs the certificates for client listeners, and those of clients
+	peerCA   = "peer-ca" // signs the certificates of servers for other servers
+	year     = 365 * 24 * time.Hour
+)
+
+// Command returns perdure tls.
+func Command(p *cli.Program) *cobra.Command {
+	cmd := p.Group(&cobra.Command{
+		Use:   "tls",
+		Short: "Create the certificates of a realm",
+		Long: "A realm has two authorities: one for the connections of clients, and one for those between servers.\n" +
+			"So no client can pass for a server. The commands write files on this machine, and need no server.\n" +
+			"You can use certificates from another authority instead.",
+		Example: "  perdure tls init\n" +
+			"  perdure tls issue s1 --host 10.0.0.1\n" +
+			"  perdure tls show tls/s1/server.crt",
+	})
+	cmd.AddCommand(initCommand(p), issueCommand(p), showCommand(p))
+	return cmd
+}
+
+func dirFlag(cmd *cobra.Command) *string {
+	return cmd.Flags().String("dir", "tls", "directory of the files")
+}
+
+func initCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "init",
+		Short: "Create the authorities of a realm, and certificates for its servers and clients",
+		Long: "Writes ca.crt, ca.key, peer-ca.crt and peer-ca.key. Keep the keys secret, and off the servers:\n" +
+			"whoever has them can create certificates.\n\n" +
+			"For each server of --servers, writes a directory with its certificates and its configuration\n" +
+			"server.yaml. Copy it to --place on the server. For each of --clients, writes a directory for\n" +
+			"--tls-dir of other commands.",
+		Example: "  perdure tls init\n" +
+			"  perdure tls init --servers s1=10.0.0.1,s2=10.0.0.2,s3=10.0.0.3 --clients admin",
+		Args: cli.NoArgs,
+	}
+	dir := dirFlag(cmd)
+	servers := cmd.Flags().StringSlice("servers", nil, "core servers with their addresses, as NAME=HOST; may be repeated")
+	clients := cmd.Flags().StringSlice("clients", nil, "names of clients; may be repeated")
+	place := cmd.Flags().String("place", "/etc/perdure", "directory of these files on the servers")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		core, err := parseServers(cmd, *servers)
+		if err != nil {
+			return err
+		}
+		for i, name := range *clients {
+			if err := checkName(cmd, name); err != nil {
+				return err
+			}
+			if slices.Contains((*clients)[:i], name) || slices.ContainsFunc(core, func(s coreServer) bool { return s.name == name }) {
+				return cli.Usagef(cmd, "--clients %s: the name is given twice", name)
+			}
+		}
+		if err := os.Mkdir(*dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+			return err
+		}
+		for _, name := range []string{clientCA, peerCA} {
+			for _, file := range []string{name + ".crt", name + ".key"} {
+				if _, err := os.Lstat(filepath.Join(*dir, file)); err == nil {
+					return cli.Usagef(cmd, "%s is there already; a new authority would make all its certificates worthless: choose another --dir, or remove the file", filepath.Join(*dir, file))
+				}
+			}
+		}
+		for _, name := range []string{clientCA, peerCA} {
+			_, pair, err := certs.NewAuthority("perdure "+name, time.Now(), 10*year)
+			if err != nil {
+				return err
+			}
+			if err := write(*dir, text{name + ".key", pair.Key}, text{name + ".crt", pair.Cert}); err != nil {
+				return err
+			}
+		}
+		for _, s := range core {
+			to, err := issueServer(*dir, s.name, []string{s.host}, year)
+			if err == nil {
+				err = write(to, text{"server.yaml", s.configuration(core, *place)})
+			}
+			if err != nil {
+				return err
+			}
+		}
+		for _, name := range *clients {
+			if _, err := issueClient(*dir, name, year); err != nil {
+				return err
+			}
+		}
+		next := "perdure tls issue SERVER --host ADDRESS, for each server"
+		if len(core) > 0 {
+			next = fmt.Sprintf("copy %s to %s on its machine, and the others likewise; then run there: perdure server --config %s",
+				cli.Cell(filepath.Join(*dir, core[0].name)), cli.Cell(*place), cli.Cell(path.Join(*place, "server.yaml")))
+		}
+		_, err = fmt.Fprintf(p.Stdout, "the authorities are in %s; keep their .key files secret\nnext: %s\n", cli.Cell(*dir), next)
+		return err
+	}
+	return cmd
+}
+
+func issueCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "issue NAME",
+		Short: "Create the certificates of a server, or of a client",
+		Long: "Writes a directory NAME with all files that the server or client needs. Copy it there.\n" +
+			"The NAME of a server is its name in the realm.\n\n" +
+			"To renew certificates, run the command again, and copy the files again. Servers read them\n" +
+			"without a restart. Without --host, a server keeps the hosts of its last certificate.",
+		Example: "  perdure tls issue s1 --host 10.0.0.1 --host s1.example.com\n" +
+			"  perdure tls issue alice --client",
+		Args: cli.OneArg("NAME"),
+	}
+	dir := dirFlag(cmd)
+	hosts := cmd.Flags().StringSlice("host", nil, "address or DNS name at which clients reach the server; may be repeated")
+	client := cmd.Flags().Bool("client", false, "create a certificate for a client")
+	valid := cmd.Flags().Duration("valid", year, "how long the certificates are valid")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		name := args[0]
+		if err := checkName(cmd, name); err != nil {
+			return err
+		}
+		if *valid <= 0 {
+			return cli.Usagef(cmd, "--valid %v: it must be positive", *valid)
+		}
+		if *client && len(*hosts) > 0 {
+			return cli.Usagef(cmd, "--host: nobody connects to a client; omit it, or omit --client")
+		}
+		var to string
+		var err error
+		if *client {
+			to, err = issueClient(*dir, name, *valid)
+		} else {
+			if len(*hosts) == 0 {
+				*hosts = earlierHosts(filepath.Join(*dir, name, "server.crt"))
+			}
+			to, err = issueServer(*dir, name, *hosts, *valid)
+		}
+		if err == nil {
+			_, err = fmt.Fprintf(p.Stdout, "the files of %s are in %s\n", cli.Cell(name), cli.Cell(to))
+		}
+		if err == nil && !*client && len(*hosts) == 0 {
+			_, err = fmt.Fprintln(p.Stdout, "without --host, only clients on the machine of the server accept its certificate")
+		}
+		return err
+	}
+	return cmd
+}
+
+// checkName refuses names that cannot be a directory.
+func checkName(cmd *cobra.Command, name string) error {
+	if err := message.ValidName(name); err != nil || name != filepath.Base(name) || strings.HasPrefix(name, ".") {
+		return cli.Usagef(cmd, "%q: it becomes the name of a directory, so use another name", name)
+	}
+	return nil
+}
+
+// issueClient writes the files of a client, and returns their directory.
+func issueClient(dir, name string, valid time.Duration) (to string, err error) {
+	if to, err = directory(dir, name); err != nil {
+		return "", err
+	}
+	return to, issue(dir, clientCA, to, "client", certs.Subject{Name: name}, valid)
+}
+
+// localHosts are in the certificate of every server.
+var localHosts = []string{"localhost", "127.0.0.1", "::1"}
+
+// earlierHosts returns the other hosts of a certificate, or none if the file has no certificate.
+func earlierHosts(file string) []string {
+	text, _ := os.ReadFile(file) // a new server has none
+	chain, err := certs.Parse(text)
+	if err != nil {
+		return nil
+	}
+	hosts := chain[0].DNSNames
+	for _, ip := range chain[0].IPAddresses {
+		hosts = append(hosts, ip.String())
+	}
+	return slices.DeleteFunc(hosts, func(h string) bool { return slices.Contains(localHosts, h) })
+}
+
+// issueServer writes the certificates of a server, and returns their directory.
+func issueServer(dir, name string, hosts []string, valid time.Duration) (to string, err error) {
+	if to, err = directory(dir, name); err != nil {
+		return "", err
+	}
+	s := certs.Subject{Name: name, Hosts: hostsOnly(slices.Concat(localHosts, hosts))}
+	if err := issue(dir, clientCA, to, "server", s, valid); err != nil {
+		return "", err
+	}
+	return to, issue(dir, peerCA, to, "peer", s, valid)
+}
+
+func directory(dir, name string) (string, error) {
+	to := filepath.Join(dir, name)
+	if err := os.Mkdir(to, 0o700); errors.Is(err, fs.ErrNotExist) {
+		return "", fmt.Errorf("there is no directory %s; create the authorities with perdure tls init, or give their --dir", dir)
+	} else if err != nil && !errors.Is(err, fs.ErrExist) {
+		return "", err
+	}
+	return to, nil
+}
+
+// hostsOnly removes ports, which certificates do not have.
+func hostsOnly(given []string) (hosts []string) {
+	for _, h := range given {
+		h = strings.TrimSpace(h)
+		if i := strings.LastIndexByte(h, ':'); i > 0 && strings.Count(h, ":") == 1 {
+			h = h[:i]
+		}
+		if h = strings.Trim(h, "[]"); h != "" && !slices.Contains(hosts, h) {
+			hosts = append(hosts, h)
+		}
+	}
+	return hosts
+}
+
+// issue writes a certificate with its key, and that of its authority.
+func issue(dir, authority, to, file string, s certs.Subject, valid time.Duration) error {
+	pair := certs.Pair{}
+	var err error
+	if pair.Cert, err = os.ReadFile(filepath.Join(dir, authority+".crt")); err == nil {
+		pair.Key, err = os.ReadFile(filepath.Join(dir, authority+".key"))
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%w; create the authorities with perdure tls init, or give their --dir", err)
+	} else if err != nil {
+		return err
+	}
+	a, err := certs.ParseAuthority(pair)
+	if err != nil {
+		return fmt.Errorf("%s: %w", filepath.Join(dir, authority+".crt"), err)
+	}
+	made, err := a.Issue(s, time.Now(), valid)
+	if err != nil {
+		return err
+	}
+	return write(to, text{file + ".key", made.Key}, text{file + ".crt", made.Cert}, text{authority + ".crt", pair.Cert})
+}
+
+type text struct {
+	name    string
+	content []byte
+}
+
+// write writes files into a directory.
+func write(dir string, files ...text) error {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	for _, f := range files {
+		if err := writeFile(root, f.name, f.content); err != nil {
+			return errors.Join(err, root.Close())
+		}
+	}
+	return root.Close()
+}
+
+func writeFile(root *os.Root, name string, content []byte) error {
+	f, err := wholefile.Create(root, name)
+	if err != nil {
+		return err
+	}
+	if _, err := f.Write(content); err != nil {
+		return errors.Join(err, f.Discard())
+	}
+	return f.Commit()
+}

@@ -1,0 +1,199 @@
+package usercmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+)
+
+// Command returns perdure user.
+func Command(p *cli.Program) *cobra.Command {
+	cmd := p.Group(&cobra.Command{
+		Use:   "user",
+		Short: "Manage the users that log in with a password",
+		Long: "The users and their passwords are kept by the servers of the realm. The section security of the realm\n" +
+			"definition says what each user may do: add a user first, then apply the definition.\n\n" +
+			"Users with a certificate or a token need no password.",
+		Example: "  perdure user add alice\n" +
+			"  perdure user passwd alice --new-password-file alice.txt\n" +
+			"  perdure user ls",
+	})
+	cmd.AddCommand(addCommand(p), passwdCommand(p), removeCommand(p), listCommand(p))
+	return cmd
+}
+
+func addCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "add NAME",
+		Short: "Give a new user a password",
+		Long: "Asks for the password. If the input is not a terminal, its only line is the password.\n" +
+			"The servers get only a hash of it.",
+		Example: "  perdure user add alice\n" +
+			"  perdure user add alice --new-password-file alice.txt",
+		Args: onlyName,
+	}
+	return changing(p, cmd, "has a password", func(ctx context.Context, c *client.Client, name, password string) error {
+		defined, err := c.Admin().AddUser(ctx, name, password)
+		if err == nil && !defined {
+			fmt.Fprintf(p.Stderr, "perdure: the realm definition does not list user %s yet; its section security says what a user may do\n", cli.Cell(name))
+		}
+		return err
+	})
+}
+
+func passwdCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "passwd NAME",
+		Short: "Give a user another password",
+		Long:  "Asks for the password, as perdure user add does. The old password is refused at once.",
+		Example: "  perdure user passwd alice\n" +
+			"  perdure user passwd alice --new-password-file alice.txt",
+		Args: onlyName,
+	}
+	return changing(p, cmd, "has another password", func(ctx context.Context, c *client.Client, name, password string) error {
+		return c.Admin().ChangePassword(ctx, name, password)
+	})
+}
+
+// onlyName accepts the name of a user. A second argument is probably a password, so it is not printed.
+func onlyName(cmd *cobra.Command, args []string) error {
+	if len(args) > 1 {
+		return cli.Usagef(cmd, "one NAME is enough; a password cannot be an argument, because other users of this machine can see it: choose another one")
+	}
+	return cli.OneArg("NAME")(cmd, args)
+}
+
+// changed is the output of a command with -o json.
+type changed struct {
+	Name     string `json:"name"`
+	Password bool   `json:"password"` // the user has one
+}
+
+// changing completes a command that sets a password.
+func changing(p *cli.Program, cmd *cobra.Command, done string, do func(ctx context.Context, c *client.Client, name, password string) error) *cobra.Command {
+	file := cmd.Flags().String("new-password-file", "", "file with the password of the user NAME")
+	conn := cli.ConnectionFlags(cmd)
+	output := cli.OutputFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := conn.Check(cmd); err != nil {
+			return err
+		}
+		password, err := newPassword(cmd, *file, args[0])
+		if err != nil {
+			return err
+		}
+		return conn.Call(cmd.Context(), "user", func(ctx context.Context, c *client.Client) error {
+			if err := do(ctx, c, args[0], password); err != nil {
+				return err
+			}
+			return report(p, *output, changed{args[0], true}, done)
+		})
+	}
+	return cmd
+}
+
+func report(p *cli.Program, output cli.Format, c changed, done string) error {
+	if output == cli.FormatJSON {
+		return p.WriteJSON(p.Stdout, c)
+	}
+	_, err := fmt.Fprintf(p.Stdout, "user %s %s\n", cli.Cell(c.Name), done)
+	return err
+}
+
+// newPassword returns the password for a user: from a file, from the terminal, or from other input.
+func newPassword(cmd *cobra.Command, file, name string) (string, error) {
+	if file != "" {
+		password, err := cli.ReadSecret(file)
+		if err != nil {
+			return "", fmt.Errorf("--new-password-file: %w", err)
+		}
+		return password, nil
+	}
+	password, err := cli.AskPassword(cmd.Context(), cmd, "New password of "+cli.Cell(name)+": ")
+	if errors.Is(err, cli.ErrNoTerminal) {
+		if password, err = cli.SecretLine(cmd.InOrStdin()); err != nil {
+			return "", cli.Usagef(cmd, "the password from standard input: %w; or give --new-password-file", err)
+		}
+		return password, nil
+	} else if err != nil {
+		return "", err
+	}
+	again, err := cli.AskPassword(cmd.Context(), cmd, "The same again: ")
+	if err == nil && again != password {
+		err = errors.New("the two passwords differ; nothing was changed")
+	}
+	return password, err
+}
+
+func removeCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "remove NAME",
+		Short:   "Remove the password of a user",
+		Long:    "The user cannot log in with a password any more. The realm definition stays as it is.",
+		Example: "  perdure user remove alice",
+		Args:    cli.OneArg("NAME"),
+	}
+	conn := cli.ConnectionFlags(cmd)
+	output := cli.OutputFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := conn.Check(cmd); err != nil {
+			return err
+		}
+		return conn.Call(cmd.Context(), "user", func(ctx context.Context, c *client.Client) error {
+			if err := c.Admin().RemoveUser(ctx, args[0]); err != nil {
+				return err
+			}
+			return report(p, *output, changed{args[0], false}, "has no password any more")
+		})
+	}
+	return cmd
+}
+
+func listCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "ls",
+		Short: "List the users with passwords, and those of the realm definition",
+		Long: "A user without a password needs a certificate or a token. A user that the definition does not list\n" +
+			"can log in, and may do nothing.",
+		Example: "  perdure user ls\n  perdure user ls -o json",
+		Args:    cli.NoArgs,
+	}
+	conn := cli.ConnectionFlags(cmd)
+	output := cli.OutputFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if err := conn.Check(cmd); err != nil {
+			return err
+		}
+		return conn.Call(cmd.Context(), "user", func(ctx context.Context, c *client.Client) error {
+			users, err := c.Admin().Users(ctx)
+			if err != nil {
+				return err
+			}
+			if *output == cli.FormatJSON {
+				return p.WriteJSON(p.Stdout, users)
+			}
+			var rows [][]any
+			for _, u := range users.Users {
+				rows = append(rows, []any{u.Name, yes(u.Password), yes(u.Defined)})
+			}
+			cli.PrintTable(p.Stdout, []string{"user", "password", "in the definition"}, rows)
+			if !users.Secured {
+				fmt.Fprintln(p.Stderr, "perdure: the realm definition has no section security, so everyone who can connect may do everything")
+			}
+			return nil
+		})
+	}
+	return cmd
+}
+
+func yes(b bool) string {
+	if b {
+		return "yes"
+	}
+	return "no"
+}
