@@ -8,5 +8,3 @@ import (
 )
 
 func lock(string) (*os.File, error) { return nil, errors.New("this system cannot lock files") }
-
-func syncDir(string) error { return nil }

@@ -22,12 +22,3 @@ func lock(path string) (*os.File, error) {
 	}
 	return f, nil
 }
-
-// syncDir makes the renames in a directory survive a power loss.
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
-}

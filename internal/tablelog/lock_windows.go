@@ -23,6 +23,3 @@ func lock(path string) (*os.File, error) {
 	}
 	return os.NewFile(uintptr(h), path), nil
 }
-
-// syncDir does nothing, because Windows cannot sync a directory.
-func syncDir(string) error { return nil }

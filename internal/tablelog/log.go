@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	tablepb "github.com/perdure/perdure/api/table/v1"
+	"github.com/perdure/perdure/internal/wholefile"
 )
 
 const (
@@ -77,7 +78,7 @@ func (l *Log) Durable(proposed string) (string, error) {
 	if name := strings.TrimSpace(string(text)); name != "" {
 		return name, nil
 	}
-	return proposed, l.replace("durable", func(w io.Writer) error {
+	return proposed, wholefile.ReplaceWith(l.path("durable"), func(w io.Writer) error {
 		_, err := io.WriteString(w, proposed+"\n")
 		return err
 	})
@@ -165,7 +166,7 @@ func (l *Log) Rewrite(snapshot iter.Seq[*tablepb.Frame]) error {
 		return err
 	}
 	l.snapshot, l.changes = 0, 0
-	err := l.replace(logName, func(w io.Writer) error {
+	err := wholefile.ReplaceWith(l.path(logName), func(w io.Writer) error {
 		if _, err := io.WriteString(w, magic); err != nil {
 			return err
 		}
@@ -193,20 +194,4 @@ func (l *Log) Reject() error {
 		return err
 	}
 	return nil
-}
-
-// replace writes a file as a whole or not at all.
-func (l *Log) replace(name string, fill func(io.Writer) error) error {
-	temp := l.path(name + ".new")
-	f, err := os.OpenFile(temp, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	if err = errors.Join(fill(f), f.Sync(), f.Close()); err == nil {
-		err = os.Rename(temp, l.path(name))
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(temp))
-	}
-	return syncDir(l.dir)
 }

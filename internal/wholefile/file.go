@@ -5,10 +5,14 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"runtime"
 )
 
 // BackupSuffix is the suffix of a file that was replaced.
 const BackupSuffix = ".backup"
+
+// private are the permissions of a new file.
+const private = 0o600
 
 // ErrBusy means that another process, or another part of this one, is writing the
 // same file.
@@ -34,7 +38,7 @@ func Create(dir *os.Root, name string) (*File, error) {
 	}
 	temp := "." + name + ".new"
 	for {
-		f, err := dir.OpenFile(temp, os.O_CREATE|os.O_WRONLY|plainFile, 0o600)
+		f, err := dir.OpenFile(temp, os.O_CREATE|os.O_WRONLY|plainFile, private)
 		if err != nil {
 			return nil, err
 		}
@@ -140,8 +144,13 @@ func (f *File) Discard() error {
 }
 
 // SyncDir syncs dir, so that its list of files survives a power loss.
-func SyncDir(dir *os.Root) error {
-	d, err := dir.Open(".")
+func SyncDir(dir *os.Root) error { return syncOpened(dir.Open, ".") }
+
+func syncOpened(open func(string) (*os.File, error), dir string) error {
+	if runtime.GOOS == "windows" {
+		return nil // Windows cannot sync a directory
+	}
+	d, err := open(dir)
 	if err != nil {
 		return err
 	}

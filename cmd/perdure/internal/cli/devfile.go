@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"github.com/perdure/perdure/internal/wholefile"
 )
 
 // DevFile is the name of the file in which perdure dev describes its servers.
@@ -55,19 +57,7 @@ func (s *DevState) Write(dir string) error {
 	if err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(dir, DevFile+".new-*")
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(append(data, '\n'))
-	err = errors.Join(err, f.Close())
-	if err == nil {
-		err = os.Rename(f.Name(), filepath.Join(dir, DevFile))
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	return nil
+	return wholefile.Replace(filepath.Join(dir, DevFile), append(data, '\n'), 0o600)
 }
 
 // DevDirectory returns the directory of perdure dev: the given one, else perdure/dev in the user's

@@ -11,6 +11,7 @@ import (
 
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/usertext"
+	"github.com/perdure/perdure/internal/wholefile"
 	"github.com/perdure/perdure/realm"
 )
 
@@ -86,19 +87,7 @@ func overwrite(name string, text []byte) error {
 	if err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(filepath.Dir(name), "."+filepath.Base(name)+".new-*")
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(text)
-	err = errors.Join(err, f.Chmod(info.Mode().Perm()), f.Sync(), f.Close())
-	if err == nil {
-		err = os.Rename(f.Name(), name)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	return nil
+	return wholefile.Replace(name, text, info.Mode().Perm())
 }
 
 func schemaCommand(p *cli.Program) *cobra.Command {
