@@ -33,7 +33,7 @@ var layers = []layer{
 	{"internal/eventlog", nil},
 	{"internal/loglevel", nil},
 	{"internal/spannames", nil},
-	{"internal/reasons", of("internal/usertext")},
+	{"cmd/perdure/internal/reasons", of("internal/usertext")},
 
 	{"message", nil},
 	{"message/portable", of("message", "internal/usertext")},
@@ -96,7 +96,7 @@ var layers = []layer{
 	{"cmd/perdure/internal/groupcmd", of("cmd/perdure/internal/cli", "client")},
 	{"cmd/perdure/internal/contextcmd", of("cmd/perdure/internal/cli", "cmd/perdure/internal/contexts", "client")},
 	{"cmd/perdure/internal/topcmd", of("cmd/perdure/internal/cli", "client", "internal/usertext")},
-	{"cmd/perdure/internal/opscmd", of("cmd/perdure/internal/cli", "client", "server", "realm", "api/perdure/v1", "internal/certs", "internal/loglevel", "internal/reasons", "internal/usertext")},
+	{"cmd/perdure/internal/opscmd", of("cmd/perdure/internal/cli", "client", "server", "realm", "api/perdure/v1", "internal/certs", "internal/loglevel", "cmd/perdure/internal/reasons", "internal/usertext")},
 	{"examples/...", of("client", "message", "internal/fleet")},
 	{"cmd/perdure/internal/democmd", of("cmd/perdure/internal/cli", "client", "message", "internal/fleet", "internal/flights")},
 	{"cmd/perdure/internal/benchcmd", of("cmd/perdure/internal/cli", "client", "bench", "realm", "internal/usertext")},

@@ -9,7 +9,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
-	"github.com/perdure/perdure/internal/reasons"
+	"github.com/perdure/perdure/cmd/perdure/internal/reasons"
 )
 
 // explanation is the output of `explain -o json`.

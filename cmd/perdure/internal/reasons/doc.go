@@ -2,5 +2,5 @@
 //
 // The table is the source of perdure explain and of docs/errors.md. After a change, write the page again:
 //
-//	go test ./internal/reasons -update
+//	go test ./cmd/perdure/internal/reasons -update
 package reasons

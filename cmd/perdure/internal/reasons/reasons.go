@@ -83,7 +83,7 @@ func Page() string {
 		}
 	}
 	return "# Errors\n\n" +
-		"<!-- Generated from internal/reasons by: go test ./internal/reasons -update -->\n\n" +
+		"<!-- Generated from cmd/perdure/internal/reasons by: go test ./cmd/perdure/internal/reasons -update -->\n\n" +
 		"Every error has a stable reason. You find it in the errors of the Go client (`client.Error.Reason`, and a sentinel for `errors.Is`), in\n" +
 		"the output of commands (`-o json`), in status details on the wire (`api/perdure/v1`), and in logs. The text says what happened, where,\n" +
 		"and what to do. *Retryable* errors are temporary: the Go client retries within its retry duration.\n\n" +

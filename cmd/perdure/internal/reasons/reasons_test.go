@@ -11,22 +11,22 @@ import (
 var update = flag.Bool("update", false, "write docs/errors.md")
 
 func TestManualIsCurrent(t *testing.T) {
-	const file = "../../docs/errors.md"
+	const file = "../../../../docs/errors.md"
 	if *update {
 		if err := os.WriteFile(file, []byte(Page()), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if page, err := os.ReadFile(file); err != nil || string(page) != Page() {
-		t.Errorf("docs/errors.md differs from table.go (%v); edit table.go, and run go test ./internal/reasons -update", err)
+		t.Errorf("docs/errors.md differs from table.go (%v); edit table.go, and run go test ./cmd/perdure/internal/reasons -update", err)
 	}
 }
 
 // Other tests compare the page with the reasons of servers.
 func TestReasonsOfClientAndCommandsAreExplained(t *testing.T) {
 	for file, pattern := range map[string]string{
-		"../../client/errors.go":                    `newSentinel\("([A-Z_]+)"`,
-		"../../cmd/perdure/internal/cli/failure.go": `[rR]eason\w* += "([A-Z_]+[A-Z])"`,
+		"../../../../client/errors.go": `newSentinel\("([A-Z_]+)"`,
+		"../cli/failure.go":            `[rR]eason\w* += "([A-Z_]+[A-Z])"`,
 	} {
 		text, err := os.ReadFile(file)
 		found := regexp.MustCompile(pattern).FindAllSubmatch(text, -1)
