@@ -4,5 +4,5 @@
 //	go test -tags long ./...      also the long tests; .ci/run runs these two tiers
 //	go test -tags long,soak ./... the same tests with large sizes
 //
-// A package that has only long tests puts the tag on its files instead of calling Long.
+// No file of a test has these tags, so every build and every linter sees all tests.
 package testtier
