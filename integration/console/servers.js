@@ -102,9 +102,10 @@ export class Servers {
 }
 
 // These ports are below those that the system gives to outgoing connections. So a killed server finds its own free again.
+// They are also below those of the Go tests, which may run at the same time.
 async function freePorts(count) {
   const ports = [];
-  for (let port = 22000 + process.pid % 90 * 10; ports.length < count; port++) {
+  for (let port = 9000 + process.pid % 90 * 10; ports.length < count; port++) {
     const listener = createServer().listen(port, '127.0.0.1');
     if (await once(listener, 'listening').catch(() => false)) ports.push(port);
     await new Promise(closed => listener.close(closed));
