@@ -9,6 +9,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 )
 
@@ -118,7 +119,7 @@ func (m *pendingModel) remove(first, last message.ID) uint64 {
 
 func TestPendingModel(t *testing.T) {
 	seeds := uint64(36)
-	if testing.Short() {
+	if testtier.Quick() {
 		seeds = 9
 	}
 	for seed := range seeds {

@@ -7,12 +7,14 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // TestAuxiliaryServers runs a cluster on servers that do not keep the realm. It kills a
 // majority of the servers that do. The cluster must continue, also when its own servers
 // are killed and restarted. Only the realm cannot change meanwhile.
 func TestAuxiliaryServers(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	f := harness.New(t, 3)
 	f.StartAll()

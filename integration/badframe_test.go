@@ -15,6 +15,7 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 )
 
@@ -116,6 +117,7 @@ func batchOf(bodies ...string) []byte {
 // short, too large or out of order. The server must refuse each with its reason and
 // store none. The publisher continues under its next attempt.
 func TestMalformedBatches(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	f := harness.Start(t, 3, harness.Definition(harness.Cluster{Name: "main", Stores: []string{"bad"}}))
 	h := harness.NewHistory(t)
@@ -244,6 +246,7 @@ func TestMalformedStreams(t *testing.T) {
 // never received, in huge ranges that the server must not walk through. Other
 // subscribers keep their messages.
 func TestMalformedSettlements(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	f := harness.Start(t, 3, harness.Definition(harness.Cluster{Name: "main", Stores: []string{"mine"}}))
 	h := harness.NewHistory(t)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // TestRefusedStarts starts servers that must not start. Each must end and report the
@@ -89,6 +90,7 @@ func TestRefusedStarts(t *testing.T) {
 
 // TestAnotherServersDirectory gives a server the directory of another server.
 func TestAnotherServersDirectory(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	f := harness.Start(t, 3, harness.Definition(harness.Cluster{Name: "main"}))
 	s2, s3 := f.Node("s2"), f.Node("s3")
@@ -109,6 +111,7 @@ func TestAnotherServersDirectory(t *testing.T) {
 // name in another realm. The servers of both realms must refuse each other, and the
 // cluster must continue.
 func TestForeignRealm(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	other := harness.Start(t, 3, harness.Definition(harness.Cluster{Name: "main"}))
 	for _, n := range other.Nodes {
@@ -146,6 +149,7 @@ func TestForeignRealm(t *testing.T) {
 // TestCoreListsThatDiffer starts one server with another list of core servers. No realm
 // may form, and each server must report what it waits for.
 func TestCoreListsThatDiffer(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	f := harness.New(t, 3)
 	elsewhere := harness.FreeAddresses(t, 1)[0]

@@ -7,6 +7,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // TestSubscribersComeAndGo opens and closes subscribers of standard, shared and
@@ -14,6 +15,7 @@ import (
 // messages that they have not acknowledged. The next subscriber must get these
 // messages.
 func TestSubscribersComeAndGo(t *testing.T) {
+	testtier.Long(t)
 	f := harness.Start(t, 3, harness.Definition(harness.Cluster{Name: "main", Durability: "async"}))
 	h := harness.NewHistory(t)
 	kinds := [][]client.SubscribeOption{
@@ -62,6 +64,7 @@ func TestSubscribersComeAndGo(t *testing.T) {
 // first one must be told, and the second must get all messages that are not
 // acknowledged.
 func TestStandardDurableIsTakenOver(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	f := harness.Start(t, 3, harness.Definition(harness.Cluster{Name: "main"}))
 	h := harness.NewHistory(t)
@@ -91,6 +94,7 @@ func TestStandardDurableIsTakenOver(t *testing.T) {
 
 // TestLargeMessages publishes messages near the limit while leaders are killed.
 func TestLargeMessages(t *testing.T) {
+	testtier.Long(t)
 	f := harness.Start(t, 3, harness.Definition(harness.Cluster{Name: "main", Durability: "async"}))
 	h := harness.NewHistory(t)
 	h.Subscribe(f.Client(), "main")

@@ -8,6 +8,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // changeCore makes other servers the core servers, and calls meanwhile as soon as the change is
@@ -69,6 +70,7 @@ func realmLeader(f *harness.Fleet, t *testing.T) *harness.Node {
 // one for one that is dead. Meanwhile it kills the realm's leader, and restarts all servers. They
 // always start with the first list of core servers.
 func TestCoreServersUnderLoad(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	on := func(stores ...string) string {
 		return harness.Definition(harness.Cluster{Name: "main", Servers: []string{"s1", "s2", "s3"}, Stores: stores})

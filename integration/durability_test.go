@@ -13,6 +13,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 )
 
@@ -103,6 +104,7 @@ func awaitCopies(t *testing.T, f *harness.Fleet, from, to client.Durability) {
 // TestDurabilityChanges changes the durability of a cluster under load, from each mode to
 // another.
 func TestDurabilityChanges(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	f := harness.Start(t, 3, durable(client.Sync))
 	h := harness.NewHistory(t)
@@ -121,6 +123,7 @@ func TestDurabilityChanges(t *testing.T) {
 // TestDurabilityChangesWithFaults changes the durability of a cluster while one of its servers
 // is down. So the change cannot end before that server returns.
 func TestDurabilityChangesWithFaults(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	for _, c := range []struct {
 		name  string
@@ -180,6 +183,7 @@ func TestDurabilityChangesWithFaults(t *testing.T) {
 // TestMemoryEndsWhileItsDurabilityChanges kills all servers of a cluster in memory that becomes
 // sync. The copies in the new mode have the messages, and the cluster continues with them.
 func TestMemoryEndsWhileItsDurabilityChanges(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	f := harness.Start(t, 3, durable(client.Memory))
 	f.Tolerate(fenced)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // TestFigure builds the example from the concept guide of TIBCO FTL: three servers, and
@@ -88,6 +89,7 @@ func loseServer(t *testing.T, f *harness.Fleet, h *harness.History, victim *harn
 // TestTwoServicesOnOneServer places two of three services on one server. That must
 // work, and both plan and status must warn of it.
 func TestTwoServicesOnOneServer(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	f := harness.New(t, 3)
 	f.StartAll()

@@ -7,11 +7,13 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // TestNoFilesLeft opens as many connections as the servers accept, so that they cannot
 // open files either. The log must continue, over several of its segments.
 func TestNoFilesLeft(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	f := harness.Start(t, 3, harness.Definition(harness.Cluster{Name: "main", Durability: "async"}))
 	f.Tolerate("too many open files") // says the client listener

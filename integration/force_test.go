@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // TestForcedQuorum forms a cluster again from the one service that has its data, while
@@ -13,6 +14,7 @@ import (
 // others. Its service had a new replica before, so it has a copy with a number that the group
 // assigns once more in the next epoch.
 func TestForcedQuorum(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	f := harness.New(t, 3)
 	f.StartAll()

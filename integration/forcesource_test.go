@@ -7,12 +7,14 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // TestForcedQuorumLosesItsSource forms a suspended cluster again from the one service that
 // has its data, and destroys that service's server at once. Another server must have the
 // saved state. The cluster must still be suspended.
 func TestForcedQuorumLosesItsSource(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	f := harness.New(t, 3)
 	f.StartAll()

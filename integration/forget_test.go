@@ -17,6 +17,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // fenced is a part of the error in a server's log about a service that may have
@@ -30,6 +31,7 @@ var restarts = flag.Int("restarts", 3, "restarts of servers of a cluster in memo
 // after the other, under load. Each of them loses its data. Its service returns with a new
 // replica, which copies the data from the others, so nothing is lost.
 func TestMemoryClusterIsRestarted(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	f := harness.Start(t, 3, harness.Definition(harness.Cluster{Name: "volatile", Durability: "memory"}))
 	f.Tolerate(fenced)
@@ -54,6 +56,7 @@ func TestMemoryClusterIsRestarted(t *testing.T) {
 // server remains, the cluster returns with what that server has. If none remains, it
 // returns empty.
 func TestMemoryClusterLosesItsMajority(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	f := harness.Start(t, 3, harness.Definition(harness.Cluster{Name: "volatile", Durability: "memory"}))
 	f.Tolerate(fenced)
@@ -91,6 +94,7 @@ func TestMemoryClusterLosesItsMajority(t *testing.T) {
 // knows whether it has everything, so the cluster begins its next epoch with what the most
 // advanced one has.
 func TestPowerLossOfAll(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	f := harness.Start(t, 3, harness.Definition(harness.Cluster{Name: "main", Durability: "async"}))
 	f.Tolerate(fenced)
@@ -139,6 +143,7 @@ func reboot(t *testing.T, registry string) {
 // one still copies its data. Only one service has the data then, and the cluster returns with
 // that.
 func TestMemoryClusterIsRestartedTooFast(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	f := harness.Start(t, 3, harness.Definition(harness.Cluster{Name: "volatile", Durability: "memory"}))
 	f.Tolerate(fenced)
@@ -169,6 +174,7 @@ func TestMemoryClusterIsRestartedTooFast(t *testing.T) {
 // same name. It no longer knows its votes and confirmations. So its service and its replica
 // of the realm group return with new replicas.
 func TestWipedDirectory(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	for _, name := range []string{"s1", "s3"} { // s1 is the one that founds realms
 		t.Run(name, func(t *testing.T) {
@@ -199,6 +205,7 @@ func TestWipedDirectory(t *testing.T) {
 // That must hold whether the old server is up or down, and even if the server that
 // forms realms is empty.
 func TestEmptyServersFormNoSecondRealm(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	f := harness.Start(t, 3, harness.Definition(harness.Cluster{Name: "main"}))
 	f.Tolerate(fenced)

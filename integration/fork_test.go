@@ -9,6 +9,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 )
 
@@ -24,6 +25,7 @@ func (u *unlucky) Uint64() uint64 {
 // publisher runs. The cluster returns by itself. It lacks only the messages of the last interval, the
 // publisher reports exactly those, and no id names two messages.
 func TestAsyncLosesOnlyTheLastInterval(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	const interval, slack = 500 * time.Millisecond, 3 * time.Second // a busy machine syncs late
 	f, _ := harness.NewDisturbed(t, 3)

@@ -47,6 +47,7 @@ func onSmallDisks(t *testing.T, nodes ...*harness.Node) {
 // neither then nor after a restart. The servers refuse new messages. Publishing must
 // continue by itself when subscribers have acknowledged messages.
 func TestFullDisk(t *testing.T) {
+	t.Parallel()
 	for durability, rounds := range map[string]int{"sync": 2, "async": 1} {
 		t.Run(durability, func(t *testing.T) {
 			f := harness.New(t, 3)
@@ -101,6 +102,7 @@ func TestFullDisk(t *testing.T) {
 // its log for half a minute for a server that accepts no entries, then it sends a
 // snapshot.
 func TestOneFullDisk(t *testing.T) {
+	t.Parallel()
 	f := harness.New(t, 3)
 	small := f.Nodes[2]
 	onSmallDisks(t, small)
@@ -125,6 +127,7 @@ func TestOneFullDisk(t *testing.T) {
 // messages that it would replace. The load must be refused, and it must be possible to
 // end it. The messages must remain.
 func TestLoadOnFullDisk(t *testing.T) {
+	t.Parallel()
 	f := harness.New(t, 1)
 	onSmallDisks(t, f.Nodes...)
 	f.StartAll()

@@ -14,12 +14,14 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // TestGarbageOnListeners sends garbage to all listeners of all servers while clients
 // work. The clients must not notice it, the leader must not change, and no server may
 // log an error because of it.
 func TestGarbageOnListeners(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	f := harness.Start(t, 3, harness.Definition(harness.Cluster{Name: "main"}))
 	hello := recordHello(t, f)
@@ -145,6 +147,7 @@ func requests() [][]byte {
 // sometimes flip a bit. Checksums must detect each. It may cost a connection, but never
 // a message or a replica.
 func TestFlippedBitsBetweenServers(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	f := harness.New(t, 3)
 	var flips atomic.Int64
@@ -187,6 +190,7 @@ func TestFlippedBitsBetweenServers(t *testing.T) {
 // TestSilentConnections opens connections that send nothing, or a part of a request,
 // and leaves them open. Clients must not notice.
 func TestSilentConnections(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	f := harness.Start(t, 3, harness.Definition(harness.Cluster{Name: "main"}))
 	h := harness.NewHistory(t)

@@ -5,11 +5,13 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // TestLeadUnderLoad moves the leadership of a cluster from service to service while
 // clients publish and consume. Nothing may be lost or stored twice.
 func TestLeadUnderLoad(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	f := harness.Start(t, 3, harness.Definition(harness.Cluster{Name: "main", Durability: "sync"}))
 	h := harness.NewHistory(t)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 )
 
@@ -119,6 +120,7 @@ func TestConcurrentApply(t *testing.T) {
 // has returned with a new replica. Then the test creates a cluster of the same name,
 // which must be empty.
 func TestClusterDeletedAndMadeAgain(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	keep := harness.Cluster{Name: "keep"}
 	both := harness.Definition(keep, harness.Cluster{Name: "gone", Durability: "memory"})

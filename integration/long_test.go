@@ -10,6 +10,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 )
 
@@ -19,6 +20,7 @@ import (
 // smaller than the engine's own buffers, so the test kills the servers, which
 // empties the buffers. Then most of the stream must be gone.
 func TestConsumedStreamLeavesTheDisk(t *testing.T) {
+	testtier.Long(t)
 	const size = 16 << 10
 	modes, total := []string{"sync"}, int64(300<<20)
 	if *streamGB > 0 {
@@ -142,6 +144,7 @@ func consumeInOrder(t *testing.T, f *harness.Fleet, durable string, size int, co
 // TestRestartWithPending kills all servers while many messages are pending, and
 // measures how soon after their start they confirm and deliver again.
 func TestRestartWithPending(t *testing.T) {
+	testtier.Long(t)
 	const size = 128
 	count := uint64(*pendingUp)
 	f := harness.Start(t, 3, harness.Definition(harness.Cluster{Name: "main"}))
@@ -186,8 +189,9 @@ func TestRestartWithPending(t *testing.T) {
 	}
 	served := time.Since(began)
 	t.Logf("%d messages pending: ready after %v, a publish confirmed after %v, a message delivered after %v", count, ready, confirmed, served)
-	if served > 5*time.Second {
-		t.Errorf("with %d messages pending a restart took %v to serve; it must be below 5 s", count, served)
+	// Only make soak has the machine to itself.
+	if most := testtier.Size(time.Minute, 5*time.Second); served > most {
+		t.Errorf("with %d messages pending a restart took %v to serve; it must be below %v", count, served, most)
 	}
 	if err := s.Close(within(t, 10*time.Second)); err != nil {
 		t.Fatal(err)

@@ -3,15 +3,14 @@ package integration
 import (
 	"context"
 	"flag"
-	"runtime"
-	"strconv"
 	"testing"
 	"time"
 
 	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
-// The long forms. The defaults are what go test ./... has time for.
+// The long forms. The defaults are what .ci/run has time for.
 var (
 	kills     = flag.Int("kills", 6, "how often TestSuspendUnderLoad kills a leader, and TestKilledAnywhere a server")
 	minute    = flag.Bool("minute", false, "TestNoElectionUnderLoad lasts a minute instead of 5 seconds")
@@ -20,11 +19,8 @@ var (
 	pendingUp = flag.Int("pending", 50_000, "how many messages are pending when TestRestartWithPending restarts a server")
 )
 
-// Most tests wait for servers, so more of them run at once than there are processors.
 func TestMain(m *testing.M) {
-	if err := flag.Set("test.parallel", strconv.Itoa(2*runtime.GOMAXPROCS(0))); err != nil {
-		panic(err)
-	}
+	testtier.Overlap()
 	harness.Main(m)
 }
 

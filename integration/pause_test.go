@@ -7,6 +7,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // electionTimeout is the default; a follower waits for up to twice as long.
@@ -17,6 +18,7 @@ const electionTimeout = 500 * time.Millisecond
 // When the old leader continues, it must notice that it no longer leads before it
 // confirms anything.
 func TestPausedLeader(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	f := harness.Start(t, 3, harness.Definition(harness.Cluster{Name: "main"}))
 	h := harness.NewHistory(t)
@@ -48,6 +50,7 @@ func TestPausedLeader(t *testing.T) {
 // TestPausedFollower shows that a follower that is silent costs nothing but its
 // vote.
 func TestPausedFollower(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	f := harness.Start(t, 3, harness.Definition(harness.Cluster{Name: "main"}))
 	h := harness.NewHistory(t)
@@ -71,6 +74,7 @@ func TestPausedFollower(t *testing.T) {
 // TestNoElectionUnderLoad publishes as fast as it can through two clusters. No leader
 // may lose its leadership because of load alone.
 func TestNoElectionUnderLoad(t *testing.T) {
+	testtier.Long(t)
 	lasts := 5 * time.Second
 	if *minute {
 		lasts = time.Minute

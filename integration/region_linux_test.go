@@ -6,12 +6,14 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // TestRegionsBehindOneServer has clients in a region whose only server they reach. It kills
 // that server, and then the leader, which is in another region. No confirmed message may be
 // lost, and all clients continue.
 func TestRegionsBehindOneServer(t *testing.T) {
+	testtier.Long(t)
 	f := harness.NewInRegions(t, 3)
 	f.StartAll()
 	f.Apply(harness.Definition(harness.Cluster{Name: "main", Durability: "async"}))
@@ -42,6 +44,7 @@ func TestRegionsBehindOneServer(t *testing.T) {
 // TestWindowInRegions lets a window begin and end while the servers are in three regions, and the
 // leader is killed at both moments.
 func TestWindowInRegions(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	f := harness.NewInRegions(t, 3)
 	f.StartAll()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 )
 
@@ -47,6 +48,7 @@ func (tr *traffic) since(before map[string]int) map[string]int {
 // A client that prefers its region reads from the server there, although it reaches all servers
 // and another one leads. If that server is down, the client reads elsewhere.
 func TestReadsStayInTheirRegion(t *testing.T) {
+	testtier.Long(t)
 	f := harness.NewInRegions(t, 3)
 	f.StartAll()
 	f.Apply(harness.Definition(harness.Cluster{Name: "main", Durability: "async"}))

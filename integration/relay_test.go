@@ -12,6 +12,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // reaching returns a client's option that lets it connect to some servers only. Other
@@ -39,6 +40,7 @@ func followers(f *harness.Fleet, cluster string) []*harness.Node {
 // It kills that server, and then the leader. No confirmed message may be lost, and clients
 // make progress after each kill.
 func TestRelayingServersAreKilled(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	for name, tc := range map[string]struct{ silent, secure bool }{"refused": {}, "silent": {silent: true}, "TLS": {secure: true}} {
 		t.Run(name, func(t *testing.T) {
@@ -94,6 +96,7 @@ func TestRelayingServersAreKilled(t *testing.T) {
 // TestPausedRelays has clients that reach the leader through two servers, and pauses one after
 // the other. Their connections stay open, and clients continue through the other server.
 func TestPausedRelays(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	f := harness.Start(t, 3, harness.Definition(harness.Cluster{Name: "main", Durability: "async"}))
 	near := followers(f, "main")
@@ -114,6 +117,7 @@ func TestPausedRelays(t *testing.T) {
 // TestUnreachableAdvertisedAddresses has servers that advertise addresses which clients do not
 // reach, as in containers whose ports are mapped. Clients use the given addresses instead.
 func TestUnreachableAdvertisedAddresses(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	f := harness.New(t, 3)
 	for _, n := range f.Nodes {

@@ -9,11 +9,13 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // TestClusterIsResized gives a cluster more, fewer and other services under load. Among
 // them, each server is replaced while it leads.
 func TestClusterIsResized(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	on := func(servers ...string) string {
 		return harness.Definition(harness.Cluster{Name: "main", Servers: servers})
@@ -50,6 +52,7 @@ func TestClusterIsResized(t *testing.T) {
 // TestMovedBeforeItBegins corrects the definition of a cluster that cannot begin, because two
 // of its servers are missing. One of them comes later.
 func TestMovedBeforeItBegins(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	f := harness.New(t, 3)
 	f.StartAll()

@@ -7,6 +7,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // TestFollowerBySnapshot stops a follower for longer than the others keep their log for
@@ -14,6 +15,7 @@ import (
 // still needs. Then the other servers are killed in turn, so the cluster depends on
 // this follower's data.
 func TestFollowerBySnapshot(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	f := harness.Start(t, 3, harness.Definition(harness.Cluster{Name: "main", Durability: "async", Stores: []string{"kept"}}))
 	away := f.Other(f.Leader("main"))

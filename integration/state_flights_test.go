@@ -10,6 +10,7 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/internal/flights"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/store/statefile"
 )
@@ -19,6 +20,7 @@ import (
 // state into a new cluster, and publishes the other half. Both durables must have
 // exactly the unacknowledged messages, under their old ids.
 func TestFlightsSurviveAWipe(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	lines, err := flights.Lines()
 	if err != nil {

@@ -18,6 +18,7 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 )
 
@@ -39,6 +40,7 @@ type interrupted struct {
 // before the command or from after it, and a file must be complete or absent. When the
 // command is repeated, it must complete the rest.
 func TestKilledAnywhere(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	definition := strings.Replace(harness.Definition(harness.Cluster{Name: "main"}),
 		"durability: sync", "durability: sync\n    suspend_grace: 100ms", 1)

@@ -13,6 +13,7 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 )
 
@@ -22,6 +23,7 @@ import (
 // subscriber acknowledges its old deliveries while there is no cluster, and
 // afterwards. That must not settle the new messages.
 func TestReusedIDs(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	const backedUp, later = 10, 10
 	definition := harness.Definition(harness.Cluster{Name: "flights"})

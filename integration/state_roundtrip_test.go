@@ -16,6 +16,7 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/store/statefile"
 )
@@ -26,6 +27,7 @@ import (
 // publisher that did not learn whether its last batch was stored must learn it from
 // the new cluster.
 func TestSavedStateGoesAnywhere(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	source := harness.Cluster{Name: "main", Stores: []string{"more"}}
 	all, clusters := []string{"s1", "s2", "s3", "s4", "s5"}, []harness.Cluster{source}

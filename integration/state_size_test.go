@@ -16,6 +16,7 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/internal/flights"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 )
 
@@ -28,6 +29,7 @@ const mostMemory = 512 << 20
 // without Perdure. It checks that no server's memory grows with the state. By hand:
 // -state-gb 4.
 func TestLargeState(t *testing.T) {
+	testtier.Long(t)
 	bytes := int64(48 << 20)
 	if *stateGB > 0 {
 		bytes = int64(*stateGB) * 1e9

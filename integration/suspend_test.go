@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // TestSuspendUnderLoad suspends a cluster while clients work, and kills its leader
@@ -17,6 +18,7 @@ import (
 // nothing. Then the test resumes the cluster and kills its leader again. All clients
 // must continue by themselves, and nothing may be lost.
 func TestSuspendUnderLoad(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	definition := strings.Replace(harness.Definition(harness.Cluster{Name: "main", Durability: "sync"}),
 		"durability: sync", "durability: sync\n    suspend_grace: 100ms", 1)

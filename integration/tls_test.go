@@ -18,6 +18,7 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/internal/certs"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // pki has the authorities of a realm, and writes certificates for its servers.
@@ -116,6 +117,7 @@ func (k *pki) ready(n *harness.Node) {
 // After that it replaces all certificates and their authorities. No message may be lost, and
 // publishers see no error.
 func TestClusterChangesToTLS(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	f := harness.Start(t, 3, harness.Definition(harness.Cluster{Name: "main", Durability: "sync"}))
 	k := newPKI(t)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 )
 
@@ -16,6 +17,7 @@ import (
 // begins and when it ends. Every message is either confirmed and stored once, or refused. All
 // services switch at the same entry.
 func TestWindowWithoutLeader(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	switchWithoutLeader(t, harness.Start(t, 3, harness.Definition(harness.Cluster{Name: "main", Durability: "sync"})))
 }

@@ -9,6 +9,7 @@ import (
 	"unsafe"
 
 	"github.com/perdure/perdure/durable"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 )
 
@@ -16,7 +17,7 @@ import (
 // compares them with a count of durables for each message.
 func TestIndexModel(t *testing.T) {
 	seeds := uint64(3)
-	if testing.Short() {
+	if testtier.Quick() {
 		seeds = 1
 	}
 	for seed := range seeds {

@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // rig is a journal with what it should hold.
@@ -191,7 +193,7 @@ func TestReleasedSegmentsAreWrittenAgain(t *testing.T) {
 // the records that were appended later.
 func TestCrashes(t *testing.T) {
 	seeds := uint64(150)
-	if testing.Short() {
+	if testtier.Quick() {
 		seeds = 10
 	}
 	for seed := range seeds {
@@ -251,7 +253,7 @@ func TestCrashes(t *testing.T) {
 func TestFlippedBits(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 1))
 	flips := 400
-	if testing.Short() {
+	if testtier.Quick() {
 		flips = 50
 	}
 	for range flips {
@@ -307,9 +309,7 @@ func TestFlippedBits(t *testing.T) {
 // A journal that is cut at any byte ends there, if no record says that more was on
 // disk.
 func TestCutAnywhere(t *testing.T) {
-	if testing.Short() {
-		t.Skip("a long crash suite")
-	}
+	testtier.Long(t)
 	rng := rand.New(rand.NewPCG(4, 1))
 	fs := vfs.NewMem()
 	r := newRig(t, fs, 1<<20)
@@ -344,9 +344,7 @@ func TestCutAnywhere(t *testing.T) {
 // A group of records lies in one segment. If the journal is cut within the group, none
 // of its records is left.
 func TestGroups(t *testing.T) {
-	if testing.Short() {
-		t.Skip("a long crash suite")
-	}
+	testtier.Long(t)
 	rng := rand.New(rand.NewPCG(6, 1))
 	fs := vfs.NewMem()
 	r := newRig(t, fs, MinSegmentBytes)

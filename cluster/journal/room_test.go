@@ -9,15 +9,14 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/perdure/perdure/cluster/clustertest"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // If the disk is full, or no file can be opened, an append is refused before anything
 // is written. Once there is room, the journal works as if that append had never been
 // tried, and its records can be read back.
 func TestNoRoom(t *testing.T) {
-	if testing.Short() {
-		t.Skip("a long crash suite")
-	}
+	testtier.Long(t)
 	const many = 1 << 20
 	fill := func(d *clustertest.SmallDisk) { usage, _ := d.GetDiskUsage(""); d.Resize(int64(usage.UsedBytes)) }
 	for name, lack := range map[string]struct{ take, give func(*clustertest.SmallDisk) }{

@@ -7,14 +7,14 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // Read, Scan and Open detect a change of any single bit of a record, with or without a
 // checksum in its data.
 func TestEveryBitOfARecord(t *testing.T) {
-	if testing.Short() {
-		t.Skip("a long crash suite")
-	}
+	testtier.Long(t)
 	fs := vfs.NewMem()
 	r := newRig(t, fs, MinSegmentBytes)
 	rng := rand.New(rand.NewPCG(8, 1))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/cluster/clustertest"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // testOptions are those of an engine on fs, under one boot of the machine.
@@ -138,11 +139,12 @@ func conformance(t *testing.T, journal bool) {
 			})
 		})
 	}
-	// Everything goes through tables and nothing is cached.
-	t.Run("small", func(t *testing.T) {
-		if testing.Short() {
-			t.Skip("takes long")
-		}
+}
+
+// Everything goes through tables and nothing is cached.
+func TestConformanceWithSmallTables(t *testing.T) {
+	testtier.Long(t)
+	shelves(t, func(t *testing.T, journal bool) {
 		clustertest.TestLog(t, func(t *testing.T) clustertest.Subject {
 			o := testOptions(t, Sync, vfs.NewMem())
 			o.inPebble = !journal

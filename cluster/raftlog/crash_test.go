@@ -15,6 +15,7 @@ import (
 
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/cluster/clustertest"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // crashPoint is a copy of the disk at one moment. acked and issued are the numbers of
@@ -192,12 +193,12 @@ func (p *past) compare(l cluster.Log, least, issued int, journal bool) error {
 	return fmt.Errorf("the log is like none of the models %d to %d; the last difference: %w", least, issued, last)
 }
 
-func TestCrashEverywhere(t *testing.T) { shelves(t, crashEverywhere) }
+func TestCrashEverywhere(t *testing.T) {
+	testtier.Long(t)
+	shelves(t, crashEverywhere)
+}
 
 func crashEverywhere(t *testing.T, journal bool) {
-	if testing.Short() {
-		t.Skip("a long crash suite")
-	}
 	for _, test := range []struct {
 		mode    Mode
 		percent int // of what was not synced that survives; 100 is the end of the process
@@ -266,7 +267,10 @@ func (p *past) recovered(t *testing.T, at crashPoint, o Options, sameBoot bool) 
 
 // A crash while copies are created and removed. A change is permanent once Create or
 // Remove has returned, and every start succeeds.
-func TestCrashCopies(t *testing.T) { shelves(t, crashCopies) }
+func TestCrashCopies(t *testing.T) {
+	testtier.Long(t)
+	shelves(t, crashCopies)
+}
 
 func crashCopies(t *testing.T, journal bool) {
 	for _, mode := range []Mode{Memory, Async, Sync} {
@@ -354,9 +358,7 @@ func copiesAfter(t *testing.T, o Options, p crashPoint, before, after map[uint64
 
 // Repeated crashes. Each opening begins with the files that the previous one left.
 func TestCrashAgain(t *testing.T) {
-	if testing.Short() {
-		t.Skip("a long crash suite")
-	}
+	testtier.Long(t)
 	for _, mode := range []Mode{Sync, Async} {
 		t.Run(mode.String(), func(t *testing.T) {
 			for seed := range uint64(max(2, 10/sparse)) {

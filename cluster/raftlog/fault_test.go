@@ -15,17 +15,18 @@ import (
 
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/cluster/clustertest"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // A failed write or sync must end the process. All writes that were confirmed before
 // are on disk, and none is confirmed afterwards. Each operation of a workload fails
 // once.
-func TestFailedOperation(t *testing.T) { shelves(t, failedOperation) }
+func TestFailedOperation(t *testing.T) {
+	testtier.Long(t)
+	shelves(t, failedOperation)
+}
 
 func failedOperation(t *testing.T, journal bool) {
-	if testing.Short() {
-		t.Skip("a long crash suite")
-	}
 	kinds := map[string]func(errorfs.Op) bool{
 		"sync":  func(op errorfs.Op) bool { return op.Kind >= errorfs.OpFileSync && op.Kind <= errorfs.OpFileSyncTo },
 		"write": func(op errorfs.Op) bool { return op.Kind == errorfs.OpFileWrite || op.Kind == errorfs.OpFileWriteAt },
@@ -173,6 +174,7 @@ func TestFatalDoesNotReturn(t *testing.T) {
 // Either Open fails, or the copy says that it may have forgotten, or only checkpoints
 // at the end of Pebble's log are missing. Those are made again from the entries.
 func TestDamage(t *testing.T) {
+	testtier.Long(t)
 	outcomes := map[string]int{}
 	for name, memtable := range map[string]uint64{"tables": 32 << 10, "log": 4 << 20} {
 		t.Run(name, func(t *testing.T) { damageEverywhere(t, memtable, outcomes) })

@@ -13,12 +13,14 @@ import (
 
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/cluster/clustertest"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // A sync fails, the process ends, and the next one finds everything in the system's cache.
 // The contents of its logs must then survive a power cut, although the system regards them
 // as written: a restarted replica promises them at once. Each sync of a workload fails once.
 func TestFoundAfterFailedSync(t *testing.T) {
+	testtier.Long(t)
 	for _, mode := range []Mode{Sync, Async} {
 		t.Run(mode.String(), func(t *testing.T) {
 			total := forgetAt(t, mode, 1<<40)

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/perdure/perdure/cluster/journal"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // replayModel is the end of one copy's log as the journal has it: the records of each
@@ -141,10 +142,8 @@ func (m *replayModel) replay() *hotEnd {
 // After any sequence of appends, overwrites, moves and releases, replay finds exactly
 // the valid entries, and no hole.
 func TestReplay(t *testing.T) {
+	testtier.Long(t)
 	seeds := uint64(4000 / sparse / sparse)
-	if testing.Short() {
-		seeds = min(seeds, 400)
-	}
 	for seed := range seeds {
 		m := &replayModel{rng: rand.New(rand.NewPCG(seed, 9)), current: 1, first: 1}
 		for n := range 60 {

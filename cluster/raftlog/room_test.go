@@ -14,6 +14,7 @@ import (
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/cluster/clustertest"
 	"github.com/perdure/perdure/cluster/journal"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // roomRig is an engine on a disk that becomes full.
@@ -115,9 +116,7 @@ func (r *roomRig) checkpoint(dead uint64) {
 // Acknowledgements then free space. The engine also opens on a full disk, without
 // losing anything.
 func TestFullDisk(t *testing.T) {
-	if testing.Short() {
-		t.Skip("fills a disk eight times")
-	}
+	testtier.Long(t)
 	for _, test := range []struct {
 		mode  Mode
 		plain bool // there is no fallocate

@@ -11,15 +11,14 @@ import (
 
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/cluster/clustertest"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // The bytes of dead entries are freed while the stream continues. That holds whether
 // they die in order or one in ten stays, and also while a slow reader has a capture
 // open. BenchmarkStream shows the same at full size.
 func TestSpaceComesBack(t *testing.T) {
-	if testing.Short() {
-		t.Skip("writes 192 MiB")
-	}
+	testtier.Long(t)
 	for name, keep := range map[string]uint64{"in order": 0, "one in ten stays": 10} {
 		for saves, held := range map[string]int{"nobody saves": 0, "a save that stands": 1, "saves that overlap": 2} {
 			t.Run(name+"/"+saves, func(t *testing.T) { spaceComesBack(t, keep, held) })

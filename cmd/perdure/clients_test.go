@@ -19,6 +19,7 @@ import (
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/cmd/perdure/internal/devcmd"
 	"github.com/perdure/perdure/internal/fleet"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 )
 
@@ -66,6 +67,7 @@ func startServers(t *testing.T, n, files int, more ...string) (*fleet.Fleet, *cl
 
 // One client can have more subscriptions than a connection has streams, and still make other calls.
 func TestThousandsOfSubscriptions(t *testing.T) {
+	testtier.Long(t)
 	_, c := startServers(t, 1, 0)
 	const many, workers = 4200, 20
 	errs := make(chan error, workers)
@@ -103,6 +105,7 @@ const hello = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\
 // If more clients connect than a server can open files, the server refuses some of them. It still
 // writes its log, and serves the clients that it has.
 func TestMoreClientsThanFiles(t *testing.T) {
+	testtier.Long(t)
 	f, c := startServers(t, 1, 200)
 	n := f.Nodes[0]
 	ended := make(chan string, 1)

@@ -62,6 +62,7 @@ func TestWhichServers(t *testing.T) {
 // The error for a port that accepts connections, but is not for clients, differs from that of a
 // server that does not run.
 func TestWrongPort(t *testing.T) {
+	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/perdure/perdure/cmd/perdure/internal/democmd"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // TestDemo runs a short demo: three servers, of which one is killed and restarted.
@@ -65,9 +66,7 @@ func TestDemo(t *testing.T) {
 
 // With --keep the servers' files remain.
 func TestDemoKeeps(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts servers")
-	}
+	testtier.Long(t)
 	tmp := t.TempDir()
 	t.Setenv("TMPDIR", tmp)
 	code, stdout, stderr := output(t, "", "demo", "--count", "30", "--keep")
@@ -94,9 +93,7 @@ func TestDemoWithoutRoom(t *testing.T) {
 
 // TestBench runs small loads, with a full window and with one message at a time.
 func TestBench(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts servers")
-	}
+	testtier.Long(t)
 	tmp := t.TempDir()
 	for _, args := range [][]string{{"--count", "5000"}, {"--count", "100", "--wait-each", "--publishers", "2", "--durability", "sync"}} {
 		code, stdout, stderr := output(t, "", append([]string{"bench", "publish", "-o", "json", "--data", tmp}, args...)...)

@@ -13,6 +13,7 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/fleet"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // eventFeed has the events that perdure events --follow -o json prints.
@@ -90,6 +91,8 @@ func textOfFile(t *testing.T, path ...string) string {
 
 // The follower knows only the address of the leader, which is killed and returns with an empty disk.
 func TestEventsAndLogLevelsThroughAFailover(t *testing.T) {
+	testtier.Long(t)
+	t.Parallel()
 	f, c := startServers(t, 3, 0, "--log-level", "error,peers=info")
 	succeed(t, f, "cluster", "health", "--wait")
 	status, err := c.Admin().Status(t.Context())
@@ -148,6 +151,7 @@ func TestEventsAndLogLevelsThroughAFailover(t *testing.T) {
 }
 
 func TestEventsOfOperatorsAndLimits(t *testing.T) {
+	t.Parallel()
 	f, c := startServers(t, 1, 1024)
 	feed := startFeed(t, "--connect", f.Connect())
 	definition := `realm: dev
@@ -221,6 +225,8 @@ endpoints: [{name: small, store: small}]
 
 // The new server advertises an address at which nothing listens, so only a relay reaches it.
 func TestEventsOfAServerThatJoins(t *testing.T) {
+	testtier.Long(t)
+	t.Parallel()
 	f, _ := startServers(t, 1, 0)
 	feed := startFeed(t, "--connect", f.Connect())
 	feed.await("server-started", "s1")

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/perdure/perdure/internal/flights"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/perduretest"
 )
 
@@ -81,9 +82,7 @@ type object struct {
 // TestFlights works with the 20,000 flights of the sample data, by command line alone. It compares
 // the results with those that it computes from the file.
 func TestFlights(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts a server")
-	}
+	testtier.Long(t)
 	all, file := readFlights(t)
 	last, count, late := map[string]int{}, map[string]int{}, []flight{}
 	for i, f := range all {

@@ -15,6 +15,7 @@ import (
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/cmd/perdure/internal/devcmd"
 	"github.com/perdure/perdure/internal/fleet"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // importRig is a server with a store, and a subscription to the store.
@@ -111,6 +112,8 @@ func lines(t *testing.T, name string) int {
 // TestImportKilled kills an import with SIGKILL several times, and repeats it each time. Every
 // message is stored once, in order.
 func TestImportKilled(t *testing.T) {
+	testtier.Long(t)
+	t.Parallel()
 	for _, ext := range []string{"jsonl", "csv"} {
 		t.Run(ext, func(t *testing.T) {
 			r := newImportRig(t)
@@ -175,6 +178,7 @@ func watch(t *testing.T, cmd *exec.Cmd, ended <-chan error, now func() bool) err
 // TestImportInterrupted interrupts an import while it waits for input, and continues with the same
 // command.
 func TestImportInterrupted(t *testing.T) {
+	t.Parallel()
 	r := newImportRig(t)
 	session := filepath.Join(t.TempDir(), "session")
 	text := numberedLines(2000, false)
@@ -227,6 +231,8 @@ func TestImportInterrupted(t *testing.T) {
 // After Ctrl-C, an import does not wait for a server that never answers. The timeout is longer than a
 // test may take.
 func TestImportInterruptedWithoutAnswer(t *testing.T) {
+	testtier.Long(t)
+	t.Parallel()
 	r := newImportRig(t)
 	session := filepath.Join(t.TempDir(), "session")
 	ctx, stop := context.WithCancel(t.Context())
@@ -266,6 +272,8 @@ func TestImportInterruptedWithoutAnswer(t *testing.T) {
 
 // TestImportWithoutItsSession continues an import after the store has forgotten its session.
 func TestImportWithoutItsSession(t *testing.T) {
+	testtier.Long(t)
+	t.Parallel()
 	r := newImportRig(t)
 	file := filepath.Join(t.TempDir(), "input.jsonl")
 	text := numberedLines(1000, false)

@@ -4,31 +4,34 @@ import (
 	"bufio"
 	"encoding/json"
 	"errors"
-	"flag"
 	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // TestMain makes the test binary act as perdure when it is called by that name. The scripts call it
-// so, and perdure itself does when it starts servers. Most scripts wait for servers, so more of them
-// run at once than there are processors.
+// so, and perdure itself does when it starts servers.
 func TestMain(m *testing.M) {
-	if err := flag.Set("test.parallel", strconv.Itoa(2*runtime.GOMAXPROCS(0))); err != nil {
-		panic(err)
-	}
+	testtier.Overlap()
 	testscript.Main(m, map[string]func(){"perdure": main})
+}
+
+// quickScripts are the scripts of the quick tier. The others are long tests.
+var quickScripts = []string{
+	"backup", "cluster_lead", "context", "deadletter", "group", "manage", "map", "pub_ends", "realm_admin",
+	"realm_can_i", "realm_format", "realm_validate", "state", "tls", "usage", "user", "version",
 }
 
 func TestScripts(t *testing.T) {
@@ -37,6 +40,9 @@ func TestScripts(t *testing.T) {
 		RequireExplicitExec: true,
 		RequireUniqueNames:  true,
 		Setup: func(e *testscript.Env) error {
+			if t := e.T().(testing.TB); !slices.Contains(quickScripts, filepath.Base(t.Name())) {
+				testtier.Long(t)
+			}
 			e.Values[runningDevs] = new([]*devProcess)
 			states, err := filepath.Abs("../../store/statefile/testdata")
 			e.Setenv("STATES", states)
@@ -197,11 +203,13 @@ func awaitCommand(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 2 {
 		ts.Fatalf("usage: await TEXT command args...")
 	}
+	pace := time.Tick(100 * time.Millisecond)
 	for range 1000 {
 		err := ts.Exec(args[1], args[2:]...)
 		if err == nil && strings.Contains(ts.ReadFile("stdout"), args[0]) {
 			return
 		}
+		<-pace
 	}
 	ts.Fatalf("%s never printed %q", strings.Join(args[1:], " "), args[0])
 }

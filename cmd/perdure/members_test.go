@@ -11,6 +11,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 var memberRounds = flag.Int("member-rounds", 1, "rounds of TestChangesOfMembersEnd")
@@ -32,6 +33,8 @@ endpoints: [{name: sync, store: sync}, {name: async, store: async}, {name: memor
 // cluster. The three parts of a server ask for their replicas at the same time, which exposes races.
 // In every second round, the old server is dead.
 func TestChangesOfMembersEnd(t *testing.T) {
+	testtier.Long(t)
+	t.Parallel()
 	for round := range *memberRounds {
 		t.Run(strconv.Itoa(round+1), func(t *testing.T) { changeMembers(t, round%2 == 1) })
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/cmd/perdure/internal/devcmd"
 	"github.com/perdure/perdure/internal/fleet"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // pubRig is a server with a store, and a running pub. The test writes its standard input.
@@ -89,6 +90,7 @@ func (r *pubRig) end(t *testing.T, want ...string) {
 }
 
 func TestPubInterrupted(t *testing.T) {
+	t.Parallel()
 	r := newPubRig(t)
 	r.publish(t, "one", "two")
 	r.stop()
@@ -97,6 +99,7 @@ func TestPubInterrupted(t *testing.T) {
 }
 
 func TestPubWithoutAnswer(t *testing.T) {
+	t.Parallel()
 	r := newPubRig(t, "--timeout", "500ms")
 	r.publish(t, "one", "two")
 	if err := r.node.Kill(); err != nil {
@@ -112,6 +115,8 @@ func TestPubWithoutAnswer(t *testing.T) {
 // After Ctrl-C, pub does not wait for a server that never answers. The timeout is longer than a test
 // may take.
 func TestPubInterruptedWithoutAnswer(t *testing.T) {
+	testtier.Long(t)
+	t.Parallel()
 	r := newPubRig(t, "--timeout", "10h")
 	r.publish(t, "one", "two")
 	if err := r.node.Pause(); err != nil {

@@ -16,6 +16,7 @@ import (
 // Secrets are in every place where users can put them. None of them comes out again: not in outputs,
 // errors, logs, or files of the server.
 func TestSecretsStayInside(t *testing.T) {
+	t.Parallel()
 	f, c := startServers(t, 1, 0, "--log-level", "debug")
 	const good, wrong, first = "canary-good-7f3a", "canary-wrong-91bc", "canary-first-55de"
 	token := "canary." + base64.RawURLEncoding.EncodeToString([]byte("canary-token")) + ".canary"

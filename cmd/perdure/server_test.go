@@ -11,6 +11,7 @@ import (
 
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/fleet"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // trigger is a writer that calls do once when it has seen text.
@@ -67,9 +68,7 @@ func TestServerStopsGracefully(t *testing.T) {
 
 // An interrupted demo leaves no files behind.
 func TestDemoInterrupted(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts servers")
-	}
+	testtier.Long(t)
 	tmp := t.TempDir()
 	t.Setenv("TMPDIR", tmp)
 	ctx, cancel := context.WithCancel(t.Context())

@@ -20,6 +20,7 @@ import (
 	"github.com/perdure/perdure/cmd/perdure/internal/tablecmd"
 	"github.com/perdure/perdure/internal/fleet"
 	"github.com/perdure/perdure/internal/flights"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/perduretest"
 )
@@ -228,9 +229,7 @@ func (s *tableScenario) compare() {
 // Both table servers and the front end are killed in turn while the flights arrive. With the key line,
 // each flight is a row, so no later flight can hide a lost one.
 func TestTableProcessesAreKilled(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts processes")
-	}
+	testtier.Long(t)
 	t.Parallel()
 	for _, key := range []string{"origin", "line"} {
 		t.Run(key, func(t *testing.T) {
@@ -255,9 +254,7 @@ func TestTableProcessesAreKilled(t *testing.T) {
 }
 
 func TestTableServerIsSilent(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts processes")
-	}
+	testtier.Long(t)
 	t.Parallel()
 	s := newTableScenario(t, "line")
 	a := s.serve(0, "store")

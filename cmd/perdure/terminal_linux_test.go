@@ -13,6 +13,7 @@ import (
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/cmd/perdure/internal/devcmd"
 	"github.com/perdure/perdure/internal/fleet"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // terminal is a pseudo-terminal.
@@ -88,9 +89,7 @@ func (m *terminal) await(text string) string {
 // On a terminal, pub shows its progress, and top follows the size and the keys, says when the
 // server is gone, and restores the terminal.
 func TestOnATerminal(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts servers")
-	}
+	testtier.Long(t)
 	t.Parallel()
 	ports, err := fleet.FreePorts(1)
 	if err != nil {

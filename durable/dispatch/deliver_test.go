@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 )
 
@@ -118,7 +119,7 @@ func (m *model) leftBehind() {
 
 func TestModel(t *testing.T) {
 	seeds := uint64(40)
-	if testing.Short() {
+	if testtier.Quick() {
 		seeds = 10
 	}
 	for _, kind := range []Kind{Standard, Shared} {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 var (
@@ -70,9 +71,7 @@ func TestChaos(t *testing.T) {
 
 // TestBrokenPromisesAreReported checks the checker. The workloads break promises on purpose.
 func TestBrokenPromisesAreReported(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts servers")
-	}
+	testtier.Long(t)
 	broken := []invariant{
 		noLoss, storedOnce, linearizable, tokensRise, noFork, sumIsZero, exactlyOnce, doneOrDead, notEarly, replyMatches,
 		staysWithHolder, keyInOneHandler, noFailedDelivery, locksAreKept, onlyPoisonDies, otherKeysFlow, delayInFull, notExpired,

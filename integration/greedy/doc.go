@@ -5,6 +5,6 @@
 // protocol, over sockets of its own, because the real client does not behave like that. It has a
 // process of its own with the lowest priority: in reality it has its own machine, too.
 //
-//	go test ./integration/greedy                   a small form, in seconds
+//	go test -tags long ./integration/greedy        a small form, in seconds
 //	make greedy                                    10,000 connections
 package greedy

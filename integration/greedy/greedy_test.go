@@ -13,6 +13,7 @@ import (
 	"github.com/perdure/perdure/bench"
 	clients "github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 )
 
@@ -60,6 +61,7 @@ func bound(connections int) int64 {
 // server uses more memory than it may. It prints the throughput, which means something only on a
 // machine that does nothing else. The processor time of the servers says more on others.
 func TestGreedyClient(t *testing.T) {
+	testtier.Long(t)
 	if *only >= 0 {
 		wastes = wastes[*only : *only+1] // for bound
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/integration/model"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 )
 
@@ -63,9 +64,7 @@ func write(ctx context.Context, c *client.Client) error {
 // The holder of a lock is stopped until another process writes. Then it continues with its old token.
 // In every tenth round the leader is killed, too.
 func TestStoppedHolderIsFenced(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts processes")
-	}
+	testtier.Long(t)
 	c := &clients{t, harness.Start(t, 3, definition("fast")), make(chan line)}
 	for range 3 {
 		c.start("writer")

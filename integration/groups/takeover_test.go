@@ -12,6 +12,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 )
 
@@ -67,9 +68,7 @@ func takeovers(t testing.TB, profile, role string, signal syscall.Signal, again 
 
 // The waiting process gets the unfinished message of one that is silent.
 func TestSilentSubscriberIsReplaced(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts processes")
-	}
+	testtier.Long(t)
 	for _, role := range []string{"standby", "member"} {
 		t.Run(role, func(t *testing.T) {
 			t.Parallel()

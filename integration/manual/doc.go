@@ -1,7 +1,7 @@
 // Package manual has the test that follows README.md and docs/*.md as a reader would.
 //
-//	go test ./integration/manual                               every page
-//	go test ./integration/manual -run Pages/docs/realm.md -v   one page, with what its commands print
+//	go test -tags long ./integration/manual                               every page
+//	go test -tags long ./integration/manual -run Pages/docs/realm.md -v   one page, with what its commands print
 //
 // The test builds the program, and runs every line of every block of language sh by a
 // shell, in the order of the page, against servers of its own. Commands that run until

@@ -7,13 +7,13 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // TestPages runs the commands and the Go code of every page.
 func TestPages(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts servers")
-	}
+	testtier.Long(t)
 	pages := readPages(t)
 	files := readFiles(t, pages)
 	bin := install(t)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/server/metrics"
 )
 
@@ -111,6 +112,7 @@ func TestStatsGiveRates(t *testing.T) {
 }
 
 func TestSeriesStayBounded(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	const durables, stores, workers = 10_000, metrics.MaxStores + 20, 50
 	var b strings.Builder

@@ -8,6 +8,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 )
 
@@ -25,6 +26,7 @@ endpoints:
 // Many messages wait for the first one of a very long key. Another key is served, and the metrics, the
 // status and the durable name the stuck one.
 func TestStuckKeyIsNamed(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	const waiting = 10_000
 	s := openShop(t, harness.New(t, 1), orderedDefinition)

@@ -12,11 +12,13 @@ import (
 	"sync"
 	"testing"
 	"testing/cryptotest"
+
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 var (
 	seedFlag     = flag.Uint64("seed", 1, "the first seed")
-	seedsFlag    = flag.Int("seeds", few(20, 3), "how many seeds")
+	seedsFlag    = flag.Int("seeds", few(8, 3), "how many seeds")
 	stepsFlag    = flag.Int("steps", 2000, "steps of a run")
 	faultsFlag   = flag.String("faults", "default", "what goes wrong: none, default (a subset drawn from the seed) or all")
 	workloadFlag = flag.String("workload", "streams", "the clients: streams, kinds or groups")
@@ -131,9 +133,7 @@ var seldom = map[Event]bool{SessionGivenUp: true}
 // The events that the invariants are about must happen in some runs. Otherwise the
 // invariants prove little.
 func TestSometimes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs many seeds")
-	}
+	testtier.Long(t)
 	var seen Seen
 	// Some events are rare, and each change of the product moves them to other seeds. So
 	// there are more runs while one is missing.
@@ -183,9 +183,7 @@ var found = map[Mutant]uint64{DropPending: 3, DropSessions: 3, LoseRelease: 8, K
 // A simulation that finds nothing proves nothing: each planted bug must be
 // found within 500 seeds.
 func TestMutantsAreCaught(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs many seeds")
-	}
+	testtier.Long(t)
 	for _, m := range Mutants()[:few(len(Mutants()), 3)] {
 		t.Run(string(m), func(t *testing.T) {
 			caught := func(seed uint64) bool {

@@ -23,6 +23,7 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/client/tracing"
 	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 )
 
@@ -204,6 +205,7 @@ func TestSpansOfBatchesAndTransactions(t *testing.T) {
 
 // A killed follower applies its log again, or gets the leader's if its own was in memory.
 func TestRestartRepeatsNoSpans(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	for _, durability := range []string{"sync", "memory"} {
 		t.Run(durability, func(t *testing.T) {
@@ -237,6 +239,7 @@ func TestRestartRepeatsNoSpans(t *testing.T) {
 }
 
 func TestEveryMessageSampledAndCollectorHangs(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	collector := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/perdure/perdure/durable"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 )
 
@@ -48,9 +49,7 @@ func bomb(t *testing.T) []byte {
 // TestBomb: a small file must not use the memory of a large state, whether the reader
 // checks the records or only reads the blocks.
 func TestBomb(t *testing.T) {
-	if testing.Short() {
-		t.Skip("measures the heap again and again")
-	}
+	testtier.Long(t)
 	file := bomb(t)
 	if len(file) > 200_000 {
 		t.Fatalf("a file of %d bytes is no bomb", len(file))

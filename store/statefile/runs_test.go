@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/perdure/perdure/durable"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 )
 
@@ -39,7 +40,7 @@ func written(list []Run) (*runs, int64) {
 
 func TestRuns(t *testing.T) {
 	seeds := uint64(50)
-	if testing.Short() {
+	if testtier.Quick() {
 		seeds = 10
 	}
 	for seed := range seeds {
@@ -123,9 +124,7 @@ func heapAfter(build func() any) int64 {
 // TestHoldingIsWhatItTakes: the estimate is not below the memory that package durable
 // uses.
 func TestHoldingIsWhatItTakes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("measures millions of runs")
-	}
+	testtier.Long(t)
 	for _, list := range [][]Run{
 		every(1<<16, 1, 200_000),
 		every(1<<17, 1<<16, 200_000),
