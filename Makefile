@@ -1,6 +1,6 @@
 # Few verbs. What each check does stands in .ci/run.
 
-.PHONY: check ci cross lint test short race watermill chaos members fuzz sim soak long-soak poison fencing takeover greedy bench proto fmt demo release deploy-check deploy-all
+.PHONY: check ci cross lint test long short race watermill chaos members fuzz sim soak long-soak poison fencing takeover greedy bench proto fmt demo release deploy-check deploy-all
 
 SEED ?= 1
 SEEDS ?= 1
@@ -23,14 +23,17 @@ cross: ## builds the program for the other systems that its users have
 lint: ## golangci-lint on new code; building it takes minutes, so .ci/run has only its linters
 	go tool -modfile=tools/golangci/go.mod golangci-lint run ./...
 
-test:
+test: ## the quick tier
 	go test ./...
 
-short: ## without crash suites, long property tests and tests that start processes
+long: ## the quick and the long tier, without the race detector
+	go test -tags long -timeout 1h ./...
+
+short: ## the quick tier without most tests that start processes or wait
 	go test -short ./...
 
-race:
-	.ci/run race
+race: ## both tiers of the packages that have goroutines; .ci/run uses the race detector only for the quick tier
+	CGO_ENABLED=1 go test -race -tags long -timeout 1h ./client/... ./server/... ./cluster/...
 
 watermill: ## Watermill's own tests in all modes; those that restart servers run without the race detector
 	cd integration/watermill && CGO_ENABLED=1 go test -race -count 1 . && go test -count 1 -run 'Test/TestReconnect' .
@@ -39,7 +42,7 @@ chaos: ## all workloads under all faults, on real servers; TIME= for each seed, 
 	go test ./integration/chaos -run 'TestChaos$$' -count 1 -timeout 0 -v -time $(TIME) -seed $(SEED) -seeds $(SEEDS) -mode '$(MODE)' $(ARGS)
 
 members: ## server replace and a new read replica end in 30 of 30 rounds, with three storage classes
-	go test ./cmd/perdure -run TestChangesOfMembersEnd -count 1 -v -timeout 0 -member-rounds 30
+	go test -tags long ./cmd/perdure -run TestChangesOfMembersEnd -count 1 -v -timeout 0 -member-rounds 30
 
 fuzz: ## guided fuzzing, two seconds for each target; the ordinary tests run only their seeds
 	.ci/run fuzz
@@ -47,7 +50,9 @@ fuzz: ## guided fuzzing, two seconds for each target; the ordinary tests run onl
 sim: ## make sim SEED=42 replays a seed; SEEDS= STEPS= FAULTS=default|all WORKLOAD=streams|kinds|groups
 	go test ./integration/sim -run TestSim -seed $(SEED) -seeds $(SEEDS) -steps $(STEPS) -workload $(WORKLOAD) -faults $(FAULTS)
 
-soak: ## the long form: 5,000 seeds
+soak: ## all tests with their large sizes, the chaos test in each mode, and 5,000 seeds of the simulator
+	go test -tags long,soak -timeout 0 ./...
+	$(MAKE) chaos SEEDS=3
 	go test ./integration/sim -run TestSim -seed $(SEED) -seeds 5000 -steps $(STEPS) -workload $(WORKLOAD) -faults all -timeout 0
 
 long-soak: ## 20,000 seeds in eight chunks, at low priority; SEED= is the first one
@@ -60,14 +65,14 @@ poison: ## ten million messages, one of which always fails
 
 fencing: ## two holders of a lock never write with one token: 10,000 seeds, and 100 rounds of SIGSTOP
 	go test ./integration/sim -run 'TestSim$$' -workload groups -seed $(SEED) -seeds 10000 -steps 500 -workers 2 -timeout 0
-	go test ./integration/groups -run TestStoppedHolderIsFenced -count 1 -v -rounds 100
+	go test -tags long ./integration/groups -run TestStoppedHolderIsFenced -count 1 -v -rounds 100
 
 takeover: ## how long standbys and members of groups need to take over
 	go test ./integration/groups -run '^$$' -bench Takeover -benchtime 10x
 
 greedy: ## what one greedy client with 10,000 connections costs the others, and the memory of the servers
 	go build -o $(GREEDY) ./cmd/perdure
-	go test ./integration/greedy -v -count 1 -program $(GREEDY) -connections 10000 -lasting 10s; status=$$?; rm -f $(GREEDY); exit $$status
+	go test -tags long ./integration/greedy -v -count 1 -program $(GREEDY) -connections 10000 -lasting 10s; status=$$?; rm -f $(GREEDY); exit $$status
 
 bench:
 	go run ./cmd/perdure bench publish
