@@ -38,12 +38,12 @@ func TestEveryKeyIsDocumented(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	security, err := os.ReadFile("securitytext.go")
+	security, err := os.ReadFile("validate_security.go")
 	if err != nil {
 		t.Fatal(err)
 	}
 	code = append(code, security...)
-	windows, err := os.ReadFile("readwrite.go")
+	windows, err := os.ReadFile("windows.go")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -133,3 +133,10 @@ func (m *Machine) expire(d *durableState, work *int) error {
 	_, err := m.drop(d, 0, over, Expired)
 	return err
 }
+
+// alarmAt notes that something is due at a time T.
+func (m *Machine) alarmAt(at int64) {
+	if m.alarms.time == 0 || at < m.alarms.time {
+		m.alarms.time = max(1, at)
+	}
+}

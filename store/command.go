@@ -41,7 +41,7 @@ const (
 	// Machine.Extended. They are also in extended.
 	kindPublishMore = 6 // as Publish; the messages may have a TTL, a time of delivery and a key
 	kindTransact    = 7 // see transact.go
-	kindHold        = 8 // durable u64, delay i64, then ranges; see later.go
+	kindHold        = 8 // durable u64, delay i64, then ranges; see delay.go
 	kindDefine      = 32
 	kindAdvance     = 33
 
@@ -449,4 +449,77 @@ func newRare(kind byte) proto.Message {
 	default:
 		return new(statepb.Tick)
 	}
+}
+
+// applyRare applies a command that is protobuf.
+func (m *Machine) applyRare(c []byte) (Result, error) {
+	cmd, ok := decodeRare(c)
+	if !ok {
+		return invalid(fmt.Sprintf("command of kind %d does not decode", c[0])), nil
+	}
+	switch cmd := cmd.(type) {
+	case *statepb.OpenSession:
+		return m.openSession(cmd), nil
+	case *statepb.CloseSession:
+		return m.closeSession(cmd.Session), nil
+	case *statepb.CreateDurable:
+		return m.createDurable(cmd), nil
+	case *statepb.DeleteDurable:
+		return m.deleteDurable(cmd.Durable)
+	case *statepb.Attach:
+		return m.attachTo(cmd), nil
+	case *statepb.Detach:
+		return m.detach(cmd), nil
+	case *statepb.Deploy:
+		return m.deploy(cmd, nil)
+	case *statepb.Define:
+		return m.define(cmd)
+	case *statepb.Advance:
+		return m.advanceTo(cmd)
+	case *statepb.Rewind:
+		return m.rewind(cmd.Durable, cmd.Start), nil
+	case *statepb.Backfill:
+		return m.backfill(cmd), nil
+	case *statepb.CreateDurableFrom:
+		return m.createDurableFrom(cmd), nil
+	case *statepb.Purge:
+		return m.purge(cmd)
+	case *statepb.Pause:
+		return m.pause(cmd), nil
+	case *statepb.Checksum:
+		return m.checksum(cmd), nil
+	case *statepb.Suspend:
+		return m.suspend(cmd), nil
+	case *statepb.Resume:
+		return m.resume(), nil
+	case *statepb.LoadBegin:
+		return m.loadBegin(cmd), nil
+	case *statepb.LoadCommit:
+		return m.loadCommit(cmd), nil
+	case *statepb.LoadAbort:
+		return m.loadAbort(cmd.Load), nil
+	case *statepb.AdoptDurable:
+		return m.adoptDurable(cmd), nil
+	case *statepb.Access:
+		return m.setAccess(cmd), nil
+	case *statepb.NoLocal:
+		return m.noLocal(cmd), nil
+	case *statepb.Join:
+		return m.join(cmd), nil
+	case *statepb.Leave:
+		return m.leave(cmd), nil
+	case *statepb.Assign:
+		return m.assign(cmd), nil
+	case *statepb.Seal:
+		return m.seal(cmd), nil
+	case *statepb.Fork:
+		return m.fork(cmd)
+	case *statepb.Tick:
+		for _, id := range cmd.Keep {
+			if x := m.sessions.byID[id]; x != nil {
+				m.useSession(x)
+			}
+		}
+	}
+	return Result{}, nil
 }

@@ -81,9 +81,6 @@ type scratch struct {
 	err     error           // of making room for a batch, or of superseding messages
 }
 
-// checkpoint remembers the hash at the last Checksum.
-type checkpoint struct{ index, hash uint64 }
-
 // New returns the machine of a cluster to which nothing was deployed yet.
 func New() *Machine {
 	m := new(Machine)
@@ -228,10 +225,6 @@ func (m *Machine) Revision() uint64 { return m.revision }
 // Invalid returns how many commands were answered with [Invalid]. More than 0 is an
 // alarm: a server proposes commands that do not decode.
 func (m *Machine) Invalid() uint64 { return m.invalid }
-
-// Checksum returns the index of the last Checksum applied since the start and
-// the hash of the state there; 0, 0 if there was none.
-func (m *Machine) Checksum() (index, hash uint64) { return m.checked.index, m.checked.hash }
 
 // store returns the store with an id, nil if there is none.
 func (m *Machine) store(id uint64) *storeState {

@@ -225,73 +225,6 @@ func (m *Machine) Batch(store uint64, id message.ID) (Batch, bool) {
 	return b.place(), true
 }
 
-// StoreStats is what status shows of a store.
-type StoreStats struct {
-	ID       uint64
-	Name     string
-	Messages uint64     // accounted: see the package comment
-	Bytes    uint64     // accounted
-	FirstID  message.ID // lowest pending in any durable, 0 if none
-	LastID   message.ID // last given, 0 if none
-	Batches  int        // in the index
-	Retained uint64     // messages that the store keeps, wanted or not
-	Durables []DurableStats
-}
-
-// DurableStats is what status shows of a durable.
-type DurableStats struct {
-	ID        uint64
-	Name      string
-	Kind      durable.Kind
-	Matcher   string
-	Dynamic   bool
-	Template  string
-	Pending   uint64
-	Matched   uint64 // messages it wanted, ever
-	Acked     uint64 // messages that were settled, ever
-	FirstID   message.ID
-	Watermark message.ID
-	Dropped   map[Why]uint64 // messages that were settled without an acknowledgement; Acked includes them
-}
-
-// Stats describes every store, ascending by id.
-func (m *Machine) Stats() []StoreStats {
-	out := make([]StoreStats, 0, len(m.stores))
-	for _, s := range m.stores {
-		st := StoreStats{ID: s.id, Name: s.spec.name, Messages: s.messages, Bytes: s.bytes, LastID: s.newest()}
-		for _, p := range s.index.pages {
-			st.Batches += p.len()
-		}
-		m.each(s, func(d *durableState) {
-			if d.internal() {
-				st.Retained = d.pending.Len()
-				if id := d.pending.Floor(); id != 0 && (st.FirstID == 0 || id < st.FirstID) {
-					st.FirstID = id
-				}
-				return
-			}
-			ds := DurableStats{
-				ID: d.id, Name: d.name, Kind: d.options.Kind, Matcher: d.options.Matcher, Dynamic: d.dynamic, Template: d.template,
-				Pending: d.pending.Len(), Matched: d.matched, Acked: d.acked, FirstID: d.pending.Floor(), Watermark: d.watermark,
-			}
-			for why := range Why(whys) {
-				if n := (Durable{d}).Dropped(why); n > 0 {
-					if ds.Dropped == nil {
-						ds.Dropped = make(map[Why]uint64)
-					}
-					ds.Dropped[why] = n
-				}
-			}
-			if ds.FirstID != 0 && (st.FirstID == 0 || ds.FirstID < st.FirstID) {
-				st.FirstID = ds.FirstID
-			}
-			st.Durables = append(st.Durables, ds)
-		})
-		out = append(out, st)
-	}
-	return out
-}
-
 // Wants returns which messages of a batch the durable would take by its matcher, and how many. at is
 // nil if it takes all.
 func (v Durable) Wants(b message.Batch) (at []int, n int) {
@@ -304,4 +237,37 @@ func (v Durable) Wants(b message.Batch) (at []int, n int) {
 		}
 	}
 	return at, len(at)
+}
+
+// Matched returns how many messages the durable ever wanted.
+func (v Durable) Matched() uint64 { return v.d.matched }
+
+// Acked returns how many of these were settled, for whatever reason.
+func (v Durable) Acked() uint64 { return v.d.acked }
+
+// Complete returns the id up to which a replay adds no more pending messages.
+func (v Durable) Complete() message.ID {
+	if x := v.d.more; x != nil && x.record.replay.next != 0 {
+		return x.record.replay.next - 1
+	}
+	return ^message.ID(0)
+}
+
+// Failed returns the first message from first to last of which n or more deliveries have
+// failed. n is at least 1.
+func (v Durable) Failed(first, last message.ID, n uint32) (message.ID, bool) {
+	return v.d.counts.Find(first, last, n)
+}
+
+// Failing returns the durables that have messages with as many failed deliveries as their
+// rules allow.
+func (m *Machine) Failing() (ids []uint64) {
+	for _, d := range m.durables {
+		if n := d.rules.GetMaxDeliveries(); n > 0 {
+			if _, ok := d.counts.Find(0, ^message.ID(0), n); ok {
+				ids = append(ids, d.id)
+			}
+		}
+	}
+	return ids
 }

@@ -1,34 +1,16 @@
 package realm
 
 import (
+	"fmt"
 	"regexp"
+	"strconv"
 	"strings"
 	"time"
-	"unicode"
 )
 
 // ParseDuration reads a duration as people type it: as [time.ParseDuration] does, and
 // also with spaces, days and written-out units, such as 5 s, 1d or 2 hours.
 func ParseDuration(s string) (time.Duration, error) { return time.ParseDuration(durationText(s)) }
-
-// Decimal returns a whole number without the zeros before it, which would make it octal.
-// Other text is returned without the spaces around it.
-func Decimal(s string) string { return withoutZeros(strings.TrimSpace(s)) }
-
-var leadingZeros = regexp.MustCompile(`^([+-]?)0+([0-9][0-9_]*)$`)
-
-func withoutZeros(s string) string { return leadingZeros.ReplaceAllString(s, "$1$2") }
-
-// closeUp removes the spaces around a text, and those before its unit.
-func closeUp(s string) string {
-	s = strings.TrimSpace(s)
-	rest := strings.TrimLeft(s, "0123456789")
-	unit := strings.TrimLeftFunc(rest, unicode.IsSpace)
-	if unit == "" || unit[0] >= '0' && unit[0] <= '9' {
-		return s // these are two numbers
-	}
-	return s[:len(s)-len(rest)] + unit
-}
 
 // durationUnits are the accepted units. A capital M is not among them, because it could
 // mean minutes or months.
@@ -81,3 +63,18 @@ func durationText(s string) string {
 
 // maxDays is the number of days that fit into a duration.
 const maxDays = (1<<63 - 1) / 24 * time.Nanosecond
+
+// parseDuration reads a duration above zero.
+func parseDuration(s string) (time.Duration, error) {
+	if _, err := strconv.ParseFloat(s, 64); err == nil {
+		return 0, fmt.Errorf("%s has no unit; write such as %sms or %ss", s, s, s)
+	}
+	d, err := time.ParseDuration(s)
+	if err != nil {
+		return 0, fmt.Errorf("%q is not a duration; write such as 50ms or 1m30s", s)
+	}
+	if d <= 0 {
+		return 0, fmt.Errorf("%s is not above zero; write such as 50ms, or remove the key for the default", s)
+	}
+	return d, nil
+}

@@ -11,79 +11,6 @@ import (
 // dynamicBit is set in the ids of dynamic durables: the realm gives the others.
 const dynamicBit = 1 << 63
 
-// applyRare applies a command that is protobuf.
-func (m *Machine) applyRare(c []byte) (Result, error) {
-	cmd, ok := decodeRare(c)
-	if !ok {
-		return invalid(fmt.Sprintf("command of kind %d does not decode", c[0])), nil
-	}
-	switch cmd := cmd.(type) {
-	case *statepb.OpenSession:
-		return m.openSession(cmd), nil
-	case *statepb.CloseSession:
-		return m.closeSession(cmd.Session), nil
-	case *statepb.CreateDurable:
-		return m.createDurable(cmd), nil
-	case *statepb.DeleteDurable:
-		return m.deleteDurable(cmd.Durable)
-	case *statepb.Attach:
-		return m.attachTo(cmd), nil
-	case *statepb.Detach:
-		return m.detach(cmd), nil
-	case *statepb.Deploy:
-		return m.deploy(cmd, nil)
-	case *statepb.Define:
-		return m.define(cmd)
-	case *statepb.Advance:
-		return m.advanceTo(cmd)
-	case *statepb.Rewind:
-		return m.rewind(cmd.Durable, cmd.Start), nil
-	case *statepb.Backfill:
-		return m.backfill(cmd), nil
-	case *statepb.CreateDurableFrom:
-		return m.createDurableFrom(cmd), nil
-	case *statepb.Purge:
-		return m.purge(cmd)
-	case *statepb.Pause:
-		return m.pause(cmd), nil
-	case *statepb.Checksum:
-		return m.checksum(cmd), nil
-	case *statepb.Suspend:
-		return m.suspend(cmd), nil
-	case *statepb.Resume:
-		return m.resume(), nil
-	case *statepb.LoadBegin:
-		return m.loadBegin(cmd), nil
-	case *statepb.LoadCommit:
-		return m.loadCommit(cmd), nil
-	case *statepb.LoadAbort:
-		return m.loadAbort(cmd.Load), nil
-	case *statepb.AdoptDurable:
-		return m.adoptDurable(cmd), nil
-	case *statepb.Access:
-		return m.setAccess(cmd), nil
-	case *statepb.NoLocal:
-		return m.noLocal(cmd), nil
-	case *statepb.Join:
-		return m.join(cmd), nil
-	case *statepb.Leave:
-		return m.leave(cmd), nil
-	case *statepb.Assign:
-		return m.assign(cmd), nil
-	case *statepb.Seal:
-		return m.seal(cmd), nil
-	case *statepb.Fork:
-		return m.fork(cmd)
-	case *statepb.Tick:
-		for _, id := range cmd.Keep {
-			if x := m.sessions.byID[id]; x != nil {
-				m.useSession(x)
-			}
-		}
-	}
-	return Result{}, nil
-}
-
 // createDurable applies a CreateDurable.
 func (m *Machine) createDurable(c *statepb.CreateDurable) Result {
 	return m.makeDurable(c, durable.Kind.First)
@@ -205,17 +132,4 @@ func (m *Machine) detach(c *statepb.Detach) Result {
 	d.attach = Attachment{}
 	m.events.attach(d)
 	return Result{Durable: d.id}
-}
-
-// checksum applies a Checksum. The hash is of the state before it.
-func (m *Machine) checksum(c *statepb.Checksum) Result {
-	before := m.checked
-	m.touchMeta() // commands before this one may have changed it
-	m.checked = checkpoint{index: m.applied, hash: m.Hash()}
-	r := Result{Last: m.checked.hash}
-	if c.Index != 0 && c.Index == before.index && c.Hash != before.hash && m.doubted == nil {
-		r.Code = Diverged
-		r.Detail = fmt.Sprintf("state at entry %d hashed to %016x here, to %016x at the leader", c.Index, before.hash, c.Hash)
-	}
-	return r
 }

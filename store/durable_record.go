@@ -95,3 +95,12 @@ func (m *Machine) drop(d *durableState, first, last message.ID, why Why) (uint64
 	m.events.lose(d.id, Range{first, last})
 	return n, nil
 }
+
+// Whys returns every reason for which a message can leave a durable without an acknowledgement.
+func Whys() []Why {
+	all := make([]Why, len(whyNames))
+	for i := range all {
+		all[i] = Why(i)
+	}
+	return all
+}

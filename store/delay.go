@@ -218,13 +218,6 @@ func (m *Machine) retry(d *durableState, work *int) {
 	}
 }
 
-// alarmAt notes that something is due at a time T.
-func (m *Machine) alarmAt(at int64) {
-	if m.alarms.time == 0 || at < m.alarms.time {
-		m.alarms.time = max(1, at)
-	}
-}
-
 // AppendHold appends a Hold: deliveries of ranges have failed, and the messages may be delivered
 // again after a delay in nanoseconds, or after the back-off of the durable if that is longer.
 func AppendHold(dst []byte, durable uint64, delay int64, ranges []Range) []byte {

@@ -1,0 +1,148 @@
+package store
+
+import (
+	"github.com/perdure/perdure/durable"
+	"github.com/perdure/perdure/message"
+)
+
+// Unused returns for how long the durable has had no subscriber, as far as the state says, in
+// nanoseconds. Only durables with a time to live know it.
+func (v Durable) Unused(m *Machine) int64 {
+	if v.d.more == nil || v.d.rules.GetDurableTtl() == 0 || v.d.store.more == nil {
+		return 0
+	}
+	return max(0, m.now(v.d.store)-v.d.more.record.used)
+}
+
+// sizeWork bounds the batches of which [Machine.Size] adds up the bytes. It takes a fraction of a
+// millisecond.
+const sizeWork = 4096
+
+// Size returns how many bytes the pending messages of a durable have. For many batches, that is an
+// estimate from the first of them.
+func (m *Machine) Size(v Durable) (bytes uint64) {
+	s, counted := v.d.store, uint64(0)
+	id := v.d.pending.Floor()
+	for range sizeWork {
+		if id == 0 {
+			return bytes
+		}
+		b, ok := s.index.get(id)
+		if !ok {
+			return bytes // Loaded refuses a state with such damage
+		}
+		n := uint64(0)
+		v.d.pending.Runs(id, b.last(), func(_ message.ID, k uint64) bool {
+			n += k
+			return true
+		})
+		bytes, counted = bytes+n*share(uint64(b.bytes), uint64(b.count)), counted+n
+		if id, _, ok = v.d.pending.NextRun(b.last() + 1); !ok {
+			return bytes
+		}
+	}
+	return uint64(float64(bytes) / float64(counted) * float64(v.d.pending.Len()))
+}
+
+// Totals is what lists show of a store. It does not name the durables, of which there may be many.
+type Totals struct {
+	ID       uint64
+	Name     string
+	Messages uint64 // accounted
+	Bytes    uint64 // accounted
+	Retained uint64 // messages that the store keeps, wanted or not
+	FirstID  message.ID
+	LastID   message.ID
+	Durables uint64
+	Dynamic  uint64 // of these
+	Pending  uint64 // sum over the durables
+}
+
+// Totals describes every store, ascending by id.
+func (m *Machine) Totals() []Totals {
+	out := make([]Totals, len(m.stores))
+	at := make(map[*storeState]*Totals, len(m.stores))
+	for i, s := range m.stores {
+		out[i] = Totals{ID: s.id, Name: s.spec.name, Messages: s.messages, Bytes: s.bytes, LastID: s.newest(), Dynamic: uint64(s.dynamic)}
+		at[s] = &out[i]
+	}
+	for _, d := range m.durables {
+		t, n := at[d.store], d.pending.Len()
+		if first := d.pending.Floor(); n > 0 && (t.FirstID == 0 || first < t.FirstID) {
+			t.FirstID = first
+		}
+		if d.internal() {
+			t.Retained = n
+			continue
+		}
+		t.Durables, t.Pending = t.Durables+1, t.Pending+n
+	}
+	return out
+}
+
+// StoreStats is what status shows of a store.
+type StoreStats struct {
+	ID       uint64
+	Name     string
+	Messages uint64     // accounted: see the package comment
+	Bytes    uint64     // accounted
+	FirstID  message.ID // lowest pending in any durable, 0 if none
+	LastID   message.ID // last given, 0 if none
+	Batches  int        // in the index
+	Retained uint64     // messages that the store keeps, wanted or not
+	Durables []DurableStats
+}
+
+// DurableStats is what status shows of a durable.
+type DurableStats struct {
+	ID        uint64
+	Name      string
+	Kind      durable.Kind
+	Matcher   string
+	Dynamic   bool
+	Template  string
+	Pending   uint64
+	Matched   uint64 // messages it wanted, ever
+	Acked     uint64 // messages that were settled, ever
+	FirstID   message.ID
+	Watermark message.ID
+	Dropped   map[Why]uint64 // messages that were settled without an acknowledgement; Acked includes them
+}
+
+// Stats describes every store, ascending by id.
+func (m *Machine) Stats() []StoreStats {
+	out := make([]StoreStats, 0, len(m.stores))
+	for _, s := range m.stores {
+		st := StoreStats{ID: s.id, Name: s.spec.name, Messages: s.messages, Bytes: s.bytes, LastID: s.newest()}
+		for _, p := range s.index.pages {
+			st.Batches += p.len()
+		}
+		m.each(s, func(d *durableState) {
+			if d.internal() {
+				st.Retained = d.pending.Len()
+				if id := d.pending.Floor(); id != 0 && (st.FirstID == 0 || id < st.FirstID) {
+					st.FirstID = id
+				}
+				return
+			}
+			ds := DurableStats{
+				ID: d.id, Name: d.name, Kind: d.options.Kind, Matcher: d.options.Matcher, Dynamic: d.dynamic, Template: d.template,
+				Pending: d.pending.Len(), Matched: d.matched, Acked: d.acked, FirstID: d.pending.Floor(), Watermark: d.watermark,
+			}
+			for why := range Why(whys) {
+				if n := (Durable{d}).Dropped(why); n > 0 {
+					if ds.Dropped == nil {
+						ds.Dropped = make(map[Why]uint64)
+					}
+					ds.Dropped[why] = n
+				}
+			}
+			if ds.FirstID != 0 && (st.FirstID == 0 || ds.FirstID < st.FirstID) {
+				st.FirstID = ds.FirstID
+			}
+			st.Durables = append(st.Durables, ds)
+		})
+		out = append(out, st)
+	}
+	return out
+}
