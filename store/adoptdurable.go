@@ -54,8 +54,8 @@ func (m *Machine) adoptDurable(c *statepb.AdoptDurable) Result {
 	d.counts.Move()
 	d.watermark, d.matched, d.acked = old.watermark, old.matched, old.acked
 	d.attach, d.number = old.attach, old.number
-	d.more = old.more
-	moveParts(d.more.parts)
+	d.ext = old.ext
+	moveExtensions(d.ext.each)
 	m.link(d)
 	d.touch()
 	m.events.adopted = append(m.events.adopted, old.id)

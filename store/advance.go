@@ -21,7 +21,7 @@ const (
 type alarms struct{ running, time int64 }
 
 // alarm notes that something is due in s at a time of the store.
-func (m *Machine) alarm(s *storeState, at int64) { m.alarmIn(at - s.more.clock.shift) }
+func (m *Machine) alarm(s *storeState, at int64) { m.alarmIn(at - s.ext.clock.shift) }
 
 // alarmIn notes that something is due at a time R.
 func (m *Machine) alarmIn(at int64) {
@@ -64,10 +64,10 @@ func (m *Machine) advanceTo(c *statepb.Advance) (Result, error) {
 	m.endLeases()
 	work := expireWork
 	for _, s := range m.stores {
-		if s.more == nil || s.sealed != 0 {
+		if s.ext == nil || s.sealed != 0 {
 			continue
 		}
-		if err := m.timely(s, &work); err != nil {
+		if err := m.applyCalendars(s, &work); err != nil {
 			return Result{}, err
 		}
 	}
@@ -75,8 +75,8 @@ func (m *Machine) advanceTo(c *statepb.Advance) (Result, error) {
 		if d.store.sealed != 0 {
 			continue
 		}
-		if d.more != nil && d.more.held.Len() > 0 { // else its store may have no clock
-			m.retry(d, &work)
+		if d.ext != nil && d.ext.held.Len() > 0 { // else its store may have no clock
+			m.endHolds(d, &work)
 		}
 		if d.rules == nil {
 			continue

@@ -66,7 +66,7 @@ func (s *dueSet) add(r Range, from int, time int64) {
 
 // mayWait reports whether a message of d may wait for its time.
 func (d *durableState) mayWait() bool {
-	return d.store.more != nil && d.store.more.later.set.Len() > 0 || d.more != nil && d.more.held.set.Len() > 0
+	return d.store.ext != nil && d.store.ext.delayed.set.Len() > 0 || d.ext != nil && d.ext.held.set.Len() > 0
 }
 
 // sortAll gives d a dueSet, if it needs one and has none.
@@ -85,11 +85,11 @@ func (d *durableState) sortOut(r Range, time int64) {
 		return
 	}
 	var later, held *waits
-	if d.store.more != nil {
-		later = &d.store.more.later
+	if d.store.ext != nil {
+		later = &d.store.ext.delayed
 	}
-	if d.more != nil {
-		held = &d.more.held
+	if d.ext != nil {
+		held = &d.ext.held
 	}
 	d.pending.Runs(r.First, r.Last, func(first message.ID, n uint64) bool {
 		later.others(Range{first, first + message.ID(n-1)}, func(r Range) {

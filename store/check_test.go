@@ -163,27 +163,27 @@ func (m *Machine) checkMore(d *durableState) error {
 	if r := d.rules; !m.suspended && (r.GetMessageLimit() > 0 && counted > r.MessageLimit) {
 		return fmt.Errorf("%d messages, %d are allowed", counted, r.MessageLimit)
 	}
-	if d.load.id != 0 {
+	if d.quota.id != 0 {
 		bytes := uint64(0)
-		d.pending.Runs(d.reprieve().last+1, d.load.id, func(first message.ID, n uint64) bool {
+		d.pending.Runs(d.reprieve().last+1, d.quota.id, func(first message.ID, n uint64) bool {
 			bytes += d.store.index.weigh(first, n)
 			return true
 		})
-		if bytes != d.load.bytes || !m.suspended && d.rules.GetByteLimit() > 0 && bytes > d.rules.ByteLimit {
-			return fmt.Errorf("%d bytes, %d are counted, %d allowed", bytes, d.load.bytes, d.rules.GetByteLimit())
+		if bytes != d.quota.bytes || !m.suspended && d.rules.GetByteLimit() > 0 && bytes > d.rules.ByteLimit {
+			return fmt.Errorf("%d bytes, %d are counted, %d allowed", bytes, d.quota.bytes, d.rules.GetByteLimit())
 		}
 	}
-	if d.more == nil {
+	if d.ext == nil {
 		return nil
 	}
 	dropped := uint64(0)
-	for _, n := range d.more.record.dropped {
+	for _, n := range d.ext.record.dropped {
 		dropped += n
 	}
-	if p := d.more.record.replay; dropped > d.acked || p.next > p.end || p.end > d.store.last() {
+	if p := d.ext.record.replay; dropped > d.acked || p.next > p.end || p.end > d.store.last() {
 		return fmt.Errorf("%d messages dropped, %d left, replay %+v up to %v", dropped, d.acked, p, d.store.last())
 	}
-	return d.more.held.check(&d.pending)
+	return d.ext.held.check(&d.pending)
 }
 
 // check compares the set of the ids that wait with the calendar, as far as they are pending.

@@ -15,7 +15,7 @@ import (
 //
 // Batches have only their cluster time T. lost says how much less has passed since then.
 type clock struct {
-	sheet
+	singlePage
 	shift int64 // add it to R
 	lost  []lost
 }
@@ -29,10 +29,10 @@ type lost struct {
 
 // timed gives s a clock, if it has none.
 func (m *Machine) timed(s *storeState) {
-	if s.more == nil {
-		s.more = new(storeMore)
+	if s.ext == nil {
+		s.ext = new(storeExtensions)
 	}
-	if c := &s.more.clock; !c.there {
+	if c := &s.ext.clock; !c.there {
 		c.touch()
 		c.lost = []lost{{time: m.time - m.running}}
 	}
@@ -51,9 +51,9 @@ func (m *Machine) curb(gap int64) {
 		return
 	}
 	for _, s := range m.stores {
-		if s.more != nil {
-			s.more.clock.touch()
-			s.more.clock.shift -= gap - maxGap
+		if s.ext != nil {
+			s.ext.clock.touch()
+			s.ext.clock.shift -= gap - maxGap
 			m.alarms.running = 1
 		}
 	}
@@ -63,11 +63,11 @@ func (m *Machine) curb(gap int64) {
 // entry.
 func (m *Machine) bridge(gap int64) {
 	for _, s := range m.stores {
-		if s.more == nil {
+		if s.ext == nil {
 			continue
 		}
-		s.more.clock.touch()
-		s.more.clock.shift += min(gap, maxGap)
+		s.ext.clock.touch()
+		s.ext.clock.shift += min(gap, maxGap)
 		m.alarms.running = 1 // the leader's alarms are new
 	}
 	m.linger(gap)
@@ -92,11 +92,11 @@ func (m *Machine) linger(gap int64) {
 }
 
 // now returns the store's time. The store must have a clock.
-func (m *Machine) now(s *storeState) int64 { return m.running + s.more.clock.shift }
+func (m *Machine) now(s *storeState) int64 { return m.running + s.ext.clock.shift }
 
 // born returns the store's time at which b was stored.
 func (s *storeState) born(b *batch) int64 {
-	list := s.more.clock.lost
+	list := s.ext.clock.lost
 	i := len(list) - 1
 	for i > 0 && list[i].from > b.first {
 		i--
@@ -106,7 +106,7 @@ func (s *storeState) born(b *batch) int64 {
 
 // date notes when the messages from first on are stored, which are the newest.
 func (m *Machine) date(s *storeState, first message.ID) {
-	c := &s.more.clock
+	c := &s.ext.clock
 	now := m.time - m.now(s)
 	if c.lost[len(c.lost)-1].time == now {
 		return
@@ -130,7 +130,7 @@ func (x *index) first() message.ID {
 	return x.pages[0].begin()
 }
 
-// AppendPage implements [part].
+// AppendPage implements [extension].
 func (c *clock) AppendPage(dst []byte, page uint64) ([]byte, *durable.Mark) {
 	mark := c.has(page)
 	if mark == nil {
@@ -147,7 +147,7 @@ func (c *clock) appendTo(dst []byte, time int64) []byte {
 	return dst
 }
 
-// LoadPage implements [part].
+// LoadPage implements [extension].
 func (c *clock) LoadPage(page uint64, value []byte) error {
 	if err := c.loaded(page); err != nil {
 		return err

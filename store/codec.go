@@ -111,7 +111,7 @@ func (s *storeState) appendTo(dst []byte) []byte {
 	for _, t := range p.templates {
 		dst = putInts(putText(dst, t.Name), uint64(t.Kind), uint64(t.Prefetch))
 	}
-	if h := &s.history; s.later() { // at level 0 the page ends before these
+	if h := &s.history; s.beyondLevel0() { // at level 0 the page ends before these
 		dst = putInts(dst, s.sealed, h.lineage, h.load, flags(h.apart))
 		if h.jumps() {
 			dst = h.appendJumps(dst)
@@ -120,8 +120,8 @@ func (s *storeState) appendTo(dst []byte) []byte {
 	return dst
 }
 
-// later reports whether the page of s has more than level 0 knows.
-func (s *storeState) later() bool {
+// beyondLevel0 reports whether the page of s has more than level 0 knows.
+func (s *storeState) beyondLevel0() bool {
 	h := &s.history
 	return s.sealed != 0 || h.lineage != 0 || h.load != 0 || h.apart || h.jumps()
 }
@@ -162,7 +162,7 @@ func (s *storeState) decode(b []byte) error {
 			s.history.decodeJumps(&d, s.epoch)
 			d.failed = d.failed || !s.history.jumps()
 		}
-		d.failed = d.failed || !s.later()
+		d.failed = d.failed || !s.beyondLevel0()
 	}
 	return d.end()
 }

@@ -39,11 +39,11 @@ const (
 
 	// The kinds of the extended state, binary from 6 and protobuf from 32 on; see
 	// Machine.Extended. They are also in extended.
-	kindPublishMore = 6 // as Publish; the messages may have a TTL, a time of delivery and a key
-	kindTransact    = 7 // see transact.go
-	kindHold        = 8 // durable u64, delay i64, then ranges; see delay.go
-	kindDefine      = 32
-	kindAdvance     = 33
+	kindPublishControl = 6 // as Publish; the messages may have a TTL, a time of delivery and a key
+	kindTransact       = 7 // see transact.go
+	kindHold           = 8 // durable u64, delay i64, then ranges; see delay.go
+	kindDefine         = 32
+	kindAdvance        = 33
 
 	kindRewind            = 35
 	kindBackfill          = 36
@@ -65,11 +65,11 @@ const (
 
 // extended has the kinds of the extended state that this version knows.
 var extended = [256]bool{
-	kindPublishMore: true,
-	kindTransact:    true,
-	kindHold:        true,
-	kindDefine:      true,
-	kindAdvance:     true,
+	kindPublishControl: true,
+	kindTransact:       true,
+	kindHold:           true,
+	kindDefine:         true,
+	kindAdvance:        true,
 
 	kindRewind:            true,
 	kindBackfill:          true,
@@ -136,7 +136,7 @@ func AppendPublishHeader(dst []byte, store, session uint64, attempt uint32, sequ
 func AppendPublishMoreHeader(dst []byte, store, session uint64, attempt uint32, sequence uint64) []byte {
 	at := len(dst)
 	dst = AppendPublishHeader(dst, store, session, attempt, sequence)
-	dst[at] = kindPublishMore
+	dst[at] = kindPublishControl
 	return dst
 }
 
@@ -349,7 +349,7 @@ func Command(c []byte) string {
 	}
 	le := binary.LittleEndian
 	switch {
-	case c[0] == kindPublish, c[0] == kindPublishMore:
+	case c[0] == kindPublish, c[0] == kindPublishControl:
 		if p, ok := decodePublish(c); ok {
 			return fmt.Sprintf("publish store=%d session=%d attempt=%d sequence=%d bytes=%d", p.store, p.session, p.attempt, p.sequence, len(p.batch))
 		}
@@ -374,15 +374,15 @@ func Command(c []byte) string {
 	case c[0] == kindLoadPart && len(c) >= partHeader:
 		return fmt.Sprintf("load part load=%016x number=%d section=%v bytes=%d", le.Uint64(c[1:]), le.Uint64(c[9:]), statefile.Section(c[17]), len(c)-partHeader)
 	case c[0] >= kindOpenSession && known(c[0]):
-		if m, ok := decodeRare(c); ok {
+		if m, ok := decodeProto(c); ok {
 			return fmt.Sprintf("%s %v", m.ProtoReflect().Descriptor().Name(), m)
 		}
 	}
 	return fmt.Sprintf("command of kind %d, %d bytes", c[0], len(c))
 }
 
-// decodeRare decodes a command that is protobuf.
-func decodeRare(c []byte) (proto.Message, bool) {
+// decodeProto decodes a command that is protobuf.
+func decodeProto(c []byte) (proto.Message, bool) {
 	m := newRare(c[0])
 	return m, proto.Unmarshal(c[1:], m) == nil
 }
@@ -451,9 +451,9 @@ func newRare(kind byte) proto.Message {
 	}
 }
 
-// applyRare applies a command that is protobuf.
-func (m *Machine) applyRare(c []byte) (Result, error) {
-	cmd, ok := decodeRare(c)
+// applyProto applies a command that is protobuf.
+func (m *Machine) applyProto(c []byte) (Result, error) {
+	cmd, ok := decodeProto(c)
 	if !ok {
 		return invalid(fmt.Sprintf("command of kind %d does not decode", c[0])), nil
 	}

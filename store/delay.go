@@ -36,7 +36,7 @@ func (w *waits) show(first, last message.ID) {
 	}
 }
 
-// LoadPage implements [part].
+// LoadPage implements [extension].
 func (w *waits) LoadPage(page uint64, value []byte) error {
 	var one durable.Calendar
 	if err := one.LoadPage(page, value); err != nil {
@@ -91,11 +91,11 @@ func (v Durable) NextDue(from, until message.ID) (first message.ID, n uint64, ok
 		if first, n, ok = d.pending.NextRun(from); !ok || first > until {
 			return from, 0, false
 		}
-		if d.store.more != nil {
-			first, n = d.store.more.later.next(first, n)
+		if d.store.ext != nil {
+			first, n = d.store.ext.delayed.next(first, n)
 		}
-		if d.more != nil && n > 0 {
-			first, n = d.more.held.next(first, n)
+		if d.ext != nil && n > 0 {
+			first, n = d.ext.held.next(first, n)
 		}
 		if n > 0 && first <= until {
 			return first, n, true
@@ -125,7 +125,7 @@ func (m *Machine) control(s *storeState, b message.Batch, first message.ID) {
 
 // schedule notes times for a run of messages that were stored now.
 func (m *Machine) schedule(s *storeState, ttl, at int64, first, last message.ID) {
-	x := s.more
+	x := s.ext
 	if ttl > 0 && ttl < maxTTL {
 		m.alarm(s, x.expiry.Add(m.now(s)+ttl, first, last))
 		if x.expiry.Crowded() {
@@ -133,8 +133,8 @@ func (m *Machine) schedule(s *storeState, ttl, at int64, first, last message.ID)
 		}
 	}
 	if at > m.time {
-		m.alarmAt(x.later.add(at, first, last))
-		x.later.sweep(s.index.mayHave)
+		m.alarmAt(x.delayed.add(at, first, last))
+		x.delayed.sweep(s.index.mayHave)
 	}
 }
 
@@ -163,9 +163,9 @@ func (p *indexPage) begin() message.ID {
 	return p.batches[0].first
 }
 
-// timely does what the calendars of s say, and sets the next alarms.
-func (m *Machine) timely(s *storeState, work *int) error {
-	x := s.more
+// applyCalendars does what the calendars of s say, and sets the next alarms.
+func (m *Machine) applyCalendars(s *storeState, work *int) error {
+	x := s.ext
 	runs := x.expiry.Take(m.now(s), max(0, *work), nil)
 	*work -= len(runs)
 	for _, d := range m.durablesOf(s, runs) {
@@ -175,10 +175,10 @@ func (m *Machine) timely(s *storeState, work *int) error {
 			}
 		}
 	}
-	runs = x.later.Take(m.time, max(0, *work), runs[:0])
+	runs = x.delayed.Take(m.time, max(0, *work), runs[:0])
 	*work -= len(runs)
 	for _, r := range runs {
-		x.later.show(r.First, r.Last)
+		x.delayed.show(r.First, r.Last)
 	}
 	for _, d := range m.durablesOf(s, runs) {
 		for _, r := range runs {
@@ -189,7 +189,7 @@ func (m *Machine) timely(s *storeState, work *int) error {
 	if at, ok := x.expiry.Next(); ok {
 		m.alarm(s, at)
 	}
-	if at, ok := x.later.Next(); ok {
+	if at, ok := x.delayed.Next(); ok {
 		m.alarmAt(at)
 	}
 	return nil
@@ -203,9 +203,9 @@ func (m *Machine) durablesOf(s *storeState, runs []durable.Run) (list []*durable
 	return list
 }
 
-// retry lets messages of d be delivered again whose time has come, and sets the next alarm.
-func (m *Machine) retry(d *durableState, work *int) {
-	w := &d.more.held
+// endHolds releases the held messages of d whose time has come, and sets the next alarm.
+func (m *Machine) endHolds(d *durableState, work *int) {
+	w := &d.ext.held
 	runs := w.Take(m.now(d.store), max(0, *work), nil)
 	*work -= len(runs)
 	for _, r := range runs {

@@ -241,14 +241,14 @@ func TestCalendarStaysSmall(t *testing.T) {
 	for range 1000 {
 		publish(one)
 	}
-	if n := r.m.stores[0].more.expiry.Len(); n > 10 {
+	if n := r.m.stores[0].ext.expiry.Len(); n > 10 {
 		t.Errorf("%d runs for a million messages", n)
 	}
 	for range 100 {
 		p := publish(two)
 		apply(AppendSettle(nil, 10, []Range{{1, p.First + 999}}))
 	}
-	if n := r.m.stores[0].more.expiry.Len(); n > 10_000 {
+	if n := r.m.stores[0].ext.expiry.Len(); n > 10_000 {
 		t.Errorf("%d runs for messages that are settled", n)
 	}
 }

@@ -37,9 +37,9 @@ func (w Why) String() string {
 	return fmt.Sprintf("reason %d", uint8(w))
 }
 
-// record has what is known of a durable beyond its own page.
-type record struct {
-	sheet
+// durableRecord has what is known of a durable beyond its own page.
+type durableRecord struct {
+	singlePage
 	dropped  [whys]uint64 // messages by Why; acked of the durable includes them
 	paused   bool         // the leader delivers nothing
 	used     int64        // the store's time at which the durable last had a subscriber; 0 without a time to live
@@ -47,8 +47,8 @@ type record struct {
 	reprieve reprieve // ends the page, if there is one
 }
 
-// AppendPage implements [part].
-func (r *record) AppendPage(dst []byte, page uint64) ([]byte, *durable.Mark) {
+// AppendPage implements [extension].
+func (r *durableRecord) AppendPage(dst []byte, page uint64) ([]byte, *durable.Mark) {
 	mark := r.has(page)
 	if mark == nil {
 		return dst, nil
@@ -61,8 +61,8 @@ func (r *record) AppendPage(dst []byte, page uint64) ([]byte, *durable.Mark) {
 	return dst, mark
 }
 
-// LoadPage implements [part].
-func (r *record) LoadPage(page uint64, value []byte) error {
+// LoadPage implements [extension].
+func (r *durableRecord) LoadPage(page uint64, value []byte) error {
 	if err := r.loaded(page); err != nil {
 		return err
 	}

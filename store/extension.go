@@ -7,13 +7,13 @@ import (
 	"github.com/perdure/perdure/durable"
 )
 
-// part is a piece of a store or of a durable that has pages of its own. Stores and durables
-// get such pieces only when they need them, so that others cost nothing, and have the pages
+// extension is a piece of a store or of a durable that has pages of its own. Stores and durables
+// get extensions only when they need them, so that others cost nothing, and have the pages
 // that release 0.1.0 gives them.
 //
-// Parts contain no positions in the log and no ids that the realm assigned. So a saved state
+// Extensions contain no positions in the log and no ids that the realm assigned. So a saved state
 // carries their pages as they are.
-type part interface {
+type extension interface {
 	durable.Source
 	LoadPage(page uint64, value []byte) error
 	Tracker() *durable.Tracker
@@ -21,33 +21,33 @@ type part interface {
 	Move() // to another owner, for which all pages are new
 }
 
-// storeMore has the parts of a store. List each of them in parts.
-type storeMore struct {
-	clock  clock
-	expiry durable.Calendar // by the store's time: when messages expire
-	later  waits            // by T: when messages may be delivered
+// storeExtensions has the extensions of a store. List each of them in each.
+type storeExtensions struct {
+	clock   clock
+	expiry  durable.Calendar // by the store's time: when messages expire
+	delayed waits            // by T: when messages may be delivered
 }
 
-func (x *storeMore) parts(yield func(kind byte, p part)) {
+func (x *storeExtensions) each(yield func(kind byte, p extension)) {
 	if x != nil {
 		yield(pageClock, &x.clock)
 		yield(pageExpiry, &x.expiry)
-		yield(pageLater, &x.later)
+		yield(pageDelayed, &x.delayed)
 	}
 }
 
-// durableMore has the parts of a durable. List each of them in parts, in the order of their
+// durableExtensions has the extensions of a durable. List each of them in each, in the order of their
 // pages: saved states have them in that order.
-type durableMore struct {
-	record  record
-	held    waits // by the store's time: when messages may be delivered after a failure
-	table   table // of a keyed durable
-	local   local
+type durableExtensions struct {
+	record  durableRecord
+	held    waits    // by the store's time: when messages may be delivered after a failure
+	table   keyTable // of a keyed durable
+	local   localSessions
 	owners  owners
 	holders holders
 }
 
-func (x *durableMore) parts(yield func(kind byte, p part)) {
+func (x *durableExtensions) each(yield func(kind byte, p extension)) {
 	if x != nil {
 		yield(pageRecord, &x.record)
 		yield(pageHeld, &x.held)
@@ -58,17 +58,17 @@ func (x *durableMore) parts(yield func(kind byte, p part)) {
 	}
 }
 
-// extend returns the further parts of d.
-func (d *durableState) extend() *durableMore {
-	if d.more == nil {
-		d.more = new(durableMore)
+// extend returns the extensions of d.
+func (d *durableState) extend() *durableExtensions {
+	if d.ext == nil {
+		d.ext = new(durableExtensions)
 	}
-	return d.more
+	return d.ext
 }
 
-// partOf returns the part with pages of a kind, or nil.
-func partOf(parts func(func(byte, part)), kind byte) (found part) {
-	parts(func(k byte, p part) {
+// extensionOf returns the extension with pages of a kind, or nil.
+func extensionOf(each func(func(byte, extension)), kind byte) (found extension) {
+	each(func(k byte, p extension) {
 		if k == kind {
 			found = p
 		}
@@ -76,64 +76,64 @@ func partOf(parts func(func(byte, part)), kind byte) (found part) {
 	return found
 }
 
-// eachPart yields the parts of all stores and durables with their owners.
-func (m *Machine) eachPart(yield func(kind byte, owner uint64, p part)) {
+// eachExtension yields the extensions of all stores and durables with their owners.
+func (m *Machine) eachExtension(yield func(kind byte, owner uint64, p extension)) {
 	for _, s := range m.stores {
-		s.more.parts(func(kind byte, p part) { yield(kind, s.id, p) })
+		s.ext.each(func(kind byte, p extension) { yield(kind, s.id, p) })
 	}
 	for _, d := range m.durables {
-		if d.more != nil {
-			d.more.parts(func(kind byte, p part) { yield(kind, d.id, p) })
+		if d.ext != nil {
+			d.ext.each(func(kind byte, p extension) { yield(kind, d.id, p) })
 		}
 	}
 }
 
-// loadingPart returns the part to which a page belongs that is being loaded, or nil.
-func (m *Machine) loadingPart(kind byte, owner uint64) part {
+// loadingExtension returns the extension to which a page belongs that is being loaded, or nil.
+func (m *Machine) loadingExtension(kind byte, owner uint64) extension {
 	switch {
 	case kind >= pagesOfStores && kind < pagesOfDurables:
 		s := m.loadingStore(owner)
-		if s.more == nil {
-			s.more = new(storeMore)
+		if s.ext == nil {
+			s.ext = new(storeExtensions)
 		}
-		return partOf(s.more.parts, kind)
+		return extensionOf(s.ext.each, kind)
 	case kind >= pagesOfDurables && kind < pageStaged:
-		return partOf(m.loading(owner).extend().parts, kind)
+		return extensionOf(m.loading(owner).extend().each, kind)
 	}
 	return nil
 }
 
-// forgetParts deletes the pages of all parts of an owner.
-func (m *Machine) forgetParts(owner uint64, parts func(func(byte, part))) {
-	parts(func(kind byte, p part) {
+// forgetExtensions deletes the pages of all extensions of an owner.
+func (m *Machine) forgetExtensions(owner uint64, each func(func(byte, extension))) {
+	each(func(kind byte, p extension) {
 		forget := m.forgetPage(kind, owner)
 		p.Pages(forget)
 		p.Tracker().Keys(forget)
 	})
 }
 
-// moveParts gives parts to another owner.
-func moveParts(parts func(func(byte, part))) {
-	parts(func(_ byte, p part) { p.Move() })
+// moveExtensions gives extensions to another owner.
+func moveExtensions(each func(func(byte, extension))) {
+	each(func(_ byte, p extension) { p.Move() })
 }
 
-// sheet is the page of a part that has only one. Parts embed it.
-type sheet struct {
+// singlePage is the page of an extension that has only one. Extensions embed it.
+type singlePage struct {
 	there bool
 	mark  durable.Mark
 	track durable.Tracker
 }
 
-var errSheet = errors.New("the only page of its kind has number 0")
+var errSinglePage = errors.New("the only page of its kind has number 0")
 
 // touch notes that the page is about to change. From the first change on, there is a page.
-func (s *sheet) touch() {
+func (s *singlePage) touch() {
 	s.there = true
 	s.track.Touch(&s.mark, 0)
 }
 
 // drop deletes the page.
-func (s *sheet) drop() {
+func (s *singlePage) drop() {
 	if s.there {
 		s.there = false
 		s.track.Drop(&s.mark, 0)
@@ -141,34 +141,34 @@ func (s *sheet) drop() {
 }
 
 // has returns the mark of the page, or nil if there is none.
-func (s *sheet) has(page uint64) *durable.Mark {
+func (s *singlePage) has(page uint64) *durable.Mark {
 	if !s.there || page != 0 {
 		return nil
 	}
 	return &s.mark
 }
 
-func (s *sheet) loaded(page uint64) error {
+func (s *singlePage) loaded(page uint64) error {
 	if page != 0 || s.there {
-		return errSheet
+		return errSinglePage
 	}
 	s.there = true
 	s.track.Loaded(&s.mark, 0)
 	return nil
 }
 
-// Tracker implements [part].
-func (s *sheet) Tracker() *durable.Tracker { return &s.track }
+// Tracker implements [extension].
+func (s *singlePage) Tracker() *durable.Tracker { return &s.track }
 
-// Pages implements [part].
-func (s *sheet) Pages(yield func(page uint64)) {
+// Pages implements [extension].
+func (s *singlePage) Pages(yield func(page uint64)) {
 	if s.there {
 		yield(0)
 	}
 }
 
-// Move implements [part].
-func (s *sheet) Move() {
+// Move implements [extension].
+func (s *singlePage) Move() {
 	s.track, s.mark = durable.Tracker{}, durable.Mark{}
 	if s.there {
 		s.touch()
@@ -176,7 +176,7 @@ func (s *sheet) Move() {
 }
 
 // pagesOf returns the numbers of the pages of p, ascending.
-func pagesOf(p part) (pages []uint64) {
+func pagesOf(p extension) (pages []uint64) {
 	p.Pages(func(page uint64) { pages = append(pages, page) })
 	slices.Sort(pages)
 	return pages

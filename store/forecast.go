@@ -47,7 +47,7 @@ func (f *Forecast) replay(m *Machine, command []byte) (needs string) {
 	if len(command) == 0 || command[0] != kindRewind && command[0] != kindCreateDurableFrom && command[0] != kindPurge {
 		return ""
 	}
-	switch decoded, _ := decodeRare(command); c := decoded.(type) {
+	switch decoded, _ := decodeProto(command); c := decoded.(type) {
 	case *statepb.Rewind:
 		if f.rewinds == nil {
 			f.rewinds = map[uint64]int{}
@@ -72,7 +72,7 @@ func (f *Forecast) replay(m *Machine, command []byte) (needs string) {
 // define notes the limits of a Define. The lowest ones count until all definitions are applied.
 func (f *Forecast) define(command []byte) {
 	f.defines++
-	decoded, _ := decodeRare(command)
+	decoded, _ := decodeProto(command)
 	c, _ := decoded.(*statepb.Define)
 	set, err := decodeRules(c.GetRules())
 	if err != nil {
@@ -102,7 +102,7 @@ func (f *Forecast) Applied(m *Machine, command []byte, r Result) (needs string) 
 		}
 	}
 	if len(f.rewinds) > 0 && len(command) > 0 && command[0] == kindRewind {
-		decoded, _ := decodeRare(command)
+		decoded, _ := decodeProto(command)
 		c, _ := decoded.(*statepb.Rewind)
 		if f.rewinds[c.GetDurable()]--; f.rewinds[c.GetDurable()] <= 0 {
 			delete(f.rewinds, c.GetDurable())
@@ -140,7 +140,7 @@ func eachPost(command, body []byte, yield func(store uint64, v volume)) {
 		}
 	}
 	switch command[0] {
-	case kindPublish, kindPublishMore:
+	case kindPublish, kindPublishControl:
 		if len(body) == 0 {
 			body = p.batch
 		}

@@ -44,7 +44,7 @@ func (m *Machine) fork(c *statepb.Fork) (Result, error) {
 		return invalid("a fork has a floor that is not an epoch"), nil
 	}
 	first := m.revision == 0
-	r, err := m.applyRare(c.Definition)
+	r, err := m.applyProto(c.Definition)
 	if err != nil || r.Code != OK || !first {
 		return r, err
 	}

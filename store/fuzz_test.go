@@ -115,7 +115,7 @@ func fuzzLoad(f *testing.F) [][]byte {
 // looks at every message.
 func tooMuch(c []byte) bool {
 	var batches [][]byte
-	if p, ok := decodePublish(c); ok && (c[0] == kindPublish || c[0] == kindPublishMore) {
+	if p, ok := decodePublish(c); ok && (c[0] == kindPublish || c[0] == kindPublishControl) {
 		batches = [][]byte{p.batch}
 	} else if t, ok := decodeTransact(c); ok && c[0] == kindTransact {
 		batches = t.batches

@@ -25,11 +25,11 @@ const (
 
 // holders has the holders of a durable.
 type holders struct {
-	sheet
+	singlePage
 	ids []uint64 // ascending
 }
 
-// AppendPage implements [part].
+// AppendPage implements [extension].
 func (h *holders) AppendPage(dst []byte, page uint64) ([]byte, *durable.Mark) {
 	mark := h.has(page)
 	if mark == nil {
@@ -38,7 +38,7 @@ func (h *holders) AppendPage(dst []byte, page uint64) ([]byte, *durable.Mark) {
 	return putInts(putInts(dst, uint64(len(h.ids))), h.ids...), mark
 }
 
-// LoadPage implements [part].
+// LoadPage implements [extension].
 func (h *holders) LoadPage(page uint64, value []byte) error {
 	if err := h.loaded(page); err != nil {
 		return err
@@ -123,10 +123,10 @@ func (m *Machine) subjectOf(c []byte, what string, whole bool) (*durableState, u
 // Holders returns the holders of the durable, ascending. They are valid until the next Apply, and are
 // not to be changed.
 func (v Durable) Holders() []uint64 {
-	if v.d.more == nil {
+	if v.d.ext == nil {
 		return nil
 	}
-	return v.d.more.holders.ids
+	return v.d.ext.holders.ids
 }
 
 // Delivered returns the highest id that a leader may have delivered.

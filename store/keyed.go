@@ -52,7 +52,7 @@ func (m *Machine) latest(s *storeState, b message.Batch, first message.ID) (pair
 				continue
 			}
 			c := renewal{id: first + message.ID(i), updates: 1}
-			if c.at = d.more.table.find(xxhash.Sum64(m.scratch.text), m.scratch.text); c.at.entry != nil {
+			if c.at = d.ext.table.find(xxhash.Sum64(m.scratch.text), m.scratch.text); c.at.entry != nil {
 				c.key = c.at.key // shares the memory
 			} else {
 				c.key = string(m.scratch.text)
@@ -69,7 +69,7 @@ func (m *Machine) latest(s *storeState, b message.Batch, first message.ID) (pair
 		for _, c := range next {
 			d.scratch = append(d.scratch, c.id)
 		}
-		if d.more.table.next = next; len(next) > 0 {
+		if d.ext.table.next = next; len(next) > 0 {
 			m.scratch.hits = append(m.scratch.hits, d)
 			pairs += uint64(len(next))
 		}
@@ -83,7 +83,7 @@ func (m *Machine) supersede(d *durableState) error {
 	if len(d.scratch) == 0 {
 		return nil
 	}
-	t, r := &d.more.table, &d.more.record
+	t, r := &d.ext.table, &d.ext.record
 	d.touch()
 	r.touch()
 	var old []message.ID
@@ -112,8 +112,8 @@ func (m *Machine) supersede(d *durableState) error {
 	return nil
 }
 
-// bury deletes the keys of d whose messages had ids in [first, last].
-func (m *Machine) bury(d *durableState, first, last message.ID) {
+// deleteKeys deletes the keys of d whose messages had ids in [first, last].
+func (m *Machine) deleteKeys(d *durableState, first, last message.ID) {
 	s, t := d.store, &d.extend().table
 	var gone []*entry
 	t.byID.Ascend(first, func(id message.ID, e *entry) bool {
@@ -128,7 +128,7 @@ func (m *Machine) bury(d *durableState, first, last message.ID) {
 	m.storeTrack.Touch(&s.mark, s.id)
 	for _, e := range gone {
 		s.counter++
-		t.bury(e, s.last())
+		t.markDeleted(e, s.last())
 	}
 	m.events.touch(d)
 }
@@ -144,7 +144,7 @@ func (m *Machine) relieved(s *storeState) (messages, bytes uint64) {
 		if len(d.scratch) == 0 {
 			continue
 		}
-		for _, c := range d.more.table.next {
+		for _, c := range d.ext.table.next {
 			if e := c.at.entry; e != nil && !e.deleted {
 				old = append(old, e.id)
 			}
@@ -275,11 +275,11 @@ func (v Durable) value(e *entry) Value {
 	return out
 }
 
-func (v Durable) table() *table {
-	if !v.d.keyed() || v.d.more == nil {
-		return new(table)
+func (v Durable) table() *keyTable {
+	if !v.d.keyed() || v.d.ext == nil {
+		return new(keyTable)
 	}
-	return &v.d.more.table
+	return &v.d.ext.table
 }
 
 // Value returns the newest message of a key.

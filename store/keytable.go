@@ -13,12 +13,12 @@ import (
 	"github.com/perdure/perdure/message"
 )
 
-// table has the keys of a last-value or map durable, each with its newest message. The zero
+// keyTable has the keys of a last-value or map durable, each with its newest message. The zero
 // value is empty.
 //
 // Its pages are the leaves of a tree over the hashes of the keys. A node is a leaf exactly if
 // there are at most tableMost keys below it. So the pages depend only on the content.
-type table struct {
+type keyTable struct {
 	root    *tableNode
 	byKey   btree.Map[string, *entry]     // the present ones
 	byID    btree.Map[message.ID, *entry] // the present ones
@@ -77,7 +77,7 @@ func tablePage(hash uint64, depth int) uint64 {
 func step(hash uint64, depth int) int { return int(hash >> (60 - 4*depth) & 15) }
 
 // leaf returns the leaf that a hash leads to, or nil.
-func (t *table) leaf(hash uint64) (n *tableNode, depth int) {
+func (t *keyTable) leaf(hash uint64) (n *tableNode, depth int) {
 	for n = t.root; n != nil && n.kids != nil; depth++ {
 		n = n.kids[step(hash, depth)]
 	}
@@ -85,7 +85,7 @@ func (t *table) leaf(hash uint64) (n *tableNode, depth int) {
 }
 
 // get returns the entry of a key, or nil.
-func (t *table) get(key []byte) *entry { return t.find(xxhash.Sum64(key), key).entry }
+func (t *keyTable) get(key []byte) *entry { return t.find(xxhash.Sum64(key), key).entry }
 
 // place is where a key is in the tree. It is valid until a key is added or removed.
 type place struct {
@@ -96,7 +96,7 @@ type place struct {
 }
 
 // find returns the place of a key. Its entry is nil if there is no such key.
-func (t *table) find(hash uint64, key []byte) place {
+func (t *keyTable) find(hash uint64, key []byte) place {
 	n, depth := t.leaf(hash)
 	if n == nil {
 		return place{}
@@ -111,7 +111,7 @@ func (t *table) find(hash uint64, key []byte) place {
 }
 
 // insert adds the entry of a new key to the pages.
-func (t *table) insert(e *entry) {
+func (t *keyTable) insert(e *entry) {
 	t.state++
 	s := slot{xxhash.Sum64String(e.key), e}
 	at, depth := &t.root, 0
@@ -131,7 +131,7 @@ func (t *table) insert(e *entry) {
 }
 
 // split gives a leaf children if it has too many keys.
-func (t *table) split(n *tableNode, depth int) {
+func (t *keyTable) split(n *tableNode, depth int) {
 	if n.count <= tableMost || depth == tableDepth {
 		return
 	}
@@ -155,7 +155,7 @@ func (t *table) split(n *tableNode, depth int) {
 }
 
 // remove removes the entry of a key from the pages.
-func (t *table) remove(e *entry) {
+func (t *keyTable) remove(e *entry) {
 	t.state++
 	s := slot{xxhash.Sum64String(e.key), e}
 	at, depth := &t.root, 0
@@ -184,7 +184,7 @@ func (t *table) remove(e *entry) {
 }
 
 // gather appends the keys below a node, and drops the pages there.
-func (t *table) gather(n *tableNode, depth int, list []slot) []slot {
+func (t *keyTable) gather(n *tableNode, depth int, list []slot) []slot {
 	if n.kids == nil {
 		t.track.Drop(&n.mark, tablePage(n.list[0].hash, depth))
 		return append(list, n.list...)
@@ -198,7 +198,7 @@ func (t *table) gather(n *tableNode, depth int, list []slot) []slot {
 }
 
 // set makes a message the newest one of a key. It returns the id of the message before, or 0.
-func (t *table) set(c renewal) (old message.ID) {
+func (t *keyTable) set(c renewal) (old message.ID) {
 	e := c.at.entry
 	if e != nil {
 		if c.at.state != t.state {
@@ -224,8 +224,8 @@ func (t *table) set(c renewal) (old message.ID) {
 	return old
 }
 
-// bury marks a present key as deleted. id is that of the deletion.
-func (t *table) bury(e *entry, id message.ID) {
+// markDeleted marks a present key as deleted. id is that of the deletion.
+func (t *keyTable) markDeleted(e *entry, id message.ID) {
 	hash := xxhash.Sum64String(e.key)
 	n, depth := t.leaf(hash)
 	t.track.Touch(&n.mark, tablePage(hash, depth))
@@ -242,8 +242,8 @@ func (t *table) bury(e *entry, id message.ID) {
 	}
 }
 
-// AppendPage implements [part].
-func (t *table) AppendPage(dst []byte, page uint64) ([]byte, *durable.Mark) {
+// AppendPage implements [extension].
+func (t *keyTable) AppendPage(dst []byte, page uint64) ([]byte, *durable.Mark) {
 	if page == 0 {
 		if t.floor == 0 {
 			return dst, nil
@@ -261,7 +261,7 @@ func (t *table) AppendPage(dst []byte, page uint64) ([]byte, *durable.Mark) {
 }
 
 // node returns the node of a page, or nil.
-func (t *table) node(page uint64) *tableNode {
+func (t *keyTable) node(page uint64) *tableNode {
 	hash, depth := pageHash(page)
 	n := t.root
 	for k := 0; k < depth && n != nil; k++ {
@@ -286,8 +286,8 @@ func pageHash(page uint64) (hash uint64, depth int) {
 
 var errTable = errors.New("the keys of a page do not belong there")
 
-// LoadPage implements [part].
-func (t *table) LoadPage(page uint64, value []byte) error {
+// LoadPage implements [extension].
+func (t *keyTable) LoadPage(page uint64, value []byte) error {
 	d := decoder{b: value}
 	if page == 0 {
 		if t.floor != 0 {
@@ -343,7 +343,7 @@ func (t *table) LoadPage(page uint64, value []byte) error {
 // agreesOnKeys reports whether the table of d is sound, and has the messages that are pending.
 func (d *durableState) agreesOnKeys() bool {
 	if !d.keyed() {
-		return d.more == nil || d.more.table.root == nil && d.more.table.floor == 0
+		return d.ext == nil || d.ext.table.root == nil && d.ext.table.floor == 0
 	}
 	t := Durable{d}.table()
 	if uint64(t.byID.Len()) != d.pending.Len() || t.byKey.Len() != t.byID.Len() || t.root != nil && t.root.count != t.byID.Len()+t.deleted.Len() {
@@ -373,18 +373,18 @@ func (n *tableNode) canonical(depth int) bool {
 	return n.kids == nil || !slices.ContainsFunc(n.kids[:], func(kid *tableNode) bool { return !kid.canonical(depth + 1) })
 }
 
-// Tracker implements [part].
-func (t *table) Tracker() *durable.Tracker { return &t.track }
+// Tracker implements [extension].
+func (t *keyTable) Tracker() *durable.Tracker { return &t.track }
 
-// Pages implements [part].
-func (t *table) Pages(yield func(page uint64)) {
+// Pages implements [extension].
+func (t *keyTable) Pages(yield func(page uint64)) {
 	if t.floor != 0 {
 		yield(0)
 	}
 	t.leaves(func(_ *tableNode, page uint64) { yield(page) })
 }
 
-func (t *table) leaves(yield func(n *tableNode, page uint64)) {
+func (t *keyTable) leaves(yield func(n *tableNode, page uint64)) {
 	var visit func(n *tableNode, depth int, prefix uint64)
 	visit = func(n *tableNode, depth int, prefix uint64) {
 		if n == nil {
@@ -401,8 +401,8 @@ func (t *table) leaves(yield func(n *tableNode, page uint64)) {
 	visit(t.root, 0, 0)
 }
 
-// Move implements [part].
-func (t *table) Move() {
+// Move implements [extension].
+func (t *keyTable) Move() {
 	t.track = durable.Tracker{}
 	if t.top = (durable.Mark{}); t.floor != 0 {
 		t.track.Touch(&t.top, 0)
@@ -415,7 +415,7 @@ func (t *table) Move() {
 
 // after calls yield with the entries whose ids are above an id, ascending, until yield returns
 // false. Without deletions, it leaves out those up to an id.
-func (t *table) after(id, without message.ID, yield func(*entry) bool) {
+func (t *keyTable) after(id, without message.ID, yield func(*entry) bool) {
 	if id == math.MaxUint64 {
 		return
 	}

@@ -12,11 +12,11 @@ type Lifetime struct {
 // durable can expire; finding that out costs nothing.
 func (m *Machine) Lifetime(durable uint64, id message.ID) (l Lifetime, ok bool) {
 	d := m.byID[durable]
-	if d == nil || d.store.more == nil {
+	if d == nil || d.store.ext == nil {
 		return l, false
 	}
 	s := d.store
-	if l.TTL = d.rules.GetMessageTtl(); l.TTL == 0 && s.more.expiry.Len() == 0 {
+	if l.TTL = d.rules.GetMessageTtl(); l.TTL == 0 && s.ext.expiry.Len() == 0 {
 		return l, false
 	}
 	b, ok := s.index.get(id)

@@ -8,16 +8,16 @@ import (
 	"github.com/perdure/perdure/message"
 )
 
-// load is what counts for the limits of a durable, if it has a limit on bytes or a reprieve. It follows
+// quota is what counts for the limits of a durable, if it has a limit on bytes or a reprieve. It follows
 // from the rest of the state, so it is not saved.
-type load struct {
+type quota struct {
 	volume            // of the pending messages after the reprieve and up to id, as accounted in the store
 	id     message.ID // 0 if nothing is counted yet
 	listed bool       // in scratch.limited
 }
 
 // forget makes the next check of the limits count from the beginning.
-func (l *load) forget() { l.volume, l.id = volume{}, 0 }
+func (q *quota) forget() { q.volume, q.id = volume{}, 0 }
 
 func limits(r *statepb.Rules) bool { return r.GetMessageLimit() > 0 || r.GetByteLimit() > 0 }
 
@@ -27,38 +27,38 @@ func ends(r *statepb.Rules) bool { return r.GetMessageTtl() != 0 || limits(r) }
 
 // mayPass notes that d has more messages, the last of them at an id, and may pass its limits.
 func (m *Machine) mayPass(d *durableState, last message.ID) {
-	if last <= d.load.id {
-		d.load.forget() // earlier messages came back: count again
+	if last <= d.quota.id {
+		d.quota.forget() // earlier messages came back: count again
 	}
-	if limits(d.rules) && !d.load.listed {
-		d.load.listed = true
+	if limits(d.rules) && !d.quota.listed {
+		d.quota.listed = true
 		m.scratch.limited = append(m.scratch.limited, d)
 	}
 }
 
 // weighAll counts the bytes of d anew, because its rules or its messages are new.
 func (m *Machine) weighAll(d *durableState) {
-	d.load.forget()
+	d.quota.forget()
 	m.mayPass(d, 0)
 }
 
 // relieve notes that n messages from first on leave d.
 func (d *durableState) relieve(first message.ID, n uint64) {
-	if d.load.id >= first {
-		d.load.volume = d.load.minus(d.counted(first, n))
+	if d.quota.id >= first {
+		d.quota.volume = d.quota.minus(d.counted(first, n))
 	}
 }
 
 // burden notes that n messages from first on come back to d.
 func (d *durableState) burden(first message.ID, n uint64) {
-	if d.load.id >= first {
-		d.load.volume = d.load.plus(d.counted(first, n))
+	if d.quota.id >= first {
+		d.quota.volume = d.quota.plus(d.counted(first, n))
 	}
 }
 
-// counted returns the part of the n messages from first on that belongs to the load of d.
+// counted returns the part of the n messages from first on that belongs to the quota of d.
 func (d *durableState) counted(first message.ID, n uint64) volume {
-	first, last := max(first, d.reprieve().last+1), min(first+message.ID(n-1), d.load.id)
+	first, last := max(first, d.reprieve().last+1), min(first+message.ID(n-1), d.quota.id)
 	if first > last {
 		return volume{}
 	}
@@ -92,7 +92,7 @@ func (m *Machine) limit(err error) error {
 	// The order must not depend on how the list came about, because deletions of keys get ids.
 	slices.SortFunc(m.scratch.limited, func(a, b *durableState) int { return cmp.Compare(a.id, b.id) })
 	for _, d := range m.scratch.limited {
-		d.load.listed = false
+		d.quota.listed = false
 		if err == nil && m.byID[d.id] == d && limits(d.rules) {
 			err = m.discard(d)
 		}
@@ -106,7 +106,7 @@ func (m *Machine) discard(d *durableState) error {
 	r, from, n := d.rules, d.reprieve().last+1, d.pending.Len()
 	if d.reprieve().last != 0 {
 		d.count()
-		n = d.load.messages
+		n = d.quota.messages
 	}
 	if r.MessageLimit > 0 && n > r.MessageLimit {
 		first, last := d.excess(n - r.MessageLimit)
@@ -118,7 +118,7 @@ func (m *Machine) discard(d *durableState) error {
 		return nil
 	}
 	d.count()
-	for d.load.bytes > r.ByteLimit && d.load.messages > 0 {
+	for d.quota.bytes > r.ByteLimit && d.quota.messages > 0 {
 		id, _, _ := d.pending.NextRun(from)
 		if r.DiscardNewest {
 			id = d.pending.Last()
@@ -128,7 +128,7 @@ func (m *Machine) discard(d *durableState) error {
 			return nil // drop reports such damage
 		}
 		each := max(1, share(uint64(b.bytes), uint64(b.count)))
-		n := min((d.load.bytes-r.ByteLimit+each-1)/each, d.within(b))
+		n := min((d.quota.bytes-r.ByteLimit+each-1)/each, d.within(b))
 		first, last := d.excess(max(1, n))
 		if _, err := m.drop(d, first, last, Discarded); err != nil {
 			return err
@@ -137,11 +137,11 @@ func (m *Machine) discard(d *durableState) error {
 	return nil
 }
 
-// count adds the messages to the load of d that it lacks.
+// count adds the messages to the quota of d that it lacks.
 func (d *durableState) count() {
-	d.pending.Runs(max(d.load.id, d.reprieve().last)+1, ^message.ID(0), func(first message.ID, n uint64) bool {
-		d.load.volume = d.load.plus(volume{n, d.store.index.weigh(first, n)})
-		d.load.id = first + message.ID(n-1)
+	d.pending.Runs(max(d.quota.id, d.reprieve().last)+1, ^message.ID(0), func(first message.ID, n uint64) bool {
+		d.quota.volume = d.quota.plus(volume{n, d.store.index.weigh(first, n)})
+		d.quota.id = first + message.ID(n-1)
 		return true
 	})
 }

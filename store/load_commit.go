@@ -51,9 +51,9 @@ func (m *Machine) loadCommit(c *statepb.LoadCommit) Result {
 	// The times change before the stores get their content, because that looks at them.
 	m.time, m.running, m.session = max(m.time, g.state.time), now, max(m.session, g.state.session)
 	for _, s := range m.stores {
-		if s.more != nil { // the time of the other stores continues
-			s.more.clock.touch()
-			s.more.clock.shift -= ahead
+		if s.ext != nil { // the time of the other stores continues
+			s.ext.clock.touch()
+			s.ext.clock.shift -= ahead
 		}
 	}
 	for i := range plan {
@@ -146,10 +146,10 @@ func (m *Machine) adopt(a *adoption, g *staging) {
 	s.epoch, s.counter, s.messages, s.bytes = a.epoch, a.counter, f.messages, f.bytes
 	s.index = f.index
 	s.index.move()
-	s.more = f.more
-	moveParts(s.more.parts)
-	if s.more != nil {
-		s.more.clock.shift += g.state.running - m.running
+	s.ext = f.ext
+	moveExtensions(s.ext.each)
+	if s.ext != nil {
+		s.ext.clock.shift += g.state.running - m.running
 		m.timed(s) // a file may have times without a clock
 	}
 	for _, h := range a.heirs {
@@ -166,17 +166,17 @@ func (m *Machine) adopt(a *adoption, g *staging) {
 		d.pending, d.counts, d.marks = h.from.pending, h.from.counts, h.from.marks
 		d.pending.Move()
 		d.counts.Move()
-		d.more, d.due = h.from.more, nil
-		moveParts(d.more.parts)
+		d.ext, d.due = h.from.ext, nil
+		moveExtensions(d.ext.each)
 		d.watermark, d.matched, d.acked = h.from.watermark, h.from.matched, h.from.acked
 		d.attach, d.number = h.from.attach, max(d.number, h.from.number)
 		m.events.touch(d)
 		m.events.attach(d)
 	}
 	m.each(s, m.rule) // durables that the file lacks may need a clock too
-	if f.more == nil && s.more != nil {
+	if f.ext == nil && s.ext != nil {
 		// The definition has rules that need the time. The messages are as old as when they were saved.
-		s.more.clock.lost = []lost{{time: g.state.time - m.now(s)}}
+		s.ext.clock.lost = []lost{{time: g.state.time - m.now(s)}}
 	}
 }
 
@@ -192,7 +192,7 @@ func (m *Machine) empty(s *storeState) {
 		}
 		d.touch()
 		d.pending, d.counts, d.marks = durable.Pending{}, durable.Counts{}, durable.Marks{}
-		d.watermark, d.handing, d.matched, d.acked, d.more, d.due = 0, false, 0, 0, nil, nil
+		d.watermark, d.handing, d.matched, d.acked, d.ext, d.due = 0, false, 0, 0, nil, nil
 	}
 	s.index.each(func(b *batch) { m.entries.drop(b.entry, m.applied) })
 	m.dropIndex(s)

@@ -302,7 +302,7 @@ func (m *Machine) keys(yield func(kind byte, owner, page uint64)) {
 		d.pending.Pages(func(page uint64) { yield(pagePending, d.id, page) })
 		d.counts.Pages(func(page uint64) { yield(pageCounts, d.id, page) })
 	}
-	m.eachPart(func(kind byte, owner uint64, p part) {
+	m.eachExtension(func(kind byte, owner uint64, p extension) {
 		p.Pages(func(page uint64) { yield(kind, owner, page) })
 	})
 	for x := m.sessions.first; x != nil; x = x.next {
@@ -487,7 +487,7 @@ func (g *staging) putPage(r *statefile.Page) error {
 	if r.Durable != (r.Kind >= pagesOfDurables) {
 		return fmt.Errorf("a page of kind %d does not belong there", r.Kind)
 	}
-	p := g.state.loadingPart(r.Kind, owner)
+	p := g.state.loadingExtension(r.Kind, owner)
 	if p == nil {
 		return fmt.Errorf("a page of kind %d, which this version does not know", r.Kind)
 	}

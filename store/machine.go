@@ -174,8 +174,8 @@ func (m *Machine) apply(c []byte, index uint64, offset uint32) (Result, error) {
 	switch c[0] {
 	case kindRaise:
 		return m.raise(c), nil
-	case kindPublish, kindPublishMore:
-		return m.publish(c, index, offset, posting{control: c[0] == kindPublishMore}), nil
+	case kindPublish, kindPublishControl:
+		return m.publish(c, index, offset, posting{control: c[0] == kindPublishControl}), nil
 	case kindSettle:
 		return m.applySettle(c)
 	case kindRelease:
@@ -193,7 +193,7 @@ func (m *Machine) apply(c []byte, index uint64, offset uint32) (Result, error) {
 	case kindHold:
 		return m.applyHold(c), nil
 	}
-	return m.applyRare(c)
+	return m.applyProto(c)
 }
 
 // Extended implements cluster.Extended. From the first command on that release 0.1.0 does

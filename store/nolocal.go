@@ -16,15 +16,15 @@ import (
 // replicas must know it.
 func AppendNoLocal(dst []byte, c *statepb.NoLocal) []byte { return appendProto(dst, kindNoLocal, c) }
 
-// local has the publisher sessions whose messages a durable does not want.
-type local struct {
-	sheet
+// localSessions has the publisher sessions whose messages a durable does not want.
+type localSessions struct {
+	singlePage
 	process  uint64 // client process to which they belong; 0: none
 	sessions []uint64
 }
 
-// AppendPage implements [part].
-func (l *local) AppendPage(dst []byte, page uint64) ([]byte, *durable.Mark) {
+// AppendPage implements [extension].
+func (l *localSessions) AppendPage(dst []byte, page uint64) ([]byte, *durable.Mark) {
 	mark := l.has(page)
 	if mark == nil {
 		return dst, nil
@@ -32,8 +32,8 @@ func (l *local) AppendPage(dst []byte, page uint64) ([]byte, *durable.Mark) {
 	return putInts(putInts(dst, l.process, uint64(len(l.sessions))), l.sessions...), mark
 }
 
-// LoadPage implements [part].
-func (l *local) LoadPage(page uint64, value []byte) error {
+// LoadPage implements [extension].
+func (l *localSessions) LoadPage(page uint64, value []byte) error {
 	if err := l.loaded(page); err != nil {
 		return err
 	}
@@ -77,18 +77,18 @@ func (m *Machine) noLocal(c *statepb.NoLocal) Result {
 
 // keepsLocal ends the refusal of local messages when another client process attaches.
 func (d *durableState) keepsLocal(process uint64) {
-	if d.more != nil && d.more.local.there && d.more.local.process != process {
-		d.more.local.process, d.more.local.sessions = 0, nil
-		d.more.local.drop()
+	if d.ext != nil && d.ext.local.there && d.ext.local.process != process {
+		d.ext.local.process, d.ext.local.sessions = 0, nil
+		d.ext.local.drop()
 	}
 }
 
 // refuses reports whether d does not want the messages of a session.
 func (d *durableState) refuses(session uint64) bool {
-	if d.more == nil || len(d.more.local.sessions) == 0 {
+	if d.ext == nil || len(d.ext.local.sessions) == 0 {
 		return false
 	}
-	_, found := slices.BinarySearch(d.more.local.sessions, session)
+	_, found := slices.BinarySearch(d.ext.local.sessions, session)
 	return found
 }
 
@@ -120,8 +120,8 @@ func (m *Machine) leaveLocal(pairs, session uint64) uint64 {
 
 // NoLocal returns the client process whose messages the durable does not want, or 0.
 func (v Durable) NoLocal() uint64 {
-	if v.d.more == nil {
+	if v.d.ext == nil {
 		return 0
 	}
-	return v.d.more.local.process
+	return v.d.ext.local.process
 }

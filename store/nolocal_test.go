@@ -40,8 +40,8 @@ func TestNoLocal(t *testing.T) {
 	pages := disk{}
 	pages.save(t, r.m)
 	r.m = pages.load(t, r.index)
-	if r.durable(10).NoLocal() != 7 || len(r.m.byID[10].more.local.sessions) != 1 {
-		t.Fatalf("%+v", r.m.byID[10].more.local)
+	if r.durable(10).NoLocal() != 7 || len(r.m.byID[10].ext.local.sessions) != 1 {
+		t.Fatalf("%+v", r.m.byID[10].ext.local)
 	}
 	r.want(OK, AppendPublish(nil, 1, own, 1, 3, batch))
 	pending(2, 8, 0)

@@ -67,7 +67,7 @@ func (o *owners) find(page uint64) (int, bool) {
 	return slices.BinarySearchFunc(o.groups, page, func(g *owner, page uint64) int { return cmp.Compare(g.page, page) })
 }
 
-// AppendPage implements [part].
+// AppendPage implements [extension].
 func (o *owners) AppendPage(dst []byte, page uint64) ([]byte, *durable.Mark) {
 	at, ok := o.find(page)
 	if !ok {
@@ -85,7 +85,7 @@ func (o *owners) AppendPage(dst []byte, page uint64) ([]byte, *durable.Mark) {
 // maxOwnedRun bounds the length of a run in a page, far above the credit of all subscribers.
 const maxOwnedRun = 1 << 32
 
-// LoadPage implements [part].
+// LoadPage implements [extension].
 func (o *owners) LoadPage(page uint64, value []byte) error {
 	d := decoder{b: value}
 	g := &owner{page: page, name: d.text()}
@@ -106,17 +106,17 @@ func (o *owners) LoadPage(page uint64, value []byte) error {
 	return d.end()
 }
 
-// Tracker implements [part].
+// Tracker implements [extension].
 func (o *owners) Tracker() *durable.Tracker { return &o.track }
 
-// Pages implements [part].
+// Pages implements [extension].
 func (o *owners) Pages(yield func(page uint64)) {
 	for _, g := range o.groups {
 		yield(g.page)
 	}
 }
 
-// Move implements [part].
+// Move implements [extension].
 func (o *owners) Move() {
 	o.track = durable.Tracker{}
 	for _, g := range o.groups {
@@ -163,10 +163,10 @@ func (m *Machine) assign(c *statepb.Assign) Result {
 // Owners yields the groups that have unfinished messages, with these messages. It yields nothing
 // unless the rules of the durable keep messages for groups.
 func (v Durable) Owners(yield func(group string, ids *durable.Pending) bool) {
-	if v.d.more == nil || !v.d.rules.GetByGroup() {
+	if v.d.ext == nil || !v.d.rules.GetByGroup() {
 		return
 	}
-	for _, g := range v.d.more.owners.groups {
+	for _, g := range v.d.ext.owners.groups {
 		if !yield(g.name, &g.ids) {
 			return
 		}

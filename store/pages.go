@@ -22,13 +22,13 @@ const (
 	pageRules   = 10 // the same, as all others from here on
 	pageRoster  = 11
 
-	// Kinds of parts of stores; see storeMore.
+	// Kinds of extensions of stores; see storeExtensions.
 	pagesOfStores = 16
 	pageClock     = 16
 	pageExpiry    = 17
-	pageLater     = 18
+	pageDelayed   = 18
 
-	// Kinds of parts of durables; see durableMore.
+	// Kinds of extensions of durables; see durableExtensions.
 	pagesOfDurables = 32
 	pageRecord      = 32
 	pageTable       = 40
@@ -112,7 +112,7 @@ func (m *Machine) sources(visit func(kind byte, owner uint64, t *durable.Tracker
 	visit(pageAccess, 0, &m.access.track, &m.access)
 	visit(pageRules, 0, &m.rules.track, &m.rules)
 	visit(pageRoster, 0, &m.rosters.track, &m.rosters)
-	m.eachPart(func(kind byte, owner uint64, p part) { visit(kind, owner, p.Tracker(), p) })
+	m.eachExtension(func(kind byte, owner uint64, p extension) { visit(kind, owner, p.Tracker(), p) })
 	if g := m.loads.staged; g != nil {
 		g.state.sources(func(kind byte, owner uint64, t *durable.Tracker, s durable.Source) {
 			visit(kind|pageStaged, owner, t, s)
@@ -167,11 +167,11 @@ func (m *Machine) has(key []byte) bool {
 	case kind == pageIndex && s != nil:
 		m.buf, mark = s.index.AppendPage(m.buf[:0], page)
 	case kind >= pagesOfDurables && d != nil:
-		if p := partOf(d.more.parts, kind); p != nil {
+		if p := extensionOf(d.ext.each, kind); p != nil {
 			m.buf, mark = p.AppendPage(m.buf[:0], page)
 		}
 	case kind >= pagesOfStores && s != nil:
-		if p := partOf(s.more.parts, kind); p != nil {
+		if p := extensionOf(s.ext.each, kind); p != nil {
 			m.buf, mark = p.AppendPage(m.buf[:0], page)
 		}
 	}
@@ -192,7 +192,7 @@ func (m *Machine) dropPages(d *durableState) {
 	d.pending.Tracker().Keys(pending)
 	d.counts.Pages(counts)
 	d.counts.Tracker().Keys(counts)
-	m.forgetParts(d.id, d.more.parts)
+	m.forgetExtensions(d.id, d.ext.each)
 	m.durableTrack.Drop(&d.pageMark, d.id)
 }
 
@@ -204,8 +204,8 @@ func (m *Machine) dropIndex(s *storeState) {
 	}
 	s.index.track.Keys(forget)
 	s.index, s.crammed, s.spare = index{}, false, spare{}
-	m.forgetParts(s.id, s.more.parts)
-	s.more = nil
+	m.forgetExtensions(s.id, s.ext.each)
+	s.ext = nil
 }
 
 // LoadPage takes a page that [Machine.Changed] of an equal machine yielded. Pages may
@@ -241,7 +241,7 @@ func (m *Machine) LoadPage(key, value []byte) error {
 		err = m.rules.LoadPage(page, value)
 	default:
 		if kind&pageStaged == 0 {
-			if p := m.loadingPart(kind, owner); p != nil {
+			if p := m.loadingExtension(kind, owner); p != nil {
 				err = p.LoadPage(page, value)
 				break
 			}

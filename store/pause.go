@@ -31,4 +31,4 @@ func (m *Machine) Paused(id uint64) bool {
 }
 
 // Paused reports whether the leader delivers nothing from the durable.
-func (v Durable) Paused() bool { return v.d.more != nil && v.d.more.record.paused }
+func (v Durable) Paused() bool { return v.d.ext != nil && v.d.ext.record.paused }

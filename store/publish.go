@@ -143,13 +143,13 @@ func (m *Machine) accept(s *storeState, data []byte, entry uint64, offset uint32
 	s.index.add(batch{first: first, live: pairs, entry: entry, stamp: m.time,
 		count: uint32(n), offset: offset, bytes: uint32(len(data))})
 	s.crammed = false // perhaps the store only retains them
-	if s.more != nil {
+	if s.ext != nil {
 		m.date(s, first)
 	}
 	if how.control && b.HasControl() {
 		m.control(s, b, first)
 	}
-	if s.more != nil { // else nothing waits
+	if s.ext != nil { // else nothing waits
 		for _, list := range [][]*durableState{how.whole(s), m.scratch.hits} {
 			for _, d := range list {
 				d.sortOut(Range{first, s.last()}, 0)

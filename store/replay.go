@@ -84,13 +84,13 @@ func (m *Machine) backfill(c *statepb.Backfill) Result {
 	if d == nil {
 		return noDurable(c.Durable)
 	}
-	if len(c.Ranges)%2 != 0 || d.more == nil || d.more.record.replay.next == 0 || uint64(d.more.record.replay.next) != c.Next || c.End < c.Next {
+	if len(c.Ranges)%2 != 0 || d.ext == nil || d.ext.record.replay.next == 0 || uint64(d.ext.record.replay.next) != c.Next || c.End < c.Next {
 		return Result{Code: Stale, Durable: d.id, Detail: fmt.Sprintf("no replay of durable %q is at message %v", d.name, message.ID(c.Next))}
 	}
-	r := &d.more.record
+	r := &d.ext.record
 	end := min(message.ID(c.End), r.replay.end)
 	d.touch()
-	d.more.held.keep(&d.pending) // what comes back does not wait because of earlier failures
+	d.ext.held.keep(&d.pending) // what comes back does not wait because of earlier failures
 	if c.All {
 		m.refill(d, r.replay.next, end)
 	}
@@ -197,7 +197,7 @@ func (r Replay) Reading() Reading {
 func (m *Machine) Replays() (list []Replay) {
 	for _, d := range m.durables {
 		if d.replaying() {
-			r := d.more.record.replay
+			r := d.ext.record.replay
 			list = append(list, Replay{d.id, d.store.id, d.options.Matcher, r.next, r.end})
 		}
 	}
@@ -206,10 +206,10 @@ func (m *Machine) Replays() (list []Replay) {
 
 // Rewinds returns how often the durable was rewound.
 func (v Durable) Rewinds() uint64 {
-	if v.d.more == nil {
+	if v.d.ext == nil {
 		return 0
 	}
-	return v.d.more.record.replay.number
+	return v.d.ext.record.replay.number
 }
 
 // RetainedBy returns the id of the durable that keeps everything of a store. It may not exist.

@@ -24,10 +24,10 @@ type reprieve struct {
 
 // reprieve returns the reprieve of d, which may be the zero value.
 func (d *durableState) reprieve() reprieve {
-	if d.more == nil {
+	if d.ext == nil {
 		return reprieve{}
 	}
-	return d.more.record.reprieve
+	return d.ext.record.reprieve
 }
 
 // replays reports whether a replayed message in [first, last] is pending in d.
@@ -42,7 +42,7 @@ func (d *durableState) replays(first, last message.ID) bool {
 
 // beginReplay begins a replay of the messages from an id on, which the store has assigned.
 func (m *Machine) beginReplay(d *durableState, from message.ID) {
-	r := &d.more.record
+	r := &d.ext.record
 	if r.replay.next != 0 {
 		from = min(from, r.replay.next)
 	}
@@ -52,13 +52,13 @@ func (m *Machine) beginReplay(d *durableState, from message.ID) {
 	}
 	m.timed(d.store)
 	r.reprieve = reprieve{first: from, last: d.store.last(), since: m.now(d.store)}
-	d.load.forget()
+	d.quota.forget()
 }
 
 // progress restarts the time to live of the messages that the reprieve of d covers. So a replay that takes longer than
 // that time is complete, and one that no subscriber reads still expires.
 func (m *Machine) progress(d *durableState) {
-	if r := &d.more.record; r.reprieve.last != 0 {
+	if r := &d.ext.record; r.reprieve.last != 0 {
 		r.touch()
 		r.reprieve.since = m.now(d.store)
 	}
@@ -91,10 +91,10 @@ func (v Durable) Renewed() (from message.ID, ok bool) {
 
 // skip ends the part of a replay up to an id.
 func (m *Machine) skip(d *durableState, last message.ID) {
-	if m.level < LevelRewind || !d.replaying() || last < d.more.record.replay.next {
+	if m.level < LevelRewind || !d.replaying() || last < d.ext.record.replay.next {
 		return
 	}
-	r := &d.more.record
+	r := &d.ext.record
 	r.touch()
 	if r.replay.next = last + 1; last >= r.replay.end {
 		r.replay.next, r.replay.end = 0, 0
@@ -103,7 +103,7 @@ func (m *Machine) skip(d *durableState, last message.ID) {
 }
 
 // replaying reports whether a replay of d is under way.
-func (d *durableState) replaying() bool { return d.more != nil && d.more.record.replay.next != 0 }
+func (d *durableState) replaying() bool { return d.ext != nil && d.ext.record.replay.next != 0 }
 
 // RewindNeeds returns what needs [LevelRewind], if a rewind might lose messages without that level.
 // Otherwise it returns "".
@@ -113,7 +113,7 @@ func (m *Machine) RewindNeeds(durable uint64, start *statepb.Start) string {
 		return ""
 	}
 	s, from := d.store, d.store.position(start)
-	if d.replaying() && d.more.record.replay.next < from {
+	if d.replaying() && d.ext.record.replay.next < from {
 		return fmt.Sprintf("a rewind of durable %q during its replay", d.name)
 	}
 	first, _, ok := m.retained(s).pending.NextRun(from)

@@ -66,7 +66,7 @@ func (p *roomPlan) post(count, bytes int, pairs uint64) {
 		if len(d.scratch) == 0 {
 			continue
 		}
-		for _, c := range d.more.table.next {
+		for _, c := range d.ext.table.next {
 			p.replace(plannedKey{d, c.key}, c.at.entry, len(p.fresh)-1)
 		}
 	}

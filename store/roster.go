@@ -104,7 +104,7 @@ func (r *Roster) vacate(at int) {
 // rosters are the groups and locks of a cluster. Page 0 has the last token. The page of a roster has
 // the number of its first token.
 type rosters struct {
-	sheet
+	singlePage
 	token  uint64
 	byName btree.Map[string, *Roster]
 	byPage map[uint64]*Roster // for look-ups only

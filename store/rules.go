@@ -22,7 +22,7 @@ const allBit = 1 << 62
 
 // ruleBook has the rules of the deployed definition.
 type ruleBook struct {
-	sheet
+	singlePage
 	raw       []byte // an encoded RuleSet; it is the page
 	durables  map[uint64]*statepb.Rules
 	templates map[templateOf]*statepb.Rules
@@ -34,12 +34,12 @@ type templateOf struct {
 	name  string
 }
 
-// AppendPage implements [part].
+// AppendPage implements [extension].
 func (b *ruleBook) AppendPage(dst []byte, page uint64) ([]byte, *durable.Mark) {
 	return append(dst, b.raw...), b.has(page)
 }
 
-// LoadPage implements [part].
+// LoadPage implements [extension].
 func (b *ruleBook) LoadPage(page uint64, value []byte) error {
 	if err := b.loaded(page); err != nil {
 		return err
@@ -100,9 +100,9 @@ func (m *Machine) setRules(raw []byte, set *statepb.RuleSet) {
 	m.rules.take(raw, set)
 	for _, d := range m.durables {
 		continues := d.rules.GetDurableTtl() > 0 && m.rules.of(d).GetDurableTtl() > 0
-		if d.more != nil && d.more.record.used != 0 && !continues {
-			d.more.record.touch()
-			d.more.record.used = 0
+		if d.ext != nil && d.ext.record.used != 0 && !continues {
+			d.ext.record.touch()
+			d.ext.record.used = 0
 		}
 		m.rule(d)
 	}
@@ -112,7 +112,7 @@ func (m *Machine) setRules(raw []byte, set *statepb.RuleSet) {
 func (m *Machine) rule(d *durableState) {
 	d.rules = m.rules.of(d)
 	if d.rules == nil {
-		d.load.id = 0
+		d.quota.id = 0
 		return
 	}
 	m.timed(d.store)
@@ -165,8 +165,8 @@ func (d *durableState) internal() bool { return !d.dynamic && d.id&allBit != 0 }
 
 // Dropped returns how many messages left the durable for a reason.
 func (v Durable) Dropped(why Why) uint64 {
-	if v.d.more == nil {
+	if v.d.ext == nil {
 		return 0
 	}
-	return v.d.more.record.dropped[why]
+	return v.d.ext.record.dropped[why]
 }

@@ -123,17 +123,17 @@ func (m *Machine) walk(names []string, yield func(r statefile.Record, at *batch)
 		})
 	}
 	for i := 0; i < len(stores) && err == nil; i++ {
-		err = m.walkParts(&statefile.Page{Owner: uint32(i)}, stores[i].more.parts, yield)
+		err = m.walkExtensions(&statefile.Page{Owner: uint32(i)}, stores[i].ext.each, yield)
 	}
 	for i := 0; i < len(durables) && err == nil; i++ {
-		err = m.walkParts(&statefile.Page{Durable: true, Owner: uint32(i)}, durables[i].more.parts, yield)
+		err = m.walkExtensions(&statefile.Page{Durable: true, Owner: uint32(i)}, durables[i].ext.each, yield)
 	}
 	return err
 }
 
-// walkParts yields the pages of an owner's further parts. r names the owner.
-func (m *Machine) walkParts(r *statefile.Page, parts func(func(byte, part)), yield func(r statefile.Record, at *batch) error) (err error) {
-	parts(func(kind byte, p part) {
+// walkExtensions yields the pages of an owner's extensions. r names the owner.
+func (m *Machine) walkExtensions(r *statefile.Page, each func(func(byte, extension)), yield func(r statefile.Record, at *batch) error) (err error) {
+	each(func(kind byte, p extension) {
 		for _, page := range pagesOf(p) {
 			if err != nil {
 				return

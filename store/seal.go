@@ -79,14 +79,14 @@ func (m *Machine) sealedFor(c []byte) (found *storeState) {
 	le := binary.LittleEndian
 	switch kind := c[0]; {
 	case kind >= kindOpenSession:
-		if cmd, ok := decodeRare(c); ok && kind != kindSeal {
+		if cmd, ok := decodeProto(c); ok && kind != kindSeal {
 			named(cmd)
 			if from, ok := cmd.(*statepb.CreateDurableFrom); ok {
 				named(from.Create)
 			}
 		}
 	case len(c) < 1+8: // it names nothing
-	case kind == kindPublish, kind == kindPublishMore:
+	case kind == kindPublish, kind == kindPublishControl:
 		is(m.store(le.Uint64(c[1:])))
 	case kind == kindSettle, kind == kindRelease, kind == kindWatermark, kind == kindHold, kind == kindHolder, kind == kindMark:
 		durable(le.Uint64(c[1:]))

@@ -71,7 +71,7 @@ func (m *Machine) release(d *durableState, first, last message.ID) (uint64, erro
 func (m *Machine) discharge(d *durableState, first, last message.ID) (uint64, error) {
 	n, err := m.remove(d, first, last)
 	if n > 0 && d.keyed() {
-		m.bury(d, first, last)
+		m.deleteKeys(d, first, last)
 	}
 	return n, err
 }
@@ -106,9 +106,9 @@ func (m *Machine) remove(d *durableState, first, last message.ID) (uint64, error
 			d.counts.RemoveRange(first, last)
 		}
 		d.prune()
-		if d.more != nil {
-			d.more.held.show(first, last)
-			d.more.owners.remove(first, last)
+		if d.ext != nil {
+			d.ext.held.show(first, last)
+			d.ext.owners.remove(first, last)
 		}
 		d.unsort(first, last)
 	}

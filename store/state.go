@@ -30,9 +30,9 @@ type storeState struct {
 	matched   int             // how many are in matchers
 	keyed     []*durableState // last-value and map durables, ascending by id; they are in none of the above
 	names     map[string]*durableState
-	dynamic   uint32     // how many are dynamic
-	more      *storeMore // nil if the store needs none
-	crammed   bool       // see makeRoom
+	dynamic   uint32           // how many are dynamic
+	ext       *storeExtensions // nil if the store needs none
+	crammed   bool             // see makeRoom
 	spare     spare
 	tally     Tally
 }
@@ -74,11 +74,11 @@ type durableState struct {
 	acked     uint64     // number of messages that were ever settled
 
 	attach Attachment
-	rules  *statepb.Rules // of the definition; nil if there are none
-	more   *durableMore   // nil if the durable needs none
-	due    *dueSet        // nil while no message waits for its time
-	load   load           // for its limits
-	tally  *durableTally  // nil until something is counted
+	rules  *statepb.Rules     // of the definition; nil if there are none
+	ext    *durableExtensions // nil if the durable needs none
+	due    *dueSet            // nil while no message waits for its time
+	quota  quota              // for its limits
+	tally  *durableTally      // nil until something is counted
 
 	number  uint64       // of the last attachment; only grows
 	slot    uint64       // of one with a matcher, in store.slots
@@ -159,15 +159,15 @@ func (m *Machine) link(d *durableState) {
 	} else if d.matcher == nil {
 		s.unmatched = insertDurable(s.unmatched, d)
 	} else {
-		s.seat(d)
+		s.assignSlot(d)
 		s.matchers.Add(d.slot, d.matcher)
 		s.matched++
 	}
 	m.rule(d)
 }
 
-// seat gives d a slot, so that matching finds it without looking up its id.
-func (s *storeState) seat(d *durableState) {
+// assignSlot gives d a slot, so that matching finds it without looking up its id.
+func (s *storeState) assignSlot(d *durableState) {
 	if n := len(s.vacant); n > 0 {
 		d.slot = s.vacant[n-1]
 		s.vacant = s.vacant[:n-1]

@@ -8,10 +8,10 @@ import (
 // Unused returns for how long the durable has had no subscriber, as far as the state says, in
 // nanoseconds. Only durables with a time to live know it.
 func (v Durable) Unused(m *Machine) int64 {
-	if v.d.more == nil || v.d.rules.GetDurableTtl() == 0 || v.d.store.more == nil {
+	if v.d.ext == nil || v.d.rules.GetDurableTtl() == 0 || v.d.store.ext == nil {
 		return 0
 	}
-	return max(0, m.now(v.d.store)-v.d.more.record.used)
+	return max(0, m.now(v.d.store)-v.d.ext.record.used)
 }
 
 // sizeWork bounds the batches of which [Machine.Size] adds up the bytes. It takes a fraction of a

@@ -41,11 +41,11 @@ func (m *Machine) resume() Result {
 		l.resumed = true
 		m.touchLoads()
 	}
-	if m.suspended && slices.ContainsFunc(m.stores, func(s *storeState) bool { return s.more != nil }) {
+	if m.suspended && slices.ContainsFunc(m.stores, func(s *storeState) bool { return s.ext != nil }) {
 		m.alarms.running = 1 // the leader may have started since, and have no alarms
 	}
 	m.suspended = false
-	if slices.ContainsFunc(m.stores, func(s *storeState) bool { return s.more != nil }) {
+	if slices.ContainsFunc(m.stores, func(s *storeState) bool { return s.ext != nil }) {
 		m.alarms.running = 1 // an Advance finds what is due, also in a state that was loaded meanwhile
 	}
 	m.useLate()
