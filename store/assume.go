@@ -19,7 +19,7 @@ func (m *Machine) Assume(definition []byte) error {
 	}
 	suspended := m.suspended
 	m.suspended = false
-	m.extended = m.extended || extended[definition[0]]
+	m.extended = m.extended || extends(definition)
 	out, err := m.apply(definition, m.applied, 0)
 	if len(m.scratch.limited) > 0 || m.scratch.err != nil {
 		err = m.limit(err)

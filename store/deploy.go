@@ -29,7 +29,10 @@ type plannedDurable struct {
 	matcher *message.Matcher
 }
 
-// deploy applies a Deploy, either completely or, if the definition is invalid, not at
+// deployWithoutRules applies a Deploy.
+func (m *Machine) deployWithoutRules(c *statepb.Deploy) (Result, error) { return m.deploy(c, nil) }
+
+// deploy applies a definition, either completely or, if the definition is invalid, not at
 // all. A durable never changes its kind or matcher. A definition that changes them must
 // give the durable another id, which deletes the old one.
 // rules belong to a Define, and are nil for a Deploy.

@@ -75,8 +75,8 @@ func (d *durableState) linkable(want durable.Options, named bool) Result {
 }
 
 // deleteDurable applies a DeleteDurable.
-func (m *Machine) deleteDurable(id uint64) (Result, error) {
-	d := m.byID[id]
+func (m *Machine) deleteDurable(c *statepb.DeleteDurable) (Result, error) {
+	id, d := c.Durable, m.byID[c.Durable]
 	switch {
 	case d == nil:
 		return noDurable(id), nil

@@ -36,8 +36,6 @@ func AppendFork(dst []byte, c *statepb.Fork) []byte { return appendProto(dst, ki
 // fork applies a Fork.
 func (m *Machine) fork(c *statepb.Fork) (Result, error) {
 	switch {
-	case m.level < LevelFork:
-		return m.tooLow("a fork", LevelFork), nil
 	case len(c.Definition) == 0 || c.Definition[0] != kindDeploy && c.Definition[0] != kindDefine:
 		return invalid("a fork needs a definition"), nil
 	case slices.ContainsFunc(c.Floors, func(f *statepb.EpochFloor) bool { return f.Epoch == 0 || f.Epoch > math.MaxUint16 }):

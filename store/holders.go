@@ -63,7 +63,7 @@ func AppendHolder(dst []byte, durable, holder uint64, holds bool) []byte {
 
 // applyHolder applies a Holder.
 func (m *Machine) applyHolder(c []byte) Result {
-	d, holder, refused := m.subjectOf(c, "a holder", len(c) == holderLen && c[holderLen-1] <= 1)
+	d, holder, refused := m.subjectOf(c, len(c) == holderLen && c[holderLen-1] <= 1)
 	if d == nil {
 		return refused
 	}
@@ -94,7 +94,7 @@ func AppendMark(dst []byte, durable uint64, id message.ID) []byte {
 
 // applyMark applies a Mark.
 func (m *Machine) applyMark(c []byte) Result {
-	d, id, refused := m.subjectOf(c, "a mark", len(c) == markLen)
+	d, id, refused := m.subjectOf(c, len(c) == markLen)
 	if d == nil {
 		return refused
 	}
@@ -106,12 +106,12 @@ func (m *Machine) applyMark(c []byte) Result {
 }
 
 // subjectOf returns the durable and the number that a Holder or a Mark names, or else why it is refused.
-func (m *Machine) subjectOf(c []byte, what string, whole bool) (*durableState, uint64, Result) {
-	switch {
-	case m.level < LevelHolders:
-		return nil, 0, m.tooLow(what, LevelHolders)
+func (m *Machine) subjectOf(c []byte, whole bool) (*durableState, uint64, Result) {
+	switch kind := &commandKinds[c[0]]; {
+	case m.level < kind.level:
+		return nil, 0, m.tooLow(kind)
 	case !whole:
-		return nil, 0, invalid(what + " is cut off or too long")
+		return nil, 0, invalid(kind.what + " is cut off or too long")
 	}
 	id := binary.LittleEndian.Uint64(c[1:])
 	if d := m.byID[id]; d != nil {

@@ -60,6 +60,6 @@ func (m *Machine) Level() Level { return m.level }
 func (m *Machine) StateLevel() uint32 { return uint32(m.level) }
 
 // tooLow returns the result for a command that the leader has proposed without raising the level.
-func (m *Machine) tooLow(what string, needs Level) Result {
-	return invalid(fmt.Sprintf("%s needs level %d, and the cluster has level %d", what, needs, m.level))
+func (m *Machine) tooLow(kind *commandKind) Result {
+	return invalid(fmt.Sprintf("%s needs level %d, and the cluster has level %d", kind.what, kind.level, m.level))
 }

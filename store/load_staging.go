@@ -261,9 +261,9 @@ func (m *Machine) target(g *staging, at int) (*storeState, Result) {
 }
 
 // loadAbort applies a LoadAbort.
-func (m *Machine) loadAbort(load uint64) Result {
-	if g := m.loads.staged; g == nil || g.load != load {
-		return noLoad(load)
+func (m *Machine) loadAbort(c *statepb.LoadAbort) Result {
+	if g := m.loads.staged; g == nil || g.load != c.Load {
+		return noLoad(c.Load)
 	}
 	m.unstage(true)
 	return Result{}

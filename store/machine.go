@@ -116,7 +116,7 @@ func (m *Machine) Apply(index, term uint64, stamp int64, commands [][]byte, offs
 	m.applied = index
 	m.advance(term, stamp)
 	for i, c := range commands {
-		m.extended = m.extended || len(c) > 0 && extended[c[0]]
+		m.extended = m.extended || extends(c)
 		r, err := m.apply(c, index, offsets[i])
 		if len(m.scratch.limited) > 0 || m.scratch.err != nil {
 			err = m.limit(err)

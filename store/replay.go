@@ -21,8 +21,8 @@ type replay struct {
 func (m *Machine) retained(s *storeState) *durableState { return m.byID[allBit|s.id] }
 
 // rewind applies a Rewind.
-func (m *Machine) rewind(id uint64, start *statepb.Start) Result {
-	d := m.byID[id]
+func (m *Machine) rewind(c *statepb.Rewind) Result {
+	id, d := c.Durable, m.byID[c.Durable]
 	switch {
 	case d == nil || d.internal():
 		return noDurable(id)
@@ -33,7 +33,7 @@ func (m *Machine) rewind(id uint64, start *statepb.Start) Result {
 	case m.retained(d.store) == nil:
 		return Result{Code: NoRetention, Durable: id, Detail: fmt.Sprintf("store %q keeps only what its durables want; give it retention in the realm definition", d.store.spec.name)}
 	}
-	from := d.store.position(start)
+	from := d.store.position(c.Start)
 	r := &d.extend().record
 	r.touch()
 	r.replay.number++
@@ -73,7 +73,7 @@ func (m *Machine) createDurableFrom(c *statepb.CreateDurableFrom) Result {
 	}
 	r := m.makeDurable(c.Create, durable.Kind.Valid)
 	if r.Code == OK && r.Created && c.Start != nil {
-		r.First = m.rewind(r.Durable, c.Start).First
+		r.First = m.rewind(&statepb.Rewind{Durable: r.Durable, Start: c.Start}).First
 	}
 	return r
 }

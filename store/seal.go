@@ -22,8 +22,6 @@ func AppendSeal(dst []byte, store, revision uint64) []byte {
 func (m *Machine) seal(c *statepb.Seal) Result {
 	s := m.store(c.Store)
 	switch g := m.loads.staged; {
-	case m.level < LevelSeal:
-		return m.tooLow("a seal", LevelSeal)
 	case c.Revision == 0:
 		return invalid("a seal needs a revision")
 	case s == nil:
@@ -86,9 +84,9 @@ func (m *Machine) sealedFor(c []byte) (found *storeState) {
 			}
 		}
 	case len(c) < 1+8: // it names nothing
-	case kind == kindPublish, kind == kindPublishControl:
+	case commandKinds[kind].subject == aStore:
 		is(m.store(le.Uint64(c[1:])))
-	case kind == kindSettle, kind == kindRelease, kind == kindWatermark, kind == kindHold, kind == kindHolder, kind == kindMark:
+	case commandKinds[kind].subject == aDurable:
 		durable(le.Uint64(c[1:]))
 	case kind == kindTransact:
 		t, ok := decodeTransact(c)

@@ -176,12 +176,22 @@ func (m *Machine) openSession(c *statepb.OpenSession) Result {
 	return Result{Session: x.id, Attempt: x.attempt}
 }
 
-// closeSession forgets a session; one that is not there is a success.
-func (m *Machine) closeSession(id uint64) Result {
-	if x := m.sessions.byID[id]; x != nil {
+// closeSession applies a CloseSession. It also succeeds if the session does not exist.
+func (m *Machine) closeSession(c *statepb.CloseSession) Result {
+	if x := m.sessions.byID[c.Session]; x != nil {
 		m.sessions.remove(x)
 	}
-	return Result{Session: id}
+	return Result{Session: c.Session}
+}
+
+// tick applies a Tick.
+func (m *Machine) tick(c *statepb.Tick) Result {
+	for _, id := range c.Keep {
+		if x := m.sessions.byID[id]; x != nil {
+			m.useSession(x)
+		}
+	}
+	return Result{}
 }
 
 // expireSessions deletes sessions that were unused for too long.

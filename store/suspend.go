@@ -33,7 +33,7 @@ func (m *Machine) suspend(c *statepb.Suspend) Result {
 }
 
 // resume applies a Resume.
-func (m *Machine) resume() Result {
+func (m *Machine) resume(*statepb.Resume) Result {
 	if g := m.loads.staged; g != nil {
 		return Result{Code: Loading, Detail: fmt.Sprintf("load %016x is not complete: go on with it, or abort it", g.load)}
 	}
