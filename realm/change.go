@@ -2,7 +2,6 @@ package realm
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 )
 
@@ -42,7 +41,7 @@ func checkChange(old, new *Realm, services bool) []Problem {
 // checkMembers refuses changes that would need to move replicas.
 func checkMembers(c *collector, path string, old, new *Cluster) {
 	const advice = "all servers must be upgraded first"
-	pairs(old.Services, new.Services, func(s Service) string { return s.Name }, func(o, n *Service) {
+	pairs(old.Services, new.Services, func(o, n *Service) {
 		if n == nil {
 			c.errorOnce(path+" without "+o.Name, c.source.of(join(path, "services")), join(path, "services"),
 				"service %q is gone from cluster %q; %s", o.Name, new.Name, advice)
@@ -58,15 +57,6 @@ func checkMembers(c *collector, path string, old, new *Cluster) {
 			c.errorf(join(at, "voter"), "service %q cannot get or lose its vote; %s", n.Name, advice)
 		}
 	})
-}
-
-func indexOf(services []Service, name string) int {
-	for i := range services {
-		if services[i].Name == name {
-			return i
-		}
-	}
-	return -1
 }
 
 // checkStore refuses changes that would change which stored messages a durable wants.
@@ -130,53 +120,45 @@ var LaterKeys = []string{"prefer", "security", "voter", "read_write", "rules", "
 
 // Uses returns where a definition has one of [LaterKeys].
 func Uses(r *Realm, key string) (paths []string) {
-	at := func(path string, used bool) {
-		if used || r.source.has(path) {
-			paths = append(paths, path)
-		}
-	}
-	if r == nil {
+	switch {
+	case r == nil:
 		return nil
+	case key == "durability":
+		return usesClasses(r)
 	}
-	switch key {
-	case "prefer":
-		for i := range r.Clusters {
-			for j, s := range r.Clusters[i].Services {
-				at(fmt.Sprintf("clusters[%d].services[%d].prefer", i, j), s.Prefer)
+	u := usage{later: key, source: &r.source}
+	writtenRealmKeys.uses(&u, "", r)
+	if key == "rules" {
+		return append(u.paths, usesLaterTemplates(r)...)
+	}
+	return u.paths
+}
+
+// usesClasses returns where a definition gives a store its own durability.
+func usesClasses(r *Realm) (paths []string) {
+	for i, c := range r.Clusters {
+		for j, s := range c.Stores {
+			if at := fmt.Sprintf("clusters[%d].stores[%d].durability", i, j); s.Durability != 0 || c.PartOf != "" || r.source.has(at) {
+				paths = append(paths, at)
 			}
 		}
-	case "voter":
-		for i := range r.Clusters {
-			for j, s := range r.Clusters[i].Services {
-				at(fmt.Sprintf("clusters[%d].services[%d].voter", i, j), s.Reader)
-			}
+		if c.PartOf != "" && len(c.Stores) == 0 {
+			paths = append(paths, fmt.Sprintf("clusters[%d]", i))
 		}
-	case "durability":
-		for i, c := range r.Clusters {
-			for j, s := range c.Stores {
-				at(fmt.Sprintf("clusters[%d].stores[%d].durability", i, j), s.Durability != 0 || c.PartOf != "")
+	}
+	return paths
+}
+
+// usesLaterTemplates returns where an endpoint names a built-in template that came with the rules.
+func usesLaterTemplates(r *Realm) (paths []string) {
+	stores := indexStores(r)
+	for i, e := range r.Endpoints {
+		for j, name := range e.Templates {
+			if !laterTemplate(name) {
+				continue
 			}
-			if c.PartOf != "" && len(c.Stores) == 0 {
-				paths = append(paths, fmt.Sprintf("clusters[%d]", i))
-			}
-		}
-	case "durables":
-		for i := range r.Endpoints {
-			at(fmt.Sprintf("endpoints[%d].durables", i), r.Endpoints[i].Confined)
-		}
-	case "security":
-		at("security", r.Security != nil)
-	case "audiences":
-		return laterSecurity(r)
-	case "rules":
-		return laterRules(r)
-	case "read_write":
-		at("read_write", len(r.ReadWrite) > 0)
-		for i := range r.Clusters {
-			path := fmt.Sprintf("clusters[%d]", i)
-			at(join(path, "read_write"), len(r.Clusters[i].ReadWrite) > 0)
-			for j := range r.Clusters[i].Stores {
-				at(fmt.Sprintf("%s.stores[%d].read_write", path, j), len(r.Clusters[i].Stores[j].ReadWrite) > 0)
+			if _, own := stores[e.Store].templates[name]; !own {
+				paths = append(paths, fmt.Sprintf("endpoints[%d].templates[%d]", i, j))
 			}
 		}
 	}
@@ -206,16 +188,16 @@ type Made struct {
 func CheckMade(r *Realm, made []Made) []Problem {
 	c := newCollector(r.source)
 	for _, m := range made {
-		i := slices.IndexFunc(r.Clusters, func(c Cluster) bool { return c.Name == m.Cluster })
+		i := indexOf(r.Clusters, m.Cluster)
 		if i < 0 {
 			continue
 		}
-		j := slices.IndexFunc(r.Clusters[i].Stores, func(s Store) bool { return s.Name == m.Store })
+		j := indexOf(r.Clusters[i].Stores, m.Store)
 		if j < 0 {
 			continue
 		}
 		durables := r.Clusters[i].Stores[j].Durables
-		k := slices.IndexFunc(durables, func(d Durable) bool { return d.Name == m.Name })
+		k := indexOf(durables, m.Name)
 		if k < 0 {
 			continue
 		}

@@ -131,7 +131,7 @@ func Keeping(old, next *Realm) *Realm {
 			}
 		}
 		was := old.Cluster(m.From)
-		of := slices.IndexFunc(next.Clusters, func(c Cluster) bool { return c.Name == was.PartOf })
+		of := indexOf(next.Clusters, was.PartOf)
 		part := next.Clusters[of]
 		part.Name, part.PartOf, part.Durability, part.Stores = was.Name, was.PartOf, was.Durability, nil
 		at := fmt.Sprintf("clusters[%d]", of)

@@ -1,9 +1,6 @@
 package realm
 
-import (
-	"fmt"
-	"slices"
-)
+import "fmt"
 
 // Copy is a service that gets a new replica, which copies the data of its cluster.
 type Copy struct {
@@ -50,7 +47,7 @@ func CheckDurability(old, new *Realm) []Problem {
 	c := newCollector(new.source)
 	replaced(old, new, func(o, n *Cluster) {
 		if o.Durability != n.Durability {
-			c.warnf(fmt.Sprintf("clusters[%d].durability", slices.IndexFunc(new.Clusters, func(x Cluster) bool { return x.Name == n.Name })),
+			c.warnf(fmt.Sprintf("clusters[%d].durability", indexOf(new.Clusters, n.Name)),
 				"changes from %v to %v while clients work: every service copies the data of cluster %q into a log of the new mode; until the last has done so, receipts name %v",
 				o.Durability, n.Durability, n.Name, min(o.Durability, n.Durability))
 		}

@@ -15,7 +15,7 @@ type decoder struct{ *collector }
 // field is one key that a mapping may have.
 type field struct {
 	key  string
-	read func(n *node, path string)
+	read reader
 }
 
 // mapping reads a mapping that may have the given keys and no others.
@@ -23,29 +23,30 @@ func (d decoder) mapping(n *node, path string, fields ...field) {
 	if n.acceptsFields(path, fields) || !d.expect(n, path, mapping) {
 		return
 	}
+	d.entries(n, path, func(e entry, at string) {
+		f := find(fields, e.key)
+		if f == nil {
+			d.errorAt(e.at, at, "unknown key; %s", d.adviceFor(e.key, path, fields))
+			return
+		}
+		d.source.at[at] = e.value.at
+		f.read(e.value, at)
+	})
+}
+
+// entries reads each entry of a mapping, with its path. It reports repeated keys instead.
+func (d decoder) entries(n *node, path string, read func(e entry, at string)) {
 	seen := map[string]position{}
 	for _, e := range n.entries {
 		at := join(path, e.key)
 		if first, again := seen[e.key]; again {
-			d.errorOnce(duplicateKey(at, e.at), e.at, at, "is given a second time, first in line %d; remove one", first.line)
+			// With the position, the collector keeps this problem apart from those of the first value.
+			d.errorOnce(fmt.Sprintf("%s:%d:%d", at, e.at.line, e.at.column), e.at, at, "is given a second time, first in line %d; remove one", first.line)
 			continue
 		}
 		seen[e.key] = e.at
-		f := find(fields, e.key)
-		if f == nil {
-			d.errorAt(e.at, at, "unknown key; %s", d.adviceFor(e.key, path, fields))
-			continue
-		}
-		d.source.at[at] = e.value.at
-		f.read(e.value, at)
+		read(e, at)
 	}
-}
-
-// duplicateKey returns the key under which the problem of a repeated key is reported.
-// It differs from the path, so that the collector does not mix it up with problems of
-// the first value.
-func duplicateKey(path string, at position) string {
-	return fmt.Sprintf("%s:%d:%d", path, at.line, at.column)
 }
 
 func find(fields []field, key string) *field {
@@ -79,7 +80,7 @@ func (d decoder) adviceFor(key, path string, fields []field) string {
 }
 
 // sequence reads each item of a list. An empty value is an empty list.
-func (d decoder) sequence(n *node, path string, read func(n *node, path string)) {
+func (d decoder) sequence(n *node, path string, read reader) {
 	if n.acceptsItems(sequence, path, read) || n.shape == null || !d.expect(n, path, sequence) {
 		return
 	}
@@ -121,7 +122,7 @@ func example(s shape) string {
 var inPrintersQuotes = regexp.MustCompile(`^[“”„‟«»‘’‚](.*)[“”«»‘’]$`)
 
 // text returns a function that reads text into value.
-func (d decoder) text(value *string) func(*node, string) {
+func (d decoder) text(value *string) reader {
 	return func(n *node, path string) {
 		if d.expect(n, path, text) {
 			*value = n.text
@@ -136,13 +137,18 @@ func (d decoder) text(value *string) func(*node, string) {
 }
 
 // texts reads a list of text.
-func (d decoder) texts(value *[]string) func(*node, string) {
-	return func(n *node, path string) {
-		d.sequence(n, path, func(n *node, path string) {
-			var s string
-			d.text(&s)(n, path)
-			*value = append(*value, s)
-		})
+func (d decoder) texts(value *[]string) reader { return itemsOf(decoder.text)(d, value) }
+
+// itemsOf reads a list whose items read reads.
+func itemsOf[V any](read func(decoder, *V) reader) func(decoder, *[]V) reader {
+	return func(d decoder, items *[]V) reader {
+		return func(n *node, path string) {
+			d.sequence(n, path, func(n *node, path string) {
+				var v V
+				read(d, &v)(n, path)
+				*items = append(*items, v)
+			})
+		}
 	}
 }
 
@@ -155,8 +161,22 @@ func (d decoder) whole(n *node) bool {
 
 var digits = regexp.MustCompile(`^[0-9]+$`)
 
+// numberIn, sizeFrom and oneOf give a reader the range of its values.
+
+func numberIn(low, high int) func(decoder, *int) reader {
+	return func(d decoder, value *int) reader { return d.number(value, low, high) }
+}
+
+func sizeFrom(low int64) func(decoder, *int64) reader {
+	return func(d decoder, value *int64) reader { return d.size(value, low) }
+}
+
+func oneOf[E ~uint8](words []string) func(decoder, *E) reader {
+	return func(d decoder, value *E) reader { return choice(d, value, words) }
+}
+
 // number reads a whole number from low to high.
-func (d decoder) number(value *int, low, high int) func(*node, string) {
+func (d decoder) number(value *int, low, high int) reader {
 	return func(n *node, path string) {
 		if n.acceptsNumber(int64(low), int64(high)) || !d.whole(n) && !d.expect(n, path, integer) {
 			return
@@ -171,7 +191,7 @@ func (d decoder) number(value *int, low, high int) func(*node, string) {
 }
 
 // truth reads true or false.
-func (d decoder) truth(value *bool) func(*node, string) {
+func (d decoder) truth(value *bool) reader {
 	return func(n *node, path string) {
 		if n.accepts([]shape{boolean}, schema{}) {
 			return
@@ -185,7 +205,7 @@ func (d decoder) truth(value *bool) func(*node, string) {
 }
 
 // count reads a whole number from 0 on.
-func (d decoder) count(value *int64) func(*node, string) {
+func (d decoder) count(value *int64) reader {
 	return func(n *node, path string) {
 		if n.acceptsNumber(0, 0) || !d.whole(n) && !d.expect(n, path, integer) {
 			return
@@ -200,7 +220,7 @@ func (d decoder) count(value *int64) func(*node, string) {
 }
 
 // size reads a number of bytes from low on.
-func (d decoder) size(value *int64, low int64) func(*node, string) {
+func (d decoder) size(value *int64, low int64) reader {
 	return func(n *node, path string) {
 		if n.accepts([]shape{integer, text}, schema{Minimum: &low, Pattern: sizePattern}) {
 			return
@@ -222,7 +242,7 @@ func (d decoder) size(value *int64, low int64) func(*node, string) {
 }
 
 // duration reads a duration above zero.
-func (d decoder) duration(value *time.Duration) func(*node, string) {
+func (d decoder) duration(value *time.Duration) reader {
 	return func(n *node, path string) {
 		if n.accepts([]shape{text}, schema{Pattern: durationPattern}) {
 			return
@@ -241,7 +261,7 @@ func (d decoder) duration(value *time.Duration) func(*node, string) {
 }
 
 // choice reads one of words into an enumeration whose values count from 1.
-func choice[E ~uint8](d decoder, value *E, words []string) func(*node, string) {
+func choice[E ~uint8](d decoder, value *E, words []string) reader {
 	return func(n *node, path string) {
 		if n.accepts([]shape{text}, schema{Enum: words}) || !d.expect(n, path, text) {
 			return
@@ -268,4 +288,15 @@ func join(path, key string) string {
 		return key
 	}
 	return path + "." + key
+}
+
+// matcher reads matcher text; the checker parses it.
+func (d decoder) matcher(value *string) reader {
+	return func(n *node, path string) {
+		if n.shape == mapping {
+			d.errorf(path, `is a YAML mapping; put the matcher in quotes, such as '{"origin":"LAS"}'`)
+			return
+		}
+		d.text(value)(n, path)
+	}
 }

@@ -53,10 +53,13 @@ func Diff(old, new *Realm) []Change {
 		}
 		d.flush("realm", action)
 	}
-	d.set("read_write", windowTexts(old.ReadWrite), windowTexts(new.ReadWrite))
+	d.set("read_write", spaced(old.ReadWrite), spaced(new.ReadWrite))
 	d.flush("read_write", Update)
-	pairs(old.Clusters, new.Clusters, func(c Cluster) string { return c.Name }, d.cluster)
-	pairs(old.Endpoints, new.Endpoints, func(e Endpoint) string { return e.Name }, d.endpoint)
+	pairs(old.Clusters, new.Clusters, d.cluster)
+	pairs(old.Endpoints, new.Endpoints, func(o, n *Endpoint) {
+		e := cmp.Or(n, o)
+		endpointKeys.change(&d, byName("endpoints", e.Name), o, n, "store "+e.Store, "clients no longer find it")
+	})
 	d.security(old.Security, new.Security)
 	return d.changes
 }
@@ -107,50 +110,60 @@ func (d *differ) add(path string, a Action, destroys bool, format string, args .
 
 // pairs calls f for each name: first for the names in new, in its order, then for those
 // only in old. If one side lacks the name, its argument is nil.
-func pairs[T any](old, new []T, name func(T) string, f func(old, new *T)) {
+func pairs[T element](old, new []T, f func(old, new *T)) {
 	before := make(map[string]*T, len(old))
 	for i := range old {
-		before[name(old[i])] = &old[i]
+		before[old[i].name()] = &old[i]
 	}
 	stays := make(map[string]bool, len(new))
 	for i := range new {
-		n := name(new[i])
+		n := new[i].name()
 		stays[n] = true
 		f(before[n], &new[i])
 	}
 	for i := range old {
-		if !stays[name(old[i])] {
+		if !stays[old[i].name()] {
 			f(&old[i], nil)
 		}
+	}
+}
+
+// change records what happens to an element that has no lists to compare. created describes a new
+// element, and deleted says what its deletion means.
+func (t keyTable[T]) change(d *differ, path string, old, new *T, created, deleted string) {
+	switch {
+	case old == nil:
+		d.add(path, Create, false, "%s", created)
+	case new == nil:
+		d.add(path, Delete, false, "%s", deleted)
+	default:
+		t.compare(d, old, new)
+		d.flush(path, Update)
 	}
 }
 
 func (d *differ) cluster(old, new *Cluster) {
 	switch {
 	case old == nil:
-		d.add(clusterPath(new.Name), Create, false, "%s, services %s", new.Durability, hosts(new.Services))
+		hosts := textsOf(new.Services, func(s Service) string { return s.Name + " " + asReader(&s) + "on " + s.Server })
+		d.add(clusterPath(new.Name), Create, false, "%s, services %s", new.Durability, strings.Join(hosts, ", "))
 		old = &Cluster{Name: new.Name}
 	case new == nil:
 		d.add(clusterPath(old.Name), Delete, len(old.Stores) > 0, "its %d stores go with it", len(old.Stores))
 		new = &Cluster{Name: old.Name}
 	default:
-		d.set("durability", old.Durability, new.Durability)
-		d.set("profile", old.Tuning.Profile, new.Tuning.Profile)
-		for i, value := range new.Tuning.durations() {
-			d.set(tuningKeys[i], *old.Tuning.durations()[i], *value)
-		}
-		d.set("backup", old.Backup, new.Backup)
-		d.set("read_write", windowTexts(old.ReadWrite), windowTexts(new.ReadWrite))
+		clusterKeys.compare(d, old, new)
 		d.flush(clusterPath(new.Name), Update)
-		pairs(old.Services, new.Services, func(s Service) string { return s.Name }, func(o, n *Service) {
+		pairs(old.Services, new.Services, func(o, n *Service) {
 			if o != nil && n != nil {
 				d.set("durability", old.Durability, new.Durability)
 			}
-			d.service(clusterPath(new.Name), o, n)
+			s := cmp.Or(n, o)
+			serviceKeys.change(d, clusterPath(new.Name)+"."+byName("services", s.Name), o, n, asReader(s)+"on server "+s.Server, "on server "+s.Server)
 		})
 	}
 	losesLetters := letterLoss(old, new)
-	pairs(old.Stores, new.Stores, func(s Store) string { return s.Name }, func(o, n *Store) {
+	pairs(old.Stores, new.Stores, func(o, n *Store) {
 		if o != nil && n != nil && o.Durability != n.Durability {
 			d.set("durability", old.Class(o), new.Class(n))
 		}
@@ -166,36 +179,12 @@ func clusterPath(name string) string { return byName("clusters", name) }
 
 func byName(what, name string) string { return what + "[" + oneLine(name) + "]" }
 
-func hosts(services []Service) string {
-	out := make([]string, len(services))
-	for i, s := range services {
-		out[i] = s.Name + " " + asReader(&s) + "on " + s.Server
-	}
-	return strings.Join(out, ", ")
-}
-
 // asReader says that a service is a read replica, before other words.
 func asReader(s *Service) string {
 	if s.Reader {
 		return "as a read replica "
 	}
 	return ""
-}
-
-func (d *differ) service(path string, old, new *Service) {
-	switch {
-	case old == nil:
-		d.add(path+"."+byName("services", new.Name), Create, false, "%son server %s", asReader(new), new.Server)
-	case new == nil:
-		d.add(path+"."+byName("services", old.Name), Delete, false, "on server %s", old.Server)
-	default:
-		d.set("server", old.Server, new.Server)
-		d.set("weight", old.Weight, new.Weight)
-		d.set("description", old.Description, new.Description)
-		d.set("prefer", old.Prefer, new.Prefer)
-		d.set("voter", !old.Reader, !new.Reader)
-		d.flush(path+"."+byName("services", new.Name), Update)
-	}
 }
 
 func (d *differ) store(path string, old, new *Store) {
@@ -207,41 +196,27 @@ func (d *differ) store(path string, old, new *Store) {
 		d.add(path+"."+byName("stores", old.Name), Delete, true, "its messages and durables go with it, also if another cluster gets a store of that name")
 		new = &Store{Name: old.Name}
 	default:
-		d.set("publisher_mode", old.PublisherMode, new.PublisherMode)
-		d.set("byte_limit", limit(old.ByteLimit, FormatSize), limit(new.ByteLimit, FormatSize))
-		d.set("message_limit", limit(old.MessageLimit, decimal), limit(new.MessageLimit, decimal))
-		d.set("max_message_size", FormatSize(old.MaxMessageSize), FormatSize(new.MaxMessageSize))
-		d.set("dynamic_durable_limit", limit(old.DynamicDurableLimit, decimal), limit(new.DynamicDurableLimit, decimal))
-		d.set("read_write", windowTexts(old.ReadWrite), windowTexts(new.ReadWrite))
-		d.set("retention", old.Retention, new.Retention)
-		if old.Retention.cuts(new.Retention) {
-			d.loses("messages that it no longer covers and no durable wants")
-		}
+		storeKeys.compare(d, old, new)
 		d.flush(path+"."+byName("stores", new.Name), Update)
 	}
 	path += "." + byName("stores", new.Name)
 	renamed := newcomers(old, new)
-	pairs(old.Durables, new.Durables, func(x Durable) string { return x.Name }, func(o, n *Durable) {
-		if n == nil {
-			d.durable(path, renamed[wanted{o.Kind, o.Matcher}], o, n)
-			return
+	pairs(old.Durables, new.Durables, func(o, n *Durable) {
+		x := cmp.Or(n, o)
+		switch at, name := path+"."+byName("durables", x.Name), renamed[wanted{x.Kind, x.Matcher}]; {
+		case n != nil:
+			durableKeys.change(d, at, o, n, fmt.Sprintf("%s, %s, from now on", n.Kind, matching(n.Matcher)), "")
+		case name != "":
+			d.add(at, Delete, true, "renaming a durable deletes its stored data: %q starts empty", name)
+		default:
+			d.add(at, Delete, true, "what it has not delivered is lost to its subscribers")
 		}
-		d.durable(path, "", o, n)
 	})
-	pairs(old.Templates, new.Templates, func(t Template) string { return t.Name }, func(o, n *Template) {
-		d.template(path, o, n)
+	pairs(old.Templates, new.Templates, func(o, n *Template) {
+		t := cmp.Or(n, o)
+		templateKeys.change(d, path+"."+byName("templates", t.Name), o, n, t.Kind.String(), "durables made from it stay")
 	})
 }
-
-// limit returns the text of a limit, where 0 means that there is none.
-func limit(n int64, format func(int64) string) string {
-	if n == 0 {
-		return ""
-	}
-	return format(n)
-}
-
-func decimal(n int64) string { return fmt.Sprint(n) }
 
 // wanted is what a durable keeps.
 type wanted struct {
@@ -265,58 +240,11 @@ func newcomers(old, new *Store) map[wanted]string {
 	return names
 }
 
-func (d *differ) durable(path, renamed string, old, new *Durable) {
-	switch {
-	case old == nil:
-		d.add(path+"."+byName("durables", new.Name), Create, false, "%s, %s, from now on", new.Kind, matching(new.Matcher))
-	case new == nil && renamed != "":
-		d.add(path+"."+byName("durables", old.Name), Delete, true, "renaming a durable deletes its stored data: %q starts empty", renamed)
-	case new == nil:
-		d.add(path+"."+byName("durables", old.Name), Delete, true, "what it has not delivered is lost to its subscribers")
-	default:
-		d.set("type", old.Kind, new.Kind)
-		d.set("matcher", old.Matcher, new.Matcher)
-		d.set("prefetch", old.Prefetch, new.Prefetch)
-		d.rules(&old.Rules, &new.Rules)
-		d.flush(path+"."+byName("durables", new.Name), Update)
-	}
-}
-
 func matching(matcher string) string {
 	if matcher == "" {
 		return "all messages"
 	}
 	return "messages that match " + matcher
-}
-
-func (d *differ) template(path string, old, new *Template) {
-	switch {
-	case old == nil:
-		d.add(path+"."+byName("templates", new.Name), Create, false, "%s", new.Kind)
-	case new == nil:
-		d.add(path+"."+byName("templates", old.Name), Delete, false, "durables made from it stay")
-	default:
-		d.set("type", old.Kind, new.Kind)
-		d.set("prefetch", old.Prefetch, new.Prefetch)
-		d.rules(&old.Rules, &new.Rules)
-		d.flush(path+"."+byName("templates", new.Name), Update)
-	}
-}
-
-func (d *differ) endpoint(old, new *Endpoint) {
-	switch {
-	case old == nil:
-		d.add(byName("endpoints", new.Name), Create, false, "store %s", new.Store)
-	case new == nil:
-		d.add(byName("endpoints", old.Name), Delete, false, "clients no longer find it")
-	default:
-		d.set("store", old.Store, new.Store)
-		d.set("templates", list(old.Templates), list(new.Templates))
-		d.set("default_durable", old.DefaultDurable, new.DefaultDurable)
-		d.subscribers(old.Subscribers, new.Subscribers)
-		d.set("durables", old.reachText(), new.reachText())
-		d.flush(byName("endpoints", new.Name), Update)
-	}
 }
 
 func (d *differ) subscribers(old, new map[string]string) {
@@ -328,4 +256,41 @@ func (d *differ) subscribers(old, new map[string]string) {
 			d.set("subscribers."+name, old[name], "")
 		}
 	}
+}
+
+func (d *differ) security(old, new *Security) {
+	switch {
+	case old == nil && new == nil:
+		return
+	case old == nil:
+		d.add("security", Create, false, "everything that it does not grant is denied from now on")
+		old = &Security{}
+	case new == nil:
+		d.add("security", Delete, false, "everyone who can connect may do everything from now on")
+		return
+	}
+	pairs(old.Roles, new.Roles, func(o, n *Role) {
+		r := cmp.Or(n, o)
+		roleKeys.change(d, byName("security.roles", r.Name), o, n, orNone(spaced(r.Allow)), "")
+	})
+	pairs(old.Users, new.Users, func(o, n *User) {
+		u := cmp.Or(n, o)
+		userKeys.change(d, byName("security.users", u.Name), o, n, u.rights(), "")
+	})
+	pairs(old.Issuers, new.Issuers, func(o, n *Issuer) {
+		i := cmp.Or(n, o)
+		writtenIssuerKeys.change(d, byName("security.issuers", i.URL), o, n, "audience "+strings.Join(i.AllAudiences(), " or "), "its tokens are refused")
+	})
+}
+
+// rights describes what a user has.
+func (u *User) rights() string {
+	var parts []string
+	if len(u.Roles) > 0 {
+		parts = append(parts, "roles "+list(u.Roles))
+	}
+	if len(u.Allow) > 0 {
+		parts = append(parts, spaced(u.Allow))
+	}
+	return cmp.Or(strings.Join(parts, ", "), "no permissions")
 }

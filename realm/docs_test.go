@@ -3,6 +3,7 @@ package realm
 import (
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -34,37 +35,26 @@ func TestDocumentedDefinitionsAreValid(t *testing.T) {
 
 // Every key that the parser knows has a row in the documentation.
 func TestEveryKeyIsDocumented(t *testing.T) {
-	code, err := os.ReadFile("parse.go")
+	known, err := describe()
 	if err != nil {
 		t.Fatal(err)
 	}
-	security, err := os.ReadFile("validate_security.go")
-	if err != nil {
-		t.Fatal(err)
-	}
-	code = append(code, security...)
-	windows, err := os.ReadFile("windows.go")
-	if err != nil {
-		t.Fatal(err)
-	}
-	code = append(code, windows...)
 	docs, err := os.ReadFile("../docs/realm.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	keys := append([]string{"matcher"}, tuningKeys[:]...)
-	for _, k := range ruleKeys {
-		keys = append(keys, k.key)
-	}
-	for _, m := range regexp.MustCompile(`field\{"([a-z_]+)"`).FindAllStringSubmatch(string(code), -1) {
-		keys = append(keys, m[1])
-	}
-	for _, key := range keys {
-		if key == "realm" || key == "clusters" || key == "security" {
-			continue // the document itself
+	var check func(s *schema)
+	check = func(s *schema) {
+		if s.Items != nil {
+			check(s.Items)
 		}
-		if !strings.Contains(string(docs), "| `"+key+"` |") {
-			t.Errorf("docs/realm.md does not explain %s", key)
+		for _, p := range s.Properties {
+			check(p.value)
+			explained := slices.Contains([]string{"realm", "clusters", "security"}, p.key) // the document itself
+			if !explained && !strings.Contains(string(docs), "| `"+p.key+"` |") {
+				t.Errorf("docs/realm.md does not explain %s", p.key)
+			}
 		}
 	}
+	check(known)
 }

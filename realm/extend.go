@@ -29,7 +29,7 @@ func (a *Addition) newStore() (Store, item, error) {
 	}
 	var s Store
 	if n != nil {
-		s = decoder{c}.store(n, "")
+		storeKeys.read(decoder{c}, &s)(n, "")
 		if i := slices.IndexFunc(n.entries, func(e entry) bool { return e.key == "name" }); i >= 0 {
 			c.errorAt(n.entries[i].at, "name", "is given separately; remove it here")
 		}
@@ -54,15 +54,11 @@ func (r *Realm) Lacks(a *Addition) (bool, error) {
 	case store == nil && a.Cluster == "":
 		return false, fmt.Errorf("there is no store %q for endpoint %s; name a cluster, to create it there; %s", a.Store, a.Name, didYouMean(a.Store, "stores", storeNames(r)))
 	case store == nil && r.Cluster(a.Cluster) == nil:
-		names := make([]string, len(r.Clusters))
-		for i := range r.Clusters {
-			names[i] = r.Clusters[i].Name
-		}
-		return false, fmt.Errorf("there is no cluster %q for store %s; %s", a.Cluster, a.Store, didYouMean(a.Cluster, "clusters", names))
+		return false, fmt.Errorf("there is no cluster %q for store %s; %s", a.Cluster, a.Store, didYouMean(a.Cluster, "clusters", namesOf(r.Clusters)))
 	case store != nil && a.Cluster != "" && c.Name != a.Cluster:
 		return false, fmt.Errorf("store %s exists already, in cluster %s and not in %s", a.Store, c.Name, a.Cluster)
 	}
-	i := slices.IndexFunc(r.Endpoints, func(e Endpoint) bool { return e.Name == a.Name })
+	i := indexOf(r.Endpoints, a.Name)
 	if i < 0 {
 		return true, nil
 	}
@@ -98,7 +94,7 @@ func Extend(file string, document []byte, list []*Addition) ([]byte, error) {
 			if err != nil {
 				return nil, err
 			}
-			i := slices.IndexFunc(want.Clusters, func(c Cluster) bool { return c.Name == a.Cluster })
+			i := indexOf(want.Clusters, a.Cluster)
 			want.Clusters[i].Stores = append(want.Clusters[i].Stores, s)
 			stores[i] = append(stores[i], it)
 		}

@@ -2,6 +2,26 @@ package realm
 
 import "slices"
 
+// element is an element of a list in a definition. Its name is unique in that list.
+type element interface{ name() string }
+
+func (c Cluster) name() string  { return c.Name }
+func (s Service) name() string  { return s.Name }
+func (s Store) name() string    { return s.Name }
+func (d Durable) name() string  { return d.Name }
+func (t Template) name() string { return t.Name }
+func (e Endpoint) name() string { return e.Name }
+func (r Role) name() string     { return r.Name }
+func (u User) name() string     { return u.Name }
+func (i Issuer) name() string   { return i.URL }
+
+func namesOf[T element](list []T) []string { return textsOf(list, T.name) }
+
+// indexOf returns the position of the element with a name, or -1.
+func indexOf[T element](list []T, name string) int {
+	return slices.IndexFunc(list, func(x T) bool { return x.name() == name })
+}
+
 // indexedStore finds the cluster, the durables and the templates of a store without a search.
 type indexedStore struct {
 	*Store

@@ -1,193 +1,166 @@
 package realm
 
 import (
-	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
 
-// ruleKey is a key of durables and templates that is one of their Rules.
-type ruleKey struct {
-	key  string
-	read func(decoder, *Rules) func(*node, string)
-	text func(*Rules) string // as in a document; "" if the rule is not set
+// The keys of a definition. A new key needs a field, and one row here. Its form needs since, so that
+// no earlier release gets a definition that it cannot read. Defaults are in Realm.fill, and the checks
+// that go beyond a form are in the files validate*.go.
+
+var realmKeys = keyTable[Realm]{
+	keyOf("realm", textForm, func(r *Realm) *string { return &r.Name }),
+	keyOf("clusters", listOf(clusterKeys, clusterKeys.inLines), func(r *Realm) *[]Cluster { return &r.Clusters }),
+	keyOf("endpoints", listOf(endpointKeys, endpointKeys.inLines).readWith(itemsOf(decoder.endpoint)), func(r *Realm) *[]Endpoint { return &r.Endpoints }),
+	keyOf("read_write", windowsForm, func(r *Realm) *[]Window { return &r.ReadWrite }),
+	keyOf("security", securityForm.since("security"), func(r *Realm) **Security { return &r.Security }),
 }
 
-// ruleKeys are in the order of the document.
-var ruleKeys = []ruleKey{
-	{"key", func(d decoder, r *Rules) func(*node, string) { return d.text(&r.Key) }, func(r *Rules) string { return quoted(r.Key) }},
-	{"key_order", func(d decoder, r *Rules) func(*node, string) { return d.truth(&r.KeyOrder) }, func(r *Rules) string { return truth(r.KeyOrder) }},
-	{"message_ttl", func(d decoder, r *Rules) func(*node, string) { return d.duration(&r.MessageTTL) }, func(r *Rules) string { return limit(int64(r.MessageTTL), duration) }},
-	{"message_limit", func(d decoder, r *Rules) func(*node, string) { return d.count(&r.MessageLimit) }, func(r *Rules) string { return limit(r.MessageLimit, decimal) }},
-	{"byte_limit", func(d decoder, r *Rules) func(*node, string) { return d.size(&r.ByteLimit, 0) }, func(r *Rules) string { return limit(r.ByteLimit, FormatSize) }},
-	{"discard", decoder.discard, discardText},
-	{"max_deliveries", func(d decoder, r *Rules) func(*node, string) { return d.number(&r.MaxDeliveries, 1, maxTries) }, func(r *Rules) string { return limit(int64(r.MaxDeliveries), decimal) }},
-	{"dead_letter", func(d decoder, r *Rules) func(*node, string) { return d.text(&r.DeadLetter) }, func(r *Rules) string { return quoted(r.DeadLetter) }},
-	{"discard_failed", func(d decoder, r *Rules) func(*node, string) { return d.truth(&r.DiscardFailed) }, func(r *Rules) string { return truth(r.DiscardFailed) }},
-	{"backoff", decoder.backoff, backoffText},
-	{"ack_timeout", func(d decoder, r *Rules) func(*node, string) { return d.duration(&r.AckTimeout) }, func(r *Rules) string { return limit(int64(r.AckTimeout), duration) }},
-	{"redelivery", decoder.redelivery, redeliveryText},
-	{"group_lease", func(d decoder, r *Rules) func(*node, string) { return d.duration(&r.GroupLease) }, func(r *Rules) string { return limit(int64(r.GroupLease), duration) }},
-	{durableTTL, func(d decoder, r *Rules) func(*node, string) { return d.duration(&r.DurableTTL) }, func(r *Rules) string { return limit(int64(r.DurableTTL), duration) }},
+// Marshal has its own order for these two tables.
+var (
+	writtenRealmKeys  = realmKeys.leading("realm", "read_write")
+	writtenIssuerKeys = issuerKeys.leading("url", "audiences")
+)
+
+var clusterKeys = slices.Concat(keyTable[Cluster]{
+	keyOf("name", textForm, func(c *Cluster) *string { return &c.Name }),
+	keyOf("durability", required(oneOf[Durability](durabilityWords), plain), func(c *Cluster) *Durability { return &c.Durability }),
+	keyOf("profile", required(oneOf[Profile](profileWords), plain), func(c *Cluster) *Profile { return &c.Tuning.Profile }),
+}, tuningRows(), keyTable[Cluster]{
+	keyOf("backup", required(decoder.backup, plain), func(c *Cluster) *Backup { return &c.Backup }),
+	keyOf("read_write", windowsForm, func(c *Cluster) *[]Window { return &c.ReadWrite }),
+	keyOf("services", listOf(serviceKeys, serviceKeys.inBraces), func(c *Cluster) *[]Service { return &c.Services }),
+	keyOf("stores", listOf(storeKeys, storeKeys.inLines), func(c *Cluster) *[]Store { return &c.Stores }),
+})
+
+// tuningKeys are the times of a cluster, each with its range.
+var tuningKeys = []struct {
+	name      string
+	low, high time.Duration
+	field     func(*Tuning) *time.Duration
+}{
+	{"tick", time.Millisecond, time.Second, func(t *Tuning) *time.Duration { return &t.Tick }},
+	{"heartbeat", time.Millisecond, 10 * time.Second, func(t *Tuning) *time.Duration { return &t.Heartbeat }},
+	{"election_timeout", 10 * time.Millisecond, time.Minute, func(t *Tuning) *time.Duration { return &t.ElectionTimeout }},
+	{"client_heartbeat", 10 * time.Millisecond, 10 * time.Minute, func(t *Tuning) *time.Duration { return &t.ClientHeartbeat }},
+	{"client_timeout", 20 * time.Millisecond, time.Hour, func(t *Tuning) *time.Duration { return &t.ClientTimeout }},
+	{"sync_interval", time.Millisecond, time.Minute, func(t *Tuning) *time.Duration { return &t.SyncInterval }},
+	{"suspend_grace", time.Millisecond, 10 * time.Minute, func(t *Tuning) *time.Duration { return &t.SuspendGrace }},
 }
+
+func tuningRows() (rows keyTable[Cluster]) {
+	for _, k := range tuningKeys {
+		rows = append(rows, keyOf(k.name, durationForm, func(c *Cluster) *time.Duration { return k.field(&c.Tuning) }))
+	}
+	return rows
+}
+
+var serviceKeys = keyTable[Service]{
+	keyOf("name", textForm, func(s *Service) *string { return &s.Name }),
+	keyOf("server", textForm, func(s *Service) *string { return &s.Server }),
+	keyOf("weight", required(numberIn(1, MaxWeight), plain), func(s *Service) *int { return &s.Weight }),
+	keyOf("description", textForm, func(s *Service) *string { return &s.Description }),
+	keyOf("prefer", scalar(decoder.truth, unlessZero(plain[bool]), plain).since("prefer"), func(s *Service) *bool { return &s.Prefer }),
+	keyOf("voter", voterForm.since("voter"), func(s *Service) *bool { return &s.Reader }),
+}
+
+// The durability of a store depends on its cluster. So Diff and Uses deal with it themselves.
+var storeKeys = keyTable[Store]{
+	keyOf("name", textForm, func(s *Store) *string { return &s.Name }),
+	keyOf("durability", scalar(oneOf[Durability](durabilityWords), unlessZero(Durability.String), nil), func(s *Store) *Durability { return &s.Durability }),
+	keyOf("publisher_mode", required(oneOf[PublisherMode](modeWords), plain), func(s *Store) *PublisherMode { return &s.PublisherMode }),
+	keyOf("byte_limit", storeSize, func(s *Store) *int64 { return &s.ByteLimit }),
+	keyOf("message_limit", storeCount, func(s *Store) *int64 { return &s.MessageLimit }),
+	keyOf("max_message_size", required(sizeFrom(1), FormatSize), func(s *Store) *int64 { return &s.MaxMessageSize }),
+	keyOf("dynamic_durable_limit", storeCount, func(s *Store) *int64 { return &s.DynamicDurableLimit }),
+	keyOf("read_write", windowsForm, func(s *Store) *[]Window { return &s.ReadWrite }),
+	keyOf("retention", retentionForm.sinceIf("rules", Retention.Any), func(s *Store) *Retention { return &s.Retention }),
+	keyOf("durables", listOf(durableKeys, durableKeys.inBraces), func(s *Store) *[]Durable { return &s.Durables }),
+	keyOf("templates", listOf(templateKeys, templateKeys.inBraces), func(s *Store) *[]Template { return &s.Templates }),
+}
+
+var retentionForm = required(retentionKeys.read, Retention.String).destroying("messages that it no longer covers and no durable wants", Retention.cuts)
+
+var retentionKeys = keyTable[Retention]{
+	keyOf("time", optionalDuration, func(r *Retention) *time.Duration { return &r.Time }),
+	keyOf("bytes", optionalSize, func(r *Retention) *int64 { return &r.Bytes }),
+	keyOf("messages", optionalCount, func(r *Retention) *int64 { return &r.Messages }),
+}
+
+var durableKeys = append(keyTable[Durable]{
+	keyOf("name", textForm, func(d *Durable) *string { return &d.Name }),
+	keyOf("type", kindForm, func(d *Durable) *Kind { return &d.Kind }),
+	keyOf("matcher", matcherForm, func(d *Durable) *string { return &d.Matcher }),
+	keyOf("prefetch", prefetchForm, func(d *Durable) *int { return &d.Prefetch }),
+}, embedded(ruleKeys.without(durableTTL), func(d *Durable) *Rules { return &d.Rules })...)
+
+var templateKeys = append(keyTable[Template]{
+	keyOf("name", textForm, func(t *Template) *string { return &t.Name }),
+	keyOf("type", kindForm, func(t *Template) *Kind { return &t.Kind }),
+	keyOf("prefetch", prefetchForm, func(t *Template) *int { return &t.Prefetch }),
+}, embedded(ruleKeys, func(t *Template) *Rules { return &t.Rules })...)
 
 // durableTTL is the rule that only templates have.
 const durableTTL = "durable_ttl"
 
-func duration(n int64) string { return time.Duration(n).String() }
-
-func quoted(s string) string {
-	if s == "" {
-		return ""
-	}
-	return quote(s)
+var ruleKeys = keyTable[Rules]{
+	keyOf("key", optionalText.since("rules"), func(r *Rules) *string { return &r.Key }),
+	keyOf("key_order", optionalFlag.since("rules"), func(r *Rules) *bool { return &r.KeyOrder }),
+	keyOf("message_ttl", deleting(optionalDuration, "pending messages that are older").since("rules"), func(r *Rules) *time.Duration { return &r.MessageTTL }),
+	keyOf("message_limit", deleting(optionalCount, "pending messages beyond it").since("rules"), func(r *Rules) *int64 { return &r.MessageLimit }),
+	keyOf("byte_limit", deleting(optionalSize, "pending messages beyond it").since("rules"), func(r *Rules) *int64 { return &r.ByteLimit }),
+	keyOf("discard", discardForm.since("rules"), func(r *Rules) *bool { return &r.DiscardNewest }),
+	keyOf("max_deliveries", optional(numberIn(1, maxTries), plain).since("rules"), func(r *Rules) *int { return &r.MaxDeliveries }),
+	keyOf("dead_letter", optionalText.since("rules"), func(r *Rules) *string { return &r.DeadLetter }),
+	keyOf("discard_failed", optionalFlag.since("rules"), func(r *Rules) *bool { return &r.DiscardFailed }),
+	keyOf("backoff", backoffForm.since("rules"), func(r *Rules) *[]time.Duration { return &r.Backoff }),
+	keyOf("ack_timeout", optionalDuration.since("rules"), func(r *Rules) *time.Duration { return &r.AckTimeout }),
+	keyOf("redelivery", optional(decoder.redelivery, plain).since("rules"), func(r *Rules) *Redelivery { return &r.Redelivery }),
+	keyOf("group_lease", optionalDuration.since("rules"), func(r *Rules) *time.Duration { return &r.GroupLease }),
+	keyOf(durableTTL, deleting(optionalDuration, "durables that were unused for longer").since("rules"), func(r *Rules) *time.Duration { return &r.DurableTTL }),
 }
 
-func truth(is bool) string {
-	if is {
-		return "true"
-	}
-	return ""
+// decoder.endpoint adds the key template, which is short for templates.
+var endpointKeys = keyTable[Endpoint]{
+	keyOf("name", textForm, func(e *Endpoint) *string { return &e.Name }),
+	keyOf("store", textForm, func(e *Endpoint) *string { return &e.Store }),
+	keyOf("templates", textsForm, func(e *Endpoint) *[]string { return &e.Templates }),
+	keyOf("default_durable", textForm, func(e *Endpoint) *string { return &e.DefaultDurable }),
+	keyOf("subscribers", subscribersForm, func(e *Endpoint) *map[string]string { return &e.Subscribers }),
+	{"durables", reachForm.since("durables")},
 }
 
-// discardWords are in the order of the values from 1 on.
-var discardWords = []string{"oldest", "newest"}
-
-func (d decoder) discard(r *Rules) func(*node, string) {
-	return func(n *node, path string) {
-		var which uint8
-		choice(d, &which, discardWords)(n, path)
-		r.DiscardNewest = which == 2
-	}
+var securityKeys = keyTable[Security]{
+	keyOf("roles", listOf(roleKeys, roleKeys.inLines), func(s *Security) *[]Role { return &s.Roles }),
+	keyOf("users", listOf(userKeys, userKeys.inLines), func(s *Security) *[]User { return &s.Users }),
+	keyOf("issuers", listOf(issuerKeys, writtenIssuerKeys.inLines), func(s *Security) *[]Issuer { return &s.Issuers }),
 }
 
-func discardText(r *Rules) string {
-	if r.DiscardNewest {
-		return discardWords[1]
-	}
-	return ""
+var roleKeys = keyTable[Role]{
+	keyOf("name", textForm, func(r *Role) *string { return &r.Name }),
+	keyOf("allow", grantsForm, func(r *Role) *[]Grant { return &r.Allow }),
 }
 
-func (d decoder) redelivery(r *Rules) func(*node, string) {
-	return func(n *node, path string) {
-		var which uint8
-		choice(d, &which, redeliveryWords)(n, path)
-		r.Redelivery = Redelivery(max(which, 1) - 1)
-	}
+var userKeys = keyTable[User]{
+	keyOf("name", textForm.sinceIf("audiences", func(name string) bool { return strings.HasPrefix(name, "_") }), func(u *User) *string { return &u.Name }),
+	keyOf("roles", textsForm, func(u *User) *[]string { return &u.Roles }),
+	keyOf("allow", grantsForm, func(u *User) *[]Grant { return &u.Allow }),
 }
 
-func redeliveryText(r *Rules) string {
-	if r.Redelivery == RedeliverToAny {
-		return ""
-	}
-	return r.Redelivery.String()
+var grantKeys = keyTable[Grant]{
+	keyOf("may", required(itemsOf(oneOf[Permission](permissionWords)), func(may []Permission) string { return bracketed(may, plain) }), func(g *Grant) *[]Permission { return &g.May }),
+	keyOf("endpoints", textsForm, func(g *Grant) *[]string { return &g.Endpoints }),
+	keyOf("stores", textsForm, func(g *Grant) *[]string { return &g.Stores }),
+	keyOf("clusters", textsForm, func(g *Grant) *[]string { return &g.Clusters }),
 }
 
-func (d decoder) backoff(r *Rules) func(*node, string) {
-	return func(n *node, path string) {
-		d.sequence(n, path, func(n *node, path string) {
-			var wait time.Duration
-			d.duration(&wait)(n, path)
-			r.Backoff = append(r.Backoff, wait)
-		})
-	}
-}
-
-func backoffText(r *Rules) string {
-	if len(r.Backoff) == 0 {
-		return ""
-	}
-	texts := make([]string, len(r.Backoff))
-	for i, wait := range r.Backoff {
-		texts[i] = wait.String()
-	}
-	return "[" + strings.Join(texts, ", ") + "]"
-}
-
-// withRules appends to the fields of a durable or template those of its rules.
-func (d decoder) withRules(r *Rules, template bool, fields ...field) []field {
-	for _, k := range ruleKeys {
-		if template || k.key != durableTTL {
-			fields = append(fields, field{k.key, k.read(d, r)})
-		}
-	}
-	return fields
-}
-
-// text returns the rules as a part of a mapping in a document.
-func (r *Rules) text() string {
-	var b strings.Builder
-	for _, k := range ruleKeys {
-		if text := k.text(r); text != "" {
-			b.WriteString(", " + k.key + ": " + text)
-		}
-	}
-	return b.String()
-}
-
-func (d decoder) retention(r *Retention) func(*node, string) {
-	return func(n *node, path string) {
-		d.mapping(n, path,
-			field{"time", d.duration(&r.Time)},
-			field{"bytes", d.size(&r.Bytes, 0)},
-			field{"messages", d.count(&r.Messages)},
-		)
-	}
-}
-
-// String is empty if the store keeps only what a durable wants.
-func (r Retention) String() string {
-	var parts []string
-	add := func(key, text string) {
-		if text != "" {
-			parts = append(parts, key+": "+text)
-		}
-	}
-	add("time", limit(int64(r.Time), duration))
-	add("bytes", limit(r.Bytes, FormatSize))
-	add("messages", limit(r.Messages, decimal))
-	if len(parts) == 0 {
-		return ""
-	}
-	return "{" + strings.Join(parts, ", ") + "}"
-}
-
-// laterRules returns where a definition has rules, a retention, or a type or built-in template that
-// came with them.
-func laterRules(r *Realm) (paths []string) {
-	add := func(path string, used bool) {
-		if used {
-			paths = append(paths, path)
-		}
-	}
-	of := func(path string, kind Kind, rules *Rules) {
-		add(join(path, "type"), kind > Shared)
-		for _, k := range ruleKeys {
-			at := path + "." + k.key
-			add(at, k.text(rules) != "" || r.source.has(at))
-		}
-	}
-	for i := range r.Clusters {
-		for j := range r.Clusters[i].Stores {
-			s, path := &r.Clusters[i].Stores[j], fmt.Sprintf("clusters[%d].stores[%d]", i, j)
-			add(join(path, "retention"), s.Retention.Any())
-			for k := range s.Durables {
-				of(fmt.Sprintf("%s.durables[%d]", path, k), s.Durables[k].Kind, &s.Durables[k].Rules)
-			}
-			for k := range s.Templates {
-				of(fmt.Sprintf("%s.templates[%d]", path, k), s.Templates[k].Kind, &s.Templates[k].Rules)
-			}
-		}
-	}
-	stores := indexStores(r)
-	for i := range r.Endpoints {
-		e := &r.Endpoints[i]
-		for j, name := range e.Templates {
-			if laterTemplate(name) {
-				_, own := stores[e.Store].templates[name]
-				add(fmt.Sprintf("endpoints[%d].templates[%d]", i, j), !own)
-			}
-		}
-	}
-	return paths
+var issuerKeys = keyTable[Issuer]{
+	keyOf("url", textForm, func(i *Issuer) *string { return &i.URL }),
+	keyOf("audience", textForm, func(i *Issuer) *string { return &i.Audience }),
+	keyOf("audiences", audiencesForm.since("audiences"), func(i *Issuer) *string { return &i.Audiences }),
+	keyOf("keys", textForm, func(i *Issuer) *string { return &i.Keys }),
+	keyOf("user_claim", textForm, func(i *Issuer) *string { return &i.UserClaim }),
+	keyOf("roles_claim", textForm, func(i *Issuer) *string { return &i.RolesClaim }),
 }

@@ -20,7 +20,7 @@ func Deletions(old, next *Realm) (list []Deletion) {
 		return nil
 	}
 	before := indexStores(old)
-	pairs(old.joined().Clusters, next.joined().Clusters, func(c Cluster) string { return c.Name }, func(o, n *Cluster) {
+	pairs(old.joined().Clusters, next.joined().Clusters, func(o, n *Cluster) {
 		if o == nil {
 			return
 		}
@@ -34,7 +34,7 @@ func Deletions(old, next *Realm) (list []Deletion) {
 			n = &Cluster{}
 		}
 		losesLetters := letterLoss(o, n)
-		pairs(o.Stores, n.Stores, func(s Store) string { return s.Name }, func(os, ns *Store) {
+		pairs(o.Stores, n.Stores, func(os, ns *Store) {
 			if os == nil {
 				return
 			}
@@ -59,7 +59,7 @@ func durableDeletions(in Deletion, old, new *Store) (list []Deletion) {
 		d.Path, d.Durable, d.Template, d.Keeps = in.Path+"."+byName(what, name), name, template, keeps
 		list = append(list, d)
 	}
-	pairs(old.Durables, new.Durables, func(d Durable) string { return d.Name }, func(o, n *Durable) {
+	pairs(old.Durables, new.Durables, func(o, n *Durable) {
 		if o != nil && n == nil {
 			add("durables", o.Name, false, 0)
 		} else if o != nil {
@@ -68,7 +68,7 @@ func durableDeletions(in Deletion, old, new *Store) (list []Deletion) {
 			}
 		}
 	})
-	pairs(old.Templates, new.Templates, func(t Template) string { return t.Name }, func(o, n *Template) {
+	pairs(old.Templates, new.Templates, func(o, n *Template) {
 		if o != nil && n != nil {
 			if deletes, keeps := cuts(&o.Rules, &n.Rules); deletes {
 				add("templates", o.Name, true, keeps)

@@ -1,6 +1,7 @@
 package realm
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -44,16 +45,19 @@ func (e *Endpoint) Own() []string {
 	return slices.Compact(own)
 }
 
-// reachText describes the key durables in a change.
-func (e *Endpoint) reachText() string {
+// reachForm shows the key durables of an endpoint.
+var reachForm = scalar(decoder.reach, reachText, func(e Endpoint) string { return cmp.Or(reachText(e), "all") })
+
+// reachText returns the value of the key durables, or "" if the endpoint is not confined.
+func reachText(e Endpoint) string {
 	if !e.Confined {
-		return "all"
+		return ""
 	}
-	return flow(e.Durables)
+	return bracketed(e.Durables, quote)
 }
 
 // reach reads the key durables of an endpoint. It confines the endpoint also if its list is empty.
-func (d decoder) reach(e *Endpoint) func(*node, string) {
+func (d decoder) reach(e *Endpoint) reader {
 	return func(n *node, path string) {
 		e.Confined = true
 		d.texts(&e.Durables)(n, path)

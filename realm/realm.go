@@ -1,6 +1,7 @@
 package realm
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -321,23 +322,11 @@ func (s *Store) fill() {
 
 // fill replaces zero values by those of the profile.
 func (t *Tuning) fill() {
-	if t.Profile == 0 {
-		t.Profile = DefaultProfile
-	}
+	t.Profile = cmp.Or(t.Profile, DefaultProfile)
 	from := DefaultTuning(t.Profile)
-	for i, value := range t.durations() {
-		if *value == 0 {
-			*value = *from.durations()[i]
-		}
+	for _, k := range tuningKeys {
+		*k.field(t) = cmp.Or(*k.field(t), *k.field(&from))
 	}
-}
-
-// tuningKeys are the keys of the durations, in the order of the document.
-var tuningKeys = []string{"tick", "heartbeat", "election_timeout", "client_heartbeat", "client_timeout", "sync_interval", "suspend_grace"}
-
-// durations returns the fields that belong to tuningKeys.
-func (t *Tuning) durations() []*time.Duration {
-	return []*time.Duration{&t.Tick, &t.Heartbeat, &t.ElectionTimeout, &t.ClientHeartbeat, &t.ClientTimeout, &t.SyncInterval, &t.SuspendGrace}
 }
 
 // ValidName checks a name as package message does. It saves callers from importing that

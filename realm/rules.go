@@ -60,3 +60,11 @@ type Retention struct {
 
 // Any reports whether the store keeps messages that no durable wants.
 func (r Retention) Any() bool { return r != Retention{} }
+
+// String is empty if the store keeps only what a durable wants.
+func (r Retention) String() string {
+	if !r.Any() {
+		return ""
+	}
+	return retentionKeys.inBraces(&r)
+}

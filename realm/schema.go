@@ -30,7 +30,7 @@ func Schema() ([]byte, error) {
 func describe() (*schema, error) {
 	c := newCollector(source{})
 	root := &node{asks: &schema{}}
-	decoder{c}.realm(root, &Realm{})
+	realmKeys.read(decoder{c}, &Realm{})(root, "")
 	if c.errors > 0 {
 		return nil, fmt.Errorf("realm: a reader does not describe its values: %w", (*Problems)(&c.list))
 	}
@@ -158,7 +158,7 @@ func (n *node) acceptsFields(path string, fields []field) bool {
 }
 
 // acceptsItems is accepts for a list, or a mapping of any keys, whose values read reads.
-func (n *node) acceptsItems(kind shape, path string, read func(*node, string)) bool {
+func (n *node) acceptsItems(kind shape, path string, read reader) bool {
 	if n.asks == nil {
 		return false
 	}

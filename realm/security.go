@@ -46,6 +46,9 @@ type Grant struct {
 	Clusters  []string // to administer
 }
 
+// String returns the grant as in a document.
+func (g Grant) String() string { return grantKeys.inBraces(&g) }
+
 // Issuer signs bearer tokens that servers accept.
 type Issuer struct {
 	URL      string // as in the claim iss

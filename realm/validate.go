@@ -89,9 +89,7 @@ func (c checker) take(n *names, path, name string) {
 }
 
 func (c checker) cluster(path string, cluster *Cluster, stores *names) {
-	if !known(uint8(cluster.Durability), durabilityWords) {
-		c.errorf(join(path, "durability"), "%s; choose one of %s", cluster.Durability, list(durabilityWords))
-	}
+	c.choice(join(path, "durability"), uint8(cluster.Durability), durabilityWords)
 	c.tuning(path, cluster.Tuning)
 	c.backup(join(path, "backup"), cluster.Backup)
 	c.windows(join(path, "read_write"), cluster.ReadWrite)
@@ -167,22 +165,11 @@ func (c checker) services(path string, services []Service) {
 }
 
 func (c checker) tuning(path string, t Tuning) {
-	if !known(uint8(t.Profile), profileWords) {
-		c.errorf(join(path, "profile"), "%s; choose one of %s", t.Profile, list(profileWords))
-	}
-	bounds := []struct{ low, high time.Duration }{
-		{time.Millisecond, time.Second},           // tick
-		{time.Millisecond, 10 * time.Second},      // heartbeat
-		{10 * time.Millisecond, time.Minute},      // election_timeout
-		{10 * time.Millisecond, 10 * time.Minute}, // client_heartbeat
-		{20 * time.Millisecond, time.Hour},        // client_timeout
-		{time.Millisecond, time.Minute},           // sync_interval
-		{time.Millisecond, 10 * time.Minute},      // suspend_grace
-	}
+	c.choice(join(path, "profile"), uint8(t.Profile), profileWords)
 	sane := true
-	for i, value := range t.durations() {
-		if *value < bounds[i].low || *value > bounds[i].high {
-			c.errorf(join(path, tuningKeys[i]), "is %s; use %s to %s", *value, bounds[i].low, bounds[i].high)
+	for _, k := range tuningKeys {
+		if value := *k.field(&t); value < k.low || value > k.high {
+			c.errorf(join(path, k.name), "is %s; use %s to %s", value, k.low, k.high)
 			sane = false
 		}
 	}
@@ -214,5 +201,12 @@ func (c checker) atLeast(path, key string, value time.Duration, other string, ba
 func (c checker) within(path string, value, low, high int64) {
 	if value < low || value > high {
 		c.errorf(path, "is %d; write a whole number from %d to %d", value, low, high)
+	}
+}
+
+// choice checks that the value of an enumeration has one of the words.
+func (c checker) choice(path string, value uint8, words []string) {
+	if !known(value, words) {
+		c.errorf(path, "%s; choose one of %s", word(value, words), list(words))
 	}
 }

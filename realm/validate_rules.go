@@ -22,9 +22,9 @@ const (
 func (c checker) rules(path string, kind Kind, r *Rules) {
 	discards := r.DiscardNewest || c.source.has(join(path, "discard"))
 	for _, k := range ruleKeys {
-		advice := unfit(k.key, kind, r)
-		if set := k.text(r) != "" || k.key == "discard" && discards; set && advice != "" && known(uint8(kind), kindWords) {
-			c.errorf(join(path, k.key), "is not for type %s; %s", kind, advice)
+		advice := unfit(k.name, kind, r)
+		if set := k.write(r) != "" || k.name == "discard" && discards; set && advice != "" && known(uint8(kind), kindWords) {
+			c.errorf(join(path, k.name), "is not for type %s; %s", kind, advice)
 		}
 	}
 	c.ages(path, r)
@@ -127,7 +127,7 @@ func (c checker) retention(path string, s *Store) {
 	c.notNegative(join(at, "messages"), r.Messages)
 	const full = "can fill the store up to its %s of %s, and then the store refuses messages; give retention fewer %s"
 	if s.MessageLimit != 0 && (r.Messages == 0 || r.Messages >= s.MessageLimit) {
-		c.warnf(at, full, "message_limit", decimal(s.MessageLimit), "messages")
+		c.warnf(at, full, "message_limit", plain(s.MessageLimit), "messages")
 	}
 	if s.ByteLimit != 0 && (r.Bytes == 0 || r.Bytes >= s.ByteLimit) {
 		c.warnf(at, full, "byte_limit", FormatSize(s.ByteLimit), "bytes")
@@ -188,11 +188,7 @@ func (c checker) foreignStore(at string, r *Realm, cluster *Cluster, name string
 		c.errorf(at, "store %q is in cluster %q; name a store of cluster %q, because a message moves in one step", name, other.Name, cluster.Name)
 		return
 	}
-	names := make([]string, len(cluster.Stores))
-	for i, s := range cluster.Stores {
-		names[i] = s.Name
-	}
-	c.errorf(at, "there is no store %q; %s", name, didYouMean(name, fmt.Sprintf("stores of cluster %q", cluster.Name), names))
+	c.errorf(at, "there is no store %q; %s", name, didYouMean(name, fmt.Sprintf("stores of cluster %q", cluster.Name), namesOf(cluster.Stores)))
 }
 
 // circles reports each dead_letter that closes a circle. from has those of each store.

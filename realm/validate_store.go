@@ -10,9 +10,7 @@ import (
 )
 
 func (c checker) store(path string, s *Store) {
-	if !known(uint8(s.PublisherMode), modeWords) {
-		c.errorf(join(path, "publisher_mode"), "%s; choose one of %s", s.PublisherMode, list(modeWords))
-	}
+	c.choice(join(path, "publisher_mode"), uint8(s.PublisherMode), modeWords)
 	c.notNegative(join(path, "byte_limit"), s.ByteLimit)
 	c.notNegative(join(path, "message_limit"), s.MessageLimit)
 	c.notNegative(join(path, "dynamic_durable_limit"), s.DynamicDurableLimit)
@@ -113,14 +111,9 @@ func (c checker) endpoint(path string, r *Realm, stores map[string]*indexedStore
 
 // static checks that a name belongs to a static durable of the store.
 func (c checker) static(path string, s *indexedStore, name string) {
-	if s.durables[name] != nil {
-		return
+	if s.durables[name] == nil {
+		c.errorf(path, "store %q has no durable %q; %s", s.Name, name, didYouMean(name, "its durables", namesOf(s.Durables)))
 	}
-	durables := make([]string, len(s.Durables))
-	for i, d := range s.Durables {
-		durables[i] = d.Name
-	}
-	c.errorf(path, "store %q has no durable %q; %s", s.Name, name, didYouMean(name, "its durables", durables))
 }
 
 // templates checks the templates of an endpoint.
@@ -151,19 +144,12 @@ func (c checker) templates(path string, s *indexedStore, templates []string) {
 }
 
 func templateNames(s *Store) []string {
-	var out []string
-	for _, t := range s.Templates {
-		out = append(out, t.Name)
-	}
-	return append(out, BuiltinStandard, BuiltinShared, BuiltinLastValue, BuiltinMap, BuiltinPubSub)
+	return append(namesOf(s.Templates), BuiltinStandard, BuiltinShared, BuiltinLastValue, BuiltinMap, BuiltinPubSub)
 }
 
-func storeNames(r *Realm) []string {
-	var out []string
+func storeNames(r *Realm) (names []string) {
 	for i := range r.Clusters {
-		for _, s := range r.Clusters[i].Stores {
-			out = append(out, s.Name)
-		}
+		names = append(names, namesOf(r.Clusters[i].Stores)...)
 	}
-	return out
+	return names
 }

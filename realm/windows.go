@@ -114,50 +114,37 @@ func (w Window) String() string {
 	return fmt.Sprintf(`{days: %s, from: "%s", to: "%s", zone: %s}`, quote(w.Days.String()), formatTimeOfDay(w.From), formatTimeOfDay(w.To), quote(w.Zone))
 }
 
-func windowTexts(windows []Window) string {
-	texts := make([]string, len(windows))
-	for i, w := range windows {
-		texts[i] = w.String()
-	}
-	return strings.Join(texts, " ")
-}
-
-func (d decoder) windows(value *[]Window) func(*node, string) {
+func (d decoder) window(w *Window) reader {
 	return func(n *node, path string) {
-		d.sequence(n, path, func(n *node, path string) {
-			var w Window
-			d.mapping(n, path,
-				field{"days", func(n *node, path string) {
-					if n.accepts([]shape{text, sequence}, schema{Items: &schema{Type: types{shapeTypes[text]}}}) {
-						return
-					}
-					if n.shape != sequence {
-						n = &node{shape: sequence, at: n.at, items: []*node{n}}
-					}
-					d.sequence(n, path, func(n *node, at string) {
-						days, err := parseDays(n.text)
-						if err != nil {
-							d.errorf(path, "%s", err)
-						}
-						w.Days |= days
-					})
-				}},
-				field{"from", d.timeOfDay(&w.From)},
-				field{"to", d.timeOfDay(&w.To)},
-				field{"zone", d.text(&w.Zone)},
-			)
-			for _, key := range []string{"from", "to"} {
-				if at := join(path, key); n.shape == mapping && !d.source.has(at) {
-					d.errorf(at, "is missing; write such as \"08:30\"")
-				}
+		d.mapping(n, path, field{"days", d.days(&w.Days)}, field{"from", d.timeOfDay(&w.From)}, field{"to", d.timeOfDay(&w.To)}, field{"zone", d.text(&w.Zone)})
+		for _, key := range []string{"from", "to"} {
+			if at := join(path, key); n.shape == mapping && !d.source.has(at) {
+				d.errorf(at, "is missing; write such as \"08:30\"")
 			}
-			*value = append(*value, w)
-		})
-		fillWindows(*value)
+		}
 	}
 }
 
-func (d decoder) timeOfDay(value *int) func(*node, string) {
+// days reads a text of days, or a list of such texts.
+func (d decoder) days(value *Days) reader {
+	return func(n *node, path string) {
+		if n.accepts([]shape{text, sequence}, schema{Items: &schema{Type: types{shapeTypes[text]}}}) {
+			return
+		}
+		if n.shape != sequence {
+			n = &node{shape: sequence, at: n.at, items: []*node{n}}
+		}
+		d.sequence(n, path, func(n *node, _ string) {
+			days, err := parseDays(n.text)
+			if err != nil {
+				d.errorf(path, "%s", err)
+			}
+			*value |= days
+		})
+	}
+}
+
+func (d decoder) timeOfDay(value *int) reader {
 	return func(n *node, path string) {
 		if n.accepts([]shape{text}, schema{}) {
 			return
@@ -210,14 +197,5 @@ func (c checker) windows(path string, windows []Window) {
 				c.errorf(join(at, "zone"), "there is no time zone %q; %s", w.Zone, advice)
 			}
 		}
-	}
-}
-
-func (w *writer) windows(indent int, windows []Window) {
-	if len(windows) > 0 {
-		w.line(indent, "read_write:")
-	}
-	for _, x := range windows {
-		w.line(indent+1, "- %s", x)
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-	_ "time/tzdata" // servers have it, too
 )
 
 const windowed = `realm: r
@@ -29,14 +28,14 @@ func TestWindows(t *testing.T) {
 	if string(stored) != windowed {
 		t.Errorf("stored as\n%s", stored)
 	}
-	if got := windowTexts(r.ReadWrite); got != `{days: mon-fri, from: "20:00", to: "22:00", zone: "Europe/Zurich"}` {
+	if got := spaced(r.ReadWrite); got != `{days: mon-fri, from: "20:00", to: "22:00", zone: "Europe/Zurich"}` {
 		t.Error(got)
 	}
-	if got := windowTexts(r.Clusters[0].ReadWrite); got != `{days: mon-sun, from: "08:30:05", to: "24:00", zone: UTC}` {
+	if got := spaced(r.Clusters[0].ReadWrite); got != `{days: mon-sun, from: "08:30:05", to: "24:00", zone: UTC}` {
 		t.Error(got)
 	}
 	store := r.Clusters[0].Stores[0].ReadWrite
-	if got := windowTexts(store); got != `{days: "mon,sat-sun", from: "23:00", to: "01:00", zone: "America/St_Johns"}` {
+	if got := spaced(store); got != `{days: "mon,sat-sun", from: "23:00", to: "01:00", zone: "America/St_Johns"}` {
 		t.Error(got)
 	}
 	for day, want := range map[time.Weekday]bool{time.Sunday: true, time.Monday: true, time.Tuesday: false, time.Friday: false, time.Saturday: true} {

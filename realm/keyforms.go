@@ -1,0 +1,252 @@
+package realm
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+)
+
+// scalar returns the form of a value that has one text in documents, and one in plans. If show is
+// nil, Diff compares the values itself.
+func scalar[V any](read func(decoder, *V) reader, write, show func(V) string) form[V] {
+	f := form[V]{read: read, write: func(v *V) string { return write(*v) }}
+	if show != nil {
+		f.compare = func(d *differ, key string, old, new *V) { d.set(key, show(*old), show(*new)) }
+	}
+	return f
+}
+
+// required returns the form of a value that Marshal always writes.
+func required[V any](read func(decoder, *V) reader, text func(V) string) form[V] {
+	return scalar(read, text, text)
+}
+
+// optional returns the form of a value whose zero means none.
+func optional[V comparable](read func(decoder, *V) reader, text func(V) string) form[V] {
+	return required(read, unlessZero(text))
+}
+
+func unlessZero[V comparable](text func(V) string) func(V) string {
+	return func(v V) string {
+		if v == *new(V) {
+			return ""
+		}
+		return text(v)
+	}
+}
+
+func plain[V any](v V) string { return fmt.Sprint(v) }
+
+// The forms of single values.
+var (
+	textForm     = scalar(decoder.text, unlessZero(quote), plain)
+	matcherForm  = scalar(decoder.matcher, unlessZero(quote), plain)
+	durationForm = required(decoder.duration, plain)
+	prefetchForm = required(numberIn(1, MaxPrefetch), plain)
+	kindForm     = required(oneOf[Kind](kindWords), plain).sinceIf("rules", func(k Kind) bool { return k > Shared })
+
+	optionalText     = optional(decoder.text, quote)
+	optionalFlag     = optional(decoder.truth, plain)
+	optionalDuration = optional(decoder.duration, plain)
+	optionalCount    = optional(decoder.count, plain)
+	optionalSize     = optional(sizeFrom(0), FormatSize)
+
+	// Marshal also writes the limits that a store does not have.
+	storeCount = scalar(decoder.count, plain, unlessZero(plain[int64]))
+	storeSize  = scalar(sizeFrom(0), FormatSize, unlessZero(FormatSize))
+)
+
+// The forms of lists.
+var (
+	textsForm   = scalar(decoder.texts, inBrackets(quote), list)
+	backoffForm = required(itemsOf(decoder.duration), inBrackets(plain[time.Duration]))
+	windowsForm = scalar(itemsOf(decoder.window), asItems(Window.String), spaced).since("read_write")
+	grantsForm  = scalar(itemsOf(grantKeys.read), asItems(Grant.String), spaced)
+)
+
+// deleting returns f for a limit. A lower one deletes what the text says.
+func deleting[N ~int64](f form[N], what string) form[N] { return f.destroying(what, lower[N]) }
+
+// destroying returns f for a value whose change may delete what the text says.
+func (f form[V]) destroying(what string, deletes func(old, new V) bool) form[V] {
+	compare := f.compare
+	f.compare = func(d *differ, key string, old, new *V) {
+		if compare(d, key, old, new); deletes(*old, *new) {
+			d.details[len(d.details)-1] += " (deletes " + what + ")"
+			d.destroys = true
+		}
+	}
+	return f
+}
+
+// listOf returns the form of a list of mappings. write writes one of them.
+func listOf[T any](keys keyTable[T], write func(*T) string) form[[]T] {
+	f := scalar(itemsOf(keys.read), asItems(func(x T) string { return write(&x) }), nil)
+	f.uses = func(u *usage, path, key string, list *[]T) {
+		for i := range *list {
+			keys.uses(u, fmt.Sprintf("%s[%d]", join(path, key), i), &(*list)[i])
+		}
+	}
+	return f
+}
+
+// readWith returns f with another reader.
+func (f form[V]) readWith(read func(decoder, *V) reader) form[V] {
+	f.read = read
+	return f
+}
+
+// asItems writes a list with a dash before each item.
+func asItems[V any](text func(V) string) func([]V) string {
+	return func(items []V) string {
+		return strings.Join(textsOf(items, func(v V) string { return "\n- " + indented(text(v)) }), "")
+	}
+}
+
+// inBrackets writes a list in one line, unless it is empty.
+func inBrackets[V any](text func(V) string) func([]V) string {
+	return func(items []V) string {
+		if len(items) == 0 {
+			return ""
+		}
+		return bracketed(items, text)
+	}
+}
+
+func bracketed[V any](items []V, text func(V) string) string {
+	return "[" + strings.Join(textsOf(items, text), ", ") + "]"
+}
+
+// spaced shows a list of mappings in a plan.
+func spaced[V fmt.Stringer](items []V) string { return strings.Join(textsOf(items, V.String), " ") }
+
+func textsOf[V any](items []V, text func(V) string) []string {
+	texts := make([]string, len(items))
+	for i, v := range items {
+		texts[i] = text(v)
+	}
+	return texts
+}
+
+// voterForm shows Service.Reader, whose key says the opposite.
+var voterForm = scalar(decoder.voter, unlessZero(opposite), opposite)
+
+func opposite(is bool) string { return plain(!is) }
+
+func (d decoder) voter(reads *bool) reader {
+	return func(n *node, path string) {
+		votes := true
+		d.truth(&votes)(n, path)
+		*reads = !votes
+	}
+}
+
+// discardForm shows Rules.DiscardNewest.
+var discardForm = optional(decoder.discard, func(bool) string { return discardWords[1] })
+
+var discardWords = []string{"oldest", "newest"}
+
+func (d decoder) discard(newest *bool) reader {
+	return func(n *node, path string) {
+		var which uint8
+		choice(d, &which, discardWords)(n, path)
+		*newest = which == 2
+	}
+}
+
+func (d decoder) redelivery(r *Redelivery) reader {
+	return func(n *node, path string) {
+		choice(d, r, redeliveryWords)(n, path)
+		*r = max(*r, 1) - 1 // its values count from 0
+	}
+}
+
+func (d decoder) backup(b *Backup) reader {
+	return func(n *node, path string) {
+		b.Keep = DefaultBackupKeep
+		d.mapping(n, path, field{"every", d.duration(&b.Every)}, field{"keep", d.number(&b.Keep, 1, MaxBackupKeep)})
+	}
+}
+
+// subscribersForm shows a mapping of any keys to durable names.
+var subscribersForm = form[map[string]string]{
+	read: decoder.subscribers,
+	write: func(m *map[string]string) string {
+		return strings.Join(textsOf(slices.Sorted(maps.Keys(*m)), func(name string) string { return "\n" + quote(name) + ": " + quote((*m)[name]) }), "")
+	},
+	compare: func(d *differ, _ string, old, new *map[string]string) { d.subscribers(*old, *new) },
+}
+
+// audiencesForm shows Issuer.Audiences as a list.
+var audiencesForm = scalar(decoder.audiences,
+	func(s string) string { return inBrackets(quote)(strings.Fields(s)) },
+	func(s string) string { return bracketed(strings.Fields(s), quote) })
+
+func (d decoder) audiences(value *string) reader {
+	return func(n *node, path string) {
+		var all []string
+		d.sequence(n, path, func(n *node, path string) {
+			var one string
+			if d.text(&one)(n, path); strings.ContainsFunc(one, unicode.IsSpace) {
+				d.errorf(path, "%q has a space; only the key audience takes such a text", one)
+			}
+			all = append(all, strings.Fields(one)...)
+		})
+		*value = strings.Join(all, " ")
+	}
+}
+
+// securityForm shows the section security, which may be nil.
+var securityForm = form[*Security]{
+	read: func(d decoder, s **Security) reader {
+		return func(n *node, path string) {
+			*s = new(Security)
+			securityKeys.read(d, *s)(n, path)
+		}
+	},
+	write: func(s **Security) string {
+		if *s == nil {
+			return ""
+		}
+		return "\n" + securityKeys.inLines(*s)
+	},
+	uses: func(u *usage, path, key string, s **Security) {
+		if *s != nil {
+			securityKeys.uses(u, join(path, key), *s)
+		}
+	},
+}
+
+// subscribers reads a mapping of any keys to durable names.
+func (d decoder) subscribers(value *map[string]string) reader {
+	return func(n *node, path string) {
+		var durable string
+		if n.acceptsItems(mapping, path, d.text(&durable)) || n.shape == null || !d.expect(n, path, mapping) {
+			return
+		}
+		*value = make(map[string]string, len(n.entries))
+		d.entries(n, path, func(e entry, at string) {
+			d.source.at[at], durable = e.value.at, ""
+			d.text(&durable)(e.value, at)
+			(*value)[e.key] = durable
+		})
+	}
+}
+
+// endpoint reads endpointKeys, and the key template.
+func (d decoder) endpoint(e *Endpoint) reader {
+	return func(n *node, path string) {
+		var template string
+		d.mapping(n, path, slices.Insert(endpointKeys.fields(d, e), 2, field{"template", d.text(&template)})...)
+		short, long := join(path, "template"), join(path, "templates")
+		switch {
+		case d.source.has(short) && d.source.has(long):
+			d.errorf(short, "is given beside templates; keep one, `template: x` is short for `templates: [x]`")
+		case d.source.has(short) && !d.reported[short]:
+			e.Templates = []string{template}
+		}
+	}
+}
