@@ -1,6 +1,7 @@
 package durable
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"math"
@@ -94,7 +95,8 @@ func (c *Counts) Find(first, last message.ID, n uint32) (message.ID, bool) {
 	i, _ := c.find(uint64(first) >> pageBits)
 	for ; i < len(c.pages) && c.pages[i].page<<pageBits <= uint64(last); i++ {
 		p := &c.pages[i]
-		for _, e := range p.within(first, last) {
+		a, b := p.within(first, last)
+		for _, e := range p.entries[a:b] {
 			if e.ended >= n {
 				return message.ID(p.page<<pageBits | uint64(e.at)), true
 			}
@@ -103,16 +105,17 @@ func (c *Counts) Find(first, last message.ID, n uint32) (message.ID, bool) {
 	return 0, false
 }
 
-// within returns the entries of the ids from first to last. The range must touch the page.
-func (p *countPage) within(first, last message.ID) []countEntry {
-	a, b := 0, len(p.entries)
+// within returns where the entries of the ids from first to last begin and end. The range must touch
+// the page.
+func (p *countPage) within(first, last message.ID) (a, b int) {
+	b = len(p.entries)
 	if p.page == uint64(first)>>pageBits {
 		a, _ = p.find(uint16(first & pageMask))
 	}
 	if p.page == uint64(last)>>pageBits {
 		b, _ = p.find(uint16(last&pageMask) + 1)
 	}
-	return p.entries[a:max(a, b)]
+	return a, max(a, b)
 }
 
 // Empty reports whether nothing is counted, which is the usual case.
@@ -129,24 +132,11 @@ func (c *Counts) Len() int {
 
 // RemoveRange removes the counts from first to last, both included.
 func (c *Counts) RemoveRange(first, last message.ID) {
-	lo, hi := uint64(first), uint64(last)
-	i, _ := c.find(lo >> pageBits)
-	keep := i
-	j := i
-	for ; j < len(c.pages) && c.pages[j].page <= hi>>pageBits; j++ {
+	j, _ := c.find(uint64(first) >> pageBits)
+	keep := j
+	for ; j < len(c.pages) && c.pages[j].page <= uint64(last)>>pageBits; j++ {
 		p := &c.pages[j]
-		a, b := 0, len(p.entries)
-		if p.page == lo>>pageBits {
-			a, _ = p.find(uint16(lo & pageMask))
-		}
-		if p.page == hi>>pageBits {
-			if at, ok := p.find(uint16(hi & pageMask)); ok {
-				b = at + 1
-			} else {
-				b = at
-			}
-		}
-		if a < b {
+		if a, b := p.within(first, last); a < b {
 			p.entries = slices.Delete(p.entries, a, b)
 			if len(p.entries) == 0 {
 				c.track.Drop(&p.mark, p.page)
@@ -222,15 +212,7 @@ func (c *Counts) Pages(yield func(page uint64)) {
 }
 
 func (c *Counts) find(page uint64) (int, bool) {
-	return slices.BinarySearchFunc(c.pages, page, func(p countPage, page uint64) int {
-		switch {
-		case p.page < page:
-			return -1
-		case p.page > page:
-			return 1
-		}
-		return 0
-	})
+	return slices.BinarySearchFunc(c.pages, page, func(p countPage, page uint64) int { return cmp.Compare(p.page, page) })
 }
 
 func (p *countPage) find(at uint16) (int, bool) {

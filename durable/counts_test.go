@@ -74,7 +74,8 @@ func TestCountsFindLooksOnlyAtItsRange(t *testing.T) {
 	for _, r := range []Run{{0, 0}, {7, 7}, {8, 20}, {pageIDs - 1, pageIDs - 1}, {pageIDs - 2, pageIDs + 2}} {
 		looked := 0
 		for i := range c.pages[:1+r.Last>>pageBits] {
-			looked += len(c.pages[i].within(r.First, r.Last))
+			from, to := c.pages[i].within(r.First, r.Last)
+			looked += to - from
 		}
 		id, ok := c.Find(r.First, r.Last, 2)
 		if want := r.First | 1; looked != int(r.Last-r.First)+1 || ok != (want <= r.Last) || ok && id != want {

@@ -1,6 +1,7 @@
 package durable
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"slices"
@@ -86,12 +87,7 @@ func (p *Pending) LoadPage(page uint64, value []byte) error {
 
 // Loaded checks that the pages given to LoadPage form a valid set.
 func (p *Pending) Loaded() error {
-	slices.SortFunc(p.spans, func(a, b span) int {
-		if a.page < b.page {
-			return -1
-		}
-		return 1
-	})
+	slices.SortFunc(p.spans, func(a, b span) int { return cmp.Compare(a.page, b.page) })
 	for i := range p.spans {
 		s := &p.spans[i]
 		if i > 0 {

@@ -189,6 +189,21 @@ func (p *Pending) Runs(first, last message.ID, yield func(first message.ID, n ui
 	}
 }
 
+// Count returns how many ids in [first, last] are pending.
+func (p *Pending) Count(first, last message.ID) (count uint64) {
+	p.Runs(first, last, func(_ message.ID, n uint64) bool {
+		count += n
+		return true
+	})
+	return count
+}
+
+// Overlaps reports whether an id in [first, last] is pending.
+func (p *Pending) Overlaps(first, last message.ID) bool {
+	id, _, ok := p.NextRun(first)
+	return ok && id <= last
+}
+
 // String describes the set, up to 10 runs of it, for logs and tests.
 func (p *Pending) String() string {
 	text := fmt.Sprintf("%d pending:", p.size)

@@ -38,7 +38,7 @@ type Mark struct {
 // Source holds the pages that a [Tracker] follows.
 type Source interface {
 	// AppendPage appends the canonical content of a page to dst, and returns
-	// the page's mark, or nil if there is no such page.
+	// the page's mark. If there is no such page, the mark is nil and the content means nothing.
 	AppendPage(dst []byte, page uint64) ([]byte, *Mark)
 }
 

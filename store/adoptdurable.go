@@ -19,7 +19,7 @@ func (m *Machine) adoptDurable(c *statepb.AdoptDurable) Result {
 	case c.Revision != m.revision:
 		return Result{Code: Stale, Last: m.revision, Detail: fmt.Sprintf("revision %d is deployed, not %d", m.revision, c.Revision)}
 	case s == nil:
-		return Result{Code: NoSuchStore, Detail: fmt.Sprintf("store %d does not exist", c.Store)}
+		return noStore(c.Store)
 	case m.byID[w.Id] != nil:
 		return Result{Durable: w.Id}
 	case m.suspended:
@@ -49,13 +49,7 @@ func (m *Machine) adoptDurable(c *statepb.AdoptDurable) Result {
 	old.mark()
 	m.dropPages(old)
 	m.unlink(old)
-	d.pending, d.counts, d.marks = old.pending, old.counts, old.marks
-	d.pending.Move()
-	d.counts.Move()
-	d.watermark, d.matched, d.acked = old.watermark, old.matched, old.acked
-	d.attach, d.number = old.attach, old.number
-	d.ext = old.ext
-	moveExtensions(d.ext.each)
+	d.inherit(old)
 	m.link(d)
 	d.touch()
 	m.events.adopted = append(m.events.adopted, old.id)

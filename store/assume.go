@@ -1,9 +1,6 @@
 package store
 
-import (
-	"fmt"
-	"slices"
-)
+import "fmt"
 
 // Assume applies a Deploy or a Define outside the log, also if the cluster is suspended. Afterwards
 // the machine has the stores and durables that the cluster will have when it adopts that definition.
@@ -13,10 +10,7 @@ func (m *Machine) Assume(definition []byte) error {
 	for _, s := range m.stores {
 		s.index.each(func(b *batch) { entries = append(entries, b.entry) })
 	}
-	slices.Sort(entries)
-	for _, index := range entries {
-		m.entries.add(index)
-	}
+	m.entries.addAll(entries)
 	suspended := m.suspended
 	m.suspended = false
 	m.extended = m.extended || extends(definition)

@@ -20,7 +20,7 @@ type dueSet struct {
 // cohort has messages that became due at about the same time.
 type cohort struct {
 	since int64 // T
-	ids   durable.Pending
+	ids   durable.Set
 }
 
 // A cohort takes the messages of cohortSpan nanoseconds, or of 1/cohortShare of the time for which
@@ -46,27 +46,15 @@ func (s *dueSet) at(time int64) *cohort {
 // add adds those ids of r that are in no cohort yet, beginning the search at cohort from.
 func (s *dueSet) add(r Range, from int, time int64) {
 	if from == len(s.cohorts) {
-		c := s.at(time)
-		c.ids.AddRange(r.First, uint64(r.Last-r.First)+1)
-		*c.ids.Tracker() = durable.Tracker{} // nobody saves the set
+		s.at(time).ids.Add(r.First, r.Last)
 		return
 	}
-	for r.First <= r.Last {
-		id, n, ok := s.cohorts[from].ids.NextRun(r.First)
-		if !ok || id > r.Last {
-			s.add(r, from+1, time)
-			return
-		}
-		if id > r.First {
-			s.add(Range{r.First, id - 1}, from+1, time)
-		}
-		r.First = id + message.ID(n)
-	}
+	outside(&s.cohorts[from].ids, r, func(r Range) { s.add(r, from+1, time) })
 }
 
 // mayWait reports whether a message of d may wait for its time.
 func (d *durableState) mayWait() bool {
-	return d.store.ext != nil && d.store.ext.delayed.set.Len() > 0 || d.ext != nil && d.ext.held.set.Len() > 0
+	return d.store.extensions().delayed.set.Len() > 0 || d.extensions().held.set.Len() > 0
 }
 
 // sortAll gives d a dueSet, if it needs one and has none.
@@ -84,25 +72,19 @@ func (d *durableState) sortOut(r Range, time int64) {
 		d.sortAll()
 		return
 	}
-	var later, held *waits
-	if d.store.ext != nil {
-		later = &d.store.ext.delayed
-	}
-	if d.ext != nil {
-		held = &d.ext.held
-	}
+	delayed, held := &d.store.extensions().delayed.set, &d.extensions().held.set
 	d.pending.Runs(r.First, r.Last, func(first message.ID, n uint64) bool {
-		later.others(Range{first, first + message.ID(n-1)}, func(r Range) {
-			held.others(r, func(r Range) { d.due.add(r, 0, time) })
+		outside(delayed, Range{first, first + message.ID(n-1)}, func(r Range) {
+			outside(held, r, func(r Range) { d.due.add(r, 0, time) })
 		})
 		return true
 	})
 }
 
-// others yields the parts of r that do not wait. w may be nil.
-func (w *waits) others(r Range, yield func(Range)) {
-	for w != nil && r.First <= r.Last {
-		id, n, ok := w.set.NextRun(r.First)
+// outside yields the parts of r that are not in a set.
+func outside(set *durable.Set, r Range, yield func(Range)) {
+	for r.First <= r.Last {
+		id, n, ok := set.NextRun(r.First)
 		if !ok || id > r.Last {
 			break
 		}
@@ -125,9 +107,7 @@ func (d *durableState) unsort(first, last message.ID) {
 		d.due = nil
 	default:
 		d.due.cohorts = slices.DeleteFunc(d.due.cohorts, func(c *cohort) bool {
-			if c.ids.RemoveRange(first, last) > 0 {
-				*c.ids.Tracker() = durable.Tracker{}
-			}
+			c.ids.Delete(first, last)
 			return c.since != 0 && c.ids.Len() == 0
 		})
 	}

@@ -132,11 +132,7 @@ func (x *index) first() message.ID {
 
 // AppendPage implements [extension].
 func (c *clock) AppendPage(dst []byte, page uint64) ([]byte, *durable.Mark) {
-	mark := c.has(page)
-	if mark == nil {
-		return dst, nil
-	}
-	return c.appendTo(dst, c.shift), mark
+	return c.appendTo(dst, c.shift), c.has(page)
 }
 
 func (c *clock) appendTo(dst []byte, time int64) []byte {

@@ -40,9 +40,13 @@ const PublishHeaderLen = publishHeader
 
 // AppendPublishHeader appends what comes before the batch in a Publish.
 func AppendPublishHeader(dst []byte, store, session uint64, attempt uint32, sequence uint64) []byte {
+	return appendSequenced(dst, kindPublish, store, session, attempt, sequence)
+}
+
+// appendSequenced appends the header of a command that a session numbers.
+func appendSequenced(dst []byte, kind byte, store, session uint64, attempt uint32, sequence uint64) []byte {
 	le := binary.LittleEndian
-	dst = append(dst, kindPublish)
-	dst = le.AppendUint64(dst, store)
+	dst = le.AppendUint64(append(dst, kind), store)
 	dst = le.AppendUint64(dst, session)
 	dst = le.AppendUint32(dst, attempt)
 	return le.AppendUint64(dst, sequence)
@@ -52,10 +56,7 @@ func AppendPublishHeader(dst []byte, store, session uint64, attempt uint32, sequ
 // Publish does, and messages may have a TTL, a time of delivery and a key. As with every command
 // of the extended state, the servers of all replicas must know it.
 func AppendPublishMoreHeader(dst []byte, store, session uint64, attempt uint32, sequence uint64) []byte {
-	at := len(dst)
-	dst = AppendPublishHeader(dst, store, session, attempt, sequence)
-	dst[at] = kindPublishControl
-	return dst
+	return appendSequenced(dst, kindPublishControl, store, session, attempt, sequence)
 }
 
 // AppendSettle appends a Settle: the durable no longer needs the messages in ranges.
@@ -69,12 +70,7 @@ func AppendSettle(dst []byte, durable uint64, ranges []Range) []byte {
 // acknowledgement. counted adds one to the ended deliveries of each message.
 func AppendRelease(dst []byte, durable uint64, ranges []Range, counted bool) []byte {
 	dst = binary.LittleEndian.AppendUint64(append(dst, kindRelease), durable)
-	if counted {
-		dst = append(dst, 1)
-	} else {
-		dst = append(dst, 0)
-	}
-	return appendRanges(dst, ranges)
+	return appendRanges(append(dst, byte(flags(counted))), ranges)
 }
 
 // AppendWatermark appends a Watermark: the leader may deliver up to id.

@@ -15,25 +15,13 @@ import (
 // waits are messages that may not be delivered before a time.
 type waits struct {
 	durable.Calendar
-	set durable.Pending // the same ids; not saved
+	set durable.Set // the same ids; not saved
 }
 
 // add makes ids wait, and returns until when.
 func (w *waits) add(at int64, first, last message.ID) int64 {
-	w.hide(first, last)
+	w.set.Add(first, last)
 	return w.Add(at, first, last)
-}
-
-func (w *waits) hide(first, last message.ID) {
-	w.set.AddRange(first, uint64(last-first)+1)
-	*w.set.Tracker() = durable.Tracker{} // nobody saves the set
-}
-
-func (w *waits) show(first, last message.ID) {
-	if w.set.Len() > 0 {
-		w.set.RemoveRange(first, last)
-		*w.set.Tracker() = durable.Tracker{}
-	}
 }
 
 // LoadPage implements [extension].
@@ -42,15 +30,15 @@ func (w *waits) LoadPage(page uint64, value []byte) error {
 	if err := one.LoadPage(page, value); err != nil {
 		return err
 	}
-	one.Each(func(r durable.Run) { w.hide(r.First, r.Last) })
+	one.Each(func(r durable.Run) { w.set.Add(r.First, r.Last) })
 	return w.Calendar.LoadPage(page, value)
 }
 
 // keep removes the ids that are not in p.
 func (w *waits) keep(p *durable.Pending) {
 	w.Keep(p)
-	w.set = durable.Pending{}
-	w.Each(func(r durable.Run) { w.hide(r.First, r.Last) })
+	w.set = durable.Set{}
+	w.Each(func(r durable.Run) { w.set.Add(r.First, r.Last) })
 }
 
 // sweep removes ids that are not needed, if there are many.
@@ -60,7 +48,7 @@ func (w *waits) sweep(needed func(durable.Run) bool) {
 			if needed(r) {
 				return true
 			}
-			w.show(r.First, r.Last)
+			w.set.Delete(r.First, r.Last)
 			return false
 		})
 	}
@@ -144,15 +132,8 @@ const maxTTL = 100 * 365 * 24 * 3600e9
 // mayHave reports whether the index may have one of these messages. It looks at whole pages only,
 // so that it is cheap, and does not depend on which of them are open.
 func (x *index) mayHave(r durable.Run) bool {
-	lo, hi := 0, len(x.pages)
-	for lo < hi { // the first page that ends at or after the run's beginning
-		if mid := (lo + hi) / 2; x.pages[mid].last < r.First {
-			lo = mid + 1
-		} else {
-			hi = mid
-		}
-	}
-	return lo < len(x.pages) && x.pages[lo].begin() <= r.Last
+	page := x.pageOf(r.First)
+	return page < len(x.pages) && x.pages[page].begin() <= r.Last
 }
 
 // begin returns the id of the first message of the page.
@@ -168,7 +149,7 @@ func (m *Machine) applyCalendars(s *storeState, work *int) error {
 	x := s.ext
 	runs := x.expiry.Take(m.now(s), max(0, *work), nil)
 	*work -= len(runs)
-	for _, d := range m.durablesOf(s, runs) {
+	for _, d := range m.concerned(s, runs) {
 		for _, r := range runs {
 			if _, err := m.drop(d, r.First, r.Last, Expired); err != nil {
 				return err
@@ -178,9 +159,9 @@ func (m *Machine) applyCalendars(s *storeState, work *int) error {
 	runs = x.delayed.Take(m.time, max(0, *work), runs[:0])
 	*work -= len(runs)
 	for _, r := range runs {
-		x.delayed.show(r.First, r.Last)
+		x.delayed.set.Delete(r.First, r.Last)
 	}
-	for _, d := range m.durablesOf(s, runs) {
+	for _, d := range m.concerned(s, runs) {
 		for _, r := range runs {
 			d.sortOut(Range(r), m.time)
 			m.events.ripe(d, Range(r))
@@ -195,12 +176,12 @@ func (m *Machine) applyCalendars(s *storeState, work *int) error {
 	return nil
 }
 
-// durablesOf returns the durables of s, if there are runs.
-func (m *Machine) durablesOf(s *storeState, runs []durable.Run) (list []*durableState) {
-	if len(runs) > 0 {
-		m.each(s, func(d *durableState) { list = append(list, d) })
+// concerned returns the durables of s, if there are runs.
+func (m *Machine) concerned(s *storeState, runs []durable.Run) []*durableState {
+	if len(runs) == 0 {
+		return nil
 	}
-	return list
+	return m.durablesOf(s)
 }
 
 // endHolds releases the held messages of d whose time has come, and sets the next alarm.
@@ -209,7 +190,7 @@ func (m *Machine) endHolds(d *durableState, work *int) {
 	runs := w.Take(m.now(d.store), max(0, *work), nil)
 	*work -= len(runs)
 	for _, r := range runs {
-		w.show(r.First, r.Last)
+		w.set.Delete(r.First, r.Last)
 		d.sortOut(Range(r), m.time)
 		m.events.ripe(d, Range(r))
 	}
@@ -258,10 +239,7 @@ func (m *Machine) applyHold(c []byte) Result {
 			return true
 		})
 	}
-	w.sweep(func(r durable.Run) bool {
-		id, _, ok := d.pending.NextRun(r.First)
-		return ok && id <= r.Last
-	})
+	w.sweep(func(r durable.Run) bool { return d.pending.Overlaps(r.First, r.Last) })
 	return Result{Durable: id}
 }
 
@@ -272,19 +250,4 @@ func (d *durableState) backoff(failed uint32) int64 {
 		return 0
 	}
 	return list[min(int(failed), len(list))-1]
-}
-
-// ripe notes that messages of d may be delivered now that had to wait.
-func (e *events) ripe(d *durableState, r Range) {
-	if id, _, ok := d.pending.NextRun(r.First); ok && id <= r.Last {
-		e.due = append(e.due, Lost{d.id, r})
-	}
-}
-
-// Ripe returns the messages that had to wait and may be delivered since the last call, as Lost
-// does.
-func (m *Machine) Ripe() []Lost {
-	due := m.events.due
-	m.events.due = due[:0]
-	return due
 }

@@ -11,11 +11,7 @@ import (
 	"github.com/perdure/perdure/message"
 )
 
-// planned is a valid definition of the cluster.
-type planned struct {
-	stores []plannedStore // ascending by id
-}
-
+// plannedStore is a store of a valid definition.
 type plannedStore struct {
 	id       uint64
 	spec     storeSpec
@@ -52,13 +48,13 @@ func (m *Machine) deploy(c *statepb.Deploy, rules *statepb.RuleSet) (Result, err
 		m.setRules(nil, new(statepb.RuleSet))
 	}
 	for _, s := range slices.Clone(m.stores) {
-		if _, ok := slices.BinarySearchFunc(plan.stores, s.id, plannedStore.compare); !ok {
+		if _, ok := slices.BinarySearchFunc(plan, s.id, plannedStore.compare); !ok {
 			m.dropStore(s)
 		}
 	}
 	var taken []string
-	for i := range plan.stores {
-		names, err := m.deployStore(&plan.stores[i])
+	for i := range plan {
+		names, err := m.deployStore(&plan[i])
 		if err != nil {
 			return Result{}, err
 		}
@@ -77,10 +73,10 @@ func (m *Machine) Deletes(c *statepb.Deploy, rules *statepb.RuleSet) bool {
 	return err == nil && m.deletes(plan)
 }
 
-func (m *Machine) deletes(plan planned) bool {
+func (m *Machine) deletes(plan []plannedStore) bool {
 	for _, s := range m.stores {
-		i, stays := slices.BinarySearchFunc(plan.stores, s.id, plannedStore.compare)
-		if !stays || len(m.missing(s, plan.stores[i].durables)) > 0 {
+		i, stays := slices.BinarySearchFunc(plan, s.id, plannedStore.compare)
+		if !stays || len(m.missing(s, plan[i].durables)) > 0 {
 			return true
 		}
 	}
@@ -90,9 +86,9 @@ func (m *Machine) deletes(plan planned) bool {
 func (p plannedStore) compare(id uint64) int   { return cmp.Compare(p.id, id) }
 func (p plannedDurable) compare(id uint64) int { return cmp.Compare(p.id, id) }
 
-// plan validates and parses a definition.
-func (m *Machine) plan(c *statepb.Deploy, rules *statepb.RuleSet) (planned, error) {
-	var plan planned
+// plan validates and parses a definition. It returns the stores, ascending by id.
+func (m *Machine) plan(c *statepb.Deploy, rules *statepb.RuleSet) ([]plannedStore, error) {
+	var plan []plannedStore
 	storeNames, durables := make(map[string]bool), make(map[uint64]bool)
 	for _, s := range c.Stores {
 		if s.Id == 0 || storeNames[s.Name] {
@@ -112,12 +108,12 @@ func (m *Machine) plan(c *statepb.Deploy, rules *statepb.RuleSet) (planned, erro
 		if err := p.planDurables(m, s, durables, rules); err != nil {
 			return plan, fmt.Errorf("store %q: %w", s.Name, err)
 		}
-		plan.stores = append(plan.stores, p)
+		plan = append(plan, p)
 	}
-	slices.SortFunc(plan.stores, func(a, b plannedStore) int { return a.compare(b.id) })
-	for i := 1; i < len(plan.stores); i++ {
-		if plan.stores[i].id == plan.stores[i-1].id {
-			return plan, fmt.Errorf("store %d is there twice", plan.stores[i].id)
+	slices.SortFunc(plan, func(a, b plannedStore) int { return a.compare(b.id) })
+	for i := 1; i < len(plan); i++ {
+		if plan[i].id == plan[i-1].id {
+			return plan, fmt.Errorf("store %d is there twice", plan[i].id)
 		}
 	}
 	return plan, nil
@@ -157,15 +153,13 @@ func (p *plannedStore) planDurables(m *Machine, s *statepb.Store, seen map[uint6
 // deployStore creates or updates a store. It returns the names of durables that it
 // cannot create because dynamic ones have them.
 func (m *Machine) deployStore(p *plannedStore) (taken []string, err error) {
-	i, ok := findStore(m.stores, p.id)
-	if !ok {
-		m.stores = slices.Insert(m.stores, i, newStore(p.id))
-	}
-	s := m.stores[i]
+	s := m.ensureStore(p.id)
 	m.storeTrack.Touch(&s.mark, s.id)
 	s.spec = p.spec
-	if err := m.dropMissing(s, p.durables); err != nil {
-		return nil, err
+	for _, d := range m.missing(s, p.durables) {
+		if err := m.dropDurable(d); err != nil {
+			return nil, err
+		}
 	}
 	blocked := s.blocked(p.durables)
 	// Durables may exchange names: release all names first, then assign them.
@@ -212,40 +206,20 @@ func (s *storeState) blocked(want []plannedDurable) []bool {
 }
 
 // missing returns the static durables of s that are not in want.
-func (m *Machine) missing(s *storeState, want []plannedDurable) (missing []*durableState) {
-	m.each(s, func(d *durableState) {
-		if _, ok := slices.BinarySearchFunc(want, d.id, plannedDurable.compare); !ok && !d.dynamic {
-			missing = append(missing, d)
-		}
+func (m *Machine) missing(s *storeState, want []plannedDurable) []*durableState {
+	return slices.DeleteFunc(m.durablesOf(s), func(d *durableState) bool {
+		_, stays := slices.BinarySearchFunc(want, d.id, plannedDurable.compare)
+		return stays || d.dynamic
 	})
-	return missing
-}
-
-// dropMissing deletes the static durables of s that are not in want.
-func (m *Machine) dropMissing(s *storeState, want []plannedDurable) error {
-	for _, d := range m.missing(s, want) {
-		if err := m.dropDurable(d); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func newStore(id uint64) *storeState {
-	return &storeState{id: id, names: make(map[string]*durableState)}
 }
 
 // dropStore deletes s and everything in it.
 func (m *Machine) dropStore(s *storeState) {
-	var all []*durableState
-	m.each(s, func(d *durableState) { all = append(all, d) })
-	for _, d := range all {
+	for _, d := range m.durablesOf(s) {
 		m.dropPages(d)
 		m.unlink(d)
 	}
-	s.index.each(func(b *batch) { m.entries.drop(b.entry, m.applied) })
-	m.dropIndex(s)
-	m.endSessions(s.id)
+	m.dropContent(s)
 	if s.sealed != 0 {
 		m.seals--
 	}

@@ -49,16 +49,12 @@ type durableRecord struct {
 
 // AppendPage implements [extension].
 func (r *durableRecord) AppendPage(dst []byte, page uint64) ([]byte, *durable.Mark) {
-	mark := r.has(page)
-	if mark == nil {
-		return dst, nil
-	}
 	dst = putInts(dst, flags(r.paused), zigzag(r.used), uint64(r.replay.next), uint64(r.replay.end), r.replay.number)
 	dst = putInts(dst, r.dropped[:]...)
 	if x := r.reprieve; x.last != 0 {
 		dst = putInts(dst, uint64(x.first), uint64(x.last), zigzag(x.since))
 	}
-	return dst, mark
+	return dst, r.has(page)
 }
 
 // LoadPage implements [extension].

@@ -20,7 +20,7 @@ func (m *Machine) createDurable(c *statepb.CreateDurable) Result {
 func (m *Machine) makeDurable(c *statepb.CreateDurable, known func(durable.Kind) bool) Result {
 	s := m.store(c.Store)
 	if s == nil {
-		return Result{Code: NoSuchStore, Detail: fmt.Sprintf("store %d does not exist", c.Store)}
+		return noStore(c.Store)
 	}
 	if err := message.ValidName(c.Name); err != nil {
 		return Result{Code: InvalidName, Detail: err.Error()}

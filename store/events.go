@@ -59,21 +59,26 @@ func (e *events) lose(durable uint64, r Range) {
 	e.lost = append(e.lost, Lost{durable, r})
 }
 
+// drain empties a list, and returns its elements. They are valid until the list grows again.
+func drain[T any](list *[]T) []T {
+	all := *list
+	*list = all[:0]
+	return all
+}
+
+// report empties a list of durables, and returns a copy in out.
+func (e *events) report(list *[]uint64) []uint64 {
+	e.out = append(e.out[:0], drain(list)...)
+	return e.out
+}
+
 // Rewound returns the durables that were rewound since the last call, as Touched does. Their
 // subscribers must start again.
-func (m *Machine) Rewound() []uint64 {
-	out := append(m.events.out[:0], m.events.rewound...)
-	m.events.rewound, m.events.out = m.events.rewound[:0], out
-	return out
-}
+func (m *Machine) Rewound() []uint64 { return m.events.report(&m.events.rewound) }
 
 // Lost returns what was dropped since the last call without an acknowledgement. The slice
 // is valid until the next Apply.
-func (m *Machine) Lost() []Lost {
-	lost := m.events.lost
-	m.events.lost = lost[:0]
-	return lost
-}
+func (m *Machine) Lost() []Lost { return drain(&m.events.lost) }
 
 // Touched returns the durables that gained pending messages since the last call, in the
 // order in which they first did. The slice is valid until the next call of any method
@@ -102,20 +107,12 @@ func (m *Machine) Attached() []uint64 {
 }
 
 // Removed returns the durables deleted since the last call, as Touched does.
-func (m *Machine) Removed() []uint64 {
-	out := append(m.events.out[:0], m.events.removed...)
-	m.events.removed, m.events.out = m.events.removed[:0], out
-	return out
-}
+func (m *Machine) Removed() []uint64 { return m.events.report(&m.events.removed) }
 
 // Adopted returns the dynamic durables that a definition adopted since the last call,
 // as Touched does. Removed returns them too: their subscribers continue with the
 // durable that has the name now.
-func (m *Machine) Adopted() []uint64 {
-	out := append(m.events.out[:0], m.events.adopted...)
-	m.events.adopted, m.events.out = m.events.adopted[:0], out
-	return out
-}
+func (m *Machine) Adopted() []uint64 { return m.events.report(&m.events.adopted) }
 
 // Replaced reports whether, since the last call, a load has begun or was committed, so
 // that dispatch must restart. It restarts at the beginning of a load too, so that no
@@ -125,3 +122,14 @@ func (m *Machine) Replaced() bool {
 	m.events.replaced = false
 	return replaced
 }
+
+// ripe notes that messages of d may be delivered now that had to wait.
+func (e *events) ripe(d *durableState, r Range) {
+	if d.pending.Overlaps(r.First, r.Last) {
+		e.due = append(e.due, Lost{d.id, r})
+	}
+}
+
+// Ripe returns the messages that had to wait and may be delivered since the last call, as Lost
+// does.
+func (m *Machine) Ripe() []Lost { return drain(&m.events.due) }

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 
@@ -58,7 +59,19 @@ func (x *durableExtensions) each(yield func(kind byte, p extension)) {
 	}
 }
 
-// extend returns the extensions of d.
+// The extensions of stores and durables that have none. Nothing changes them.
+var (
+	noStoreExtensions   storeExtensions
+	noDurableExtensions durableExtensions
+)
+
+// extensions returns the extensions of s, only for reading.
+func (s *storeState) extensions() *storeExtensions { return cmp.Or(s.ext, &noStoreExtensions) }
+
+// extensions returns the extensions of d, only for reading.
+func (d *durableState) extensions() *durableExtensions { return cmp.Or(d.ext, &noDurableExtensions) }
+
+// extend returns the extensions of d, for a change.
 func (d *durableState) extend() *durableExtensions {
 	if d.ext == nil {
 		d.ext = new(durableExtensions)
@@ -92,7 +105,7 @@ func (m *Machine) eachExtension(yield func(kind byte, owner uint64, p extension)
 func (m *Machine) loadingExtension(kind byte, owner uint64) extension {
 	switch {
 	case kind >= pagesOfStores && kind < pagesOfDurables:
-		s := m.loadingStore(owner)
+		s := m.ensureStore(owner)
 		if s.ext == nil {
 			s.ext = new(storeExtensions)
 		}

@@ -31,11 +31,7 @@ type holders struct {
 
 // AppendPage implements [extension].
 func (h *holders) AppendPage(dst []byte, page uint64) ([]byte, *durable.Mark) {
-	mark := h.has(page)
-	if mark == nil {
-		return dst, nil
-	}
-	return putInts(putInts(dst, uint64(len(h.ids))), h.ids...), mark
+	return putInts(putInts(dst, uint64(len(h.ids))), h.ids...), h.has(page)
 }
 
 // LoadPage implements [extension].
@@ -122,12 +118,7 @@ func (m *Machine) subjectOf(c []byte, whole bool) (*durableState, uint64, Result
 
 // Holders returns the holders of the durable, ascending. They are valid until the next Apply, and are
 // not to be changed.
-func (v Durable) Holders() []uint64 {
-	if v.d.ext == nil {
-		return nil
-	}
-	return v.d.ext.holders.ids
-}
+func (v Durable) Holders() []uint64 { return v.d.extensions().holders.ids }
 
 // Delivered returns the highest id that a leader may have delivered.
 func (v Durable) Delivered() message.ID { return min(v.d.watermark, v.d.store.last()) }

@@ -29,8 +29,11 @@ func (b *batch) last() message.ID { return b.first + message.ID(b.count) - 1 }
 // usage returns what b counts for in the limits of its store.
 func (b *batch) usage() (messages, bytes uint64) {
 	messages = min(uint64(b.count), b.live)
-	return messages, messages * share(uint64(b.bytes), uint64(b.count))
+	return messages, messages * b.share()
 }
+
+// share returns the accounted size of one message of b.
+func (b *batch) share() uint64 { return share(uint64(b.bytes), uint64(b.count)) }
 
 // share returns the accounted size of one of n messages, rounded up.
 func share(bytes, n uint64) uint64 { return (bytes + n - 1) / n }
@@ -46,7 +49,7 @@ type index struct {
 	next  uint64       // number of the next batch
 	hot   []*indexPage // the open pages, and nils; at most hotPages
 	hand  int          // the position in hot of the page to close next
-	free  []*indexPage
+	free  freeList[indexPage]
 	room  [][]batch // memory for pages that will be opened
 	buf   []byte    // memory for encoding pages that are closed
 	track durable.Tracker
@@ -78,7 +81,9 @@ func (x *index) add(b batch) {
 	x.next++
 	n := len(x.pages)
 	if n == 0 || x.pages[n-1].number != number {
-		x.pages = append(x.pages, x.newPage(number))
+		p := x.free.take()
+		p.number = number
+		x.pages = append(x.pages, p)
 		n++
 	}
 	p := x.pages[n-1]
@@ -139,13 +144,16 @@ func (p *indexPage) len() int {
 	return len(p.batches)
 }
 
+// pageOf returns the position of the first page that ends at or after id.
+func (x *index) pageOf(id message.ID) int {
+	page, _ := slices.BinarySearchFunc(x.pages, id, func(p *indexPage, id message.ID) int { return cmp.Compare(p.last, id) })
+	return page
+}
+
 // find returns page and position of the batch that holds id, or of the first batch
 // after it.
 func (x *index) find(id message.ID) (page, at int, found bool) {
-	page, _ = slices.BinarySearchFunc(x.pages, id, func(p *indexPage, id message.ID) int {
-		return cmp.Compare(p.last, id)
-	})
-	if page == len(x.pages) {
+	if page = x.pageOf(id); page == len(x.pages) {
 		return page, 0, false
 	}
 	p := x.pages[page]
@@ -207,27 +215,9 @@ func (x *index) release(first message.ID, n uint64, died func(entry uint64)) (me
 func (x *index) drop(page int) {
 	p := x.pages[page]
 	x.track.Drop(&p.mark, p.number)
-	if page == 0 && len(x.pages) > 64 {
-		x.pages[0] = nil
-		x.pages = x.pages[1:] // a backlog that is settled in order: nothing is moved
-	} else {
-		x.pages = slices.Delete(x.pages, page, page+1)
-	}
 	x.hot[p.at] = nil
 	x.giveRoom(p)
-	if len(x.free) < maxFree {
-		x.free = append(x.free, p)
-	}
-}
-
-func (x *index) newPage(number uint64) *indexPage {
-	if n := len(x.free); n > 0 {
-		p := x.free[n-1]
-		x.free = x.free[:n-1]
-		*p = indexPage{number: number}
-		return p
-	}
-	return &indexPage{number: number}
+	x.pages = x.free.recycle(x.pages, page)
 }
 
 // get returns the batch that holds id. It is valid until the next use of the index.
@@ -252,4 +242,30 @@ func (x *index) each(yield func(*batch)) {
 			yield(&list[i])
 		}
 	}
+}
+
+// freeList keeps up to maxFree values for reuse.
+type freeList[T any] []*T
+
+// take returns a zero value.
+func (f *freeList[T]) take() *T {
+	n := len(*f)
+	if n == 0 {
+		return new(T)
+	}
+	x := (*f)[n-1]
+	*f, *x = (*f)[:n-1], *new(T)
+	return x
+}
+
+// recycle takes element i out of a list and keeps it for reuse. It returns the shorter list.
+func (f *freeList[T]) recycle(list []*T, i int) []*T {
+	if len(*f) < maxFree {
+		*f = append(*f, list[i])
+	}
+	if i == 0 && len(list) > 64 {
+		list[0] = nil
+		return list[1:] // a backlog that is settled in order: nothing is moved
+	}
+	return slices.Delete(list, i, i+1)
 }

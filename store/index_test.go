@@ -29,7 +29,7 @@ func TestIndexModel(t *testing.T) {
 const indexStepsMost = (hotPages + 256) * pageBatches
 
 func indexSteps(t *testing.T, rnd *rand.Rand) {
-	m, s := New(), newStore(1)
+	m, s := New(), &storeState{id: 1}
 	m.stores = []*storeState{s}
 	var messages []int // live count by id
 	var entry []uint64 // by id

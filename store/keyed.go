@@ -160,11 +160,8 @@ func (m *Machine) relieved(s *storeState) (messages, bytes uint64) {
 		for n < len(old) && old[n] <= b.last() {
 			n++
 		}
-		after := *b
-		after.live -= min(uint64(n), after.live)
-		m0, b0 := b.usage()
-		m1, b1 := after.usage()
-		messages, bytes = messages+m0-m1, bytes+b0-b1
+		freed := b.without(0).minus(b.without(uint64(n)))
+		messages, bytes = messages+freed.messages, bytes+freed.bytes
 		old = old[n:]
 	}
 	return messages, bytes

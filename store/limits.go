@@ -74,7 +74,7 @@ func (x *index) weigh(first message.ID, n uint64) (bytes uint64) {
 			return bytes // the caller notices such damage
 		}
 		k := min(n, uint64(b.last()-first)+1)
-		bytes += k * share(uint64(b.bytes), uint64(b.count))
+		bytes += k * b.share()
 		first, n = first+message.ID(k), n-k
 	}
 	return bytes
@@ -127,8 +127,8 @@ func (m *Machine) discard(d *durableState) error {
 		if !ok {
 			return nil // drop reports such damage
 		}
-		each := max(1, share(uint64(b.bytes), uint64(b.count)))
-		n := min((d.quota.bytes-r.ByteLimit+each-1)/each, d.within(b))
+		each := max(1, b.share())
+		n := min((d.quota.bytes-r.ByteLimit+each-1)/each, d.pending.Count(b.first, b.last()))
 		first, last := d.excess(max(1, n))
 		if _, err := m.drop(d, first, last, Discarded); err != nil {
 			return err
@@ -144,15 +144,6 @@ func (d *durableState) count() {
 		d.quota.id = first + message.ID(n-1)
 		return true
 	})
-}
-
-// within returns how many messages of b are pending in d.
-func (d *durableState) within(b *batch) (n uint64) {
-	d.pending.Runs(b.first, b.last(), func(_ message.ID, k uint64) bool {
-		n += k
-		return true
-	})
-	return n
 }
 
 // excess returns the range of the n messages that d gives up first.
@@ -194,7 +185,7 @@ func (m *Machine) makeRoom(s *storeState, messages, bytes uint64) bool {
 		}
 		b := *found
 		// Messages that others want too stay in the store, so removing them does not help.
-		if b.live-all.within(&b) < uint64(b.count) {
+		if b.live-all.pending.Count(b.first, b.last()) < uint64(b.count) {
 			if _, err := m.drop(all, b.first, b.last(), Discarded); err != nil {
 				m.scratch.err = err
 				return false

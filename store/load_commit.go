@@ -163,17 +163,13 @@ func (m *Machine) adopt(a *adoption, g *staging) {
 			m.link(d)
 		}
 		d.touch()
-		d.pending, d.counts, d.marks = h.from.pending, h.from.counts, h.from.marks
-		d.pending.Move()
-		d.counts.Move()
-		d.ext, d.due = h.from.ext, nil
-		moveExtensions(d.ext.each)
-		d.watermark, d.matched, d.acked = h.from.watermark, h.from.matched, h.from.acked
-		d.attach, d.number = h.from.attach, max(d.number, h.from.number)
+		d.inherit(h.from)
 		m.events.touch(d)
 		m.events.attach(d)
 	}
-	m.each(s, m.rule) // durables that the file lacks may need a clock too
+	for _, d := range m.durablesOf(s) {
+		m.rule(d) // durables that the file lacks may need a clock too
+	}
 	if f.ext == nil && s.ext != nil {
 		// The definition has rules that need the time. The messages are as old as when they were saved.
 		s.ext.clock.lost = []lost{{time: g.state.time - m.now(s)}}
@@ -182,9 +178,7 @@ func (m *Machine) adopt(a *adoption, g *staging) {
 
 // empty deletes the content of s. Its static durables stay, with nothing pending.
 func (m *Machine) empty(s *storeState) {
-	var all []*durableState
-	m.each(s, func(d *durableState) { all = append(all, d) })
-	for _, d := range all {
+	for _, d := range m.durablesOf(s) {
 		m.dropPages(d)
 		if d.dynamic {
 			m.unlink(d)
@@ -194,9 +188,7 @@ func (m *Machine) empty(s *storeState) {
 		d.pending, d.counts, d.marks = durable.Pending{}, durable.Counts{}, durable.Marks{}
 		d.watermark, d.handing, d.matched, d.acked, d.ext, d.due = 0, false, 0, 0, nil, nil
 	}
-	s.index.each(func(b *batch) { m.entries.drop(b.entry, m.applied) })
-	m.dropIndex(s)
-	m.endSessions(s.id)
+	m.dropContent(s)
 }
 
 // move gives x to another owner, for which all its pages are new.

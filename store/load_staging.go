@@ -85,8 +85,7 @@ func (g *staging) addDurable(d *durableState) {
 // AppendPage implements [durable.Source].
 func (l *loads) AppendPage(dst []byte, _ uint64) ([]byte, *durable.Mark) {
 	g := l.staged
-	switch {
-	case l.done == 0 && g == nil:
+	if l.done == 0 && g == nil {
 		return dst, nil
 	}
 	dst = putInts(dst, l.done)
@@ -391,10 +390,7 @@ func (m *Machine) stageBatch(r *statefile.Batch, index uint64, offset uint32) er
 		return fmt.Errorf("batch %v of %d messages does not fit the others", r.First, r.Count)
 	}
 	for _, d := range g.durables[r.Store] {
-		d.pending.Runs(b.first, b.last(), func(_ message.ID, n uint64) bool {
-			b.live += n
-			return true
-		})
+		b.live += d.pending.Count(b.first, b.last())
 	}
 	if b.live == 0 {
 		return fmt.Errorf("nobody wants anything of batch %v", r.First)
@@ -427,9 +423,8 @@ func (g *staging) put(r statefile.Record) error {
 		if n == len(g.targets) || g.targets[n].name != r.Name {
 			return fmt.Errorf("store %q was not announced", r.Name)
 		}
-		s := newStore(uint64(n) + 1)
+		s := g.state.ensureStore(uint64(n) + 1)
 		s.spec.name, s.epoch, s.counter = r.Name, r.Epoch, r.Counter
-		g.state.stores = append(g.state.stores, s)
 		g.state.storeTrack.Touch(&s.mark, s.id)
 		g.addStore()
 		return nil

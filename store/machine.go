@@ -206,9 +206,6 @@ func (m *Machine) Extended() bool {
 // transactions. Read-only stores alone make a state extended without that.
 func (m *Machine) ExtendedDurables() bool { return m.extended }
 
-// invalid returns the result for a command that makes no sense.
-func invalid(why string) Result { return Result{Code: Invalid, Detail: why} }
-
 // Applied returns the index of the last entry applied or loaded.
 func (m *Machine) Applied() uint64 { return m.applied }
 

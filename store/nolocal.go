@@ -25,11 +25,7 @@ type localSessions struct {
 
 // AppendPage implements [extension].
 func (l *localSessions) AppendPage(dst []byte, page uint64) ([]byte, *durable.Mark) {
-	mark := l.has(page)
-	if mark == nil {
-		return dst, nil
-	}
-	return putInts(putInts(dst, l.process, uint64(len(l.sessions))), l.sessions...), mark
+	return putInts(putInts(dst, l.process, uint64(len(l.sessions))), l.sessions...), l.has(page)
 }
 
 // LoadPage implements [extension].
@@ -85,7 +81,7 @@ func (d *durableState) keepsLocal(process uint64) {
 
 // refuses reports whether d does not want the messages of a session.
 func (d *durableState) refuses(session uint64) bool {
-	if d.ext == nil || len(d.ext.local.sessions) == 0 {
+	if d.ext == nil {
 		return false
 	}
 	_, found := slices.BinarySearch(d.ext.local.sessions, session)
@@ -119,9 +115,4 @@ func (m *Machine) leaveLocal(pairs, session uint64) uint64 {
 }
 
 // NoLocal returns the client process whose messages the durable does not want, or 0.
-func (v Durable) NoLocal() uint64 {
-	if v.d.ext == nil {
-		return 0
-	}
-	return v.d.ext.local.process
-}
+func (v Durable) NoLocal() uint64 { return v.d.extensions().local.process }

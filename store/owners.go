@@ -23,13 +23,8 @@ type owners struct {
 type owner struct {
 	page uint64
 	name string
-	ids  durable.Pending // its own pages are not saved
+	ids  durable.Set
 	mark durable.Mark
-}
-
-func (g *owner) add(first message.ID, n uint64) {
-	g.ids.AddRange(first, n)
-	*g.ids.Tracker() = durable.Tracker{}
 }
 
 // assign gives ids to a group. They belong to no other one.
@@ -44,18 +39,17 @@ func (o *owners) assign(name string, first message.ID, n uint64) {
 	}
 	g := o.groups[at]
 	o.track.Touch(&g.mark, g.page)
-	g.add(first, n)
+	g.ids.Add(first, first+message.ID(n-1))
 }
 
 // remove takes ids from their groups.
 func (o *owners) remove(first, last message.ID) {
 	o.groups = slices.DeleteFunc(o.groups, func(g *owner) bool {
-		if id, _, ok := g.ids.NextRun(first); !ok || id > last {
+		if !g.ids.Overlaps(first, last) {
 			return false
 		}
 		o.track.Touch(&g.mark, g.page)
-		g.ids.RemoveRange(first, last)
-		*g.ids.Tracker() = durable.Tracker{}
+		g.ids.Delete(first, last)
 		if g.ids.Len() == 0 {
 			o.track.Drop(&g.mark, g.page)
 		}
@@ -94,7 +88,7 @@ func (o *owners) LoadPage(page uint64, value []byte) error {
 		if first == 0 || first < next || first+n <= first || g.ids.Len() > maxOwnedRun {
 			return errDecode
 		}
-		g.add(message.ID(first), n)
+		g.ids.Add(message.ID(first), message.ID(first+n-1))
 		next = first + n
 	}
 	at, twice := o.find(page)
@@ -163,11 +157,11 @@ func (m *Machine) assign(c *statepb.Assign) Result {
 // Owners yields the groups that have unfinished messages, with these messages. It yields nothing
 // unless the rules of the durable keep messages for groups.
 func (v Durable) Owners(yield func(group string, ids *durable.Pending) bool) {
-	if v.d.ext == nil || !v.d.rules.GetByGroup() {
+	if !v.d.rules.GetByGroup() {
 		return
 	}
-	for _, g := range v.d.ext.owners.groups {
-		if !yield(g.name, &g.ids) {
+	for _, g := range v.d.extensions().owners.groups {
+		if !yield(g.name, &g.ids.Pending) {
 			return
 		}
 	}

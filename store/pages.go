@@ -2,6 +2,7 @@ package store
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -79,15 +80,7 @@ func (l *sessions) AppendPage(dst []byte, id uint64) ([]byte, *durable.Mark) {
 
 // AppendPage implements [durable.Source].
 func (x *index) AppendPage(dst []byte, number uint64) ([]byte, *durable.Mark) {
-	i, ok := slices.BinarySearchFunc(x.pages, number, func(p *indexPage, number uint64) int {
-		switch {
-		case p.number < number:
-			return -1
-		case p.number > number:
-			return 1
-		}
-		return 0
-	})
+	i, ok := slices.BinarySearchFunc(x.pages, number, func(p *indexPage, number uint64) int { return cmp.Compare(p.number, number) })
 	if !ok {
 		return dst, nil
 	}
@@ -196,8 +189,10 @@ func (m *Machine) dropPages(d *durableState) {
 	m.durableTrack.Drop(&d.pageMark, d.id)
 }
 
-// dropIndex deletes every page of the index of s.
-func (m *Machine) dropIndex(s *storeState) {
+// dropContent deletes the batches, the sessions and the extensions of s, with their pages.
+func (m *Machine) dropContent(s *storeState) {
+	s.index.each(func(b *batch) { m.entries.drop(b.entry, m.applied) })
+	m.endSessions(s.id)
 	forget := m.forgetPage(pageIndex, s.id)
 	for _, p := range s.index.pages {
 		forget(p.number)
@@ -232,7 +227,7 @@ func (m *Machine) LoadPage(key, value []byte) error {
 	case pageCounts:
 		err = m.loading(owner).counts.LoadPage(page, value)
 	case pageIndex:
-		err = m.loadingStore(owner).index.load(page, value)
+		err = m.ensureStore(owner).index.load(page, value)
 	case pageSession:
 		err = m.loadSession(page, value)
 	case pageRoster:

@@ -20,21 +20,13 @@ func (m *Machine) loading(id uint64) *durableState {
 	return d
 }
 
-func (m *Machine) loadingStore(id uint64) *storeState {
-	i, ok := findStore(m.stores, id)
-	if !ok {
-		m.stores = slices.Insert(m.stores, i, newStore(id))
-	}
-	return m.stores[i]
-}
-
 func (m *Machine) loadMeta(value []byte) error {
 	m.metaTrack.Loaded(&m.metaMark, 0)
 	return m.meta.decode(value)
 }
 
 func (m *Machine) loadStore(id uint64, value []byte) error {
-	s := m.loadingStore(id)
+	s := m.ensureStore(id)
 	m.storeTrack.Loaded(&s.mark, id)
 	return s.decode(value)
 }
@@ -46,7 +38,7 @@ func (m *Machine) loadDurable(id uint64, value []byte) error {
 	if err != nil {
 		return err
 	}
-	d.store = m.loadingStore(store)
+	d.store = m.ensureStore(store)
 	return nil
 }
 
@@ -78,10 +70,7 @@ func (m *Machine) Loaded(applied uint64) error {
 	if err := m.loadedState(applied, &lives); err != nil {
 		return err
 	}
-	slices.Sort(lives)
-	for _, index := range lives {
-		m.entries.add(index)
-	}
+	m.entries.addAll(lives)
 	return nil
 }
 

@@ -1,8 +1,6 @@
 package store
 
 import (
-	"fmt"
-
 	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/message"
 )
@@ -20,7 +18,7 @@ func (m *Machine) purge(c *statepb.Purge) (Result, error) {
 	s, d := m.store(c.Store), m.byID[c.Durable]
 	switch {
 	case c.Store != 0 && s == nil:
-		return Result{Code: NoSuchStore, Detail: fmt.Sprintf("store %d does not exist", c.Store)}, nil
+		return noStore(c.Store), nil
 	case c.Store == 0 && d == nil:
 		return noDurable(c.Durable), nil
 	case m.suspended:
@@ -31,11 +29,10 @@ func (m *Machine) purge(c *statepb.Purge) (Result, error) {
 		return Result{Durable: d.id, Last: n}, err
 	}
 	before := s.messages
-	var err error
-	m.each(s, func(d *durableState) {
-		if err == nil {
-			_, err = m.drop(d, 0, last, Purged)
+	for _, d := range m.durablesOf(s) {
+		if _, err := m.drop(d, 0, last, Purged); err != nil {
+			return Result{}, err
 		}
-	})
-	return Result{Last: before - s.messages}, err
+	}
+	return Result{Last: before - s.messages}, nil
 }

@@ -205,12 +205,7 @@ func (m *Machine) Replays() (list []Replay) {
 }
 
 // Rewinds returns how often the durable was rewound.
-func (v Durable) Rewinds() uint64 {
-	if v.d.ext == nil {
-		return 0
-	}
-	return v.d.ext.record.replay.number
-}
+func (v Durable) Rewinds() uint64 { return v.d.extensions().record.replay.number }
 
 // RetainedBy returns the id of the durable that keeps everything of a store. It may not exist.
 func RetainedBy(store uint64) uint64 { return allBit | store }

@@ -23,21 +23,12 @@ type reprieve struct {
 }
 
 // reprieve returns the reprieve of d, which may be the zero value.
-func (d *durableState) reprieve() reprieve {
-	if d.ext == nil {
-		return reprieve{}
-	}
-	return d.ext.record.reprieve
-}
+func (d *durableState) reprieve() reprieve { return d.extensions().record.reprieve }
 
 // replays reports whether a replayed message in [first, last] is pending in d.
 func (d *durableState) replays(first, last message.ID) bool {
 	r := d.reprieve()
-	if first > r.last || last < r.first || r.last == 0 {
-		return false
-	}
-	id, _, ok := d.pending.NextRun(max(first, r.first))
-	return ok && id <= min(last, r.last)
+	return r.last != 0 && first <= r.last && d.pending.Overlaps(max(first, r.first), min(last, r.last))
 }
 
 // beginReplay begins a replay of the messages from an id on, which the store has assigned.

@@ -135,3 +135,14 @@ type Result struct {
 	Removed uint32 // Transact: keys that were there and were deleted
 	Detail  string // what was wrong; empty when OK
 }
+
+func noDurable(id uint64) Result {
+	return Result{Code: NoSuchDurable, Durable: id, Detail: fmt.Sprintf("durable %d does not exist", id)}
+}
+
+// invalid returns the result for a command that makes no sense.
+func invalid(why string) Result { return Result{Code: Invalid, Detail: why} }
+
+func noStore(id uint64) Result {
+	return Result{Code: NoSuchStore, Detail: fmt.Sprintf("store %d does not exist", id)}
+}

@@ -127,7 +127,7 @@ func (p *roomPlan) free() (freed, unwanted volume) {
 				if x.pairs += k; l.d.internal() {
 					x.retained += k
 				} else {
-					unwanted = unwanted.plus(volume{k, k * share(uint64(b.bytes), uint64(b.count))})
+					unwanted = unwanted.plus(volume{k, k * b.share()})
 					p.s.spare.again = append(p.s.spare.again, Range{id, id})
 				}
 				id += message.ID(k)
@@ -166,7 +166,7 @@ func (m *Machine) decide(p *roomPlan) string {
 	after, slack := s.held().minus(freed).plus(more), volume{limits.messages / 64, limits.bytes / 64}
 	s.spare.search(&s.index, func(b batch) (helps, enough bool) {
 		x := cmp.Or(p.losses[b.first], &loss{})
-		gain := b.without(x.pairs).minus(b.without(x.pairs + all.within(&b) - x.retained))
+		gain := b.without(x.pairs).minus(b.without(x.pairs + all.pending.Count(b.first, b.last()) - x.retained))
 		if gain.messages > 0 {
 			p.giveUp, after = append(p.giveUp, Range{b.first, b.last()}), after.minus(gain)
 		}

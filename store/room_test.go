@@ -98,7 +98,7 @@ func wantedVolume(m *Machine, last message.ID) (v volume) {
 	s.index.each(func(b *batch) {
 		var retained uint64
 		if all := m.retained(s); all != nil && b.first <= last {
-			retained = all.within(b)
+			retained = all.pending.Count(b.first, b.last())
 		}
 		v = v.plus(b.without(retained))
 	})

@@ -176,10 +176,8 @@ func (m *Machine) Rosters(from RosterName, yield func(*Roster) bool) {
 
 // Revised returns the rosters that have changed since the last call, as Lost does.
 func (m *Machine) Revised() []RosterName {
-	names := m.events.revised
-	m.events.revised = names[:0]
 	m.rosters.before, m.rosters.reported = m.rosters.reported, m.rosters.token
-	return names
+	return drain(&m.events.revised)
 }
 
 // Renewed reports whether a roster that Revised has just returned got a new token, or has ended.

@@ -164,9 +164,4 @@ func (v Durable) Internal() bool { return v.d.internal() }
 func (d *durableState) internal() bool { return !d.dynamic && d.id&allBit != 0 }
 
 // Dropped returns how many messages left the durable for a reason.
-func (v Durable) Dropped(why Why) uint64 {
-	if v.d.ext == nil {
-		return 0
-	}
-	return v.d.ext.record.dropped[why]
-}
+func (v Durable) Dropped(why Why) uint64 { return v.d.extensions().record.dropped[why] }

@@ -25,7 +25,7 @@ func (m *Machine) seal(c *statepb.Seal) Result {
 	case c.Revision == 0:
 		return invalid("a seal needs a revision")
 	case s == nil:
-		return Result{Code: NoSuchStore, Detail: fmt.Sprintf("store %d does not exist", c.Store)}
+		return noStore(c.Store)
 	case s.sealed != 0:
 		return Result{Duplicate: true}
 	case g != nil && slices.ContainsFunc(g.targets, func(t target) bool { return t.store == s.id }):
@@ -34,7 +34,9 @@ func (m *Machine) seal(c *statepb.Seal) Result {
 	m.storeTrack.Touch(&s.mark, s.id)
 	s.sealed = c.Revision
 	m.seals++
-	m.each(s, func(d *durableState) { m.events.sealed = append(m.events.sealed, d.id) })
+	for _, d := range m.durablesOf(s) {
+		m.events.sealed = append(m.events.sealed, d.id)
+	}
 	return Result{}
 }
 

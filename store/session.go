@@ -158,7 +158,7 @@ func (m *Machine) openSession(c *statepb.OpenSession) Result {
 	case c.Above > statefile.MaxCounter:
 		return invalid(fmt.Sprintf("no session is above %d", c.Above))
 	case s == nil:
-		return Result{Code: NoSuchStore, Detail: fmt.Sprintf("store %d does not exist", c.Store)}
+		return noStore(c.Store)
 	case c.Epoch > math.MaxUint16 || uint16(c.Epoch) != s.epoch:
 		return Result{Code: EpochChanged, Detail: fmt.Sprintf("store %q is in epoch %d, not %d", s.spec.name, s.epoch, c.Epoch)}
 	}

@@ -29,10 +29,6 @@ func (r ranges) first() Range {
 	return Range{First: message.ID(le.Uint64(r)), Last: message.ID(le.Uint64(r[8:]))}
 }
 
-func noDurable(id uint64) Result {
-	return Result{Code: NoSuchDurable, Durable: id, Detail: fmt.Sprintf("durable %d does not exist", id)}
-}
-
 // applySettle applies a Settle.
 func (m *Machine) applySettle(c []byte) (Result, error) {
 	if len(c) < settleHeader || !ranges(c[settleHeader:]).valid() {
@@ -44,18 +40,22 @@ func (m *Machine) applySettle(c []byte) (Result, error) {
 		return noDurable(id), nil
 	}
 	for r := ranges(c[settleHeader:]); len(r) > 0; r = r[rangeLen:] {
-		at := r.first()
-		n, err := m.release(d, at.First, at.Last)
-		if err != nil {
+		if _, err := m.acknowledge(d, r.first()); err != nil {
 			return Result{}, err
-		}
-		if n > 0 {
-			d.touch()
-			d.acked += n
-			m.tallyAcknowledged(d, n)
 		}
 	}
 	return Result{Durable: id}, nil
+}
+
+// acknowledge settles the messages of r that are pending in d, and returns their number.
+func (m *Machine) acknowledge(d *durableState, r Range) (uint64, error) {
+	n, err := m.release(d, r.First, r.Last)
+	if n > 0 {
+		d.touch()
+		d.acked += n
+		m.tallyAcknowledged(d, n)
+	}
+	return n, err
 }
 
 // release is discharge for messages that a subscriber has settled.
@@ -107,7 +107,7 @@ func (m *Machine) remove(d *durableState, first, last message.ID) (uint64, error
 		}
 		d.prune()
 		if d.ext != nil {
-			d.ext.held.show(first, last)
+			d.ext.held.set.Delete(first, last)
 			d.ext.owners.remove(first, last)
 		}
 		d.unsort(first, last)

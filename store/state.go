@@ -91,6 +91,16 @@ type durableState struct {
 // touch notes that the durable's own page is about to change.
 func (d *durableState) touch() { d.track.Touch(&d.pageMark, d.id) }
 
+// inherit gives d the messages, the counts, the attachment and the extensions of another durable.
+func (d *durableState) inherit(from *durableState) {
+	d.pending, d.counts, d.marks, d.ext, d.due = from.pending, from.counts, from.marks, from.ext, nil
+	d.pending.Move()
+	d.counts.Move()
+	moveExtensions(d.ext.each)
+	d.watermark, d.matched, d.acked = from.watermark, from.matched, from.acked
+	d.attach, d.number = from.attach, max(d.number, from.number)
+}
+
 // mark records a change of leader: the previous leader may have delivered up to the
 // watermark, if it had announced that it delivers.
 func (d *durableState) mark() {
@@ -204,11 +214,21 @@ func (m *Machine) unlink(d *durableState) {
 	m.events.removed = append(m.events.removed, d.id)
 }
 
-// each yields the durables of s, ascending by id.
-func (m *Machine) each(s *storeState, yield func(*durableState)) {
+// durablesOf returns the durables of s, ascending by id, in a slice of their own.
+func (m *Machine) durablesOf(s *storeState) (list []*durableState) {
 	for _, d := range m.durables {
 		if d.store == s {
-			yield(d)
+			list = append(list, d)
 		}
 	}
+	return list
+}
+
+// ensureStore returns the store with an id. It adds an empty one if there is none.
+func (m *Machine) ensureStore(id uint64) *storeState {
+	i, ok := findStore(m.stores, id)
+	if !ok {
+		m.stores = slices.Insert(m.stores, i, &storeState{id: id, names: make(map[string]*durableState)})
+	}
+	return m.stores[i]
 }

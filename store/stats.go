@@ -31,12 +31,8 @@ func (m *Machine) Size(v Durable) (bytes uint64) {
 		if !ok {
 			return bytes // Loaded refuses a state with such damage
 		}
-		n := uint64(0)
-		v.d.pending.Runs(id, b.last(), func(_ message.ID, k uint64) bool {
-			n += k
-			return true
-		})
-		bytes, counted = bytes+n*share(uint64(b.bytes), uint64(b.count)), counted+n
+		n := v.d.pending.Count(id, b.last())
+		bytes, counted = bytes+n*b.share(), counted+n
 		if id, _, ok = v.d.pending.NextRun(b.last() + 1); !ok {
 			return bytes
 		}
@@ -117,13 +113,13 @@ func (m *Machine) Stats() []StoreStats {
 		for _, p := range s.index.pages {
 			st.Batches += p.len()
 		}
-		m.each(s, func(d *durableState) {
+		for _, d := range m.durablesOf(s) {
+			if id := d.pending.Floor(); id != 0 && (st.FirstID == 0 || id < st.FirstID) {
+				st.FirstID = id
+			}
 			if d.internal() {
 				st.Retained = d.pending.Len()
-				if id := d.pending.Floor(); id != 0 && (st.FirstID == 0 || id < st.FirstID) {
-					st.FirstID = id
-				}
-				return
+				continue
 			}
 			ds := DurableStats{
 				ID: d.id, Name: d.name, Kind: d.options.Kind, Matcher: d.options.Matcher, Dynamic: d.dynamic, Template: d.template,
@@ -137,11 +133,8 @@ func (m *Machine) Stats() []StoreStats {
 					ds.Dropped[why] = n
 				}
 			}
-			if ds.FirstID != 0 && (st.FirstID == 0 || ds.FirstID < st.FirstID) {
-				st.FirstID = ds.FirstID
-			}
 			st.Durables = append(st.Durables, ds)
-		})
+		}
 		out = append(out, st)
 	}
 	return out

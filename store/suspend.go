@@ -41,12 +41,9 @@ func (m *Machine) resume(*statepb.Resume) Result {
 		l.resumed = true
 		m.touchLoads()
 	}
-	if m.suspended && slices.ContainsFunc(m.stores, func(s *storeState) bool { return s.ext != nil }) {
-		m.alarms.running = 1 // the leader may have started since, and have no alarms
-	}
 	m.suspended = false
 	if slices.ContainsFunc(m.stores, func(s *storeState) bool { return s.ext != nil }) {
-		m.alarms.running = 1 // an Advance finds what is due, also in a state that was loaded meanwhile
+		m.alarms.running = 1 // an Advance finds what is due, also after a start or a load
 	}
 	m.useLate()
 	return Result{}

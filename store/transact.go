@@ -28,12 +28,8 @@ func AppendTransact(dst []byte, session uint64, attempt uint32, sequence uint64,
 	if err != nil {
 		head = []byte{0} // as in appendProto
 	}
-	le := binary.LittleEndian
-	dst = le.AppendUint64(append(dst, kindTransact), 0)
-	dst = le.AppendUint64(dst, session)
-	dst = le.AppendUint32(dst, attempt)
-	dst = le.AppendUint64(dst, sequence)
-	dst = append(le.AppendUint32(dst, uint32(len(head))), head...)
+	dst = appendSequenced(dst, kindTransact, 0, session, attempt, sequence)
+	dst = append(binary.LittleEndian.AppendUint32(dst, uint32(len(head))), head...)
 	for _, b := range batches {
 		dst = append(dst, b...)
 	}
@@ -91,7 +87,7 @@ func decodeTransact(c []byte) (t transaction, ok bool) {
 	return t, int(at) == len(c)
 }
 
-// ranges returns the ids that s settles.
+// rangesOf returns the ids that s settles.
 func rangesOf(s *statepb.SettleIn) (list []Range) {
 	for i := 0; i+1 < len(s.Ranges); i += 2 {
 		list = append(list, Range{message.ID(s.Ranges[i]), message.ID(s.Ranges[i+1])})
@@ -190,14 +186,11 @@ func (m *Machine) carryOut(t *transaction, index uint64, offset uint32) (Result,
 				}
 				continue
 			}
-			n, err := m.release(d, at.First, at.Last)
+			n, err := m.acknowledge(d, at)
 			if err != nil {
 				return r, err
 			}
 			if n > 0 {
-				d.touch()
-				d.acked += n
-				m.tallyAcknowledged(d, n)
 				m.events.lose(d.id, at)
 			}
 		}
@@ -248,7 +241,7 @@ func (m *Machine) possible(t *transaction) Result {
 			if at.First == 0 || at.First > at.Last {
 				return invalid(fmt.Sprintf("messages from %v to %v", at.First, at.Last))
 			}
-			if first, n, ok := next(d, at.First); s.Strict && (!ok || first != at.First || n < uint64(at.Last-at.First)+1) {
+			if s.Strict && !d.wantsAll(at) {
 				return Result{Code: Conflict, Durable: s.Durable, Detail: fmt.Sprintf("not all messages from %v to %v are pending in durable %q", at.First, at.Last, d.name)}
 			}
 		}
@@ -264,7 +257,7 @@ func (m *Machine) mayPost(t *transaction) Result {
 		s, only := m.store(p.Store), m.byID[p.Durable]
 		switch {
 		case s == nil:
-			return Result{Code: NoSuchStore, Detail: fmt.Sprintf("store %d does not exist", p.Store)}
+			return noStore(p.Store)
 		case p.Durable != 0 && only == nil:
 			return noDurable(p.Durable)
 		case only != nil && (only.store != s || only.options.Kind.Keyed()):
@@ -308,11 +301,10 @@ func (m *Machine) mayPost(t *transaction) Result {
 	return Result{}
 }
 
-func next(d *durableState, from message.ID) (message.ID, uint64, bool) {
-	if d == nil {
-		return 0, 0, false
-	}
-	return d.pending.NextRun(from)
+// wantsAll reports whether all messages of r are pending in d.
+func (d *durableState) wantsAll(r Range) bool {
+	first, n, ok := d.pending.NextRun(r.First)
+	return ok && first == r.First && n > uint64(r.Last-r.First)
 }
 
 // holds returns why a condition does not hold, or a result that is OK.
@@ -323,7 +315,7 @@ func (m *Machine) holds(c *statepb.Condition) Result {
 	s := m.store(c.Store)
 	switch {
 	case s == nil:
-		return Result{Code: NoSuchStore, Detail: fmt.Sprintf("store %d does not exist", c.Store)}
+		return noStore(c.Store)
 	case !s.endsWith(message.ID(c.LastId)):
 		return Result{Code: Conflict, First: s.newest(), Detail: fmt.Sprintf("the last message of store %q is %v, not %v", s.spec.name, s.newest(), message.ID(c.LastId))}
 	}

@@ -160,10 +160,7 @@ func (v Durable) Limit() message.ID {
 	if !v.d.handing {
 		return 0
 	}
-	if x := v.d.ext; x != nil && x.record.replay.next != 0 {
-		return min(v.d.watermark, x.record.replay.next-1)
-	}
-	return v.d.watermark
+	return min(v.d.watermark, v.Complete())
 }
 
 // Counts returns how many deliveries of a message have ended without an
@@ -247,8 +244,8 @@ func (v Durable) Acked() uint64 { return v.d.acked }
 
 // Complete returns the id up to which a replay adds no more pending messages.
 func (v Durable) Complete() message.ID {
-	if x := v.d.ext; x != nil && x.record.replay.next != 0 {
-		return x.record.replay.next - 1
+	if v.d.replaying() {
+		return v.d.ext.record.replay.next - 1
 	}
 	return ^message.ID(0)
 }

@@ -17,9 +17,9 @@ func (o *order) claim(first, last message.ID) {
 	if o == nil {
 		return
 	}
-	o.claimed.add(first, last)
+	o.claimed.Add(first, last)
 	for r := range runsOf(o.open.NextRun, first, last) {
-		o.claimed.remove(r.First, r.Last)
+		o.claimed.Delete(r.First, r.Last)
 	}
 }
 
@@ -37,25 +37,20 @@ func (d *Dispatcher) overtake(k Keyed) bool {
 	}
 	defer o.review(q)
 	if q.head != 0 {
-		if d.isClaimed(q.head) {
+		if d.claims.has(q.head) {
 			// The subscriber has returned too late, or got its messages before the durable had an order.
 			// The message goes behind the lower claimed ones: that moves few ids, however many are claimed.
-			at := sort.Search(len(q.ids), func(i int) bool { return q.ids[i] >= k.ID || !d.isClaimed(q.ids[i]) })
+			at := sort.Search(len(q.ids), func(i int) bool { return q.ids[i] >= k.ID || !d.claims.has(q.ids[i]) })
 			q.ids = slices.Insert(q.ids, at, k.ID)
 			o.queued++
 			return false
 		}
 		delete(o.turns, q.head)
-		o.open.remove(q.head, q.head)
+		o.open.Delete(q.head, q.head)
 		d.takeFree(q.head, q.head)
 		q.ids = slices.Insert(q.ids, 0, q.head)
 		o.queued++
 	}
 	q.head, o.turns[k.ID] = k.ID, k.Key
 	return true
-}
-
-func (d *Dispatcher) isClaimed(id message.ID) bool {
-	c, ok := d.claims.find(id)
-	return ok && c.first <= id
 }

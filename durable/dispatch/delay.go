@@ -53,7 +53,7 @@ func (d *Dispatcher) expire(now int64) {
 			d.rank(c.slot)
 			d.late = appendRun(d.late, 0, c.first, c.last)
 		} else {
-			d.addFree(span{first: c.first, last: c.last, ended: c.ended})
+			d.setFree(c)
 		}
 	}
 }

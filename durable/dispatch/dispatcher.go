@@ -318,6 +318,9 @@ func (d *Dispatcher) giveBack(c span) {
 	d.addFree(span{first: c.first, last: c.last, ended: endedMore(c.ended)})
 }
 
+// setFree makes c available again, without counting a delivery.
+func (d *Dispatcher) setFree(c span) { d.addFree(span{first: c.first, last: c.last, ended: c.ended}) }
+
 // addFree puts a run among those to be handed out again.
 func (d *Dispatcher) addFree(c span) {
 	c.state = returned
@@ -325,14 +328,8 @@ func (d *Dispatcher) addFree(c span) {
 	d.free.add(c)
 }
 
-// takeFree removes the lowest piece of one free run within first and last.
-func (d *Dispatcher) takeFree(first, last message.ID) (span, bool) {
-	c, ok := d.free.take(first, last)
-	if ok {
-		d.total[returned] -= c.size()
-	}
-	return c, ok
-}
+// takeFree removes the free ids from first to last.
+func (d *Dispatcher) takeFree(first, last message.ID) { d.total[returned] -= d.free.clear(first, last) }
 
 // endedMore returns n + 1, up to the greatest number that a span can store.
 func endedMore(n uint16) uint16 {

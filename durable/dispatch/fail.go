@@ -15,36 +15,26 @@ func (d *Dispatcher) LimitDeliveries(n uint32) {
 	if d.most == n {
 		return
 	}
-	d.most = n
-	for at := message.ID(0); n > 0; {
-		c, ok := d.free.find(at)
-		if !ok {
-			break
-		}
-		at = c.last + 1
-		d.fails(c.first, c.last, c.ended)
+	if d.most = n; n == 0 {
+		return
 	}
-	for at := message.ID(0); n > 0; {
-		c, ok := d.claims.find(at)
-		if !ok {
-			break
-		}
-		at = c.last + 1
+	d.free.each(0, lastID, func(c span) { d.fails(c.first, c.last, c.ended) })
+	d.claims.each(0, lastID, func(c span) {
 		if c.state == delayed {
 			d.fails(c.first, c.last, c.ended)
 		}
-	}
+	})
 	unseen := d.cursor
 	if d.withheld != 0 {
 		unseen = 0 // Withhold has moved the cursor past them
 	}
-	for at := unseen; n > 0; {
+	for at := unseen; ; {
 		id, ok := d.src.Failed(at, lastID, n)
 		if !ok {
 			break
 		}
 		at = id + 1
-		if c, ok := d.claims.find(id); !ok || c.first > id {
+		if !d.claims.has(id) {
 			d.addClaim(span{first: id, last: id, state: parked})
 		}
 	}
@@ -73,25 +63,16 @@ func (d *Dispatcher) fails(first, last message.ID, ended uint16) {
 
 // park parks returned and delayed messages.
 func (d *Dispatcher) park(first, last message.ID) {
-	for {
-		c, ok := d.takeFree(first, last)
-		if !ok {
-			break
-		}
+	d.free.each(first, last, func(c span) {
+		d.takeFree(c.first, c.last)
 		d.addClaim(span{first: c.first, last: c.last, ended: c.ended, state: parked})
-	}
-	for at := first; at <= last; {
-		c, ok := d.claims.find(at)
-		if !ok || c.first > last {
-			return
-		}
-		start, end := max(c.first, at), min(c.last, last)
-		at = end + 1
+	})
+	d.claims.each(first, last, func(c span) {
 		if c.state == delayed {
-			c, _ = d.takeClaim(start, end)
-			d.addClaim(span{first: start, last: end, ended: c.ended, state: parked})
+			d.takeClaim(c.first, c.last)
+			d.addClaim(span{first: c.first, last: c.last, ended: c.ended, state: parked})
 		}
-	}
+	})
 }
 
 // Reject gives back messages as Nack does, and parks them.
@@ -125,20 +106,15 @@ func (d *Dispatcher) Failures() uint64 { return d.total[parked] }
 
 // Unpark makes parked messages available again.
 func (d *Dispatcher) Unpark(first, last message.ID) {
-	for at := first; at <= last; {
-		c, ok := d.claims.find(at)
-		if !ok || c.first > last {
+	d.claims.each(first, last, func(c span) {
+		if c.state != parked {
 			return
 		}
-		start, end := max(c.first, at), min(c.last, last)
-		at = end + 1
-		if c.state == parked {
-			c, _ = d.takeClaim(start, end)
-			if d.order != nil {
-				d.Ripe(start, end) // it may have to wait for its turn
-				continue
-			}
-			d.addFree(span{first: start, last: end, ended: c.ended})
+		d.takeClaim(c.first, c.last)
+		if d.order != nil {
+			d.Ripe(c.first, c.last) // it may have to wait for its turn
+		} else {
+			d.setFree(c)
 		}
-	}
+	})
 }

@@ -80,19 +80,14 @@ func (d *Dispatcher) own(c span, group int32) {
 	d.addOwner(o)
 }
 
-// disown takes those ids in a range from their groups for which which reports true.
+// disown takes ids from their groups. which selects them among those from first to last.
 func (d *Dispatcher) disown(first, last message.ID, which func(span) bool) {
-	for first <= last {
-		o, ok := d.owners.find(first)
-		if !ok || o.first > last {
-			return
+	d.owners.each(first, last, func(o span) {
+		if which(o) {
+			d.forgetOwners(o.first, o.last)
+			d.disowned = appendRun(d.disowned, 0, o.first, o.last)
 		}
-		if from, to := max(o.first, first), min(o.last, last); which(o) {
-			d.forgetOwners(from, to)
-			d.disowned = appendRun(d.disowned, 0, from, to)
-		}
-		first = o.last + 1
-	}
+	})
 }
 
 // Disown lets every subscriber have the messages of a group. It returns their number.
@@ -103,7 +98,7 @@ func (d *Dispatcher) Disown(name string) uint64 {
 	for d.groups[at].reserved > 0 {
 		c := d.nextReserved(at)
 		d.takeClaim(c.first, c.last)
-		d.addFree(span{first: c.first, last: c.last, ended: c.ended})
+		d.setFree(c)
 	}
 	return n
 }

@@ -7,7 +7,7 @@ import "github.com/perdure/perdure/message"
 // however often the messages before it become due.
 func (d *Dispatcher) nextDue(from message.ID) (first message.ID, n uint64, ok bool) {
 	if d.cursor > 0 {
-		d.wake(0, d.cursor-1)
+		d.idle.clear(0, d.cursor-1)
 	}
 	for {
 		until := lastID
@@ -30,14 +30,5 @@ func (d *Dispatcher) nextDue(from message.ID) (first message.ID, n uint64, ok bo
 			return first, n, ok
 		}
 		from = first
-	}
-}
-
-// wake makes nextDue look at ids again.
-func (d *Dispatcher) wake(first, last message.ID) {
-	for len(d.idle.chunks) > 0 {
-		if _, ok := d.idle.take(first, last); !ok {
-			return
-		}
 	}
 }

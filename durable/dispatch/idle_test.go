@@ -9,9 +9,9 @@ import (
 // newWaiting has n messages that wait for their time, with a gap after each.
 func newWaiting(t *testing.T, n message.ID) *backlog {
 	b := newBacklog(t, 2*n, nil)
-	b.due.remove(1, 2*n)
+	b.due.Delete(1, 2*n)
 	for id := range n {
-		b.pending.remove(2*id+2, 2*id+2)
+		b.pending.Delete(2*id+2, 2*id+2)
 	}
 	return b
 }

@@ -70,7 +70,7 @@ func (o *order) join(k Keyed) bool {
 		return true
 	}
 	if k.Later {
-		o.later.add(k.ID, k.ID)
+		o.later.Add(k.ID, k.ID)
 		return false
 	}
 	q := o.queueOf(k)
@@ -84,7 +84,7 @@ func (o *order) join(k Keyed) bool {
 		o.queued++
 		return false
 	}
-	o.aside.add(k.ID, k.ID)
+	o.aside.Add(k.ID, k.ID)
 	if q.last == 0 || k.ID < q.from {
 		q.from = k.ID
 	}
@@ -101,7 +101,7 @@ func (o *order) join(k Keyed) bool {
 func (o *order) takeBack(k Keyed) bool {
 	q := o.lines[k.Key]
 	if covered := o.sweep.covers(q); !covered || len(q.ids) >= o.share() {
-		o.aside.add(k.ID, k.ID)
+		o.aside.Add(k.ID, k.ID)
 		if covered {
 			q.from, q.missed = k.ID, o.sweep.stretch
 		}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/perdure/perdure/durable"
 	"github.com/perdure/perdure/message"
 )
 
@@ -12,9 +13,9 @@ type backlog struct {
 	t              *testing.T
 	d              *Dispatcher
 	top, watermark message.ID
-	pending, due   idSet
+	pending, due   durable.Set
 	key            func(message.ID) uint64
-	failed         idSet
+	failed         durable.Set
 
 	read, looked int // messages of which the key was read; runs that NextDue has looked at
 }
@@ -22,8 +23,8 @@ type backlog struct {
 // newBacklog has n messages. With key, they are ordered.
 func newBacklog(t *testing.T, n message.ID, key func(message.ID) uint64) *backlog {
 	b := &backlog{t: t, top: n, watermark: n, key: key}
-	b.pending.add(1, n)
-	b.due.add(1, n)
+	b.pending.Add(1, n)
+	b.due.Add(1, n)
 	if b.d = New(Shared, b); key != nil {
 		b.d.OrderByKey()
 	}
@@ -94,21 +95,21 @@ func (b *backlog) ack(id message.ID) {
 }
 
 func (b *backlog) remove(first, last message.ID) {
-	b.pending.remove(first, last)
-	b.due.remove(first, last)
+	b.pending.Delete(first, last)
+	b.due.Delete(first, last)
 	b.d.Gone(first, last)
 }
 
 func (b *backlog) backOff(id message.ID) {
 	b.d.Nack(1, id, id, Hold, nil)
-	b.due.remove(id, id)
-	b.failed.add(id, id)
+	b.due.Delete(id, id)
+	b.failed.Add(id, id)
 	b.d.Recorded(id, id)
 }
 
 func (b *backlog) ripen(first, last message.ID) {
 	for r := range runsOf(b.pending.NextRun, first, last) {
-		b.due.add(r.First, r.Last)
+		b.due.Add(r.First, r.Last)
 	}
 	b.d.Ripe(first, last)
 }
@@ -156,7 +157,7 @@ func TestOneKeyNeverStopsTheOthers(t *testing.T) {
 			})
 			b.d.order.ahead = stuck / 4
 			if c.block == nil {
-				b.due.remove(1, stuck)
+				b.due.Delete(1, stuck)
 			}
 			var blocked []message.ID
 			b.run(func(id message.ID) {
@@ -233,7 +234,7 @@ func TestOrderHasLimitedKeys(t *testing.T) {
 // Two messages of a key become due at once. The order has passed the first, and is reading the second.
 func TestTimeComesDuringAReading(t *testing.T) {
 	b := newBacklog(t, 2, func(message.ID) uint64 { return 7 })
-	b.due.remove(1, 2)
+	b.due.Delete(1, 2)
 	b.d.Unlearned(lastID, 1)
 	b.d.Learn(1, []Keyed{{ID: 1, Key: 7, Later: true}})
 	b.d.Unlearned(lastID, 1)

@@ -1,6 +1,11 @@
 package dispatch
 
-import "github.com/perdure/perdure/message"
+import (
+	"iter"
+
+	"github.com/perdure/perdure/durable"
+	"github.com/perdure/perdure/message"
+)
 
 const (
 	// readAhead is how many messages the order reads before subscribers need them. Beyond that, it
@@ -35,13 +40,13 @@ const (
 type order struct {
 	Source
 	next                     message.ID // the first id that was never read
-	open, aside, later, ripe idSet
-	claimed                  idSet  // see claim.go
-	reading                  *idSet // that Unlearned took its ids from; nil for ids from next on
-	read                     []Run  // the ids
-	queued                   uint64 // ids in all queues
-	ahead                    uint64 // readAhead
-	room, mostKeys           int    // queueRoom and MaxKeys; tests have less of these three
+	open, aside, later, ripe durable.Set
+	claimed                  durable.Set  // see claim.go
+	reading                  *durable.Set // that Unlearned took its ids from; nil for ids from next on
+	read                     []Run        // the ids
+	queued                   uint64       // ids in all queues
+	ahead                    uint64       // readAhead
+	room, mostKeys           int          // queueRoom and MaxKeys; tests have less of these three
 
 	// For look-ups only.
 	heads map[uint64]message.ID // by key: the message of each line that has had only one
@@ -149,12 +154,12 @@ func (d *Dispatcher) Learn(last message.ID, keyed []Keyed) {
 		from = o.ripe.NextRun
 	case o.ripe.Len() > 0:
 		// The time of earlier messages has come meanwhile. They must join their lines first.
-		place = func(k Keyed) bool { o.ripe.add(k.ID, k.ID); return false }
+		place = func(k Keyed) bool { o.ripe.Add(k.ID, k.ID); return false }
 	}
 	for _, r := range o.read {
 		for r := range runsOf(from, r.First, min(r.Last, last)) { // without those that have gone meanwhile
 			if o.reading != nil {
-				o.reading.remove(r.First, r.Last)
+				o.reading.Delete(r.First, r.Last)
 			}
 			for ; len(keyed) > 0 && keyed[0].ID <= r.Last; keyed = keyed[1:] {
 				if k := keyed[0]; k.ID >= r.First && !place(k) {
@@ -176,8 +181,8 @@ func (d *Dispatcher) Learn(last message.ID, keyed []Keyed) {
 // admit lets ids be delivered.
 func (d *Dispatcher) admit(first, last message.ID) {
 	if first <= last {
-		d.order.open.add(first, last)
-		d.order.claimed.remove(first, last)
+		d.order.open.Add(first, last)
+		d.order.claimed.Delete(first, last)
 		d.Ripe(first, last)
 	}
 }
@@ -194,8 +199,8 @@ func (d *Dispatcher) passTurns(first, last message.ID) {
 			}
 		}
 	}
-	for _, set := range [...]*idSet{&o.open, &o.aside, &o.later, &o.ripe, &o.claimed} {
-		set.remove(first, last)
+	for _, set := range [...]*durable.Set{&o.open, &o.aside, &o.later, &o.ripe, &o.claimed} {
+		set.Delete(first, last)
 	}
 	for _, key := range o.passed {
 		if id, ok := o.advance(key); ok {
@@ -211,9 +216,9 @@ func (o *order) appear(first, last message.ID) {
 		return
 	}
 	for r := range runsOf(o.later.NextRun, first, last) {
-		o.ripe.add(r.First, r.Last)
+		o.ripe.Add(r.First, r.Last)
 	}
-	o.later.remove(first, last)
+	o.later.Delete(first, last)
 }
 
 // NextDue implements [Source] without ids that must wait for their turn.
@@ -224,4 +229,22 @@ func (o *order) NextDue(from, until message.ID) (first message.ID, n uint64, ok 
 		}
 	}
 	return max(from, min(o.next, min(until, lastID)+1)), 0, false
+}
+
+// runsOf yields the ids from first to last that next finds, as [Source.NextRun] does. The caller may
+// change the set meanwhile.
+func runsOf(next func(from message.ID) (message.ID, uint64, bool), first, last message.ID) iter.Seq[Run] {
+	return func(yield func(Run) bool) {
+		for at := first; at <= last; {
+			id, n, ok := next(at)
+			if !ok || id > last {
+				return
+			}
+			r := Run{id, min(lastOf(id, n), last)}
+			if !yield(r) {
+				return
+			}
+			at = r.Last + 1
+		}
+	}
 }

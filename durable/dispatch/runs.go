@@ -155,6 +155,37 @@ func (r *runs) findIn(want state, first, last message.ID) (span, bool) {
 	return span{}, false
 }
 
+// each calls f with the pieces of spans from first to last, in ascending order. f may change r.
+func (r *runs) each(first, last message.ID, f func(span)) {
+	for first <= last {
+		s, ok := r.find(first)
+		if !ok || s.first > last {
+			return
+		}
+		s.first, s.last = max(s.first, first), min(s.last, last)
+		first = s.last + 1
+		f(s)
+	}
+}
+
+// has reports whether a span holds id.
+func (r *runs) has(id message.ID) bool {
+	s, ok := r.find(id)
+	return ok && s.first <= id
+}
+
+// clear removes the ids from first to last, and returns their number.
+func (r *runs) clear(first, last message.ID) (n uint64) {
+	for len(r.chunks) > 0 {
+		s, ok := r.take(first, last)
+		if !ok {
+			break
+		}
+		n += s.size()
+	}
+	return n
+}
+
 // take removes and returns the lowest piece of one span within first and last.
 func (r *runs) take(first, last message.ID) (span, bool) {
 	c, i := r.seek(first)

@@ -75,11 +75,7 @@ func (d *Dispatcher) ackUnclaimed(first, last message.ID, dst []Run, from int) (
 			}
 			end = w
 		}
-		for {
-			if _, ok := d.takeFree(id, end); !ok {
-				break
-			}
-		}
+		d.takeFree(id, end)
 		d.addClaim(span{first: id, last: end, state: settling})
 		dst = appendRun(dst, from, id, end)
 		at = end + 1
@@ -122,7 +118,7 @@ func (d *Dispatcher) Nack(sub uint64, first, last message.ID, notBefore int64, d
 // Recall does not return credit; a subscriber grants it when it has finished with its copies.
 func (d *Dispatcher) Recall(sub uint64) {
 	if slot, ok := d.slots[sub]; ok {
-		d.eachHeld(slot, func(c span) { d.addFree(span{first: c.first, last: c.last, ended: c.ended}) })
+		d.eachHeld(slot, func(c span) { d.setFree(c) })
 	}
 }
 
@@ -139,11 +135,7 @@ func (d *Dispatcher) Gone(first, last message.ID) {
 			d.rank(c.slot)
 		}
 	}
-	for {
-		if _, ok := d.takeFree(first, last); !ok {
-			break
-		}
-	}
+	d.takeFree(first, last)
 	d.trials.acquit(first, last)
 	if d.groups != nil {
 		d.forgetOwners(first, last)
@@ -156,31 +148,21 @@ func (d *Dispatcher) Gone(first, last message.ID) {
 // Released tells the Dispatcher that one release of the ids from first to last was
 // applied, so the record's counts now include it.
 func (d *Dispatcher) Released(first, last message.ID) {
-	last = min(last, lastID)
-	for at := first; at <= last; {
-		c, ok := d.free.find(at)
-		if !ok || c.first > last {
-			break
-		}
-		start, end := max(c.first, at), min(c.last, last)
-		at = end + 1
+	d.free.each(first, last, func(c span) {
 		if c.ended > 0 {
-			c, _ = d.takeFree(start, end)
+			d.takeFree(c.first, c.last)
 			c.ended--
 			d.addFree(c)
 		}
-	}
-	for at := first; at <= last; {
-		c, ok := d.claims.find(at)
-		if !ok || c.first > last {
-			break
-		}
-		start, end := max(c.first, at), min(c.last, last)
-		at = end + 1
-		if c.ended > 0 {
-			c, _ = d.takeClaim(start, end)
-			c.ended--
-			d.addClaim(c)
-		}
+	})
+	d.claims.each(first, last, d.countRecorded)
+}
+
+// countRecorded notes that the record contains one more of the ended deliveries of a claim.
+func (d *Dispatcher) countRecorded(c span) {
+	if c.ended > 0 {
+		d.takeClaim(c.first, c.last)
+		c.ended--
+		d.addClaim(c)
 	}
 }

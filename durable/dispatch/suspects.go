@@ -30,8 +30,7 @@ type trials struct {
 // cause. If the subscriber did not crash for certain, that message must have been a suspect before.
 func (d *Dispatcher) Guilty(sub uint64, crashed bool) bool {
 	id := d.Sole(sub)
-	s, ok := d.trials.suspects.find(id)
-	return id != 0 && (crashed || ok && s.first <= id)
+	return id != 0 && (crashed || d.trials.suspects.has(id))
 }
 
 // Sole returns the message of a subscriber that holds exactly one, and otherwise 0.
@@ -53,7 +52,7 @@ func (d *Dispatcher) Suspect(sub uint64) (last message.ID) {
 		return 0
 	}
 	d.eachHeld(slot, func(c span) {
-		d.addFree(span{first: c.first, last: c.last, ended: c.ended})
+		d.setFree(c)
 		d.trials.accuse(c.first, c.last)
 		last = c.last
 	})
@@ -79,13 +78,7 @@ func (t *trials) accuse(first, last message.ID) {
 }
 
 // acquit forgets the suspects among ids.
-func (t *trials) acquit(first, last message.ID) {
-	for len(t.suspects.chunks) > 0 {
-		if _, ok := t.suspects.take(first, last); !ok {
-			return
-		}
-	}
-}
+func (t *trials) acquit(first, last message.ID) { t.suspects.clear(first, last) }
 
 // accused ends the head after its first id if that needs a trial, and returns how long the trial may
 // take. Otherwise it ends the head before any id that needs one, and returns 0.

@@ -49,23 +49,14 @@ func (d *Dispatcher) await(c span) {
 // Recorded tells the Dispatcher that a hold of the ids from first to last was applied. From now on
 // the record says when they are delivered again.
 func (d *Dispatcher) Recorded(first, last message.ID) {
-	last = min(last, lastID)
-	for at := first; at <= last; {
-		c, ok := d.claims.find(at)
-		if !ok || c.first > last {
-			break
-		}
-		start, end := max(c.first, at), min(c.last, last)
+	d.claims.each(first, last, func(c span) {
 		switch {
 		case c.state == delayed && c.due == 0:
-			d.takeClaim(start, end)
-		case c.state == parked && c.ended > 0: // the record contains this delivery now
-			c, _ = d.takeClaim(start, end)
-			c.ended--
-			d.addClaim(c)
+			d.takeClaim(c.first, c.last)
+		case c.state == parked:
+			d.countRecorded(c)
 		}
-		at = end + 1
-	}
+	})
 	d.Ripe(first, last)
 }
 
@@ -74,7 +65,7 @@ func (d *Dispatcher) Recorded(first, last message.ID) {
 func (d *Dispatcher) Ripe(first, last message.ID) {
 	last = min(last, lastID)
 	d.order.appear(first, last)
-	d.wake(first, last)
+	d.idle.clear(first, last)
 	if last >= d.cursor {
 		d.skip, d.done = min(d.skip, first), false
 	}
@@ -128,7 +119,7 @@ func (d *Dispatcher) Overdue(dst []Run) []Run {
 func (d *Dispatcher) Release(sub uint64, first, last message.ID) Verdict {
 	return d.each(sub, first, last, func(c span) {
 		d.trials.acquit(c.first, c.last)
-		d.addFree(span{first: c.first, last: c.last, ended: c.ended})
+		d.setFree(c)
 		d.disown(c.first, c.last, func(o span) bool { return o.state == firstDelivery })
 	})
 }

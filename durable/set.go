@@ -1,0 +1,21 @@
+package durable
+
+import "github.com/perdure/perdure/message"
+
+// Set is a set of ids that is never saved. It stays small however scattered they are. Change it only
+// with Add and Delete. The zero value is empty.
+type Set struct{ Pending }
+
+// Add adds the ids from first to last.
+func (s *Set) Add(first, last message.ID) {
+	s.AddRange(first, uint64(last-first)+1)
+	s.track = Tracker{}
+}
+
+// Delete removes the ids from first to last.
+func (s *Set) Delete(first, last message.ID) {
+	if s.size > 0 {
+		s.RemoveRange(first, last)
+		s.track = Tracker{}
+	}
+}
