@@ -136,7 +136,7 @@ func (b *Builder) AppendTo(dst []byte, opts Options) []byte {
 	}
 	h := b.header()
 	at := len(dst)
-	dst = grow(dst, b.Size())
+	dst = slices.Grow(dst, b.Size())
 	dst = dst[:at+HeaderSize]
 	if opts.Head == CompressNone {
 		dst = b.appendHead(dst)
@@ -259,6 +259,3 @@ func (b *Builder) forgetNames(n, size int) {
 func tooLarge(size, limit int) error {
 	return fmt.Errorf("%w: message of %d bytes or more, at most %d are allowed", ErrTooLarge, size, limit)
 }
-
-// grow makes room for n bytes behind dst.
-func grow(dst []byte, n int) []byte { return slices.Grow(dst, n) }

@@ -3,6 +3,7 @@ package message
 import (
 	"fmt"
 	"runtime"
+	"slices"
 	"sync"
 
 	"github.com/klauspost/compress/s2"
@@ -86,7 +87,7 @@ func appendCompressed(dst, src []byte, c Compression) ([]byte, Compression) {
 	at := len(dst)
 	switch c {
 	case CompressS2:
-		dst = grow(dst, s2.MaxEncodedLen(len(src)))
+		dst = slices.Grow(dst, s2.MaxEncodedLen(len(src)))
 		out := s2.Encode(dst[at:cap(dst)], src)
 		dst = dst[:at+len(out)]
 	case CompressZstd:

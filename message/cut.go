@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
+	"slices"
 )
 
 // AppendSelection appends to dst a new batch with some messages of the encoded
@@ -69,7 +70,7 @@ func (b *Batch) appendCut(dst []byte, sel selection) ([]byte, error) {
 	}
 	at := len(dst)
 	out := b.cutHeader(sel)
-	dst = grow(dst, out.Len())[:at+HeaderSize]
+	dst = slices.Grow(dst, out.Len())[:at+HeaderSize]
 	if out.Flags&FlagParts != 0 {
 		dst = b.appendPartDirectory(dst, sel)
 		dst = append(dst, b.head[b.count*b.stride:b.partsAt]...)

@@ -21,9 +21,11 @@ import (
 // arrays, a duplicate member, and text that is not UTF-8. Errors are *SyntaxError, with
 // the member and the position, and wrap ErrJSON. The message does not share the bytes of
 // line.
-func FromJSON(line []byte) (*Message, error) {
-	p := scanner{s: line, kind: ErrJSON}
-	var d jsonReader
+func FromJSON(line []byte) (*Message, error) { return new(jsonReader).message(line) }
+
+// message reads a text that is one object.
+func (d *jsonReader) message(text []byte) (*Message, error) {
+	p := scanner{s: text, kind: ErrJSON}
 	m, err := d.object(&p, 1)
 	if err != nil {
 		return nil, err
@@ -53,44 +55,15 @@ func (d *jsonReader) object(p *scanner, depth int) (*Message, error) {
 	if depth > MaxNesting {
 		return nil, p.fail(p.pos, ErrTooLarge, "objects nest more than %d deep", MaxNesting)
 	}
-	m := &Message{}
-	if err := p.expect('{'); err != nil {
-		return nil, err
-	}
-	if p.space() == '}' {
-		p.pos++
-		return m, nil
-	}
-	seen := make(map[string]struct{})
-	for {
-		if err := d.member(p, m, seen, depth); err != nil {
-			return nil, err
-		}
-		if p.space() == '}' {
-			p.pos++
-			return m, nil
-		}
-		if err := p.expect(','); err != nil {
-			return nil, err
-		}
-	}
+	m, seen := &Message{}, make(map[string]struct{})
+	return m, p.object(func(at int, name string) error { return d.member(p, m, seen, depth, at, name) })
 }
 
-func (d *jsonReader) member(p *scanner, m *Message, seen map[string]struct{}, depth int) error {
-	p.space()
-	at := p.pos
-	name, err := p.text()
-	if err != nil {
-		return err
-	}
+func (d *jsonReader) member(p *scanner, m *Message, seen map[string]struct{}, depth, at int, name string) (err error) {
 	if err := ValidName(name); err != nil {
 		return p.fail(at, err, "%v", err)
 	}
-	outer := len(p.path)
-	if outer > 0 {
-		p.path = append(p.path, '.')
-	}
-	p.path = append(p.path, name...)
+	p.enter(name)
 	if _, twice := seen[name]; twice {
 		return p.fail(at, ErrDuplicate, "the member is there twice")
 	}
@@ -114,7 +87,6 @@ func (d *jsonReader) member(p *scanner, m *Message, seen map[string]struct{}, de
 	if v.kind != 0 {
 		m.Fields = append(m.Fields, Field{name, v})
 	}
-	p.path = p.path[:outer]
 	return nil
 }
 

@@ -12,14 +12,16 @@ import (
 // order. Bytes become base64, and times RFC 3339 in UTC. Floats always have a
 // fraction or an exponent; infinities and NaN become strings. AppendJSON does not
 // write headers, body and control.
-func (m Message) AppendJSON(dst []byte) []byte {
+func (m Message) AppendJSON(dst []byte) []byte { return m.appendObject(dst, Value.appendJSON) }
+
+func (m Message) appendObject(dst []byte, appendValue func(Value, []byte) []byte) []byte {
 	dst = append(dst, '{')
 	for i := range m.Fields {
 		if i > 0 {
 			dst = append(dst, ',')
 		}
 		dst = append(appendQuoted(dst, m.Fields[i].Name), ':')
-		dst = m.Fields[i].Value.appendJSON(dst)
+		dst = appendValue(m.Fields[i].Value, dst)
 	}
 	return append(dst, '}')
 }

@@ -1,6 +1,7 @@
 package message
 
 import (
+	"encoding/binary"
 	"math"
 	"strconv"
 	"time"
@@ -17,14 +18,10 @@ type Keys struct {
 // Keys returns a reader of the batch's keys. They are the values of a field, or the messages'
 // own keys if field is empty.
 func (b Batch) Keys(field string) Keys {
-	k := Keys{batch: b, number: -1, field: field != ""}
-	for n := 0; k.field && n < b.dict.names; n++ {
-		if string(b.dict.name(n)) == field {
-			k.number = n
-			break
-		}
+	if field == "" {
+		return Keys{batch: b}
 	}
-	return k
+	return Keys{batch: b, number: b.dict.find(field), field: true}
 }
 
 // Key appends the key of message i to dst. It is empty if the message has none: the field is
@@ -77,8 +74,7 @@ func (f *FieldReader) appendKey(dst []byte) []byte {
 	case KindTime:
 		sec := int64(r.uint64())
 		if b := r.bytes(4); len(b) == 4 {
-			nsec := uint32(b[0]) | uint32(b[1])<<8 | uint32(b[2])<<16 | uint32(b[3])<<24
-			return time.Unix(sec, int64(nsec)).UTC().AppendFormat(dst, time.RFC3339Nano)
+			return time.Unix(sec, int64(binary.LittleEndian.Uint32(b))).UTC().AppendFormat(dst, time.RFC3339Nano)
 		}
 	}
 	return dst

@@ -54,40 +54,18 @@ func ParseMatcher(s string) (*Matcher, error) {
 	if p.space(); p.pos == len(p.s) {
 		return m, nil
 	}
-	if err := p.expect('{'); err != nil {
+	if err := p.object(func(at int, name string) error { return m.parseTerm(&p, at, name) }); err != nil {
 		return nil, err
-	}
-	if p.space() == '}' {
-		p.pos++
-		return finish(&p, m)
-	}
-	for {
-		if err := m.parseTerm(&p); err != nil {
-			return nil, err
-		}
-		if p.space() == '}' {
-			p.pos++
-			break
-		}
-		if err := p.expect(','); err != nil {
-			return nil, err
-		}
 	}
 	slices.SortFunc(m.terms, func(a, b term) int { return cmp.Compare(a.name, b.name) })
 	return finish(&p, m)
 }
 
-func (m *Matcher) parseTerm(p *scanner) error {
-	p.space()
-	at := p.pos
-	name, err := p.text()
-	if err != nil {
-		return err
-	}
+func (m *Matcher) parseTerm(p *scanner, at int, name string) error {
 	if err := ValidName(name); err != nil {
 		return p.fail(at, err, "%v", err)
 	}
-	p.path = append(p.path[:0], name...)
+	p.enter(name)
 	if slices.ContainsFunc(m.terms, func(t term) bool { return t.name == name }) {
 		return p.fail(at, ErrDuplicate, "the member is there twice")
 	}
@@ -102,7 +80,6 @@ func (m *Matcher) parseTerm(p *scanner) error {
 		return err
 	}
 	m.terms = append(m.terms, t)
-	p.path = p.path[:0]
 	return nil
 }
 

@@ -170,15 +170,9 @@ func (d *recordReader) take(p *scanner, at int, name string) (err error) {
 	case "key":
 		d.m.Key, err = p.text()
 	case "ttl":
-		err = recordText(p, func(s string) (problem string) {
-			d.m.TTL, problem = ParseTTL(s)
-			return problem
-		})
+		d.m.TTL, err = parsedText(p, ParseTTL)
 	case "deliver_at":
-		err = recordText(p, func(s string) (problem string) {
-			d.m.DeliverAt, problem = ParseInstant(s)
-			return problem
-		})
+		d.m.DeliverAt, err = parsedText(p, ParseInstant)
 	default:
 		return p.fail(at, ErrForeign, "no such member; a message has key, ttl, deliver_at, fields, headers, body and body_base64")
 	}
@@ -254,30 +248,19 @@ func ParseTime(s string) (t time.Time, problem string) {
 	return time.Time{}, "it is no time such as 2006-01-02T15:04:05Z"
 }
 
-func recordText(p *scanner, parse func(string) string) error {
-	at := p.pos
-	s, err := p.text()
-	if err != nil {
-		return err
-	}
-	if problem := parse(s); problem != "" {
-		return p.fail(at, ErrValue, "%.80q: %s", s, problem)
-	}
-	return nil
-}
-
 // body reads the body. The object may have only one of its two members.
 func (d *recordReader) body(p *scanner, decode func(string) ([]byte, string)) error {
-	return recordText(p, func(s string) string {
+	b, err := parsedText(p, func(s string) ([]byte, string) {
 		b, problem := decode(s)
-		if problem == "" && len(b) > 0 && len(d.m.Body) > 0 {
-			return "both body and body_base64 are there"
+		if len(b) > 0 && len(d.m.Body) > 0 {
+			return nil, "both body and body_base64 are there"
 		}
-		if len(b) > 0 {
-			d.m.Body = b
-		}
-		return problem
+		return b, problem
 	})
+	if len(b) > 0 {
+		d.m.Body = b
+	}
+	return err
 }
 
 func (d *jsonReader) headers(p *scanner) (list []Header, err error) {
@@ -304,39 +287,12 @@ func (d *jsonReader) headers(p *scanner) (list []Header, err error) {
 // members reads an object. It calls one at the value of each member, and one reads the
 // value. at is the position of the name.
 func (d *jsonReader) members(p *scanner, one func(at int, name string) error) error {
-	if err := p.expect('{'); err != nil {
-		return err
-	}
-	if p.space() == '}' {
-		p.pos++
-		return nil
-	}
-	outer := len(p.path)
-	for {
-		p.space()
-		at := p.pos
-		name, err := p.text()
-		if err != nil {
-			return err
-		}
-		if p.path = p.path[:outer]; outer > 0 {
-			p.path = append(p.path, '.')
-		}
-		p.path = append(p.path, name...)
+	return p.object(func(at int, name string) error {
+		p.enter(name)
 		if err := p.expect(':'); err != nil {
 			return err
 		}
 		p.space()
-		if err := one(at, name); err != nil {
-			return err
-		}
-		p.path = p.path[:outer]
-		if p.space() == '}' {
-			p.pos++
-			return nil
-		}
-		if err := p.expect(','); err != nil {
-			return err
-		}
-	}
+		return one(at, name)
+	})
 }

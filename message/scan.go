@@ -56,6 +56,57 @@ func (s *scanner) found() string {
 	return strconv.QuoteRune(r)
 }
 
+// object reads an object. It calls member after each name, which begins at the position at. member
+// reads the colon and the value.
+func (s *scanner) object(member func(at int, name string) error) error {
+	if err := s.expect('{'); err != nil {
+		return err
+	}
+	if s.space(); s.take('}') {
+		return nil
+	}
+	for outer := len(s.path); ; {
+		s.space()
+		at := s.pos
+		name, err := s.text()
+		if err != nil {
+			return err
+		}
+		if err := member(at, name); err != nil {
+			return err
+		}
+		s.path = s.path[:outer]
+		if s.space(); s.take('}') {
+			return nil
+		}
+		if err := s.expect(','); err != nil {
+			return err
+		}
+	}
+}
+
+// enter adds the name of a member to the path.
+func (s *scanner) enter(name string) {
+	if len(s.path) > 0 {
+		s.path = append(s.path, '.')
+	}
+	s.path = append(s.path, name...)
+}
+
+// parsedText reads a string and parses it. parse returns what is wrong, or "".
+func parsedText[T any](s *scanner, parse func(string) (T, string)) (v T, err error) {
+	at := s.pos
+	text, err := s.text()
+	if err != nil {
+		return v, err
+	}
+	v, problem := parse(text)
+	if problem != "" {
+		return v, s.fail(at, ErrValue, "%.80q: %s", text, problem)
+	}
+	return v, nil
+}
+
 // finish returns v if nothing but white space follows.
 func finish[T any](s *scanner, v *T) (*T, error) {
 	if s.space(); s.pos < len(s.s) {
@@ -158,22 +209,9 @@ func (s *scanner) hex4() (r rune, ok bool) {
 	if len(s.s)-s.pos < 4 {
 		return 0, false
 	}
-	for range 4 {
-		c := s.s[s.pos]
-		s.pos++
-		switch {
-		case c >= '0' && c <= '9':
-			c -= '0'
-		case c >= 'a' && c <= 'f':
-			c -= 'a' - 10
-		case c >= 'A' && c <= 'F':
-			c -= 'A' - 10
-		default:
-			return 0, false
-		}
-		r = r<<4 | rune(c)
-	}
-	return r, true
+	n, err := strconv.ParseUint(string(s.s[s.pos:s.pos+4]), 16, 16)
+	s.pos += 4
+	return rune(n), err == nil
 }
 
 // number reads a JSON number and reports whether it is spelled as an integer:

@@ -36,17 +36,7 @@ const (
 //	1 to 9999
 //	infinity, NaN           {"_float64":"+Inf"}, "-Inf", "NaN"; another NaN than Go's: 16 hexadecimal digits
 //	empty array             {"_empty":"int64"}, or the name of another kind; of strings: []
-func (m Message) AppendTyped(dst []byte) []byte {
-	dst = append(dst, '{')
-	for i := range m.Fields {
-		if i > 0 {
-			dst = append(dst, ',')
-		}
-		dst = append(appendQuoted(dst, m.Fields[i].Name), ':')
-		dst = m.Fields[i].Value.appendTyped(dst)
-	}
-	return append(dst, '}')
-}
+func (m Message) AppendTyped(dst []byte) []byte { return m.appendObject(dst, Value.appendTyped) }
 
 // AppendTypes appends a JSON object with only those fields whose value or type
 // AppendJSON loses. It writes them as AppendTyped does. If there are none, it appends
@@ -128,15 +118,7 @@ func appendTypedTime(dst []byte, sec int64, nsec uint32) []byte {
 
 // FromTyped converts text that AppendTyped wrote into a message. Other values are
 // read as FromJSON reads them. Errors are those of FromJSON.
-func FromTyped(text []byte) (*Message, error) {
-	p := scanner{s: text, kind: ErrJSON}
-	d := jsonReader{typed: true}
-	m, err := d.object(&p, 1)
-	if err != nil {
-		return nil, err
-	}
-	return finish(&p, m)
-}
+func FromTyped(text []byte) (*Message, error) { return (&jsonReader{typed: true}).message(text) }
 
 // tag returns the name of the object that begins here, if it stands for a value.
 func (d *jsonReader) tag(p *scanner) (name string, found bool) {
@@ -153,10 +135,7 @@ func (d *jsonReader) tag(p *scanner) (name string, found bool) {
 // tagged reads an object that stands for a value.
 func (d *jsonReader) tagged(p *scanner, name string) (v Value, err error) {
 	outer := len(p.path)
-	if outer > 0 {
-		p.path = append(p.path, '.')
-	}
-	p.path = append(p.path, name...)
+	p.enter(name)
 	p.pos++ // the brace
 	p.space()
 	at := p.pos
@@ -169,17 +148,17 @@ func (d *jsonReader) tagged(p *scanner, name string) (v Value, err error) {
 	p.space()
 	switch inside := p.pos; name {
 	case tagBytes:
-		v, err = taggedText(p, bytesFromText)
+		v, err = parsedText(p, bytesFromText)
 	case tagFloat:
-		v, err = taggedText(p, floatFromText)
+		v, err = parsedText(p, floatFromText)
 	case tagEmpty:
-		v, err = taggedText(p, emptyFromText)
+		v, err = parsedText(p, emptyFromText)
 	case tagTime:
 		if p.pos < len(p.s) && p.s[p.pos] == '[' {
 			v, err = d.instant(p, inside)
 			break
 		}
-		v, err = taggedText(p, timeFromText)
+		v, err = parsedText(p, timeFromText)
 	default:
 		return Value{}, p.fail(at, ErrName, "%q stands for no value; there are %s, %s, %s and %s, and names of fields do not begin with '_'",
 			name, tagBytes, tagTime, tagFloat, tagEmpty)
@@ -191,20 +170,6 @@ func (d *jsonReader) tagged(p *scanner, name string) (v Value, err error) {
 		return Value{}, err
 	}
 	p.path = p.path[:outer]
-	return v, nil
-}
-
-// taggedText reads a text and makes a value of it.
-func taggedText(p *scanner, parse func(string) (Value, string)) (Value, error) {
-	at := p.pos
-	s, err := p.text()
-	if err != nil {
-		return Value{}, err
-	}
-	v, problem := parse(s)
-	if problem != "" {
-		return Value{}, p.fail(at, ErrValue, "%.80q: %s", s, problem)
-	}
 	return v, nil
 }
 
