@@ -4,7 +4,8 @@
 // store numbers its messages; a durable keeps no bodies, only the numbers of its
 // unacknowledged messages: its [Pending] set. For the few redelivered messages it also
 // keeps how many deliveries ended without an acknowledgement ([Counts]), and how many
-// more may have happened under earlier leaders ([Marks]).
+// more may have happened under earlier leaders ([Marks]). A [Calendar] says when messages
+// expire or become due.
 //
 // # Replicated, so deterministic
 //
@@ -41,8 +42,8 @@
 //
 // # Guarantees
 //
-//   - A pending message stays so until it is removed: by an acknowledgement, or
-//     because its durable is deleted.
+//   - A message stays pending until the store removes it: for an acknowledgement, a
+//     limit, an expiry or a purge, or with its durable.
 //   - A count never falls while its message is pending.
 //   - Damaged pages are reported by LoadPage or Loaded; nothing panics.
 //

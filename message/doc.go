@@ -8,6 +8,11 @@
 // [Index], [Search]) and check them ([ParseBatch], [Batch.Validate]) without
 // decoding messages.
 //
+// A message may also have a time to live, a time of delivery and a key ([Keys]). A batch
+// may be compressed ([Options]). Servers add reserved headers to dead letters
+// ([Builder.AddLetter]). [FromJSON] and [Message.AppendJSON] convert fields from and to
+// JSON; package portable converts whole files.
+//
 // # Guarantees
 //
 //   - Every flipped bit in a batch is detected. Header, head and bodies each have a

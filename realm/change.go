@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// CheckChange returns the changes from old to new that are impossible, although new
-// itself is valid. old may be nil. The problems have the places in new's document.
+// CheckChange returns the impossible changes from old to new. new itself must be
+// valid. old may be nil. The problems have the places in new's document.
 func CheckChange(old, new *Realm) []Problem { return checkChange(old, new, false) }
 
 // CheckResize is CheckChange for a definition that may also change the services and the

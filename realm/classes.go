@@ -9,7 +9,7 @@ import (
 
 // Stores of different durability cannot share a log. So servers carry out a cluster whose stores
 // have several storage classes as several clusters: its parts. All of them have its services. The
-// first part has the name and the durability of the cluster. Documents know nothing of parts:
+// first part has the name and the durability of the cluster. Documents have no parts:
 // Split makes them, and the catalog of the realm records them.
 
 // PartName returns the name of the part of a cluster that has a storage class other than that of

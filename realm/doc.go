@@ -1,5 +1,7 @@
 // Package realm parses, checks and compares realm definitions. A definition lists
-// the clusters, services, stores, durables, templates and endpoints of a realm.
+// the clusters, services, stores, durables, templates and endpoints of a realm. It also
+// has the [Rules] of durables, the windows in which stores are read-write ([Window]), and
+// the users with their permissions ([Security]).
 //
 // A definition is one YAML or JSON document. [Read] reads it as users save and type it,
 // and [Parse] reads it as servers store it. Both are strict: they report all errors at
@@ -9,14 +11,21 @@
 // [Diff] returns the changes between two definitions, and [CheckChange] those that are
 // not possible. [Marshal] writes the canonical document: equal definitions give equal
 // bytes. [Format] rewrites a document of a user, and keeps its comments. [Schema] describes
-// definitions to editors.
+// definitions to editors. [Extend] and [MoveServices] edit a document and keep the rest of
+// its text. [Realm.Split] gives each storage class of a cluster a part of its own.
+//
+// Each key is one row of a table in keys.go. The row reads, writes and compares the key,
+// and tells [Uses] whether earlier releases know it.
 //
 // # Guarantees
 //
 //   - Parse never panics, whatever the input. It refuses documents of more than
 //     [MaxDocument] bytes without reading them. An ordinary document takes about a
-//     second for each megabyte. A hostile document can take time proportional to
-//     the square of its length, so never call Parse where other work waits for it.
+//     second for each megabyte.
+//   - The YAML library needs quadratic time for some documents. So the package prepares
+//     the library's tokens, and Read refuses documents that stay costly: see tokens.go.
+//     Parse accepts them, because stored definitions must load. Never give Parse a
+//     stranger's document where other work waits for it.
 //   - A Realm without errors is consistent: all references exist, all names are
 //     valid and unique within their scope, and all numbers are in range.
 //   - Everything is deterministic. Nothing depends on a clock, on random numbers or

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// The keys of a definition. A new key needs a field, and one row here. Its form needs since, so that
-// no earlier release gets a definition that it cannot read. Defaults are in Realm.fill, and the checks
-// that go beyond a form are in the files validate*.go.
+// The keys of a definition. A new key needs a field, and one row here. Mark its form with since and
+// add the name to LaterKeys, so that no earlier release gets a definition that it cannot read. Defaults
+// are in Realm.fill. The checks that go beyond a form are in the files validate*.go.
 
 var realmKeys = keyTable[Realm]{
 	keyOf("realm", textForm, func(r *Realm) *string { return &r.Name }),

@@ -13,7 +13,7 @@ type Deletion struct {
 	Keeps    int64 // pending messages that each of these durables has afterwards in any case, if it has so many
 }
 
-// Deletions returns what would be deleted with its messages if next replaced old: one for each
+// Deletions returns the elements that would lose messages if next replaced old: one for each
 // [Change] that Destroys. A cluster that is deleted with several parts has one for each part.
 func Deletions(old, next *Realm) (list []Deletion) {
 	if old == nil {

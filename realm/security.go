@@ -13,7 +13,7 @@ const (
 	MaxIssuers = 16
 )
 
-// Security says who may do what: everything that it does not grant is denied. In a realm
+// Security has the permissions of users. Servers deny everything that it does not grant. In a realm
 // without it, everyone who can connect to a server may do everything.
 type Security struct {
 	Roles   []Role
@@ -116,13 +116,13 @@ func (p Permission) String() string { return word(uint8(p), permissionWords) }
 // OnCluster reports whether a grant of the permission names clusters.
 func (p Permission) OnCluster() bool { return p == MayAdminister || p == MayCoordinate }
 
-// Subject is who asks.
+// Subject is the user of a request.
 type Subject struct {
 	Name  string
 	Roles []string // besides those of the definition, from a token
 }
 
-// Object is what a request concerns. Of a request for an endpoint, all names are set.
+// Object is the target of a request. A request for an endpoint has all three names.
 type Object struct{ Endpoint, Store, Cluster string }
 
 // Allows reports whether someone may do something. The section must have been read or validated.

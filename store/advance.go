@@ -9,14 +9,15 @@ import (
 )
 
 const (
-	// expireWork bounds the batches that one Advance looks at, but for one durable's first.
+	// expireWork bounds the batches that one Advance looks at. It always looks at the first batch
+	// of each durable.
 	expireWork = 16384
 	// alarmStep is the grain of alarms, in nanoseconds, so that many durables with
 	// different times need few commands.
 	alarmStep = 100e6
 )
 
-// alarms are when the leader must propose an Advance: in R, and in T. They are 0 if nothing is
+// alarms are the times at which the leader must propose an Advance, in R and in T. They are 0 if nothing is
 // due. They are not part of the state: after a start an Advance finds the next ones.
 type alarms struct{ running, time int64 }
 
@@ -88,8 +89,8 @@ func (m *Machine) advanceTo(c *statepb.Advance) (Result, error) {
 	return Result{}, nil
 }
 
-// expire deletes what is over in d, and d itself if it was unused for too long. It sets the
-// next alarm.
+// expire deletes the expired messages of d. It deletes d itself if that was unused for too long.
+// It sets the next alarm.
 func (m *Machine) expire(d *durableState, work *int) error {
 	s := d.store
 	if ttl := d.rules.DurableTtl; ttl > 0 && d.dynamic {

@@ -33,8 +33,8 @@ type Count struct {
 	Ended, Possible uint32
 }
 
-// browseWork bounds the runs of ids, and the counts, that one call of Browse looks at, but for
-// those of a single batch. It takes a fraction of a millisecond.
+// browseWork bounds the runs of ids, and the counts, that one call of Browse looks at. A call
+// always finishes its batch. It takes a fraction of a millisecond.
 const browseWork = 4096
 
 // Browse returns the next batches with messages that a reader wants, at most the given number.

@@ -9,8 +9,8 @@ import (
 )
 
 // clock is the time of one store, from which durations are measured. It runs as R does, not
-// while the cluster is suspended, and continues when the state is loaded elsewhere. So what is
-// left of a time to live is kept. Unlike R it also runs between two leaders, for up to maxGap: a
+// while the cluster is suspended, and continues when the state is loaded elsewhere. So a message
+// keeps the rest of its time to live. Unlike R it also runs between two leaders, for up to maxGap: a
 // change of leader delays nothing, and messages do not expire while all servers are down.
 //
 // Batches have only their cluster time T. lost says how much less has passed since then.
@@ -43,7 +43,7 @@ func (m *Machine) timed(s *storeState) {
 // leader is longer, and the jump of a clock.
 const maxGap = 60e9
 
-// curb takes back what R has advanced by more than maxGap. The first entry of a leader has the time
+// curb keeps the time of the stores from advancing by more than maxGap. The first entry of a leader has the time
 // of the last one before it, so R includes the time without a leader. gap is the time since the last
 // entry.
 func (m *Machine) curb(gap int64) {

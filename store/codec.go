@@ -36,8 +36,8 @@ func flags(bits ...bool) (v uint64) {
 
 var errDecode = errors.New("does not decode")
 
-// decoder reads what putInts and putText wrote. After an error everything is
-// zero, and err says so.
+// decoder reads what putInts and putText wrote. After an error it returns zero
+// values, and end reports the error.
 type decoder struct {
 	b      []byte
 	failed bool
@@ -68,7 +68,7 @@ func (d *decoder) text() string {
 	return s
 }
 
-// end reports what went wrong, bytes left over included.
+// end returns an error if a value did not decode, or if bytes are left.
 func (d *decoder) end() error {
 	if d.failed || len(d.b) > 0 {
 		return errDecode

@@ -11,7 +11,7 @@ import (
 	"github.com/perdure/perdure/store/statefile"
 )
 
-// Lengths of what comes before batch and ranges. All numbers of the fixed
+// Lengths of the headers before batches and ranges. All numbers of the fixed
 // commands are little endian, as in batches.
 const (
 	publishHeader = 1 + 8 + 8 + 4 + 8
@@ -35,10 +35,10 @@ func AppendPublish(dst []byte, store, session uint64, attempt uint32, sequence u
 	return append(dst, batch...)
 }
 
-// PublishHeaderLen is what a Publish is longer than its batch.
+// PublishHeaderLen is the length of a Publish without its batch.
 const PublishHeaderLen = publishHeader
 
-// AppendPublishHeader appends what comes before the batch in a Publish.
+// AppendPublishHeader appends a Publish without its batch.
 func AppendPublishHeader(dst []byte, store, session uint64, attempt uint32, sequence uint64) []byte {
 	return appendSequenced(dst, kindPublish, store, session, attempt, sequence)
 }
@@ -52,7 +52,7 @@ func appendSequenced(dst []byte, kind byte, store, session uint64, attempt uint3
 	return le.AppendUint64(dst, sequence)
 }
 
-// AppendPublishMoreHeader appends what comes before the batch in a PublishMore. It does what a
+// AppendPublishMoreHeader appends a PublishControl without its batch. It acts as a
 // Publish does, and messages may have a TTL, a time of delivery and a key. As with every command
 // of the extended state, the servers of all replicas must know it.
 func AppendPublishMoreHeader(dst []byte, store, session uint64, attempt uint32, sequence uint64) []byte {
@@ -201,7 +201,7 @@ func AppendLoadBegin(dst []byte, c *statepb.LoadBegin) []byte {
 	return appendProto(dst, kindLoadBegin, c)
 }
 
-// LoadPartHeaderLen is what a LoadPart is longer than the content of its block.
+// LoadPartHeaderLen is the length of a LoadPart without the content of its block.
 const LoadPartHeaderLen = partHeader
 
 // AppendLoadPart appends a LoadPart: the content of a block of a saved state. The

@@ -144,7 +144,8 @@ func (p *indexPage) begin() message.ID {
 	return p.batches[0].first
 }
 
-// applyCalendars does what the calendars of s say, and sets the next alarms.
+// applyCalendars deletes the expired messages of s, and releases the delayed ones that are due. It
+// sets the next alarms.
 func (m *Machine) applyCalendars(s *storeState, work *int) error {
 	x := s.ext
 	runs := x.expiry.Take(m.now(s), max(0, *work), nil)
@@ -207,7 +208,7 @@ func AppendHold(dst []byte, durable uint64, delay int64, ranges []Range) []byte 
 	return appendRanges(le.AppendUint64(dst, uint64(delay)), ranges)
 }
 
-// holdHeader is the length of what comes before the ranges of a Hold.
+// holdHeader is the length of a Hold without its ranges.
 const holdHeader = 1 + 8 + 8
 
 // applyHold applies a Hold. It skips messages that are not pending.

@@ -1,5 +1,5 @@
-// Package store is the replicated state machine of one cluster: its stores,
-// their durables, and the sessions of publishers.
+// Package store is the replicated state machine of one cluster: its stores, their
+// durables, the sessions of publishers, and the groups and locks of clients.
 //
 // [Machine] applies committed entries. It assigns an id to every accepted message,
 // decides which durables want it, remembers the outcomes that each publisher session
@@ -19,6 +19,22 @@
 // command of an unknown kind comes from a newer version. Apply then refuses the whole
 // entry before it applies any part of it, so that a newer program can continue there.
 //
+// # Commands
+//
+// The first byte of a command is its kind. The table in kinds.go has a row for each kind,
+// with the feature and the [Level] that it needs. A function such as [AppendPause] encodes
+// a command. Beside publishing and settling, commands do these things:
+//
+//   - A transaction publishes and settles under conditions, or does nothing
+//     ([AppendTransact]). Dead letters and changes of maps are transactions.
+//   - A definition gives durables their rules, and stores their retention ([AppendDefine]).
+//     Last-value and map durables keep only the newest message of each key.
+//   - Messages expire, and delayed ones become due, only when the leader proposes
+//     [AppendAdvance]. [Machine.Due] tells it when.
+//   - A rewind replays retained messages ([AppendRewind]). The leader finds those that
+//     match, and names them in [AppendBackfill].
+//   - Clients join and leave groups and locks ([Roster]).
+//
 // # State in pages
 //
 // The state is kept in pages with a key and canonical content: equal states
@@ -36,6 +52,10 @@
 //	7  0        session  a publisher session
 //	8  0        0        the load that is under way, and the last one that ended
 //	9  0        0        the read-only stores, if there ever was one
+//	10 0        0        the rules of the definition
+//	11 0        roster   a group or a lock; page 0 has the last token
+//	16 store    page     from here to 31: the extensions of a store, such as its clock
+//	32 durable  page     from here to 63: the extensions of a durable, such as its keys
 //
 // For the pages of a state that is being loaded, 64 is added to the kind.
 //
@@ -60,8 +80,8 @@
 //
 // [AppendAccess] says which stores are read-only. The machine then answers [ReadOnly] to
 // new batches and new durables of these stores, and applies everything else: definitions,
-// which the realm has accepted before, and saved states, too. When a store is read-only
-// depends on time zones, so the leader computes it, and the machine only follows.
+// which the realm has accepted before, and saved states, too. The windows
+// depend on time zones. So the leader computes them, and the machine only follows.
 //
 // # Levels
 //
@@ -115,11 +135,11 @@
 //
 // # What this package does not do
 //
-// It does not know subscribers, except the one that is attached to a standard
-// durable; package durable/dispatch does. It does not check permissions or message
-// sizes; the server does, before it proposes. It writes nothing to disk; package
-// cluster does.
+// It knows which subscribers may hold messages, but not which messages; package
+// durable/dispatch does. It does not check permissions or message sizes; the server
+// does, before it proposes. It writes nothing to disk; package cluster does.
 //
 // Nothing here is safe for concurrent use. A Machine belongs to the turns of its
-// group, which run one at a time.
+// group, which run one at a time. A view, such as [Durable] or [Store], is valid
+// until the next Apply. Copy what you need within the turn.
 package store

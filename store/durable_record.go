@@ -7,7 +7,7 @@ import (
 	"github.com/perdure/perdure/message"
 )
 
-// Why says why a message left a durable without an acknowledgement. The numbers are part of
+// Why is the reason for which a message left a durable without an acknowledgement. The numbers are part of
 // the state.
 type Why uint8
 
@@ -24,7 +24,7 @@ const (
 	// Superseded means that a newer message has the same key.
 	Superseded
 
-	whys = 8 // that the record of a durable has room for
+	whys = 8 // the record of a durable has room for so many reasons
 )
 
 var whyNames = [...]string{"expired", "discarded", "purged", "failed", "superseded"}
@@ -37,7 +37,7 @@ func (w Why) String() string {
 	return fmt.Sprintf("reason %d", uint8(w))
 }
 
-// durableRecord has what is known of a durable beyond its own page.
+// durableRecord has the counters and positions of a durable that its own page lacks.
 type durableRecord struct {
 	singlePage
 	dropped  [whys]uint64 // messages by Why; acked of the durable includes them

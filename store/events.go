@@ -76,8 +76,8 @@ func (e *events) report(list *[]uint64) []uint64 {
 // subscribers must start again.
 func (m *Machine) Rewound() []uint64 { return m.events.report(&m.events.rewound) }
 
-// Lost returns what was dropped since the last call without an acknowledgement. The slice
-// is valid until the next Apply.
+// Lost returns the messages that were dropped, or settled by a transaction, since the last call. The
+// slice is valid until the next Apply.
 func (m *Machine) Lost() []Lost { return drain(&m.events.lost) }
 
 // Touched returns the durables that gained pending messages since the last call, in the
@@ -123,13 +123,12 @@ func (m *Machine) Replaced() bool {
 	return replaced
 }
 
-// ripe notes that messages of d may be delivered now that had to wait.
+// ripe notes that the wait of messages of d has ended.
 func (e *events) ripe(d *durableState, r Range) {
 	if d.pending.Overlaps(r.First, r.Last) {
 		e.due = append(e.due, Lost{d.id, r})
 	}
 }
 
-// Ripe returns the messages that had to wait and may be delivered since the last call, as Lost
-// does.
+// Ripe returns the messages whose wait has ended since the last call, as Lost does.
 func (m *Machine) Ripe() []Lost { return drain(&m.events.due) }

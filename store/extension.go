@@ -22,7 +22,7 @@ type extension interface {
 	Move() // to another owner, for which all pages are new
 }
 
-// storeExtensions has the extensions of a store. List each of them in each.
+// storeExtensions has the extensions of a store. The method each lists them.
 type storeExtensions struct {
 	clock   clock
 	expiry  durable.Calendar // by the store's time: when messages expire
@@ -37,7 +37,7 @@ func (x *storeExtensions) each(yield func(kind byte, p extension)) {
 	}
 }
 
-// durableExtensions has the extensions of a durable. List each of them in each, in the order of their
+// durableExtensions has the extensions of a durable. The method each lists them in the order of their
 // pages: saved states have them in that order.
 type durableExtensions struct {
 	record  durableRecord
@@ -101,7 +101,7 @@ func (m *Machine) eachExtension(yield func(kind byte, owner uint64, p extension)
 	}
 }
 
-// loadingExtension returns the extension to which a page belongs that is being loaded, or nil.
+// loadingExtension returns the extension that takes a loaded page, or nil.
 func (m *Machine) loadingExtension(kind byte, owner uint64) extension {
 	switch {
 	case kind >= pagesOfStores && kind < pagesOfDurables:

@@ -19,7 +19,7 @@ import (
 // deletion gets an id of its own from the store, so that subscribers, who follow the ids, learn
 // of it. No message has that id.
 
-// renewal is what a batch changes of a key.
+// renewal is the change that a batch makes to a key.
 type renewal struct {
 	key     string
 	id      message.ID // of the newest message
@@ -133,8 +133,8 @@ func (m *Machine) deleteKeys(d *durableState, first, last message.ID) {
 	m.events.touch(d)
 }
 
-// relieved returns by how much the accounted messages and bytes of s fall when the messages are
-// superseded that latest found.
+// relieved returns by how much the accounted messages and bytes of s fall when the messages that
+// latest found supersede older ones.
 func (m *Machine) relieved(s *storeState) (messages, bytes uint64) {
 	if s.spec.messageLimit == 0 && s.spec.byteLimit == 0 {
 		return 0, 0
@@ -253,7 +253,7 @@ func (m *Machine) removeKeys(c *statepb.RemoveKeys) (had uint32, err error) {
 	return had, nil
 }
 
-// Value is what a last-value or map durable knows of a key.
+// Value describes a key of a last-value or map durable.
 type Value struct {
 	Key     string
 	ID      message.ID // of the newest message, or of the deletion

@@ -273,7 +273,7 @@ func (t *keyTable) node(page uint64) *tableNode {
 	return n
 }
 
-// pageHash undoes tablePage, but for the rest of the hash.
+// pageHash reverses tablePage. The bits of the hash below the depth are 0.
 func pageHash(page uint64) (hash uint64, depth int) {
 	for page>>(4*depth) > 1 {
 		depth++
@@ -362,7 +362,7 @@ func (d *durableState) agreesOnKeys() bool {
 	return true
 }
 
-// canonical reports whether exactly those nodes are leaves that have to be.
+// canonical reports whether each node is a leaf exactly if it has few enough keys.
 func (n *tableNode) canonical(depth int) bool {
 	if n == nil {
 		return true
@@ -414,7 +414,7 @@ func (t *keyTable) Move() {
 }
 
 // after calls yield with the entries whose ids are above an id, ascending, until yield returns
-// false. Without deletions, it leaves out those up to an id.
+// false. It leaves out the deletions up to without.
 func (t *keyTable) after(id, without message.ID, yield func(*entry) bool) {
 	if id == math.MaxUint64 {
 		return

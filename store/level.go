@@ -10,7 +10,7 @@ import (
 // their old effect. A change of what commands do needs the next level, and a name below.
 type Level uint32
 
-// The levels, by what needs them. Release 0.2.0 and those before it know only level 0.
+// The levels, named for the changes that need them. Release 0.2.0 and those before it know only level 0.
 const (
 	// LevelSeal adds the command Seal.
 	LevelSeal Level = 1

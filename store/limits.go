@@ -25,7 +25,7 @@ func limits(r *statepb.Rules) bool { return r.GetMessageLimit() > 0 || r.GetByte
 // keeps dead letters until an operator removes them.
 func ends(r *statepb.Rules) bool { return r.GetMessageTtl() != 0 || limits(r) }
 
-// mayPass notes that d has more messages, the last of them at an id, and may pass its limits.
+// mayPass notes that d has gained messages up to last, and may exceed its limits.
 func (m *Machine) mayPass(d *durableState, last message.ID) {
 	if last <= d.quota.id {
 		d.quota.forget() // earlier messages came back: count again
@@ -87,7 +87,7 @@ func (m *Machine) limit(err error) error {
 		err = m.scratch.err
 	}
 	if m.suspended && err == nil {
-		return nil // after it
+		return nil // the limits apply after the suspension
 	}
 	// The order must not depend on how the list came about, because deletions of keys get ids.
 	slices.SortFunc(m.scratch.limited, func(a, b *durableState) int { return cmp.Compare(a.id, b.id) })
@@ -101,7 +101,7 @@ func (m *Machine) limit(err error) error {
 	return err
 }
 
-// discard removes what d has beyond its limits.
+// discard removes the messages of d that exceed its limits.
 func (m *Machine) discard(d *durableState) error {
 	r, from, n := d.rules, d.reprieve().last+1, d.pending.Len()
 	if d.reprieve().last != 0 {

@@ -18,8 +18,8 @@ type Place struct {
 	Epoch   uint16 // of the cluster
 }
 
-// history is what the lineage of a store depends on, from [LevelLineage] on, and where its ids do not
-// simply continue. A load begins a new lineage unless its command continues one.
+// history determines the lineage of a store, from [LevelLineage] on. It also says where the ids of the
+// store jump. A load begins a new lineage unless its command continues one.
 type history struct {
 	lineage uint64 // that the store has brought along; 0: it follows from the place
 	// load is the last load of the machine before the first one that concerned only other stores.

@@ -83,7 +83,7 @@ type acceptance struct {
 
 // posting says how a batch differs from one that was simply published.
 type posting struct {
-	only    *durableState // nobody else gets the messages; nil: everybody who wants them
+	only    *durableState // the one durable that gets the messages; nil: all that want them
 	decided bool          // the store has room, because a transaction was found to be possible
 	matched bool          // scratch has the matches already, and pairs their number
 	pairs   uint64

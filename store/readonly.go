@@ -32,7 +32,7 @@ type ReadOnlyStore struct {
 	Why   string // for people
 }
 
-// of returns what makes a store read-only, or nil if it is not.
+// of returns the description of a read-only store, or nil if the store is read-write.
 func (a *access) of(store uint64) *ReadOnlyStore {
 	if len(a.readOnly) == 0 {
 		return nil

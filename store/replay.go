@@ -8,7 +8,7 @@ import (
 	"github.com/perdure/perdure/message"
 )
 
-// replay is the part of a rewound durable's history that is still to be looked through. The
+// replay is the part of a rewound durable's history that the leader has not searched yet. The
 // leader compares the retained messages with the durable's matcher, and names those that match
 // in Backfill commands. Until the end, the leader delivers only what is below next, so that the
 // durable's messages stay in order. next is 0 if no replay is under way.
@@ -90,7 +90,7 @@ func (m *Machine) backfill(c *statepb.Backfill) Result {
 	r := &d.ext.record
 	end := min(message.ID(c.End), r.replay.end)
 	d.touch()
-	d.ext.held.keep(&d.pending) // what comes back does not wait because of earlier failures
+	d.ext.held.keep(&d.pending) // replayed messages do not wait because of earlier failures
 	if c.All {
 		m.refill(d, r.replay.next, end)
 	}
@@ -106,7 +106,7 @@ func (m *Machine) backfill(c *statepb.Backfill) Result {
 	m.events.touch(d)
 	if d.rules != nil {
 		m.mayPass(d, ^message.ID(0))
-		m.alarms.running = 1 // an Advance finds what is over
+		m.alarms.running = 1 // an Advance finds the expired messages
 	}
 	return Result{Durable: d.id, Last: uint64(r.replay.next)}
 }
@@ -119,7 +119,7 @@ func (m *Machine) refill(d *durableState, first, last message.ID) {
 	}
 	s := d.store
 	all.pending.Runs(first, last, func(from message.ID, n uint64) bool {
-		// What is pending already, because nobody acknowledged it, is not counted again.
+		// Unacknowledged messages are pending already. Do not count them again.
 		for end := from + message.ID(n); from < end; {
 			next, there := end, uint64(0)
 			if id, k, ok := d.pending.NextRun(from); ok && id < end {
@@ -185,7 +185,7 @@ type Replay struct {
 	Durable   uint64
 	Store     uint64
 	Matcher   string
-	Next, End message.ID // what is still to be looked through
+	Next, End message.ID // the ids that the leader has not searched yet
 }
 
 // Reading selects the retained messages that the replay has not looked through yet.

@@ -14,7 +14,7 @@ const (
 	// maxOutcomes is how many of its last batches a session remembers. It is
 	// the most that a publisher may have in flight.
 	maxOutcomes = 64
-	// sessionIdle is after how much R an unused session expires: an hour.
+	// sessionIdle is the time R after which an unused session expires: an hour.
 	sessionIdle = statefile.MaxIdle
 	// maxSessions limits the sessions of a cluster; the longest unused one
 	// makes room.
@@ -68,8 +68,8 @@ func newSessions() sessions {
 	return sessions{byID: make(map[uint64]*session), most: maxSessions, idle: sessionIdle}
 }
 
-// outcome returns what was said about an accepted sequence, nil if that is
-// forgotten.
+// outcome returns the outcome of an accepted sequence, or nil if the session has
+// forgotten it.
 func (x *session) outcome(sequence uint64) *outcome {
 	if sequence == 0 || sequence > x.last || x.last-sequence >= uint64(len(x.outcomes)) {
 		return nil

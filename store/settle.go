@@ -76,7 +76,7 @@ func (m *Machine) discharge(d *durableState, first, last message.ID) (uint64, er
 	return n, err
 }
 
-// remove is discharge, but knows nothing of keys.
+// remove is discharge without the deletion of keys.
 func (m *Machine) remove(d *durableState, first, last message.ID) (uint64, error) {
 	s := d.store
 	var err error

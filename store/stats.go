@@ -40,7 +40,7 @@ func (m *Machine) Size(v Durable) (bytes uint64) {
 	return uint64(float64(bytes) / float64(counted) * float64(v.d.pending.Len()))
 }
 
-// Totals is what lists show of a store. It does not name the durables, of which there may be many.
+// Totals describes a store in lists. It does not name the durables, of which there may be many.
 type Totals struct {
 	ID       uint64
 	Name     string

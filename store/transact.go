@@ -18,7 +18,7 @@ import (
 // the refusal. So the transactions of a session may be sent without waiting for answers, and a
 // repeated one gets the same answer. Session 0 detects no duplicates.
 
-// transactHeader is the length of what comes before the head of a transaction: the header of a
+// transactHeader is the length of a transaction up to its head: the header of a
 // Publish with store 0, and the length of the head.
 const transactHeader = publishHeader + 4
 
@@ -148,7 +148,7 @@ func (m *Machine) transactIn(x *session, t *transaction, p publication, index ui
 	return r, err
 }
 
-// carryOut does what t says, if it is possible.
+// carryOut applies t, or returns why that is not possible.
 func (m *Machine) carryOut(t *transaction, index uint64, offset uint32) (Result, error) {
 	if r := m.possible(t); r.Code != OK {
 		return r, nil
@@ -177,7 +177,7 @@ func (m *Machine) carryOut(t *transaction, index uint64, offset uint32) (Result,
 	for _, s := range t.Settles {
 		d := m.byID[s.Durable]
 		if d == nil {
-			continue // with its messages
+			continue // the durable was deleted with its messages
 		}
 		for _, at := range rangesOf(s) {
 			if s.Why > 0 {

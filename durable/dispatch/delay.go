@@ -38,7 +38,7 @@ func (d *Dispatcher) Deadline() int64 {
 	return until
 }
 
-// expire returns what was delayed until now or before.
+// expire ends the delays and the deliveries whose time has passed.
 func (d *Dispatcher) expire(now int64) {
 	for len(d.delays) > 0 && d.delays[0].due <= now {
 		c, ok := d.delayedAt(d.delays[0])

@@ -1,4 +1,4 @@
-// Package dispatch decides who gets a message now.
+// Package dispatch decides which subscriber gets a message now.
 //
 // The leader of a cluster has one [Dispatcher] for each durable. It matches
 // what the durable still owes, which the replicated record knows ([Source]),
@@ -63,8 +63,8 @@
 // # What it does not do
 //
 // It replicates nothing: the caller proposes the settlements, releases and
-// watermarks that the Dispatcher returns, and reports when they were applied. It does
-// not know sessions or timeouts: the caller detaches a subscriber that has
-// disconnected. Only a new Dispatcher sees ids that are added again below the cursor
-// (a rewind).
+// watermarks that the Dispatcher returns, and reports when they were applied. It times
+// deliveries ([Rules]), but not connections: the caller detaches a subscriber that has
+// disconnected. It sees ids that are added again below the cursor only after
+// [Dispatcher.Ripe].
 package dispatch

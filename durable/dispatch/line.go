@@ -146,7 +146,7 @@ func (o *order) advance(key uint64) (message.ID, bool) {
 	return q.head, q.head != 0
 }
 
-// review does what follows from a change of q.
+// review updates the waiting list and the sweep after a change of q.
 func (o *order) review(q *queue) {
 	if len(q.ids) > 0 || q.last != 0 {
 		o.waiting.add(q)

@@ -24,7 +24,7 @@ const (
 type span struct {
 	first, last message.ID
 	due         int64  // when it returns, in the caller's monotonic ns; 0 is never
-	slot        int32  // held: by whom
+	slot        int32  // held: the subscriber; reserved: the group
 	ended       uint16 // releases that are not applied yet
 	state       state
 }

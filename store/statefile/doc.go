@@ -54,7 +54,7 @@
 //	3  durables
 //	4  pending sets
 //	5  delivery counts
-//	6  key values          reserved, for last-value and map durables
+//	6  key values          reserved; the keys of durables are in section 11
 //	7  publisher sessions
 //	8  batches
 //	9  dead letters        reserved
