@@ -36,12 +36,7 @@ func probeCommand(p *cli.Program) *cobra.Command {
 		Example: "  perdure probe\n" +
 			"  perdure probe 10.0.0.1:7402 --live\n" +
 			"  perdure probe --config /etc/perdure/server.yaml --wait --timeout 5m",
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				return nil
-			}
-			return cli.OneArg("HOST:PORT")(cmd, args)
-		},
+		Args: cli.OptionalArg("HOST:PORT"),
 	}
 	config := cmd.Flags().String("config", "", "configuration file of the server")
 	live := cmd.Flags().Bool("live", false, "ask only whether the process works (/livez)")

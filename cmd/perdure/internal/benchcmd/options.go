@@ -43,7 +43,7 @@ func (o *benchOptions) flags(cmd *cobra.Command, v benchVerb) {
 	f := cmd.Flags()
 	f.VarP(&o.output, "output", "o", "how to print")
 	o.output = benchTable
-	_ = cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"table", "json", "csv"}, cobra.ShellCompDirectiveNoFileComp))
+	cli.Choices(cmd, "output", "table", "json", "csv")
 	o.loadFlags(v).VisitAll(func(flag *pflag.Flag) {
 		if !slices.Contains(v.lacks, flag.Name) {
 			f.AddFlag(flag)

@@ -90,6 +90,41 @@ func OneArg(what string) cobra.PositionalArgs {
 	}
 }
 
+// OptionalArg accepts one argument or none. what is its name in errors.
+func OptionalArg(what string) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		if len(args) == 0 {
+			return nil
+		}
+		return OneArg(what)(cmd, args)
+	}
+}
+
+// AtLeastArgs requires n arguments or more. missing is the text of the error.
+func AtLeastArgs(n int, missing string) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		if len(args) < n {
+			return Usagef(cmd, "%s", missing)
+		}
+		return nil
+	}
+}
+
+// ArgsBetween requires from least to most arguments. what describes them in the error.
+func ArgsBetween(least, most int, what string) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		if len(args) < least || len(args) > most {
+			return Usagef(cmd, "give %s; you gave %s", what, CountOf(len(args), "argument"))
+		}
+		return nil
+	}
+}
+
+// Choices makes shells complete a flag with fixed values.
+func Choices(cmd *cobra.Command, flag string, values ...string) {
+	_ = cmd.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
+}
+
 // Finish adds the common error handling, variables and value syntax to root and to every command
 // below it.
 func Finish(root *cobra.Command) {

@@ -244,6 +244,33 @@ func (c *Connection) listening(ctx context.Context) string {
 	return ""
 }
 
+// Run gives the command its action, which runs after [Connection.Check]. It returns the command.
+func (c *Connection) Run(run func(cmd *cobra.Command, args []string) error) *cobra.Command {
+	c.cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := c.Check(cmd); err != nil {
+			return err
+		}
+		return run(cmd, args)
+	}
+	return c.cmd
+}
+
+// Action is what a command does with a client.
+type Action func(ctx context.Context, c *client.Client, args []string) error
+
+// RunCall is [Connection.Run] for a command that only makes a [Connection.Call].
+func (c *Connection) RunCall(do Action) *cobra.Command { return c.runWith(c.Call, do) }
+
+// RunWork is [Connection.Run] for a command that only does a [Connection.Work].
+func (c *Connection) RunWork(do Action) *cobra.Command { return c.runWith(c.Work, do) }
+
+// runWith names the client after the command.
+func (c *Connection) runWith(call func(context.Context, string, func(context.Context, *client.Client) error) error, do Action) *cobra.Command {
+	return c.Run(func(cmd *cobra.Command, args []string) error {
+		return call(cmd.Context(), pathOf(cmd), func(ctx context.Context, cl *client.Client) error { return do(ctx, cl, args) })
+	})
+}
+
 // Call connects, calls do, and closes the client. All of that must end within the timeout.
 func (c *Connection) Call(ctx context.Context, name string, do func(context.Context, *client.Client) error) error {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)

@@ -51,7 +51,7 @@ func PrintFlag(cmd *cobra.Command) *Format { return formatFlag(cmd, "print") }
 func formatFlag(cmd *cobra.Command, name string) *Format {
 	f := FormatTable
 	cmd.Flags().VarP(&f, name, "o", "how to print")
-	_ = cmd.RegisterFlagCompletionFunc(name, cobra.FixedCompletions([]string{"table", "json"}, cobra.ShellCompDirectiveNoFileComp))
+	Choices(cmd, name, "table", "json")
 	return &f
 }
 

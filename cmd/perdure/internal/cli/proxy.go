@@ -14,7 +14,7 @@ type proxyValue struct{ *client.Proxy }
 // ProxyFlag declares --proxy.
 func ProxyFlag(cmd *cobra.Command, p *client.Proxy) {
 	cmd.Flags().Var(proxyValue{p}, "proxy", "work through another server if one cannot be reached, always, or never")
-	_ = cmd.RegisterFlagCompletionFunc("proxy", cobra.FixedCompletions([]string{"fallback", "always", "never"}, cobra.ShellCompDirectiveNoFileComp))
+	Choices(cmd, "proxy", "fallback", "always", "never")
 }
 
 func (v proxyValue) String() string {

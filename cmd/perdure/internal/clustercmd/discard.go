@@ -33,10 +33,7 @@ func clusterDiscardCommand(p *cli.Program) *cobra.Command {
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
 	yes := cmd.Flags().String("yes-lose-data", "", "name of the cluster, for scripts: do not ask")
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := conn.Check(cmd); err != nil {
-			return err
-		}
+	return conn.Run(func(cmd *cobra.Command, args []string) error {
 		return conn.Work(cmd.Context(), cmd.CommandPath(), func(ctx context.Context, c *client.Client) error {
 			view := DiscardView{Cluster: args[0], Deleted: []client.OldState{}}
 			status, err := c.Admin().Status(ctx)
@@ -81,8 +78,7 @@ func clusterDiscardCommand(p *cli.Program) *cobra.Command {
 			}
 			return nil
 		})
-	}
-	return cmd
+	})
 }
 
 func showOldStates(p *cli.Program, cluster string, old []client.OldState) {

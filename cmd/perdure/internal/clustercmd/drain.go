@@ -72,32 +72,26 @@ func moveCommand(p *cli.Program, cmd *cobra.Command, names func(args []string) (
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
 	owner := cli.EditFlags(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := conn.Check(cmd); err != nil {
+	return conn.RunWork(func(ctx context.Context, c *client.Client, args []string) error {
+		from, to := names(args)
+		view, lines, err := move(ctx, c, "perdure server "+cmd.Name()+" "+strings.Join(args, " "), from, to, owner.Options(p))
+		if err != nil {
 			return err
 		}
-		from, to := names(args)
-		return conn.Work(cmd.Context(), "server "+cmd.Name(), func(ctx context.Context, c *client.Client) error {
-			view, lines, err := move(ctx, c, "perdure server "+cmd.Name()+" "+strings.Join(args, " "), from, to, owner.Options(p))
-			if err != nil {
-				return err
-			}
-			if *output == cli.FormatTable {
-				fmt.Fprint(p.Stdout, lines)
-			}
-			meter := p.Meter(cli.Step{What: "moving " + cli.CountOf(len(view.Moved), "service")})
-			defer meter.End()
-			if err := awaitMoved(ctx, c, view, meter); err != nil {
-				return err
-			}
-			if *output == cli.FormatJSON {
-				return p.WriteJSON(p.Stdout, view)
-			}
-			fmt.Fprintln(p.Stdout, view)
-			return nil
-		})
-	}
-	return cmd
+		if *output == cli.FormatTable {
+			fmt.Fprint(p.Stdout, lines)
+		}
+		meter := p.Meter(cli.Step{What: "moving " + cli.CountOf(len(view.Moved), "service")})
+		defer meter.End()
+		if err := awaitMoved(ctx, c, view, meter); err != nil {
+			return err
+		}
+		if *output == cli.FormatJSON {
+			return p.WriteJSON(p.Stdout, view)
+		}
+		fmt.Fprintln(p.Stdout, view)
+		return nil
+	})
 }
 
 func (v *MovedView) String() string {

@@ -51,7 +51,7 @@ func (f *ExportFormat) Type() string { return "json|csv" }
 func ExportFlag(cmd *cobra.Command) *ExportFormat {
 	f := ExportFormat{format: portable.JSONLines}
 	cmd.Flags().VarP(&f, "output", "o", "how to print: an object or a row for each message")
-	_ = cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"json", "csv"}, cobra.ShellCompDirectiveNoFileComp))
+	cli.Choices(cmd, "output", "json", "csv")
 	cmd.Flags().BoolVar(&f.spreadsheet, "for-spreadsheet", false, "with -o csv: put ' before text that a spreadsheet would read as a formula; an import keeps the '")
 	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
 		if f.spreadsheet && f.format != portable.CSV {

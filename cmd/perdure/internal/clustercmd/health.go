@@ -28,21 +28,15 @@ func clusterHealthCommand(p *cli.Program) *cobra.Command {
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait until all are healthy, for as long as --timeout says")
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := conn.Check(cmd); err != nil {
+	return conn.RunCall(func(ctx context.Context, c *client.Client, args []string) error {
+		meter := p.Meter(cli.Step{What: "checking the clusters"})
+		defer meter.End()
+		view, err := health.Check(ctx, c, health.Options{Clusters: args, Wait: wait, Progress: func(r *health.Report) { meter.Note(firstProblem(r)) }})
+		if err != nil {
 			return err
 		}
-		return conn.Call(cmd.Context(), "cluster health", func(ctx context.Context, c *client.Client) error {
-			meter := p.Meter(cli.Step{What: "checking the clusters"})
-			defer meter.End()
-			view, err := health.Check(ctx, c, health.Options{Clusters: args, Wait: wait, Progress: func(r *health.Report) { meter.Note(firstProblem(r)) }})
-			if err != nil {
-				return err
-			}
-			return errors.Join(printHealth(p, view, *output), needsAttention(view))
-		})
-	}
-	return cmd
+		return errors.Join(printHealth(p, view, *output), needsAttention(view))
+	})
 }
 
 // firstProblem says what the clusters are waiting for. It is empty if all is well.

@@ -40,24 +40,18 @@ func clusterLeadCommand(p *cli.Program) *cobra.Command {
 	}
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := conn.Check(cmd); err != nil {
+	return conn.RunCall(func(ctx context.Context, c *client.Client, args []string) error {
+		l, err := c.Admin().LeadCluster(ctx, args[0], args[1])
+		if err != nil {
 			return err
 		}
-		return conn.Call(cmd.Context(), "cluster lead", func(ctx context.Context, c *client.Client) error {
-			l, err := c.Admin().LeadCluster(ctx, args[0], args[1])
-			if err != nil {
-				return err
-			}
-			if *output == cli.FormatJSON {
-				return p.WriteJSON(p.Stdout, LeadView{args[0], args[1], l.Server, l.Preferred})
-			}
-			if l.Preferred != "" {
-				fmt.Fprintf(p.Stderr, "perdure: warning: the realm definition prefers service %s: it leads again when it has been up to date for 30 s\n", cli.Cell(l.Preferred))
-			}
-			_, err = fmt.Fprintf(p.Stdout, "cluster %s: led by service %s on server %s\n", cli.Cell(args[0]), cli.Cell(args[1]), cli.Cell(l.Server))
-			return err
-		})
-	}
-	return cmd
+		if *output == cli.FormatJSON {
+			return p.WriteJSON(p.Stdout, LeadView{args[0], args[1], l.Server, l.Preferred})
+		}
+		if l.Preferred != "" {
+			fmt.Fprintf(p.Stderr, "perdure: warning: the realm definition prefers service %s: it leads again when it has been up to date for 30 s\n", cli.Cell(l.Preferred))
+		}
+		_, err = fmt.Fprintf(p.Stdout, "cluster %s: led by service %s on server %s\n", cli.Cell(args[0]), cli.Cell(args[1]), cli.Cell(l.Server))
+		return err
+	})
 }

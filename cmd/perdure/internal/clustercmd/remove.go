@@ -35,26 +35,20 @@ func RemoveCommand(p *cli.Program) *cobra.Command {
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
 	owner := cli.EditFlags(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := conn.Check(cmd); err != nil {
+	return conn.RunCall(func(ctx context.Context, c *client.Client, args []string) error {
+		removed, err := c.Admin().RemoveServer(ctx, args[0], owner.Options(p)...)
+		switch {
+		case err != nil:
 			return err
+		case *output == cli.FormatJSON:
+			return p.WriteJSON(p.Stdout, RemovedView{args[0], removed})
+		case removed:
+			fmt.Fprintf(p.Stdout, "server %s is removed\n", cli.Cell(args[0]))
+		default:
+			fmt.Fprintf(p.Stdout, "the realm has no server %s; nothing was changed%s\n", cli.Cell(args[0]), suggestServer(ctx, c, args[0]))
 		}
-		return conn.Call(cmd.Context(), "server remove", func(ctx context.Context, c *client.Client) error {
-			removed, err := c.Admin().RemoveServer(ctx, args[0], owner.Options(p)...)
-			switch {
-			case err != nil:
-				return err
-			case *output == cli.FormatJSON:
-				return p.WriteJSON(p.Stdout, RemovedView{args[0], removed})
-			case removed:
-				fmt.Fprintf(p.Stdout, "server %s is removed\n", cli.Cell(args[0]))
-			default:
-				fmt.Fprintf(p.Stdout, "the realm has no server %s; nothing was changed%s\n", cli.Cell(args[0]), suggestServer(ctx, c, args[0]))
-			}
-			return nil
-		})
-	}
-	return cmd
+		return nil
+	})
 }
 
 // suggestServer returns a question that names a server with a similar name, or "". It prefers servers

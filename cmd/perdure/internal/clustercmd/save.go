@@ -31,12 +31,7 @@ func (o *saveOptions) flags(cmd *cobra.Command, service string) {
 	cmd.Flags().StringArrayVar(&o.stores, "store", nil, "only this store; repeatable (default every store)")
 	cmd.Flags().StringVar(&o.output, "output", "", "write the file here, on this machine")
 	cmd.Flags().BoolVar(&o.all, "all", false, "every cluster of the realm, one after the other")
-	cmd.Args = func(cmd *cobra.Command, args []string) error {
-		if len(args) > 1 {
-			return cli.Usagef(cmd, "unknown argument %q; one NAME is enough", args[1])
-		}
-		return nil
-	}
+	cmd.Args = cli.OptionalArg("NAME")
 }
 
 // check returns an error if flags contradict each other.

@@ -47,7 +47,7 @@ func ShutdownCommand(p *cli.Program) *cobra.Command {
 	save := cmd.Flags().Bool("save", false, "first suspend and save the clusters")
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
-	cmd.Args = func(cmd *cobra.Command, args []string) error { return nil }
+	cmd.Args = cobra.ArbitraryArgs
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if *all == (len(args) > 0) {
 			return cli.Usagef(cmd, "give the NAMEs of servers, or --all")

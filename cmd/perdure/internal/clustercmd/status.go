@@ -35,10 +35,7 @@ func StatusCommand(p *cli.Program) *cobra.Command {
 	cmd.Flags().BoolVar(&check, "check", false, "end with 4 if something needs attention")
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if err := conn.Check(cmd); err != nil {
-			return err
-		}
+	return conn.Run(func(cmd *cobra.Command, _ []string) error {
 		if watch && check {
 			return cli.Usagef(cmd, "give --watch or --check, not both%s", p.VariableHint(cmd, "watch"))
 		}
@@ -70,8 +67,7 @@ func StatusCommand(p *cli.Program) *cobra.Command {
 			}
 			return checkStatus(ctx, c, s)
 		})
-	}
-	return cmd
+	})
 }
 
 // checkStatus returns the error that lists what needs attention, or nil.

@@ -88,12 +88,7 @@ func clusterVerb(p *cli.Program, cmd *cobra.Command, do func(context.Context, *c
 // results of those that succeeded.
 func oneOrAll[R any](p *cli.Program, cmd *cobra.Command, do func(context.Context, *client.Client, string) (R, error), show func([]R, cli.Format) error) *cobra.Command {
 	all := false
-	cmd.Args = func(cmd *cobra.Command, args []string) error {
-		if len(args) > 1 {
-			return cli.Usagef(cmd, "unknown argument %q; one NAME is enough", args[1])
-		}
-		return nil
-	}
+	cmd.Args = cli.OptionalArg("NAME")
 	cmd.Flags().BoolVar(&all, "all", false, "every cluster of the realm")
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)

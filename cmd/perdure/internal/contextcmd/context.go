@@ -216,12 +216,7 @@ func removeCommand(p *cli.Program) *cobra.Command {
 		Short:   "Delete contexts",
 		Long:    "Deletes contexts, but not the files that they name. If one of them is selected, none is selected afterwards.",
 		Example: "  perdure context rm test",
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				return cli.Usagef(cmd, "no CONTEXT given")
-			}
-			return nil
-		},
+		Args:    cli.AtLeastArgs(1, "no CONTEXT given"),
 	}
 	output := cli.OutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

@@ -98,12 +98,7 @@ func showCommand(p *cli.Program) *cobra.Command {
 		Short:   "Show the settings of a context",
 		Long:    "Without a name, the command shows the context of PERDURE_CONTEXT, or the selected one.",
 		Example: "  perdure context show\n  perdure context show prod -o json",
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				return nil
-			}
-			return cli.OneArg("CONTEXT")(cmd, args)
-		},
+		Args:    cli.OptionalArg("CONTEXT"),
 	}
 	output := cli.OutputFlag(cmd)
 	cmd.RunE = func(_ *cobra.Command, args []string) error {

@@ -67,17 +67,17 @@ func group(ctx context.Context, c *client.Client, endpoint, name string) (groupV
 }
 
 func groupListCommand(p *cli.Program) *cobra.Command {
-	return calling(p, &cobra.Command{
+	return calling(&cobra.Command{
 		Use:     "ls ENDPOINT",
 		Short:   "List the groups in the cluster of an endpoint",
 		Long:    "Lists the groups that have members, or unfinished messages that wait for them.",
 		Example: "  perdure group ls default\n  perdure group ls default -o json",
-	}, func(ctx context.Context, c *client.Client, args []string, json bool) error {
+	}, func(ctx context.Context, c *client.Client, args []string, output cli.Format) error {
 		list, err := groups(ctx, c, args[0])
 		switch {
 		case err != nil:
 			return err
-		case json:
+		case output == cli.FormatJSON:
 			return p.WriteJSON(p.Stdout, map[string]any{"groups": list})
 		case len(list) == 0:
 			fmt.Fprintln(p.Stdout, "no groups")
@@ -97,17 +97,17 @@ func groupListCommand(p *cli.Program) *cobra.Command {
 }
 
 func groupShowCommand(p *cli.Program) *cobra.Command {
-	return calling(p, &cobra.Command{
+	return calling(&cobra.Command{
 		Use:     "show ENDPOINT GROUP",
 		Short:   "Show the members of a group, and its unfinished messages",
 		Long:    "Shows the members by ordinal. The one with ordinal 1 is active, and has the fencing token.",
 		Example: "  perdure group show jobs M1",
-	}, func(ctx context.Context, c *client.Client, args []string, json bool) error {
+	}, func(ctx context.Context, c *client.Client, args []string, output cli.Format) error {
 		g, err := group(ctx, c, args[0], args[1])
 		switch {
 		case err != nil:
 			return err
-		case json:
+		case output == cli.FormatJSON:
 			return p.WriteJSON(p.Stdout, g)
 		case len(g.Members) == 0:
 			fmt.Fprintf(p.Stdout, "group %s has no members\n", cli.Cell(g.Name))
@@ -128,13 +128,13 @@ func groupShowCommand(p *cli.Program) *cobra.Command {
 }
 
 func groupReleaseCommand(p *cli.Program) *cobra.Command {
-	return calling(p, &cobra.Command{
+	return calling(&cobra.Command{
 		Use:   "release ENDPOINT GROUP",
 		Short: "Give the unfinished messages of a group to other subscribers",
 		Long: "With redelivery: group, unfinished messages wait until their group returns. Use this command if it\n" +
 			"never will. The group must have no members. No message is deleted.",
 		Example: "  perdure group release jobs M1",
-	}, func(ctx context.Context, c *client.Client, args []string, json bool) error {
+	}, func(ctx context.Context, c *client.Client, args []string, output cli.Format) error {
 		if _, err := group(ctx, c, args[0], args[1]); err != nil {
 			return err
 		}
@@ -142,7 +142,7 @@ func groupReleaseCommand(p *cli.Program) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if json {
+		if output == cli.FormatJSON {
 			return p.WriteJSON(p.Stdout, map[string]any{"group": args[1], "messages": n})
 		}
 		fmt.Fprintf(p.Stdout, "released %s of group %s\n", cli.CountOf(n, "message"), cli.Cell(args[1]))

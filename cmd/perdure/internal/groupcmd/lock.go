@@ -45,17 +45,17 @@ func locks(ctx context.Context, c *client.Client, endpoint string) ([]lockView, 
 }
 
 func lockListCommand(p *cli.Program) *cobra.Command {
-	return calling(p, &cobra.Command{
+	return calling(&cobra.Command{
 		Use:     "ls ENDPOINT",
 		Short:   "List the locks in the cluster of an endpoint",
 		Long:    "Lists the locks that clients hold, each with its fencing token and the number of waiting clients.",
 		Example: "  perdure lock ls default\n  perdure lock ls default -o json",
-	}, func(ctx context.Context, c *client.Client, args []string, json bool) error {
+	}, func(ctx context.Context, c *client.Client, args []string, output cli.Format) error {
 		list, err := locks(ctx, c, args[0])
 		switch {
 		case err != nil:
 			return err
-		case json:
+		case output == cli.FormatJSON:
 			return p.WriteJSON(p.Stdout, map[string]any{"locks": list})
 		case len(list) == 0:
 			fmt.Fprintln(p.Stdout, "no locks")
@@ -71,13 +71,13 @@ func lockListCommand(p *cli.Program) *cobra.Command {
 }
 
 func lockStealCommand(p *cli.Program) *cobra.Command {
-	return calling(p, &cobra.Command{
+	return calling(&cobra.Command{
 		Use:   "steal ENDPOINT LOCK",
 		Short: "Take a lock from its holder",
 		Long: "Steals the lock and returns it at once, so the next waiting client gets it. From then on, the cluster\n" +
 			"refuses writes with the token of the earlier holder.",
 		Example: "  perdure lock steal jobs nightly",
-	}, func(ctx context.Context, c *client.Client, args []string, json bool) error {
+	}, func(ctx context.Context, c *client.Client, args []string, output cli.Format) error {
 		list, err := locks(ctx, c, args[0])
 		if err != nil {
 			return err
@@ -91,7 +91,7 @@ func lockStealCommand(p *cli.Program) *cobra.Command {
 			return err
 		}
 		_ = l.Return(ctx) // it fails only if the lock has passed on already
-		if json {
+		if output == cli.FormatJSON {
 			return p.WriteJSON(p.Stdout, map[string]any{"lock": args[1], "from": list[at].Holder.Client, "token": l.Token()})
 		}
 		fmt.Fprintf(p.Stdout, "stole lock %s from %s; tokens up to %d are outdated\n", cli.Cell(args[1]), list[at].Holder.name(), l.Token())

@@ -44,22 +44,11 @@ func (m memberView) name() string {
 }
 
 // calling completes a command whose arguments are those in its Use. The first one is an endpoint.
-func calling(p *cli.Program, cmd *cobra.Command, do func(ctx context.Context, c *client.Client, args []string, json bool) error) *cobra.Command {
+func calling(cmd *cobra.Command, do func(ctx context.Context, c *client.Client, args []string, output cli.Format) error) *cobra.Command {
 	conn, output := cli.ConnectionFlags(cmd), cli.OutputFlag(cmd)
 	names := strings.Fields(cmd.Use)[1:]
-	cmd.Args = func(cmd *cobra.Command, args []string) error {
-		if len(args) != len(names) {
-			return cli.Usagef(cmd, "give %s; you gave %s", strings.Join(names, " "), cli.CountOf(len(args), "argument"))
-		}
-		return nil
-	}
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := conn.Check(cmd); err != nil {
-			return err
-		}
-		return conn.Call(cmd.Context(), cmd.Parent().Name()+" "+cmd.Name(), func(ctx context.Context, c *client.Client) error {
-			return do(ctx, c, args, *output == cli.FormatJSON)
-		})
-	}
-	return cmd
+	cmd.Args = cli.ArgsBetween(len(names), len(names), strings.Join(names, " "))
+	return conn.RunCall(func(ctx context.Context, c *client.Client, args []string) error {
+		return do(ctx, c, args, *output)
+	})
 }

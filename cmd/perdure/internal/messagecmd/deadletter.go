@@ -120,12 +120,7 @@ func (o *letterFlags) withIDs(ctx context.Context, a *client.Admin, store string
 }
 
 // storeAndIDs accepts the name of a store, and perhaps ids.
-func storeAndIDs(cmd *cobra.Command, args []string) error {
-	if len(args) == 0 {
-		return cli.Usagef(cmd, "STORE is missing: name the store with the dead letters")
-	}
-	return nil
-}
+var storeAndIDs = cli.AtLeastArgs(1, "STORE is missing: name the store with the dead letters")
 
 // completeLetterStore completes the name of a store that takes dead letters.
 func completeLetterStore(p *cli.Program) func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
@@ -261,16 +256,11 @@ type letterView struct {
 
 func letterCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "show STORE ID...",
-		Short:   "Print dead letters with their content",
-		Long:    "Prints the reason and the origin of letters, and their messages. With -o json it prints JSON Lines.",
-		Example: "  perdure deadletter show failed 12\n  perdure deadletter show failed 12 13 -o json",
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) < 2 {
-				return cli.Usagef(cmd, "give STORE and an ID; perdure deadletter ls STORE lists the ids")
-			}
-			return nil
-		},
+		Use:               "show STORE ID...",
+		Short:             "Print dead letters with their content",
+		Long:              "Prints the reason and the origin of letters, and their messages. With -o json it prints JSON Lines.",
+		Example:           "  perdure deadletter show failed 12\n  perdure deadletter show failed 12 13 -o json",
+		Args:              cli.AtLeastArgs(2, "give STORE and an ID; perdure deadletter ls STORE lists the ids"),
 		ValidArgsFunction: completeLetterStore(p),
 	}
 	conn := cli.ConnectionFlags(cmd)

@@ -195,7 +195,7 @@ func durableCreateCommand(p *cli.Program) *cobra.Command {
 	}
 	kind := cmd.Flags().String("kind", "standard", "standard, shared, last-value or map")
 	match := cmd.Flags().String("match", "", "only messages that match, a JSON object")
-	_ = cmd.RegisterFlagCompletionFunc("kind", cobra.FixedCompletions([]string{"standard", "shared", "last-value", "map"}, cobra.ShellCompDirectiveNoFileComp))
+	cli.Choices(cmd, "kind", "standard", "shared", "last-value", "map")
 	return calling(cmd, func(ctx context.Context, a *client.Admin, args []string, output cli.Format) error {
 		kinds := []client.Kind{client.KindStandard, client.KindShared, client.KindLastValue, client.KindMap}
 		i := slices.IndexFunc(kinds, func(k client.Kind) bool { return strings.EqualFold(k.String(), *kind) })

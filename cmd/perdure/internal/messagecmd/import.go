@@ -43,12 +43,7 @@ func storeImportCommand(p *cli.Program) *cobra.Command {
 			"  perdure store import main flights flights.csv -o json\n" +
 			"  perdure store import main flights flights.csv --dry-run\n" +
 			"  perdure store import main flights - --format csv --session flights.import < flights.csv",
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) != 3 {
-				return cli.Usagef(cmd, "give CLUSTER, STORE and FILE; you gave %s", cli.CountOf(len(args), "argument"))
-			}
-			return nil
-		},
+		Args: cli.ArgsBetween(3, 3, "CLUSTER, STORE and FILE"),
 	}
 	var o importer.Options
 	conn := cli.ConnectionFlags(cmd)
@@ -59,11 +54,8 @@ func storeImportCommand(p *cli.Program) *cobra.Command {
 	cli.Alias(cmd, "new-session", "again")
 	dryRun := cmd.Flags().Bool("dry-run", false, "only read the file, and show its columns and first message")
 	output := cli.OutputFlag(cmd)
-	_ = cmd.RegisterFlagCompletionFunc("format", cobra.FixedCompletions([]string{"jsonl", "csv", "objects"}, cobra.ShellCompDirectiveNoFileComp))
-	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
-		if err := conn.Check(cmd); err != nil {
-			return err
-		}
+	cli.Choices(cmd, "format", "jsonl", "csv", "objects")
+	return conn.Run(func(cmd *cobra.Command, args []string) (err error) {
 		if o.Format, err = portable.FindFormat(*format, args[2]); err != nil {
 			return cli.Usagef(cmd, "--format %w", err)
 		}
@@ -76,8 +68,7 @@ func storeImportCommand(p *cli.Program) *cobra.Command {
 			return withImportFlags(r.check(cmd.Context()))
 		}
 		return withImportFlags(r.run(cmd.Context()))
-	}
-	return cmd
+	})
 }
 
 // separator is the value of --separator. 0 means that the import detects it.

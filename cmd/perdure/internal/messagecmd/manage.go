@@ -46,15 +46,9 @@ func notEmpty(cmd *cobra.Command, flags ...string) error {
 func calling(cmd *cobra.Command, do func(ctx context.Context, a *client.Admin, args []string, output cli.Format) error) *cobra.Command {
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := conn.Check(cmd); err != nil {
-			return err
-		}
-		return conn.Work(cmd.Context(), strings.TrimPrefix(cmd.CommandPath(), "perdure "), func(ctx context.Context, c *client.Client) error {
-			return do(ctx, c.Admin(), args, *output)
-		})
-	}
-	return cmd
+	return conn.RunWork(func(ctx context.Context, c *client.Client, args []string) error {
+		return do(ctx, c.Admin(), args, *output)
+	})
 }
 
 // DestroyedView is a part of the output of a command that deletes messages.
@@ -104,43 +98,37 @@ func destroying(p *cli.Program, cmd *cobra.Command, d destruction) *cobra.Comman
 	output := cli.OutputFlag(cmd)
 	yes := cli.YesFlag(cmd)
 	dryRun := cmd.Flags().Bool("dry-run", false, "only say what would be deleted")
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := conn.Check(cmd); err != nil {
+	return conn.RunWork(func(ctx context.Context, c *client.Client, args []string) error {
+		list, err := d.findAll(ctx, c.Admin(), args)
+		if err != nil {
 			return err
 		}
-		return conn.Work(cmd.Context(), strings.TrimPrefix(cmd.CommandPath(), "perdure "), func(ctx context.Context, c *client.Client) error {
-			list, err := d.findAll(ctx, c.Admin(), args)
-			if err != nil {
+		if !*dryRun && !*yes {
+			for _, v := range list {
+				fmt.Fprintln(p.Stderr, d.tell(v))
+			}
+			if err := p.CheckYes(cmd, false); err != nil {
 				return err
 			}
-			if !*dryRun && !*yes {
-				for _, v := range list {
-					fmt.Fprintln(p.Stderr, d.tell(v))
-				}
-				if err := p.CheckYes(cmd, false); err != nil {
-					return err
-				}
-				if p.Ask("Continue? [y/N]") != "y" {
-					return cli.Failuref("INTERRUPTED", "nothing was changed")
-				}
+			if p.Ask("Continue? [y/N]") != "y" {
+				return cli.Failuref("INTERRUPTED", "nothing was changed")
 			}
-			ended := len(list)
-			meter := p.Meter(cli.Step{})
-			defer meter.End()
-			for i, v := range list {
-				if *dryRun {
-					break
-				}
-				meter.Update(func(s *cli.Step) { *s = cli.Step{What: "deleting " + v.held(), Note: v.name()} })
-				if v.Messages, err = d.do(ctx, c.Admin(), v); err != nil {
-					err, ended = fmt.Errorf("%s: %w", v.name(), err), i
-					break
-				}
+		}
+		ended := len(list)
+		meter := p.Meter(cli.Step{})
+		defer meter.End()
+		for i, v := range list {
+			if *dryRun {
+				break
 			}
-			return errors.Join(d.print(p, *output, list[:ended], *dryRun), err)
-		})
-	}
-	return cmd
+			meter.Update(func(s *cli.Step) { *s = cli.Step{What: "deleting " + v.held(), Note: v.name()} })
+			if v.Messages, err = d.do(ctx, c.Admin(), v); err != nil {
+				err, ended = fmt.Errorf("%s: %w", v.name(), err), i
+				break
+			}
+		}
+		return errors.Join(d.print(p, *output, list[:ended], *dryRun), err)
+	})
 }
 
 func (d *destruction) findAll(ctx context.Context, a *client.Admin, args []string) ([]*DestroyedView, error) {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -34,25 +35,18 @@ func MapCommand(p *cli.Program) *cobra.Command {
 // existing is for commands that must not create a map when its name is mistyped.
 var existing = []client.MapOption{client.MustExist()}
 
-// mapArgs accepts ENDPOINT and DURABLE, and what follows them.
-func mapArgs(least int, what string) cobra.PositionalArgs {
-	return func(cmd *cobra.Command, args []string) error {
-		if len(args) < 2+least || least == 0 && len(args) > 2 {
-			return cli.Usagef(cmd, "give ENDPOINT DURABLE%s; you gave %s", what, cli.CountOf(len(args), "argument"))
-		}
-		return nil
-	}
-}
+// The arguments of commands for a whole map, and for some of its keys.
+var (
+	mapArgs = cli.ArgsBetween(2, 2, "ENDPOINT DURABLE")
+	keyArgs = cli.ArgsBetween(3, math.MaxInt, "ENDPOINT DURABLE KEY...")
+)
 
 // mapping completes a command that uses a map. long says that it may take longer than --timeout. Without
 // the option MustExist, the command creates the map.
 func mapping(p *cli.Program, cmd *cobra.Command, long bool, opts []client.MapOption, do func(ctx context.Context, m *client.Map, args []string, output cli.Format) error) *cobra.Command {
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := conn.Check(cmd); err != nil {
-			return err
-		}
+	return conn.Run(func(cmd *cobra.Command, args []string) error {
 		call := conn.Call
 		if long {
 			call = conn.CallLong
@@ -64,8 +58,7 @@ func mapping(p *cli.Program, cmd *cobra.Command, long bool, opts []client.MapOpt
 			}
 			return do(ctx, m, args[2:], *output)
 		})
-	}
-	return cmd
+	})
 }
 
 // entryOf makes an entry readable.
@@ -101,7 +94,7 @@ func mapListCommand(p *cli.Program) *cobra.Command {
 		Long: "Prints the keys as they were at one moment. Each line has the key, the id of its message, and the message.\n" +
 			"With -o json it prints JSON Lines, as perdure sub does.",
 		Example: "  perdure map ls orders seats\n  perdure map ls orders seats --prefix 12 -o json",
-		Args:    mapArgs(0, ""),
+		Args:    mapArgs,
 	}
 	prefix := cmd.Flags().String("prefix", "", "only keys that begin so")
 	return mapping(p, cmd, true, existing, func(ctx context.Context, m *client.Map, _ []string, output cli.Format) error {
@@ -126,7 +119,7 @@ func mapGetCommand(p *cli.Program) *cobra.Command {
 		Long: "Prints the body of the message of each KEY, as it is, and a line end. With -o json it prints JSON Lines, as\n" +
 			"perdure sub does. If there is no such key, the command fails, after it has printed the others.",
 		Example: "  perdure map get orders seats 12A\n  perdure map get orders seats 12A 12B -o json",
-		Args:    mapArgs(1, " KEY..."),
+		Args:    keyArgs,
 	}
 	return mapping(p, cmd, false, existing, func(ctx context.Context, m *client.Map, keys []string, output cli.Format) error {
 		found, err := m.GetMany(ctx, keys)
@@ -258,7 +251,7 @@ func mapDeleteCommand(p *cli.Program) *cobra.Command {
 		Short:   "Delete keys, all at once",
 		Long:    "Deletes keys with their values. Keys that do not exist are no error.",
 		Example: "  perdure map delete orders seats 12A 12B",
-		Args:    mapArgs(1, " KEY..."),
+		Args:    keyArgs,
 	}
 	version := ifVersionFlag(cmd)
 	cmd.PreRunE = func(_ *cobra.Command, args []string) error { return version.check(len(args) - 2) }
@@ -277,7 +270,7 @@ func mapWatchCommand(p *cli.Program) *cobra.Command {
 		Long: "Prints the present keys in the order in which they were set, and then each change, until Ctrl-C. If keys change\n" +
 			"faster than the command prints them, it leaves out values that newer ones have replaced.",
 		Example: "  perdure map watch orders seats\n  perdure map watch orders seats --prefix 12 -o json",
-		Args:    mapArgs(0, ""),
+		Args:    mapArgs,
 	}
 	prefix := cmd.Flags().String("prefix", "", "only keys that begin so")
 	return mapping(p, cmd, true, existing, func(ctx context.Context, m *client.Map, _ []string, output cli.Format) error {

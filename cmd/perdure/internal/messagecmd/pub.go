@@ -56,22 +56,14 @@ func PubCommand(p *cli.Program) *cobra.Command {
 			"  seq 100 | perdure pub default\n" +
 			"  perdure pub default 'call back' --delay 30m --ttl 2h\n" +
 			"  perdure pub flights --jsonl flights.jsonl -o json",
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				return cli.Usagef(cmd, "no ENDPOINT given")
-			}
-			return nil
-		},
+		Args: cli.AtLeastArgs(1, "no ENDPOINT given"),
 	}
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
 	jsonl := cmd.Flags().String("jsonl", "", "publish the JSON objects of a file, one a line; - is standard input")
 	headers := cmd.Flags().StringArray("header", nil, "header NAME=VALUE of every message; may be repeated")
 	timing := timingFlags(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := conn.Check(cmd); err != nil {
-			return err
-		}
+	return conn.Run(func(cmd *cobra.Command, args []string) error {
 		if *jsonl != "" && len(args) > 1 {
 			return cli.Usagef(cmd, "both BODY and --jsonl given; one of them is enough")
 		}
@@ -91,8 +83,7 @@ func PubCommand(p *cli.Program) *cobra.Command {
 		in.timing = common
 		in.headers, in.flags = list, sameFlags(cmd, *headers)
 		return pub(cmd.Context(), p, conn, args[0], in, *output)
-	}
-	return cmd
+	})
 }
 
 func parseHeaders(cmd *cobra.Command, given []string) ([]message.Header, error) {

@@ -44,21 +44,13 @@ func storeExportCommand(p *cli.Program) *cobra.Command {
 		Example: "  perdure store export main flights > flights.jsonl\n" +
 			"  perdure store export main flights -o csv > flights.csv\n" +
 			"  perdure store export main flights --durable delays --matcher '{\"origin\":\"LAS\"}'",
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) != 2 {
-				return cli.Usagef(cmd, "give CLUSTER and STORE; you gave %s", cli.CountOf(len(args), "argument"))
-			}
-			return nil
-		},
+		Args: cli.ArgsBetween(2, 2, "CLUSTER and STORE"),
 	}
 	var sel statefile.Selection
 	parse := clustercmd.SelectionFlags(cmd, &sel)
 	conn := cli.ConnectionFlags(cmd)
 	output := clustercmd.ExportFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := conn.Check(cmd); err != nil {
-			return err
-		}
+	return conn.Run(func(cmd *cobra.Command, args []string) error {
 		if err := parse(); err != nil {
 			return err
 		}
@@ -66,8 +58,7 @@ func storeExportCommand(p *cli.Program) *cobra.Command {
 		return conn.Work(cmd.Context(), "store export", func(ctx context.Context, c *client.Client) error {
 			return exportStore(ctx, p, c, args[0], sel, *output)
 		})
-	}
-	return cmd
+	})
 }
 
 // exportStore receives the state of the store into a temporary file. It prints the messages after it

@@ -62,7 +62,7 @@ func SubCommand(p *cli.Program) *cobra.Command {
 	f.StringVar(&o.durable, "durable", "", "name of the durable")
 	f.StringVar(&o.subscriber, "subscriber", "", "name that the endpoint maps to a durable")
 	f.StringVar(&o.kind, "kind", "", "kind that the durable must have: standard, shared, last-value or map")
-	_ = cmd.RegisterFlagCompletionFunc("kind", cobra.FixedCompletions([]string{"standard", "shared", "last-value", "map"}, cobra.ShellCompDirectiveNoFileComp))
+	cli.Choices(cmd, "kind", "standard", "shared", "last-value", "map")
 	f.StringVar(&o.match, "match", "", "matcher of the durable, a JSON object")
 	f.BoolVar(&o.ack, "ack", false, "acknowledge printed messages")
 	f.BoolVar(&o.standby, "standby", false, "wait while the standard durable has a subscriber, instead of taking over")

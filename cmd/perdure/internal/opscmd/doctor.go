@@ -114,10 +114,7 @@ func doctorCommand(p *cli.Program) *cobra.Command {
 	cmd.Flags().StringVar(&config, "config", "", "check this configuration file of a server, and ask no servers")
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if err := conn.Check(cmd); err != nil {
-			return err
-		}
+	return conn.Run(func(cmd *cobra.Command, _ []string) error {
 		r, answered := &report{}, false
 		_, inherited := cmd.Flags().Lookup("config").Annotations[cli.FromVariable]
 		if config == "" || inherited {
@@ -144,6 +141,5 @@ func doctorCommand(p *cli.Program) *cobra.Command {
 			return &cli.NeedsAttention{What: "1 finding needs attention"}
 		}
 		return &cli.NeedsAttention{What: fmt.Sprintf("%d findings need attention", attention)}
-	}
-	return cmd
+	})
 }

@@ -28,10 +28,7 @@ func realmCoreCommand(p *cli.Program) *cobra.Command {
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
 	owner := cli.EditFlags(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := conn.Check(cmd); err != nil {
-			return err
-		}
+	return conn.Run(func(cmd *cobra.Command, args []string) error {
 		var names []string
 		for _, arg := range args {
 			for name := range strings.SplitSeq(arg, ",") {
@@ -61,8 +58,7 @@ func realmCoreCommand(p *cli.Program) *cobra.Command {
 			printCore(p, core)
 			return nil
 		})
-	}
-	return cmd
+	})
 }
 
 // printCore prints the core servers, and the value of --core with which servers find them.

@@ -59,19 +59,16 @@ func diffCommand(p *cli.Program) *cobra.Command {
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
 	text := cmd.Flags().Bool("text", false, "compare the documents line by line")
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+	return conn.Run(func(cmd *cobra.Command, args []string) error {
 		files := make([]*File, len(args))
 		for i, arg := range args {
 			if number.MatchString(arg) {
 				continue
 			}
 			var err error
-			if files[i], err = checkedFile(p, cmd, conn, arg); err != nil {
+			if files[i], err = ReadValid(p, arg); err != nil {
 				return err
 			}
-		}
-		if err := conn.Check(cmd); err != nil {
-			return err
 		}
 		return conn.Call(cmd.Context(), "realm diff", func(ctx context.Context, c *client.Client) error {
 			from, to, err := sides(ctx, cmd, c, args, files)
@@ -80,8 +77,7 @@ func diffCommand(p *cli.Program) *cobra.Command {
 			}
 			return printDiff(p, from, to, *text, *output)
 		})
-	}
-	return cmd
+	})
 }
 
 // sides returns the two definitions to compare. files has those of the arguments that are files.

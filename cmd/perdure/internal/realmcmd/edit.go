@@ -38,18 +38,14 @@ func editCommand(p *cli.Program) *cobra.Command {
 	cmd.Flags().BoolVar(&how.NoWait, "no-wait", false, "return when the definition is stored")
 	allowFlags(cmd, &how)
 	owner := cli.EditFlags(cmd)
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if err := conn.Check(cmd); err != nil {
-			return err
-		}
+	return conn.Run(func(cmd *cobra.Command, _ []string) error {
 		if err := p.CheckYes(cmd, *yes); err != nil {
 			return err
 		}
 		how.edit = owner.Options(p)
 		e := &editing{review: review{p: p, conn: conn, output: *output, yes: *yes, how: how}, owner: owner}
 		return e.run(cmd.Context())
-	}
-	return cmd
+	})
 }
 
 // editing is a definition that a user edits.

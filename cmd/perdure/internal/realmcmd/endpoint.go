@@ -41,33 +41,27 @@ func endpointCreateCommand(p *cli.Program) *cobra.Command {
 	cmd.Flags().StringVar(&e.Cluster, "cluster", "", "create the store in this cluster if it does not exist")
 	cmd.Flags().StringSliceVar(&e.Templates, "template", nil, "template for the durables that clients create; may be repeated; unless given, ftl.standard.template and ftl.shared.template")
 	cmd.Flags().StringVar(&e.DefaultDurable, "default-durable", "", "static durable for subscribers that name none")
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := conn.Check(cmd); err != nil {
+	return conn.RunCall(func(ctx context.Context, c *client.Client, args []string) error {
+		e.Name = args[0]
+		var options []client.ApplyOption
+		for _, o := range owner.Options(p) {
+			options = append(options, o)
+		}
+		created, err := c.Admin().EnsureEndpoint(ctx, e, options...)
+		if err != nil {
 			return err
 		}
-		e.Name = args[0]
-		return conn.Call(cmd.Context(), "endpoint create", func(ctx context.Context, c *client.Client) error {
-			var options []client.ApplyOption
-			for _, o := range owner.Options(p) {
-				options = append(options, o)
-			}
-			created, err := c.Admin().EnsureEndpoint(ctx, e, options...)
-			if err != nil {
-				return err
-			}
-			if *output == cli.FormatJSON {
-				return p.WriteJSON(p.Stdout, struct {
-					Endpoint string `json:"endpoint"`
-					Created  bool   `json:"created"`
-				}{e.Name, created})
-			}
-			done := "created"
-			if !created {
-				done = "exists already"
-			}
-			_, err = fmt.Fprintf(p.Stdout, "endpoint %s %s\n", cli.Cell(e.Name), done)
-			return err
-		})
-	}
-	return cmd
+		if *output == cli.FormatJSON {
+			return p.WriteJSON(p.Stdout, struct {
+				Endpoint string `json:"endpoint"`
+				Created  bool   `json:"created"`
+			}{e.Name, created})
+		}
+		done := "created"
+		if !created {
+			done = "exists already"
+		}
+		_, err = fmt.Fprintf(p.Stdout, "endpoint %s %s\n", cli.Cell(e.Name), done)
+		return err
+	})
 }

@@ -32,27 +32,21 @@ func historyCommand(p *cli.Program) *cobra.Command {
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
 	limit := cmd.Flags().Uint("limit", 20, "how many revisions; 0 is all")
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if err := conn.Check(cmd); err != nil {
+	return conn.RunCall(func(ctx context.Context, c *client.Client, _ []string) error {
+		list, err := c.Admin().RealmHistory(ctx, int(min(*limit, 1<<30)))
+		if err != nil {
 			return err
 		}
-		return conn.Call(cmd.Context(), "realm history", func(ctx context.Context, c *client.Client) error {
-			list, err := c.Admin().RealmHistory(ctx, int(min(*limit, 1<<30)))
-			if err != nil {
-				return err
-			}
-			if *output == cli.FormatJSON {
-				return p.WriteJSON(p.Stdout, HistoryView{append([]client.RealmRevision{}, list...)})
-			}
-			rows := make([][]any, len(list))
-			for i, r := range list {
-				rows[i] = []any{r.Revision, r.AppliedAt.Local().Format(time.DateTime), r.Changes, r.File}
-			}
-			cli.PrintTable(p.Stdout, []string{"revision", "applied at", "changes", "file"}, rows)
-			return nil
-		})
-	}
-	return cmd
+		if *output == cli.FormatJSON {
+			return p.WriteJSON(p.Stdout, HistoryView{append([]client.RealmRevision{}, list...)})
+		}
+		rows := make([][]any, len(list))
+		for i, r := range list {
+			rows[i] = []any{r.Revision, r.AppliedAt.Local().Format(time.DateTime), r.Changes, r.File}
+		}
+		cli.PrintTable(p.Stdout, []string{"revision", "applied at", "changes", "file"}, rows)
+		return nil
+	})
 }
 
 // completeRevision completes the number of a revision, if a server answers in time.

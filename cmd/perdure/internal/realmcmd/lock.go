@@ -28,10 +28,7 @@ func lockCommand(p *cli.Program) *cobra.Command {
 	owner := cli.OwnerFlag(cmd)
 	lease := cmd.Flags().Duration("lease", time.Hour, "how long the lock is held")
 	steal := cmd.Flags().Bool("steal", false, "take the lock from another owner")
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if err := conn.Check(cmd); err != nil {
-			return err
-		}
+	return conn.Run(func(cmd *cobra.Command, _ []string) error {
 		if *lease < time.Second {
 			return cli.Usagef(cmd, "--lease %v: it must be at least 1s", *lease)
 		}
@@ -46,8 +43,7 @@ func lockCommand(p *cli.Program) *cobra.Command {
 			fmt.Fprintf(p.Stdout, "%s has locked the realm until %s\n", cli.Cell(lock.Owner), lock.Expires.Local().Format(time.DateTime))
 			return nil
 		})
-	}
-	return cmd
+	})
 }
 
 func unlockCommand(p *cli.Program) *cobra.Command {
@@ -62,22 +58,16 @@ func unlockCommand(p *cli.Program) *cobra.Command {
 	output := cli.OutputFlag(cmd)
 	owner := cli.OwnerFlag(cmd)
 	steal := cmd.Flags().Bool("steal", false, "end the lock of another owner, too")
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if err := conn.Check(cmd); err != nil {
+	return conn.RunCall(func(ctx context.Context, c *client.Client, _ []string) error {
+		if err := c.Admin().UnlockRealm(ctx, owner.Name(p), *steal); err != nil {
 			return err
 		}
-		return conn.Call(cmd.Context(), "realm unlock", func(ctx context.Context, c *client.Client) error {
-			if err := c.Admin().UnlockRealm(ctx, owner.Name(p), *steal); err != nil {
-				return err
-			}
-			if *output == cli.FormatJSON {
-				return p.WriteJSON(p.Stdout, struct {
-					Locked bool `json:"locked"`
-				}{false})
-			}
-			fmt.Fprintln(p.Stdout, "the realm is unlocked")
-			return nil
-		})
-	}
-	return cmd
+		if *output == cli.FormatJSON {
+			return p.WriteJSON(p.Stdout, struct {
+				Locked bool `json:"locked"`
+			}{false})
+		}
+		fmt.Fprintln(p.Stdout, "the realm is unlocked")
+		return nil
+	})
 }

@@ -29,21 +29,15 @@ func realmReadOnlyCommand(p *cli.Program, readOnly bool) *cobra.Command {
 	}
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if err := conn.Check(cmd); err != nil {
+	return conn.RunCall(func(ctx context.Context, c *client.Client, _ []string) error {
+		s, err := c.Admin().SetReadOnly(ctx, "", "", readOnly)
+		if err != nil {
 			return err
 		}
-		return conn.Call(cmd.Context(), "realm "+cmd.Name(), func(ctx context.Context, c *client.Client) error {
-			s, err := c.Admin().SetReadOnly(ctx, "", "", readOnly)
-			if err != nil {
-				return err
-			}
-			result := cli.NewReadOnlyResult("", "", readOnly, s)
-			if *output == cli.FormatJSON {
-				return p.WriteJSON(p.Stdout, result)
-			}
-			return p.PrintReadOnly(result)
-		})
-	}
-	return cmd
+		result := cli.NewReadOnlyResult("", "", readOnly, s)
+		if *output == cli.FormatJSON {
+			return p.WriteJSON(p.Stdout, result)
+		}
+		return p.PrintReadOnly(result)
+	})
 }

@@ -137,8 +137,8 @@ func realmPlanCommand(p *cli.Program) *cobra.Command {
 	}
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		f, err := checkedFile(p, cmd, conn, args[0])
+	return conn.Run(func(cmd *cobra.Command, args []string) error {
+		f, err := ReadValid(p, args[0])
 		if err != nil {
 			return err
 		}
@@ -158,8 +158,7 @@ func realmPlanCommand(p *cli.Program) *cobra.Command {
 			}
 			return nil
 		})
-	}
-	return cmd
+	})
 }
 
 func realmApplyCommand(p *cli.Program) *cobra.Command {
@@ -185,8 +184,8 @@ func realmApplyCommand(p *cli.Program) *cobra.Command {
 	cmd.Flags().BoolVar(&how.NoWait, "no-wait", false, "return when the definition is stored")
 	allowFlags(cmd, &how)
 	owner := cli.EditFlags(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		f, err := checkedFile(p, cmd, conn, args[0])
+	return conn.Run(func(cmd *cobra.Command, args []string) error {
+		f, err := ReadValid(p, args[0])
 		if err != nil {
 			return err
 		}
@@ -202,21 +201,11 @@ func realmApplyCommand(p *cli.Program) *cobra.Command {
 			}
 			return printChanges(p, f.Name, "applied as", applied, *output)
 		})
-	}
-	return cmd
-}
-
-// checkedFile checks the flags, and reads and checks the definition. Commands call it before they
-// connect, because a server is not needed to find errors in the definition.
-func checkedFile(p *cli.Program, cmd *cobra.Command, conn *cli.Connection, path string) (*File, error) {
-	if err := conn.Check(cmd); err != nil {
-		return nil, err
-	}
-	return ReadValid(p, path)
+	})
 }
 
 // ReadValid reads a definition. It returns nil if path is empty. The error of an invalid definition
-// is a *cli.InvalidRealm.
+// is a *cli.InvalidRealm. Commands call it before they connect, because these errors need no server.
 func ReadValid(p *cli.Program, path string) (*File, error) {
 	f, err := readFile(p, path)
 	var problems *realm.Problems
@@ -261,26 +250,20 @@ func realmGetCommand(p *cli.Program) *cobra.Command {
 	revision := cmd.Flags().Uint64("revision", 0, "which revision; 0 is the newest")
 	resolved := cmd.Flags().Bool("resolved", false, "write out all defaults")
 	_ = cmd.RegisterFlagCompletionFunc("revision", completeRevision(p))
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if err := conn.Check(cmd); err != nil {
+	return conn.RunCall(func(ctx context.Context, c *client.Client, _ []string) error {
+		r, err := c.Admin().GetRealm(ctx, *revision)
+		if err != nil {
 			return err
 		}
-		return conn.Call(cmd.Context(), "realm get", func(ctx context.Context, c *client.Client) error {
-			r, err := c.Admin().GetRealm(ctx, *revision)
-			if err != nil {
+		if *resolved {
+			if r.Document, err = resolve(r); err != nil {
 				return err
 			}
-			if *resolved {
-				if r.Document, err = resolve(r); err != nil {
-					return err
-				}
-			}
-			if *output == cli.FormatJSON {
-				return p.WriteJSON(p.Stdout, RealmView{r.Revision, r.AppliedAt, r.File, string(r.Document), r.Lock})
-			}
-			_, err = p.Stdout.Write(r.Document)
-			return err
-		})
-	}
-	return cmd
+		}
+		if *output == cli.FormatJSON {
+			return p.WriteJSON(p.Stdout, RealmView{r.Revision, r.AppliedAt, r.File, string(r.Document), r.Lock})
+		}
+		_, err = p.Stdout.Write(r.Document)
+		return err
+	})
 }

@@ -32,10 +32,7 @@ func upgradeCommand(p *cli.Program) *cobra.Command {
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
 	yes := cli.YesFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if err := conn.Check(cmd); err != nil {
-			return err
-		}
+	return conn.Run(func(cmd *cobra.Command, _ []string) error {
 		if *output == cli.FormatTable || !*yes && p.Interactive() {
 			fmt.Fprintln(p.Stderr, "This closes the way back: earlier releases then refuse the data directories and saved states.")
 		}
@@ -58,8 +55,7 @@ func upgradeCommand(p *cli.Program) *cobra.Command {
 			}
 			return err
 		})
-	}
-	return cmd
+	})
 }
 
 func printRaised(p *cli.Program, list []client.Raised) {

@@ -19,7 +19,7 @@ func frontCommand(p *cli.Program) *cobra.Command {
 	back := cmd.Flags().String("back", "", "addresses of table servers, with commas")
 	strategy := cmd.Flags().String("strategy", string(client.FirstServer), "which server gets a query: first, round-robin or least-loaded")
 	strategies := []string{string(client.FirstServer), string(client.RoundRobin), string(client.LeastLoaded)}
-	_ = cmd.RegisterFlagCompletionFunc("strategy", cobra.FixedCompletions(strategies, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
+	cli.Choices(cmd, "strategy", strategies...)
 	var network listening
 	network.flags(cmd, "127.0.0.1:7510")
 	output := cli.OutputFlag(cmd)

@@ -25,12 +25,7 @@ func queryCommand(p *cli.Program) *cobra.Command {
 			"prints JSON Lines.",
 		Example: "  perdure table query 127.0.0.1:7500\n" +
 			"  perdure table query 127.0.0.1:7510 '{\"destination\":\"LAS\"}' --once -o json",
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) < 1 || len(args) > 2 {
-				return cli.Usagef(cmd, "give ADDRESS, and at most one MATCHER in quotes; you gave %s", cli.CountOf(len(args), "argument"))
-			}
-			return nil
-		},
+		Args:              cli.ArgsBetween(1, 2, "ADDRESS, and at most one MATCHER in quotes"),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	once := cmd.Flags().Bool("once", false, "end after the first complete snapshot")

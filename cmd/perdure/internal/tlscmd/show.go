@@ -29,12 +29,7 @@ func showCommand(p *cli.Program) *cobra.Command {
 		Short:   "Show whom certificates are for, and how long they are valid",
 		Long:    "Reads .crt files. The command ends with 4 if a certificate has expired.",
 		Example: "  perdure tls show tls/s1/*.crt",
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				return cli.Usagef(cmd, "give the FILE of a certificate")
-			}
-			return nil
-		},
+		Args:    cli.AtLeastArgs(1, "give the FILE of a certificate"),
 	}
 	output := cli.OutputFlag(cmd)
 	cmd.RunE = func(_ *cobra.Command, args []string) error {

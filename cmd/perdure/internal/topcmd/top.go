@@ -48,12 +48,7 @@ func Command(p *cli.Program) *cobra.Command {
 		Example: "  perdure top\n" +
 			"  perdure top default --sort oldest --durables 100\n" +
 			"  perdure top --count 1 -o json",
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				return nil
-			}
-			return cli.OneArg("STORE")(cmd, args)
-		},
+		Args: cli.OptionalArg("STORE"),
 	}
 	f := cmd.Flags()
 	f.StringVar(&o.sort, "sort", "delivered", "the column to sort by: "+strings.Join(columnNames(), ", "))
@@ -61,12 +56,9 @@ func Command(p *cli.Program) *cobra.Command {
 	f.DurationVar(&o.interval, "interval", time.Second, "time between two tables")
 	f.IntVar(&o.count, "count", 0, "end after this many tables; 0 is never")
 	f.IntVar(&o.durables, "durables", 20, "list at most this many durables of a store, the busiest ones")
-	_ = cmd.RegisterFlagCompletionFunc("sort", cobra.FixedCompletions(columnNames(), cobra.ShellCompDirectiveNoFileComp)) // the flag exists
+	cli.Choices(cmd, "sort", columnNames()...)
 	conn, output := cli.ConnectionFlags(cmd), cli.OutputFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := conn.Check(cmd); err != nil {
-			return err
-		}
+	return conn.Run(func(cmd *cobra.Command, args []string) error {
 		b, err := o.board(cmd)
 		if err != nil {
 			return err
@@ -92,8 +84,7 @@ func Command(p *cli.Program) *cobra.Command {
 			}
 			return repeat(ctx, p, &o, ask, b, *output)
 		})
-	}
-	return cmd
+	})
 }
 
 // board checks the flags, and returns the board that they describe.

@@ -79,10 +79,7 @@ func changing(p *cli.Program, cmd *cobra.Command, done string, do func(ctx conte
 	file := cmd.Flags().String("new-password-file", "", "file with the password of the user NAME")
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := conn.Check(cmd); err != nil {
-			return err
-		}
+	return conn.Run(func(cmd *cobra.Command, args []string) error {
 		password, err := newPassword(cmd, *file, args[0])
 		if err != nil {
 			return err
@@ -93,8 +90,7 @@ func changing(p *cli.Program, cmd *cobra.Command, done string, do func(ctx conte
 			}
 			return report(p, *output, changed{args[0], true}, done)
 		})
-	}
-	return cmd
+	})
 }
 
 func report(p *cli.Program, output cli.Format, c changed, done string) error {
@@ -140,18 +136,14 @@ func removeCommand(p *cli.Program) *cobra.Command {
 	}
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := conn.Check(cmd); err != nil {
-			return err
-		}
+	return conn.Run(func(cmd *cobra.Command, args []string) error {
 		return conn.Call(cmd.Context(), "user", func(ctx context.Context, c *client.Client) error {
 			if err := c.Admin().RemoveUser(ctx, args[0]); err != nil {
 				return err
 			}
 			return report(p, *output, changed{args[0], false}, "has no password any more")
 		})
-	}
-	return cmd
+	})
 }
 
 func listCommand(p *cli.Program) *cobra.Command {
@@ -165,10 +157,7 @@ func listCommand(p *cli.Program) *cobra.Command {
 	}
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if err := conn.Check(cmd); err != nil {
-			return err
-		}
+	return conn.Run(func(cmd *cobra.Command, _ []string) error {
 		return conn.Call(cmd.Context(), "user", func(ctx context.Context, c *client.Client) error {
 			users, err := c.Admin().Users(ctx)
 			if err != nil {
@@ -187,8 +176,7 @@ func listCommand(p *cli.Program) *cobra.Command {
 			}
 			return nil
 		})
-	}
-	return cmd
+	})
 }
 
 func yes(b bool) string {
