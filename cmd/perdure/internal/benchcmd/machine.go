@@ -2,6 +2,7 @@ package benchcmd
 
 import (
 	"fmt"
+	"io"
 
 	"github.com/spf13/cobra"
 
@@ -32,16 +33,12 @@ func benchMachineCommand(p *cli.Program) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if *output == cli.FormatJSON {
-			return p.WriteJSON(p.Stdout, m)
-		}
-		printMachine(p, m)
-		return nil
+		return p.Print(*output, m, func(w io.Writer) { printMachine(w, m) })
 	}
 	return cmd
 }
 
-func printMachine(p *cli.Program, m *bench.Machine) {
+func printMachine(w io.Writer, m *bench.Machine) {
 	var rows [][]any
 	micros := func(v float64) string { return decimals(1)(v) + " us" }
 	for _, price := range m.Prices {
@@ -51,8 +48,8 @@ func printMachine(p *cli.Program, m *bench.Machine) {
 		}
 		rows = append(rows, []any{price.About, micros(price.Mean), micros(price.P50), micros(price.P99), rate})
 	}
-	cli.PrintTable(p.Stdout, []string{"operation", "mean", "p50", "p99", "MB/s"}, rows)
+	cli.PrintTable(w, []string{"operation", "mean", "p50", "p99", "MB/s"}, rows)
 	for _, missing := range m.Missing {
-		fmt.Fprintf(p.Stdout, "not measured: %s: %s\n", missing.Name, missing.Reason)
+		fmt.Fprintf(w, "not measured: %s: %s\n", missing.Name, missing.Reason)
 	}
 }

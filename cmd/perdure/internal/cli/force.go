@@ -62,11 +62,7 @@ func (f *Force) Run(cmd *cobra.Command, cluster, name string) error {
 		if err != nil {
 			return err
 		}
-		if *f.output == FormatJSON {
-			return f.p.WriteJSON(f.p.Stdout, done)
-		}
-		fmt.Fprintf(f.p.Stdout, "%s %s is formed again; perdure status shows when it is ready\n", f.what, Cell(name))
-		return nil
+		return f.p.Printf(*f.output, done, "%s %s is formed again; perdure status shows when it is ready\n", f.what, Cell(name))
 	})
 }
 

@@ -55,6 +55,22 @@ func formatFlag(cmd *cobra.Command, name string) *Format {
 	return &f
 }
 
+// Print prints the result of a command: v as JSON, or else what text writes.
+func (p *Program) Print(output Format, v any, text func(w io.Writer)) error {
+	if output == FormatJSON {
+		return p.WriteJSON(p.Stdout, v)
+	}
+	var all bytes.Buffer
+	text(&all)
+	_, err := p.Stdout.Write(all.Bytes())
+	return err
+}
+
+// Printf is [Program.Print] for a result whose text is one format.
+func (p *Program) Printf(output Format, v any, format string, args ...any) error {
+	return p.Print(output, v, func(w io.Writer) { fmt.Fprintf(w, format, args...) })
+}
+
 // PrintTable prints rows under a header. It draws no frames, so that other programs can cut the
 // columns.
 func PrintTable(w io.Writer, header []string, rows [][]any) {
@@ -160,15 +176,17 @@ type CheckedWriter struct {
 func (w *CheckedWriter) Write(b []byte) (int, error) {
 	n, err := w.Writer.Write(b)
 	if err != nil {
-		w.first.CompareAndSwap(nil, &err)
+		failed := fmt.Errorf("the output is incomplete: %w", err)
+		w.first.CompareAndSwap(nil, &failed)
+		return n, failed
 	}
-	return n, err
+	return n, nil
 }
 
 // Failed returns the first error of the writer, or nil.
 func (w *CheckedWriter) Failed() error {
 	if err := w.first.Load(); err != nil {
-		return fmt.Errorf("the output is incomplete: %w", *err)
+		return *err
 	}
 	return nil
 }

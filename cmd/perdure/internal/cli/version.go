@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"fmt"
-	"io"
 	"runtime"
 	"strings"
 
@@ -42,11 +41,7 @@ func (p *Program) VersionCommand() *cobra.Command {
 	output := OutputFlag(cmd)
 	cmd.RunE = func(*cobra.Command, []string) error {
 		v := ReadVersion()
-		if *output == FormatJSON {
-			return p.WriteJSON(p.Stdout, v)
-		}
-		_, err := io.WriteString(p.Stdout, v.String())
-		return err
+		return p.Printf(*output, v, "%v", v)
 	}
 	return cmd
 }

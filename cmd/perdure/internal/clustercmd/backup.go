@@ -1,10 +1,10 @@
 package clustercmd
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 
 	"github.com/spf13/cobra"
 
@@ -97,25 +97,21 @@ type BackupResult struct {
 // printBackup prints the clusters that were backed up or restored. left are the clusters that a
 // restoration did not change.
 func printBackup(p *cli.Program, what, dir string, m *backup.Manifest, left []string, output cli.Format) error {
-	if output == cli.FormatJSON {
-		return p.WriteJSON(p.Stdout, BackupResult{Dir: dir, Manifest: m, Left: left})
-	}
-	var rows [][]any
-	for _, c := range m.Clusters {
-		rows = append(rows, []any{c.Name, c.File.Name, cli.BytesText(c.Bytes), cli.Grouped(c.Messages), cli.Grouped(c.Applied), c.StateHash[:min(16, len(c.StateHash))]})
-	}
-	var text bytes.Buffer
-	if len(rows) > 0 {
-		cli.PrintTable(&text, []string{"cluster", "file", "size", "messages", "entry", "state hash"}, rows)
-	}
-	for _, name := range left {
-		fmt.Fprintf(&text, "cluster %s: was %s and resumed before, so it is not changed\n", cli.Cell(name), what)
-	}
-	if done := len(m.Clusters) - len(left); done > 0 || len(left) == 0 {
-		fmt.Fprintf(&text, "%s: realm %s, revision %d, and %s: %s\n", dir, cli.Cell(m.Realm), m.Revision, cli.CountOf(done, "cluster"), what)
-	} else {
-		fmt.Fprintf(&text, "%s: nothing is %s\n", dir, what)
-	}
-	_, err := p.Stdout.Write(text.Bytes())
-	return err
+	return p.Print(output, BackupResult{Dir: dir, Manifest: m, Left: left}, func(w io.Writer) {
+		var rows [][]any
+		for _, c := range m.Clusters {
+			rows = append(rows, []any{c.Name, c.File.Name, cli.BytesText(c.Bytes), cli.Grouped(c.Messages), cli.Grouped(c.Applied), c.StateHash[:min(16, len(c.StateHash))]})
+		}
+		if len(rows) > 0 {
+			cli.PrintTable(w, []string{"cluster", "file", "size", "messages", "entry", "state hash"}, rows)
+		}
+		for _, name := range left {
+			fmt.Fprintf(w, "cluster %s: was %s and resumed before, so it is not changed\n", cli.Cell(name), what)
+		}
+		if done := len(m.Clusters) - len(left); done > 0 || len(left) == 0 {
+			fmt.Fprintf(w, "%s: realm %s, revision %d, and %s: %s\n", dir, cli.Cell(m.Realm), m.Revision, cli.CountOf(done, "cluster"), what)
+		} else {
+			fmt.Fprintf(w, "%s: nothing is %s\n", dir, what)
+		}
+	})
 }

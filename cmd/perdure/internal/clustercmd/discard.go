@@ -3,6 +3,7 @@ package clustercmd
 import (
 	"context"
 	"fmt"
+	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -70,13 +71,11 @@ func clusterDiscardCommand(p *cli.Program) *cobra.Command {
 				}
 				view.Deleted = append(view.Deleted, f)
 			}
-			if *output == cli.FormatJSON {
-				return p.WriteJSON(p.Stdout, view)
-			}
-			if len(old) > 0 {
-				fmt.Fprintf(p.Stdout, "deleted %s\n", cli.CountOf(len(old), "file"))
-			}
-			return nil
+			return p.Print(*output, view, func(w io.Writer) {
+				if len(old) > 0 {
+					fmt.Fprintf(w, "deleted %s\n", cli.CountOf(len(old), "file"))
+				}
+			})
 		})
 	})
 }

@@ -86,11 +86,7 @@ func moveCommand(p *cli.Program, cmd *cobra.Command, names func(args []string) (
 		if err := awaitMoved(ctx, c, view, meter); err != nil {
 			return err
 		}
-		if *output == cli.FormatJSON {
-			return p.WriteJSON(p.Stdout, view)
-		}
-		fmt.Fprintln(p.Stdout, view)
-		return nil
+		return p.Printf(*output, view, "%v\n", view)
 	})
 }
 

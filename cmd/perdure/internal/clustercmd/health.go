@@ -1,10 +1,10 @@
 package clustercmd
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 
 	"github.com/spf13/cobra"
 
@@ -35,7 +35,8 @@ func clusterHealthCommand(p *cli.Program) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return errors.Join(printHealth(p, view, *output), needsAttention(view))
+		err = p.Print(*output, view, func(w io.Writer) { printReport(&layout{w: w, width: p.Width()}, view) })
+		return errors.Join(err, needsAttention(view))
 	})
 }
 
@@ -49,16 +50,6 @@ func firstProblem(r *health.Report) string {
 		}
 	}
 	return ""
-}
-
-func printHealth(p *cli.Program, view *health.Report, output cli.Format) error {
-	if output == cli.FormatJSON {
-		return p.WriteJSON(p.Stdout, view)
-	}
-	var text bytes.Buffer
-	printReport(&layout{w: &text, width: p.Width()}, view)
-	_, err := p.Stdout.Write(text.Bytes())
-	return err
 }
 
 func printReport(l *layout, v *health.Report) {

@@ -45,13 +45,10 @@ func clusterLeadCommand(p *cli.Program) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if *output == cli.FormatJSON {
-			return p.WriteJSON(p.Stdout, LeadView{args[0], args[1], l.Server, l.Preferred})
-		}
-		if l.Preferred != "" {
+		if l.Preferred != "" && *output != cli.FormatJSON {
 			fmt.Fprintf(p.Stderr, "perdure: warning: the realm definition prefers service %s: it leads again when it has been up to date for 30 s\n", cli.Cell(l.Preferred))
 		}
-		_, err = fmt.Fprintf(p.Stdout, "cluster %s: led by service %s on server %s\n", cli.Cell(args[0]), cli.Cell(args[1]), cli.Cell(l.Server))
-		return err
+		view := LeadView{args[0], args[1], l.Server, l.Preferred}
+		return p.Printf(*output, view, "cluster %s: led by service %s on server %s\n", cli.Cell(args[0]), cli.Cell(args[1]), cli.Cell(l.Server))
 	})
 }

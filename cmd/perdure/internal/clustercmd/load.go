@@ -1,10 +1,10 @@
 package clustercmd
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -267,31 +267,25 @@ func unfinished(err error, cluster string) error {
 }
 
 func printLoaded(p *cli.Program, v LoadedView, o *loadOptions, output cli.Format) error {
-	if output == cli.FormatJSON {
-		return p.WriteJSON(p.Stdout, v)
-	}
-	var text bytes.Buffer
 	if o.abort {
-		fmt.Fprintf(&text, "cluster %s: the load has ended and changed nothing; still suspended\n", cli.Cell(v.Cluster))
-		_, err := p.Stdout.Write(text.Bytes())
-		return err
+		return p.Printf(output, v, "cluster %s: the load has ended and changed nothing; still suspended\n", cli.Cell(v.Cluster))
 	}
-	var rows [][]any
-	for _, s := range v.Stores {
-		rows = append(rows, []any{cli.Cell(s.From), cli.Cell(s.Name), cli.Grouped(s.Messages), cli.Grouped(s.Durables), cli.Grouped(s.Pending)})
-	}
-	cli.PrintTable(&text, []string{"saved", "store", "messages", "durables", "pending"}, rows)
-	what := "loaded; perdure cluster resume resumes it"
-	switch {
-	case !v.Loaded:
-		what = "can be loaded; nothing has changed"
-	case !v.Suspended:
-		what = "loaded, and resumed"
-	}
-	fmt.Fprintf(&text, "cluster %s: %s in %s %s\n", cli.Cell(v.Cluster), cli.CountOf(v.Messages, "message"), cli.BytesText(v.Bytes), what)
-	if v.Renamed != "" {
-		fmt.Fprintf(&text, "the file on server %s is now %s\n", cli.Cell(o.source.server), v.Renamed)
-	}
-	_, err := p.Stdout.Write(text.Bytes())
-	return err
+	return p.Print(output, v, func(w io.Writer) {
+		var rows [][]any
+		for _, s := range v.Stores {
+			rows = append(rows, []any{cli.Cell(s.From), cli.Cell(s.Name), cli.Grouped(s.Messages), cli.Grouped(s.Durables), cli.Grouped(s.Pending)})
+		}
+		cli.PrintTable(w, []string{"saved", "store", "messages", "durables", "pending"}, rows)
+		what := "loaded; perdure cluster resume resumes it"
+		switch {
+		case !v.Loaded:
+			what = "can be loaded; nothing has changed"
+		case !v.Suspended:
+			what = "loaded, and resumed"
+		}
+		fmt.Fprintf(w, "cluster %s: %s in %s %s\n", cli.Cell(v.Cluster), cli.CountOf(v.Messages, "message"), cli.BytesText(v.Bytes), what)
+		if v.Renamed != "" {
+			fmt.Fprintf(w, "the file on server %s is now %s\n", cli.Cell(o.source.server), v.Renamed)
+		}
+	})
 }

@@ -1,12 +1,12 @@
 package clustercmd
 
 import (
-	"bytes"
 	"context"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -173,24 +173,20 @@ func newSavedFile(s *client.SavedState) (SavedFile, error) {
 }
 
 func printSaved(p *cli.Program, v SavedView, output cli.Format) error {
-	if output == cli.FormatJSON {
-		return p.WriteJSON(p.Stdout, v)
-	}
-	var text bytes.Buffer
-	header := []string{"server", "service", "file", "size", "messages", "pending", "applied", "state hash"}
-	several := slices.ContainsFunc(v.Files, func(f SavedFile) bool { return f.Cluster != "" })
-	if several || v.Cluster == "" {
-		header = slices.Insert(header, 0, "cluster")
-	}
-	var rows [][]any
-	for _, f := range v.Files {
-		row := []any{cli.Cell(f.Server), cli.Cell(f.Service), f.File, cli.BytesText(f.Bytes), cli.Grouped(f.Messages), cli.Grouped(f.Pending), cli.Grouped(f.Applied), f.StateHash[:min(16, len(f.StateHash))]}
+	return p.Print(output, v, func(w io.Writer) {
+		header := []string{"server", "service", "file", "size", "messages", "pending", "applied", "state hash"}
+		several := slices.ContainsFunc(v.Files, func(f SavedFile) bool { return f.Cluster != "" })
 		if several || v.Cluster == "" {
-			row = slices.Insert(row, 0, any(cli.Cell(f.Cluster)))
+			header = slices.Insert(header, 0, "cluster")
 		}
-		rows = append(rows, row)
-	}
-	cli.PrintTable(&text, header, rows)
-	_, err := p.Stdout.Write(text.Bytes())
-	return err
+		var rows [][]any
+		for _, f := range v.Files {
+			row := []any{cli.Cell(f.Server), cli.Cell(f.Service), f.File, cli.BytesText(f.Bytes), cli.Grouped(f.Messages), cli.Grouped(f.Pending), cli.Grouped(f.Applied), f.StateHash[:min(16, len(f.StateHash))]}
+			if several || v.Cluster == "" {
+				row = slices.Insert(row, 0, any(cli.Cell(f.Cluster)))
+			}
+			rows = append(rows, row)
+		}
+		cli.PrintTable(w, header, rows)
+	})
 }

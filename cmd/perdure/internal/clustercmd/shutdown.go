@@ -1,10 +1,10 @@
 package clustercmd
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"slices"
 	"time"
@@ -203,22 +203,18 @@ func printShutdown(p *cli.Program, view ShutdownView, output cli.Format) error {
 	if len(view.Servers)+len(view.Saved) == 0 {
 		return nil
 	}
-	if output == cli.FormatJSON {
-		return p.WriteJSON(p.Stdout, view)
-	}
-	var text bytes.Buffer
-	for _, s := range view.Saved {
-		for _, f := range s.Files {
-			fmt.Fprintf(&text, "cluster %s: service %s saved on server %s as %s\n", cli.Cell(s.Cluster), cli.Cell(f.Service), cli.Cell(f.Server), f.File)
+	return p.Print(output, view, func(w io.Writer) {
+		for _, s := range view.Saved {
+			for _, f := range s.Files {
+				fmt.Fprintf(w, "cluster %s: service %s saved on server %s as %s\n", cli.Cell(s.Cluster), cli.Cell(f.Service), cli.Cell(f.Server), f.File)
+			}
 		}
-	}
-	for _, d := range view.Servers {
-		what := "asked to stop"
-		if d.Stopped {
-			what = "stopped"
+		for _, d := range view.Servers {
+			what := "asked to stop"
+			if d.Stopped {
+				what = "stopped"
+			}
+			fmt.Fprintf(w, "server %s: %s\n", cli.Cell(d.Name), what)
 		}
-		fmt.Fprintf(&text, "server %s: %s\n", cli.Cell(d.Name), what)
-	}
-	_, err := p.Stdout.Write(text.Bytes())
-	return err
+	})
 }

@@ -2,6 +2,7 @@ package clustercmd
 
 import (
 	"fmt"
+	"io"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -51,19 +52,15 @@ func stateInspectCommand(p *cli.Program) *cobra.Command {
 		if err != nil {
 			return fmt.Errorf("%s: %w", args[0], err)
 		}
-		if *output == cli.FormatJSON {
-			return p.WriteJSON(p.Stdout, r.Manifest())
-		}
-		printManifest(p, r.Manifest())
-		return nil
+		return p.Print(*output, r.Manifest(), func(w io.Writer) { printManifest(w, r.Manifest()) })
 	}
 	return cmd
 }
 
-func printManifest(p *cli.Program, m *statefile.Manifest) {
-	fmt.Fprintf(p.Stdout, "cluster %s, realm revision %d, entry %s of term %d, %s\n", usertext.Shown(m.Cluster), m.Revision, cli.Grouped(m.Applied), m.Term,
+func printManifest(w io.Writer, m *statefile.Manifest) {
+	fmt.Fprintf(w, "cluster %s, realm revision %d, entry %s of term %d, %s\n", usertext.Shown(m.Cluster), m.Revision, cli.Grouped(m.Applied), m.Term,
 		time.Unix(0, m.Time).UTC().Format(time.RFC3339))
-	fmt.Fprintf(p.Stdout, "state hash %s\n%s, the last is %d\n\n", usertext.Shown(m.StateHash), cli.CountOf(int(m.Sessions), "publisher session"), m.LastSession)
+	fmt.Fprintf(w, "state hash %s\n%s, the last is %d\n\n", usertext.Shown(m.StateHash), cli.CountOf(int(m.Sessions), "publisher session"), m.LastSession)
 	var stores, durables [][]any
 	for _, s := range m.Stores {
 		stores = append(stores, []any{usertext.Shown(s.Name), cli.Grouped(s.Batches), cli.Grouped(s.Messages), cli.BytesText(s.Bytes), s.LastID})
@@ -75,9 +72,9 @@ func printManifest(p *cli.Program, m *statefile.Manifest) {
 			durables = append(durables, []any{usertext.Shown(s.Name), usertext.Shown(d.Name), kind, cli.Grouped(d.Pending), cli.Grouped(d.Matched), cli.Grouped(d.Acked)})
 		}
 	}
-	cli.PrintTable(p.Stdout, []string{"store", "batches", "messages", "size", "last id"}, stores)
-	fmt.Fprintln(p.Stdout)
-	cli.PrintTable(p.Stdout, []string{"store", "durable", "kind", "pending", "matched", "acked"}, durables)
+	cli.PrintTable(w, []string{"store", "batches", "messages", "size", "last id"}, stores)
+	fmt.Fprintln(w)
+	cli.PrintTable(w, []string{"store", "durable", "kind", "pending", "matched", "acked"}, durables)
 }
 
 func stateVerifyCommand(p *cli.Program) *cobra.Command {
@@ -104,16 +101,13 @@ func stateVerifyCommand(p *cli.Program) *cobra.Command {
 			return err
 		}
 		batches, messages, bytes, pending := m.Totals()
-		if *output == cli.FormatJSON {
-			return p.WriteJSON(p.Stdout, StateVerified{
-				Valid: true, StateHash: m.StateHash, Totals: totals,
-				Stores: len(m.Stores), Batches: batches, Messages: messages, Bytes: bytes, Pending: pending,
-			})
+		verified := StateVerified{
+			Valid: true, StateHash: m.StateHash, Totals: totals,
+			Stores: len(m.Stores), Batches: batches, Messages: messages, Bytes: bytes, Pending: pending,
 		}
-		fmt.Fprintf(p.Stdout, "%s: valid: %s, %s messages in %s batches of %s, %s pending, %s in %s; state hash %s\n",
+		return p.Printf(*output, verified, "%s: valid: %s, %s messages in %s batches of %s, %s pending, %s in %s; state hash %s\n",
 			usertext.Shown(args[0]), cli.CountOf(len(m.Stores), "store"), cli.Grouped(messages), cli.Grouped(batches), cli.BytesText(bytes), cli.Grouped(pending),
 			cli.BytesText(uint64(totals.Size)), cli.CountOf(int(totals.Blocks), "block"), m.StateHash)
-		return nil
 	}
 	return cmd
 }

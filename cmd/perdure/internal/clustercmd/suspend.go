@@ -1,10 +1,10 @@
 package clustercmd
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"sync"
 	"time"
 
@@ -161,13 +161,9 @@ type SuspendView struct {
 }
 
 func printClusters(p *cli.Program, done []SuspendResult, output cli.Format) error {
-	if output == cli.FormatJSON {
-		return p.WriteJSON(p.Stdout, SuspendView{done})
-	}
-	var text bytes.Buffer
-	for _, d := range done {
-		fmt.Fprintf(&text, "cluster %s: %v\n", cli.Cell(d.Name), d)
-	}
-	_, err := p.Stdout.Write(text.Bytes())
-	return err
+	return p.Print(output, SuspendView{done}, func(w io.Writer) {
+		for _, d := range done {
+			fmt.Fprintf(w, "cluster %s: %v\n", cli.Cell(d.Name), d)
+		}
+	})
 }

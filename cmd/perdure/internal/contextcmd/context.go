@@ -3,6 +3,7 @@ package contextcmd
 import (
 	"cmp"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -236,16 +237,14 @@ func removeCommand(p *cli.Program) *cobra.Command {
 		}); err != nil {
 			return err
 		}
-		if *output == cli.FormatJSON {
-			return p.WriteJSON(p.Stdout, now)
-		}
-		for _, name := range args {
-			fmt.Fprintf(p.Stdout, "context %s is deleted\n", name)
-		}
-		if before != now.Current {
-			fmt.Fprintln(p.Stdout, "no context is selected now")
-		}
-		return nil
+		return p.Print(*output, now, func(w io.Writer) {
+			for _, name := range args {
+				fmt.Fprintf(w, "context %s is deleted\n", name)
+			}
+			if before != now.Current {
+				fmt.Fprintln(w, "no context is selected now")
+			}
+		})
 	}
 	return cmd
 }

@@ -84,11 +84,7 @@ func devLsCommand(p *cli.Program) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if *output == cli.FormatJSON {
-			return p.WriteJSON(p.Stdout, r.State)
-		}
-		printDevTable(p.Stdout, r.State)
-		return nil
+		return p.Print(*output, r.State, func(w io.Writer) { printDevTable(w, r.State) })
 	}
 	return cmd
 }

@@ -142,10 +142,6 @@ func groupReleaseCommand(p *cli.Program) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if output == cli.FormatJSON {
-			return p.WriteJSON(p.Stdout, map[string]any{"group": args[1], "messages": n})
-		}
-		fmt.Fprintf(p.Stdout, "released %s of group %s\n", cli.CountOf(n, "message"), cli.Cell(args[1]))
-		return nil
+		return p.Printf(output, map[string]any{"group": args[1], "messages": n}, "released %s of group %s\n", cli.CountOf(n, "message"), cli.Cell(args[1]))
 	})
 }

@@ -91,10 +91,7 @@ func lockStealCommand(p *cli.Program) *cobra.Command {
 			return err
 		}
 		_ = l.Return(ctx) // it fails only if the lock has passed on already
-		if output == cli.FormatJSON {
-			return p.WriteJSON(p.Stdout, map[string]any{"lock": args[1], "from": list[at].Holder.Client, "token": l.Token()})
-		}
-		fmt.Fprintf(p.Stdout, "stole lock %s from %s; tokens up to %d are outdated\n", cli.Cell(args[1]), list[at].Holder.name(), l.Token())
-		return nil
+		view := map[string]any{"lock": args[1], "from": list[at].Holder.Client, "token": l.Token()}
+		return p.Printf(output, view, "stole lock %s from %s; tokens up to %d are outdated\n", cli.Cell(args[1]), list[at].Holder.name(), l.Token())
 	})
 }

@@ -3,6 +3,7 @@ package messagecmd
 import (
 	"context"
 	"fmt"
+	"io"
 	"net"
 	"strings"
 	"time"
@@ -38,14 +39,6 @@ func clientListCommand(p *cli.Program) *cobra.Command {
 		if err != nil && len(list) == 0 {
 			return err
 		}
-		if output == cli.FormatJSON {
-			if err := p.WriteJSON(p.Stdout, struct {
-				Clients []client.ClientInfo `json:"clients"`
-			}{append([]client.ClientInfo{}, list...)}); err != nil {
-				return err
-			}
-			return partly(err)
-		}
 		var rows [][]any
 		for _, c := range list {
 			first := []any{cli.Cell(c.Name), cli.Cell(c.ID), cli.Cell(fromText(&c)), cli.Cell(strings.Join(c.Servers, ","))}
@@ -54,12 +47,13 @@ func clientListCommand(p *cli.Program) *cobra.Command {
 				first = []any{"", "", "", ""}
 			}
 		}
-		if len(rows) == 0 {
-			fmt.Fprintln(p.Stdout, "no client publishes, subscribes or browses")
-			return partly(err)
-		}
-		cli.PrintTable(p.Stdout, []string{"client", "id", "from", "server", "unacked", "does"}, rows)
-		return partly(err)
+		return printPart(p, output, map[string]any{"clients": append([]client.ClientInfo{}, list...)}, err, func(w io.Writer) {
+			if len(rows) == 0 {
+				fmt.Fprintln(w, "no client publishes, subscribes or browses")
+			} else {
+				cli.PrintTable(w, []string{"client", "id", "from", "server", "unacked", "does"}, rows)
+			}
+		})
 	})
 }
 
@@ -122,25 +116,16 @@ func clientDisconnectCommand(p *cli.Program) *cobra.Command {
 		if err != nil && n == 0 {
 			return err
 		}
-		until := ""
+		view := struct {
+			Client  string `json:"client"`
+			Streams uint64 `json:"streams"`
+			Until   string `json:"until,omitempty"`
+		}{Client: args[0], Streams: n}
+		text := fmt.Sprintf("client %s: %s ended", cli.Cell(args[0]), cli.CountOf(n, "stream"))
 		if *out > 0 {
-			until = time.Now().Add(*out).Format(time.RFC3339)
+			view.Until = time.Now().Add(*out).Format(time.RFC3339)
+			text += "; kept out until " + view.Until
 		}
-		if output == cli.FormatJSON {
-			if err := p.WriteJSON(p.Stdout, struct {
-				Client  string `json:"client"`
-				Streams uint64 `json:"streams"`
-				Until   string `json:"until,omitempty"`
-			}{args[0], n, until}); err != nil {
-				return err
-			}
-			return partly(err)
-		}
-		fmt.Fprintf(p.Stdout, "client %s: %s ended", cli.Cell(args[0]), cli.CountOf(n, "stream"))
-		if until != "" {
-			fmt.Fprintf(p.Stdout, "; kept out until %s", until)
-		}
-		fmt.Fprintln(p.Stdout)
-		return partly(err)
+		return printPart(p, output, view, err, func(w io.Writer) { fmt.Fprintln(w, text) })
 	})
 }

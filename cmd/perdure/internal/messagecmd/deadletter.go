@@ -374,11 +374,7 @@ func redrive(ctx context.Context, p *cli.Program, a *client.Admin, store string,
 	if err != nil {
 		return after(done.Letters, "sent", err)
 	}
-	if output == cli.FormatJSON {
-		err = p.WriteJSON(p.Stdout, done)
-	} else {
-		_, err = fmt.Fprintf(p.Stdout, "%s sent\n", cli.CountOf(done.Letters, "letter"))
-	}
+	err = p.Printf(output, done, "%s sent\n", cli.CountOf(done.Letters, "letter"))
 	var lost []string
 	for _, l := range done.Lost {
 		lost = append(lost, fmt.Sprintf("%s from durable %s of store %s", cli.CountOf(l.Letters, "letter"), usertext.Shown(l.Durable), usertext.Shown(l.Store)))
@@ -463,13 +459,9 @@ func purgeLetters(ctx context.Context, p *cli.Program, a *client.Admin, store st
 }
 
 func reportPurged(p *cli.Program, output cli.Format, done purged) error {
-	if output == cli.FormatJSON {
-		return p.WriteJSON(p.Stdout, done)
-	}
 	verb := "deleted"
 	if done.DryRun {
 		verb = "would be deleted"
 	}
-	_, err := fmt.Fprintf(p.Stdout, "%s %s\n", cli.CountOf(done.Letters, "letter"), verb)
-	return err
+	return p.Printf(output, done, "%s %s\n", cli.CountOf(done.Letters, "letter"), verb)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 
@@ -81,31 +82,24 @@ func durableListCommand(p *cli.Program) *cobra.Command {
 				list = append(list, durableView(&d))
 			}
 		}
-		if output == cli.FormatJSON {
-			if err := p.WriteJSON(p.Stdout, struct {
-				Durables []DurableView `json:"durables"`
-			}{list}); err != nil {
-				return err
+		return printPart(p, output, map[string]any{"durables": list}, missing, func(w io.Writer) {
+			rows := make([][]any, len(list))
+			pending, paused := uint64(0), 0
+			for i, d := range list {
+				state := "active"
+				if d.Paused {
+					state = "paused"
+					paused++
+				}
+				pending += d.Pending
+				rows[i] = []any{cli.Cell(d.Store), cli.Cell(d.Name), d.Type, cli.PendingText(d.Pending, d.Delayed), cli.Grouped(d.Unacked), cli.Grouped(d.Subscribers), state}
 			}
-			return partly(missing)
-		}
-		rows := make([][]any, len(list))
-		pending, paused := uint64(0), 0
-		for i, d := range list {
-			state := "active"
-			if d.Paused {
-				state = "paused"
-				paused++
+			if len(rows) > 0 {
+				cli.PrintTable(w, []string{"store", "durable", "type", "pending", "unacked", "subscribers", "state"}, rows)
+				fmt.Fprintln(w)
 			}
-			pending += d.Pending
-			rows[i] = []any{cli.Cell(d.Store), cli.Cell(d.Name), d.Type, cli.PendingText(d.Pending, d.Delayed), cli.Grouped(d.Unacked), cli.Grouped(d.Subscribers), state}
-		}
-		if len(rows) > 0 {
-			cli.PrintTable(p.Stdout, []string{"store", "durable", "type", "pending", "unacked", "subscribers", "state"}, rows)
-			fmt.Fprintln(p.Stdout)
-		}
-		fmt.Fprintf(p.Stdout, "%s, %s pending, %d paused\n", cli.CountOf(len(list), "durable"), cli.CountOf(pending, "message"), paused)
-		return partly(missing)
+			fmt.Fprintf(w, "%s, %s pending, %d paused\n", cli.CountOf(len(list), "durable"), cli.CountOf(pending, "message"), paused)
+		})
 	})
 }
 
@@ -213,19 +207,16 @@ func durableCreateCommand(p *cli.Program) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if output == cli.FormatJSON {
-			return p.WriteJSON(p.Stdout, struct {
-				Endpoint string `json:"endpoint"`
-				Durable  string `json:"durable"`
-				Created  bool   `json:"created"`
-			}{args[0], args[1], created})
-		}
+		view := struct {
+			Endpoint string `json:"endpoint"`
+			Durable  string `json:"durable"`
+			Created  bool   `json:"created"`
+		}{args[0], args[1], created}
 		done := "created"
 		if !created {
 			done = "exists already"
 		}
-		_, err = fmt.Fprintf(p.Stdout, "durable %s %s\n", cli.Cell(args[1]), done)
-		return err
+		return p.Printf(output, view, "durable %s %s\n", cli.Cell(args[1]), done)
 	})
 }
 

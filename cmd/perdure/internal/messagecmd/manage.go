@@ -150,22 +150,19 @@ func (d *destruction) findAll(ctx context.Context, a *client.Admin, args []strin
 }
 
 func (d *destruction) print(p *cli.Program, output cli.Format, list []*DestroyedView, dryRun bool) error {
-	if output == cli.FormatJSON {
-		return p.WriteJSON(p.Stdout, struct {
-			Deleted []*DestroyedView `json:"deleted"`
-			DryRun  bool             `json:"dry_run,omitempty"`
-		}{list, dryRun})
-	}
-	var text strings.Builder
-	for _, v := range list {
-		if dryRun {
-			text.WriteString(d.tell(v) + "\n")
-		} else {
-			fmt.Fprintf(&text, d.done+"\n", v.name(), cli.CountOf(v.Messages, "message"))
+	view := struct {
+		Deleted []*DestroyedView `json:"deleted"`
+		DryRun  bool             `json:"dry_run,omitempty"`
+	}{list, dryRun}
+	return p.Print(output, view, func(w io.Writer) {
+		for _, v := range list {
+			if dryRun {
+				fmt.Fprintln(w, d.tell(v))
+			} else {
+				fmt.Fprintf(w, d.done+"\n", v.name(), cli.CountOf(v.Messages, "message"))
+			}
 		}
-	}
-	_, err := io.WriteString(p.Stdout, text.String())
-	return err
+	})
 }
 
 // field is a line of a description.

@@ -3,6 +3,7 @@ package messagecmd
 import (
 	"context"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 
@@ -27,29 +28,23 @@ func storeListCommand(p *cli.Program) *cobra.Command {
 		if err != nil && len(list) == 0 {
 			return err
 		}
-		if output == cli.FormatJSON {
-			if err := p.WriteJSON(p.Stdout, struct {
-				Stores []client.StoreInfo `json:"stores"`
-			}{append([]client.StoreInfo{}, list...)}); err != nil {
-				return err
-			}
-		} else {
+		return printPart(p, output, map[string]any{"stores": append([]client.StoreInfo{}, list...)}, err, func(w io.Writer) {
 			rows := make([][]any, len(list))
 			for i, s := range list {
 				rows[i] = []any{cli.Cell(s.Name), cli.Cell(s.Cluster), cli.Grouped(s.Messages), cli.BytesText(s.Bytes), cli.Grouped(s.Durables), cli.Grouped(s.Pending), cli.Grouped(s.Subscribers)}
 			}
-			cli.PrintTable(p.Stdout, []string{"store", "cluster", "messages", "size", "durables", "pending", "subscribers"}, rows)
-		}
-		return partly(err)
+			cli.PrintTable(w, []string{"store", "cluster", "messages", "size", "durables", "pending", "subscribers"}, rows)
+		})
 	})
 }
 
-// partly returns the error of a command that has printed a part.
-func partly(err error) error {
-	if err == nil {
-		return nil
+// printPart prints the result of a command that only some servers may have answered. missing says which
+// did not, and is nil if all did.
+func printPart(p *cli.Program, output cli.Format, v any, missing error, text func(io.Writer)) error {
+	if err := p.Print(output, v, text); err != nil || missing == nil {
+		return err
 	}
-	return cli.Incomplete("the list is not complete", strings.Split(err.Error(), "\n"))
+	return cli.Incomplete("the list is not complete", strings.Split(missing.Error(), "\n"))
 }
 
 func storeShowCommand(p *cli.Program) *cobra.Command {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"time"
 
@@ -148,11 +149,9 @@ func followEvents(ctx context.Context, p *cli.Program, c *client.Client, r clien
 }
 
 func printKinds(p *cli.Program, output cli.Format) error {
-	if output == cli.FormatJSON {
-		return p.WriteJSON(p.Stdout, map[string]any{"kinds": client.EventKinds()})
-	}
-	for _, k := range client.EventKinds() {
-		fmt.Fprint(p.Stdout, wrapped(fmt.Sprintf("%-*s  %-7s  ", kindWidth, k.Name, k.Severity), k.Meaning, p.Width()))
-	}
-	return nil
+	return p.Print(output, map[string]any{"kinds": client.EventKinds()}, func(w io.Writer) {
+		for _, k := range client.EventKinds() {
+			fmt.Fprint(w, wrapped(fmt.Sprintf("%-*s  %-7s  ", kindWidth, k.Name, k.Severity), k.Meaning, p.Width()))
+		}
+	})
 }

@@ -2,6 +2,7 @@ package opscmd
 
 import (
 	"fmt"
+	"io"
 	"regexp"
 	"strings"
 
@@ -72,20 +73,18 @@ func explainCommand(p *cli.Program) *cobra.Command {
 			return cli.Usagef(cmd, "%q is not a reason; perdure explain lists all", name)
 		}
 		e := explanationOf(r)
-		if *output == cli.FormatJSON {
-			return p.WriteJSON(p.Stdout, e)
-		}
-		retry := r.Retry
-		if retry == "" {
-			retry = "no"
-		}
-		fmt.Fprintln(p.Stdout, e.Reason)
-		for _, line := range [][2]string{{"Means", e.Means}, {"What to do", e.Do}, {"Retryable", retry}, {"Source", e.Source}, {"Manual", strings.Join(e.See, ", ")}} {
-			if line[1] != "" {
-				fmt.Fprint(p.Stdout, wrapped(fmt.Sprintf("  %-12s", line[0]+":"), line[1], p.Width()))
+		return p.Print(*output, e, func(w io.Writer) {
+			retry := r.Retry
+			if retry == "" {
+				retry = "no"
 			}
-		}
-		return nil
+			fmt.Fprintln(w, e.Reason)
+			for _, line := range [][2]string{{"Means", e.Means}, {"What to do", e.Do}, {"Retryable", retry}, {"Source", e.Source}, {"Manual", strings.Join(e.See, ", ")}} {
+				if line[1] != "" {
+					fmt.Fprint(w, wrapped(fmt.Sprintf("  %-12s", line[0]+":"), line[1], p.Width()))
+				}
+			}
+		})
 	}
 	return cmd
 }
@@ -95,11 +94,9 @@ func listReasons(p *cli.Program, output cli.Format) error {
 	for _, r := range reasons.All() {
 		list = append(list, explanationOf(r))
 	}
-	if output == cli.FormatJSON {
-		return p.WriteJSON(p.Stdout, map[string]any{"reasons": list})
-	}
-	for _, e := range list {
-		fmt.Fprint(p.Stdout, wrapped(fmt.Sprintf("%-20s", e.Reason), e.Means, p.Width()))
-	}
-	return nil
+	return p.Print(output, map[string]any{"reasons": list}, func(w io.Writer) {
+		for _, e := range list {
+			fmt.Fprint(w, wrapped(fmt.Sprintf("%-20s", e.Reason), e.Means, p.Width()))
+		}
+	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"time"
 
@@ -91,37 +92,35 @@ func levelCommand(p *cli.Program) *cobra.Command {
 
 // printLevels prints a row for the components of a server that have the same level and revert together.
 func printLevels(p *cli.Program, levels *client.LogLevels, output cli.Format) error {
-	if output == cli.FormatJSON {
-		return p.WriteJSON(p.Stdout, levels)
-	}
-	var rows [][]any
-	for _, s := range levels.Servers {
-		var order [][2]string
-		names := map[[2]string][]string{}
-		for _, c := range s.Components {
-			key := [2]string{c.Level, revertsText(c)}
-			if names[key] == nil {
-				order = append(order, key)
+	return p.Print(output, levels, func(w io.Writer) {
+		var rows [][]any
+		for _, s := range levels.Servers {
+			var order [][2]string
+			names := map[[2]string][]string{}
+			for _, c := range s.Components {
+				key := [2]string{c.Level, revertsText(c)}
+				if names[key] == nil {
+					order = append(order, key)
+				}
+				names[key] = append(names[key], c.Component)
 			}
-			names[key] = append(names[key], c.Component)
-		}
-		var rest []any
-		for _, key := range order {
-			switch n := len(names[key]); {
-			case n == len(s.Components):
-				rest = []any{s.Server, "all", key[0], key[1]}
-			case 2*n > len(s.Components):
-				rest = []any{s.Server, "all others", key[0], key[1]}
-			default:
-				rows = append(rows, []any{s.Server, strings.Join(names[key], ", "), key[0], key[1]})
+			var rest []any
+			for _, key := range order {
+				switch n := len(names[key]); {
+				case n == len(s.Components):
+					rest = []any{s.Server, "all", key[0], key[1]}
+				case 2*n > len(s.Components):
+					rest = []any{s.Server, "all others", key[0], key[1]}
+				default:
+					rows = append(rows, []any{s.Server, strings.Join(names[key], ", "), key[0], key[1]})
+				}
+			}
+			if rest != nil {
+				rows = append(rows, rest)
 			}
 		}
-		if rest != nil {
-			rows = append(rows, rest)
-		}
-	}
-	cli.PrintTable(p.Stdout, []string{"server", "components", "level", "reverts"}, rows)
-	return nil
+		cli.PrintTable(w, []string{"server", "components", "level", "reverts"}, rows)
+	})
 }
 
 func revertsText(c client.LogLevel) string {

@@ -85,11 +85,7 @@ func realmCanICommand(p *cli.Program) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if *output == cli.FormatJSON {
-			err = p.WriteJSON(p.Stdout, a)
-		} else {
-			_, err = fmt.Fprintln(p.Stdout, usertext.Shown(map[bool]string{true: "yes: ", false: "no: "}[a.Allowed]+a.Reason))
-		}
+		err = p.Printf(*output, a, "%s\n", usertext.Shown(map[bool]string{true: "yes: ", false: "no: "}[a.Allowed]+a.Reason))
 		if err == nil && !a.Allowed {
 			err = &cli.AlreadyReported{Err: fmt.Errorf("%s may not %s", args[0], may)}
 		}

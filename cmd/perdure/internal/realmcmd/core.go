@@ -3,6 +3,7 @@ package realmcmd
 import (
 	"context"
 	"fmt"
+	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -52,17 +53,13 @@ func realmCoreCommand(p *cli.Program) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if *output == cli.FormatJSON {
-				return p.WriteJSON(p.Stdout, core)
-			}
-			printCore(p, core)
-			return nil
+			return p.Print(*output, core, func(w io.Writer) { printCore(w, core) })
 		})
 	})
 }
 
 // printCore prints the core servers, and the value of --core with which servers find them.
-func printCore(p *cli.Program, core *client.CoreServers) {
+func printCore(w io.Writer, core *client.CoreServers) {
 	var rows [][]any
 	var list []string
 	for _, s := range core.Servers {
@@ -74,6 +71,6 @@ func printCore(p *cli.Program, core *client.CoreServers) {
 		}
 		rows = append(rows, []any{s.Name, state, s.Address})
 	}
-	cli.PrintTable(p.Stdout, []string{"server", "state", "address"}, rows)
-	fmt.Fprintf(p.Stdout, "\nservers find them with --core %s\n", cli.Cell(strings.Join(list, ",")))
+	cli.PrintTable(w, []string{"server", "state", "address"}, rows)
+	fmt.Fprintf(w, "\nservers find them with --core %s\n", cli.Cell(strings.Join(list, ",")))
 }

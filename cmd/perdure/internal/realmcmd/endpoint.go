@@ -2,7 +2,6 @@ package realmcmd
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/spf13/cobra"
 
@@ -51,17 +50,14 @@ func endpointCreateCommand(p *cli.Program) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if *output == cli.FormatJSON {
-			return p.WriteJSON(p.Stdout, struct {
-				Endpoint string `json:"endpoint"`
-				Created  bool   `json:"created"`
-			}{e.Name, created})
-		}
+		view := struct {
+			Endpoint string `json:"endpoint"`
+			Created  bool   `json:"created"`
+		}{e.Name, created}
 		done := "created"
 		if !created {
 			done = "exists already"
 		}
-		_, err = fmt.Fprintf(p.Stdout, "endpoint %s %s\n", cli.Cell(e.Name), done)
-		return err
+		return p.Printf(*output, view, "endpoint %s %s\n", cli.Cell(e.Name), done)
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"time"
@@ -37,15 +38,13 @@ func historyCommand(p *cli.Program) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if *output == cli.FormatJSON {
-			return p.WriteJSON(p.Stdout, HistoryView{append([]client.RealmRevision{}, list...)})
-		}
-		rows := make([][]any, len(list))
-		for i, r := range list {
-			rows[i] = []any{r.Revision, r.AppliedAt.Local().Format(time.DateTime), r.Changes, r.File}
-		}
-		cli.PrintTable(p.Stdout, []string{"revision", "applied at", "changes", "file"}, rows)
-		return nil
+		return p.Print(*output, HistoryView{append([]client.RealmRevision{}, list...)}, func(w io.Writer) {
+			rows := make([][]any, len(list))
+			for i, r := range list {
+				rows[i] = []any{r.Revision, r.AppliedAt.Local().Format(time.DateTime), r.Changes, r.File}
+			}
+			cli.PrintTable(w, []string{"revision", "applied at", "changes", "file"}, rows)
+		})
 	})
 }
 

@@ -2,7 +2,6 @@ package realmcmd
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -37,11 +36,7 @@ func lockCommand(p *cli.Program) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if *output == cli.FormatJSON {
-				return p.WriteJSON(p.Stdout, lock)
-			}
-			fmt.Fprintf(p.Stdout, "%s has locked the realm until %s\n", cli.Cell(lock.Owner), lock.Expires.Local().Format(time.DateTime))
-			return nil
+			return p.Printf(*output, lock, "%s has locked the realm until %s\n", cli.Cell(lock.Owner), lock.Expires.Local().Format(time.DateTime))
 		})
 	})
 }
@@ -62,12 +57,6 @@ func unlockCommand(p *cli.Program) *cobra.Command {
 		if err := c.Admin().UnlockRealm(ctx, owner.Name(p), *steal); err != nil {
 			return err
 		}
-		if *output == cli.FormatJSON {
-			return p.WriteJSON(p.Stdout, struct {
-				Locked bool `json:"locked"`
-			}{false})
-		}
-		fmt.Fprintln(p.Stdout, "the realm is unlocked")
-		return nil
+		return p.Printf(*output, map[string]bool{"locked": false}, "the realm is unlocked\n")
 	})
 }

@@ -260,10 +260,6 @@ func realmGetCommand(p *cli.Program) *cobra.Command {
 				return err
 			}
 		}
-		if *output == cli.FormatJSON {
-			return p.WriteJSON(p.Stdout, RealmView{r.Revision, r.AppliedAt, r.File, string(r.Document), r.Lock})
-		}
-		_, err = p.Stdout.Write(r.Document)
-		return err
+		return p.Printf(*output, RealmView{r.Revision, r.AppliedAt, r.File, string(r.Document), r.Lock}, "%s", r.Document)
 	})
 }

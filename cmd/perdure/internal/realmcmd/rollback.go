@@ -143,9 +143,5 @@ func (r *review) apply(ctx context.Context, f *File) error {
 
 // unchanged reports that there is nothing to do.
 func (r *review) unchanged(why string) error {
-	if r.output == cli.FormatJSON {
-		return r.p.WriteJSON(r.p.Stdout, (&Impact{Plan: &client.Plan{Revision: r.base}}).view())
-	}
-	_, err := fmt.Fprintf(r.p.Stdout, "%s; nothing was changed\n", why)
-	return err
+	return r.p.Printf(r.output, (&Impact{Plan: &client.Plan{Revision: r.base}}).view(), "%s; nothing was changed\n", why)
 }

@@ -2,6 +2,7 @@ package tlscmd
 
 import (
 	"fmt"
+	"io"
 	"os"
 	"slices"
 	"strings"
@@ -63,17 +64,15 @@ func showCommand(p *cli.Program) *cobra.Command {
 }
 
 func showCertificates(p *cli.Program, format cli.Format, list []CertificateView) error {
-	if format == cli.FormatJSON {
-		return p.WriteJSON(p.Stdout, list)
-	}
-	var rows [][]any
-	for _, c := range list {
-		until := c.Until.Format("2006-01-02 15:04 UTC")
-		if c.Expired {
-			until += ", expired"
+	return p.Print(format, list, func(w io.Writer) {
+		var rows [][]any
+		for _, c := range list {
+			until := c.Until.Format("2006-01-02 15:04 UTC")
+			if c.Expired {
+				until += ", expired"
+			}
+			rows = append(rows, []any{c.File, c.Name, strings.Join(c.Hosts, " "), c.Authority, until})
 		}
-		rows = append(rows, []any{c.File, c.Name, strings.Join(c.Hosts, " "), c.Authority, until})
-	}
-	cli.PrintTable(p.Stdout, []string{"file", "name", "hosts", "signed by", "valid until"}, rows)
-	return nil
+		cli.PrintTable(w, []string{"file", "name", "hosts", "signed by", "valid until"}, rows)
+	})
 }

@@ -139,7 +139,7 @@ func repeat(ctx context.Context, p *cli.Program, o *options, ask func(context.Co
 			_, err = io.WriteString(p.Stdout, b.text(p.Width(), now, printed > 1))
 		}
 		if err != nil {
-			return fmt.Errorf("the output is incomplete: %w", err)
+			return err
 		}
 		if printed == o.count {
 			return a.Err

@@ -88,17 +88,9 @@ func changing(p *cli.Program, cmd *cobra.Command, done string, do func(ctx conte
 			if err := do(ctx, c, args[0], password); err != nil {
 				return err
 			}
-			return report(p, *output, changed{args[0], true}, done)
+			return p.Printf(*output, changed{args[0], true}, "user %s %s\n", cli.Cell(args[0]), done)
 		})
 	})
-}
-
-func report(p *cli.Program, output cli.Format, c changed, done string) error {
-	if output == cli.FormatJSON {
-		return p.WriteJSON(p.Stdout, c)
-	}
-	_, err := fmt.Fprintf(p.Stdout, "user %s %s\n", cli.Cell(c.Name), done)
-	return err
 }
 
 // newPassword returns the password for a user: from a file, from the terminal, or from other input.
@@ -141,7 +133,7 @@ func removeCommand(p *cli.Program) *cobra.Command {
 			if err := c.Admin().RemoveUser(ctx, args[0]); err != nil {
 				return err
 			}
-			return report(p, *output, changed{args[0], false}, "has no password any more")
+			return p.Printf(*output, changed{args[0], false}, "user %s has no password any more\n", cli.Cell(args[0]))
 		})
 	})
 }
