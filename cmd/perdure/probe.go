@@ -97,10 +97,8 @@ func probeAddress(args []string, file string, environ []string) (string, error) 
 func awaitProbe(ctx context.Context, addr, path string, wait bool) error {
 	err := probe(ctx, addr, path)
 	for wait && err != nil {
-		select {
-		case <-ctx.Done():
+		if !cli.Sleep(ctx, probeAgain) {
 			return err
-		case <-time.After(probeAgain):
 		}
 		// An attempt that was cut short says less than the previous one.
 		if next := probe(ctx, addr, path); next == nil || ctx.Err() == nil {

@@ -60,6 +60,18 @@ func Create(dir *os.Root, name string) (*File, error) {
 	}
 }
 
+// Write is [Create] and [File.Commit] for a content that the caller has at hand.
+func Write(dir *os.Root, name string, content []byte) error {
+	f, err := Create(dir, name)
+	if err != nil {
+		return err
+	}
+	if _, err := f.Write(content); err != nil {
+		return errors.Join(err, f.Discard())
+	}
+	return f.Commit()
+}
+
 // claim locks f, and reports whether the name still belongs to it.
 func claim(dir *os.Root, temp string, f *os.File) (same bool, err error) {
 	if err := lock(f); err != nil {

@@ -1,6 +1,7 @@
 package benchcmd
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -144,8 +145,6 @@ func (o *benchOptions) checkConnect(cmd *cobra.Command) error {
 			return cli.Usagef(cmd, "--%s cannot be combined with --connect: the cluster runs already", flag)
 		}
 	}
-	if o.load.Endpoint == "" {
-		o.load.Endpoint = bench.DefaultEndpoint
-	}
+	o.load.Endpoint = cmp.Or(o.load.Endpoint, bench.DefaultEndpoint)
 	return cli.CheckAddresses(cmd, o.connect)
 }

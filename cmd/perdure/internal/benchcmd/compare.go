@@ -2,6 +2,7 @@ package benchcmd
 
 import (
 	"fmt"
+	"io"
 	"os"
 	"strconv"
 
@@ -32,11 +33,11 @@ func benchCompareCommand(p *cli.Program) *cobra.Command {
 		if output == benchCSV {
 			return cli.Usagef(cmd, "-o csv: compare prints table or json")
 		}
-		a, err := readBench(args[0])
+		a, err := readFile(args[0], bench.ReadSummaries)
 		if err != nil {
 			return err
 		}
-		b, err := readBench(args[1])
+		b, err := readFile(args[1], bench.ReadSummaries)
 		if err != nil {
 			return err
 		}
@@ -59,17 +60,17 @@ func benchCompareCommand(p *cli.Program) *cobra.Command {
 	return cmd
 }
 
-func readBench(path string) ([]*bench.Summary, error) {
+// readFile reads a file of results with read, in whatever encoding a shell has saved it.
+func readFile[T any](path string, read func(io.Reader) (T, error)) (results T, err error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, err
+		return results, err
 	}
 	defer f.Close()
-	list, err := bench.ReadSummaries(usertext.NewReader(f))
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
+	if results, err = read(usertext.NewReader(f)); err != nil {
+		err = fmt.Errorf("%s: %w", path, err)
 	}
-	return list, nil
+	return results, err
 }
 
 func printComparison(p *cli.Program, all []bench.Difference) {

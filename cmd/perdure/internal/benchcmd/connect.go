@@ -1,6 +1,7 @@
 package benchcmd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -24,12 +25,8 @@ type benchTarget struct {
 func benchTargetOf(p *cli.Program, cmd *cobra.Command, o *benchOptions, points []benchPoint) (*benchTarget, error) {
 	t := &benchTarget{}
 	conn := &cli.Connection{Addresses: o.connect, Timeout: o.timeout, Proxy: o.proxy}
-	err := conn.Call(cmd.Context(), "bench", func(ctx context.Context, c *client.Client) error {
-		r, err := c.Admin().GetRealm(ctx, 0)
-		if err != nil {
-			return err
-		}
-		if t.realm, err = realm.Parse("the realm", r.Document); err != nil {
+	err := conn.Call(cmd.Context(), "bench", func(ctx context.Context, c *client.Client) (err error) {
+		if t.realm, err = cli.Definition(ctx, c, 0, "the realm"); err != nil {
 			return err
 		}
 		t.before, err = c.Admin().Status(ctx)
@@ -89,10 +86,7 @@ func (t *benchTarget) refuse(pt benchPoint, durability string) error {
 // refuseDurable returns an error if the load must not consume a durable. An empty name means the
 // default durable of the endpoint.
 func (t *benchTarget) refuseDurable(e *realm.Endpoint, name string) error {
-	if name == "" {
-		name = e.DefaultDurable
-	}
-	if name == "" {
+	if name = cmp.Or(name, e.DefaultDurable); name == "" {
 		return cli.Failuref("NO_SUCH_DURABLE", "endpoint %s has no default_durable, which the load consumes; give it one, or use another --endpoint", e.Name)
 	}
 	held := storeStatus(t.before, e.Store)

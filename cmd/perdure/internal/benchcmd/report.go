@@ -98,26 +98,13 @@ func readResults(paths []string) ([]bench.Results, error) {
 		if name == thisRun || slices.Contains(paths[:i], path) {
 			name = fmt.Sprintf("%s (%d)", name, i+1)
 		}
-		r, err := readResultsFile(path, usertext.Shown(name))
+		r, err := readFile(path, func(in io.Reader) (bench.Results, error) { return bench.ReadResults(usertext.Shown(name), in) })
 		if err != nil {
 			return nil, err
 		}
 		list = append(list, r)
 	}
 	return list, nil
-}
-
-func readResultsFile(path, name string) (bench.Results, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return bench.Results{}, err
-	}
-	defer f.Close()
-	r, err := bench.ReadResults(name, usertext.NewReader(f))
-	if err != nil {
-		return r, fmt.Errorf("%s: %w", path, err)
-	}
-	return r, nil
 }
 
 func writeReport(path string, list []bench.Results) error {

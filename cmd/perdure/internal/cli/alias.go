@@ -31,7 +31,7 @@ func Alias(cmd *cobra.Command, flag, alias string) {
 func (p *Program) variableOf(cmd *cobra.Command, f *pflag.Flag) (name, value string) {
 	for _, flag := range append([]string{f.Name}, f.Annotations[aliases]...) {
 		name = EnvName(cmd, flag)
-		if value, _ = lookup(p.Environ, name); value != "" {
+		if value = p.Variable(name); value != "" {
 			break
 		}
 	}

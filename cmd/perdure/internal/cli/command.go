@@ -60,13 +60,7 @@ func (p *Program) HelpCommand() *cobra.Command {
 }
 
 func verbs(cmd *cobra.Command) []string {
-	var names []string
-	for _, c := range cmd.Commands() {
-		if c.IsAvailableCommand() {
-			names = append(names, c.Name())
-		}
-	}
-	return names
+	return namesOf(availableCommands(cmd), (*cobra.Command).Name)
 }
 
 // NoArgs accepts no arguments.

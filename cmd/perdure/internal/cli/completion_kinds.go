@@ -30,9 +30,9 @@ var kinds = map[string]func(*scope) []string{
 	"DURABLE":      live(durables),
 	"GROUP":        ofRosters((*client.Admin).Groups),
 	"LOCK":         ofRosters((*client.Admin).Locks),
-	"USER":         live(users),
+	"USER":         ofUsers(false),
 	// Only users with a password can change it.
-	"PASSWORD-USER": live(passwordUsers),
+	"PASSWORD-USER": ofUsers(true),
 
 	"CONTEXT":       contextNames,
 	"ANY-CONTEXT":   func(s *scope) []string { return append(contextNames(s), contexts.None) },
@@ -160,20 +160,15 @@ func ofRosters(list func(*client.Admin, context.Context, string) ([]client.Roste
 	})
 }
 
-func users(ctx context.Context, c *client.Client, _ *scope) ([]string, error) {
-	all, err := c.Admin().Users(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return namesOf(all.Users, func(u client.User) string { return u.Name }), nil
-}
-
-func passwordUsers(ctx context.Context, c *client.Client, _ *scope) ([]string, error) {
-	all, err := c.Admin().Users(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return namesOf(slices.DeleteFunc(all.Users, func(u client.User) bool { return !u.Password }), func(u client.User) string { return u.Name }), nil
+func ofUsers(onlyWithPassword bool) func(*scope) []string {
+	return live(func(ctx context.Context, c *client.Client, _ *scope) ([]string, error) {
+		all, err := c.Admin().Users(ctx)
+		if err != nil {
+			return nil, err
+		}
+		users := slices.DeleteFunc(all.Users, func(u client.User) bool { return onlyWithPassword && !u.Password })
+		return namesOf(users, func(u client.User) string { return u.Name }), nil
+	})
 }
 
 func contextNames(s *scope) []string {

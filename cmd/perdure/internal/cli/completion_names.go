@@ -178,8 +178,3 @@ func (p *Program) CompleteFrom(cmd *cobra.Command, find func(context.Context, *c
 func (p *Program) Complete(kind string, cmd *cobra.Command, prefix string) ([]string, cobra.ShellCompDirective) {
 	return p.names(kind, &scope{p: p, cmd: cmd, prefix: prefix})
 }
-
-// CompleteCluster completes the name of a cluster.
-func (p *Program) CompleteCluster(cmd *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
-	return p.Complete("CLUSTER", cmd, prefix)
-}

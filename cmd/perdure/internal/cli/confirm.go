@@ -51,7 +51,7 @@ func (p *Program) CheckYes(cmd *cobra.Command, yes bool) error {
 // Editor returns the command of the user's editor.
 func (p *Program) Editor() string {
 	for _, name := range []string{"VISUAL", "EDITOR"} {
-		if value, _ := lookup(p.Environ, name); strings.TrimSpace(value) != "" {
+		if value := p.Variable(name); strings.TrimSpace(value) != "" {
 			return value
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/cmd/perdure/internal/contexts"
 	"github.com/perdure/perdure/internal/certs"
 )
 
@@ -149,11 +150,7 @@ func (c *Connection) Check(cmd *cobra.Command) error {
 
 // CheckAddresses returns an error if the value of --connect is not a list of HOST:PORT.
 func CheckAddresses(cmd *cobra.Command, list string) error {
-	for a := range strings.SplitSeq(list, ",") {
-		a = strings.TrimSpace(a)
-		if a == "" {
-			continue // none at all is the client's to refuse
-		}
+	for _, a := range contexts.Addresses(list) { // none at all is the client's to refuse
 		host, port, err := net.SplitHostPort(a)
 		if err != nil || host == "" || port == "" {
 			return Usagef(cmd, "--connect %q: want HOST:PORT, as in 127.0.0.1:7400", a)
@@ -183,7 +180,7 @@ func (c *Connection) Open(ctx context.Context, name string) (*client.Client, err
 	}
 	options := []client.Option{client.WithName("perdure " + name), client.WithConnectTimeout(c.Timeout), client.WithRetry(c.Timeout), client.WithProxy(c.Proxy), client.WithRegion(c.region)}
 	options = append(options, c.Options...)
-	if files := c.files(); files.Given() {
+	if files := c.TLSFiles(); files.Given() {
 		keeper, err := certs.Keep(files, slog.New(slog.DiscardHandler))
 		if err != nil {
 			return nil, fmt.Errorf("tls: %w", err)
@@ -210,8 +207,8 @@ func (c *Connection) Open(ctx context.Context, name string) (*client.Client, err
 	return nil, fmt.Errorf("%w%s; is a server running? start one with perdure dev, or give --connect", err, c.Origin())
 }
 
-// files returns the files for TLS. Those of --tls-dir have the names that perdure tls gives them.
-func (c *Connection) files() certs.Files {
+// TLSFiles returns the files for TLS. Those of --tls-dir have the names that perdure tls gives them.
+func (c *Connection) TLSFiles() certs.Files {
 	if c.tlsDir == "" {
 		return c.tls
 	}
@@ -232,8 +229,7 @@ func (c *Connection) listening(ctx context.Context) string {
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return "" // after an interruption the user does not want to wait
 	}
-	for a := range strings.SplitSeq(c.Addresses, ",") {
-		a = strings.TrimSpace(a)
+	for _, a := range contexts.Addresses(c.Addresses) {
 		// The timeout has passed already. This only finds out why no server answered.
 		dialer := net.Dialer{Timeout: 200 * time.Millisecond}
 		if conn, err := dialer.DialContext(context.WithoutCancel(ctx), "tcp", a); err == nil {

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -18,9 +19,9 @@ import (
 
 // ContextsPath returns the path of the user's file of contexts.
 func (p *Program) ContextsPath() (string, error) {
-	dir, _ := lookup(p.Environ, "XDG_CONFIG_HOME")
+	dir := p.Variable("XDG_CONFIG_HOME")
 	if !filepath.IsAbs(dir) && runtime.GOOS == "windows" {
-		dir, _ = lookup(p.Environ, "APPDATA")
+		dir = p.Variable("APPDATA")
 	}
 	if !filepath.IsAbs(dir) {
 		dir = filepath.Join(p.home(), ".config")
@@ -31,13 +32,7 @@ func (p *Program) ContextsPath() (string, error) {
 	return filepath.Join(dir, "perdure", "contexts.yaml"), nil
 }
 
-func (p *Program) home() string {
-	home, _ := lookup(p.Environ, "HOME")
-	if home == "" {
-		home, _ = lookup(p.Environ, "USERPROFILE")
-	}
-	return home
-}
+func (p *Program) home() string { return cmp.Or(p.Variable("HOME"), p.Variable("USERPROFILE")) }
 
 // Contexts reads the user's contexts. A user has none without a directory for them, or without
 // the right to enter it, as a service whose HOME is that of another user.
@@ -56,12 +51,6 @@ func (p *Program) Contexts() (*contexts.File, error) {
 func (p *Program) ContextValue(c *contexts.Context, key string) string {
 	path, _ := p.ContextsPath() // the context comes from that file
 	return c.Value(key, filepath.Dir(path), p.home())
-}
-
-// Variable returns the value of an environment variable, or "".
-func (p *Program) Variable(name string) string {
-	value, _ := lookup(p.Environ, name)
-	return value
 }
 
 // The variables that name the servers of a command.

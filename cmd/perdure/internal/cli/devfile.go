@@ -65,9 +65,9 @@ func (s *DevState) Write(dir string) error {
 func (p *Program) DevDirectory(given string) (string, error) {
 	if given == "" {
 		given = "perdure-dev"
-		if cache, ok := lookup(p.Environ, "XDG_CACHE_HOME"); ok && filepath.IsAbs(cache) {
+		if cache := p.Variable("XDG_CACHE_HOME"); filepath.IsAbs(cache) {
 			given = filepath.Join(cache, "perdure", "dev")
-		} else if home, ok := lookup(p.Environ, "HOME"); ok && filepath.IsAbs(home) {
+		} else if home := p.Variable("HOME"); filepath.IsAbs(home) {
 			given = filepath.Join(home, ".cache", "perdure", "dev")
 		}
 	}

@@ -127,13 +127,13 @@ func badValue(f *pflag.Flag, value string, err error) string {
 	return err.Error()
 }
 
-// lookup returns the last value of a variable. It removes a line end, which can remain from a
-// file of variables.
-func lookup(environ []string, name string) (string, bool) {
-	for _, kv := range slices.Backward(environ) {
+// Variable returns the last value of an environment variable, or "". It removes a line end, which can
+// remain from a file of variables.
+func (p *Program) Variable(name string) string {
+	for _, kv := range slices.Backward(p.Environ) {
 		if key, value, _ := strings.Cut(kv, "="); key == name {
-			return strings.TrimRight(value, "\r\n"), true
+			return strings.TrimRight(value, "\r\n")
 		}
 	}
-	return "", false
+	return ""
 }

@@ -283,8 +283,7 @@ func (p *Program) wantsJSON(cmd *cobra.Command) bool {
 			return true
 		}
 	}
-	value, _ := lookup(p.Environ, variable("output"))
-	return value == string(FormatJSON)
+	return p.Variable(variable("output")) == string(FormatJSON)
 }
 
 // WriteJSON writes v as an indented document.

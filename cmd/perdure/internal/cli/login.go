@@ -31,7 +31,7 @@ type passwordKey struct{}
 const passwordVariable = "PERDURE_CLIENT_PASSWORD"
 
 func (p *Program) rememberPassword(cmd *cobra.Command) {
-	password, _ := lookup(p.Environ, passwordVariable)
+	password := p.Variable(passwordVariable)
 	if ctx := cmd.Context(); ctx != nil && password != "" && cmd.Flags().Lookup("user") != nil {
 		cmd.SetContext(context.WithValue(ctx, passwordKey{}, password))
 	}

@@ -24,7 +24,7 @@ func (p *Program) ManCommand() *cobra.Command {
 		Args:    OneArg("DIR"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			date := time.Now()
-			if epoch, _ := lookup(p.Environ, "SOURCE_DATE_EPOCH"); epoch != "" {
+			if epoch := p.Variable("SOURCE_DATE_EPOCH"); epoch != "" {
 				seconds, err := strconv.ParseInt(epoch, 10, 64)
 				if err != nil {
 					return Usagef(cmd, "environment: SOURCE_DATE_EPOCH: %q: it must be the seconds since 1970", epoch)

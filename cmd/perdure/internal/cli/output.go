@@ -192,14 +192,7 @@ func (w *CheckedWriter) Failed() error {
 }
 
 // IsTerminal reports whether w is a terminal.
-func IsTerminal(w io.Writer) bool {
-	f := fileOf(w)
-	if f == nil {
-		return false
-	}
-	info, err := f.Stat()
-	return err == nil && info.Mode()&os.ModeCharDevice != 0
-}
+func IsTerminal(w io.Writer) bool { return hasMode(w, os.ModeCharDevice) }
 
 // ClearLine clears the current line of a terminal.
 const ClearLine = "\r\x1b[K"

@@ -36,11 +36,7 @@ func (o *Owner) Name(p *Program) string {
 	if o.name != "" {
 		return o.name
 	}
-	user := "user"
-	for _, name := range []string{"USERNAME", "LOGNAME", "USER"} {
-		value, _ := lookup(p.Environ, name)
-		user = cmp.Or(value, user)
-	}
+	user := cmp.Or(p.Variable("USER"), p.Variable("LOGNAME"), p.Variable("USERNAME"), "user")
 	host, err := os.Hostname()
 	if err != nil {
 		return user
@@ -58,14 +54,19 @@ func (o *Owner) Check(p *Program, lock *client.RealmLock) error {
 		usertext.Shown(lock.Owner), lock.Expires.Local().Format(time.DateTime))
 }
 
-// Options returns the options of a change. A nil Owner has none.
+// Options returns the options of a change.
 func (o *Owner) Options(p *Program) []client.EditOption {
-	if o == nil {
-		return nil
-	}
 	list := []client.EditOption{client.AsOwner(o.Name(p))}
 	if o.ignoreLock {
 		list = append(list, client.IgnoreLock())
+	}
+	return list
+}
+
+// ApplyOptions returns [Owner.Options] for calls that apply a definition.
+func (o *Owner) ApplyOptions(p *Program) (list []client.ApplyOption) {
+	for _, option := range o.Options(p) {
+		list = append(list, option)
 	}
 	return list
 }

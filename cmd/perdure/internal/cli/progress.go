@@ -93,9 +93,5 @@ func (g *Progress) list(ranges []LineRange) string {
 	if noun == "line" && (len(ranges) > 1 || ranges[0].First != ranges[0].Last) {
 		noun = "lines"
 	}
-	texts := make([]string, len(ranges))
-	for i, r := range ranges {
-		texts[i] = r.String()
-	}
-	return noun + " " + strings.Join(texts, ", ")
+	return noun + " " + strings.Join(namesOf(ranges, LineRange.String), ", ")
 }

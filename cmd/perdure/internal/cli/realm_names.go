@@ -7,13 +7,18 @@ import (
 	"github.com/perdure/perdure/realm"
 )
 
-// RealmNames returns the names that of selects from the newest realm definition.
-func RealmNames(ctx context.Context, c *client.Client, of func(*realm.Realm) []string) ([]string, error) {
-	found, err := c.Admin().GetRealm(ctx, 0)
+// Definition returns a revision of the realm definition; 0 means the newest. name is its name in errors.
+func Definition(ctx context.Context, c *client.Client, revision uint64, name string) (*realm.Realm, error) {
+	found, err := c.Admin().GetRealm(ctx, revision)
 	if err != nil {
 		return nil, err
 	}
-	r, err := realm.Parse("", found.Document)
+	return realm.Parse(name, found.Document)
+}
+
+// RealmNames returns the names that of selects from the newest realm definition.
+func RealmNames(ctx context.Context, c *client.Client, of func(*realm.Realm) []string) ([]string, error) {
+	r, err := Definition(ctx, c, 0, "")
 	if err != nil {
 		return nil, err
 	}
@@ -22,9 +27,5 @@ func RealmNames(ctx context.Context, c *client.Client, of func(*realm.Realm) []s
 
 // ClusterNames returns the names of all clusters.
 func ClusterNames(r *realm.Realm) []string {
-	var names []string
-	for _, c := range r.Clusters {
-		names = append(names, c.Name)
-	}
-	return names
+	return namesOf(r.Clusters, func(c realm.Cluster) string { return c.Name })
 }

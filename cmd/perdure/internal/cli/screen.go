@@ -87,13 +87,10 @@ const resizePoll = 200 * time.Millisecond
 // ShowLive fills the terminal with a view, and calls ask for it again and again. It returns when
 // ctx ends or the user quits, and restores the terminal before.
 func ShowLive[T any](ctx context.Context, p *Program, every time.Duration, ask func(context.Context) (T, error), view View[T]) (err error) {
-	ctx, stop := context.WithCancel(ctx)
-	answers := Poll(ctx, every, ask)
-	defer func() {
-		stop()
-		for range answers { // until the goroutine has ended
-		}
-	}()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	answers, stop := Poll(ctx, every, ask)
+	defer stop()
 	s := &screen{out: Unescaped(p.Stdout)}
 	keys, restore := p.readKeys(ctx)
 	fmt.Fprint(s.out, enterScreen)
@@ -136,8 +133,10 @@ type Answer[T any] struct {
 	Err   error
 }
 
-// Poll calls ask at once, and then again at intervals. It closes the channel after ctx has ended.
-func Poll[T any](ctx context.Context, every time.Duration, ask func(context.Context) (T, error)) <-chan Answer[T] {
+// Poll calls ask at once, and then again at intervals. It closes the channel after ctx has ended. The caller
+// calls stop, which waits for the last call of ask.
+func Poll[T any](ctx context.Context, every time.Duration, ask func(context.Context) (T, error)) (_ <-chan Answer[T], stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
 	answers := make(chan Answer[T])
 	go func() {
 		defer close(answers)
@@ -159,7 +158,11 @@ func Poll[T any](ctx context.Context, every time.Duration, ask func(context.Cont
 			}
 		}
 	}()
-	return answers
+	return answers, func() {
+		cancel()
+		for range answers { // until the goroutine has ended
+		}
+	}
 }
 
 // screen is a terminal that shows pages.

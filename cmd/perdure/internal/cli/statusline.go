@@ -41,7 +41,7 @@ func NewProgram(args []string, stdin io.Reader, stdout, stderr io.Writer, enviro
 		stderr = &sharedWriter{p.line, stderr, false}
 		if width, _ := p.size(stdout); width > 0 {
 			stdout = &sharedWriter{p.line, stdout, false}
-		} else if isPipe(stdout) {
+		} else if hasMode(stdout, os.ModeNamedPipe|os.ModeSocket) {
 			stdout = &sharedWriter{p.line, stdout, true}
 		}
 	}
@@ -51,15 +51,6 @@ func NewProgram(args []string, stdin io.Reader, stdout, stderr io.Writer, enviro
 		p.Stdout = &terminalOutput{w: out}
 	}
 	return p, out
-}
-
-func isPipe(w io.Writer) bool {
-	f := fileOf(w)
-	if f == nil {
-		return false
-	}
-	info, err := f.Stat()
-	return err == nil && info.Mode()&(os.ModeNamedPipe|os.ModeSocket) != 0
 }
 
 // sharedWriter writes output that may appear on the terminal of a status line.

@@ -40,8 +40,7 @@ const maxSize = 10_000
 
 // number returns the value of a variable if it is a possible size of a terminal, else otherwise.
 func (p *Program) number(variable string, otherwise int) int {
-	text, _ := lookup(p.Environ, variable)
-	if n, err := strconv.Atoi(text); err == nil && n > 0 && n <= maxSize {
+	if n, err := strconv.Atoi(p.Variable(variable)); err == nil && n > 0 && n <= maxSize {
 		return n
 	}
 	return otherwise
@@ -66,4 +65,10 @@ func ForChild(w io.Writer) io.Writer {
 		return f
 	}
 	return Unescaped(w)
+}
+
+// hasMode reports whether w is a file with one of these bits in its mode.
+func hasMode(w io.Writer, bits os.FileMode) bool {
+	info, err := fileOf(w).Stat() // an error if there is no file
+	return err == nil && info.Mode()&bits != 0
 }

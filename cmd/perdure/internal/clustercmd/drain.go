@@ -2,6 +2,7 @@ package clustercmd
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -74,7 +75,7 @@ func moveCommand(p *cli.Program, cmd *cobra.Command, names func(args []string) (
 	owner := cli.EditFlags(cmd)
 	return conn.RunWork(func(ctx context.Context, c *client.Client, args []string) error {
 		from, to := names(args)
-		view, lines, err := move(ctx, c, "perdure server "+cmd.Name()+" "+strings.Join(args, " "), from, to, owner.Options(p))
+		view, lines, err := move(ctx, c, "perdure server "+cmd.Name()+" "+strings.Join(args, " "), from, to, owner.ApplyOptions(p))
 		if err != nil {
 			return err
 		}
@@ -104,7 +105,7 @@ func (v *MovedView) String() string {
 
 // move applies a definition in which the services of a server are elsewhere. It returns the
 // changed lines.
-func move(ctx context.Context, c *client.Client, why, from, to string, edit []client.EditOption) (*MovedView, string, error) {
+func move(ctx context.Context, c *client.Client, why, from, to string, edit []client.ApplyOption) (*MovedView, string, error) {
 	status, err := c.Admin().Status(ctx)
 	if err != nil {
 		return nil, "", err
@@ -132,11 +133,7 @@ func move(ctx context.Context, c *client.Client, why, from, to string, edit []cl
 	if err != nil {
 		return nil, "", err
 	}
-	options := []client.ApplyOption{client.IfRevision(current.Revision)}
-	for _, o := range edit {
-		options = append(options, o)
-	}
-	plan, err := c.Admin().ApplyRealm(ctx, next, why, options...)
+	plan, err := c.Admin().ApplyRealm(ctx, next, why, append(edit, client.IfRevision(current.Revision))...)
 	if err != nil {
 		return nil, "", err
 	}
@@ -249,7 +246,7 @@ func copying(s *client.Status) string {
 	for _, c := range s.Clusters {
 		for _, svc := range c.Services {
 			if svc.State == "rejoining" {
-				return svc.Name + ": " + health.ToCome(svc.LagEntries, returningOf(&svc).ArrivedBytes)
+				return svc.Name + ": " + health.ToCome(svc.LagEntries, cmp.Or(svc.Returning, &client.Returning{}).ArrivedBytes)
 			}
 		}
 	}
@@ -272,10 +269,8 @@ func awaitMoved(ctx context.Context, c *client.Client, v *MovedView, meter *cli.
 			return nil
 		}
 		meter.Note(copying(s))
-		select {
-		case <-ctx.Done():
+		if !cli.Sleep(ctx, movedPoll) {
 			return fmt.Errorf("the services are still moving, and continue to do so: see perdure status: %w", context.Cause(ctx))
-		case <-time.After(movedPoll):
 		}
 	}
 }

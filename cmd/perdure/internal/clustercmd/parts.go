@@ -1,6 +1,7 @@
 package clustercmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -124,10 +125,7 @@ func loadParts(ctx context.Context, c *client.Client, cluster string, o *loadOpt
 		if len(o.source.stores) > 0 && !slices.Contains(o.source.stores, s.Name) {
 			continue
 		}
-		to := s.Name
-		if renamed, ok := o.renamed[to]; ok {
-			to = renamed
-		}
+		to := cmp.Or(o.renamed[s.Name], s.Name)
 		if stores[to] == "" {
 			return nil, cli.Failuref("NO_SUCH_STORE", "cluster %s has no store %q; --map %s=STORE loads it under another name, --store leaves it out", cluster, to, s.Name)
 		}

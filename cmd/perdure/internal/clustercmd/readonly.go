@@ -3,15 +3,11 @@ package clustercmd
 import (
 	"context"
 	"errors"
-	"fmt"
-	"io"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
-	"github.com/perdure/perdure/internal/usertext"
 )
 
 // ReadOnlyView is the output of `cluster read-only -o json` and `cluster read-write -o json`.
@@ -55,22 +51,4 @@ func clusterReadOnlyCommand(p *cli.Program, readOnly bool) *cobra.Command {
 		}
 		return errors.Join(errs...)
 	})
-}
-
-// printReadOnly says which stores of a cluster are read-only, and why.
-func printReadOnly(w io.Writer, c *ClusterStatusView) {
-	stores := map[string][]string{} // by reason
-	var reasons []string
-	for _, s := range c.Stores {
-		if s.ReadOnly == nil {
-			continue
-		}
-		if stores[s.ReadOnly.Why] == nil {
-			reasons = append(reasons, s.ReadOnly.Why)
-		}
-		stores[s.ReadOnly.Why] = append(stores[s.ReadOnly.Why], cli.Cell(s.Name))
-	}
-	for _, why := range reasons {
-		fmt.Fprintf(w, "nothing can be published to %s: %s\n", strings.Join(stores[why], ", "), usertext.Shown(why))
-	}
 }

@@ -7,7 +7,6 @@ import (
 	"io"
 	"net"
 	"slices"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -180,8 +179,6 @@ func stopServers(ctx context.Context, c *client.Client, chosen []client.ServerSt
 // awaitStopped waits until a server no longer listens at its address for peers. A server closes that
 // listener last.
 func awaitStopped(ctx context.Context, peer string) error {
-	tick := time.NewTicker(cli.ReadyPoll)
-	defer tick.Stop()
 	for {
 		conn, err := new(net.Dialer).DialContext(ctx, "tcp", peer)
 		if ctx.Err() != nil {
@@ -191,9 +188,7 @@ func awaitStopped(ctx context.Context, peer string) error {
 			return nil
 		}
 		_ = conn.Close() // it was only opened to see whether the server listens
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
+		if !cli.Sleep(ctx, cli.ReadyPoll) {
 			return context.Cause(ctx)
 		}
 	}

@@ -1,6 +1,7 @@
 package clustercmd
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 
@@ -88,18 +89,11 @@ func printDiff(p *cli.Program, d StateDiff, files []string, output cli.Format) e
 	}
 	var rows [][]any
 	for _, x := range d.Differences {
-		rows = append(rows, []any{x.Store, x.Durable, x.What, absent(x.A), absent(x.B)})
+		rows = append(rows, []any{x.Store, x.Durable, x.What, cmp.Or(x.A, "(absent)"), cmp.Or(x.B, "(absent)")})
 	}
 	cli.PrintTable(p.Stdout, []string{"store", "durable", "what", files[0], files[1]}, rows)
 	if d.More {
 		fmt.Fprintln(p.Stdout, "and more; --limit shows them")
 	}
 	return nil
-}
-
-func absent(s string) string {
-	if s == "" {
-		return "(absent)"
-	}
-	return s
 }

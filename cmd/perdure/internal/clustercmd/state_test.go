@@ -18,7 +18,7 @@ func TestManifestIsShownSafely(t *testing.T) {
 	}}}
 	var out bytes.Buffer
 	p := &cli.Program{Stdout: &out}
-	printManifest(p, m)
+	printManifest(p.Stdout, m)
 	text := out.String()
 	for _, c := range text {
 		if c != '\n' && !unicode.IsPrint(c) {

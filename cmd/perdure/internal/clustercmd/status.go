@@ -2,6 +2,7 @@ package clustercmd
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -94,11 +95,7 @@ func statusText(view StatusView, output cli.Format, width int) ([]byte, error) {
 func printStatus(w io.Writer, v StatusView, width int) {
 	l := &layout{w: w, width: width}
 	defer l.end()
-	name := v.Realm
-	if name == "" {
-		name = "(none applied)"
-	}
-	l.say("realm %s, revision %d\n", usertext.Shown(name), v.Revision)
+	l.say("realm %s, revision %d\n", usertext.Shown(cmp.Or(v.Realm, "(none applied)")), v.Revision)
 	if v.ReadOnly != nil {
 		l.say("%s\n", usertext.Shown(v.ReadOnly.Why))
 	}
@@ -164,10 +161,14 @@ func printCluster(l *layout, c ClusterStatusView, down bool) {
 	for _, warning := range c.Warnings {
 		l.say("warning: %s", usertext.Shown(warning))
 	}
-	var readOnly strings.Builder
-	printReadOnly(&readOnly, &c)
-	for line := range strings.Lines(readOnly.String()) {
-		l.say("%s", strings.TrimSuffix(line, "\n"))
+	var readOnly grouping
+	for _, s := range c.Stores {
+		if s.ReadOnly != nil {
+			readOnly.add(s.ReadOnly.Why, cli.Cell(s.Name))
+		}
+	}
+	for _, why := range readOnly.properties {
+		l.say("nothing can be published to %s: %s", strings.Join(readOnly.names[why], ", "), usertext.Shown(why))
 	}
 	for _, why := range c.Unavailable {
 		if !slices.Contains(c.Warnings, why) {

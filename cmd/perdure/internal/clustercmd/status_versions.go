@@ -9,27 +9,27 @@ import (
 	"github.com/perdure/perdure/internal/usertext"
 )
 
-// sorting sorts names by a property, in the order in which the properties appear.
-type sorting struct {
+// grouping groups names by a property, in the order in which the properties appear.
+type grouping struct {
 	properties []string
 	names      map[string][]string
 }
 
-func (s *sorting) add(property, name string) {
-	if s.names == nil {
-		s.names = map[string][]string{}
+func (g *grouping) add(property, name string) {
+	if g.names == nil {
+		g.names = map[string][]string{}
 	}
-	if s.names[property] == nil {
-		s.properties = append(s.properties, property)
+	if g.names[property] == nil {
+		g.properties = append(g.properties, property)
 	}
-	s.names[property] = append(s.names[property], name)
+	g.names[property] = append(g.names[property], name)
 }
 
 // text lists the names only if their properties differ.
-func (s *sorting) text(preposition string) string {
-	list := slices.Clone(s.properties)
+func (g *grouping) text(preposition string) string {
+	list := slices.Clone(g.properties)
 	for i := 0; len(list) > 1 && i < len(list); i++ {
-		list[i] += " " + preposition + " " + strings.Join(s.names[list[i]], ", ")
+		list[i] += " " + preposition + " " + strings.Join(g.names[list[i]], ", ")
 	}
 	return usertext.Shown(strings.Join(list, "; "))
 }
@@ -37,7 +37,7 @@ func (s *sorting) text(preposition string) string {
 // printVersions prints the versions of the servers and the levels of the groups. It names the servers
 // for which the next level waits.
 func printVersions(l *layout, v StatusView) {
-	var versions, levels sorting
+	var versions, levels grouping
 	var newest uint32
 	for _, s := range v.Servers {
 		if s.Version != "" {

@@ -1,6 +1,7 @@
 package clustercmd
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/perdure/perdure/client"
@@ -138,14 +139,6 @@ type DurableStatusView struct {
 	matcher string // only in the table
 }
 
-// returningOf returns how a service comes back to its cluster. It is empty if there is nothing to say.
-func returningOf(s *client.ServiceStatus) client.Returning {
-	if s.Returning == nil {
-		return client.Returning{}
-	}
-	return *s.Returning
-}
-
 // viewOf returns the stable part of a status. Lists can be empty, but not null in JSON.
 func viewOf(s *client.Status) StatusView {
 	v := StatusView{Realm: s.Realm, Revision: s.Revision, Servers: []ServerStatusView{}, Clusters: []ClusterStatusView{}, ReadOnly: s.ReadOnly, Level: s.Level}
@@ -172,7 +165,7 @@ func viewOf(s *client.Status) StatusView {
 			}
 		}
 		for _, y := range x.Services {
-			returning := returningOf(&y)
+			returning := cmp.Or(y.Returning, &client.Returning{})
 			c.Services = append(c.Services, ServiceStatusView{y.Name, y.Server, y.State, y.Applied, y.LagEntries, y.StateHash, y.Detail, y.Reader, returning.ArrivedBytes, returning.WaitsFor, y.Switched})
 		}
 		for _, y := range x.Stores {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
-	"github.com/perdure/perdure/realm"
 )
 
 // SuspendResult says what `cluster suspend` or `cluster resume` did to a cluster. Its JSON keys are
@@ -58,11 +57,7 @@ func suspending(ctx context.Context, c *client.Client, name string, err error) e
 	if failed != nil || !status.Suspended {
 		return err
 	}
-	found, failed := c.Admin().GetRealm(ctx, 0)
-	if failed != nil {
-		return err
-	}
-	r, failed := realm.Parse("", found.Document)
+	r, failed := cli.Definition(ctx, c, 0, "")
 	if failed != nil || r.Cluster(name) == nil {
 		return err
 	}
@@ -100,15 +95,13 @@ func oneOrAll[R any](p *cli.Program, cmd *cobra.Command, do func(context.Context
 			return err
 		}
 		var done []R
-		failed := conn.Call(cmd.Context(), "cluster "+cmd.Name(), func(ctx context.Context, c *client.Client) error {
+		failed := conn.Call(cmd.Context(), "cluster "+cmd.Name(), func(ctx context.Context, c *client.Client) (err error) {
 			names := args
 			if all {
-				var err error
 				if names, err = cli.RealmNames(ctx, c, cli.ClusterNames); err != nil {
 					return err
 				}
 			}
-			var err error
 			step := cli.Step{What: "cluster " + cmd.Name(), Noun: "cluster"}
 			if len(names) > 1 {
 				step.Total = uint64(len(names))

@@ -133,10 +133,8 @@ func watchStatus(ctx context.Context, s *screen, ask func(context.Context) (*cli
 				return err
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if !cli.Sleep(ctx, watchEvery) {
 			return nil
-		case <-time.After(watchEvery):
 		}
 	}
 }

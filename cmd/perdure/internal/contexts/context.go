@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/realm"
@@ -35,14 +36,15 @@ func IsPath(key string) bool {
 	return strings.HasPrefix(key, "tls_") || strings.HasSuffix(key, "_file")
 }
 
-var validName = regexp.MustCompile(`^[\pL\pN][\pL\pN._-]{0,63}$`)
+// validName does not count the letters: such a pattern would take milliseconds at each start of the program.
+var validName = regexp.MustCompile(`^[\pL\pN][\pL\pN._-]*$`)
 
 // ValidateName returns an error if a context cannot have this name.
 func ValidateName(name string) error {
 	switch {
 	case name == None:
 		return fmt.Errorf("the name %s stands for no context; choose another one", None)
-	case !validName.MatchString(name):
+	case !validName.MatchString(name) || utf8.RuneCountInString(name) > 64:
 		return fmt.Errorf("the name %q: it must have 1 to 64 letters, digits, dots, hyphens or underscores, and begin with a letter or digit", name)
 	}
 	return nil

@@ -2,6 +2,7 @@ package contexts
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -136,11 +137,7 @@ func (f *File) Remove(name string) {
 
 // Select makes a context, or None, the current one.
 func (f *File) Select(name string, now time.Time) {
-	before := f.Current
-	if before == "" {
-		before = None
-	}
-	if before != name {
+	if before := cmp.Or(f.Current, None); before != name {
 		f.Previous = before
 	}
 	f.Current, f.SelectedAt = name, now.UTC().Truncate(time.Millisecond)

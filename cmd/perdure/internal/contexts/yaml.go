@@ -2,6 +2,7 @@ package contexts
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -167,10 +168,7 @@ func (f *File) tree() yaml.MapSlice {
 		return append(to, yaml.MapItem{Key: key, Value: value})
 	}
 	// The key current is always there, because comments at the top of the file belong to it.
-	top := yaml.MapSlice{{Key: "current", Value: None}}
-	if f.Current != "" {
-		top[0].Value = f.Current
-	}
+	top := yaml.MapSlice{{Key: "current", Value: cmp.Or(f.Current, None)}}
 	if !f.SelectedAt.IsZero() {
 		top = add(top, "selected_at", f.SelectedAt.Format(time.RFC3339Nano))
 	}

@@ -221,13 +221,11 @@ func (d *demo) compare(ctx context.Context, r *Report) error {
 		if err == nil && r.read(s) {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !cli.Sleep(ctx, cli.ReadyPoll) {
 			if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 				return nil // the report shows that the replicas differ or lag
 			}
 			return ctx.Err()
-		case <-time.After(cli.ReadyPoll):
 		}
 	}
 }
@@ -238,8 +236,6 @@ func (d *demo) compare(ctx context.Context, r *Report) error {
 func (d *demo) leader(ctx context.Context, after uint64) (string, uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, demoPatience)
 	defer cancel()
-	tick := time.NewTicker(cli.ReadyPoll)
-	defer tick.Stop()
 	for {
 		var leader string
 		var term uint64
@@ -260,10 +256,8 @@ func (d *demo) leader(ctx context.Context, after uint64) (string, uint64, error)
 		if leader != "" && term > after {
 			return leader, term, nil
 		}
-		select {
-		case <-ctx.Done():
+		if !cli.Sleep(ctx, cli.ReadyPoll) {
 			return "", 0, fmt.Errorf("no leader was found within %v: %w", demoPatience, ctx.Err())
-		case <-tick.C:
 		}
 	}
 }

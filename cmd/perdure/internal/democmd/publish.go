@@ -186,13 +186,8 @@ func (p *pacer) wait(ctx context.Context) error {
 	}
 	ahead := p.next.Sub(now)
 	p.next = p.next.Add(p.interval)
-	if ahead < pacerSlack {
-		return nil
-	}
-	select {
-	case <-ctx.Done():
+	if ahead >= pacerSlack && !cli.Sleep(ctx, ahead) {
 		return ctx.Err()
-	case <-time.After(ahead):
-		return nil
 	}
+	return nil
 }

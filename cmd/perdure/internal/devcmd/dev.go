@@ -89,9 +89,7 @@ type dev struct {
 	someLost    bool // a cluster has no majority left, so it cannot adopt a definition
 	security    *security
 
-	mu struct {
-		sync.Mutex // guards writing dev.json and standard error
-	}
+	mu sync.Mutex // guards writing dev.json and standard error
 }
 
 func run(ctx context.Context, p *cli.Program, o devOptions) error {
@@ -293,20 +291,13 @@ func (d *dev) do(ctx context.Context, r devRequest) error {
 		}
 		return fmt.Errorf("no server %q; there are %s", r.Server, strings.Join(names, ", "))
 	}
-	var v *devVerb
-	for i := range devVerbs {
-		if devVerbs[i].name == r.Verb {
-			v = &devVerbs[i]
-		}
-	}
-	if v == nil {
+	at := slices.IndexFunc(devVerbs, func(v devVerb) bool { return v.name == r.Verb })
+	if at < 0 {
 		return errors.New("unknown request; this perdure and the one that runs dev are of different versions")
 	}
-	err := v.do(ctx, d, n)
-	var fenced *fleet.FencedError
-	var minority *minorityError
-	if err == nil || errors.As(err, &fenced) || errors.As(err, &minority) {
-		d.say("%s %s", n.Name, v.done)
+	err := devVerbs[at].do(ctx, d, n)
+	if err == nil || errors.As(err, new(*fleet.FencedError)) || errors.As(err, new(*minorityError)) {
+		d.say("%s %s", n.Name, devVerbs[at].done)
 	}
 	return err
 }

@@ -75,13 +75,11 @@ func (d *dev) health(ctx context.Context) ([]clusterHealth, error) {
 				return list, nil
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if !cli.Sleep(ctx, cli.ReadyPoll) {
 			if list == nil {
 				return nil, err
 			}
 			return list, nil
-		case <-time.After(cli.ReadyPoll):
 		}
 	}
 }

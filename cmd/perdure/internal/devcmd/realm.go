@@ -51,7 +51,7 @@ func (d *dev) establish(ctx context.Context, given *realmcmd.File) (*realm.Realm
 				return nil, err
 			}
 		}
-		return realmcmd.Definition(ctx, c, 0)
+		return cli.Definition(ctx, c, 0, "the present definition")
 	}
 	done, err := realmcmd.Apply(ctx, c, given, realmcmd.ApplyOptions{AllowDelete: d.allowDelete, NoWait: d.someLost})
 	var deletes *cli.WouldDelete

@@ -87,7 +87,7 @@ func secure(dir string, nodes []*fleet.Node) (*security, error) {
 	defer root.Close() // its files are already synced
 	for _, user := range []string{adminUser, programUser} {
 		if _, err := root.Stat(user + ".password"); errors.Is(err, fs.ErrNotExist) {
-			err = save(root, user+".password", []byte(rand.Text()+"\n"))
+			err = wholefile.Write(root, user+".password", []byte(rand.Text()+"\n"))
 			if err != nil {
 				return nil, err
 			}
@@ -104,7 +104,7 @@ func secure(dir string, nodes []*fleet.Node) (*security, error) {
 				return nil, err
 			}
 			name := n.Name + "-" + strings.TrimSuffix(authority, "ca")
-			if err := errors.Join(save(root, name+"server.key", made.Key), save(root, name+"server.crt", made.Cert)); err != nil {
+			if err := errors.Join(wholefile.Write(root, name+"server.key", made.Key), wholefile.Write(root, name+"server.crt", made.Cert)); err != nil {
 				return nil, err
 			}
 		}
@@ -131,7 +131,7 @@ func authorityIn(root *os.Root, name string) (*certs.Authority, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		a, pair, err := certs.NewAuthority("perdure dev "+name, time.Now(), authorityValid)
 		if err == nil {
-			err = errors.Join(save(root, name+".key", pair.Key), save(root, name+".crt", pair.Cert))
+			err = errors.Join(wholefile.Write(root, name+".key", pair.Key), wholefile.Write(root, name+".crt", pair.Cert))
 		}
 		return a, err
 	} else if err != nil {
@@ -142,17 +142,6 @@ func authorityIn(root *os.Root, name string) (*certs.Authority, error) {
 		return nil, err
 	}
 	return certs.ParseAuthority(certs.Pair{Cert: cert, Key: key})
-}
-
-func save(root *os.Root, name string, content []byte) error {
-	f, err := wholefile.Create(root, name)
-	if err != nil {
-		return err
-	}
-	if _, err := f.Write(content); err != nil {
-		return errors.Join(err, f.Discard())
-	}
-	return f.Commit()
 }
 
 // options are those with which dev itself connects.

@@ -1,9 +1,9 @@
 package devcmd
 
 import (
-	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -153,16 +153,11 @@ func (h *leaderWatch) watch(ctx context.Context) {
 	var asking sync.WaitGroup
 	for _, address := range h.addresses {
 		asking.Go(func() {
-			tick := time.NewTicker(leadPoll)
-			defer tick.Stop()
 			for ctx.Err() == nil {
 				if h.note(leaders(ctx, h.c, []string{address})) {
 					cancel()
 				}
-				select {
-				case <-ctx.Done():
-				case <-tick.C:
-				}
+				cli.Sleep(ctx, leadPoll)
 			}
 		})
 	}
@@ -198,14 +193,13 @@ func (h *leaderWatch) note(s reported) bool {
 // result returns the new leaders, sorted by cluster.
 func (h *leaderWatch) result() []Succession {
 	var list []Succession
-	for name := range h.clusters {
+	for _, name := range slices.Sorted(maps.Keys(h.clusters)) {
 		s, ok := h.found[name]
 		if !ok {
 			s = Succession{Cluster: name, After: time.Since(h.began).Milliseconds()}
 		}
 		list = append(list, s)
 	}
-	slices.SortFunc(list, func(a, b Succession) int { return cmp.Compare(a.Cluster, b.Cluster) })
 	return list
 }
 
@@ -238,11 +232,9 @@ func askAndWatch(cmd *cobra.Command, dir string, v devVerb, server string) (devR
 	h.ended = true
 	h.mu.Unlock()
 	if err == nil && slices.ContainsFunc(r.State.Servers, func(s cli.DevServer) bool { return s.State == fleet.Running }) {
-		patience := time.NewTimer(successionPatience)
-		defer patience.Stop()
 		select {
 		case <-watched:
-		case <-patience.C:
+		case <-time.After(successionPatience):
 		}
 	}
 	cancel()

@@ -87,10 +87,10 @@ func (o *browseOptions) parse(cmd *cobra.Command, now time.Time) ([]client.Brows
 	case o.stale < 0:
 		return nil, cli.Usagef(cmd, "--stale %v: it cannot be negative", o.stale)
 	}
+	if err := checkMatch(cmd, o.match); err != nil {
+		return nil, err
+	}
 	if o.match != "" {
-		if _, err := message.ParseMatcher(o.match); err != nil {
-			return nil, cli.Usagef(cmd, "--match: %w", err)
-		}
 		list = append(list, client.Matching(o.match))
 	}
 	starts, err := startsOf(cmd, o.id, o.since, now)

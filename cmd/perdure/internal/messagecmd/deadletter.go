@@ -63,10 +63,8 @@ func (o *letterFlags) parse(cmd *cobra.Command, ids []string) error {
 	if err := notEmpty(cmd, "store", "durable", "match", "to"); err != nil {
 		return err
 	}
-	if o.which.Matcher != "" {
-		if _, err := message.ParseMatcher(o.which.Matcher); err != nil {
-			return cli.Usagef(cmd, "--match: %w", err)
-		}
+	if err := checkMatch(cmd, o.which.Matcher); err != nil {
+		return err
 	}
 	for _, text := range ids {
 		id, err := parseID(text)
@@ -438,14 +436,11 @@ func purgeLetters(ctx context.Context, p *cli.Program, a *client.Admin, store st
 			which.Until = l.ID
 			count(n)
 		}
-		if dryRun {
-			return reportPurged(p, output, purged{n, true})
+		if dryRun || n == 0 {
+			return reportPurged(p, output, purged{n, dryRun})
 		}
-		if n > 0 && p.Ask(fmt.Sprintf("Delete %s of store %s for good? [y/N]", cli.CountOf(n, "letter"), cli.Cell(store))) != "y" {
+		if p.Ask(fmt.Sprintf("Delete %s of store %s for good? [y/N]", cli.CountOf(n, "letter"), cli.Cell(store))) != "y" {
 			return errors.New("nothing was deleted")
-		}
-		if n == 0 {
-			return reportPurged(p, output, purged{})
 		}
 	}
 	report, end := progress(p, "deleted", n)

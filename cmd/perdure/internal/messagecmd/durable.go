@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -13,7 +12,6 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/usertext"
-	"github.com/perdure/perdure/message"
 )
 
 // DurableCommand returns perdure durable.
@@ -191,16 +189,15 @@ func durableCreateCommand(p *cli.Program) *cobra.Command {
 	match := cmd.Flags().String("match", "", "only messages that match, a JSON object")
 	cli.Choices(cmd, "kind", "standard", "shared", "last-value", "map")
 	return calling(cmd, func(ctx context.Context, a *client.Admin, args []string, output cli.Format) error {
-		kinds := []client.Kind{client.KindStandard, client.KindShared, client.KindLastValue, client.KindMap}
-		i := slices.IndexFunc(kinds, func(k client.Kind) bool { return strings.EqualFold(k.String(), *kind) })
-		if i < 0 {
+		wanted, known := durableKinds[strings.ToLower(*kind)]
+		if !known {
 			return cli.Usagef(cmd, "--kind %q: it must be standard, shared, last-value or map", *kind)
 		}
-		options := []client.SubscribeOption{kinds[i]}
+		if err := checkMatch(cmd, *match); err != nil {
+			return err
+		}
+		options := []client.SubscribeOption{wanted}
 		if *match != "" {
-			if _, err := message.ParseMatcher(*match); err != nil {
-				return cli.Usagef(cmd, "--match: %w", err)
-			}
 			options = append(options, client.Match(*match))
 		}
 		created, err := a.EnsureDurable(ctx, args[0], args[1], options...)

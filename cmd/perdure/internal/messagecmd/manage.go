@@ -42,6 +42,20 @@ func notEmpty(cmd *cobra.Command, flags ...string) error {
 	return nil
 }
 
+// durableKinds has the values of --kind.
+var durableKinds = map[string]client.Kind{"standard": client.KindStandard, "shared": client.KindShared, "last-value": client.KindLastValue, "map": client.KindMap}
+
+// checkMatch returns an error if the value of --match is neither empty nor a matcher.
+func checkMatch(cmd *cobra.Command, text string) error {
+	if text == "" {
+		return nil
+	}
+	if _, err := message.ParseMatcher(text); err != nil {
+		return cli.Usagef(cmd, "--match: %w", err)
+	}
+	return nil
+}
+
 // calling completes a command that asks servers and prints a result.
 func calling(cmd *cobra.Command, do func(ctx context.Context, a *client.Admin, args []string, output cli.Format) error) *cobra.Command {
 	conn := cli.ConnectionFlags(cmd)

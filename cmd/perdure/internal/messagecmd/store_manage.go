@@ -108,11 +108,7 @@ func endpointOf(ctx context.Context, c *client.Client, args []string) (string, [
 		return "", nil, cli.Failuref("NO_SUCH_ENDPOINT", "no endpoint leads to store %s; add one with perdure endpoint create NAME --store %s", s.Name, cli.ShellQuote(s.Name))
 	}
 	if len(args) > 1 && len(s.Endpoints) > 1 {
-		newest, err := c.Admin().GetRealm(ctx, 0)
-		if err != nil {
-			return "", nil, err
-		}
-		r, err := realm.Parse("the present definition", newest.Document)
+		r, err := cli.Definition(ctx, c, 0, "the present definition")
 		if err != nil {
 			return "", nil, err
 		}

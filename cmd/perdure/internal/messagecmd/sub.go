@@ -14,7 +14,6 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/usertext"
-	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"
 )
 
@@ -81,8 +80,8 @@ func SubCommand(p *cli.Program) *cobra.Command {
 }
 
 func (o *subOptions) check(cmd *cobra.Command) error {
-	switch {
-	case o.kind != "" && o.kind != "standard" && o.kind != "shared" && o.kind != "last-value" && o.kind != "map":
+	switch _, known := durableKinds[o.kind]; {
+	case o.kind != "" && !known:
 		return cli.Usagef(cmd, "--kind %q: it must be standard, shared, last-value or map", o.kind)
 	case o.durable != "" && o.subscriber != "":
 		return cli.Usagef(cmd, "both --durable and --subscriber given; one of them is enough")
@@ -99,12 +98,7 @@ func (o *subOptions) check(cmd *cobra.Command) error {
 	case o.prefetch < 0 || o.prefetch > realm.MaxPrefetch:
 		return cli.Usagef(cmd, "--prefetch %d: it must be 0 to %d", o.prefetch, realm.MaxPrefetch)
 	}
-	if o.match != "" {
-		if _, err := message.ParseMatcher(o.match); err != nil {
-			return cli.Usagef(cmd, "--match: %w", err)
-		}
-	}
-	return nil
+	return checkMatch(cmd, o.match)
 }
 
 func (o *subOptions) subscribe() []client.SubscribeOption {
@@ -118,15 +112,8 @@ func (o *subOptions) subscribe() []client.SubscribeOption {
 	if o.standby {
 		list = append(list, client.Standby(), client.Weight(o.weight))
 	}
-	switch o.kind {
-	case "standard":
-		list = append(list, client.Standard())
-	case "shared":
-		list = append(list, client.Shared())
-	case "last-value":
-		list = append(list, client.LastValue())
-	case "map":
-		list = append(list, client.KindMap)
+	if o.kind != "" {
+		list = append(list, durableKinds[o.kind])
 	}
 	if o.match != "" {
 		list = append(list, client.Match(o.match))

@@ -94,12 +94,10 @@ func newMessageView(id message.ID, stamp time.Time, count int, m *message.Messag
 		v.TTL = m.TTL.String()
 	}
 	if !m.DeliverAt.IsZero() {
-		at := m.DeliverAt.UTC()
-		v.DeliverAt = &at
+		v.DeliverAt = new(m.DeliverAt.UTC())
 	}
 	if utf8.Valid(m.Body) {
-		body := string(m.Body)
-		v.Body = &body
+		v.Body = new(string(m.Body))
 	} else {
 		v.Bytes = m.Body
 	}

@@ -14,16 +14,9 @@ func Commands(p *cli.Program) []*cobra.Command {
 	return []*cobra.Command{eventsCommand(p), logCommand(p), doctorCommand(p), explainCommand(p)}
 }
 
-// completeFlag completes the values of a flag.
-func completeFlag(cmd *cobra.Command, flag string, values func(*cobra.Command) []string) {
-	_ = cmd.RegisterFlagCompletionFunc(flag, func(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) { // the flag exists
-		return values(cmd), cobra.ShellCompDirectiveNoFileComp
-	})
-}
-
 // completeServer completes the flag --server with the names of the realm's servers.
 func completeServer(p *cli.Program, cmd *cobra.Command) {
-	completeFlag(cmd, "server", func(cmd *cobra.Command) []string {
+	_ = cmd.RegisterFlagCompletionFunc("server", func(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) { // the flag exists
 		return p.CompleteFrom(cmd, func(ctx context.Context, c *client.Client) (names []string, err error) {
 			s, err := c.Admin().Status(ctx)
 			if err != nil {
@@ -33,7 +26,7 @@ func completeServer(p *cli.Program, cmd *cobra.Command) {
 				names = append(names, server.Name)
 			}
 			return names, nil
-		})
+		}), cobra.ShellCompDirectiveNoFileComp
 	})
 }
 

@@ -118,7 +118,7 @@ func doctorCommand(p *cli.Program) *cobra.Command {
 		r, answered := &report{}, false
 		_, inherited := cmd.Flags().Lookup("config").Annotations[cli.FromVariable]
 		if config == "" || inherited {
-			answered = r.examineRealm(cmd, conn)
+			answered = r.examineRealm(cmd.Context(), conn)
 		}
 		if config != "" && !answered {
 			r.examineConfig(config, p.Environ)

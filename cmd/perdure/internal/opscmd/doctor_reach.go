@@ -1,32 +1,26 @@
 package opscmd
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"log/slog"
 	"net"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/spf13/cobra"
-
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/certs"
-	"github.com/perdure/perdure/realm"
 )
 
 // dialPatience is how long doctor waits for an address to accept a connection.
 const dialPatience = 3 * time.Second
 
 // examineRealm checks the way to the servers, and then the servers. It reports whether one answered.
-func (r *report) examineRealm(cmd *cobra.Command, conn *cli.Connection) (answered bool) {
-	ctx := cmd.Context()
-	r.clientCertificate(cmd, time.Now())
+func (r *report) examineRealm(ctx context.Context, conn *cli.Connection) (answered bool) {
+	r.clientCertificate(conn.TLSFiles(), time.Now())
 	addresses := strings.Fields(strings.ReplaceAll(conn.Addresses, ",", " "))
 	errs := dialAll(ctx, addresses, min(conn.Timeout, dialPatience))
 	if len(addresses) > 0 && !slices.Contains(errs, nil) {
@@ -38,7 +32,7 @@ func (r *report) examineRealm(cmd *cobra.Command, conn *cli.Connection) (answere
 	}
 	var e examination
 	err := conn.CallLong(ctx, "doctor", func(ctx context.Context, c *client.Client) (err error) {
-		e, err = examine(ctx, c.Admin(), conn.Timeout)
+		e, err = examine(ctx, c, conn.Timeout)
 		return err
 	})
 	if err != nil {
@@ -62,22 +56,20 @@ type examination struct {
 	open    bool // the definition has no section security
 }
 
-func examine(ctx context.Context, admin *client.Admin, timeout time.Duration) (e examination, err error) {
-	if e.servers, err = admin.Diagnose(ctx); err != nil {
+func examine(ctx context.Context, c *client.Client, timeout time.Duration) (e examination, err error) {
+	if e.servers, err = c.Admin().Diagnose(ctx); err != nil {
 		return e, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	if e.status, err = admin.Status(ctx); err != nil || e.status.Revision == 0 {
+	if e.status, err = c.Admin().Status(ctx); err != nil || e.status.Revision == 0 {
 		return e, err
 	}
 	// Without a majority of the core servers, there may be no answer. Other checks report that.
 	ctx, cancel = context.WithTimeout(ctx, dialPatience)
 	defer cancel()
-	if stored, err := admin.GetRealm(ctx, 0); err == nil {
-		definition, err := realm.Parse(stored.File, stored.Document)
-		e.open = err == nil && definition.Security == nil
-	}
+	definition, err := cli.Definition(ctx, c, 0, "")
+	e.open = err == nil && definition.Security == nil
 	return e, nil
 }
 
@@ -134,15 +126,7 @@ func (r *report) refused(err error) {
 }
 
 // clientCertificate checks the certificate that the flags give to this command.
-func (r *report) clientCertificate(cmd *cobra.Command, now time.Time) {
-	file := func(flag, name string) string {
-		given, _ := cmd.Flags().GetString(flag)
-		if dir, _ := cmd.Flags().GetString("tls-dir"); dir != "" {
-			return cmp.Or(given, filepath.Join(dir, name))
-		}
-		return given
-	}
-	files := certs.Files{CA: file("tls-ca", "ca.crt"), Cert: file("tls-cert", "client.crt"), Key: file("tls-key", "client.key")}
+func (r *report) clientCertificate(files certs.Files, now time.Time) {
 	if files.Cert == "" || files.Key == "" {
 		return
 	}

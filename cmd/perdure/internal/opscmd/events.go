@@ -75,14 +75,12 @@ func eventsCommand(p *cli.Program) *cobra.Command {
 
 func completeEvents(p *cli.Program, cmd *cobra.Command) {
 	completeServer(p, cmd)
-	_ = cmd.RegisterFlagCompletionFunc("cluster", p.CompleteCluster) // the flag exists
-	completeFlag(cmd, "severity", func(*cobra.Command) []string { return []string{"info", "warning", "error"} })
-	completeFlag(cmd, "kind", func(*cobra.Command) (names []string) {
-		for _, k := range client.EventKinds() {
-			names = append(names, k.Name+"\t"+k.Meaning)
-		}
-		return names
-	})
+	cli.Choices(cmd, "severity", "info", "warning", "error")
+	var kinds []string
+	for _, k := range client.EventKinds() {
+		kinds = append(kinds, k.Name+"\t"+k.Meaning)
+	}
+	cli.Choices(cmd, "kind", kinds...)
 }
 
 // parseSince reads a duration before now, or a time. A time without a zone is local.

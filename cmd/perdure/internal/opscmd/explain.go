@@ -1,6 +1,7 @@
 package opscmd
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"regexp"
@@ -74,12 +75,8 @@ func explainCommand(p *cli.Program) *cobra.Command {
 		}
 		e := explanationOf(r)
 		return p.Print(*output, e, func(w io.Writer) {
-			retry := r.Retry
-			if retry == "" {
-				retry = "no"
-			}
 			fmt.Fprintln(w, e.Reason)
-			for _, line := range [][2]string{{"Means", e.Means}, {"What to do", e.Do}, {"Retryable", retry}, {"Source", e.Source}, {"Manual", strings.Join(e.See, ", ")}} {
+			for _, line := range [][2]string{{"Means", e.Means}, {"What to do", e.Do}, {"Retryable", cmp.Or(r.Retry, "no")}, {"Source", e.Source}, {"Manual", strings.Join(e.See, ", ")}} {
 				if line[1] != "" {
 					fmt.Fprint(w, wrapped(fmt.Sprintf("  %-12s", line[0]+":"), line[1], p.Width()))
 				}

@@ -35,7 +35,7 @@ func realmCanICommand(p *cli.Program) *cobra.Command {
 			case len(args) == 1:
 				return realm.Permissions(), cobra.ShellCompDirectiveNoFileComp
 			case len(args) == 2 && (args[1] == realm.MayAdminister.String() || args[1] == realm.MayCoordinate.String()):
-				return p.CompleteCluster(cmd, nil, prefix)
+				return p.Complete("CLUSTER", cmd, prefix)
 			case len(args) == 2:
 				return p.Complete("ENDPOINT", cmd, prefix)
 			}
@@ -70,11 +70,8 @@ func realmCanICommand(p *cli.Program) *cobra.Command {
 			if err := conn.Check(cmd); err != nil {
 				return err
 			}
-			err := conn.Call(cmd.Context(), "realm can-i", func(ctx context.Context, c *client.Client) error {
-				found, err := c.Admin().GetRealm(ctx, 0)
-				if err == nil {
-					r, err = realm.Parse("", found.Document)
-				}
+			err := conn.Call(cmd.Context(), "realm can-i", func(ctx context.Context, c *client.Client) (err error) {
+				r, err = cli.Definition(ctx, c, 0, "")
 				return err
 			})
 			if err != nil {

@@ -1,8 +1,8 @@
 package realmcmd
 
 import (
-	"bytes"
 	"fmt"
+	"io"
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
@@ -17,31 +17,28 @@ type changeView struct {
 
 // printChanges prints the changes of a plan, or those that were applied.
 func printChanges(p *cli.Program, file, what string, o *Impact, output cli.Format) error {
-	if output == cli.FormatJSON {
-		return p.WriteJSON(p.Stdout, o.view())
-	}
-	plan := o.Plan
-	for _, w := range plan.Warnings {
-		fmt.Fprintln(p.Stderr, cli.ProblemLine(file, w))
-	}
-	var text bytes.Buffer
-	var rows [][]any
-	for _, c := range plan.Changes {
-		effect := ""
-		if h, deletes := o.holds[c.Path]; deletes && c.Destroys {
-			effect = h.String()
+	view := o.view()
+	if output != cli.FormatJSON {
+		for _, w := range view.Warnings {
+			fmt.Fprintln(p.Stderr, cli.ProblemLine(file, w))
 		}
-		if d, copies := o.copies[c.Path]; copies {
-			effect = d.String()
+	}
+	return p.Print(output, view, func(w io.Writer) {
+		var rows [][]any
+		for _, c := range view.Changes {
+			effect := ""
+			if c.Copies != nil {
+				effect = c.Copies.String()
+			} else if c.Holds != nil {
+				effect = c.Holds.String()
+			}
+			rows = append(rows, []any{c.Action, c.Path, c.Detail, effect})
 		}
-		rows = append(rows, []any{c.Action, c.Path, c.Detail, effect})
-	}
-	if len(rows) > 0 {
-		cli.PrintTable(&text, []string{"action", "path", "detail", "effect"}, rows)
-	}
-	fmt.Fprintf(&text, "%s revision %d: %s\n", what, plan.Revision, cli.CountOf(len(rows), "change"))
-	_, err := p.Stdout.Write(text.Bytes())
-	return err
+		if len(rows) > 0 {
+			cli.PrintTable(w, []string{"action", "path", "detail", "effect"}, rows)
+		}
+		fmt.Fprintf(w, "%s revision %d: %s\n", what, view.Revision, cli.CountOf(len(rows), "change"))
+	})
 }
 
 // PlanView is the output of `realm plan -o json` and `realm apply -o json`.

@@ -2,8 +2,10 @@ package realmcmd
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"regexp"
 	"strconv"
 
@@ -136,29 +138,18 @@ func printDiff(p *cli.Program, from, to *side, text bool, output cli.Format) err
 	}
 	if text {
 		v.Text = lineDiff(from, to)
+		return p.Printf(output, v, "%s", usertext.ShownLines(v.Text))
 	}
-	if output == cli.FormatJSON {
-		return p.WriteJSON(p.Stdout, v)
-	}
-	if text {
-		_, err := fmt.Fprint(p.Stdout, usertext.ShownLines(v.Text))
-		return err
-	}
-	var out bytes.Buffer
-	if len(v.Changes) > 0 {
-		rows := make([][]any, len(v.Changes))
-		for i, c := range v.Changes {
-			rows[i] = []any{c.Action, c.Path, c.Detail}
+	return p.Print(output, v, func(w io.Writer) {
+		if len(v.Changes) > 0 {
+			rows := make([][]any, len(v.Changes))
+			for i, c := range v.Changes {
+				rows[i] = []any{c.Action, c.Path, c.Detail}
+			}
+			cli.PrintTable(w, []string{"action", "path", "detail"}, rows)
 		}
-		cli.PrintTable(&out, []string{"action", "path", "detail"}, rows)
-	}
-	start := "nothing"
-	if from.name != "" {
-		start = usertext.Shown(from.name)
-	}
-	fmt.Fprintf(&out, "from %s to %s: %s\n", start, usertext.Shown(to.name), cli.CountOf(len(v.Changes), "change"))
-	_, err := p.Stdout.Write(out.Bytes())
-	return err
+		fmt.Fprintf(w, "from %s to %s: %s\n", usertext.Shown(cmp.Or(from.name, "nothing")), usertext.Shown(to.name), cli.CountOf(len(v.Changes), "change"))
+	})
 }
 
 // lineDiff returns the differences of two documents as diff -u prints them.

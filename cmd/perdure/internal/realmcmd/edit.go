@@ -34,16 +34,14 @@ func editCommand(p *cli.Program) *cobra.Command {
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
 	yes := cli.YesFlag(cmd)
-	var how ApplyOptions
-	cmd.Flags().BoolVar(&how.NoWait, "no-wait", false, "return when the definition is stored")
-	allowFlags(cmd, &how)
+	how := applyFlags(cmd)
 	owner := cli.EditFlags(cmd)
 	return conn.Run(func(cmd *cobra.Command, _ []string) error {
 		if err := p.CheckYes(cmd, *yes); err != nil {
 			return err
 		}
-		how.edit = owner.Options(p)
-		e := &editing{review: review{p: p, conn: conn, output: *output, yes: *yes, how: how}, owner: owner}
+		how.edit = owner.ApplyOptions(p)
+		e := &editing{review: review{p: p, conn: conn, output: *output, yes: *yes, how: *how}, owner: owner}
 		return e.run(cmd.Context())
 	})
 }
@@ -106,13 +104,9 @@ var errEditAgain = errors.New("edit again")
 
 // offer checks a definition, shows it to the user, and applies it.
 func (e *editing) offer(ctx context.Context, text []byte) error {
-	f, err := storedFile(e.path, text)
-	var problems *realm.Problems
-	if errors.As(err, &problems) {
-		return &cli.InvalidRealm{File: e.path, Problems: *problems}
-	}
+	f, err := parseFile(e.path, text)
 	if err != nil {
-		return err
+		return asInvalid(e.path, err)
 	}
 	f.Name = "edited definition"
 	if err := e.plan(ctx, f); err != nil {
@@ -188,7 +182,7 @@ func (e *editing) read() ([]byte, error) {
 	}
 	decoded, err := usertext.Decode(text)
 	if err != nil {
-		return text, nil // storedFile says what is wrong with it
+		return text, nil // parseFile says what is wrong with it
 	}
 	if !bytes.ContainsRune(e.original, '\r') {
 		decoded = bytes.ReplaceAll(decoded, []byte("\r\n"), []byte("\n"))

@@ -42,11 +42,7 @@ func endpointCreateCommand(p *cli.Program) *cobra.Command {
 	cmd.Flags().StringVar(&e.DefaultDurable, "default-durable", "", "static durable for subscribers that name none")
 	return conn.RunCall(func(ctx context.Context, c *client.Client, args []string) error {
 		e.Name = args[0]
-		var options []client.ApplyOption
-		for _, o := range owner.Options(p) {
-			options = append(options, o)
-		}
-		created, err := c.Admin().EnsureEndpoint(ctx, e, options...)
+		created, err := c.Admin().EnsureEndpoint(ctx, e, owner.ApplyOptions(p)...)
 		if err != nil {
 			return err
 		}

@@ -2,7 +2,6 @@ package realmcmd
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -50,12 +49,8 @@ func fmtCommand(p *cli.Program) *cobra.Command {
 			name = "stdin"
 		}
 		text, err := realm.Format(name, typed)
-		var problems *realm.Problems
-		if errors.As(err, &problems) {
-			return &cli.InvalidRealm{File: name, Problems: *problems}
-		}
 		if err != nil {
-			return err
+			return asInvalid(name, err)
 		}
 		same := bytes.Equal(text, typed)
 		if *write && !same {

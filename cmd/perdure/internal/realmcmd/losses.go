@@ -1,6 +1,7 @@
 package realmcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,10 +29,13 @@ func AllowDeleteFlag(cmd *cobra.Command, allow *bool) {
 	cmd.Flags().BoolVar(allow, "allow-delete", false, "also delete stores, durables and clusters that hold messages")
 }
 
-// allowFlags declares --allow-delete and --allow-open.
-func allowFlags(cmd *cobra.Command, how *ApplyOptions) {
+// applyFlags declares --no-wait, --allow-delete and --allow-open.
+func applyFlags(cmd *cobra.Command) *ApplyOptions {
+	how := &ApplyOptions{}
+	cmd.Flags().BoolVar(&how.NoWait, "no-wait", false, "return when the definition is stored")
 	AllowDeleteFlag(cmd, &how.AllowDelete)
 	cmd.Flags().BoolVar(&how.AllowOpen, "allow-open", false, "also remove the section security, so that everyone may do everything")
+	return how
 }
 
 // Impact is a plan, with the messages that each of its deletions deletes, and the data that its
@@ -94,7 +98,7 @@ func planImpact(ctx context.Context, c *client.Client, f *File) (*Impact, error)
 	if !changesServices(plan) && (o.guarded || !o.deletes()) {
 		return o, nil
 	}
-	old, err := Definition(ctx, c, plan.Revision)
+	old, err := cli.Definition(ctx, c, plan.Revision, "the present definition")
 	if err != nil {
 		o.unknown("the present definition cannot be read: " + cli.Describe(err).Message)
 		return o, nil
@@ -110,7 +114,7 @@ func planImpact(ctx context.Context, c *client.Client, f *File) (*Impact, error)
 		if err == nil {
 			o.copies = copiesOf(old, f.Parsed, s, "")
 		}
-		if err == nil && (o.guarded || o.read(old, s)) || o.sleep(ctx) != nil {
+		if err == nil && (o.guarded || o.read(old, s)) || !cli.Sleep(ctx, cli.ReadyPoll) {
 			if o.copies == nil { // there never was a status
 				why := "no status: " + cli.Describe(err).Message
 				o.unknown(why)
@@ -135,25 +139,6 @@ func (o *Impact) reported() bool {
 		}
 	}
 	return true
-}
-
-// Definition returns a revision of the realm definition; 0 means the newest.
-func Definition(ctx context.Context, c *client.Client, revision uint64) (*realm.Realm, error) {
-	found, err := c.Admin().GetRealm(ctx, revision)
-	if err != nil {
-		return nil, err
-	}
-	return realm.Parse("the present definition", found.Document)
-}
-
-// sleep waits before the next look at the status.
-func (o *Impact) sleep(ctx context.Context) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(cli.ReadyPoll):
-		return nil
-	}
 }
 
 // unknown records for every deletion why its messages are not known.
@@ -198,9 +183,7 @@ func holdings(old *realm.Realm, s *client.Status) map[string]cli.HeldMessages {
 		for j := range c.Stores {
 			h := storeHoldings(found, path, &c.Stores[j], status, why)
 			sum.Messages, sum.Bytes, sum.Pending = sum.Messages+h.Messages, sum.Bytes+h.Bytes, sum.Pending+h.Pending
-			if sum.Unknown == "" {
-				sum.Unknown = h.Unknown
-			}
+			sum.Unknown = cmp.Or(sum.Unknown, h.Unknown)
 		}
 		found[path] = sum
 	}
@@ -271,7 +254,7 @@ type ApplyOptions struct {
 	AllowOpen   bool    // also remove the section security
 	NoWait      bool    // do not wait until the clusters have adopted the definition
 	revision    *uint64 // apply only if this is the newest revision; nil: whatever it is
-	edit        []client.EditOption
+	edit        []client.ApplyOption
 }
 
 // Apply applies a definition. It refuses to delete messages without AllowDelete, and to open the realm
@@ -292,17 +275,14 @@ func Apply(ctx context.Context, c *client.Client, f *File, a ApplyOptions) (*Imp
 		}
 		err = cli.RefusedDeletion(f.Name, err)
 		overtaken := errors.Is(err, client.ErrRevisionConflict) || errors.Is(err, client.ErrOutcomeUnknown)
-		if !overtaken || a.revision != nil || a.AllowDelete || try == applyTries || seen.sleep(ctx) != nil {
+		if !overtaken || a.revision != nil || a.AllowDelete || try == applyTries || !cli.Sleep(ctx, cli.ReadyPoll) {
 			return nil, err
 		}
 	}
 }
 
 func (a ApplyOptions) client(seen *Impact) []client.ApplyOption {
-	var list []client.ApplyOption
-	for _, o := range a.edit {
-		list = append(list, o)
-	}
+	list := slices.Clone(a.edit)
 	if seen.guarded && !a.AllowDelete && seen.deletes() {
 		list = append(list, client.KeepMessages())
 	}

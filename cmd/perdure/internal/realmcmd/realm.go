@@ -44,16 +44,28 @@ func readFile(p *cli.Program, path string) (*File, error) {
 	if path == "" {
 		return nil, nil
 	}
-	f := &File{Name: path}
-	if path == "-" {
-		f.Name = "stdin"
-	}
 	typed, err := readTyped(p, path)
 	if err != nil {
 		return nil, err
 	}
-	f.Parsed, f.data, err = realm.Read(f.Name, typed)
-	return f, err
+	if path == "-" {
+		path = "stdin"
+	}
+	return parseFile(path, typed)
+}
+
+// parseFile checks a document, and returns it as a file.
+func parseFile(name string, document []byte) (*File, error) {
+	parsed, data, err := realm.Read(name, document)
+	return &File{Name: name, data: data, Parsed: parsed}, err
+}
+
+// asInvalid turns the problems of a definition into a *cli.InvalidRealm. It returns other errors unchanged.
+func asInvalid(file string, err error) error {
+	if problems, ok := errors.AsType[*realm.Problems](err); ok {
+		return &cli.InvalidRealm{File: file, Problems: *problems}
+	}
+	return err
 }
 
 // readTyped returns the bytes of a definition.
@@ -180,9 +192,7 @@ func realmApplyCommand(p *cli.Program) *cobra.Command {
 	output := cli.OutputFlag(cmd)
 	expected := cmd.Flags().Uint64("expected-revision", 0, "apply only if this is the newest revision")
 	_ = cmd.RegisterFlagCompletionFunc("expected-revision", completeRevision(p))
-	var how ApplyOptions
-	cmd.Flags().BoolVar(&how.NoWait, "no-wait", false, "return when the definition is stored")
-	allowFlags(cmd, &how)
+	how := applyFlags(cmd)
 	owner := cli.EditFlags(cmd)
 	return conn.Run(func(cmd *cobra.Command, args []string) error {
 		f, err := ReadValid(p, args[0])
@@ -192,10 +202,10 @@ func realmApplyCommand(p *cli.Program) *cobra.Command {
 		if cmd.Flags().Changed("expected-revision") {
 			how.revision = expected
 		}
-		how.edit = owner.Options(p)
+		how.edit = owner.ApplyOptions(p)
 		return conn.Call(cmd.Context(), "realm apply", func(ctx context.Context, c *client.Client) error {
 			defer p.Meter(cli.Step{What: "applying " + f.Name, Note: "waiting for the clusters"}).End()
-			applied, err := Apply(ctx, c, f, how)
+			applied, err := Apply(ctx, c, f, *how)
 			if err != nil {
 				return err
 			}
@@ -208,11 +218,7 @@ func realmApplyCommand(p *cli.Program) *cobra.Command {
 // is a *cli.InvalidRealm. Commands call it before they connect, because these errors need no server.
 func ReadValid(p *cli.Program, path string) (*File, error) {
 	f, err := readFile(p, path)
-	var problems *realm.Problems
-	if errors.As(err, &problems) {
-		return nil, &cli.InvalidRealm{File: path, Problems: *problems}
-	}
-	return f, err
+	return f, asInvalid(path, err)
 }
 
 // RealmView is the output of `realm get -o json`.

@@ -10,7 +10,6 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
-	"github.com/perdure/perdure/realm"
 )
 
 func rollbackCommand(p *cli.Program) *cobra.Command {
@@ -28,9 +27,7 @@ func rollbackCommand(p *cli.Program) *cobra.Command {
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
 	yes := cli.YesFlag(cmd)
-	var how ApplyOptions
-	cmd.Flags().BoolVar(&how.NoWait, "no-wait", false, "return when the definition is stored")
-	allowFlags(cmd, &how)
+	how := applyFlags(cmd)
 	owner := cli.EditFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		revision, err := strconv.ParseUint(args[0], 10, 64)
@@ -43,8 +40,8 @@ func rollbackCommand(p *cli.Program) *cobra.Command {
 		if err := p.CheckYes(cmd, *yes); err != nil {
 			return err
 		}
-		how.edit = owner.Options(p)
-		r := review{p: p, conn: conn, output: *output, yes: *yes, how: how}
+		how.edit = owner.ApplyOptions(p)
+		r := review{p: p, conn: conn, output: *output, yes: *yes, how: *how}
 		var f *File
 		same := false
 		err = conn.Call(cmd.Context(), "realm rollback", func(ctx context.Context, c *client.Client) error {
@@ -60,7 +57,7 @@ func rollbackCommand(p *cli.Program) *cobra.Command {
 				return err
 			}
 			same, r.base = bytes.Equal(newest.Document, old.Document), newest.Revision
-			f, err = storedFile(fmt.Sprintf("rollback to revision %d", revision), old.Document)
+			f, err = parseFile(fmt.Sprintf("rollback to revision %d", revision), old.Document)
 			return err
 		})
 		switch {
@@ -91,12 +88,6 @@ func oneRevision(p *cli.Program) cobra.CompletionFunc {
 		}
 		return completeRevision(p)(cmd, args, prefix)
 	}
-}
-
-// storedFile returns a stored document as a file.
-func storedFile(name string, document []byte) (*File, error) {
-	parsed, data, err := realm.Read(name, document)
-	return &File{Name: name, data: data, Parsed: parsed}, err
 }
 
 // review shows a definition to the user before it applies it.

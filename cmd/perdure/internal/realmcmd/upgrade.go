@@ -40,7 +40,7 @@ func upgradeCommand(p *cli.Program) *cobra.Command {
 			return err
 		}
 		if !*yes && p.Ask("Continue? [y/N]") != "y" {
-			return cli.Failuref("INTERRUPTED", "nothing was changed")
+			return errDeclined
 		}
 		return conn.Call(cmd.Context(), "realm upgrade", func(ctx context.Context, c *client.Client) error {
 			done, err := c.Admin().RaiseLevels(ctx)

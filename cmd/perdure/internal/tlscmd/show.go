@@ -1,6 +1,7 @@
 package tlscmd
 
 import (
+	"crypto/x509"
 	"fmt"
 	"io"
 	"os"
@@ -45,11 +46,7 @@ func showCommand(p *cli.Program) *cobra.Command {
 				return fmt.Errorf("%s: %w", file, err)
 			}
 			for _, c := range found {
-				hosts := slices.Clone(c.DNSNames)
-				for _, ip := range c.IPAddresses {
-					hosts = append(hosts, ip.String())
-				}
-				list = append(list, CertificateView{file, c.Subject.CommonName, append([]string{}, hosts...), c.Issuer.CommonName, c.NotAfter.UTC(), time.Now().After(c.NotAfter)})
+				list = append(list, CertificateView{file, c.Subject.CommonName, hostsOf(c), c.Issuer.CommonName, c.NotAfter.UTC(), time.Now().After(c.NotAfter)})
 			}
 		}
 		if err := showCertificates(p, *output, list); err != nil {
@@ -75,4 +72,13 @@ func showCertificates(p *cli.Program, format cli.Format, list []CertificateView)
 		}
 		cli.PrintTable(w, []string{"file", "name", "hosts", "signed by", "valid until"}, rows)
 	})
+}
+
+// hostsOf returns the names and addresses for which a certificate is valid. It never returns nil.
+func hostsOf(c *x509.Certificate) []string {
+	hosts := append([]string{}, c.DNSNames...)
+	for _, ip := range c.IPAddresses {
+		hosts = append(hosts, ip.String())
+	}
+	return hosts
 }

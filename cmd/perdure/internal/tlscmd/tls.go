@@ -195,11 +195,7 @@ func earlierHosts(file string) []string {
 	if err != nil {
 		return nil
 	}
-	hosts := chain[0].DNSNames
-	for _, ip := range chain[0].IPAddresses {
-		hosts = append(hosts, ip.String())
-	}
-	return slices.DeleteFunc(hosts, func(h string) bool { return slices.Contains(localHosts, h) })
+	return slices.DeleteFunc(hostsOf(chain[0]), func(h string) bool { return slices.Contains(localHosts, h) })
 }
 
 // issueServer writes the certificates of a server, and returns their directory.
@@ -273,20 +269,9 @@ func write(dir string, files ...text) error {
 		return err
 	}
 	for _, f := range files {
-		if err := writeFile(root, f.name, f.content); err != nil {
+		if err := wholefile.Write(root, f.name, f.content); err != nil {
 			return errors.Join(err, root.Close())
 		}
 	}
 	return root.Close()
-}
-
-func writeFile(root *os.Root, name string, content []byte) error {
-	f, err := wholefile.Create(root, name)
-	if err != nil {
-		return err
-	}
-	if _, err := f.Write(content); err != nil {
-		return errors.Join(err, f.Discard())
-	}
-	return f.Commit()
 }

@@ -116,13 +116,8 @@ type Sample struct {
 // repeat prints one table or line of JSON after the other. It does not print the first answer,
 // which has no rates. If the last question of --count gets no answer, the command fails.
 func repeat(ctx context.Context, p *cli.Program, o *options, ask func(context.Context) (*client.Stats, error), b *board, output cli.Format) error {
-	ctx, stop := context.WithCancel(ctx)
-	answers := cli.Poll(ctx, o.interval, ask)
-	defer func() {
-		stop()
-		for range answers { // until the goroutine has ended
-		}
-	}()
+	answers, stop := cli.Poll(ctx, o.interval, ask)
+	defer stop()
 	printed := -1
 	for a := range answers {
 		now := time.Now()
