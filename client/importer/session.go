@@ -9,10 +9,10 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/wholefile"
 	"github.com/perdure/perdure/message/portable"
 )
 
@@ -182,41 +182,37 @@ func (s *session) last() sessionLine {
 	return sessionLine{}
 }
 
-// open opens the file for appending. If the head has changed, it writes a new file, which
-// keeps the last batch that another publisher session confirmed.
+// open opens the file for appending. If the head has changed, it begins a new file.
 func (s *session) open(head sessionHead) (err error) {
 	if s.name == "" || head.Session == 0 {
 		return nil // an endpoint that confirms nothing has no publisher session
 	}
-	if s.begun() && s.head == head {
-		if s.file, err = os.OpenFile(s.name, os.O_WRONLY, 0); err == nil {
-			if err = s.file.Truncate(s.size); err == nil {
-				_, err = s.file.Seek(s.size, io.SeekStart)
-			}
-		}
-		return sessionFailed(err)
-	}
-	before, known := s.mark(head.Before)
-	s.head, s.marks = head, nil
-	if s.file, err = os.CreateTemp(filepath.Dir(s.name), ".import-*"); err != nil {
-		return sessionFailed(err)
-	}
-	temporary := s.file.Name()
-	if err = s.append(head); err == nil && known {
-		if err = s.append(before); err == nil {
-			err = s.append(sessionLine{Confirmed: before.Sent})
+	if !s.begun() || s.head != head {
+		if err := s.begin(head); err != nil {
+			return sessionFailed(err)
 		}
 	}
-	if err == nil {
-		err = s.file.Sync()
-	}
-	if err == nil {
-		err = os.Rename(temporary, s.name)
-	}
-	if err != nil {
-		_ = os.Remove(temporary)
+	if s.file, err = os.OpenFile(s.name, os.O_WRONLY, 0); err == nil {
+		if err = s.file.Truncate(s.size); err == nil {
+			_, err = s.file.Seek(s.size, io.SeekStart)
+		}
 	}
 	return sessionFailed(err)
+}
+
+// begin writes a new file, which keeps the last batch that another publisher session confirmed.
+func (s *session) begin(head sessionHead) error {
+	var text bytes.Buffer
+	lines := json.NewEncoder(&text)
+	err := lines.Encode(head)
+	if before, known := s.mark(head.Before); known {
+		err = errors.Join(err, lines.Encode(before), lines.Encode(sessionLine{Confirmed: before.Sent}))
+	}
+	if err != nil {
+		return err
+	}
+	s.head, s.marks, s.size = head, nil, int64(text.Len())
+	return wholefile.Replace(s.name, text.Bytes(), 0o600)
 }
 
 func sessionFailed(err error) error {
