@@ -2,6 +2,7 @@ package bench
 
 import (
 	"context"
+	"time"
 
 	"github.com/perdure/perdure/client"
 )
@@ -76,6 +77,28 @@ func (r *run) admin() (*client.Admin, error) {
 	return r.asking, nil
 }
 
+// status asks the servers for their status.
+func (r *run) status(ctx context.Context) (*client.Status, error) {
+	admin, err := r.admin()
+	if err != nil {
+		return nil, err
+	}
+	return admin.Status(ctx)
+}
+
+// awaitStatus asks for the status at intervals until reached accepts one.
+func (r *run) awaitStatus(every time.Duration, reached func(*client.Status) bool) error {
+	for {
+		s, err := r.status(r.ctx)
+		if err != nil || reached(s) {
+			return err
+		}
+		if err := r.sleep(every); err != nil {
+			return err
+		}
+	}
+}
+
 // count asks the servers for their counts. It does not fail if a server does not
 // answer in time.
 func (r *run) count(ctx context.Context) (Counts, bool, error) {
@@ -91,9 +114,17 @@ func (r *run) count(ctx context.Context) (Counts, bool, error) {
 	return sum, known, nil
 }
 
-// lastWords asks the servers for their counts before one of them is killed.
-func (r *run) lastWords(name string) error {
+// keepCounts asks the servers for their counts before one of them is killed.
+func (r *run) keepCounts(name string) error {
 	_, _, err := r.count(r.ctx)
 	r.counters.gone(name)
 	return err
+}
+
+// kill kills a server, and keeps its counts.
+func (r *run) kill(name string) error {
+	if err := r.keepCounts(name); err != nil {
+		return err
+	}
+	return r.load.Servers.Kill(name)
 }

@@ -48,7 +48,7 @@ type feed struct {
 }
 
 // feedTo adds a publisher to an endpoint.
-func (r *run) feedTo(endpoint string, options ...client.PublisherOption) (*feed, error) {
+func (r *run) feedTo(endpoint string) (*feed, error) {
 	i := len(r.feeds)
 	c, err := r.connect(fmt.Sprintf("bench-publisher-%d", i+1))
 	if err != nil {
@@ -56,10 +56,10 @@ func (r *run) feedTo(endpoint string, options ...client.PublisherOption) (*feed,
 	}
 	f := &feed{r: r, number: i + 1, times: newTimes(), message: &message.Message{Body: make([]byte, r.load.Size)}}
 	fill(f.message.Body, i)
-	options = append([]client.PublisherOption{
+	options := []client.PublisherOption{
 		client.WithBatchTarget(r.load.Batch),
 		client.WithWindow(r.load.Window, max(client.DefaultWindowBytes, r.load.Window*r.load.Batch)),
-	}, options...)
+	}
 	if f.pub, err = c.Publisher(r.ctx, endpoint, options...); err != nil {
 		return nil, err
 	}
@@ -74,10 +74,12 @@ func fill(body []byte, publisher int) {
 	_, _ = rand.NewChaCha8([32]byte{byte(publisher), byte(publisher >> 8)}).Read(body) // never fails
 }
 
-// feedAll adds the load's publishers.
-func (r *run) feedAll() error {
+// feedAll adds the load's publishers to its endpoint.
+func (r *run) feedAll() error { return r.feedAllTo(r.load.Endpoint) }
+
+func (r *run) feedAllTo(endpoint string) error {
 	for range r.load.Publishers {
-		if _, err := r.feedTo(r.load.Endpoint); err != nil {
+		if _, err := r.feedTo(endpoint); err != nil {
 			return err
 		}
 	}
@@ -102,6 +104,19 @@ func (r *run) publish(send func(f *feed, ctx context.Context) error) {
 			}
 		})
 	}
+}
+
+// publishUntilOver starts every publisher in the way of the load.
+func (r *run) publishUntilOver() {
+	send := r.sender()
+	r.publish(func(f *feed, ctx context.Context) error { return send(f, ctx, untilOver) })
+}
+
+// publishShares divides count messages among the publishers, and waits until all are confirmed.
+func (r *run) publishShares(send func(f *feed, ctx context.Context, n int) error, count int) error {
+	r.publish(func(f *feed, ctx context.Context) error { return send(f, ctx, share(count, len(r.feeds), f.number-1)) })
+	r.publishing.Wait()
+	return context.Cause(r.ctx)
 }
 
 // sender returns the function with which the load publishes n messages.

@@ -159,13 +159,6 @@ func (f *Figures) percentiles() {
 	}
 }
 
-// noteWindows ends a steady load and records its windows of some seconds.
-func (f *Figures) noteWindows(s *steady, seconds int) {
-	f.WindowSeconds = seconds
-	f.Windows, f.More["slowest_msgs_per_s"] = s.end(seconds)
-	f.More["slowest_percent"] = rounded(100 * ratio(f.More["slowest_msgs_per_s"], float64(f.Rate)))
-}
-
 // longest is the longest time that is recorded; longer ones count as this one.
 const longest = 10 * time.Minute
 

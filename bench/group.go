@@ -154,23 +154,10 @@ func (r *run) consumed() int64 {
 // Otherwise the last messages of a closed loop would stay in a cluster that is used
 // afterwards.
 func (r *run) leaveNothing() error {
-	admin, err := r.admin()
-	if err != nil {
-		return err
-	}
 	r.enter("consume the rest", r.consumed)
-	for {
-		s, err := admin.Status(r.ctx)
-		if err != nil {
-			return err
-		}
-		if !slices.ContainsFunc(r.groups, func(g *group) bool { return g.pending(s) }) {
-			return nil
-		}
-		if err := r.sleep(readyPoll); err != nil {
-			return err
-		}
-	}
+	return r.awaitStatus(readyPoll, func(s *client.Status) bool {
+		return !slices.ContainsFunc(r.groups, func(g *group) bool { return g.pending(s) })
+	})
 }
 
 // pending reports whether the durable has pending messages, or its status is

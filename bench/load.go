@@ -210,11 +210,7 @@ func (l Load) Validate() error {
 }
 
 func (l Load) withDefaults() Load {
-	set := func(value *int, unless int) {
-		if *value == 0 {
-			*value = unless
-		}
-	}
+	set := func(value *int, unless int) { *value = cmp.Or(*value, unless) }
 	set(&l.Publishers, 1)
 	set(&l.Window, client.DefaultWindowBatches)
 	set(&l.Batch, client.DefaultBatchTarget)
@@ -238,13 +234,7 @@ func (l Load) withDefaults() Load {
 			l.Endpoint = SharedEndpoint
 		}
 	}
-	if l.Duration == 0 {
-		l.Duration = DefaultDuration
-	}
-	if l.Warmup == 0 {
-		l.Warmup = DefaultWarmup
-	}
-	l.Warmup = max(0, l.Warmup)
+	l.Duration, l.Warmup = cmp.Or(l.Duration, DefaultDuration), max(0, cmp.Or(l.Warmup, DefaultWarmup))
 	return l
 }
 

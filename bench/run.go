@@ -44,7 +44,7 @@ type run struct {
 }
 
 func newRun(ctx context.Context, l Load) *run {
-	r := &run{load: l, base: time.Now(), phase: "connect", since: time.Now(), counted: func() int64 { return 0 }}
+	r := &run{load: l, base: time.Now(), phase: "connect", since: time.Now(), counted: uncounted}
 	r.ctx, r.cancel = context.WithCancelCause(ctx)
 	var watching context.Context
 	watching, r.watched = context.WithCancel(r.ctx)
@@ -96,21 +96,17 @@ func (r *run) enter(phase string, counted func() int64) {
 	r.phase, r.since, r.counted = phase, time.Now(), counted
 }
 
+// uncounted is the count of a phase without messages.
+func uncounted() int64 { return 0 }
+
 // watch samples the servers' memory, and reports the progress.
 func (r *run) watch(ctx context.Context) {
-	tick := time.NewTicker(usagePoll)
-	defer tick.Stop()
 	told, last := time.Now(), int64(0)
 	lastPhase := ""
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	repeat(ctx, usagePoll, func(time.Time) {
 		r.noteMemory()
 		if r.load.Progress == nil || time.Since(told) < time.Second {
-			continue
+			return
 		}
 		r.mu.Lock()
 		phase, since, now := r.phase, r.since, r.counted()
@@ -124,7 +120,7 @@ func (r *run) watch(ctx context.Context) {
 			MsgsPerSec: ratio(float64(now-last), time.Since(told).Seconds()),
 		})
 		told, last = time.Now(), now
-	}
+	})
 }
 
 func (r *run) noteMemory() {
@@ -295,12 +291,24 @@ func (r *run) collect(f *Figures) {
 
 // sleep waits for d, or until the run ends.
 func (r *run) sleep(d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
 	select {
-	case <-timer.C:
+	case <-time.After(d):
 		return nil
 	case <-r.ctx.Done():
 		return context.Cause(r.ctx)
+	}
+}
+
+// repeat calls do at intervals until ctx ends.
+func repeat(ctx context.Context, every time.Duration, do func(now time.Time)) {
+	tick := time.NewTicker(every)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case now := <-tick.C:
+			do(now)
+		}
 	}
 }

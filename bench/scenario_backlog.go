@@ -1,7 +1,5 @@
 package bench
 
-import "context"
-
 // backlog first publishes messages that stay pending, and then publishes as fast as
 // messages are confirmed. Pending messages should cost nothing; compare with a
 // backlog of 0.
@@ -13,8 +11,7 @@ func backlog(r *run) (*Figures, error) {
 	} else if err := r.feedAll(); err != nil {
 		return nil, err
 	}
-	send := r.sender()
-	r.publish(func(f *feed, ctx context.Context) error { return send(f, ctx, untilOver) })
+	r.publishUntilOver()
 	f, err := r.window(r.confirmed)
 	if err != nil {
 		return nil, err

@@ -28,8 +28,7 @@ func backup(r *run) (*Figures, error) {
 	for _, f := range r.feeds {
 		f.hold = b.pacing()
 	}
-	send := r.sender()
-	r.publish(func(f *feed, ctx context.Context) error { return send(f, ctx, untilOver) })
+	r.publishUntilOver()
 	r.enter("warm-up", r.confirmed)
 	if err := r.sleep(r.load.Warmup); err != nil {
 		return nil, err

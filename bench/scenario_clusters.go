@@ -1,22 +1,16 @@
 package bench
 
-import (
-	"context"
-	"time"
-)
+import "time"
 
 // clusters publishes to several clusters at once, each with publishers of its own.
 // There are no subscribers.
 func clusters(r *run) (*Figures, error) {
 	for i := range r.load.Clusters {
-		for range r.load.Publishers {
-			if _, err := r.feedTo(numbered(r.load.Endpoint, i)); err != nil {
-				return nil, err
-			}
+		if err := r.feedAllTo(numbered(r.load.Endpoint, i)); err != nil {
+			return nil, err
 		}
 	}
-	send := r.sender()
-	r.publish(func(f *feed, ctx context.Context) error { return send(f, ctx, untilOver) })
+	r.publishUntilOver()
 	f, err := r.window(r.confirmed)
 	if err != nil {
 		return nil, err
@@ -27,16 +21,12 @@ func clusters(r *run) (*Figures, error) {
 
 // idle publishes nothing, and measures what servers spend on idle clusters.
 func idle(r *run) (*Figures, error) {
-	admin, err := r.admin()
+	status, err := r.status(r.ctx)
 	if err != nil {
 		return nil, err
 	}
-	status, err := admin.Status(r.ctx)
-	if err != nil {
-		return nil, err
-	}
-	none := func() int64 { return 0 }
-	r.enter("settle", none)
+
+	r.enter("settle", uncounted)
 	settle := r.load.Warmup
 	if r.load.Servers != nil { // otherwise the age of the clusters is unknown
 		settle += formed(len(status.Clusters))
@@ -48,7 +38,7 @@ func idle(r *run) (*Figures, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.enter("idle", none)
+	r.enter("idle", uncounted)
 	if err := r.sleep(r.load.Duration); err != nil {
 		return nil, err
 	}

@@ -62,11 +62,7 @@ func (r *run) fill(backlog int) error {
 // publishMore publishes count messages with the existing publishers.
 func (r *run) publishMore(phase string, count int) error {
 	r.enter(phase, r.confirmed)
-	r.publish(func(f *feed, ctx context.Context) error {
-		return f.stream(ctx, share(count, len(r.feeds), f.number-1))
-	})
-	r.publishing.Wait()
-	return context.Cause(r.ctx)
+	return r.publishShares((*feed).stream, count)
 }
 
 // repeated returns how many messages may have been delivered before.

@@ -36,10 +36,6 @@ func failover(r *run) (*Figures, error) {
 			l.number(f)
 		}
 	}
-	admin, err := r.admin()
-	if err != nil {
-		return nil, err
-	}
 	p := &probe{last: time.Now()}
 	r.feeds[0].noted = func(receipt client.Receipt, began, now time.Time) {
 		l.note(receipt)
@@ -52,7 +48,7 @@ func failover(r *run) (*Figures, error) {
 		return nil, err
 	}
 	r.measuring.Store(true)
-	gaps, err := r.killLeaders(admin, p)
+	gaps, err := r.killLeaders(p)
 	if err != nil {
 		return nil, err
 	}
@@ -84,14 +80,14 @@ func failover(r *run) (*Figures, error) {
 
 // killLeaders kills leaders, Load.Kills times, and returns the gaps. It restarts each
 // server before it kills the next one.
-func (r *run) killLeaders(admin *client.Admin, p *probe) ([]time.Duration, error) {
+func (r *run) killLeaders(p *probe) ([]time.Duration, error) {
 	var gaps []time.Duration
 	for i := range r.load.Kills {
 		r.enter(fmt.Sprintf("kill %d of %d", i+1, r.load.Kills), r.confirmed)
 		if err := r.sleep(r.load.Warmup); err != nil {
 			return nil, err
 		}
-		cluster, err := r.led(admin.Status)
+		cluster, err := r.led(r.status)
 		if err != nil {
 			return nil, err
 		}
@@ -154,7 +150,7 @@ func (p *probe) note(began, now time.Time) {
 
 // kill kills a server and returns the gap.
 func (p *probe) kill(r *run, server string) (time.Duration, error) {
-	if err := r.lastWords(server); err != nil {
+	if err := r.keepCounts(server); err != nil {
 		return 0, err
 	}
 	p.mu.Lock()

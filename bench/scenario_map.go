@@ -17,9 +17,9 @@ const (
 	mapKeys    = 100_000
 )
 
-// table reads and writes a map with 100,000 keys. Each caller waits for its call: it gets one key
+// mapCalls reads and writes a map with 100,000 keys. Each caller waits for its call: it gets one key
 // or, with Together, puts so many values at once.
-func table(r *run) (*Figures, error) {
+func mapCalls(r *run) (*Figures, error) {
 	var maps []*client.Map
 	for i := range r.load.Publishers {
 		c, err := r.connect(fmt.Sprintf("caller %d", i+1))
@@ -33,7 +33,7 @@ func table(r *run) (*Figures, error) {
 		maps = append(maps, m)
 	}
 	value := make([]byte, r.load.Size)
-	r.enter("fill", func() int64 { return 0 })
+	r.enter("fill", uncounted)
 	each := min(1000, max(1, 1_024_000/max(1, len(value)))) // that fit into a batch
 	for first := 0; first < mapKeys; first += each {
 		if err := maps[0].PutMany(r.ctx, someValues(value, min(each, mapKeys-first), func(i int) int { return first + i })); err != nil {

@@ -1,10 +1,6 @@
 package bench
 
-import (
-	"context"
-
-	"github.com/perdure/perdure/message"
-)
+import "github.com/perdure/perdure/message"
 
 // match publishes messages with a field whose values take turns. There is a durable for
 // each value, and no subscriber.
@@ -19,8 +15,7 @@ func match(r *run) (*Figures, error) {
 			m.Fields[0].Value = message.Int(int64(i % matchers))
 		}
 	}
-	send := r.sender()
-	r.publish(func(f *feed, ctx context.Context) error { return send(f, ctx, untilOver) })
+	r.publishUntilOver()
 	f, err := r.window(r.confirmed)
 	if err != nil {
 		return nil, err

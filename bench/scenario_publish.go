@@ -1,18 +1,15 @@
 package bench
 
-import "context"
-
 // publish sends as fast as messages are confirmed. The durable that keeps them has
 // no subscriber.
 func publish(r *run) (*Figures, error) {
 	if err := r.feedAll(); err != nil {
 		return nil, err
 	}
-	send := r.sender()
 	if r.load.Count > 0 {
-		return r.publishCount(send)
+		return r.publishCount()
 	}
-	r.publish(func(f *feed, ctx context.Context) error { return send(f, ctx, untilOver) })
+	r.publishUntilOver()
 	f, err := r.window(r.confirmed)
 	if err != nil {
 		return nil, err
@@ -21,16 +18,9 @@ func publish(r *run) (*Figures, error) {
 }
 
 // publishCount publishes a number of messages, instead of publishing for a time.
-func (r *run) publishCount(send func(f *feed, ctx context.Context, n int) error) (*Figures, error) {
-	all := func(count int) error {
-		r.publish(func(f *feed, ctx context.Context) error {
-			return send(f, ctx, share(count, len(r.feeds), f.number-1))
-		})
-		r.publishing.Wait()
-		return context.Cause(r.ctx)
-	}
+func (r *run) publishCount() (*Figures, error) {
 	r.enter("warm-up", r.confirmed)
-	if err := all(max(1, r.load.Count/warmUp)); err != nil {
+	if err := r.publishShares(r.sender(), max(1, r.load.Count/warmUp)); err != nil {
 		return nil, err
 	}
 	from, err := r.begin(r.confirmed)
@@ -39,7 +29,7 @@ func (r *run) publishCount(send func(f *feed, ctx context.Context, n int) error)
 	}
 	r.enter(PhaseMeasure, func() int64 { return r.confirmed() - from.messages })
 	r.measuring.Store(true)
-	if err := all(r.load.Count); err != nil {
+	if err := r.publishShares(r.sender(), r.load.Count); err != nil {
 		return nil, err
 	}
 	to, err := r.end(r.confirmed)

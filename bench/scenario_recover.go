@@ -2,6 +2,7 @@ package bench
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/perdure/perdure/client"
@@ -24,18 +25,11 @@ func recovery(r *run) (*Figures, error) {
 	if err := r.restartAll(more); err != nil {
 		return nil, err
 	}
-	admin, err := r.admin()
+	follower, err := r.follower()
 	if err != nil {
 		return nil, err
 	}
-	follower, err := r.follower(admin)
-	if err != nil {
-		return nil, err
-	}
-	if err := r.lastWords(follower); err != nil {
-		return nil, err
-	}
-	if err := r.load.Servers.Kill(follower); err != nil {
+	if err := r.kill(follower); err != nil {
 		return nil, err
 	}
 	before := r.confirmed()
@@ -46,7 +40,7 @@ func recovery(r *run) (*Figures, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.enter("catch up", func() int64 { return 0 })
+	r.enter("catch up", uncounted)
 	if err := r.load.Servers.Start(follower); err != nil {
 		return nil, err
 	}
@@ -54,7 +48,7 @@ func recovery(r *run) (*Figures, error) {
 		return nil, err
 	}
 	more["follower_ready_s"] = rounded(time.Since(from.at).Seconds())
-	if err := r.caughtUp(admin, follower); err != nil {
+	if err := r.caughtUp(follower); err != nil {
 		return nil, err
 	}
 	missed := r.confirmed() - before
@@ -64,7 +58,7 @@ func recovery(r *run) (*Figures, error) {
 	}
 	f := r.figures(from, to)
 	f.Backlog = backlog
-	if err := r.catchUpBusy(admin, backlog, more); err != nil {
+	if err := r.catchUpBusy(backlog, more); err != nil {
 		return nil, err
 	}
 	f, err = r.finish(f)
@@ -78,7 +72,7 @@ func recovery(r *run) (*Figures, error) {
 // restartAll kills all servers and starts them.
 func (r *run) restartAll(more map[string]float64) error {
 	s := r.load.Servers
-	r.enter("restart", func() int64 { return 0 })
+	r.enter("restart", uncounted)
 	for _, name := range s.Names() {
 		if err := s.Kill(name); err != nil {
 			return err
@@ -102,8 +96,8 @@ func (r *run) restartAll(more map[string]float64) error {
 }
 
 // follower returns a server that does not lead.
-func (r *run) follower(admin *client.Admin) (string, error) {
-	cluster, err := r.led(admin.Status)
+func (r *run) follower() (string, error) {
+	cluster, err := r.led(r.status)
 	if err != nil {
 		return "", err
 	}
@@ -116,27 +110,18 @@ func (r *run) follower(admin *client.Admin) (string, error) {
 }
 
 // caughtUp waits until a server has every entry that its leader had at the first query.
-func (r *run) caughtUp(admin *client.Admin, server string) error {
+func (r *run) caughtUp(server string) error {
 	var goal uint64
-	for {
-		s, err := admin.Status(r.ctx)
-		if err != nil {
-			return err
+	return r.awaitStatus(readyPoll, func(s *client.Status) bool {
+		cluster := clusterOf(s, r.load.Endpoint)
+		if cluster == nil {
+			return false
 		}
-		if cluster := clusterOf(s, r.load.Endpoint); cluster != nil {
-			for _, service := range cluster.Services {
-				if service.Server == cluster.Leader && goal == 0 {
-					goal = service.Commit
-				}
-			}
-			for _, service := range cluster.Services {
-				if service.Server == server && goal > 0 && service.Applied >= goal {
-					return nil
-				}
+		for _, service := range cluster.Services {
+			if service.Server == cluster.Leader && goal == 0 {
+				goal = service.Commit
 			}
 		}
-		if err := r.sleep(readyPoll); err != nil {
-			return err
-		}
-	}
+		return goal > 0 && slices.ContainsFunc(cluster.Services, func(v client.ServiceStatus) bool { return v.Server == server && v.Applied >= goal })
+	})
 }

@@ -3,8 +3,6 @@ package bench
 import (
 	"context"
 	"time"
-
-	"github.com/perdure/perdure/client"
 )
 
 const (
@@ -19,8 +17,8 @@ const (
 // the publishers continue: how fast does it catch up? SIGSTOP keeps its memory and
 // connections, so the time does not include the start of a process. Then the
 // publishers stop and the servers rest: do they return their memory to the system?
-func (r *run) catchUpBusy(admin *client.Admin, backlog int, more map[string]float64) error {
-	follower, err := r.follower(admin)
+func (r *run) catchUpBusy(backlog int, more map[string]float64) error {
+	follower, err := r.follower()
 	if err != nil {
 		return err
 	}
@@ -45,28 +43,28 @@ func (r *run) catchUpBusy(admin *client.Admin, backlog int, more map[string]floa
 		return err
 	}
 	r.enter("catch up under load", published)
-	if err := r.caughtUp(admin, follower); err != nil {
+	if err := r.caughtUp(follower); err != nil {
 		return err
 	}
 	took, meanwhile := time.Since(began), published()-missed
 	more["busy_missed_messages"], more["busy_catchup_s"] = float64(missed), rounded(took.Seconds())
 	r.rates(more, "busy_catchup", missed, took)
 	r.rates(more, "busy_publish", meanwhile, took)
-	return r.rest(admin, follower, more)
+	return r.rest(follower, more)
 }
 
 // rest stops the publishers. It compares the memory of the largest server under load
 // with its memory after some idle time.
-func (r *run) rest(admin *client.Admin, follower string, more map[string]float64) error {
+func (r *run) rest(follower string, more map[string]float64) error {
 	r.over.Store(true)
 	r.publishing.Wait()
-	r.enter("catch up with the rest", func() int64 { return 0 })
-	if err := r.caughtUp(admin, follower); err != nil {
+	r.enter("catch up with the rest", uncounted)
+	if err := r.caughtUp(follower); err != nil {
 		return err
 	}
 	r.noteMemory() // a short catch-up may fall between two samples
 	more["busy_rss_anon"] = float64(r.peak.Load())
-	r.enter("rest", func() int64 { return 0 })
+	r.enter("rest", uncounted)
 	if err := r.sleep(memoryRest); err != nil || r.load.Usage == nil {
 		return err
 	}

@@ -14,23 +14,15 @@ const rejoinWindow = 5
 // at a rate. The server starts again with an empty directory. How long does it take until
 // its service votes again, and how slow are the clients meanwhile?
 func rejoin(r *run) (*Figures, error) {
-	backlog := r.load.backlog()
-	if err := r.fillBeside(backlog); err != nil {
-		return nil, err
-	}
 	s, err := r.steadily()
 	if err != nil {
 		return nil, err
 	}
-	admin, err := r.admin()
+	server, err := r.follower()
 	if err != nil {
 		return nil, err
 	}
-	server, err := r.follower(admin)
-	if err != nil {
-		return nil, err
-	}
-	if err := r.lastWords(server); err != nil {
+	if err := r.keepCounts(server); err != nil {
 		return nil, err
 	}
 	from, err := r.begin(r.confirmed)
@@ -46,11 +38,11 @@ func rejoin(r *run) (*Figures, error) {
 		return nil, err
 	}
 	if r.load.KillLeader {
-		if err := r.killSender(admin, server, uint64(backlog)*uint64(r.load.Size)/2); err != nil {
+		if err := r.killSender(server, uint64(r.load.backlog())*uint64(r.load.Size)/2); err != nil {
 			return nil, err
 		}
 	}
-	if err := r.awaitServices(admin, r.load.Servers.Names()...); err != nil {
+	if err := r.awaitServices(r.load.Servers.Names()...); err != nil {
 		return nil, err
 	}
 	s.lookLast()
@@ -62,42 +54,32 @@ func rejoin(r *run) (*Figures, error) {
 	}
 	its, others = s.peaksOf(server)
 	more["rss_anon_receiver"], more["rss_anon_others"] = float64(its), float64(others)
-	f := r.figures(from, to)
-	f.Rate, f.Backlog, f.Warmup, f.More = r.load.Rate, backlog, r.load.Warmup.Seconds(), more
-	f.noteWindows(s, rejoinWindow)
-	if more["snapshots"], err = r.load.Servers.snapshots(); err != nil {
-		return nil, err
-	}
-	return r.finish(f)
+	return s.finish(from, to, rejoinWindow, more)
 }
 
 // killSender kills the leader when a server has received some bytes of the copy, and starts it
 // again.
-func (r *run) killSender(admin *client.Admin, receiver string, bytes uint64) error {
-	for {
-		s, err := admin.Status(r.ctx)
-		if err != nil {
-			return err
-		}
+func (r *run) killSender(receiver string, bytes uint64) error {
+	var leader string // stays empty if the copy is complete
+	err := r.awaitStatus(statusEvery, func(s *client.Status) bool {
 		c := clusterOf(s, r.load.Endpoint)
 		arrived, votes := arrivedAt(c, receiver)
-		if votes {
-			return errors.New("the copy was complete before the leader could be killed: use a larger backlog")
+		if !votes && arrived >= bytes {
+			leader = c.Leader
 		}
-		if arrived >= bytes && c.Leader != "" {
-			r.enter("copy from the next leader", r.confirmed)
-			if err := r.lastWords(c.Leader); err != nil {
-				return err
-			}
-			if err := r.load.Servers.Kill(c.Leader); err != nil {
-				return err
-			}
-			return r.load.Servers.Start(c.Leader)
-		}
-		if err := r.sleep(statusEvery); err != nil {
-			return err
-		}
+		return votes || leader != ""
+	})
+	if err != nil {
+		return err
 	}
+	if leader == "" {
+		return errors.New("the copy was complete before the leader could be killed: use a larger backlog")
+	}
+	r.enter("copy from the next leader", r.confirmed)
+	if err := r.kill(leader); err != nil {
+		return err
+	}
+	return r.load.Servers.Start(leader)
 }
 
 // arrivedAt returns how many bytes of a snapshot the service on a server has received, and

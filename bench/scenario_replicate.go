@@ -26,8 +26,7 @@ func replicate(r *run) (*Figures, error) {
 	if err != nil {
 		return nil, err
 	}
-	send := r.sender()
-	r.publish(func(f *feed, ctx context.Context) error { return send(f, ctx, untilOver) })
+	r.publishUntilOver()
 	w := &lagWatch{r: r, admin: admin}
 	ctx, cancel := context.WithCancel(r.ctx)
 	defer cancel()
@@ -46,15 +45,15 @@ func replicate(r *run) (*Figures, error) {
 	f.More = w.more()
 	if r.load.Servers != nil && len(r.load.Servers.Names()) > 1 {
 		r.over.Store(false) // the same publishers continue
-		err = r.catchUp(admin, int(f.MsgsPerSec*r.load.Duration.Seconds()), f.More)
+		err = r.catchUp(int(f.MsgsPerSec*r.load.Duration.Seconds()), f.More)
 	}
 	return f, err
 }
 
 // catchUp pauses a follower and publishes count messages, or the default backlog if
 // that is less. Then it measures how fast the follower gets them.
-func (r *run) catchUp(admin *client.Admin, count int, more map[string]float64) error {
-	follower, err := r.follower(admin)
+func (r *run) catchUp(count int, more map[string]float64) error {
+	follower, err := r.follower()
 	if err != nil {
 		return err
 	}
@@ -69,8 +68,8 @@ func (r *run) catchUp(admin *client.Admin, count int, more map[string]float64) e
 		return err
 	}
 	began := time.Now()
-	r.enter("catch up", func() int64 { return 0 })
-	if err := r.caughtUp(admin, follower); err != nil {
+	r.enter("catch up", uncounted)
+	if err := r.caughtUp(follower); err != nil {
 		return err
 	}
 	took := time.Since(began)
@@ -96,22 +95,15 @@ type lagWatch struct {
 }
 
 func (w *lagWatch) watch(ctx context.Context) {
-	tick := time.NewTicker(lagPoll)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	repeat(ctx, lagPoll, func(time.Time) {
 		s, err := w.admin.Status(ctx)
 		if err != nil || !w.r.measuring.Load() {
-			continue // the run reports the error
+			return // the run reports the error
 		}
 		if c := clusterOf(s, w.r.load.Endpoint); c != nil {
 			w.note(c, time.Now())
 		}
-	}
+	})
 }
 
 // note takes one sample. The servers are asked one after another, so a follower

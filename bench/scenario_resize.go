@@ -3,8 +3,6 @@ package bench
 import (
 	"slices"
 	"time"
-
-	"github.com/perdure/perdure/client"
 )
 
 const (
@@ -19,15 +17,7 @@ const (
 // each server in turn hands its service to a spare one, stops, and starts again with an
 // empty directory, as the next spare one. An error that a client does not hide ends the run.
 func resize(r *run) (*Figures, error) {
-	backlog := r.load.backlog()
-	if err := r.fillBeside(backlog); err != nil {
-		return nil, err
-	}
 	s, err := r.steadily()
-	if err != nil {
-		return nil, err
-	}
-	admin, err := r.admin()
 	if err != nil {
 		return nil, err
 	}
@@ -40,21 +30,21 @@ func resize(r *run) (*Figures, error) {
 	all := r.load.Servers.Names()
 	members, spare := all[:len(all)-spares], all[len(all)-1]
 	more := map[string]float64{"rss_anon_before": float64(before)}
-	if more["grow_s"], err = r.move(admin, "grow", all); err != nil {
+	if more["grow_s"], err = r.move("grow", all); err != nil {
 		return nil, err
 	}
-	if more["shrink_s"], err = r.move(admin, "shrink", members); err != nil {
+	if more["shrink_s"], err = r.move("shrink", members); err != nil {
 		return nil, err
 	}
 	for _, server := range slices.Clone(members) {
 		members = slices.Clone(members)
 		members[slices.Index(members, server)] = spare
-		took, err := r.move(admin, "replace "+server, members)
+		took, err := r.move("replace "+server, members)
 		if err != nil {
 			return nil, err
 		}
 		more["replace_s_max"] = max(more["replace_s_max"], took)
-		if err := r.lastWords(server); err != nil {
+		if err := r.keepCounts(server); err != nil {
 			return nil, err
 		}
 		if err := r.load.Servers.renew(r.ctx, server); err != nil {
@@ -72,25 +62,23 @@ func resize(r *run) (*Figures, error) {
 	}
 	_, most := s.peaksOf("")
 	more["rss_anon"] = float64(most)
-	f := r.figures(from, to)
-	f.Rate, f.Backlog, f.Warmup, f.More = r.load.Rate, backlog, r.load.Warmup.Seconds(), more
-	f.noteWindows(s, resizeWindow)
-	if more["snapshots"], err = r.load.Servers.snapshots(); err != nil {
-		return nil, err
-	}
-	return r.finish(f)
+	return s.finish(from, to, resizeWindow, more)
 }
 
 // move gives the cluster services on exactly these servers, and returns the seconds that it
 // takes until all have a vote.
-func (r *run) move(admin *client.Admin, phase string, servers []string) (float64, error) {
+func (r *run) move(phase string, servers []string) (float64, error) {
 	before, began := r.confirmed(), time.Now()
 	r.enter(phase, func() int64 { return r.confirmed() - before })
 	realm := r.load.Realm(r.feeds[0].receipt.Durability.String(), len(r.load.Servers.Names()))
 	realm.On = servers
+	admin, err := r.admin()
+	if err != nil {
+		return 0, err
+	}
 	if _, err := admin.ApplyRealm(r.ctx, realm.Document(), "the realm of the bench"); err != nil {
 		return 0, err
 	}
-	err := r.awaitServices(admin, servers...)
+	err = r.awaitServices(servers...)
 	return rounded(time.Since(began).Seconds()), err
 }

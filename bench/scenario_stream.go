@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"time"
 )
@@ -17,16 +18,12 @@ func stream(r *run) (*Figures, error) {
 	if err := r.feedAll(); err != nil {
 		return nil, err
 	}
-	bound := int64(r.load.Backlog)
-	if bound == 0 {
-		bound = DefaultBound
-	}
+	bound := int64(cmp.Or(r.load.Backlog, DefaultBound))
 	for _, f := range r.feeds {
 		f.stamped, f.hold = true, r.holdAbove(bound)
 	}
 	r.start(true, false)
-	send := r.sender()
-	r.publish(func(f *feed, ctx context.Context) error { return send(f, ctx, untilOver) })
+	r.publishUntilOver()
 	f, err := r.window(r.consumed)
 	if err != nil {
 		return nil, err

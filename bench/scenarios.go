@@ -11,7 +11,7 @@ func scenarios() map[string]scenario {
 		"subscribe": {about: "Consume and acknowledge a backlog", takes: true, run: drain},
 		"fanout":    {about: "Publish to durables that all consume everything", times: true, takes: true, run: fanout},
 		"match":     {about: "Publish to durables that partition the messages by a field", own: true, run: match},
-		"map":       {about: "Read or write the keys of a map", run: table},
+		"map":       {about: "Read or write the keys of a map", run: mapCalls},
 		"clusters":  {about: "Publish to several clusters at once", run: clusters},
 		"idle":      {about: "Do nothing, with several clusters", own: true, run: idle},
 		"backlog":   {about: "Publish while many messages are pending", run: backlog},

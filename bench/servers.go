@@ -15,7 +15,7 @@ import (
 
 const (
 	startPatience = time.Minute     // until all servers are ready
-	foundPatience = 5 * time.Minute // until the realm definition is applied; a thousand clusters take a while
+	applyPatience = 5 * time.Minute // until the realm definition is applied; a thousand clusters take a while
 
 	// Patience is how long clients retry before a run fails. Messages do not wait that
 	// long for each other, even when hundreds of clusters are at their limit.
@@ -74,7 +74,7 @@ func StartServers(ctx context.Context, binary string, servers int, durability st
 			return nil, errors.Join(err, s.Stop())
 		}
 	}
-	if err := s.found(ctx, o.Realm); err != nil {
+	if err := s.start(ctx, o.Realm); err != nil {
 		return nil, errors.Join(err, s.Stop())
 	}
 	return s, nil
@@ -96,9 +96,9 @@ func newServers(binary string, environ []string, dir workDir, ports []int) *Serv
 	return s
 }
 
-// found starts all servers and applies their realm definition.
-func (s *Servers) found(ctx context.Context, realm []byte) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, foundPatience, fmt.Errorf("waited %v", foundPatience))
+// start starts all servers and applies their realm definition.
+func (s *Servers) start(ctx context.Context, realm []byte) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, applyPatience, fmt.Errorf("waited %v", applyPatience))
 	defer cancel()
 	if err := s.fleet.StartAll(ctx); err != nil {
 		return fmt.Errorf("bench: %w", err)

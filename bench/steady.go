@@ -38,10 +38,8 @@ type look struct {
 // fillBeside publishes a backlog to the second store of the load's cluster. No subscriber
 // consumes it.
 func (r *run) fillBeside(backlog int) error {
-	for range r.load.Publishers {
-		if _, err := r.feedTo(SharedEndpoint); err != nil {
-			return err
-		}
+	if err := r.feedAllTo(SharedEndpoint); err != nil {
+		return err
 	}
 	if err := r.publishMore("fill", backlog); err != nil {
 		return err
@@ -50,8 +48,11 @@ func (r *run) fillBeside(backlog int) error {
 	return nil
 }
 
-// steadily starts the subscribers and the publishers, which share Load.Rate.
+// steadily publishes the backlog. Then it starts the subscribers and the publishers, which share Load.Rate.
 func (r *run) steadily() (*steady, error) {
+	if err := r.fillBeside(r.load.backlog()); err != nil {
+		return nil, err
+	}
 	if err := r.consumeAll(); err != nil {
 		return nil, err
 	}
@@ -76,22 +77,8 @@ func (r *run) steadily() (*steady, error) {
 	var ctx context.Context
 	ctx, s.cancel = context.WithCancel(r.ctx)
 	s.look(time.Now())
-	s.done.Go(func() { s.watch(ctx) })
+	s.done.Go(func() { repeat(ctx, lookEvery, s.look) })
 	return s, nil
-}
-
-// watch looks at the load each second.
-func (s *steady) watch(ctx context.Context) {
-	tick := time.NewTicker(lookEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case now := <-tick.C:
-			s.look(now)
-		}
-	}
 }
 
 func (s *steady) look(now time.Time) {
@@ -131,12 +118,20 @@ func (s *steady) peaksOf(server string) (its, others int64) {
 	return its, others
 }
 
-// end stops watching. It returns the rate of each window of some seconds, and the lowest
-// rate of any window of that length. Windows for the latter begin each second.
-func (s *steady) end(seconds int) (rates []float64, slowest float64) {
+// finish ends the load, and returns the figures between two moments, with more. They include the rate of
+// each window of some seconds, and the lowest rate of any window of that length.
+func (s *steady) finish(from, to moment, seconds int, more map[string]float64) (f *Figures, err error) {
 	s.cancel()
 	s.done.Wait()
-	return windows(s.looks, seconds)
+	r := s.r
+	f = r.figures(from, to)
+	f.Rate, f.Backlog, f.Warmup, f.WindowSeconds, f.More = r.load.Rate, r.load.backlog(), r.load.Warmup.Seconds(), seconds, more
+	f.Windows, more["slowest_msgs_per_s"] = windows(s.looks, seconds)
+	more["slowest_percent"] = rounded(100 * ratio(more["slowest_msgs_per_s"], float64(f.Rate)))
+	if more["snapshots"], err = r.load.Servers.snapshots(); err != nil {
+		return nil, err
+	}
+	return r.finish(f)
 }
 
 // windows returns the rates of the consecutive windows of n looks, and the lowest one of
@@ -162,19 +157,11 @@ func windows(looks []look, n int) (rates []float64, slowest float64) {
 
 // awaitServices waits until the cluster has exactly the services on some servers, and each
 // has a vote and runs.
-func (r *run) awaitServices(admin *client.Admin, servers ...string) error {
-	for {
-		s, err := admin.Status(r.ctx)
-		if err != nil {
-			return err
-		}
-		if c := clusterOf(s, r.load.Endpoint); c != nil && !c.Resizing && c.Leader != "" && runsOn(c, servers) {
-			return nil
-		}
-		if err := r.sleep(statusEvery); err != nil {
-			return err
-		}
-	}
+func (r *run) awaitServices(servers ...string) error {
+	return r.awaitStatus(statusEvery, func(s *client.Status) bool {
+		c := clusterOf(s, r.load.Endpoint)
+		return c != nil && !c.Resizing && c.Leader != "" && runsOn(c, servers)
+	})
 }
 
 // runsOn reports whether a cluster has a running service on each of some servers, and no
