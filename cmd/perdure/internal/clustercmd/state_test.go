@@ -6,7 +6,6 @@ import (
 	"testing"
 	"unicode"
 
-	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/store/statefile"
 )
 
@@ -17,8 +16,7 @@ func TestManifestIsShownSafely(t *testing.T) {
 		{Name: evil, Durables: []statefile.DurableSummary{{Name: evil, Kind: evil}}},
 	}}}
 	var out bytes.Buffer
-	p := &cli.Program{Stdout: &out}
-	printManifest(p.Stdout, m)
+	printManifest(&out, m)
 	text := out.String()
 	for _, c := range text {
 		if c != '\n' && !unicode.IsPrint(c) {
