@@ -24,6 +24,7 @@ import (
 	"github.com/perdure/perdure/cluster/raftlog"
 	"github.com/perdure/perdure/internal/eventlog"
 	"github.com/perdure/perdure/internal/loglevel"
+	"github.com/perdure/perdure/internal/version"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/access"
@@ -35,7 +36,7 @@ import (
 )
 
 // Version is the version of this source. [BuildVersion] returns the version of the running program.
-const Version = "0.3.0-dev"
+const Version = version.Next
 
 // Limits of the client listener. Each method also has its sizes.
 const (

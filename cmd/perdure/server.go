@@ -10,8 +10,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/client/health"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/cmd/perdure/internal/clustercmd"
 	"github.com/perdure/perdure/internal/heap"
@@ -80,8 +78,7 @@ func serve(ctx context.Context, p *cli.Program, cfg server.Config) error {
 // webPages returns the plain network, with the admin API and the console.
 func webPages(log *slog.Logger) server.Network {
 	return server.Network{Console: console.Handler(), API: func(g *server.Gateway) http.Handler {
-		examine := func(ctx context.Context, c *client.Client) (any, error) { return health.Examine(ctx, c) }
-		return httpapi.New(g, httpapi.Options{Logger: log, Version: server.BuildVersion(), Health: examine})
+		return httpapi.New(g, httpapi.Options{Logger: log, Version: server.BuildVersion()})
 	}}
 }
 

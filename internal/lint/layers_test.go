@@ -80,10 +80,9 @@ var layers = []layer{
 	{"perduretest", of("server", "client", "api/perdure/v1")},
 
 	// The API over HTTP is a client of its own server. The program gives it to package server.
-	{"server/httpapi", of("server", "server/access", "server/fault", "server/states", "client", "client/backup", "realm", "message", "api/perdure/v1", "internal/usertext", "internal/wholefile")},
+	{"server/httpapi", of("server", "server/access", "server/fault", "server/states", "client", "client/backup", "client/health", "realm", "message", "api/perdure/v1", "internal/usertext", "internal/wholefile")},
 
 	// The command line. The kit comes first, then the groups of commands.
-	{"internal/cli/clustercmd", of("client", "client/health")},
 	{"cmd/perdure/internal/contexts", of("client", "realm", "internal/usertext", "internal/wholefile")},
 	{"cmd/perdure/internal/cli", of("internal/wholefile", "internal/version", "cmd/perdure/internal/contexts", "store/statefile", "realm", "client", "message", "api/perdure/v1", "internal/fleet", "internal/usertext", "internal/certs")},
 	{"cmd/perdure/internal/tlscmd", of("cmd/perdure/internal/cli", "internal/certs", "internal/wholefile", "message")},
@@ -100,7 +99,7 @@ var layers = []layer{
 	{"examples/...", of("client", "message", "internal/fleet")},
 	{"cmd/perdure/internal/democmd", of("cmd/perdure/internal/cli", "client", "message", "internal/fleet", "internal/flights")},
 	{"cmd/perdure/internal/benchcmd", of("cmd/perdure/internal/cli", "client", "bench", "realm", "internal/usertext")},
-	{"cmd/perdure", of("cmd/perdure/internal/...", "client", "client/health", "server", "server/console", "server/httpapi", "internal/fleet", "internal/heap", "internal/loglevel")},
+	{"cmd/perdure", of("cmd/perdure/internal/...", "server", "server/console", "server/httpapi", "internal/fleet", "internal/heap", "internal/loglevel")},
 
 	{"integration/...", of("api/...", "message", "realm/...", "durable/...", "store/...", "cluster/...", "server/...",
 		"client", "bench", "internal/flights", "integration/...")},

@@ -23,7 +23,7 @@ const prefix = "/api/v1"
 type Options struct {
 	Logger  *slog.Logger
 	Version string // of the server
-	// Health returns the answer of GET /health.
+	// Health returns the answer of GET /health. If it is nil, package client/health gives the answer.
 	Health func(context.Context, *client.Client) (any, error)
 }
 

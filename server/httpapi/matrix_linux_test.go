@@ -32,7 +32,6 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/internal/cli/clustercmd"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server"
 	"github.com/perdure/perdure/server/meter"
@@ -83,7 +82,7 @@ func TestMatrixServer(t *testing.T) {
 		},
 		Dial: func(context.Context, string) (net.Conn, error) { return nil, net.ErrClosed }, // the other servers are down
 		API: func(g *server.Gateway) http.Handler {
-			return New(g, Options{Logger: logger, Version: server.Version, Health: clustercmd.Examine})
+			return New(g, Options{Logger: logger, Version: server.Version})
 		},
 	}, server.Config{
 		Name: "s1", Data: os.Getenv(matrixData), Core: os.Getenv(matrixCore), ListenClient: "127.0.0.1:0", ListenPeer: "127.0.0.1:0", ListenOps: "127.0.0.1:0",

@@ -21,7 +21,6 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/internal/cli/clustercmd"
 	"github.com/perdure/perdure/server"
 	"github.com/perdure/perdure/server/console"
 )
@@ -100,7 +99,7 @@ func start(t *testing.T, count int, change func(*server.Config)) []*node {
 		n.Server = must(server.OpenOn(t.Context(), server.Network{
 			Listen: func(address string) (net.Listener, error) { return listeners[address], nil }, Console: console.Handler(),
 			API: func(g *server.Gateway) http.Handler {
-				n.api = New(g, Options{Logger: logger, Version: server.Version, Health: clustercmd.Examine})
+				n.api = New(g, Options{Logger: logger, Version: server.Version})
 				return n.api
 			},
 		}, n.config, logger))

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/health"
 )
 
 func getStatus(ctx context.Context, c *call) (any, error) {
@@ -22,7 +23,12 @@ func getStatus(ctx context.Context, c *call) (any, error) {
 	return s, nil
 }
 
-func getHealth(ctx context.Context, c *call) (any, error) { return c.api.options.Health(ctx, c.client) }
+func getHealth(ctx context.Context, c *call) (any, error) {
+	if examine := c.api.options.Health; examine != nil {
+		return examine(ctx, c.client)
+	}
+	return health.Examine(ctx, c.client)
+}
 
 func getStats(ctx context.Context, c *call) (any, error) {
 	return c.admin.Stats(ctx, client.StatsRequest{Store: c.text("store"), Durables: value[int](c.params, "durables")})
