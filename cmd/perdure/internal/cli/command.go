@@ -175,3 +175,7 @@ func readTyped(f *pflag.Flag) {
 		}
 	}
 }
+
+func availableCommands(cmd *cobra.Command) []*cobra.Command {
+	return slices.DeleteFunc(slices.Clone(cmd.Commands()), func(c *cobra.Command) bool { return !c.IsAvailableCommand() })
+}

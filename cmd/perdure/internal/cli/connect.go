@@ -310,3 +310,13 @@ func CloseClient(c *client.Client) {
 	defer cancel()
 	_ = c.Close(ctx)
 }
+
+// Sleep waits for d. It returns false if ctx ends first.
+func Sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
+}

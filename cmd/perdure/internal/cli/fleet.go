@@ -33,13 +33,3 @@ func StopFleet(f *fleet.Fleet) {
 	defer cancel()
 	f.Stop(ctx)
 }
-
-// Sleep waits for d. It returns false if ctx ends first.
-func Sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
-}

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -80,33 +78,4 @@ func (l *login) password(ctx context.Context, cmd *cobra.Command, ask bool) (str
 		}
 	}
 	return "", Usagef(cmd, "there is no password for --user %s: give --password-file, set %s, or type it on a terminal", l.user, passwordVariable)
-}
-
-// maxSecret bounds a file with a password or token.
-const maxSecret = 64 << 10
-
-// ReadSecret reads a file with one line, such as a password. Its errors do not contain the content.
-func ReadSecret(file string) (string, error) {
-	f, err := os.Open(file)
-	if err != nil {
-		return "", err
-	}
-	defer f.Close() // it was only read
-	text, err := SecretLine(f)
-	if err != nil {
-		return "", fmt.Errorf("%s: %w", file, err)
-	}
-	return text, nil
-}
-
-// oneLine returns the only line of a text. Editors end it with a line end, or several.
-func oneLine(text string) (string, error) {
-	text = strings.TrimRight(text, "\r\n")
-	switch {
-	case text == "":
-		return "", errors.New("it is empty")
-	case strings.ContainsAny(text, "\r\n"):
-		return "", errors.New("it has several lines, and must have one")
-	}
-	return text, nil
 }

@@ -60,10 +60,6 @@ func writeManPages(dir string, cmd *cobra.Command, date time.Time) (int, error) 
 	return pages, nil
 }
 
-func availableCommands(cmd *cobra.Command) []*cobra.Command {
-	return slices.DeleteFunc(slices.Clone(cmd.Commands()), func(c *cobra.Command) bool { return !c.IsAvailableCommand() })
-}
-
 func manName(cmd *cobra.Command) string { return strings.ReplaceAll(cmd.CommandPath(), " ", "-") }
 
 // manPage returns the help of a command as roff. The generator of cobra would read the help as

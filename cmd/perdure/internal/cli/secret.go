@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
@@ -58,4 +59,33 @@ func AskPassword(ctx context.Context, cmd *cobra.Command, prompt string) (string
 	case <-ctx.Done():
 		return "", errors.Join(context.Cause(ctx), term.Restore(int(in.Fd()), before))
 	}
+}
+
+// maxSecret bounds a file with a password or token.
+const maxSecret = 64 << 10
+
+// ReadSecret reads a file with one line, such as a password. Its errors do not contain the content.
+func ReadSecret(file string) (string, error) {
+	f, err := os.Open(file)
+	if err != nil {
+		return "", err
+	}
+	defer f.Close() // it was only read
+	text, err := SecretLine(f)
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", file, err)
+	}
+	return text, nil
+}
+
+// oneLine returns the only line of a text. Editors end it with a line end, or several.
+func oneLine(text string) (string, error) {
+	text = strings.TrimRight(text, "\r\n")
+	switch {
+	case text == "":
+		return "", errors.New("it is empty")
+	case strings.ContainsAny(text, "\r\n"):
+		return "", errors.New("it has several lines, and must have one")
+	}
+	return text, nil
 }

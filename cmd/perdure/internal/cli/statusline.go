@@ -3,7 +3,6 @@ package cli
 import (
 	"bytes"
 	"io"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -29,28 +28,6 @@ type statusLine struct {
 		inLine bool        // other output has not ended its line, as a question does
 		piped  bool        // another program has got output, and may be using the terminal
 	}
-}
-
-// NewProgram returns a program with these streams. It escapes text for standard error, and all
-// output for a terminal. The caller asks out whether the output was complete.
-func NewProgram(args []string, stdin io.Reader, stdout, stderr io.Writer, environ []string) (p *Program, out *CheckedWriter) {
-	p = &Program{Args: args, Stdin: stdin, Environ: environ}
-	if width, _ := p.size(stderr); width > 0 && p.Variable("TERM") != "dumb" {
-		terminal := stderr
-		p.line = &statusLine{terminal: terminal, width: func() int { width, _ := p.size(terminal); return width }}
-		stderr = &sharedWriter{p.line, stderr, false}
-		if width, _ := p.size(stdout); width > 0 {
-			stdout = &sharedWriter{p.line, stdout, false}
-		} else if hasMode(stdout, os.ModeNamedPipe|os.ModeSocket) {
-			stdout = &sharedWriter{p.line, stdout, true}
-		}
-	}
-	out = &CheckedWriter{Writer: stdout}
-	p.Stdout, p.Stderr = out, TextWriter{Writer: stderr}
-	if p.Width() > 0 {
-		p.Stdout = &terminalOutput{w: out}
-	}
-	return p, out
 }
 
 // sharedWriter writes output that may appear on the terminal of a status line.

@@ -54,3 +54,11 @@ func BriefTime(d time.Duration) string {
 	}
 	return fmt.Sprintf("%dd%02dh", s/(24*3600), s/3600%24)
 }
+
+// PendingText returns a number of pending messages, and how many of them wait for their time.
+func PendingText(pending, delayed uint64) string {
+	if delayed == 0 {
+		return Grouped(pending)
+	}
+	return fmt.Sprintf("%s (%s delayed)", Grouped(pending), Grouped(delayed))
+}

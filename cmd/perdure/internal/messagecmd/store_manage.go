@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -147,4 +148,44 @@ func storePurgeCommand(p *cli.Program) *cobra.Command {
 		},
 		done: "%s: %s deleted",
 	})
+}
+
+// field is a line of a description.
+type field struct {
+	name  string
+	value any
+}
+
+// printFields prints a description. It leaves out fields with an empty value.
+func printFields(w io.Writer, fields []field) error {
+	width := 0
+	for _, f := range fields {
+		if f.value != "" {
+			width = max(width, len(f.name))
+		}
+	}
+	var text strings.Builder
+	for _, f := range fields {
+		if f.value != "" {
+			fmt.Fprintf(&text, "%-*s  %v\n", width, f.name, cli.Cell(fmt.Sprint(f.value)))
+		}
+	}
+	_, err := io.WriteString(w, text.String())
+	return err
+}
+
+// some returns a number, or nothing instead of 0.
+func some(n uint64) string {
+	if n == 0 {
+		return ""
+	}
+	return cli.Grouped(n)
+}
+
+// seconds rounds a duration for people.
+func seconds(d time.Duration) string {
+	if d == 0 {
+		return ""
+	}
+	return d.Round(time.Second).String()
 }

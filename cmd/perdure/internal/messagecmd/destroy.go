@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -14,56 +12,6 @@ import (
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/message"
 )
-
-// This file has the helpers that the commands for stores and durables share.
-
-// namesOf accepts the arguments of a command, such as STORE and DURABLE.
-func namesOf(what ...string) cobra.PositionalArgs {
-	return func(cmd *cobra.Command, args []string) error {
-		many := strings.HasSuffix(what[len(what)-1], "...")
-		switch {
-		case len(args) == len(what) || many && len(args) > len(what):
-			return nil
-		case len(args) == len(what)+1 && what[0] == "STORE":
-			return cli.Usagef(cmd, "give %s without the cluster: stores of a realm have different names", strings.Join(what, " and "))
-		}
-		return cli.Usagef(cmd, "give %s; you gave %s", strings.Join(what, " and "), cli.CountOf(len(args), "argument"))
-	}
-}
-
-// notEmpty refuses an empty value of flags that restrict what a command changes. Otherwise an unset
-// variable of a script would lift the restriction.
-func notEmpty(cmd *cobra.Command, flags ...string) error {
-	for _, name := range flags {
-		if f := cmd.Flags().Lookup(name); f != nil && f.Changed && f.Value.String() == "" {
-			return cli.Usagef(cmd, "--%s is empty; give a value, or omit the flag", name)
-		}
-	}
-	return nil
-}
-
-// durableKinds has the values of --kind.
-var durableKinds = map[string]client.Kind{"standard": client.KindStandard, "shared": client.KindShared, "last-value": client.KindLastValue, "map": client.KindMap}
-
-// checkMatch returns an error if the value of --match is neither empty nor a matcher.
-func checkMatch(cmd *cobra.Command, text string) error {
-	if text == "" {
-		return nil
-	}
-	if _, err := message.ParseMatcher(text); err != nil {
-		return cli.Usagef(cmd, "--match: %w", err)
-	}
-	return nil
-}
-
-// calling completes a command that asks servers and prints a result.
-func calling(cmd *cobra.Command, do func(ctx context.Context, a *client.Admin, args []string, output cli.Format) error) *cobra.Command {
-	conn := cli.ConnectionFlags(cmd)
-	output := cli.OutputFlag(cmd)
-	return conn.RunWork(func(ctx context.Context, c *client.Client, args []string) error {
-		return do(ctx, c.Admin(), args, *output)
-	})
-}
 
 // DestroyedView is a part of the output of a command that deletes messages.
 type DestroyedView struct {
@@ -177,44 +125,4 @@ func (d *destruction) print(p *cli.Program, output cli.Format, list []*Destroyed
 			}
 		}
 	})
-}
-
-// field is a line of a description.
-type field struct {
-	name  string
-	value any
-}
-
-// printFields prints a description. It leaves out fields with an empty value.
-func printFields(w io.Writer, fields []field) error {
-	width := 0
-	for _, f := range fields {
-		if f.value != "" {
-			width = max(width, len(f.name))
-		}
-	}
-	var text strings.Builder
-	for _, f := range fields {
-		if f.value != "" {
-			fmt.Fprintf(&text, "%-*s  %v\n", width, f.name, cli.Cell(fmt.Sprint(f.value)))
-		}
-	}
-	_, err := io.WriteString(w, text.String())
-	return err
-}
-
-// some returns a number, or nothing instead of 0.
-func some(n uint64) string {
-	if n == 0 {
-		return ""
-	}
-	return cli.Grouped(n)
-}
-
-// seconds rounds a duration for people.
-func seconds(d time.Duration) string {
-	if d == 0 {
-		return ""
-	}
-	return d.Round(time.Second).String()
 }

@@ -1,0 +1,60 @@
+package messagecmd
+
+import (
+	"context"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/message"
+)
+
+// namesOf accepts the arguments of a command, such as STORE and DURABLE.
+func namesOf(what ...string) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		many := strings.HasSuffix(what[len(what)-1], "...")
+		switch {
+		case len(args) == len(what) || many && len(args) > len(what):
+			return nil
+		case len(args) == len(what)+1 && what[0] == "STORE":
+			return cli.Usagef(cmd, "give %s without the cluster: stores of a realm have different names", strings.Join(what, " and "))
+		}
+		return cli.Usagef(cmd, "give %s; you gave %s", strings.Join(what, " and "), cli.CountOf(len(args), "argument"))
+	}
+}
+
+// notEmpty refuses an empty value of flags that restrict what a command changes. Otherwise an unset
+// variable of a script would lift the restriction.
+func notEmpty(cmd *cobra.Command, flags ...string) error {
+	for _, name := range flags {
+		if f := cmd.Flags().Lookup(name); f != nil && f.Changed && f.Value.String() == "" {
+			return cli.Usagef(cmd, "--%s is empty; give a value, or omit the flag", name)
+		}
+	}
+	return nil
+}
+
+// durableKinds has the values of --kind.
+var durableKinds = map[string]client.Kind{"standard": client.KindStandard, "shared": client.KindShared, "last-value": client.KindLastValue, "map": client.KindMap}
+
+// checkMatch returns an error if the value of --match is neither empty nor a matcher.
+func checkMatch(cmd *cobra.Command, text string) error {
+	if text == "" {
+		return nil
+	}
+	if _, err := message.ParseMatcher(text); err != nil {
+		return cli.Usagef(cmd, "--match: %w", err)
+	}
+	return nil
+}
+
+// calling completes a command that asks servers and prints a result.
+func calling(cmd *cobra.Command, do func(ctx context.Context, a *client.Admin, args []string, output cli.Format) error) *cobra.Command {
+	conn := cli.ConnectionFlags(cmd)
+	output := cli.OutputFlag(cmd)
+	return conn.RunWork(func(ctx context.Context, c *client.Client, args []string) error {
+		return do(ctx, c.Admin(), args, *output)
+	})
+}
