@@ -111,7 +111,7 @@ func (r *run) killLeaders(p *probe) ([]time.Duration, error) {
 
 // ready waits until all servers are ready.
 func (r *run) ready() error {
-	ctx, cancel := context.WithTimeoutCause(r.ctx, startPatience, fmt.Errorf("waited %v", startPatience))
+	ctx, cancel := context.WithTimeoutCause(r.ctx, startTimeout, fmt.Errorf("waited %v", startTimeout))
 	defer cancel()
 	return r.load.Servers.Ready(ctx)
 }
@@ -241,9 +241,9 @@ func (l *ledger) look(d client.Delivery, body []byte) error {
 	return nil
 }
 
-// comparePatience is how long to wait for the next message. After that, missing
+// compareTimeout is how long to wait for the next message. After that, missing
 // messages count as lost.
-const comparePatience = 10 * time.Second
+const compareTimeout = 10 * time.Second
 
 // await waits until all confirmed messages have arrived, or no more messages
 // arrive.
@@ -253,7 +253,7 @@ func (l *ledger) await(r *run) error {
 		if n := l.distinct.Load(); n != last {
 			last, since = n, time.Now()
 		}
-		if time.Since(since) > comparePatience {
+		if time.Since(since) > compareTimeout {
 			return nil // more reports the missing ones as lost
 		}
 		if err := r.sleep(readyPoll); err != nil {
@@ -284,7 +284,7 @@ func (l *ledger) more(confirmed int64, gaps []time.Duration) map[string]float64 
 // led returns the status of the load's cluster as soon as it has a leader. Leadership may be moving
 // at any moment, and a server that has just started gets its share.
 func (r *run) led(status func(context.Context) (*client.Status, error)) (*client.ClusterStatus, error) {
-	for began := time.Now(); time.Since(began) < startPatience; {
+	for began := time.Now(); time.Since(began) < startTimeout; {
 		s, err := status(r.ctx)
 		if err != nil {
 			return nil, err
@@ -296,5 +296,5 @@ func (r *run) led(status func(context.Context) (*client.Status, error)) (*client
 			return nil, err
 		}
 	}
-	return nil, fmt.Errorf("the cluster has had no leader for %v; see the logs of the servers", startPatience)
+	return nil, fmt.Errorf("the cluster has had no leader for %v; see the logs of the servers", startTimeout)
 }

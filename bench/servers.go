@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	startPatience = time.Minute     // until all servers are ready
-	applyPatience = 5 * time.Minute // until the realm definition is applied; a thousand clusters take a while
+	startTimeout = time.Minute     // until all servers are ready
+	applyTimeout = 5 * time.Minute // until the realm definition is applied; a thousand clusters take a while
 
 	// Patience is how long clients retry before a run fails. Messages do not wait that
 	// long for each other, even when hundreds of clusters are at their limit.
@@ -99,7 +99,7 @@ func newServers(binary string, environ []string, dir workDir, ports []int) *Serv
 
 // start starts all servers and applies their realm definition.
 func (s *Servers) start(ctx context.Context, realm []byte) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, applyPatience, fmt.Errorf("waited %v", applyPatience))
+	ctx, cancel := context.WithTimeoutCause(ctx, applyTimeout, fmt.Errorf("waited %v", applyTimeout))
 	defer cancel()
 	if err := s.fleet.StartAll(ctx); err != nil {
 		return fmt.Errorf("bench: %w", err)
@@ -214,8 +214,8 @@ func (s *Servers) Stop() error {
 	return s.dir.remove()
 }
 
-// stopPatience is how long a server may take to stop before it is killed.
-const stopPatience = 30 * time.Second
+// stopTimeout is how long a server may take to stop before it is killed.
+const stopTimeout = 30 * time.Second
 
 // loseDisk kills a server with SIGKILL, removes its data, and starts it again.
 func (s *Servers) loseDisk(name string) error {
@@ -227,7 +227,7 @@ func (s *Servers) loseDisk(name string) error {
 
 // renew stops a server gracefully, removes its data, and starts it again.
 func (s *Servers) renew(ctx context.Context, name string) error {
-	ctx, cancel := context.WithTimeout(ctx, stopPatience)
+	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()
 	if err := s.endWith(name, func(n *fleet.Node) error { n.Stop(ctx); return nil }); err != nil {
 		return err

@@ -71,16 +71,16 @@ func (b *Backup) definition(to map[string]string) (*realm.Realm, []byte, error) 
 }
 
 const (
-	// serversPatience is how long Restore waits for a server: one that was just started registers soon.
-	serversPatience = 5 * time.Second
-	serversAgain    = 100 * time.Millisecond
+	// serversTimeout is how long Restore waits for a server: one that was just started registers soon.
+	serversTimeout = 5 * time.Second
+	serversAgain   = 100 * time.Millisecond
 )
 
 // awaitServers returns an error that names the servers without which a cluster cannot begin. If the realm
 // has its definition already, its clusters may have begun: then the servers need not run.
 func (r *restoration) awaitServers(ctx context.Context, defined bool) error {
 	needed := servers(r.realm, false)
-	for end := time.Now().Add(serversPatience); ; {
+	for end := time.Now().Add(serversTimeout); ; {
 		status, err := r.client.Admin().Status(ctx)
 		if err != nil {
 			return err

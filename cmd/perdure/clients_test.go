@@ -175,7 +175,7 @@ func TestLogHasEachKeyOnce(t *testing.T) {
 	if err := f.Nodes[2].Kill(); err != nil { // the others log that
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), cli.StopPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), cli.StopTimeout)
 	defer cancel()
 	f.Stop(ctx)
 	for _, n := range f.Nodes {

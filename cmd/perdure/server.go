@@ -67,7 +67,7 @@ func serve(ctx context.Context, p *cli.Program, cfg server.Config) error {
 	}
 	end()
 	both.Wait()
-	closing, cancel := context.WithTimeout(context.Background(), cli.StopPatience)
+	closing, cancel := context.WithTimeout(context.Background(), cli.StopTimeout)
 	defer cancel()
 	if e := s.Close(closing); e != nil {
 		return fmt.Errorf("server %s: stop: %w", cfg.Name, e)

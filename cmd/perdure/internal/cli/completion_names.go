@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// CompletionPatience limits how long a shell waits for names.
-	CompletionPatience = 500 * time.Millisecond
+	// CompletionTimeout limits how long a shell waits for names.
+	CompletionTimeout = 500 * time.Millisecond
 	// mostCompleted bounds the names that a shell gets.
 	mostCompleted = 1000
 )
@@ -167,7 +167,7 @@ func (p *Program) CompleteFrom(cmd *cobra.Command, find func(context.Context, *c
 	if p.FromEnvironment(cmd) != nil {
 		return nil
 	}
-	_ = connectionOf(cmd, CompletionPatience).Call(cmd.Context(), "completion", func(ctx context.Context, c *client.Client) (err error) {
+	_ = connectionOf(cmd, CompletionTimeout).Call(cmd.Context(), "completion", func(ctx context.Context, c *client.Client) (err error) {
 		names, err = find(ctx, c)
 		return err
 	})

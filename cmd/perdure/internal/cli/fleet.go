@@ -10,10 +10,10 @@ import (
 )
 
 const (
-	// StartPatience is how long servers may take to become ready.
-	StartPatience = time.Minute
-	// StopPatience is how long servers may take to stop gracefully.
-	StopPatience = 15 * time.Second
+	// StartTimeout is how long servers may take to become ready.
+	StartTimeout = time.Minute
+	// StopTimeout is how long servers may take to stop gracefully.
+	StopTimeout = 15 * time.Second
 	// ReadyPoll is the interval between two checks for something that is about to happen.
 	ReadyPoll = 50 * time.Millisecond
 )
@@ -29,7 +29,7 @@ func (p *Program) NewFleet(dir string, ports []int) (*fleet.Fleet, error) {
 
 // StopFleet stops all servers, gracefully if they can.
 func StopFleet(f *fleet.Fleet) {
-	ctx, cancel := context.WithTimeout(context.Background(), StopPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), StopTimeout)
 	defer cancel()
 	f.Stop(ctx)
 }

@@ -99,13 +99,13 @@ func leaderless(err error) bool {
 	return errors.Is(err, client.ErrNoLeader) || errors.Is(err, client.ErrMayHaveForgotten)
 }
 
-// undoPatience limits the attempts to resume clusters after a failure.
-const undoPatience = 10 * time.Second
+// undoTimeout limits the attempts to resume clusters after a failure.
+const undoTimeout = 10 * time.Second
 
 // resumeAgain resumes the clusters that were suspended for saving. It also works after ctx has
 // ended.
 func resumeAgain(ctx context.Context, c *client.Client, clusters []string) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoPatience)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 	defer cancel()
 	var errs []error
 	for _, name := range clusters {

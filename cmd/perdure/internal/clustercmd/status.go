@@ -50,7 +50,7 @@ func StatusCommand(p *cli.Program) *cobra.Command {
 				if *output == cli.FormatTable && p.CanShowLive() {
 					return cli.ShowLive(ctx, p, watchEvery, ask, &liveStatus{fresh: cli.Freshness{Every: watchEvery}})
 				}
-				return watchStatus(ctx, newScreen(p, *output), ask)
+				return watchStatus(ctx, newStatusPrinter(p, *output), ask)
 			})
 		}
 		return conn.Call(cmd.Context(), "status", func(ctx context.Context, c *client.Client) error {

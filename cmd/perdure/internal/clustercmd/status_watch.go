@@ -75,20 +75,20 @@ func noLeaderLine(v *StatusView, width int) []string {
 	return []string{cli.Cut("NO LEADER: "+strings.Join(names, ", "), width), ""}
 }
 
-// screen prints a status again and again, for a file or another program.
-type screen struct {
+// statusPrinter prints a status again and again, for a file or another program.
+type statusPrinter struct {
 	out, errs io.Writer // text for people is escaped before it is written
 	output    cli.Format
 	shown     []byte // without what changes all the time
 	trouble   string
 }
 
-func newScreen(p *cli.Program, output cli.Format) *screen {
-	return &screen{out: cli.Unescaped(p.Stdout), errs: cli.Unescaped(p.Stderr), output: output}
+func newStatusPrinter(p *cli.Program, output cli.Format) *statusPrinter {
+	return &statusPrinter{out: cli.Unescaped(p.Stdout), errs: cli.Unescaped(p.Stderr), output: output}
 }
 
 // show prints a status if it has changed, not counting the counters of the processes.
-func (s *screen) show(view StatusView) error {
+func (s *statusPrinter) show(view StatusView) error {
 	text, err := statusText(view, s.output, 0)
 	if err != nil {
 		return err
@@ -110,7 +110,7 @@ func (s *screen) show(view StatusView) error {
 }
 
 // fail shows that no status came. It shows each reason once.
-func (s *screen) fail(why error) {
+func (s *statusPrinter) fail(why error) {
 	text := cli.Describe(why).Message
 	if text == s.trouble {
 		return
@@ -120,7 +120,7 @@ func (s *screen) fail(why error) {
 }
 
 // watchStatus shows the status whenever it changes, until ctx ends.
-func watchStatus(ctx context.Context, s *screen, ask func(context.Context) (*client.Status, error)) error {
+func watchStatus(ctx context.Context, s *statusPrinter, ask func(context.Context) (*client.Status, error)) error {
 	for {
 		status, err := ask(ctx)
 		switch {

@@ -32,7 +32,7 @@ func down(s *client.Status, i int) {
 func TestWatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out, errs strings.Builder
-		s := &screen{out: &out, errs: &errs, output: "table"}
+		s := &statusPrinter{out: &out, errs: &errs, output: "table"}
 		ctx, cancel := context.WithCancel(t.Context())
 		looks := 0
 		err := watchStatus(ctx, s, func(context.Context) (*client.Status, error) {

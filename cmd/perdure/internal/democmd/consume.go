@@ -139,12 +139,12 @@ func (c *consumption) fail(err error) {
 }
 
 // finish waits until all published messages are delivered, or until none has arrived for
-// demoPatience. Then it waits until every acknowledgement is confirmed.
+// demoTimeout. Then it waits until every acknowledgement is confirmed.
 func (c *consumption) finish(ctx context.Context, sent *publication) error {
 	if err := c.awaitAll(ctx, sent.published); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, demoPatience, fmt.Errorf("acknowledgements were not confirmed within %v", demoPatience))
+	ctx, cancel := context.WithTimeoutCause(ctx, demoTimeout, fmt.Errorf("acknowledgements were not confirmed within %v", demoTimeout))
 	defer cancel()
 	errs := make([]error, len(c.subs))
 	var draining sync.WaitGroup
@@ -156,7 +156,7 @@ func (c *consumption) finish(ctx context.Context, sent *publication) error {
 	return errors.Join(errs...)
 }
 
-// awaitAll waits for want distinct messages. It stops if none arrives for demoPatience.
+// awaitAll waits for want distinct messages. It stops if none arrives for demoTimeout.
 func (c *consumption) awaitAll(ctx context.Context, want int) error {
 	c.mu.Lock()
 	if c.mu.want != -2 {
@@ -166,7 +166,7 @@ func (c *consumption) awaitAll(ctx context.Context, want int) error {
 	}
 	done := c.mu.done
 	c.mu.Unlock()
-	tick := time.NewTicker(demoPatience / 10)
+	tick := time.NewTicker(demoTimeout / 10)
 	defer tick.Stop()
 	for {
 		select {
@@ -180,7 +180,7 @@ func (c *consumption) awaitAll(ctx context.Context, want int) error {
 			c.mu.Lock()
 			silent := time.Since(c.mu.last)
 			c.mu.Unlock()
-			if silent > demoPatience {
+			if silent > demoTimeout {
 				return nil // the report counts missing messages as lost
 			}
 		}

@@ -27,8 +27,8 @@ const (
 	demoEndpoint = "flights"
 	demoInFlight = 64 // published messages that are not confirmed yet
 
-	// demoPatience bounds each wait for something that must happen.
-	demoPatience = 30 * time.Second
+	// demoTimeout bounds each wait for something that must happen.
+	demoTimeout = 30 * time.Second
 )
 
 // demoOptions are the flags of perdure demo.
@@ -155,7 +155,7 @@ type demo struct {
 func (d *demo) run(ctx context.Context) (*Report, error) {
 	d.watch.say("starting three servers")
 	start := time.Now()
-	starting, cancel := context.WithTimeoutCause(ctx, cli.StartPatience, fmt.Errorf("waited %v", cli.StartPatience))
+	starting, cancel := context.WithTimeoutCause(ctx, cli.StartTimeout, fmt.Errorf("waited %v", cli.StartTimeout))
 	defer cancel()
 	if err := d.fleet.StartAll(starting); err != nil {
 		return nil, err
@@ -211,7 +211,7 @@ func (d *demo) settle(ctx context.Context, sent *publication) error {
 // compare waits until the three replicas have applied the same entry and nothing is pending. Then it
 // enters in the report whether their states are identical, and the number of pending messages.
 func (d *demo) compare(ctx context.Context, r *Report) error {
-	ctx, cancel := context.WithTimeout(ctx, demoPatience)
+	ctx, cancel := context.WithTimeout(ctx, demoTimeout)
 	defer cancel()
 	for {
 		s, err := d.admin.Admin().Status(ctx)
@@ -234,7 +234,7 @@ func (d *demo) compare(ctx context.Context, r *Report) error {
 // be the previous leader, if it restarted soon enough to be elected. leader asks only the running
 // servers, one by one, so that it does not wait for a dead one.
 func (d *demo) leader(ctx context.Context, after uint64) (string, uint64, error) {
-	ctx, cancel := context.WithTimeout(ctx, demoPatience)
+	ctx, cancel := context.WithTimeout(ctx, demoTimeout)
 	defer cancel()
 	for {
 		var leader string
@@ -257,7 +257,7 @@ func (d *demo) leader(ctx context.Context, after uint64) (string, uint64, error)
 			return leader, term, nil
 		}
 		if !cli.Sleep(ctx, cli.ReadyPoll) {
-			return "", 0, fmt.Errorf("no leader was found within %v: %w", demoPatience, ctx.Err())
+			return "", 0, fmt.Errorf("no leader was found within %v: %w", demoTimeout, ctx.Err())
 		}
 	}
 }

@@ -16,8 +16,8 @@ import (
 const (
 	// maxSocketPath is a length of a socket's path that every system allows.
 	maxSocketPath = 100
-	// controlPatience limits a request, including a restart.
-	controlPatience = time.Minute
+	// controlTimeout limits a request, including a restart.
+	controlTimeout = time.Minute
 )
 
 // devRequest is a request of another terminal to the dev in the foreground. A connection to the
@@ -69,7 +69,7 @@ func serveControl(ctx context.Context, l net.Listener, answer func(context.Conte
 		go func() {
 			defer func() { <-connections }()
 			defer conn.Close()
-			_ = conn.SetDeadline(time.Now().Add(2 * controlPatience))
+			_ = conn.SetDeadline(time.Now().Add(2 * controlTimeout))
 			var request devRequest
 			if json.NewDecoder(conn).Decode(&request) == nil {
 				_ = json.NewEncoder(conn).Encode(answer(ctx, request))
@@ -94,7 +94,7 @@ func askControl(ctx context.Context, dir string, request devRequest) (devRespons
 		return devResponse{}, nobody("there is no " + cli.DevFile)
 	}
 	var d net.Dialer
-	ctx, cancel := context.WithTimeout(ctx, controlPatience)
+	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
 	defer cancel()
 	conn, err := d.DialContext(ctx, "unix", last.Control)
 	if err != nil {

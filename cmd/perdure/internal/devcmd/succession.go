@@ -16,12 +16,12 @@ import (
 )
 
 const (
-	// successionPatience limits how long a command waits for the next leader of a cluster.
-	successionPatience = 5 * time.Second
+	// successionTimeout limits how long a command waits for the next leader of a cluster.
+	successionTimeout = 5 * time.Second
 	// leadPoll is the interval at which servers are asked for leaders.
 	leadPoll = 20 * time.Millisecond
-	// askPatience limits one round of questions, because a paused server does not answer.
-	askPatience = 500 * time.Millisecond
+	// askTimeout limits one round of questions, because a paused server does not answer.
+	askTimeout = 500 * time.Millisecond
 )
 
 // leadership is the leader of a cluster, and its term.
@@ -76,7 +76,7 @@ type reported struct {
 // leaders asks the servers at some addresses for the leaders of all clusters. It asks them
 // concurrently.
 func leaders(ctx context.Context, c *client.Client, addresses []string) reported {
-	ctx, cancel := context.WithTimeout(ctx, askPatience)
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	answers := make([]*client.Status, len(addresses))
 	var asking sync.WaitGroup
@@ -122,7 +122,7 @@ type leaderWatch struct {
 // watchLeadership records which clusters server leads now. It returns nil if there are none, or if
 // the servers do not answer.
 func watchLeadership(cmd *cobra.Command, dir string, state cli.DevState, server string) *leaderWatch {
-	c, err := connect(cmd.Context(), dir, state.Connect, client.WithConnectTimeout(askPatience))
+	c, err := connect(cmd.Context(), dir, state.Connect, client.WithConnectTimeout(askTimeout))
 	if err != nil {
 		return nil
 	}
@@ -234,7 +234,7 @@ func askAndWatch(cmd *cobra.Command, dir string, v devVerb, server string) (devR
 	if err == nil && slices.ContainsFunc(r.State.Servers, func(s cli.DevServer) bool { return s.State == fleet.Running }) {
 		select {
 		case <-watched:
-		case <-time.After(successionPatience):
+		case <-time.After(successionTimeout):
 		}
 	}
 	cancel()

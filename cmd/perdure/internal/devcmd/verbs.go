@@ -38,9 +38,9 @@ var devVerbs = []devVerb{
 	{"restart", "Start a server again; one that runs is stopped gracefully first", "was restarted", false, true, restart},
 }
 
-// minorityPatience is how long a restart waits for a server while most others do not run. The
+// minorityTimeout is how long a restart waits for a server while most others do not run. The
 // server cannot become ready without them.
-const minorityPatience = 3 * time.Second
+const minorityTimeout = 3 * time.Second
 
 // minorityError means that a server runs, and waits for the others.
 type minorityError struct{ text string }
@@ -48,7 +48,7 @@ type minorityError struct{ text string }
 func (e *minorityError) Error() string { return e.text }
 
 func restart(ctx context.Context, d *dev, n *fleet.Node) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, controlPatience, fmt.Errorf("gave up after %v", controlPatience))
+	ctx, cancel := context.WithTimeoutCause(ctx, controlTimeout, fmt.Errorf("gave up after %v", controlTimeout))
 	defer cancel()
 	n.Stop(ctx)
 	if err := d.fleet.Start(n); err != nil && !errors.Is(err, fleet.ErrRunning) {
@@ -56,7 +56,7 @@ func restart(ctx context.Context, d *dev, n *fleet.Node) error {
 	}
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	defer time.AfterFunc(minorityPatience, func() {
+	defer time.AfterFunc(minorityTimeout, func() {
 		if state := d.state(); len(majorityDown(state)) > 0 {
 			stop(&minorityError{n.Name + " runs, and is not ready yet: " + whyNoLeader(state)})
 		}
@@ -172,7 +172,7 @@ func completeCluster(p *cli.Program, data *string) cobra.CompletionFunc {
 			return nil, none
 		}
 		conn := &cli.Connection{Addresses: state.Connect, Timeout: cli.DefaultTimeout, Options: s.options()}
-		_ = conn.Brief(cli.CompletionPatience).Call(cmd.Context(), "completion", func(ctx context.Context, c *client.Client) (err error) {
+		_ = conn.Brief(cli.CompletionTimeout).Call(cmd.Context(), "completion", func(ctx context.Context, c *client.Client) (err error) {
 			names, err = cli.RealmNames(ctx, c, cli.ClusterNames)
 			return err
 		})

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// checkPatience limits how long a dry run looks for servers, because it can do without them.
-	checkPatience = time.Second
+	// checkTimeout limits how long a dry run looks for servers, because it can do without them.
+	checkTimeout = time.Second
 	// shownMessage limits the bytes of the first message in the text output.
 	shownMessage = 2000
 )
@@ -67,7 +67,7 @@ func (r *importing) check(ctx context.Context) error {
 // lookForTarget returns the store into which an import would publish, or nil if no server answers
 // soon.
 func (r *importing) lookForTarget(ctx context.Context) (*importer.Target, error) {
-	brief := r.conn.Brief(checkPatience)
+	brief := r.conn.Brief(checkTimeout)
 	ctx, cancel := context.WithTimeout(ctx, brief.Timeout)
 	defer cancel()
 	c, err := brief.Open(ctx, "store import")

@@ -15,14 +15,14 @@ import (
 	"github.com/perdure/perdure/internal/certs"
 )
 
-// dialPatience is how long doctor waits for an address to accept a connection.
-const dialPatience = 3 * time.Second
+// dialTimeout is how long doctor waits for an address to accept a connection.
+const dialTimeout = 3 * time.Second
 
 // examineRealm checks the way to the servers, and then the servers. It reports whether one answered.
 func (r *report) examineRealm(ctx context.Context, conn *cli.Connection) (answered bool) {
 	r.clientCertificate(conn.TLSFiles(), time.Now())
 	addresses := strings.Fields(strings.ReplaceAll(conn.Addresses, ",", " "))
-	errs := dialAll(ctx, addresses, min(conn.Timeout, dialPatience))
+	errs := dialAll(ctx, addresses, min(conn.Timeout, dialTimeout))
 	if len(addresses) > 0 && !slices.Contains(errs, nil) {
 		for i, address := range addresses {
 			r.unreachable(broken, address, errs[i])
@@ -66,7 +66,7 @@ func examine(ctx context.Context, c *client.Client, timeout time.Duration) (e ex
 		return e, err
 	}
 	// Without a majority of the core servers, there may be no answer. Other checks report that.
-	ctx, cancel = context.WithTimeout(ctx, dialPatience)
+	ctx, cancel = context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	definition, err := cli.Definition(ctx, c, 0, "")
 	e.open = err == nil && definition.Security == nil

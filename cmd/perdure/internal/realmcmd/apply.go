@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	// leaderPatience limits how long to wait for leaders to report their messages. It is longer
+	// leaderTimeout limits how long to wait for leaders to report their messages. It is longer
 	// than an election.
-	leaderPatience = 3 * time.Second
+	leaderTimeout = 3 * time.Second
 	// applyTries limits how often Apply starts again because another definition was applied
 	// meanwhile.
 	applyTries = 5
@@ -104,7 +104,7 @@ func planImpact(ctx context.Context, c *client.Client, f *File) (*Impact, error)
 		o.unknown("the present definition cannot be read: " + cli.Describe(err).Message)
 		return o, nil
 	}
-	patience := leaderPatience
+	patience := leaderTimeout
 	if end, ok := ctx.Deadline(); ok {
 		patience = min(patience, time.Until(end)/2) // leave time for applying the definition
 	}
