@@ -4,9 +4,6 @@ import (
 	"context"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 )
 
@@ -167,19 +164,5 @@ func (a *Admin) RealmHistory(ctx context.Context, limit int) ([]RealmRevision, e
 		if before = r.Next; before == 0 || limit > 0 && len(list) >= limit {
 			return list, nil
 		}
-	}
-}
-
-// unlessOld makes call return ErrUnsupported if no server has the call. One server of this version is
-// enough.
-func unlessOld[R any](c *Client, call func(context.Context, perdurepb.AdminClient) (R, error)) func(context.Context, perdurepb.AdminClient) (R, error) {
-	old := 0
-	return func(ctx context.Context, admin perdurepb.AdminClient) (R, error) {
-		r, err := call(ctx, admin)
-		if status.Code(err) == codes.Unimplemented {
-			old++
-			return r, &Error{Reason: ErrUnsupported.(*sentinel).code, Retryable: old < len(c.inOrder()), Message: "the server runs an earlier version, which cannot do this; upgrade all servers first"}
-		}
-		return r, err
 	}
 }

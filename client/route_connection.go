@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/metadata"
 )
 
@@ -183,4 +184,67 @@ func (c *connection) Close() error {
 		errs = append(errs, l.ClientConn.Close())
 	}
 	return errors.Join(errs...)
+}
+
+// reachable waits until the connection that present returns is connected; false if an attempt fails
+// or ctx ends.
+func reachable(ctx context.Context, present func() *grpc.ClientConn) bool {
+	for failed := false; ; {
+		cc := present()
+		state := cc.GetState()
+		switch state {
+		case connectivity.Ready:
+			return true
+		case connectivity.Idle:
+			cc.Connect()
+		case connectivity.TransientFailure, connectivity.Shutdown:
+			if cc != present() {
+				continue // one with a renewed certificate has taken its place
+			}
+			if failed || state == connectivity.Shutdown {
+				return false
+			}
+			failed = true // perhaps long ago: see the next attempt
+		}
+		if !cc.WaitForStateChange(ctx, state) {
+			return false
+		}
+	}
+}
+
+// ready waits until cc is connected; false if ctx ends first.
+func ready(ctx context.Context, cc *grpc.ClientConn) bool {
+	for {
+		state := cc.GetState()
+		switch state {
+		case connectivity.Ready:
+			return true
+		case connectivity.Idle:
+			cc.Connect()
+		}
+		if !cc.WaitForStateChange(ctx, state) {
+			return false
+		}
+	}
+}
+
+// soon waits a short time for a connection. It returns false at once if the last attempt
+// failed.
+func soon(ctx context.Context, cc *grpc.ClientConn) bool {
+	ctx, cancel := context.WithTimeout(ctx, directPatience)
+	defer cancel()
+	for {
+		state := cc.GetState()
+		switch state {
+		case connectivity.Ready:
+			return true
+		case connectivity.TransientFailure, connectivity.Shutdown:
+			return false
+		case connectivity.Idle:
+			cc.Connect()
+		}
+		if !cc.WaitForStateChange(ctx, state) {
+			return false
+		}
+	}
 }

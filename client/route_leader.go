@@ -1,24 +1,18 @@
 package client
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 )
 
 const (
-	firstPause   = 15 * time.Millisecond
-	longestPause = 500 * time.Millisecond
-	pauseGrowth  = 1.6
 	// openTimeout limits one try at one server: a server that hangs must not
 	// keep a client from asking the next.
 	openTimeout = 2 * time.Second
@@ -26,36 +20,6 @@ const (
 	// too.
 	hedge = 150 * time.Millisecond
 )
-
-// pauses are the waits between rounds of tries: jittered, growing, capped.
-type pauses struct{ last time.Duration }
-
-func (p *pauses) next() time.Duration {
-	if p.last == 0 {
-		p.last = firstPause
-	} else {
-		p.last = min(longestPause, time.Duration(float64(p.last)*pauseGrowth))
-	}
-	// Two thirds to four thirds, so that clients spread out.
-	return min(longestPause, p.last*2/3+rand.N(p.last*2/3))
-}
-
-// restarts delays the reopening of streams that end as soon as they open, to avoid
-// a tight loop. The first of them is reopened at once.
-type restarts struct {
-	brief int // that lived less than a second, in a row
-	wait  pauses
-}
-
-func (r *restarts) pause(ctx context.Context, lived time.Duration) {
-	if lived >= time.Second {
-		*r = restarts{}
-		return
-	}
-	if r.brief++; r.brief > 1 {
-		sleep(ctx, r.wait.next())
-	}
-}
 
 // seeking says what to look for, and for how long.
 type seeking struct {
@@ -114,42 +78,6 @@ func (c *Client) seek(ctx context.Context, s seeking) error {
 		if !sleep(ctx, pause) {
 			return endOf(ctx, err)
 		}
-	}
-}
-
-// telling returns the more informative of two errors. That is the newer one, unless
-// it only says that time was over or that a server could not be reached, and the
-// older one is a server's answer.
-func telling(newer, older error) error {
-	var n, o *Error
-	if !errors.As(older, &o) || errors.As(newer, &n) && (n.Reason != "UNAVAILABLE" || o.Reason == "UNAVAILABLE") {
-		if newer == nil {
-			return older
-		}
-		return newer
-	}
-	return older
-}
-
-// endOf returns the error for a ctx that ended while err was the reason for
-// retrying.
-func endOf(ctx context.Context, err error) error {
-	cause := context.Cause(ctx)
-	if errors.Is(err, cause) {
-		return err
-	}
-	return fmt.Errorf("%w: %w", cause, err)
-}
-
-// sleep waits, and reports false if ctx ended first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }
 
@@ -324,106 +252,4 @@ func (c *Client) resolveOver(ctx context.Context, w *way, endpoint string) (*per
 	address := w.target.address
 	route, err := perdurepb.NewMessagesClient(w).Resolve(ctx, &perdurepb.ResolveRequest{Endpoint: endpoint, Name: c.cfg.name})
 	return route, fromStatus(address, err)
-}
-
-// link is one stream to a leader, with the timer that ends it when the server is
-// silent. cancel ends the stream.
-type link struct {
-	address  string
-	member   bool                // every server of the cluster will do
-	way      atomic.Pointer[way] // to address; nil until it is found
-	waited   int                 // see mayMove; used by the sender
-	ctx      context.Context
-	cancel   context.CancelCauseFunc
-	silence  time.Duration // after which the server counts as lost
-	watchdog *time.Timer
-	frames   atomic.Uint64 // that the server has sent since the stream is open
-	doubt    doubt
-}
-
-func newLink(parent context.Context, address string) *link {
-	l := &link{address: address}
-	l.ctx, l.cancel = context.WithCancelCause(parent)
-	return l
-}
-
-// handshake runs open and cancels the link if that takes too long, if ctx ends
-// or if it fails.
-func (l *link) handshake(ctx context.Context, c *Client, endpoint string, open func() error) error {
-	l.suspect(c, endpoint)
-	timer := time.AfterFunc(openTimeout, func() { l.cancel(silence(l.address, openTimeout)) })
-	stop := context.AfterFunc(ctx, func() { l.cancel(context.Cause(ctx)) })
-	err := open()
-	inTime := timer.Stop()
-	inContext := stop()
-	if err == nil && inTime && inContext {
-		return nil
-	}
-	if w := l.way.Load(); !inTime && w != nil {
-		w.silent()
-	}
-	err = l.reason(err)
-	l.cancel(err)
-	l.trust()
-	return err
-}
-
-// watch starts to count silence.
-func (l *link) watch(heartbeatMillis, silenceMillis uint64) {
-	// After a busy time, the next heartbeat may come after almost two intervals.
-	l.doubt.idle = 4*beat(heartbeatMillis) + hedge
-	l.frames.Add(1)
-	l.doubt.timer.Reset(l.doubt.idle)
-	l.silence = time.Duration(cmp.Or(silenceMillis, 5000)) * time.Millisecond
-	l.watchdog = time.AfterFunc(l.silence, func() {
-		l.way.Load().silent()
-		l.cancel(silence(l.address, l.silence))
-	})
-}
-
-// heard is called for each frame of the server.
-func (l *link) heard() {
-	l.frames.Add(1)
-	l.watchdog.Reset(l.silence)
-	l.doubt.timer.Reset(l.doubt.idle)
-}
-
-// silenceError is the cause of an *Error about a silent server. The client tries
-// that server last.
-type silenceError struct{ address string }
-
-func (e *silenceError) Error() string { return "client: server " + e.address + " is silent" }
-
-func silence(address string, d time.Duration) error {
-	return &Error{
-		Reason: "UNAVAILABLE", Retryable: true, cause: &silenceError{address},
-		Message: fmt.Sprintf("server %s was silent for %v", address, d),
-	}
-}
-
-// end stops the link's timer and stream.
-func (l *link) end() {
-	if l.watchdog != nil {
-		l.watchdog.Stop()
-	}
-	l.cancel(ErrClosed)
-	l.trust()
-}
-
-// reason returns why the stream ended with err. If the stream was cancelled, that
-// is the cause of the cancellation.
-func (l *link) reason(err error) error {
-	if cause := context.Cause(l.ctx); cause != nil {
-		return cause
-	}
-	if err == nil {
-		err = errors.New("the stream ended")
-	}
-	return fromStatus(l.address, err)
-}
-
-// beat returns how often to check whether a heartbeat is due, so that this side is
-// never silent for longer than it promised.
-func beat(heartbeatMillis uint64) time.Duration {
-	return time.Duration(cmp.Or(heartbeatMillis, 1000)) * time.Millisecond / 2
 }

@@ -158,27 +158,6 @@ func (c *Client) way(ctx context.Context, to *connection) (*way, error) {
 	}
 }
 
-// soon waits a short time for a connection. It returns false at once if the last attempt
-// failed.
-func soon(ctx context.Context, cc *grpc.ClientConn) bool {
-	ctx, cancel := context.WithTimeout(ctx, directPatience)
-	defer cancel()
-	for {
-		state := cc.GetState()
-		switch state {
-		case connectivity.Ready:
-			return true
-		case connectivity.TransientFailure, connectivity.Shutdown:
-			return false
-		case connectivity.Idle:
-			cc.Connect()
-		}
-		if !cc.WaitForStateChange(ctx, state) {
-			return false
-		}
-	}
-}
-
 // connectedOf returns those of the servers that are connected. If none is, it returns all.
 func (c *Client) connectedOf(servers []string) []string {
 	c.mu.Lock()

@@ -1,0 +1,204 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+)
+
+// effect says whether a call changes the realm and may be repeated. It decides
+// which error to return when no answer came.
+type effect uint8
+
+const (
+	reads   effect = iota // may be repeated, and has no outcome
+	repeats               // changes, but may be repeated
+	once                  // changes, and must not be repeated
+)
+
+// ask calls one server after the other until one gives a definite answer. It
+// follows hints to the leader at once. If no answer came to a change that may have
+// been carried out, it returns ErrOutcomeUnknown.
+func ask[R any](ctx context.Context, c *Client, what string, does effect, call func(context.Context, perdurepb.AdminClient) (R, error)) (R, error) {
+	start := time.Now()
+	return askSince(ctx, c, what, does, &start, call)
+}
+
+// askSince is ask for long calls. The retry duration counts from start, which a
+// call moves forward while it makes progress.
+func askSince[R any](ctx context.Context, c *Client, what string, does effect, start *time.Time, call func(context.Context, perdurepb.AdminClient) (R, error)) (R, error) {
+	var none R
+	var wait pauses
+	servers := func() []string {
+		if does == reads {
+			return c.readers(c.inOrder())
+		}
+		return c.inOrder()
+	}
+	queue := servers()
+	doubtful := false
+	var before error // the error of the last round
+	fail := func(err error) (R, error) {
+		if doubtful {
+			err = unknown(err)
+		}
+		return none, during(err, "%s", what)
+	}
+	for {
+		round := askRound{silent: map[string]error{}, named: map[string]*Leader{}}
+		for len(queue) > 0 {
+			address := queue[0]
+			queue = queue[1:]
+			if round.silent[address] != nil {
+				continue
+			}
+			r, sent, err := askAt(ctx, c, address, call)
+			if err == nil {
+				c.prefer(address)
+				return r, nil
+			}
+			if does != reads && sent && (ctx.Err() != nil || errors.Is(err, ErrUnavailable) || errors.Is(err, ErrOutcomeUnknown)) {
+				doubtful = true
+			}
+			switch {
+			case ctx.Err() != nil:
+				return fail(endOf(ctx, telling(err, telling(round.trouble, before))))
+			case !isRetryable(err), doubtful && does == once:
+				return fail(err)
+			}
+			if hint := round.failed(address, err); hint != "" {
+				queue = slices.Insert(queue, 0, hint)
+			}
+		}
+		queue = servers()
+		pause := wait.next()
+		if c.cfg.retry != RetryForever {
+			left := c.cfg.retry - time.Since(*start)
+			if left <= 0 {
+				return fail(round.trouble)
+			}
+			pause = min(pause, left)
+		}
+		if !sleep(ctx, pause) {
+			return fail(endOf(ctx, round.trouble))
+		}
+		before = round.trouble
+	}
+}
+
+// askRound is the result of asking every server once.
+type askRound struct {
+	hints   int
+	named   map[string]*Leader // the servers to ask, as other servers named them
+	silent  map[string]error   // servers that could not be reached
+	trouble error              // the most informative error
+}
+
+// maxHints bounds the hints that are followed in a round.
+const maxHints = 3
+
+// failed records a failure that another server may not have, and returns which server
+// to ask next, if that is known. A hint to another server is not an error in itself,
+// but that server's answer may be one.
+func (r *askRound) failed(address string, err error) (next string) {
+	if errors.Is(err, ErrUnavailable) {
+		r.silent[address] = err
+		r.note(err, r.named[address])
+		return ""
+	}
+	var e *Error
+	hint := leaderHint(err)
+	if hint == "" || hint == address || !errors.As(err, &e) {
+		r.note(err, nil)
+		return ""
+	}
+	r.named[hint] = e.Leader
+	switch silent := r.silent[hint]; {
+	case silent != nil:
+		r.note(silent, e.Leader)
+		return ""
+	case r.hints >= maxHints:
+		r.note(err, nil)
+		return ""
+	}
+	r.hints++
+	return hint
+}
+
+// note keeps the most informative error. A server's answer comes first, then that
+// the server to ask does not answer, then that another server does not.
+func (r *askRound) note(err error, named *Leader) {
+	if named != nil && named.Server != "" {
+		err = unanswered(named.Server, err)
+	}
+	var kept *noAnswer
+	if r.trouble == nil || errors.Is(r.trouble, ErrUnavailable) && (named != nil || !errors.Is(err, ErrUnavailable)) && !(errors.As(r.trouble, &kept) && errors.Is(err, ErrUnavailable)) {
+		r.trouble = err
+	}
+}
+
+// noAnswer is the cause of an *Error when the server to ask does not answer.
+type noAnswer struct{ why error }
+
+func (e *noAnswer) Error() string { return e.why.Error() }
+func (e *noAnswer) Unwrap() error { return e.why }
+
+// unanswered names the server that could not be reached.
+func unanswered(server string, why error) error {
+	text := why.Error()
+	var e *Error
+	if errors.As(why, &e) {
+		text = e.Message
+	}
+	return &Error{
+		Reason: "UNAVAILABLE", Retryable: true, cause: &noAnswer{why},
+		Message: fmt.Sprintf("server %s does not answer: %s", server, text),
+	}
+}
+
+// askAt calls one server. sent is false only if the request certainly did not reach
+// it.
+func askAt[R any](ctx context.Context, c *Client, address string, call func(context.Context, perdurepb.AdminClient) (R, error)) (r R, sent bool, err error) {
+	cc, err := c.conn(address)
+	if err != nil {
+		return r, false, err
+	}
+	w, err := c.connected(ctx, address, cc)
+	if err != nil {
+		return r, false, err
+	}
+	r, err = call(ctx, perdurepb.NewAdminClient(w))
+	return r, true, fromStatus(address, err)
+}
+
+// connected waits until a server can be reached, for as long as one try may take.
+func (c *Client) connected(ctx context.Context, address string, cc *connection) (*way, error) {
+	ctx, cancel := context.WithTimeout(ctx, openTimeout)
+	defer cancel()
+	w, err := c.way(ctx, cc)
+	if err != nil || w.relayed() || reachable(ctx, cc.first) {
+		return w, err
+	}
+	return nil, &Error{Reason: "UNAVAILABLE", Retryable: true, Message: fmt.Sprintf("server %s does not take connections%s", address, c.whyNot(address))}
+}
+
+// unlessOld makes call return ErrUnsupported if no server has the call. One server of this version is
+// enough.
+func unlessOld[R any](c *Client, call func(context.Context, perdurepb.AdminClient) (R, error)) func(context.Context, perdurepb.AdminClient) (R, error) {
+	old := 0
+	return func(ctx context.Context, admin perdurepb.AdminClient) (R, error) {
+		r, err := call(ctx, admin)
+		if status.Code(err) == codes.Unimplemented {
+			old++
+			return r, &Error{Reason: ErrUnsupported.(*sentinel).code, Retryable: old < len(c.inOrder()), Message: "the server runs an earlier version, which cannot do this; upgrade all servers first"}
+		}
+		return r, err
+	}
+}

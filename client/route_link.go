@@ -1,0 +1,112 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+)
+
+// link is one stream to a leader, with the timer that ends it when the server is
+// silent. cancel ends the stream.
+type link struct {
+	address  string
+	member   bool                // every server of the cluster will do
+	way      atomic.Pointer[way] // to address; nil until it is found
+	waited   int                 // see mayMove; used by the sender
+	ctx      context.Context
+	cancel   context.CancelCauseFunc
+	silence  time.Duration // after which the server counts as lost
+	watchdog *time.Timer
+	frames   atomic.Uint64 // that the server has sent since the stream is open
+	doubt    doubt
+}
+
+func newLink(parent context.Context, address string) *link {
+	l := &link{address: address}
+	l.ctx, l.cancel = context.WithCancelCause(parent)
+	return l
+}
+
+// handshake runs open and cancels the link if that takes too long, if ctx ends
+// or if it fails.
+func (l *link) handshake(ctx context.Context, c *Client, endpoint string, open func() error) error {
+	l.suspect(c, endpoint)
+	timer := time.AfterFunc(openTimeout, func() { l.cancel(silence(l.address, openTimeout)) })
+	stop := context.AfterFunc(ctx, func() { l.cancel(context.Cause(ctx)) })
+	err := open()
+	inTime := timer.Stop()
+	inContext := stop()
+	if err == nil && inTime && inContext {
+		return nil
+	}
+	if w := l.way.Load(); !inTime && w != nil {
+		w.silent()
+	}
+	err = l.reason(err)
+	l.cancel(err)
+	l.trust()
+	return err
+}
+
+// watch starts to count silence.
+func (l *link) watch(heartbeatMillis, silenceMillis uint64) {
+	// After a busy time, the next heartbeat may come after almost two intervals.
+	l.doubt.idle = 4*beat(heartbeatMillis) + hedge
+	l.frames.Add(1)
+	l.doubt.timer.Reset(l.doubt.idle)
+	l.silence = time.Duration(cmp.Or(silenceMillis, 5000)) * time.Millisecond
+	l.watchdog = time.AfterFunc(l.silence, func() {
+		l.way.Load().silent()
+		l.cancel(silence(l.address, l.silence))
+	})
+}
+
+// heard is called for each frame of the server.
+func (l *link) heard() {
+	l.frames.Add(1)
+	l.watchdog.Reset(l.silence)
+	l.doubt.timer.Reset(l.doubt.idle)
+}
+
+// silenceError is the cause of an *Error about a silent server. The client tries
+// that server last.
+type silenceError struct{ address string }
+
+func (e *silenceError) Error() string { return "client: server " + e.address + " is silent" }
+
+func silence(address string, d time.Duration) error {
+	return &Error{
+		Reason: "UNAVAILABLE", Retryable: true, cause: &silenceError{address},
+		Message: fmt.Sprintf("server %s was silent for %v", address, d),
+	}
+}
+
+// end stops the link's timer and stream.
+func (l *link) end() {
+	if l.watchdog != nil {
+		l.watchdog.Stop()
+	}
+	l.cancel(ErrClosed)
+	l.trust()
+}
+
+// reason returns why the stream ended with err. If the stream was cancelled, that
+// is the cause of the cancellation.
+func (l *link) reason(err error) error {
+	if cause := context.Cause(l.ctx); cause != nil {
+		return cause
+	}
+	if err == nil {
+		err = errors.New("the stream ended")
+	}
+	return fromStatus(l.address, err)
+}
+
+// beat returns how often to check whether a heartbeat is due, so that this side is
+// never silent for longer than it promised.
+func beat(heartbeatMillis uint64) time.Duration {
+	return time.Duration(cmp.Or(heartbeatMillis, 1000)) * time.Millisecond / 2
+}
