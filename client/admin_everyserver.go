@@ -63,8 +63,8 @@ func (a *Admin) everyServer(ctx context.Context, what, only string) ([]namedServ
 type namedAnswer interface{ GetServer() string }
 
 // askServer calls one server once.
-func askServer[R namedAnswer](ctx context.Context, c *Client, s namedServer, patience time.Duration, call func(context.Context, perdurepb.AdminClient) (R, error)) (R, error) {
-	limited, cancel := context.WithTimeout(ctx, patience)
+func askServer[R namedAnswer](ctx context.Context, c *Client, s namedServer, timeout time.Duration, call func(context.Context, perdurepb.AdminClient) (R, error)) (R, error) {
+	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	r, _, err := askAt(limited, c, s.address, func(ctx context.Context, admin perdurepb.AdminClient) (R, error) {
 		r, err := call(ctx, admin)
@@ -77,7 +77,7 @@ func askServer[R namedAnswer](ctx context.Context, c *Client, s namedServer, pat
 	case ctx.Err() != nil:
 		err = ctx.Err()
 	case errors.Is(err, context.DeadlineExceeded):
-		err = refusal(ErrUnavailable, nil, "server %s does not answer within %v", s.address, patience)
+		err = refusal(ErrUnavailable, nil, "server %s does not answer within %v", s.address, timeout)
 	case err == nil && r.GetServer() != s.name:
 		err = refusal(ErrUnavailable, nil, "server %s answers at %s, which is the address of %s; correct --advertise-client", r.GetServer(), s.address, s.name)
 	}

@@ -164,12 +164,12 @@ func (a *Admin) ReadState(ctx context.Context, server, name string) (io.ReadClos
 		cancel(nil)
 		return nil, during(silentServer(server, fromStatus(server, err)), "read state")
 	}
-	return &stateReader{ctx: ctx, server: server, silence: a.c.patience(), receive: stream.Recv, cancel: cancel}, nil
+	return &stateReader{ctx: ctx, server: server, silence: a.c.answerTimeout(), receive: stream.Recv, cancel: cancel}, nil
 }
 
-// patience is how long a server may be silent after a request that it can answer at
+// answerTimeout is how long a server may be silent after a request that it can answer at
 // once.
-func (c *Client) patience() time.Duration {
+func (c *Client) answerTimeout() time.Duration {
 	if c.cfg.retry > 0 {
 		return min(c.cfg.retry, stateSilence)
 	}

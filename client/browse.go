@@ -267,11 +267,11 @@ func (b *browser) openAt(ctx context.Context, address string) (*browseLink, erro
 	l := &browseLink{link: newLink(ctx, address)}
 	l.member = true
 	err = l.handshake(ctx, b.c, b.endpoint, func() error {
-		w, err := b.c.way(l.ctx, cc)
+		w, err := b.c.path(l.ctx, cc)
 		if err != nil {
 			return err
 		}
-		l.way.Store(w)
+		l.path.Store(w)
 		if l.stream, err = perdurepb.NewMessagesClient(w).Browse(l.ctx, b.request); err != nil {
 			return err
 		}

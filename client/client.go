@@ -37,9 +37,9 @@ type Client struct {
 
 		closedHolders []uint64 // see noteClosed
 
-		carriers map[string]*carrier     // of transactions, by endpoint
-		routes   map[string]knownRoute   // for transactions, by endpoint
-		couriers map[courierKey]*courier // for requests and replies
+		txPublishers map[string]*txPublisher   // of transactions, by endpoint
+		routes       map[string]knownRoute     // for transactions, by endpoint
+		replyStreams map[replyKey]*replyStream // for requests and replies
 	}
 }
 
@@ -107,9 +107,9 @@ func (c *Client) Close(ctx context.Context) error {
 
 	var wait sync.WaitGroup
 	errs := make(chan error, len(children))
-	for _, seats := range []bool{false, true} { // the last writes may need the locks and groups
+	for _, memberships := range []bool{false, true} { // the last writes may need the locks and groups
 		for ch := range children {
-			if _, is := ch.(*seat); is == seats {
+			if _, is := ch.(*membership); is == memberships {
 				wait.Go(func() { errs <- ch.Close(ctx) })
 			}
 		}

@@ -154,7 +154,7 @@ func (c *Client) askAt(endpoint, address string) (*perdurepb.ResolveResponse, er
 	if err != nil {
 		return nil, err
 	}
-	w, err := c.way(ctx, cc)
+	w, err := c.path(ctx, cc)
 	if err != nil {
 		return nil, err
 	}

@@ -15,7 +15,7 @@ import (
 // server stops, and when its token or certificate is renewed. If it loses its connection or is silent
 // for its lease, it loses its place, and joins again as a newcomer.
 // Many goroutines may use a Group at once.
-type Group struct{ seat *seat }
+type Group struct{ membership *membership }
 
 // GroupState is a group as one of its clients sees it.
 type GroupState struct {
@@ -94,7 +94,7 @@ func (c *Client) Group(ctx context.Context, endpoint, name string, opts ...Group
 	for _, o := range opts {
 		o.applyGroup(r)
 	}
-	s, err := c.sit(ctx, r)
+	s, err := c.join(ctx, r)
 	if err != nil {
 		return nil, during(err, "join group %q", name)
 	}
@@ -102,17 +102,17 @@ func (c *Client) Group(ctx context.Context, endpoint, name string, opts ...Group
 }
 
 // Name returns the name of the group.
-func (g *Group) Name() string { return g.seat.request.Name }
+func (g *Group) Name() string { return g.membership.request.Name }
 
 // State returns the newest state that the client knows. It may be outdated, so guard writes with its
 // Fence.
 func (g *Group) State() GroupState {
-	place, _ := g.seat.look()
+	place, _ := g.membership.look()
 	return g.stateOf(place)
 }
 
 func (g *Group) stateOf(place *perdurepb.Place) GroupState {
-	return GroupState{Connected: place != nil, Ordinal: int(place.GetOrdinal()), Fence: g.seat.fence(place), Members: membersOf(place.GetMembers())}
+	return GroupState{Connected: place != nil, Ordinal: int(place.GetOrdinal()), Fence: g.membership.fence(place), Members: membersOf(place.GetMembers())}
 }
 
 // Changes yields the present state, and then each new one. A slow reader gets only the newest. When
@@ -120,11 +120,11 @@ func (g *Group) stateOf(place *perdurepb.Place) GroupState {
 func (g *Group) Changes(ctx context.Context) iter.Seq2[GroupState, error] {
 	return func(yield func(GroupState, error) bool) {
 		for {
-			place, changed := g.seat.look()
+			place, changed := g.membership.look()
 			if !yield(g.stateOf(place), nil) {
 				return
 			}
-			if err := g.seat.wait(ctx, changed); err != nil {
+			if err := g.membership.wait(ctx, changed); err != nil {
 				if !errors.Is(err, ErrClosed) {
 					yield(GroupState{}, err)
 				}
@@ -136,12 +136,12 @@ func (g *Group) Changes(ctx context.Context) iter.Seq2[GroupState, error] {
 
 // AwaitActive waits until this member is active. The fence is valid for as long as it stays so.
 func (g *Group) AwaitActive(ctx context.Context) (Fence, error) {
-	if g.seat.request.Observer {
+	if g.membership.request.Observer {
 		return Fence{}, refusal(ErrInvalidArgument, nil, "an observer of group %q never becomes active", g.Name())
 	}
-	return g.seat.first(ctx)
+	return g.membership.first(ctx)
 }
 
 // Leave ends the membership. It waits at most one second for the cluster to store that. Close the
 // subscriptions of the member first, so that their last acknowledgements count.
-func (g *Group) Leave(ctx context.Context) error { return g.seat.Close(ctx) }
+func (g *Group) Leave(ctx context.Context) error { return g.membership.Close(ctx) }

@@ -12,8 +12,8 @@ import (
 // another client steals it, if its connection breaks, or if it is silent for its lease. The client may
 // learn of that late, so guard writes with Fence. Many goroutines may use a Lock at once.
 type Lock struct {
-	seat  *seat
-	fence Fence
+	membership *membership
+	fence      Fence
 }
 
 // LockOption configures a request for a lock: Steal, IfFree or Lease.
@@ -38,7 +38,7 @@ func (c *Client) Lock(ctx context.Context, endpoint, name string, opts ...LockOp
 		for _, o := range opts {
 			o.applyLock(r)
 		}
-		s, err := c.sit(ctx, r)
+		s, err := c.join(ctx, r)
 		if err == nil {
 			if _, err = s.first(ctx); s.lockToken() != 0 { // the lock may be lost already; Err tells that
 				return &Lock{s, Fence{Lock: true, Name: name, Token: s.lockToken()}}, nil
@@ -58,12 +58,12 @@ func (l *Lock) Token() uint64 { return l.fence.Token }
 func (l *Lock) Fence() Fence { return l.fence }
 
 // Done returns a channel that is closed when the lock is lost or returned.
-func (l *Lock) Done() <-chan struct{} { return l.seat.ctx.Done() }
+func (l *Lock) Done() <-chan struct{} { return l.membership.ctx.Done() }
 
 // Err returns nil until Done is closed. Then it returns ErrClosed if the client has returned the lock,
 // and ErrFenced if it has lost it.
 func (l *Lock) Err() error {
-	err := context.Cause(l.seat.ctx)
+	err := context.Cause(l.membership.ctx)
 	if err == nil || errors.Is(err, ErrClosed) || errors.Is(err, ErrFenced) {
 		return err
 	}
@@ -73,7 +73,7 @@ func (l *Lock) Err() error {
 // Return gives the lock back. It waits at most one second for the cluster to store that. It returns
 // ErrFenced if the client knows that it had lost the lock before.
 func (l *Lock) Return(ctx context.Context) error {
-	_ = l.seat.Close(ctx) // it never fails
+	_ = l.membership.Close(ctx) // it never fails
 	if err := l.Err(); !errors.Is(err, ErrClosed) {
 		return err
 	}

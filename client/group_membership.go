@@ -16,9 +16,9 @@ import (
 	"github.com/perdure/perdure/message"
 )
 
-// seat is a client's place in a group or at a lock. One goroutine, run, keeps a stream to the leader.
+// membership is a client's place in a group or at a lock. One goroutine, run, keeps a stream to the leader.
 // A second one sends heartbeats.
-type seat struct {
+type membership struct {
 	c       *Client
 	request *perdurepb.JoinRequest // not changed after open
 	streams uint64                 // that were opened
@@ -38,8 +38,8 @@ type seat struct {
 	}
 }
 
-// seatLink is a seat's stream.
-type seatLink struct {
+// joinLink is a membership's stream.
+type joinLink struct {
 	*link
 	stream grpc.BidiStreamingClient[perdurepb.JoinRequest, perdurepb.JoinResponse]
 	first  *perdurepb.Place
@@ -57,10 +57,10 @@ func (o LeaseOption) applyLock(r *perdurepb.JoinRequest) {
 	r.LeaseMs = milliseconds(max(time.Duration(o), 1))
 }
 
-func (s *seat) uses() string { return s.request.Endpoint }
+func (m *membership) uses() string { return m.request.Endpoint }
 
-// sit joins a roster.
-func (c *Client) sit(ctx context.Context, r *perdurepb.JoinRequest) (*seat, error) {
+// join joins a roster.
+func (c *Client) join(ctx context.Context, r *perdurepb.JoinRequest) (*membership, error) {
 	if err := errors.Join(message.ValidName(r.Endpoint), message.ValidName(r.Name)); err != nil {
 		return nil, refusal(ErrInvalidName, err, "%v", err)
 	}
@@ -68,58 +68,58 @@ func (c *Client) sit(ctx context.Context, r *perdurepb.JoinRequest) (*seat, erro
 		return nil, refusal(ErrInvalidArgument, nil, "the descriptor is not UTF-8")
 	}
 	r.Member, r.Client, r.Process = rand.Uint64()|1, c.cfg.name, c.process
-	s := &seat{c: c, request: r, leaving: make(chan struct{}), done: make(chan struct{})}
-	s.leave = sync.OnceFunc(func() { close(s.leaving) })
-	s.ctx, s.stop = context.WithCancelCause(c.ctx)
-	s.mu.changed, s.mu.lapse = make(chan struct{}), time.AfterFunc(time.Hour, s.lapse)
-	s.mu.lapse.Stop()
-	var l *seatLink
-	err := c.adopt(s)
+	m := &membership{c: c, request: r, leaving: make(chan struct{}), done: make(chan struct{})}
+	m.leave = sync.OnceFunc(func() { close(m.leaving) })
+	m.ctx, m.stop = context.WithCancelCause(c.ctx)
+	m.mu.changed, m.mu.lapse = make(chan struct{}), time.AfterFunc(time.Hour, m.lapse)
+	m.mu.lapse.Stop()
+	var l *joinLink
+	err := c.adopt(m)
 	if err == nil {
-		l, err = s.connect(ctx, nil)
+		l, err = m.connect(ctx, nil)
 	}
 	if err != nil {
-		s.end(err)
+		m.end(err)
 		return nil, err
 	}
-	go s.run(l)
-	return s, nil
+	go m.run(l)
+	return m, nil
 }
 
 // connect finds the leader and joins there. down is why the last stream ended, if there was one.
-func (s *seat) connect(ctx context.Context, down error) (l *seatLink, err error) {
+func (m *membership) connect(ctx context.Context, down error) (l *joinLink, err error) {
 	seek := seeking{
-		endpoint: s.request.Endpoint, retry: s.c.cfg.retry, hint: leaderHint(down), resumes: down != nil,
+		endpoint: m.request.Endpoint, retry: m.c.cfg.retry, hint: leaderHint(down), resumes: down != nil,
 		try: func(ctx context.Context, address string) (err error) {
-			l, err = s.openAt(ctx, address)
+			l, err = m.openAt(ctx, address)
 			return err
 		},
 	}
 	if silent := (*silenceError)(nil); errors.As(down, &silent) {
 		seek.avoid = silent.address
 	}
-	if err := s.c.seek(ctx, seek); err != nil {
+	if err := m.c.seek(ctx, seek); err != nil {
 		return nil, err
 	}
-	s.heard(l.first)
+	m.heard(l.first)
 	return l, nil
 }
 
-func (s *seat) openAt(ctx context.Context, address string) (*seatLink, error) {
-	cc, err := s.c.conn(address)
+func (m *membership) openAt(ctx context.Context, address string) (*joinLink, error) {
+	cc, err := m.c.conn(address)
 	if err != nil {
 		return nil, err
 	}
-	s.streams++
-	open := proto.CloneOf(s.request)
-	open.Stream, open.Resume = s.streams, s.lockToken() != 0
-	l := &seatLink{link: newLink(s.ctx, address)}
-	err = l.handshake(ctx, s.c, open.Endpoint, func() error {
-		w, err := s.c.way(l.ctx, cc)
+	m.streams++
+	open := proto.CloneOf(m.request)
+	open.Stream, open.Resume = m.streams, m.lockToken() != 0
+	l := &joinLink{link: newLink(m.ctx, address)}
+	err = l.handshake(ctx, m.c, open.Endpoint, func() error {
+		w, err := m.c.path(l.ctx, cc)
 		if err != nil {
 			return err
 		}
-		l.way.Store(w)
+		l.path.Store(w)
 		if l.stream, err = perdurepb.NewMessagesClient(w).Join(l.ctx); err != nil {
 			return err
 		}
@@ -140,34 +140,34 @@ func (s *seat) openAt(ctx context.Context, address string) (*seatLink, error) {
 	return l, nil
 }
 
-// run serves one stream after the other until the seat ends.
-func (s *seat) run(l *seatLink) {
+// run serves one stream after the other until the membership ends.
+func (m *membership) run(l *joinLink) {
 	var brief restarts
 	for {
 		began := time.Now()
-		err := s.serve(l)
-		if s.ctx.Err() != nil || !mayResume(err) {
-			s.end(err)
+		err := m.serve(l)
+		if m.ctx.Err() != nil || !mayResume(err) {
+			m.end(err)
 			return
 		}
 		if errors.Is(err, ErrClientTimeout) || errors.Is(err, ErrDisconnected) {
-			s.forfeit(err) // the leader has given the place away
+			m.forfeit(err) // the leader has given the place away
 		}
-		brief.pause(s.ctx, time.Since(began))
-		if l, err = s.connect(s.ctx, err); err != nil {
+		brief.pause(m.ctx, time.Since(began))
+		if l, err = m.connect(m.ctx, err); err != nil {
 			select {
-			case <-s.leaving: // the last leader may have stored that without an answer
+			case <-m.leaving: // the last leader may have stored that without an answer
 				err = ErrClosed
 			default:
 			}
-			s.end(err)
+			m.end(err)
 			return
 		}
 	}
 }
 
 // serve returns why a stream ended. That is ErrClosed if the client has left.
-func (s *seat) serve(l *seatLink) error {
+func (m *membership) serve(l *joinLink) error {
 	var sender sync.WaitGroup
 	defer sender.Wait()
 	defer l.end()
@@ -175,7 +175,7 @@ func (s *seat) serve(l *seatLink) error {
 		tick := time.NewTicker(beat(l.first.HeartbeatMs))
 		defer tick.Stop()
 		// The first heartbeat tells the leader that this stream has taken the place of the last.
-		for leaving := s.leaving; ; {
+		for leaving := m.leaving; ; {
 			if l.stream.Send(&perdurepb.JoinRequest{Leave: leaving == nil}) != nil {
 				return // Recv has the reason
 			}
@@ -197,118 +197,118 @@ func (s *seat) serve(l *seatLink) error {
 			return l.reason(err)
 		}
 		l.heard()
-		s.heard(r.Place)
+		m.heard(r.Place)
 	}
 }
 
 // heard takes a frame of the leader. place is nil in a heartbeat.
-func (s *seat) heard(place *perdurepb.Place) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (m *membership) heard(place *perdurepb.Place) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	if place != nil {
-		s.mu.last = place
+		m.mu.last = place
 	}
 	// The client gives up before the leader gives its place to another.
-	trust := time.Duration(s.mu.last.LeaseMs) * time.Millisecond * 3 / 4
-	s.mu.until = time.Now().Add(trust)
-	s.mu.lapse.Reset(trust)
-	s.set(s.mu.last)
+	trust := time.Duration(m.mu.last.LeaseMs) * time.Millisecond * 3 / 4
+	m.mu.until = time.Now().Add(trust)
+	m.mu.lapse.Reset(trust)
+	m.set(m.mu.last)
 }
 
 // set changes the place. The caller holds the lock.
-func (s *seat) set(place *perdurepb.Place) {
-	if !proto.Equal(place, s.mu.place) {
-		s.mu.place = place
-		close(s.mu.changed)
-		s.mu.changed = make(chan struct{})
+func (m *membership) set(place *perdurepb.Place) {
+	if !proto.Equal(place, m.mu.place) {
+		m.mu.place = place
+		close(m.mu.changed)
+		m.mu.changed = make(chan struct{})
 	}
 }
 
 // lapse gives the place up if the leader was silent for too long.
-func (s *seat) lapse() {
-	s.mu.Lock()
-	over := !time.Now().Before(s.mu.until)
-	s.mu.Unlock()
+func (m *membership) lapse() {
+	m.mu.Lock()
+	over := !time.Now().Before(m.mu.until)
+	m.mu.Unlock()
 	if over {
-		s.forfeit(refusal(ErrClientTimeout, nil, "the client and the leader did not hear each other within the lease"))
+		m.forfeit(refusal(ErrClientTimeout, nil, "the client and the leader did not hear each other within the lease"))
 	}
 }
 
 // forfeit gives the place up. A member of a group joins again, but a lock stays lost.
-func (s *seat) forfeit(why error) {
-	if s.lockToken() != 0 {
-		s.stop(why)
+func (m *membership) forfeit(why error) {
+	if m.lockToken() != 0 {
+		m.stop(why)
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.set(nil)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.set(nil)
 }
 
-// lockToken returns the token if the seat holds a lock or has held it, and otherwise 0.
-func (s *seat) lockToken() uint64 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !s.request.Lock {
+// lockToken returns the token if the membership holds a lock or has held it, and otherwise 0.
+func (m *membership) lockToken() uint64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !m.request.Lock {
 		return 0
 	}
-	return s.mu.last.GetToken()
+	return m.mu.last.GetToken()
 }
 
 // look returns the place, and a channel that is closed when it has changed.
-func (s *seat) look() (*perdurepb.Place, <-chan struct{}) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.mu.place, s.mu.changed
+func (m *membership) look() (*perdurepb.Place, <-chan struct{}) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.mu.place, m.mu.changed
 }
 
-// wait waits for a change of place. It fails if ctx or the seat ends first.
-func (s *seat) wait(ctx context.Context, changed <-chan struct{}) error {
+// wait waits for a change of place. It fails if ctx or the membership ends first.
+func (m *membership) wait(ctx context.Context, changed <-chan struct{}) error {
 	select {
 	case <-changed:
 		return nil
-	case <-s.done:
-		return context.Cause(s.ctx)
+	case <-m.done:
+		return context.Cause(m.ctx)
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
 }
 
 // first waits until the client is the first member, and returns its fence.
-func (s *seat) first(ctx context.Context) (Fence, error) {
+func (m *membership) first(ctx context.Context) (Fence, error) {
 	for {
-		place, changed := s.look()
+		place, changed := m.look()
 		if place.GetOrdinal() == 1 {
-			return s.fence(place), nil
+			return m.fence(place), nil
 		}
-		if err := s.wait(ctx, changed); err != nil {
+		if err := m.wait(ctx, changed); err != nil {
 			return Fence{}, err
 		}
 	}
 }
 
-func (s *seat) fence(place *perdurepb.Place) Fence {
-	return Fence{Lock: s.request.Lock, Name: s.request.Name, Token: place.GetToken()}
+func (m *membership) fence(place *perdurepb.Place) Fence {
+	return Fence{Lock: m.request.Lock, Name: m.request.Name, Token: place.GetToken()}
 }
 
-func (s *seat) end(why error) {
-	s.stop(why)
-	if why = context.Cause(s.ctx); s.lockToken() != 0 && !errors.Is(why, ErrClosed) {
-		s.c.events.lockLost(s.request, why)
+func (m *membership) end(why error) {
+	m.stop(why)
+	if why = context.Cause(m.ctx); m.lockToken() != 0 && !errors.Is(why, ErrClosed) {
+		m.c.events.lockLost(m.request, why)
 	}
-	s.mu.Lock()
-	s.mu.lapse.Stop()
-	s.set(nil)
-	s.mu.Unlock()
-	s.c.release(s)
-	close(s.done)
+	m.mu.Lock()
+	m.mu.lapse.Stop()
+	m.set(nil)
+	m.mu.Unlock()
+	m.c.release(m)
+	close(m.done)
 }
 
 // Close leaves the roster. It waits up to closeGrace until the cluster has stored that. Otherwise the
 // leader notices the end of the stream, or the lease ends.
-func (s *seat) Close(context.Context) error {
-	s.leave()
-	grace := time.AfterFunc(closeGrace, func() { s.stop(ErrClosed) })
+func (m *membership) Close(context.Context) error {
+	m.leave()
+	grace := time.AfterFunc(closeGrace, func() { m.stop(ErrClosed) })
 	defer grace.Stop()
-	<-s.done
+	<-m.done
 	return nil
 }

@@ -143,11 +143,11 @@ func (f *follower) openAt(ctx context.Context, address string) (*followLink, err
 	l.member = f.request.StaleMs > 0
 	var first *perdurepb.WatchKeysResponse
 	err = l.handshake(ctx, f.c, f.endpoint, func() error {
-		w, err := f.c.way(l.ctx, cc)
+		w, err := f.c.path(l.ctx, cc)
 		if err != nil {
 			return err
 		}
-		l.way.Store(w)
+		l.path.Store(w)
 		if l.stream, err = perdurepb.NewMessagesClient(w).WatchKeys(l.ctx, f.request); err != nil {
 			return err
 		}

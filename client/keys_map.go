@@ -170,7 +170,7 @@ func (m *Map) call(ctx context.Context, stale bool, f func(context.Context, perd
 			if err != nil {
 				return err
 			}
-			w, err := m.c.way(ctx, cc)
+			w, err := m.c.path(ctx, cc)
 			if err != nil {
 				return err
 			}
@@ -178,7 +178,7 @@ func (m *Map) call(ctx context.Context, stale bool, f func(context.Context, perd
 			defer cancel()
 			l := newLink(trying, address)
 			l.member = stale
-			l.way.Store(w)
+			l.path.Store(w)
 			l.suspect(m.c, m.endpoint)
 			defer l.end()
 			err = f(l.ctx, perdurepb.NewMessagesClient(w))

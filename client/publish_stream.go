@@ -135,11 +135,11 @@ func (p *Publisher) openAt(ctx context.Context, address string) (*publishLink, e
 		wake: make(chan struct{}, 1), joined: make(chan struct{}),
 	}
 	err = l.handshake(ctx, p.c, p.endpoint, func() error {
-		w, err := p.c.way(l.ctx, cc)
+		w, err := p.c.path(l.ctx, cc)
 		if err != nil {
 			return err
 		}
-		l.way.Store(w)
+		l.path.Store(w)
 		stream, err := perdurepb.NewMessagesClient(w).Publish(l.ctx)
 		if err != nil {
 			return err
@@ -232,7 +232,7 @@ func (p *Publisher) forgetSession(why error) {
 // attach makes l the stream of the publisher, unless its session is no longer
 // the publisher's.
 func (p *Publisher) attach(l *publishLink) bool {
-	p.c.cfg.log.Info("publisher connected", "endpoint", p.endpoint, "server", l.address, "relay", l.way.Load().relay(), "session", l.opened.Session)
+	p.c.cfg.log.Info("publisher connected", "endpoint", p.endpoint, "server", l.address, "relay", l.path.Load().relay(), "session", l.opened.Session)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if l.asked != p.mu.win.session {

@@ -43,11 +43,11 @@ func (c *Client) Request(ctx context.Context, endpoint string, m *message.Messag
 		ctx, cancel = context.WithTimeout(ctx, DefaultRequestTimeout)
 		defer cancel()
 	}
-	n, err := c.courier(courierKey{endpoint: endpoint, inbox: true})
+	s, err := c.replyStream(replyKey{endpoint: endpoint, inbox: true})
 	if err != nil {
 		return message.Message{}, err
 	}
-	reply, err := n.request(ctx, *m)
+	reply, err := s.request(ctx, *m)
 	if err != nil {
 		return message.Message{}, during(err, "request to %q", endpoint)
 	}
@@ -55,17 +55,17 @@ func (c *Client) Request(ctx context.Context, endpoint string, m *message.Messag
 }
 
 // request publishes a request, and waits for its reply.
-func (n *courier) request(ctx context.Context, m message.Message) (message.Message, error) {
-	ctx, cancel := n.bind(ctx)
+func (s *replyStream) request(ctx context.Context, m message.Message) (message.Message, error) {
+	ctx, cancel := s.bind(ctx)
 	defer cancel()
-	number, answer, err := n.expect(ctx)
+	number, answer, err := s.expect(ctx)
 	if err != nil {
 		return message.Message{}, err
 	}
-	defer n.forget(number)
+	defer s.forget(number)
 	m.Headers = slices.Clone(m.Headers)
-	m.SetHeader(replyHeader, fmt.Sprintf("%x%016x", perdurepb.InboxAddress(n.secret), number))
-	if err = n.publish(ctx, &m); err == nil {
+	m.SetHeader(replyHeader, fmt.Sprintf("%x%016x", perdurepb.InboxAddress(s.secret), number))
+	if err = s.publish(ctx, &m); err == nil {
 		select {
 		case a := <-answer:
 			return decodeReply(a.batch)
@@ -93,11 +93,11 @@ func decodeReply(batch []byte) (m message.Message, err error) {
 }
 
 // publish stores a request, once the inbox is open.
-func (n *courier) publish(ctx context.Context, m *message.Message) error {
-	if _, err := n.connected(ctx); err != nil {
+func (s *replyStream) publish(ctx context.Context, m *message.Message) error {
+	if _, err := s.connected(ctx); err != nil {
 		return err
 	}
-	p, err := n.publisher(ctx)
+	p, err := s.publisher(ctx)
 	if err != nil {
 		return err
 	}
@@ -117,14 +117,14 @@ func (n *courier) publish(ctx context.Context, m *message.Message) error {
 }
 
 // publisher returns the publisher of requests. One caller opens it, and the others wait.
-func (n *courier) publisher(ctx context.Context) (*Publisher, error) {
+func (s *replyStream) publisher(ctx context.Context) (*Publisher, error) {
 	var p *Publisher
 	select {
-	case p = <-n.sender:
+	case p = <-s.sender:
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-	defer func() { n.sender <- p }()
+	defer func() { s.sender <- p }()
 	if p != nil && !p.ended() {
 		return p, nil
 	}
@@ -132,10 +132,10 @@ func (n *courier) publisher(ctx context.Context) (*Publisher, error) {
 		_ = p.Close(ctx) // it has ended, and only its place is given back
 	}
 	retry := requestRetry
-	if n.c.cfg.retry != RetryForever {
-		retry = min(retry, n.c.cfg.retry)
+	if s.c.cfg.retry != RetryForever {
+		retry = min(retry, s.c.cfg.retry)
 	}
-	p, err := n.c.Publisher(ctx, n.endpoint, WithRetry(retry), WithWindow(MaxWindowBatches, DefaultWindowBytes),
+	p, err := s.c.Publisher(ctx, s.endpoint, WithRetry(retry), WithWindow(MaxWindowBatches, DefaultWindowBytes),
 		publisherOption(func(cfg *publisherConfig) { cfg.confirm = true }))
 	return p, err
 }

@@ -59,30 +59,30 @@ func (d Delivery) Reply(ctx context.Context, m *message.Message) (confirmed bool
 		return false, encodingError(err)
 	}
 	batch, _ := b.Finish(message.Options{}, nil)
-	n, err := d.c.sub.c.courier(courierKey{endpoint: d.c.sub.endpoint})
+	s, err := d.c.sub.c.replyStream(replyKey{endpoint: d.c.sub.endpoint})
 	if err != nil {
 		return false, err
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, replyTimeout, ErrTimeout)
 	defer cancel()
-	if confirmed, err = n.reply(ctx, inbox, &perdurepb.Reply{Request: request, Batch: batch}); err != nil {
-		return false, during(err, "reply to message %v of %q", d.id, n.endpoint)
+	if confirmed, err = s.reply(ctx, inbox, &perdurepb.Reply{Request: request, Batch: batch}); err != nil {
+		return false, during(err, "reply to message %v of %q", d.id, s.endpoint)
 	}
 	return confirmed, nil
 }
 
 // reply sends a reply until it has a final outcome.
-func (n *courier) reply(ctx context.Context, inbox []byte, r *perdurepb.Reply) (confirmed bool, err error) {
-	ctx, cancel := n.bind(ctx)
+func (s *replyStream) reply(ctx context.Context, inbox []byte, r *perdurepb.Reply) (confirmed bool, err error) {
+	ctx, cancel := s.bind(ctx)
 	defer cancel()
-	ticket, answer, err := n.expect(ctx)
+	ticket, answer, err := s.expect(ctx)
 	if err != nil {
 		return false, err
 	}
-	defer n.forget(ticket)
+	defer s.forget(ticket)
 	var wait pauses
 	for sent := false; ; {
-		l, err := n.connected(ctx)
+		l, err := s.connected(ctx)
 		if err != nil {
 			if sent {
 				err = unknown(err)

@@ -16,22 +16,22 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 )
 
-// maxExpected bounds the calls of Request or Reply that use a courier at once. It equals the server's
+// maxExpected bounds the calls of Request or Reply that use a replyStream at once. It equals the server's
 // window for replies. Further calls wait.
 const maxExpected = 4096
 
-// courierKey names a courier of a client.
-type courierKey struct {
+// replyKey names a replyStream of a client.
+type replyKey struct {
 	endpoint string
-	inbox    bool // the courier receives replies; otherwise it sends them
+	inbox    bool // the replyStream receives replies; otherwise it sends them
 }
 
-// courier keeps a stream of Inbox or Reply open at the leader of an endpoint. The first call that needs it
+// replyStream keeps a stream of Inbox or Reply open at the leader of an endpoint. The first call that needs it
 // starts it. It ends with the client or with a permanent error; then the next call starts another one.
 //
 // One goroutine, run, opens streams and reads them. A second one sends.
-type courier struct {
-	courierKey
+type replyStream struct {
+	replyKey
 	c       *Client
 	secret  []byte // of the inbox
 	ctx     context.Context
@@ -43,21 +43,21 @@ type courier struct {
 
 	mu struct {
 		sync.Mutex
-		link     *courierLink  // the last one; nil before the first
+		link     *replyLink    // the last one; nil before the first
 		replaced chan struct{} // closed when link changes
 		down     error         // why the last attempt to connect failed
-		expected map[uint64]chan courierAnswer
+		expected map[uint64]chan replyAnswer
 	}
 }
 
-// courierAnswer is what a caller waits for: a reply, or the outcome of one.
-type courierAnswer struct {
+// replyAnswer is what a caller waits for: a reply, or the outcome of one.
+type replyAnswer struct {
 	batch   []byte
 	outcome *perdurepb.ReplyOutcome
 }
 
-// courierLink is one stream of a courier.
-type courierLink struct {
+// replyLink is one stream of a replyStream.
+type replyLink struct {
 	*link
 	stream   grpc.BidiStreamingClient[perdurepb.RepliesRequest, perdurepb.RepliesResponse]
 	opened   *perdurepb.RepliesResponse
@@ -66,32 +66,32 @@ type courierLink struct {
 	wake     chan struct{} // one pending wake-up is as good as many
 }
 
-// courier returns a courier, and starts it if necessary.
-func (c *Client) courier(key courierKey) (*courier, error) {
+// replyStream returns a replyStream, and starts it if necessary.
+func (c *Client) replyStream(key replyKey) (*replyStream, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.mu.closed {
 		return nil, ErrClosed
 	}
-	if n := c.mu.couriers[key]; n != nil {
-		return n, nil
+	if s := c.mu.replyStreams[key]; s != nil {
+		return s, nil
 	}
-	n := &courier{
-		courierKey: key, c: c, closing: make(chan struct{}), done: make(chan struct{}),
+	s := &replyStream{
+		replyKey: key, c: c, closing: make(chan struct{}), done: make(chan struct{}),
 		places: make(chan struct{}, maxExpected), sender: make(chan *Publisher, 1),
 	}
 	if key.inbox {
-		n.secret = randomBytes(perdurepb.InboxSecretSize)
+		s.secret = randomBytes(perdurepb.InboxSecretSize)
 	}
-	n.sender <- nil
-	n.ctx, n.stop = context.WithCancelCause(c.ctx)
-	n.mu.replaced, n.mu.expected = make(chan struct{}), map[uint64]chan courierAnswer{}
-	if c.mu.couriers == nil {
-		c.mu.couriers = map[courierKey]*courier{}
+	s.sender <- nil
+	s.ctx, s.stop = context.WithCancelCause(c.ctx)
+	s.mu.replaced, s.mu.expected = make(chan struct{}), map[uint64]chan replyAnswer{}
+	if c.mu.replyStreams == nil {
+		c.mu.replyStreams = map[replyKey]*replyStream{}
 	}
-	c.mu.couriers[key], c.mu.children[n] = n, struct{}{}
-	c.asking.Go(n.run)
-	return n, nil
+	c.mu.replyStreams[key], c.mu.children[s] = s, struct{}{}
+	c.asking.Go(s.run)
+	return s, nil
 }
 
 func randomBytes(n int) []byte {
@@ -100,59 +100,59 @@ func randomBytes(n int) []byte {
 	return b
 }
 
-func (n *courier) uses() string { return n.endpoint }
+func (s *replyStream) uses() string { return s.endpoint }
 
 // Close confirms the last replies and tells the server that the requester will not return, so that no
 // replier waits for it. Only Client.Close calls it, once.
-func (n *courier) Close(context.Context) error {
-	close(n.closing)
-	n.mu.Lock()
-	l := n.mu.link
-	n.mu.Unlock()
+func (s *replyStream) Close(context.Context) error {
+	close(s.closing)
+	s.mu.Lock()
+	l := s.mu.link
+	s.mu.Unlock()
 	if l != nil {
 		sleep(l.ctx, closeGrace)
 	}
-	n.stop(ErrClosed)
-	<-n.done
+	s.stop(ErrClosed)
+	<-s.done
 	return nil
 }
 
-// run serves one stream after the other, and cleans up when the courier ends.
-func (n *courier) run() {
-	defer close(n.done)
-	err := n.keepOpen()
-	n.c.mu.Lock()
-	delete(n.c.mu.couriers, n.courierKey)
-	n.c.mu.Unlock()
-	n.stop(err)
-	if p := <-n.sender; p != nil {
+// run serves one stream after the other, and cleans up when the replyStream ends.
+func (s *replyStream) run() {
+	defer close(s.done)
+	err := s.keepOpen()
+	s.c.mu.Lock()
+	delete(s.c.mu.replyStreams, s.replyKey)
+	s.c.mu.Unlock()
+	s.stop(err)
+	if p := <-s.sender; p != nil {
 		p.stop(err)
-		_ = p.Close(n.ctx) // its callers have the reason
+		_ = p.Close(s.ctx) // its callers have the reason
 	}
-	n.c.release(n)
+	s.c.release(s)
 }
 
-// keepOpen returns why the courier ends.
-func (n *courier) keepOpen() error {
+// keepOpen returns why the replyStream ends.
+func (s *replyStream) keepOpen() error {
 	var brief restarts
 	var down error
 	for {
-		l, err := n.connect(down)
+		l, err := s.connect(down)
 		if err != nil {
 			return err
 		}
-		n.mu.Lock()
-		close(n.mu.replaced)
-		n.mu.link, n.mu.replaced, n.mu.down = l, make(chan struct{}), nil
-		n.mu.Unlock()
+		s.mu.Lock()
+		close(s.mu.replaced)
+		s.mu.link, s.mu.replaced, s.mu.down = l, make(chan struct{}), nil
+		s.mu.Unlock()
 		began := time.Now()
 		var sending sync.WaitGroup
-		sending.Go(func() { n.send(l) })
-		down = n.receive(l)
+		sending.Go(func() { s.send(l) })
+		down = s.receive(l)
 		l.end()
 		sending.Wait()
 		select {
-		case <-n.closing:
+		case <-s.closing:
 			return ErrClosed
 		default:
 		}
@@ -160,56 +160,56 @@ func (n *courier) keepOpen() error {
 		if !mayResume(down) && !errors.Is(down, ErrForceClosed) {
 			return down
 		}
-		n.c.cfg.log.Info("stream of replies lost", "endpoint", n.endpoint, "err", down)
-		brief.pause(n.ctx, time.Since(began))
+		s.c.cfg.log.Info("stream of replies lost", "endpoint", s.endpoint, "err", down)
+		brief.pause(s.ctx, time.Since(began))
 	}
 }
 
 // connect opens a stream at the leader. down is why the last one ended, if there was one.
-func (n *courier) connect(down error) (l *courierLink, err error) {
-	s := seeking{
-		endpoint: n.endpoint, retry: n.c.cfg.retry, hint: leaderHint(down), resumes: down != nil,
+func (s *replyStream) connect(down error) (l *replyLink, err error) {
+	seek := seeking{
+		endpoint: s.endpoint, retry: s.c.cfg.retry, hint: leaderHint(down), resumes: down != nil,
 		try: func(ctx context.Context, address string) (err error) {
-			l, err = n.openAt(ctx, address)
+			l, err = s.openAt(ctx, address)
 			return err
 		},
 		failed: func(err error) {
-			n.mu.Lock()
-			n.mu.down = err
-			n.mu.Unlock()
+			s.mu.Lock()
+			s.mu.down = err
+			s.mu.Unlock()
 		},
 	}
 	var silent *silenceError
 	if errors.As(down, &silent) {
-		s.avoid = silent.address
+		seek.avoid = silent.address
 	}
-	err = n.c.seek(n.ctx, s)
+	err = s.c.seek(s.ctx, seek)
 	return l, err
 }
 
 // openAt opens a stream at one server.
-func (n *courier) openAt(ctx context.Context, address string) (*courierLink, error) {
-	cc, err := n.c.conn(address)
+func (s *replyStream) openAt(ctx context.Context, address string) (*replyLink, error) {
+	cc, err := s.c.conn(address)
 	if err != nil {
 		return nil, err
 	}
-	l := &courierLink{link: newLink(n.ctx, address), out: make(chan *perdurepb.RepliesRequest), wake: make(chan struct{}, 1)}
-	err = l.handshake(ctx, n.c, n.endpoint, func() error {
-		w, err := n.c.way(l.ctx, cc)
+	l := &replyLink{link: newLink(s.ctx, address), out: make(chan *perdurepb.RepliesRequest), wake: make(chan struct{}, 1)}
+	err = l.handshake(ctx, s.c, s.endpoint, func() error {
+		w, err := s.c.path(l.ctx, cc)
 		if err != nil {
 			return err
 		}
-		l.way.Store(w)
+		l.path.Store(w)
 		open := perdurepb.NewMessagesClient(w).Reply
-		if n.inbox {
+		if s.inbox {
 			open = perdurepb.NewMessagesClient(w).Inbox
 		}
 		if l.stream, err = open(l.ctx); err != nil {
 			return err
 		}
-		_ = l.stream.Send(&perdurepb.RepliesRequest{Endpoint: n.endpoint, Secret: n.secret}) // Recv has the reason
+		_ = l.stream.Send(&perdurepb.RepliesRequest{Endpoint: s.endpoint, Secret: s.secret}) // Recv has the reason
 		if l.opened, err = l.stream.Recv(); status.Code(err) == codes.Unimplemented {
-			return n.unsupported(l.ctx, w)
+			return s.unsupported(l.ctx, w)
 		}
 		if why := l.opened.GetUnsupported(); why != "" {
 			return refusal(ErrUnsupported, nil, "%s", why)
@@ -224,8 +224,8 @@ func (n *courier) openAt(ctx context.Context, address string) (*courierLink, err
 }
 
 // unsupported returns the error for a server of an earlier version. It is permanent only if that server leads.
-func (n *courier) unsupported(ctx context.Context, w *way) error {
-	route, err := n.c.resolveOver(ctx, w, n.endpoint)
+func (s *replyStream) unsupported(ctx context.Context, w *path) error {
+	route, err := s.c.resolveOver(ctx, w, s.endpoint)
 	if err != nil {
 		return err
 	}
@@ -235,7 +235,7 @@ func (n *courier) unsupported(ctx context.Context, w *way) error {
 }
 
 // send sends replies, confirmations and heartbeats until the stream ends.
-func (n *courier) send(l *courierLink) {
+func (s *replyStream) send(l *replyLink) {
 	tick := time.NewTicker(beat(l.opened.GetHeartbeatMs()))
 	defer tick.Stop()
 	for last := false; !last; {
@@ -244,10 +244,10 @@ func (n *courier) send(l *courierLink) {
 		case frame = <-l.out:
 		case <-l.wake:
 		case <-tick.C:
-			if l.mayMove(len(n.places) > 0) {
+			if l.mayMove(len(s.places) > 0) {
 				l.move()
 			}
-		case <-n.closing:
+		case <-s.closing:
 			last = true
 		case <-l.ctx.Done():
 			return
@@ -261,7 +261,7 @@ func (n *courier) send(l *courierLink) {
 }
 
 // receive hands answers to the callers that wait, and returns why the stream ended.
-func (n *courier) receive(l *courierLink) error {
+func (s *replyStream) receive(l *replyLink) error {
 	for {
 		frame, err := l.stream.Recv()
 		if err != nil {
@@ -274,64 +274,64 @@ func (n *courier) receive(l *courierLink) error {
 			case l.wake <- struct{}{}:
 			default:
 			}
-			n.answer(r.GetRequest(), courierAnswer{batch: r.GetBatch()})
+			s.answer(r.GetRequest(), replyAnswer{batch: r.GetBatch()})
 		}
 		for _, o := range frame.GetOutcomes() {
-			n.answer(o.GetTicket(), courierAnswer{outcome: o})
+			s.answer(o.GetTicket(), replyAnswer{outcome: o})
 		}
 	}
 }
 
 // answer hands an answer to its caller. It drops late and repeated ones.
-func (n *courier) answer(number uint64, a courierAnswer) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
+func (s *replyStream) answer(number uint64, a replyAnswer) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	select {
-	case n.mu.expected[number] <- a:
+	case s.mu.expected[number] <- a:
 	default:
 	}
 }
 
 // expect returns a number, and the channel for the answer with that number. The caller must call forget.
 // The number is random, so that a subscriber can reply only to requests that it has seen.
-func (n *courier) expect(ctx context.Context) (uint64, <-chan courierAnswer, error) {
+func (s *replyStream) expect(ctx context.Context) (uint64, <-chan replyAnswer, error) {
 	select {
-	case n.places <- struct{}{}:
+	case s.places <- struct{}{}:
 	case <-ctx.Done():
 		return 0, nil, context.Cause(ctx)
 	}
-	number, answer := binary.BigEndian.Uint64(randomBytes(8)), make(chan courierAnswer, 1)
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.mu.expected[number] = answer
+	number, answer := binary.BigEndian.Uint64(randomBytes(8)), make(chan replyAnswer, 1)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.mu.expected[number] = answer
 	return number, answer, nil
 }
 
-func (n *courier) forget(number uint64) {
-	n.mu.Lock()
-	delete(n.mu.expected, number)
-	n.mu.Unlock()
-	<-n.places
+func (s *replyStream) forget(number uint64) {
+	s.mu.Lock()
+	delete(s.mu.expected, number)
+	s.mu.Unlock()
+	<-s.places
 }
 
-// bind returns a context that also ends with the courier, and for its reason.
-func (n *courier) bind(ctx context.Context) (context.Context, context.CancelFunc) {
+// bind returns a context that also ends with the replyStream, and for its reason.
+func (s *replyStream) bind(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	stop := context.AfterFunc(n.ctx, func() { cancel(context.Cause(n.ctx)) })
+	stop := context.AfterFunc(s.ctx, func() { cancel(context.Cause(s.ctx)) })
 	return ctx, func() {
 		stop()
 		cancel(nil)
 	}
 }
 
-// connected waits until the courier has a stream. ctx comes from bind.
-func (n *courier) connected(ctx context.Context) (*courierLink, error) {
+// connected waits until the replyStream has a stream. ctx comes from bind.
+func (s *replyStream) connected(ctx context.Context) (*replyLink, error) {
 	for {
-		n.mu.Lock()
-		l, replaced, down := n.mu.link, n.mu.replaced, n.mu.down
-		n.mu.Unlock()
+		s.mu.Lock()
+		l, replaced, down := s.mu.link, s.mu.replaced, s.mu.down
+		s.mu.Unlock()
 		switch {
-		case ctx.Err() != nil && down != nil && n.ctx.Err() == nil:
+		case ctx.Err() != nil && down != nil && s.ctx.Err() == nil:
 			return nil, endOf(ctx, down)
 		case ctx.Err() != nil:
 			return nil, context.Cause(ctx)

@@ -170,21 +170,21 @@ func askAt[R any](ctx context.Context, c *Client, address string, call func(cont
 	if err != nil {
 		return r, false, err
 	}
-	w, err := c.connected(ctx, address, cc)
+	p, err := c.connected(ctx, address, cc)
 	if err != nil {
 		return r, false, err
 	}
-	r, err = call(ctx, perdurepb.NewAdminClient(w))
+	r, err = call(ctx, perdurepb.NewAdminClient(p))
 	return r, true, fromStatus(address, err)
 }
 
 // connected waits until a server can be reached, for as long as one try may take.
-func (c *Client) connected(ctx context.Context, address string, cc *connection) (*way, error) {
+func (c *Client) connected(ctx context.Context, address string, cc *connection) (*path, error) {
 	ctx, cancel := context.WithTimeout(ctx, openTimeout)
 	defer cancel()
-	w, err := c.way(ctx, cc)
-	if err != nil || w.relayed() || reachable(ctx, cc.first) {
-		return w, err
+	p, err := c.path(ctx, cc)
+	if err != nil || p.relayed() || reachable(ctx, cc.first) {
+		return p, err
 	}
 	return nil, &Error{Reason: "UNAVAILABLE", Retryable: true, Message: fmt.Sprintf("server %s does not take connections%s", address, c.whyNot(address))}
 }

@@ -231,7 +231,7 @@ func ready(ctx context.Context, cc *grpc.ClientConn) bool {
 // soon waits a short time for a connection. It returns false at once if the last attempt
 // failed.
 func soon(ctx context.Context, cc *grpc.ClientConn) bool {
-	ctx, cancel := context.WithTimeout(ctx, directPatience)
+	ctx, cancel := context.WithTimeout(ctx, directTimeout)
 	defer cancel()
 	for {
 		state := cc.GetState()

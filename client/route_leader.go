@@ -245,11 +245,11 @@ func (c *Client) resolveAt(ctx context.Context, address, endpoint string) (*perd
 	if err != nil {
 		return nil, err
 	}
-	return c.resolveOver(ctx, &way{cc, cc}, endpoint)
+	return c.resolveOver(ctx, &path{cc, cc}, endpoint)
 }
 
-func (c *Client) resolveOver(ctx context.Context, w *way, endpoint string) (*perdurepb.ResolveResponse, error) {
-	address := w.target.address
-	route, err := perdurepb.NewMessagesClient(w).Resolve(ctx, &perdurepb.ResolveRequest{Endpoint: endpoint, Name: c.cfg.name})
+func (c *Client) resolveOver(ctx context.Context, p *path, endpoint string) (*perdurepb.ResolveResponse, error) {
+	address := p.target.address
+	route, err := perdurepb.NewMessagesClient(p).Resolve(ctx, &perdurepb.ResolveRequest{Endpoint: endpoint, Name: c.cfg.name})
 	return route, fromStatus(address, err)
 }

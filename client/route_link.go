@@ -13,9 +13,9 @@ import (
 // silent. cancel ends the stream.
 type link struct {
 	address  string
-	member   bool                // every server of the cluster will do
-	way      atomic.Pointer[way] // to address; nil until it is found
-	waited   int                 // see mayMove; used by the sender
+	member   bool                 // every server of the cluster will do
+	path     atomic.Pointer[path] // to address; nil until it is found
+	waited   int                  // see mayMove; used by the sender
 	ctx      context.Context
 	cancel   context.CancelCauseFunc
 	silence  time.Duration // after which the server counts as lost
@@ -42,8 +42,8 @@ func (l *link) handshake(ctx context.Context, c *Client, endpoint string, open f
 	if err == nil && inTime && inContext {
 		return nil
 	}
-	if w := l.way.Load(); !inTime && w != nil {
-		w.silent()
+	if p := l.path.Load(); !inTime && p != nil {
+		p.silent()
 	}
 	err = l.reason(err)
 	l.cancel(err)
@@ -59,7 +59,7 @@ func (l *link) watch(heartbeatMillis, silenceMillis uint64) {
 	l.doubt.timer.Reset(l.doubt.idle)
 	l.silence = time.Duration(cmp.Or(silenceMillis, 5000)) * time.Millisecond
 	l.watchdog = time.AfterFunc(l.silence, func() {
-		l.way.Load().silent()
+		l.path.Load().silent()
 		l.cancel(silence(l.address, l.silence))
 	})
 }

@@ -137,7 +137,7 @@ func (c *Client) lookElsewhere(l *link, endpoint string) {
 		if c.stuck(l, endpoint) && l.frames.Load() == heard {
 			l.cancel(&Error{
 				Reason: "UNAVAILABLE", Retryable: true, Leader: &Leader{Address: l.address},
-				Message: fmt.Sprintf("server %s does not answer, and relays to server %s no more", l.way.Load().relay(), l.address),
+				Message: fmt.Sprintf("server %s does not answer, and relays to server %s no more", l.path.Load().relay(), l.address),
 			})
 			return
 		}
@@ -167,11 +167,11 @@ func (c *Client) otherLeader(ctx context.Context, address, endpoint string) *per
 	if err != nil {
 		return nil
 	}
-	w, err := c.way(ctx, cc)
+	p, err := c.path(ctx, cc)
 	if err != nil {
 		return nil
 	}
-	if route, err = c.resolveOver(ctx, w, endpoint); err != nil || route.GetLeader().GetAddress() != to.Address {
+	if route, err = c.resolveOver(ctx, p, endpoint); err != nil || route.GetLeader().GetAddress() != to.Address {
 		return nil
 	}
 	return to

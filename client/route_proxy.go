@@ -58,13 +58,13 @@ func WithProxy(p Proxy) Option {
 }
 
 const (
-	// directPatience is how long a client waits for a connection to a server before it looks
+	// directTimeout is how long a client waits for a connection to a server before it looks
 	// for one that relays.
-	directPatience = 500 * time.Millisecond
-	// reachPatience bounds the wait for a server that relays.
-	reachPatience = 1200 * time.Millisecond
-	// betterPatience is how long to wait for a better one when one has been found.
-	betterPatience = 50 * time.Millisecond
+	directTimeout = 500 * time.Millisecond
+	// reachTimeout bounds the wait for a server that relays.
+	reachTimeout = 1200 * time.Millisecond
+	// betterTimeout is how long to wait for a better one when one has been found.
+	betterTimeout = 50 * time.Millisecond
 	// firstRetry and longestRetry bound the pauses between attempts to reach a server directly
 	// while another one relays.
 	firstRetry   = time.Second
@@ -73,56 +73,56 @@ const (
 	// finds out in that time whether it is.
 	doubtFor = 20 * time.Second
 	// moveAfter is how many intervals of beat a busy publisher stays with the server that
-	// relays when the direct way is open again.
+	// relays when the direct path is open again.
 	moveAfter = 20
 )
 
-// way is how calls get to a server: over a connection to it, or to another one that relays.
-type way struct {
+// path is how calls get to a server: over a connection to it, or to another one that relays.
+type path struct {
 	*connection
 	target *connection // to the server itself
 }
 
-func (w *way) relayed() bool { return w.connection != w.target }
+func (p *path) relayed() bool { return p.connection != p.target }
 
 // relay returns the address of the server that relays, or "".
-func (w *way) relay() string {
-	if w.relayed() {
-		return w.connection.address
+func (p *path) relay() string {
+	if p.relayed() {
+		return p.connection.address
 	}
 	return ""
 }
 
 // direct reports whether the server can be reached without the one that relays.
-func (w *way) direct() bool {
-	return w.target.first().GetState() == connectivity.Ready && !w.target.detour.doubted()
+func (p *path) direct() bool {
+	return p.target.first().GetState() == connectivity.Ready && !p.target.detour.doubted()
 }
 
 // silent is called when the server did not answer for too long.
-func (w *way) silent() {
-	if !w.relayed() {
-		w.target.detour.doubt()
+func (p *path) silent() {
+	if !p.relayed() {
+		p.target.detour.doubt()
 	}
 }
 
 // Invoke implements [grpc.ClientConnInterface].
-func (w *way) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
-	ctx, method = w.address(ctx, method)
-	return w.connection.Invoke(ctx, method, args, reply, opts...)
+func (p *path) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
+	ctx, method = p.address(ctx, method)
+	return p.connection.Invoke(ctx, method, args, reply, opts...)
 }
 
 // NewStream implements [grpc.ClientConnInterface].
-func (w *way) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
-	ctx, method = w.address(ctx, method)
-	return w.connection.NewStream(ctx, desc, method, opts...)
+func (p *path) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+	ctx, method = p.address(ctx, method)
+	return p.connection.NewStream(ctx, desc, method, opts...)
 }
 
 // address tells the server that relays where a call must go.
-func (w *way) address(ctx context.Context, method string) (context.Context, string) {
-	if !w.relayed() {
+func (p *path) address(ctx context.Context, method string) (context.Context, string) {
+	if !p.relayed() {
 		return ctx, method
 	}
-	return metadata.AppendToOutgoingContext(ctx, perdurepb.RelayTo, w.target.address), perdurepb.RelayedPrefix + method
+	return metadata.AppendToOutgoingContext(ctx, perdurepb.RelayTo, p.target.address), perdurepb.RelayedPrefix + method
 }
 
 // mayDial reports whether the client may connect to an address.
@@ -130,10 +130,10 @@ func (c *Client) mayDial(address string) bool {
 	return c.cfg.proxy != ProxyAlways || slices.Contains(c.servers, address)
 }
 
-// way returns how to reach a server now. If it cannot be reached, the direct way is returned,
+// path returns how to reach a server now. If it cannot be reached, the direct path is returned,
 // and calls over it fail with the reason.
-func (c *Client) way(ctx context.Context, to *connection) (*way, error) {
-	direct := &way{to, to}
+func (c *Client) path(ctx context.Context, to *connection) (*path, error) {
+	direct := &path{to, to}
 	relays := slices.DeleteFunc(c.known(), func(a string) bool { return a == to.address })
 	may := c.mayDial(to.address)
 	switch {
@@ -147,7 +147,7 @@ func (c *Client) way(ctx context.Context, to *connection) (*way, error) {
 	switch {
 	case err == nil:
 		to.detour.take()
-		return &way{over, to}, nil
+		return &path{over, to}, nil
 	case may:
 		to.detour.leave()
 		return direct, nil
@@ -183,7 +183,7 @@ func (c *Client) relayTo(ctx context.Context, address string, among []string) (*
 		itself bool
 		err    error
 	}
-	ctx, cancel := context.WithTimeout(ctx, reachPatience)
+	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	answers := make(chan answer, len(among)) // one each, so that none blocks
 	var asking sync.WaitGroup
 	defer asking.Wait()
@@ -221,7 +221,7 @@ wait:
 			case a.itself:
 				return a.over, nil
 			case found == nil:
-				found, enough = a.over, time.After(betterPatience)
+				found, enough = a.over, time.After(betterTimeout)
 			}
 		case <-enough:
 			break wait
@@ -239,7 +239,7 @@ type detour struct {
 	on    bool
 	pause time.Duration
 	next  time.Time
-	left  time.Time // when the direct way was open again
+	left  time.Time // when the direct path was open again
 	// doubtful is when the server was silent on its own connection. Zero if there is a new one.
 	doubtful time.Time
 }
@@ -310,7 +310,7 @@ var errPostponed = errors.New("another server relays, and the next attempt to co
 // mayMove reports whether a relayed stream should be replaced by a direct one. The sender of
 // the stream calls it at intervals of beat, and says whether that would disturb anything.
 func (l *link) mayMove(busy bool) bool {
-	if w := l.way.Load(); !w.relayed() || !w.direct() {
+	if p := l.path.Load(); !p.relayed() || !p.direct() {
 		return false
 	}
 	l.waited++
@@ -320,17 +320,17 @@ func (l *link) mayMove(busy bool) bool {
 // stuck reports whether the link is relayed by a server that does not answer, while another
 // one could take its place.
 func (c *Client) stuck(l *link, endpoint string) bool {
-	w := l.way.Load()
-	if w == nil || !w.relayed() {
+	p := l.path.Load()
+	if p == nil || !p.relayed() {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(l.ctx, openOverdue)
 	defer cancel()
 	var answer *Error
-	if _, err := c.resolveAt(ctx, w.relay(), endpoint); err == nil || errors.As(err, &answer) {
+	if _, err := c.resolveAt(ctx, p.relay(), endpoint); err == nil || errors.As(err, &answer) {
 		return false
 	}
-	others := slices.DeleteFunc(c.known(), func(a string) bool { return a == w.relay() || a == l.address })
+	others := slices.DeleteFunc(c.known(), func(a string) bool { return a == p.relay() || a == l.address })
 	_, err := c.relayTo(l.ctx, l.address, others)
 	return len(others) > 0 && err == nil
 }

@@ -109,15 +109,15 @@ const (
 	readAhead = 64 << 10
 	// explainAfter is how long a client waits for servers before it looks for a reason.
 	explainAfter = 500 * time.Millisecond
-	// explainPatience bounds the search for the reason.
-	explainPatience = time.Second
+	// explainTimeout bounds the search for the reason.
+	explainTimeout = time.Second
 )
 
 // explainTLS looks for servers that accept connections, but use TLS differently than this
 // client. gRPC does not say so. It returns the first reason, and whether there is one for each
 // server.
 func (c *Client) explainTLS(parent context.Context) (why error, all bool) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(parent), explainPatience)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(parent), explainTimeout)
 	defer cancel()
 	reasons := make([]error, len(c.servers))
 	var wg sync.WaitGroup

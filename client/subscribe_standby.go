@@ -33,13 +33,13 @@ func (s *Subscription) checkTurn(ctx context.Context) error {
 		return nil
 	case c.standby && c.grouped, c.kind != KindAny && c.kind != kind:
 		return refusal(ErrInvalidArgument, nil, "Standby is for standard durables, and InGroup for shared ones")
-	case c.grouped && (c.group == nil || c.group.seat.request.Observer || c.group.seat.ctx.Err() != nil):
+	case c.grouped && (c.group == nil || c.group.membership.request.Observer || c.group.membership.ctx.Err() != nil):
 		return refusal(ErrInvalidArgument, nil, "InGroup needs a member of a group: not an observer, and not one that has left")
 	}
-	if c.kind = kind; c.standby || c.group.seat.request.Endpoint == s.endpoint {
+	if c.kind = kind; c.standby || c.group.membership.request.Endpoint == s.endpoint {
 		return nil
 	}
-	_, err := s.c.together(ctx, []string{s.endpoint, c.group.seat.request.Endpoint})
+	_, err := s.c.together(ctx, []string{s.endpoint, c.group.membership.request.Endpoint})
 	if errors.Is(err, ErrInvalidArgument) {
 		return refusal(ErrInvalidArgument, nil, "group %q lives in another cluster or storage class than endpoint %q; join it there", c.group.Name(), s.endpoint)
 	}
@@ -54,7 +54,7 @@ func (s *Subscription) turn() *perdurepb.Turn {
 	case c.standby:
 		return &perdurepb.Turn{Weight: c.weight, Since: s.mu.waitsSince}
 	case c.grouped:
-		return &perdurepb.Turn{Group: c.group.Name(), Member: c.group.seat.request.Member}
+		return &perdurepb.Turn{Group: c.group.Name(), Member: c.group.membership.request.Member}
 	}
 	return nil
 }
@@ -73,7 +73,7 @@ func (s *Subscription) followGroup() (stop func() bool) {
 	if !s.cfg.grouped {
 		return func() bool { return false }
 	}
-	member := s.cfg.group.seat.ctx
+	member := s.cfg.group.membership.ctx
 	return context.AfterFunc(member, func() {
 		s.end(context.Cause(member))
 		s.stop(ErrClosed)

@@ -145,11 +145,11 @@ func (s *Subscription) openAt(ctx context.Context, address string) (*subscribeLi
 	open := s.open()
 	l := &subscribeLink{link: newLink(s.ctx, address), wake: make(chan struct{}, 1), joined: make(chan struct{}), prefetch: newPrefetch()}
 	err = l.handshake(ctx, s.c, s.endpoint, func() error {
-		w, err := s.c.way(l.ctx, cc)
+		w, err := s.c.path(l.ctx, cc)
 		if err != nil {
 			return err
 		}
-		l.way.Store(w)
+		l.path.Store(w)
 		subscribe := perdurepb.NewMessagesClient(w).Subscribe
 		if open.Turn != nil {
 			subscribe = perdurepb.NewMessagesClient(w).SubscribeInTurn
@@ -205,7 +205,7 @@ func (s *Subscription) checkTerm(l *subscribeLink) error {
 // attach makes l the stream of the subscription. Acknowledgements that the last
 // stream did not confirm are sent first.
 func (s *Subscription) attach(l *subscribeLink) {
-	s.c.cfg.log.Info("subscription connected", "endpoint", s.endpoint, "durable", l.opened.Durable, "server", l.address, "relay", l.way.Load().relay())
+	s.c.cfg.log.Info("subscription connected", "endpoint", s.endpoint, "durable", l.opened.Durable, "server", l.address, "relay", l.path.Load().relay())
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.opened != nil && !continues(s.mu.opened, l.opened) {

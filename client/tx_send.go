@@ -70,7 +70,7 @@ func encodeTransaction(head *perdurepb.Transaction, batches [][]byte) ([]byte, e
 type transacting struct {
 	c        *Client
 	endpoint string
-	through  *Publisher // nil: the carrier of the endpoint
+	through  *Publisher // nil: the txPublisher of the endpoint
 	data     []byte
 	delays   []delays // in data
 	sent     *batch   // in the window of the publisher; nil if it must be sent
@@ -121,7 +121,7 @@ func (t *transacting) again(ctx context.Context, err error) bool {
 func (t *transacting) send(ctx context.Context) error {
 	p, err := t.through, error(nil)
 	if p == nil {
-		if p, err = t.c.carrier(ctx, t.endpoint); err != nil {
+		if p, err = t.c.txPublisher(ctx, t.endpoint); err != nil {
 			return err
 		}
 	}
@@ -156,33 +156,33 @@ func (p *Publisher) transactionEnded(o *perdurepb.PublishOutcome) bool {
 	return true
 }
 
-// carrier is the publisher whose session has the transactions that begin at an endpoint. It is
+// txPublisher is the publisher whose session has the transactions that begin at an endpoint. It is
 // opened with the first of them.
-type carrier struct {
+type txPublisher struct {
 	ready chan struct{} // closed when p or err is set
 	p     *Publisher
 	err   error
 }
 
-// carrier returns the publisher for the transactions of an endpoint. One caller opens it, and the
+// txPublisher returns the publisher for the transactions of an endpoint. One caller opens it, and the
 // others wait.
-func (c *Client) carrier(ctx context.Context, endpoint string) (*Publisher, error) {
+func (c *Client) txPublisher(ctx context.Context, endpoint string) (*Publisher, error) {
 	for {
 		c.mu.Lock()
-		x := c.mu.carriers[endpoint]
+		x := c.mu.txPublishers[endpoint]
 		mine := x == nil
 		if mine {
-			x = &carrier{ready: make(chan struct{})}
-			if c.mu.carriers == nil {
-				c.mu.carriers = make(map[string]*carrier)
+			x = &txPublisher{ready: make(chan struct{})}
+			if c.mu.txPublishers == nil {
+				c.mu.txPublishers = make(map[string]*txPublisher)
 			}
-			c.mu.carriers[endpoint] = x
+			c.mu.txPublishers[endpoint] = x
 		}
 		c.mu.Unlock()
 		if mine {
-			x.p, x.err = c.openCarrier(ctx, endpoint)
+			x.p, x.err = c.openTxPublisher(ctx, endpoint)
 			if x.err != nil {
-				c.dropCarrier(endpoint, x)
+				c.dropTxPublisher(endpoint, x)
 			}
 			close(x.ready)
 			return x.p, x.err
@@ -195,14 +195,14 @@ func (c *Client) carrier(ctx context.Context, endpoint string) (*Publisher, erro
 		if x.err == nil && !x.p.ended() {
 			return x.p, nil
 		}
-		c.dropCarrier(endpoint, x) // the next one may have more luck
+		c.dropTxPublisher(endpoint, x) // the next one may have more luck
 		if x.p != nil {
 			_ = x.p.Close(ctx) // it has ended, and only its place is given back
 		}
 	}
 }
 
-func (c *Client) openCarrier(ctx context.Context, endpoint string) (*Publisher, error) {
+func (c *Client) openTxPublisher(ctx context.Context, endpoint string) (*Publisher, error) {
 	p, err := c.Publisher(ctx, endpoint, WithWindow(MaxWindowBatches, DefaultWindowBytes),
 		publisherOption(func(cfg *publisherConfig) { cfg.confirm = true }))
 	if err != nil {
@@ -216,11 +216,11 @@ func (c *Client) openCarrier(ctx context.Context, endpoint string) (*Publisher, 
 
 var errNoTransactions = refusal(ErrUnsupported, nil, "the leader of the store runs an earlier version, which has no transactions")
 
-func (c *Client) dropCarrier(endpoint string, x *carrier) {
+func (c *Client) dropTxPublisher(endpoint string, x *txPublisher) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.mu.carriers[endpoint] == x {
-		delete(c.mu.carriers, endpoint)
+	if c.mu.txPublishers[endpoint] == x {
+		delete(c.mu.txPublishers, endpoint)
 	}
 }
 
