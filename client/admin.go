@@ -50,7 +50,7 @@ type Plan struct {
 // GetRealm returns the given revision of the realm definition. Revision 0 means the
 // newest.
 func (a *Admin) GetRealm(ctx context.Context, revision uint64) (*Realm, error) {
-	r, err := ask(ctx, a.c, "get realm", reads, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.GetRealmResponse, error) {
+	r, err := ask(ctx, a.c.router, "get realm", reads, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.GetRealmResponse, error) {
 		return admin.GetRealm(ctx, &perdurepb.GetRealmRequest{Revision: revision})
 	})
 	if err != nil {
@@ -65,7 +65,7 @@ func (a *Admin) GetRealm(ctx context.Context, revision uint64) (*Realm, error) {
 // Problems list everything that is wrong. file is the name that error messages use
 // for the document.
 func (a *Admin) PlanRealm(ctx context.Context, document []byte, file string) (*Plan, error) {
-	r, err := ask(ctx, a.c, "plan realm", reads, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.PlanRealmResponse, error) {
+	r, err := ask(ctx, a.c.router, "plan realm", reads, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.PlanRealmResponse, error) {
 		return admin.PlanRealm(ctx, &perdurepb.PlanRealmRequest{Document: document, File: file})
 	})
 	if err != nil {
@@ -123,11 +123,11 @@ func (a *Admin) ApplyRealm(ctx context.Context, document []byte, file string, op
 		return admin.ApplyRealm(ctx, request.ApplyRealmRequest)
 	}
 	if request.keep {
-		call = unlessOld(a.c, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.ApplyRealmResponse, error) {
+		call = unlessOld(a.c.router, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.ApplyRealmResponse, error) {
 			return admin.ApplyRealmKeeping(ctx, request.ApplyRealmRequest)
 		})
 	}
-	r, err := ask(ctx, a.c, "apply realm", does, call)
+	r, err := ask(ctx, a.c.router, "apply realm", does, call)
 	if err != nil {
 		return nil, err
 	}
@@ -148,7 +148,7 @@ type Suspension struct {
 // is acknowledged or taken back, which takes up to the cluster's suspend_grace. It
 // may be called again.
 func (a *Admin) SuspendCluster(ctx context.Context, cluster string) (*Suspension, error) {
-	r, err := ask(ctx, a.c, "suspend cluster", repeats, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.SuspendClusterResponse, error) {
+	r, err := ask(ctx, a.c.router, "suspend cluster", repeats, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.SuspendClusterResponse, error) {
 		return admin.SuspendCluster(ctx, &perdurepb.SuspendClusterRequest{Cluster: cluster})
 	})
 	if err != nil {
@@ -160,7 +160,7 @@ func (a *Admin) SuspendCluster(ctx context.Context, cluster string) (*Suspension
 // ResumeCluster ends the suspension of a cluster. Waiting publishers and
 // subscribers continue by themselves.
 func (a *Admin) ResumeCluster(ctx context.Context, cluster string) error {
-	_, err := ask(ctx, a.c, "resume cluster", repeats, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.ResumeClusterResponse, error) {
+	_, err := ask(ctx, a.c.router, "resume cluster", repeats, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.ResumeClusterResponse, error) {
 		return admin.ResumeCluster(ctx, &perdurepb.ResumeClusterRequest{Cluster: cluster})
 	})
 	return err
@@ -180,12 +180,12 @@ type Leadership struct {
 // error is ErrCannotLead, and leadership stays where it is.
 func (a *Admin) LeadCluster(ctx context.Context, cluster, service string) (*Leadership, error) {
 	old := 0
-	r, err := ask(ctx, a.c, "lead cluster", repeats, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.LeadClusterResponse, error) {
+	r, err := ask(ctx, a.c.router, "lead cluster", repeats, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.LeadClusterResponse, error) {
 		r, err := admin.LeadCluster(ctx, &perdurepb.LeadClusterRequest{Cluster: cluster, Service: service})
 		if status.Code(err) == codes.Unimplemented {
 			// The leader may be of this version all the same, so ask the others too.
 			old++
-			return nil, &Error{Reason: ErrCannotLead.(*sentinel).code, Retryable: old < len(a.c.inOrder()),
+			return nil, &Error{Reason: ErrCannotLead.(*sentinel).code, Retryable: old < len(a.c.router.inOrder()),
 				Message: "a server runs an earlier version, which moves leadership only when it stops; upgrade all servers first"}
 		}
 		return r, err
@@ -224,7 +224,7 @@ type ForcedQuorum struct {
 // ForceQuorum changes nothing and says what would happen. It returns ErrForceRefused if the
 // cluster needs no forced quorum.
 func (a *Admin) ForceQuorum(ctx context.Context, cluster string, missing []string, confirm bool) (*ForcedQuorum, error) {
-	r, err := ask(ctx, a.c, "force quorum", repeats, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.ForceQuorumResponse, error) {
+	r, err := ask(ctx, a.c.router, "force quorum", repeats, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.ForceQuorumResponse, error) {
 		return admin.ForceQuorum(ctx, &perdurepb.ForceQuorumRequest{Cluster: cluster, Missing: missing, Confirm: confirm})
 	})
 	if err != nil {
@@ -240,7 +240,7 @@ func (a *Admin) ForceQuorum(ctx context.Context, cluster string, missing []strin
 // StopServer stops a server as SIGTERM does: the server hands over leadership and
 // ends. StopServer returns when the server begins to stop.
 func (a *Admin) StopServer(ctx context.Context, server string) error {
-	_, err := ask(ctx, a.c, "stop server", repeats, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.StopServerResponse, error) {
+	_, err := ask(ctx, a.c.router, "stop server", repeats, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.StopServerResponse, error) {
 		return admin.StopServer(ctx, &perdurepb.StopServerRequest{Server: server})
 	})
 	return err

@@ -97,7 +97,7 @@ func (a *Admin) DisconnectClient(ctx context.Context, client string, keepOut tim
 
 // eachServer calls every server that is up, and returns the answers in the order of the servers' ids.
 func eachServer[R any](ctx context.Context, a *Admin, what string, call func(context.Context, perdurepb.AdminClient) (R, error)) ([]R, error) {
-	first, err := ask(ctx, a.c, what, reads, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.StatusResponse, error) {
+	first, err := ask(ctx, a.c.router, what, reads, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.StatusResponse, error) {
 		return admin.Status(ctx, &perdurepb.StatusRequest{ProcessOnly: true})
 	})
 	if err != nil {
@@ -110,7 +110,7 @@ func eachServer[R any](ctx context.Context, a *Admin, what string, call func(con
 		wg.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 			defer cancel()
-			answers[i], _, errs[i] = askAt(ctx, a.c, s.Client, func(ctx context.Context, admin perdurepb.AdminClient) (R, error) {
+			answers[i], _, errs[i] = askAt(ctx, a.c.router, s.Client, func(ctx context.Context, admin perdurepb.AdminClient) (R, error) {
 				r, err := call(ctx, admin)
 				if status.Code(err) == codes.Unimplemented {
 					err = refusal(ErrUnsupported, err, "it runs an earlier version, which cannot do this; upgrade it")

@@ -28,7 +28,7 @@ type CoreServer struct {
 
 // CoreServers returns the core servers with their states.
 func (a *Admin) CoreServers(ctx context.Context) (*CoreServers, error) {
-	r, err := ask(ctx, a.c, "core servers", reads, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.CoreServersResponse, error) {
+	r, err := ask(ctx, a.c.router, "core servers", reads, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.CoreServersResponse, error) {
 		return admin.CoreServers(ctx, &perdurepb.CoreServersRequest{})
 	})
 	if err != nil {
@@ -53,7 +53,7 @@ func (a *Admin) ChangeCoreServers(ctx context.Context, servers []string, opts ..
 	for _, o := range opts {
 		o.changeCore(request)
 	}
-	changed, err := ask(ctx, a.c, "change core servers", repeats, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.ChangeCoreServersResponse, error) {
+	changed, err := ask(ctx, a.c.router, "change core servers", repeats, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.ChangeCoreServersResponse, error) {
 		return admin.ChangeCoreServers(ctx, request)
 	})
 	if err != nil {
@@ -82,7 +82,7 @@ func (a *Admin) RemoveServer(ctx context.Context, server string, opts ...EditOpt
 	for _, o := range opts {
 		o.changeCore(&edit)
 	}
-	r, err := ask(ctx, a.c, "remove server", repeats, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.RemoveServerResponse, error) {
+	r, err := ask(ctx, a.c.router, "remove server", repeats, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.RemoveServerResponse, error) {
 		return admin.RemoveServer(ctx, &perdurepb.RemoveServerRequest{Server: server, Owner: edit.GetOwner(), IgnoreLock: edit.GetIgnoreLock()})
 	})
 	return r.GetRemoved(), err

@@ -68,7 +68,7 @@ func (a *Admin) DeadLetters(ctx context.Context, store string, which Letters) it
 	return func(yield func(DeadLetter, error) bool) {
 		f := which.filter()
 		for {
-			r, err := ask(ctx, a.c, "list dead letters", reads, unlessOld(a.c, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.DeadLettersResponse, error) {
+			r, err := ask(ctx, a.c.router, "list dead letters", reads, unlessOld(a.c.router, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.DeadLettersResponse, error) {
 				return admin.DeadLetters(ctx, &perdurepb.DeadLettersRequest{Store: store, Which: f, Content: which.Content})
 			}))
 			if err != nil {
@@ -132,7 +132,7 @@ func (a *Admin) RedriveDeadLetters(ctx context.Context, store string, which Lett
 	result, lost := &Redriven{}, map[[2]string]int{}
 	f := which.filter()
 	for {
-		r, err := ask(ctx, a.c, "redrive dead letters", repeats, unlessOld(a.c, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.RedriveDeadLettersResponse, error) {
+		r, err := ask(ctx, a.c.router, "redrive dead letters", repeats, unlessOld(a.c.router, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.RedriveDeadLettersResponse, error) {
 			return admin.RedriveDeadLetters(ctx, &perdurepb.RedriveDeadLettersRequest{Store: store, Which: f, Endpoint: endpoint})
 		}))
 		if err != nil {
@@ -162,7 +162,7 @@ func (a *Admin) RedriveDeadLetters(ctx context.Context, store string, which Lett
 func (a *Admin) PurgeDeadLetters(ctx context.Context, store string, which Letters) (letters uint64, err error) {
 	f := which.filter()
 	for {
-		r, err := ask(ctx, a.c, "purge dead letters", repeats, unlessOld(a.c, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.PurgeDeadLettersResponse, error) {
+		r, err := ask(ctx, a.c.router, "purge dead letters", repeats, unlessOld(a.c.router, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.PurgeDeadLettersResponse, error) {
 			return admin.PurgeDeadLetters(ctx, &perdurepb.PurgeDeadLettersRequest{Store: store, Which: f})
 		}))
 		if err != nil {

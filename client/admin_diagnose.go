@@ -44,7 +44,7 @@ func (a *Admin) Diagnose(ctx context.Context) ([]Diagnosis, error) {
 func (a *Admin) diagnose(ctx context.Context, s namedServer) Diagnosis {
 	d := Diagnosis{Server: s.name, Address: s.address}
 	var sent, back time.Time
-	r, err := askServer(ctx, a.c, s, diagnoseTimeout, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.DiagnoseResponse, error) {
+	r, err := askServer(ctx, a.c.router, s, diagnoseTimeout, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.DiagnoseResponse, error) {
 		defer func() { back = time.Now() }()
 		sent = time.Now()
 		return admin.Diagnose(ctx, &perdurepb.DiagnoseRequest{})
@@ -57,8 +57,8 @@ func (a *Admin) diagnose(ctx context.Context, s namedServer) Diagnosis {
 	// As in NTP: the way there and the way back count as equally long.
 	there, hither := time.Unix(0, r.Received).Sub(sent), back.Sub(time.Unix(0, r.Answered))
 	d.Report, d.Skew, d.SkewError = r, (there-hither)/2, max(0, (there+hither)/2)
-	if cc, err := a.c.conn(s.address); err == nil {
-		d.Relayed = a.c.mayDial(s.address) && !soon(ctx, cc.first())
+	if cc, err := a.c.router.conn(s.address); err == nil {
+		d.Relayed = a.c.router.mayDial(s.address) && !soon(ctx, cc.first())
 	}
 	return d
 }

@@ -28,7 +28,7 @@ type namedServer struct{ name, address string }
 // everyServer lists the servers of the realm, also those that seem to be down. If only is not
 // empty, it lists that server.
 func (a *Admin) everyServer(ctx context.Context, what, only string) ([]namedServer, error) {
-	r, err := ask(ctx, a.c, what, reads, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.StatusResponse, error) {
+	r, err := ask(ctx, a.c.router, what, reads, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.StatusResponse, error) {
 		limited, cancel := context.WithTimeout(ctx, statusTimeout)
 		defer cancel()
 		r, err := admin.Status(limited, &perdurepb.StatusRequest{ProcessOnly: true})
@@ -48,7 +48,7 @@ func (a *Admin) everyServer(ctx context.Context, what, only string) ([]namedServ
 		}
 	}
 	if !slices.Contains(names, r.Server) { // it has not registered yet
-		servers, names = append(servers, namedServer{r.Server, a.c.inOrder()[0]}), append(names, r.Server)
+		servers, names = append(servers, namedServer{r.Server, a.c.router.inOrder()[0]}), append(names, r.Server)
 	}
 	if only == "" {
 		return servers, nil
@@ -63,10 +63,10 @@ func (a *Admin) everyServer(ctx context.Context, what, only string) ([]namedServ
 type namedAnswer interface{ GetServer() string }
 
 // askServer calls one server once.
-func askServer[R namedAnswer](ctx context.Context, c *Client, s namedServer, timeout time.Duration, call func(context.Context, perdurepb.AdminClient) (R, error)) (R, error) {
+func askServer[R namedAnswer](ctx context.Context, router *router, s namedServer, timeout time.Duration, call func(context.Context, perdurepb.AdminClient) (R, error)) (R, error) {
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	r, _, err := askAt(limited, c, s.address, func(ctx context.Context, admin perdurepb.AdminClient) (R, error) {
+	r, _, err := askAt(limited, router, s.address, func(ctx context.Context, admin perdurepb.AdminClient) (R, error) {
 		r, err := call(ctx, admin)
 		if status.Code(err) == codes.Unimplemented {
 			err = refusal(ErrUnsupported, nil, "server %s runs an earlier version, which cannot do this; upgrade it", s.name)
@@ -86,12 +86,12 @@ func askServer[R namedAnswer](ctx context.Context, c *Client, s namedServer, tim
 
 // askServers calls the servers at the same time. It returns the answers, and why the other servers
 // gave none. It returns an error if no server answered.
-func askServers[R namedAnswer](ctx context.Context, c *Client, what string, servers []namedServer, call func(context.Context, perdurepb.AdminClient, namedServer) (R, error)) ([]R, []ServerProblem, error) {
+func askServers[R namedAnswer](ctx context.Context, router *router, what string, servers []namedServer, call func(context.Context, perdurepb.AdminClient, namedServer) (R, error)) ([]R, []ServerProblem, error) {
 	all, errs := make([]R, len(servers)), make([]error, len(servers))
 	var asking sync.WaitGroup
 	for i, s := range servers {
 		asking.Go(func() {
-			all[i], errs[i] = askServer(ctx, c, s, statusTimeout, func(ctx context.Context, admin perdurepb.AdminClient) (R, error) { return call(ctx, admin, s) })
+			all[i], errs[i] = askServer(ctx, router, s, statusTimeout, func(ctx context.Context, admin perdurepb.AdminClient) (R, error) { return call(ctx, admin, s) })
 		})
 	}
 	asking.Wait()

@@ -72,7 +72,7 @@ func (a *Admin) LoadCluster(ctx context.Context, cluster string, r LoadRequest) 
 	again := false // the file was sent a second time, so the load may have been committed
 	load := r.Load // if 0: the key that the first server derives
 	start := time.Now()
-	l, err := askSince(ctx, a.c, "load cluster", reads, &start, func(ctx context.Context, admin perdurepb.AdminClient) (*LoadedState, error) {
+	l, err := askSince(ctx, a.c.router, "load cluster", reads, &start, func(ctx context.Context, admin perdurepb.AdminClient) (*LoadedState, error) {
 		ctx, heard, end := listen(ctx, &start)
 		defer end()
 		ctx, fail := context.WithCancelCause(ctx)
@@ -225,7 +225,7 @@ func (s *stateSender) file() (sent bool, err error) {
 // loaded so far. If there is none, the error is ErrNoSuchLoad.
 func (a *Admin) AbortLoad(ctx context.Context, cluster string) error {
 	start := time.Now()
-	_, err := askSince(ctx, a.c, "abort load", repeats, &start, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.StateLoaded, error) {
+	_, err := askSince(ctx, a.c.router, "abort load", repeats, &start, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.StateLoaded, error) {
 		ctx, heard, end := listen(ctx, &start)
 		defer end()
 		stream, err := admin.LoadCluster(ctx)

@@ -69,7 +69,7 @@ func (a *Admin) logLevels(ctx context.Context, what, only string, call func(cont
 		return nil, err
 	}
 	began := time.Now()
-	answers, problems, err := askServers(ctx, a.c, what, servers, call)
+	answers, problems, err := askServers(ctx, a.c.router, what, servers, call)
 	if err != nil {
 		return nil, err
 	}

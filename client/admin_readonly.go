@@ -37,7 +37,7 @@ type Switched struct {
 // ErrReadOnly. Delivery and acknowledgements continue. SetReadOnly returns when the clusters
 // have applied the state, and may be called again.
 func (a *Admin) SetReadOnly(ctx context.Context, cluster, store string, readOnly bool) (*Switched, error) {
-	r, err := ask(ctx, a.c, "set read-only", repeats, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.SetReadOnlyResponse, error) {
+	r, err := ask(ctx, a.c.router, "set read-only", repeats, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.SetReadOnlyResponse, error) {
 		r, err := admin.SetReadOnly(ctx, &perdurepb.SetReadOnlyRequest{Cluster: cluster, Store: store, ReadOnly: readOnly})
 		if status.Code(err) == codes.Unimplemented {
 			return nil, refusal(ErrInvalidArgument, nil, "nothing was changed: a server runs an earlier version; upgrade all servers first")

@@ -77,7 +77,7 @@ func (a *Admin) SaveCluster(ctx context.Context, cluster string, r SaveRequest) 
 		Revision: r.Revision,
 	}
 	start := time.Now()
-	return askSince(ctx, a.c, "save cluster", reads, &start, func(ctx context.Context, admin perdurepb.AdminClient) (*SavedState, error) {
+	return askSince(ctx, a.c.router, "save cluster", reads, &start, func(ctx context.Context, admin perdurepb.AdminClient) (*SavedState, error) {
 		ctx, heard, end := listen(ctx, &start)
 		defer end()
 		stream, err := admin.SaveCluster(ctx, request)
@@ -255,7 +255,7 @@ func (a *Admin) DiscardState(ctx context.Context, server, name string) error {
 // at finds a server by its name, and waits for it until the retry duration is over.
 func (a *Admin) at(ctx context.Context, server string) (perdurepb.AdminClient, error) {
 	start := time.Now()
-	r, err := ask(ctx, a.c, "status", reads, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.StatusResponse, error) {
+	r, err := ask(ctx, a.c.router, "status", reads, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.StatusResponse, error) {
 		ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 		defer cancel()
 		return admin.Status(ctx, &perdurepb.StatusRequest{ProcessOnly: true})
@@ -272,12 +272,12 @@ func (a *Admin) at(ctx context.Context, server string) (perdurepb.AdminClient, e
 		return nil, refusal(ErrInvalidArgument, nil, "the realm has no server %q; there are %s", server, strings.Join(names, ", "))
 	}
 	address := r.Servers[i].Client
-	cc, err := a.c.conn(address)
+	cc, err := a.c.router.conn(address)
 	if err != nil {
 		return nil, err
 	}
 	for wait := (pauses{}); ; {
-		w, err := a.c.connected(ctx, address, cc)
+		w, err := a.c.router.connected(ctx, address, cc)
 		if err == nil {
 			return perdurepb.NewAdminClient(w), nil
 		}

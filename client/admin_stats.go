@@ -109,7 +109,7 @@ func (a *Admin) Stats(ctx context.Context, r StatsRequest) (*Stats, error) {
 		defer cancel()
 		return admin.Stats(ctx, request)
 	}
-	first, err := ask(ctx, a.c, "stats", reads, call)
+	first, err := ask(ctx, a.c.router, "stats", reads, call)
 	if err != nil {
 		return nil, err
 	}
@@ -120,7 +120,7 @@ func (a *Admin) Stats(ctx context.Context, r StatsRequest) (*Stats, error) {
 			asking.Go(func() {
 				ctx, cancel := context.WithTimeout(ctx, statsTimeout)
 				defer cancel()
-				others[i], _, _ = askAt(ctx, a.c, server.Client, call) // without an answer, its clusters have no leader
+				others[i], _, _ = askAt(ctx, a.c.router, server.Client, call) // without an answer, its clusters have no leader
 			})
 		}
 	}

@@ -264,7 +264,7 @@ func (a *Admin) Processes(ctx context.Context) (map[string]*ProcessStatus, error
 }
 
 func (a *Admin) statusEach(ctx context.Context, request *perdurepb.StatusRequest) (map[string]*Status, error) {
-	first, err := ask(ctx, a.c, "status", reads, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.StatusResponse, error) {
+	first, err := ask(ctx, a.c.router, "status", reads, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.StatusResponse, error) {
 		ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 		defer cancel()
 		return admin.Status(ctx, request)
@@ -306,7 +306,7 @@ func (a *Admin) StatusAt(ctx context.Context, address string) (*Status, error) {
 func (a *Admin) statusAt(ctx context.Context, address string, request *perdurepb.StatusRequest) (*Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	r, _, err := askAt(ctx, a.c, address, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.StatusResponse, error) {
+	r, _, err := askAt(ctx, a.c.router, address, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.StatusResponse, error) {
 		return admin.Status(ctx, request)
 	})
 	if err != nil {

@@ -51,7 +51,7 @@ func (a *Admin) setPassword(ctx context.Context, what, password string, m *perdu
 }
 
 func (a *Admin) putUser(ctx context.Context, what string, m *perdurepb.PutUserRequest) (defined bool, err error) {
-	r, err := ask(ctx, a.c, what, repeats, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.PutUserResponse, error) {
+	r, err := ask(ctx, a.c.router, what, repeats, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.PutUserResponse, error) {
 		r, err := admin.PutUser(ctx, m)
 		return r, knowsUsers(err)
 	})
@@ -60,7 +60,7 @@ func (a *Admin) putUser(ctx context.Context, what string, m *perdurepb.PutUserRe
 
 // RemoveUser removes the password of a user. The realm definition is not changed.
 func (a *Admin) RemoveUser(ctx context.Context, name string) error {
-	_, err := ask(ctx, a.c, "remove user", repeats, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.RemoveUserResponse, error) {
+	_, err := ask(ctx, a.c.router, "remove user", repeats, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.RemoveUserResponse, error) {
 		r, err := admin.RemoveUser(ctx, &perdurepb.RemoveUserRequest{Name: name})
 		return r, knowsUsers(err)
 	})
@@ -77,7 +77,7 @@ func knowsUsers(err error) error {
 
 // Users returns the users with passwords, and those of the realm definition.
 func (a *Admin) Users(ctx context.Context) (*Users, error) {
-	r, err := ask(ctx, a.c, "list users", reads, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.ListUsersResponse, error) {
+	r, err := ask(ctx, a.c.router, "list users", reads, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.ListUsersResponse, error) {
 		r, err := admin.ListUsers(ctx, &perdurepb.ListUsersRequest{})
 		return r, knowsUsers(err)
 	})
@@ -100,7 +100,7 @@ type UserHash struct {
 
 // ExportUsers returns the hashes of all passwords.
 func (a *Admin) ExportUsers(ctx context.Context) ([]UserHash, error) {
-	r, err := ask(ctx, a.c, "export users", reads, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.ExportUsersResponse, error) {
+	r, err := ask(ctx, a.c.router, "export users", reads, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.ExportUsersResponse, error) {
 		r, err := admin.ExportUsers(ctx, &perdurepb.ExportUsersRequest{})
 		if status.Code(err) == codes.Unimplemented { // an earlier version, in whose realm there are no users yet
 			return r, nil

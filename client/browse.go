@@ -255,19 +255,19 @@ func (b *browser) connect(ctx context.Context) error {
 	if b.link != nil {
 		seek.avoid = b.link.address
 	}
-	return b.c.seek(ctx, seek)
+	return b.c.router.seek(ctx, seek)
 }
 
 // openAt opens a stream at one server.
 func (b *browser) openAt(ctx context.Context, address string) (*browseLink, error) {
-	cc, err := b.c.conn(address)
+	cc, err := b.c.router.conn(address)
 	if err != nil {
 		return nil, err
 	}
 	l := &browseLink{link: newLink(ctx, address)}
 	l.member = true
-	err = l.handshake(ctx, b.c, b.endpoint, func() error {
-		w, err := b.c.path(l.ctx, cc)
+	err = l.handshake(ctx, b.c.router, b.endpoint, func() error {
+		w, err := b.c.router.path(l.ctx, cc)
 		if err != nil {
 			return err
 		}
@@ -278,7 +278,7 @@ func (b *browser) openAt(ctx context.Context, address string) (*browseLink, erro
 		first, err := l.stream.Recv()
 		if status.Code(err) == codes.Unimplemented {
 			b.old++ // another server may know the call
-			return &Error{Reason: "INTERNAL", Retryable: b.old < len(b.c.known()), Message: "server " + address + " runs an earlier version, which cannot browse; upgrade it"}
+			return &Error{Reason: "INTERNAL", Retryable: b.old < len(b.c.router.known()), Message: "server " + address + " runs an earlier version, which cannot browse; upgrade it"}
 		}
 		if l.opened = first.GetOpened(); err == nil && l.opened == nil {
 			return refusal(ErrInternal, nil, "server %s did not say what it sends", address)

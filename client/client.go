@@ -5,8 +5,6 @@ import (
 	"errors"
 	"log/slog"
 	"math/rand/v2"
-	"slices"
-	"strings"
 	"sync"
 )
 
@@ -15,25 +13,20 @@ import (
 // server. They do not affect each other.
 type Client struct {
 	cfg     clientConfig
-	servers []string // as given to Connect
-	process uint64   // random, tells this client from others
+	router  *router
+	process uint64 // random, tells this client from others
 	ctx     context.Context
 	stop    context.CancelCauseFunc
 	done    chan struct{}  // closed when Close has finished
-	asking  sync.WaitGroup // goroutines that read keys
+	spawned sync.WaitGroup // goroutines that read keys or carry replies
 
 	events   *events   // nil if the program does not want them
 	observer *observer // the same
 
 	mu struct {
 		sync.Mutex
-		closed    bool
-		conns     map[string]*connection
-		children  map[child]struct{} // publishers and subscriptions; Close closes them first
-		preferred string             // answered last
-		learned   []string           // the servers of the cluster that was looked for last
-		near      []string           // servers of the client's region
-		failures  map[string]error   // of the last dial of an address
+		closed   bool
+		children map[child]struct{} // Close closes them first
 
 		closedHolders []uint64 // see noteClosed
 
@@ -43,7 +36,7 @@ type Client struct {
 	}
 }
 
-// child is a publisher or subscription.
+// child is a publisher, a subscription, a membership or a replyStream.
 type child interface {
 	Close(ctx context.Context) error
 	uses() string // the endpoint
@@ -64,22 +57,16 @@ func Connect(ctx context.Context, addrs string, opts ...Option) (*Client, error)
 	for _, o := range opts {
 		o.applyClient(&c.cfg)
 	}
-	for a := range strings.SplitSeq(addrs, ",") {
-		if a = strings.TrimSpace(a); a != "" && !slices.Contains(c.servers, a) {
-			c.servers = append(c.servers, a)
-		}
-	}
-	if len(c.servers) == 0 {
+	c.router = newRouter(&c.cfg, addrs)
+	if len(c.router.servers) == 0 {
 		return nil, refusal(ErrInvalidArgument, nil, "no address given: name at least one server as HOST:PORT")
 	}
 	if err := c.cfg.validate(); err != nil {
 		return nil, err
 	}
 	c.ctx, c.stop = context.WithCancelCause(context.Background())
-	c.mu.conns = make(map[string]*connection)
-	c.mu.failures = make(map[string]error)
 	c.mu.children = make(map[child]struct{})
-	if err := c.reach(ctx); err != nil {
+	if err := c.router.reach(ctx); err != nil {
 		return nil, errors.Join(err, c.Close(context.Background()))
 	}
 	if c.cfg.onEvent != nil {
@@ -121,27 +108,20 @@ func (c *Client) Close(ctx context.Context) error {
 		joined = errors.Join(joined, err)
 	}
 	c.stop(ErrClosed)
-	c.asking.Wait()
+	c.spawned.Wait()
 	c.observer.join()
 	c.events.end()
-	c.mu.Lock()
-	conns := c.mu.conns
-	c.mu.conns = nil
-	c.mu.Unlock()
-	for _, cc := range conns {
-		joined = errors.Join(joined, cc.Close())
-	}
-	return joined
+	return errors.Join(joined, c.router.close())
 }
 
-// ask runs f in a goroutine that Close waits for. It returns false if the client is closed.
-func (c *Client) ask(f func()) bool {
+// spawn runs f in a goroutine that Close waits for. It returns false if the client is closed.
+func (c *Client) spawn(f func()) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.mu.closed {
 		return false
 	}
-	c.asking.Go(f)
+	c.spawned.Go(f)
 	return true
 }
 

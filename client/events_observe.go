@@ -136,7 +136,7 @@ func (c *Client) askLeader(endpoint, address string) (*perdurepb.ResolveResponse
 			return route, nil
 		}
 	}
-	route, err := c.resolve(c.ctx, endpoint)
+	route, err := c.router.resolve(c.ctx, endpoint)
 	if err != nil {
 		return nil, err
 	}
@@ -150,15 +150,15 @@ func (c *Client) askLeader(endpoint, address string) (*perdurepb.ResolveResponse
 func (c *Client) askAt(endpoint, address string) (*perdurepb.ResolveResponse, error) {
 	ctx, cancel := context.WithTimeout(c.ctx, openTimeout)
 	defer cancel()
-	cc, err := c.conn(address)
+	cc, err := c.router.conn(address)
 	if err != nil {
 		return nil, err
 	}
-	w, err := c.path(ctx, cc)
+	w, err := c.router.path(ctx, cc)
 	if err != nil {
 		return nil, err
 	}
-	route, err := c.resolveOver(ctx, w, endpoint)
+	route, err := c.router.resolveOver(ctx, w, endpoint)
 	if errors.Is(err, context.DeadlineExceeded) && c.ctx.Err() == nil {
 		return nil, silence(address, openTimeout)
 	}

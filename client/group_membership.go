@@ -98,7 +98,7 @@ func (m *membership) connect(ctx context.Context, down error) (l *joinLink, err 
 	if silent := (*silenceError)(nil); errors.As(down, &silent) {
 		seek.avoid = silent.address
 	}
-	if err := m.c.seek(ctx, seek); err != nil {
+	if err := m.c.router.seek(ctx, seek); err != nil {
 		return nil, err
 	}
 	m.heard(l.first)
@@ -106,7 +106,7 @@ func (m *membership) connect(ctx context.Context, down error) (l *joinLink, err 
 }
 
 func (m *membership) openAt(ctx context.Context, address string) (*joinLink, error) {
-	cc, err := m.c.conn(address)
+	cc, err := m.c.router.conn(address)
 	if err != nil {
 		return nil, err
 	}
@@ -114,8 +114,8 @@ func (m *membership) openAt(ctx context.Context, address string) (*joinLink, err
 	open := proto.CloneOf(m.request)
 	open.Stream, open.Resume = m.streams, m.lockToken() != 0
 	l := &joinLink{link: newLink(m.ctx, address)}
-	err = l.handshake(ctx, m.c, open.Endpoint, func() error {
-		w, err := m.c.path(l.ctx, cc)
+	err = l.handshake(ctx, m.c.router, open.Endpoint, func() error {
+		w, err := m.c.router.path(l.ctx, cc)
 		if err != nil {
 			return err
 		}

@@ -114,7 +114,7 @@ func (f *follower) connect(ctx context.Context, down error) error {
 	if silent := (*silenceError)(nil); errors.As(down, &silent) {
 		avoid = silent.address
 	}
-	return f.c.seek(ctx, seeking{
+	return f.c.router.seek(ctx, seeking{
 		endpoint: f.endpoint, retry: f.retry, hint: leaderHint(down), avoid: avoid, resumes: down != nil, member: f.request.StaleMs > 0,
 		try: func(ctx context.Context, address string) error {
 			l, err := f.openAt(ctx, address)
@@ -135,15 +135,15 @@ func (f *follower) connect(ctx context.Context, down error) error {
 
 // openAt opens a stream at one server.
 func (f *follower) openAt(ctx context.Context, address string) (*followLink, error) {
-	cc, err := f.c.conn(address)
+	cc, err := f.c.router.conn(address)
 	if err != nil {
 		return nil, err
 	}
 	l := &followLink{link: newLink(ctx, address)}
 	l.member = f.request.StaleMs > 0
 	var first *perdurepb.WatchKeysResponse
-	err = l.handshake(ctx, f.c, f.endpoint, func() error {
-		w, err := f.c.path(l.ctx, cc)
+	err = l.handshake(ctx, f.c.router, f.endpoint, func() error {
+		w, err := f.c.router.path(l.ctx, cc)
 		if err != nil {
 			return err
 		}
@@ -154,7 +154,7 @@ func (f *follower) openAt(ctx context.Context, address string) (*followLink, err
 		first, err = l.stream.Recv()
 		if status.Code(err) == codes.Unimplemented {
 			f.old++ // another server may know the call
-			return earlierServer(address, f.old < len(f.c.known()))
+			return earlierServer(address, f.old < len(f.c.router.known()))
 		}
 		if err == nil && first.GetOpened() == nil {
 			return refusal(ErrInternal, nil, "server %s did not say what it sends", address)

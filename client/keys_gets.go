@@ -75,7 +75,7 @@ func (g *gets) get(ctx context.Context, key string) (Entry, error) {
 		g.mu.flights++
 	}
 	g.mu.Unlock()
-	if fly && !g.m.c.ask(g.fly) {
+	if fly && !g.m.c.spawn(g.fly) {
 		return Entry{}, ErrClosed
 	}
 	select {

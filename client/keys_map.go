@@ -163,14 +163,14 @@ func (m *Map) call(ctx context.Context, stale bool, f func(context.Context, perd
 		hint = *at
 	}
 	old := 0
-	return m.c.seek(ctx, seeking{
+	return m.c.router.seek(ctx, seeking{
 		endpoint: m.endpoint, retry: m.c.cfg.retry, hint: hint, resumes: m.opened != nil, member: stale,
 		try: func(ctx context.Context, address string) error {
-			cc, err := m.c.conn(address)
+			cc, err := m.c.router.conn(address)
 			if err != nil {
 				return err
 			}
-			w, err := m.c.path(ctx, cc)
+			w, err := m.c.router.path(ctx, cc)
 			if err != nil {
 				return err
 			}
@@ -179,7 +179,7 @@ func (m *Map) call(ctx context.Context, stale bool, f func(context.Context, perd
 			l := newLink(trying, address)
 			l.member = stale
 			l.path.Store(w)
-			l.suspect(m.c, m.endpoint)
+			l.suspect(m.c.router, m.endpoint)
 			defer l.end()
 			err = f(l.ctx, perdurepb.NewMessagesClient(w))
 			switch {
@@ -190,7 +190,7 @@ func (m *Map) call(ctx context.Context, stale bool, f func(context.Context, perd
 				return nil
 			case status.Code(err) == codes.Unimplemented:
 				old++
-				return earlierServer(address, old < len(m.c.known()))
+				return earlierServer(address, old < len(m.c.router.known()))
 			case trying.Err() != nil && ctx.Err() == nil:
 				w.silent()
 				return silence(address, proposalTimeout)

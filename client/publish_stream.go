@@ -110,7 +110,7 @@ func (p *Publisher) connect(ctx context.Context, retry time.Duration, down error
 	if errors.As(down, &silent) {
 		s.avoid = silent.address
 	}
-	if err := p.c.seek(ctx, s); err != nil {
+	if err := p.c.router.seek(ctx, s); err != nil {
 		return nil, err
 	}
 	return l, nil
@@ -118,7 +118,7 @@ func (p *Publisher) connect(ctx context.Context, retry time.Duration, down error
 
 // openAt opens a stream at one server, resuming the session if there is one.
 func (p *Publisher) openAt(ctx context.Context, address string) (*publishLink, error) {
-	cc, err := p.c.conn(address)
+	cc, err := p.c.router.conn(address)
 	if err != nil {
 		return nil, err
 	}
@@ -134,8 +134,8 @@ func (p *Publisher) openAt(ctx context.Context, address string) (*publishLink, e
 		link: newLink(p.ctx, address), asked: open.Session,
 		wake: make(chan struct{}, 1), joined: make(chan struct{}),
 	}
-	err = l.handshake(ctx, p.c, p.endpoint, func() error {
-		w, err := p.c.path(l.ctx, cc)
+	err = l.handshake(ctx, p.c.router, p.endpoint, func() error {
+		w, err := p.c.router.path(l.ctx, cc)
 		if err != nil {
 			return err
 		}

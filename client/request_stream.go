@@ -90,7 +90,7 @@ func (c *Client) replyStream(key replyKey) (*replyStream, error) {
 		c.mu.replyStreams = map[replyKey]*replyStream{}
 	}
 	c.mu.replyStreams[key], c.mu.children[s] = s, struct{}{}
-	c.asking.Go(s.run)
+	c.spawned.Go(s.run)
 	return s, nil
 }
 
@@ -183,19 +183,19 @@ func (s *replyStream) connect(down error) (l *replyLink, err error) {
 	if errors.As(down, &silent) {
 		seek.avoid = silent.address
 	}
-	err = s.c.seek(s.ctx, seek)
+	err = s.c.router.seek(s.ctx, seek)
 	return l, err
 }
 
 // openAt opens a stream at one server.
 func (s *replyStream) openAt(ctx context.Context, address string) (*replyLink, error) {
-	cc, err := s.c.conn(address)
+	cc, err := s.c.router.conn(address)
 	if err != nil {
 		return nil, err
 	}
 	l := &replyLink{link: newLink(s.ctx, address), out: make(chan *perdurepb.RepliesRequest), wake: make(chan struct{}, 1)}
-	err = l.handshake(ctx, s.c, s.endpoint, func() error {
-		w, err := s.c.path(l.ctx, cc)
+	err = l.handshake(ctx, s.c.router, s.endpoint, func() error {
+		w, err := s.c.router.path(l.ctx, cc)
 		if err != nil {
 			return err
 		}
@@ -225,7 +225,7 @@ func (s *replyStream) openAt(ctx context.Context, address string) (*replyLink, e
 
 // unsupported returns the error for a server of an earlier version. It is permanent only if that server leads.
 func (s *replyStream) unsupported(ctx context.Context, w *path) error {
-	route, err := s.c.resolveOver(ctx, w, s.endpoint)
+	route, err := s.c.router.resolveOver(ctx, w, s.endpoint)
 	if err != nil {
 		return err
 	}

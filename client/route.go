@@ -25,14 +25,53 @@ const (
 	connWindow   = 16 << 20
 )
 
+// router finds the server for a call or stream, and owns the connections. It knows nothing of messages.
+type router struct {
+	cfg     *clientConfig
+	servers []string // as given to Connect
+
+	mu struct {
+		sync.Mutex
+		conns     map[string]*connection // nil after close
+		preferred string                 // answered last
+		learned   []string               // the servers of the cluster that was looked for last
+		near      []string               // servers of the client's region
+		failures  map[string]error       // of the last dial of an address
+	}
+}
+
+// newRouter returns a router for a list of addresses with commas. It connects to none yet.
+func newRouter(cfg *clientConfig, addrs string) *router {
+	r := &router{cfg: cfg}
+	for a := range strings.SplitSeq(addrs, ",") {
+		if a = strings.TrimSpace(a); a != "" && !slices.Contains(r.servers, a) {
+			r.servers = append(r.servers, a)
+		}
+	}
+	r.mu.conns, r.mu.failures = map[string]*connection{}, map[string]error{}
+	return r
+}
+
+// close closes the connections. Later calls fail with ErrClosed.
+func (r *router) close() (err error) {
+	r.mu.Lock()
+	conns := r.mu.conns
+	r.mu.conns = nil
+	r.mu.Unlock()
+	for _, cc := range conns {
+		err = errors.Join(err, cc.Close())
+	}
+	return err
+}
+
 // reach waits until some server is connected.
-func (c *Client) reach(parent context.Context) error {
-	ctx, cancel := context.WithTimeout(parent, c.cfg.connectTimeout)
+func (r *router) reach(parent context.Context) error {
+	ctx, cancel := context.WithTimeout(parent, r.cfg.connectTimeout)
 	defer cancel()
-	reached := make(chan string, len(c.servers)) // one each, so that none blocks
+	reached := make(chan string, len(r.servers)) // one each, so that none blocks
 	var wait sync.WaitGroup
-	for _, address := range c.servers {
-		cc, err := c.conn(address)
+	for _, address := range r.servers {
+		cc, err := r.conn(address)
 		if err != nil {
 			return err
 		}
@@ -49,61 +88,61 @@ func (c *Client) reach(parent context.Context) error {
 	for {
 		select {
 		case address := <-reached:
-			c.prefer(address)
-			c.lookAround(parent, address)
+			r.prefer(address)
+			r.lookAround(parent, address)
 			return nil
 		case <-early.C:
-			if why, all := c.explainTLS(parent); all {
-				return c.unreached(why, ErrTLS)
+			if why, all := r.explainTLS(parent); all {
+				return r.unreached(why, ErrTLS)
 			}
 		case <-ctx.Done():
 			cause := ErrTimeout
 			if parent.Err() != nil {
 				cause = parent.Err()
 			}
-			if why, _ := c.explainTLS(parent); why != nil && !errors.Is(parent.Err(), context.Canceled) {
-				return c.unreached(why, errors.Join(cause, ErrTLS))
+			if why, _ := r.explainTLS(parent); why != nil && !errors.Is(parent.Err(), context.Canceled) {
+				return r.unreached(why, errors.Join(cause, ErrTLS))
 			}
-			return c.unreached(nil, cause)
+			return r.unreached(nil, cause)
 		}
 	}
 }
 
 // unreached returns the error of a client that no server has answered.
-func (c *Client) unreached(why, cause error) error {
-	text := c.whyNot(c.servers...)
+func (r *router) unreached(why, cause error) error {
+	text := r.whyNot(r.servers...)
 	if why != nil {
 		text = ": " + why.Error()
 	}
-	err := refusal(ErrUnavailable, cause, "none of %s answered%s", strings.Join(c.servers, ", "), text)
+	err := refusal(ErrUnavailable, cause, "none of %s answered%s", strings.Join(r.servers, ", "), text)
 	err.Retryable = true
 	return err
 }
 
 // conn returns the connection to a server, which connects when it is used.
-func (c *Client) conn(address string) (*connection, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.mu.conns == nil {
+func (r *router) conn(address string) (*connection, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.mu.conns == nil {
 		return nil, ErrClosed
 	}
-	if cc := c.mu.conns[address]; cc != nil {
+	if cc := r.mu.conns[address]; cc != nil {
 		return cc, nil
 	}
-	if err := c.cfg.mayLogIn(address); err != nil {
+	if err := r.cfg.mayLogIn(address); err != nil {
 		return nil, err
 	}
-	cc, err := newConnection(address, &c.cfg, func(more ...grpc.DialOption) (*grpc.ClientConn, error) {
-		return grpc.NewClient("passthrough:///"+address, append(c.dialOptions(), more...)...)
+	cc, err := newConnection(address, r.cfg, func(more ...grpc.DialOption) (*grpc.ClientConn, error) {
+		return grpc.NewClient("passthrough:///"+address, append(r.dialOptions(), more...)...)
 	})
 	if err != nil {
 		return nil, fmt.Errorf("client: address %q: %w", address, err)
 	}
-	c.mu.conns[address] = cc
+	r.mu.conns[address] = cc
 	return cc, nil
 }
 
-func (c *Client) dialOptions() []grpc.DialOption {
+func (r *router) dialOptions() []grpc.DialOption {
 	opts := []grpc.DialOption{
 		grpc.WithNoProxy(),
 		grpc.WithDisableRetry(), // a stream is resumed above it, batches are not kept twice
@@ -126,18 +165,18 @@ func (c *Client) dialOptions() []grpc.DialOption {
 			grpc.MaxCallSendMsgSize(maxFrame),
 		),
 	}
-	return append(opts, grpc.WithContextDialer(c.dial))
+	return append(opts, grpc.WithContextDialer(r.dial))
 }
 
 // dial makes a connection, and remembers why it could not.
-func (c *Client) dial(ctx context.Context, address string) (net.Conn, error) {
-	c.mu.Lock()
-	cc := c.mu.conns[address]
-	c.mu.Unlock()
+func (r *router) dial(ctx context.Context, address string) (net.Conn, error) {
+	r.mu.Lock()
+	cc := r.mu.conns[address]
+	r.mu.Unlock()
 	if cc != nil && !cc.detour.attempt() {
 		return nil, errPostponed
 	}
-	dial := c.cfg.dialer
+	dial := r.cfg.dialer
 	if dial == nil {
 		dial = func(ctx context.Context, address string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "tcp", address)
@@ -145,9 +184,9 @@ func (c *Client) dial(ctx context.Context, address string) (net.Conn, error) {
 	}
 	conn, err := dial(ctx, address)
 	if !errors.Is(err, context.Canceled) {
-		c.mu.Lock()
-		c.mu.failures[address] = err
-		c.mu.Unlock()
+		r.mu.Lock()
+		r.mu.failures[address] = err
+		r.mu.Unlock()
 	}
 	if err == nil && cc != nil {
 		cc.detour.dialed()
@@ -157,12 +196,12 @@ func (c *Client) dial(ctx context.Context, address string) (net.Conn, error) {
 
 // whyNot says why addresses could not be dialled, each reason once with its
 // first address; "" if that is not known.
-func (c *Client) whyNot(addresses ...string) string {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+func (r *router) whyNot(addresses ...string) string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	var said, texts []string
 	for _, a := range addresses {
-		err := c.mu.failures[a]
+		err := r.mu.failures[a]
 		if err == nil {
 			continue
 		}
@@ -181,18 +220,18 @@ func (c *Client) whyNot(addresses ...string) string {
 }
 
 // prefer remembers a server that answers.
-func (c *Client) prefer(address string) {
-	c.mu.Lock()
-	c.mu.preferred = address
-	c.mu.Unlock()
+func (r *router) prefer(address string) {
+	r.mu.Lock()
+	r.mu.preferred = address
+	r.mu.Unlock()
 }
 
 // inOrder returns the configured servers, beginning with the one that answered last.
-func (c *Client) inOrder() []string {
-	c.mu.Lock()
-	preferred := c.mu.preferred
-	c.mu.Unlock()
-	order := slices.Clone(c.servers)
+func (r *router) inOrder() []string {
+	r.mu.Lock()
+	preferred := r.mu.preferred
+	r.mu.Unlock()
+	order := slices.Clone(r.servers)
 	if i := slices.Index(order, preferred); i > 0 {
 		order = slices.Insert(slices.Delete(order, i, i+1), 0, preferred)
 	}
@@ -200,20 +239,20 @@ func (c *Client) inOrder() []string {
 }
 
 // learn remembers servers that another server has named.
-func (c *Client) learn(addresses []string) {
-	c.mu.Lock()
-	c.mu.learned = addresses
-	c.mu.Unlock()
+func (r *router) learn(addresses []string) {
+	r.mu.Lock()
+	r.mu.learned = addresses
+	r.mu.Unlock()
 }
 
 // known returns the servers that were given to Connect, beginning with the one that
 // answered last, and then those that others have named.
-func (c *Client) known() []string {
-	all := c.inOrder()
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, a := range c.mu.learned {
-		if !slices.Contains(all, a) && c.mayDial(a) {
+func (r *router) known() []string {
+	all := r.inOrder()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, a := range r.mu.learned {
+		if !slices.Contains(all, a) && r.mayDial(a) {
 			all = append(all, a)
 		}
 	}

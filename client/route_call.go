@@ -26,21 +26,21 @@ const (
 // ask calls one server after the other until one gives a definite answer. It
 // follows hints to the leader at once. If no answer came to a change that may have
 // been carried out, it returns ErrOutcomeUnknown.
-func ask[R any](ctx context.Context, c *Client, what string, does effect, call func(context.Context, perdurepb.AdminClient) (R, error)) (R, error) {
+func ask[R any](ctx context.Context, r *router, what string, does effect, call func(context.Context, perdurepb.AdminClient) (R, error)) (R, error) {
 	start := time.Now()
-	return askSince(ctx, c, what, does, &start, call)
+	return askSince(ctx, r, what, does, &start, call)
 }
 
 // askSince is ask for long calls. The retry duration counts from start, which a
 // call moves forward while it makes progress.
-func askSince[R any](ctx context.Context, c *Client, what string, does effect, start *time.Time, call func(context.Context, perdurepb.AdminClient) (R, error)) (R, error) {
+func askSince[R any](ctx context.Context, r *router, what string, does effect, start *time.Time, call func(context.Context, perdurepb.AdminClient) (R, error)) (R, error) {
 	var none R
 	var wait pauses
 	servers := func() []string {
 		if does == reads {
-			return c.readers(c.inOrder())
+			return r.readers(r.inOrder())
 		}
-		return c.inOrder()
+		return r.inOrder()
 	}
 	queue := servers()
 	doubtful := false
@@ -59,10 +59,10 @@ func askSince[R any](ctx context.Context, c *Client, what string, does effect, s
 			if round.silent[address] != nil {
 				continue
 			}
-			r, sent, err := askAt(ctx, c, address, call)
+			answer, sent, err := askAt(ctx, r, address, call)
 			if err == nil {
-				c.prefer(address)
-				return r, nil
+				r.prefer(address)
+				return answer, nil
 			}
 			if does != reads && sent && (ctx.Err() != nil || errors.Is(err, ErrUnavailable) || errors.Is(err, ErrOutcomeUnknown)) {
 				doubtful = true
@@ -79,8 +79,8 @@ func askSince[R any](ctx context.Context, c *Client, what string, does effect, s
 		}
 		queue = servers()
 		pause := wait.next()
-		if c.cfg.retry != RetryForever {
-			left := c.cfg.retry - time.Since(*start)
+		if r.cfg.retry != RetryForever {
+			left := r.cfg.retry - time.Since(*start)
 			if left <= 0 {
 				return fail(round.trouble)
 			}
@@ -165,40 +165,40 @@ func unanswered(server string, why error) error {
 
 // askAt calls one server. sent is false only if the request certainly did not reach
 // it.
-func askAt[R any](ctx context.Context, c *Client, address string, call func(context.Context, perdurepb.AdminClient) (R, error)) (r R, sent bool, err error) {
-	cc, err := c.conn(address)
+func askAt[R any](ctx context.Context, r *router, address string, call func(context.Context, perdurepb.AdminClient) (R, error)) (answer R, sent bool, err error) {
+	cc, err := r.conn(address)
 	if err != nil {
-		return r, false, err
+		return answer, false, err
 	}
-	p, err := c.connected(ctx, address, cc)
+	p, err := r.connected(ctx, address, cc)
 	if err != nil {
-		return r, false, err
+		return answer, false, err
 	}
-	r, err = call(ctx, perdurepb.NewAdminClient(p))
-	return r, true, fromStatus(address, err)
+	answer, err = call(ctx, perdurepb.NewAdminClient(p))
+	return answer, true, fromStatus(address, err)
 }
 
 // connected waits until a server can be reached, for as long as one try may take.
-func (c *Client) connected(ctx context.Context, address string, cc *connection) (*path, error) {
+func (r *router) connected(ctx context.Context, address string, cc *connection) (*path, error) {
 	ctx, cancel := context.WithTimeout(ctx, openTimeout)
 	defer cancel()
-	p, err := c.path(ctx, cc)
+	p, err := r.path(ctx, cc)
 	if err != nil || p.relayed() || reachable(ctx, cc.first) {
 		return p, err
 	}
-	return nil, &Error{Reason: "UNAVAILABLE", Retryable: true, Message: fmt.Sprintf("server %s does not take connections%s", address, c.whyNot(address))}
+	return nil, &Error{Reason: "UNAVAILABLE", Retryable: true, Message: fmt.Sprintf("server %s does not take connections%s", address, r.whyNot(address))}
 }
 
 // unlessOld makes call return ErrUnsupported if no server has the call. One server of this version is
 // enough.
-func unlessOld[R any](c *Client, call func(context.Context, perdurepb.AdminClient) (R, error)) func(context.Context, perdurepb.AdminClient) (R, error) {
+func unlessOld[R any](r *router, call func(context.Context, perdurepb.AdminClient) (R, error)) func(context.Context, perdurepb.AdminClient) (R, error) {
 	old := 0
 	return func(ctx context.Context, admin perdurepb.AdminClient) (R, error) {
-		r, err := call(ctx, admin)
+		answer, err := call(ctx, admin)
 		if status.Code(err) == codes.Unimplemented {
 			old++
-			return r, &Error{Reason: ErrUnsupported.(*sentinel).code, Retryable: old < len(c.inOrder()), Message: "the server runs an earlier version, which cannot do this; upgrade all servers first"}
+			return answer, &Error{Reason: ErrUnsupported.(*sentinel).code, Retryable: old < len(r.inOrder()), Message: "the server runs an earlier version, which cannot do this; upgrade all servers first"}
 		}
-		return r, err
+		return answer, err
 	}
 }

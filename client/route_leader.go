@@ -46,12 +46,12 @@ func (s *seeking) lagging(err error) bool {
 // seek looks for the leader of an endpoint's store until s.try accepts it. It
 // returns a permanent error at once. When time is over, it returns the error of
 // ctx, or ErrTimeout, joined with the last reason.
-func (c *Client) seek(ctx context.Context, s seeking) error {
+func (r *router) seek(ctx context.Context, s seeking) error {
 	var wait pauses
 	start := time.Now()
 	var before error // the error of the last round
 	for {
-		err := c.round(ctx, &s)
+		err := r.round(ctx, &s)
 		if err == nil {
 			return nil
 		}
@@ -70,7 +70,7 @@ func (c *Client) seek(ctx context.Context, s seeking) error {
 			}
 			pause = min(pause, left)
 		}
-		c.cfg.log.Debug("no leader yet", "endpoint", s.endpoint, "err", err)
+		r.cfg.log.Debug("no leader yet", "endpoint", s.endpoint, "err", err)
 		if s.failed != nil {
 			s.failed(err)
 		}
@@ -84,7 +84,7 @@ func (c *Client) seek(ctx context.Context, s seeking) error {
 // round tries the hint first, and then the servers that an answer names, the leader
 // before the others. It follows a hint in an answer at once. It returns nil, a
 // permanent error, or the most informative of the other errors.
-func (c *Client) round(ctx context.Context, s *seeking) error {
+func (r *router) round(ctx context.Context, s *seeking) error {
 	var queue, tried []string
 	var trouble error
 	if s.hint != "" {
@@ -97,7 +97,7 @@ func (c *Client) round(ctx context.Context, s *seeking) error {
 				return trouble
 			}
 			resolved = true
-			route, by, err := c.resolveBy(ctx, s.endpoint)
+			route, by, err := r.resolveBy(ctx, s.endpoint)
 			if errors.Is(err, ErrPermissionDenied) && !slices.Contains(tried, by) {
 				// Any of five permissions would do for Resolve. The call itself names the one that it lacks.
 				queue, trouble = []string{by}, err
@@ -108,7 +108,7 @@ func (c *Client) round(ctx context.Context, s *seeking) error {
 			}
 			queue = addressesOf(route)
 			if s.member {
-				queue = c.nearFirst(queue)
+				queue = r.nearFirst(queue)
 			}
 			if i := slices.Index(queue, s.avoid); i >= 0 {
 				queue = append(slices.Delete(queue, i, i+1), s.avoid)
@@ -159,18 +159,18 @@ func addressesOf(route *perdurepb.ResolveResponse) []string {
 }
 
 // resolve asks the servers which store and servers an endpoint stands for.
-func (c *Client) resolve(ctx context.Context, endpoint string) (*perdurepb.ResolveResponse, error) {
-	route, _, err := c.resolveBy(ctx, endpoint)
+func (r *router) resolve(ctx context.Context, endpoint string) (*perdurepb.ResolveResponse, error) {
+	route, _, err := r.resolveBy(ctx, endpoint)
 	return route, err
 }
 
 // resolveBy is resolve. It also returns the server that has answered, or has refused for good.
-func (c *Client) resolveBy(ctx context.Context, endpoint string) (*perdurepb.ResolveResponse, string, error) {
-	route, by, err := c.resolveAmong(ctx, c.readers(c.known()), endpoint)
+func (r *router) resolveBy(ctx context.Context, endpoint string) (*perdurepb.ResolveResponse, string, error) {
+	route, by, err := r.resolveAmong(ctx, r.readers(r.known()), endpoint)
 	if err == nil {
-		c.prefer(by)
-		c.learn(addressesOf(route))
-		c.locate(append(route.Candidates, route.Leader))
+		r.prefer(by)
+		r.learn(addressesOf(route))
+		r.locate(append(route.Candidates, route.Leader))
 	}
 	return route, by, err
 }
@@ -179,7 +179,7 @@ func (c *Client) resolveBy(ctx context.Context, endpoint string) (*perdurepb.Res
 // fails or is slow. The first answer counts; by is the server that gave it. If no server
 // knows the endpoint, resolveAmong returns a permanent error rather than the error of a
 // server that it could not reach.
-func (c *Client) resolveAmong(ctx context.Context, servers []string, endpoint string) (route *perdurepb.ResolveResponse, by string, err error) {
+func (r *router) resolveAmong(ctx context.Context, servers []string, endpoint string) (route *perdurepb.ResolveResponse, by string, err error) {
 	type answer struct {
 		address string
 		route   *perdurepb.ResolveResponse
@@ -197,7 +197,7 @@ func (c *Client) resolveAmong(ctx context.Context, servers []string, endpoint st
 		asked++
 		pending++
 		asking.Go(func() {
-			route, err := c.resolveAt(ctx, address, endpoint)
+			route, err := r.resolveAt(ctx, address, endpoint)
 			answers <- answer{address, route, err}
 		})
 	}
@@ -240,16 +240,16 @@ func (c *Client) resolveAmong(ctx context.Context, servers []string, endpoint st
 }
 
 // resolveAt asks one server, if it can be reached directly.
-func (c *Client) resolveAt(ctx context.Context, address, endpoint string) (*perdurepb.ResolveResponse, error) {
-	cc, err := c.conn(address)
+func (r *router) resolveAt(ctx context.Context, address, endpoint string) (*perdurepb.ResolveResponse, error) {
+	cc, err := r.conn(address)
 	if err != nil {
 		return nil, err
 	}
-	return c.resolveOver(ctx, &path{cc, cc}, endpoint)
+	return r.resolveOver(ctx, &path{cc, cc}, endpoint)
 }
 
-func (c *Client) resolveOver(ctx context.Context, p *path, endpoint string) (*perdurepb.ResolveResponse, error) {
+func (r *router) resolveOver(ctx context.Context, p *path, endpoint string) (*perdurepb.ResolveResponse, error) {
 	address := p.target.address
-	route, err := perdurepb.NewMessagesClient(p).Resolve(ctx, &perdurepb.ResolveRequest{Endpoint: endpoint, Name: c.cfg.name})
+	route, err := perdurepb.NewMessagesClient(p).Resolve(ctx, &perdurepb.ResolveRequest{Endpoint: endpoint, Name: r.cfg.name})
 	return route, fromStatus(address, err)
 }

@@ -32,8 +32,8 @@ func newLink(parent context.Context, address string) *link {
 
 // handshake runs open and cancels the link if that takes too long, if ctx ends
 // or if it fails.
-func (l *link) handshake(ctx context.Context, c *Client, endpoint string, open func() error) error {
-	l.suspect(c, endpoint)
+func (l *link) handshake(ctx context.Context, r *router, endpoint string, open func() error) error {
+	l.suspect(r, endpoint)
 	timer := time.AfterFunc(openTimeout, func() { l.cancel(silence(l.address, openTimeout)) })
 	stop := context.AfterFunc(ctx, func() { l.cancel(context.Cause(ctx)) })
 	err := open()

@@ -40,7 +40,7 @@ type doubt struct {
 }
 
 // suspect starts to wait for the first answer of a stream.
-func (l *link) suspect(c *Client, endpoint string) {
+func (l *link) suspect(r *router, endpoint string) {
 	d := &l.doubt
 	overdue := openOverdue
 	if l.member {
@@ -49,8 +49,8 @@ func (l *link) suspect(c *Client, endpoint string) {
 	d.mu.Lock() // the timer may run at once
 	defer d.mu.Unlock()
 	d.timer = time.AfterFunc(overdue, func() {
-		if !l.member || c.cfg.retry != RetryNever { // else a slow member would end the read
-			l.ask(c, endpoint)
+		if !l.member || r.cfg.retry != RetryNever { // else a slow member would end the read
+			l.ask(r, endpoint)
 		}
 	})
 }
@@ -81,7 +81,7 @@ func (l *link) late(owedSince time.Time) {
 }
 
 // ask looks for another leader. The timer calls it.
-func (l *link) ask(c *Client, endpoint string) {
+func (l *link) ask(r *router, endpoint string) {
 	d := &l.doubt
 	d.mu.Lock()
 	if d.ended || d.asking != nil {
@@ -94,7 +94,7 @@ func (l *link) ask(c *Client, endpoint string) {
 	asking := make(chan struct{})
 	d.asking = asking
 	d.mu.Unlock()
-	c.lookElsewhere(l, endpoint)
+	r.lookElsewhere(l, endpoint)
 	d.mu.Lock()
 	d.asking = nil
 	d.mu.Unlock()
@@ -119,11 +119,11 @@ func (l *link) trust() {
 
 // lookElsewhere asks other servers who leads, until the link's server sends something or
 // the link ends. If another server leads, lookElsewhere ends the link.
-func (c *Client) lookElsewhere(l *link, endpoint string) {
+func (r *router) lookElsewhere(l *link, endpoint string) {
 	heard := l.frames.Load()
 	wait := pauses{last: askAgain}
 	for {
-		to := c.otherLeader(l.ctx, l.address, endpoint)
+		to := r.otherLeader(l.ctx, l.address, endpoint)
 		if l.frames.Load() != heard {
 			return
 		}
@@ -134,7 +134,7 @@ func (c *Client) lookElsewhere(l *link, endpoint string) {
 			})
 			return
 		}
-		if c.stuck(l, endpoint) && l.frames.Load() == heard {
+		if r.stuck(l, endpoint) && l.frames.Load() == heard {
 			l.cancel(&Error{
 				Reason: "UNAVAILABLE", Retryable: true, Leader: &Leader{Address: l.address},
 				Message: fmt.Sprintf("server %s does not answer, and relays to server %s no more", l.path.Load().relay(), l.address),
@@ -149,29 +149,29 @@ func (c *Client) lookElsewhere(l *link, endpoint string) {
 
 // otherLeader returns the server that leads, if it is not the one at address. That server
 // must say so itself: the one that names it may know less than this client.
-func (c *Client) otherLeader(ctx context.Context, address, endpoint string) *perdurepb.Leader {
+func (r *router) otherLeader(ctx context.Context, address, endpoint string) *perdurepb.Leader {
 	ctx, cancel := context.WithTimeout(ctx, openTimeout)
 	defer cancel()
-	servers := slices.DeleteFunc(c.known(), func(a string) bool { return a == address })
+	servers := slices.DeleteFunc(r.known(), func(a string) bool { return a == address })
 	if len(servers) == 0 {
 		return nil
 	}
 	// Ask in any order: one of them may be separated from the others.
 	rand.Shuffle(len(servers), func(i, j int) { servers[i], servers[j] = servers[j], servers[i] })
-	route, _, err := c.resolveAmong(ctx, servers, endpoint)
+	route, _, err := r.resolveAmong(ctx, servers, endpoint)
 	to := route.GetLeader()
 	if a := to.GetAddress(); err != nil || a == "" || a == address {
 		return nil
 	}
-	cc, err := c.conn(to.Address)
+	cc, err := r.conn(to.Address)
 	if err != nil {
 		return nil
 	}
-	p, err := c.path(ctx, cc)
+	p, err := r.path(ctx, cc)
 	if err != nil {
 		return nil
 	}
-	if route, err = c.resolveOver(ctx, p, endpoint); err != nil || route.GetLeader().GetAddress() != to.Address {
+	if route, err = r.resolveOver(ctx, p, endpoint); err != nil || route.GetLeader().GetAddress() != to.Address {
 		return nil
 	}
 	return to

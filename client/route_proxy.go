@@ -126,24 +126,24 @@ func (p *path) address(ctx context.Context, method string) (context.Context, str
 }
 
 // mayDial reports whether the client may connect to an address.
-func (c *Client) mayDial(address string) bool {
-	return c.cfg.proxy != ProxyAlways || slices.Contains(c.servers, address)
+func (r *router) mayDial(address string) bool {
+	return r.cfg.proxy != ProxyAlways || slices.Contains(r.servers, address)
 }
 
 // path returns how to reach a server now. If it cannot be reached, the direct path is returned,
 // and calls over it fail with the reason.
-func (c *Client) path(ctx context.Context, to *connection) (*path, error) {
+func (r *router) path(ctx context.Context, to *connection) (*path, error) {
 	direct := &path{to, to}
-	relays := slices.DeleteFunc(c.known(), func(a string) bool { return a == to.address })
-	may := c.mayDial(to.address)
+	relays := slices.DeleteFunc(r.known(), func(a string) bool { return a == to.address })
+	may := r.mayDial(to.address)
 	switch {
-	case may && (c.cfg.proxy == ProxyNever || len(relays) == 0):
+	case may && (r.cfg.proxy == ProxyNever || len(relays) == 0):
 		return direct, nil
 	case may && direct.direct(), may && to.detour.none() && soon(ctx, to.first()):
 		to.detour.leave()
 		return direct, nil
 	}
-	over, err := c.relayTo(ctx, to.address, c.connectedOf(relays))
+	over, err := r.relayTo(ctx, to.address, r.connectedOf(relays))
 	switch {
 	case err == nil:
 		to.detour.take()
@@ -154,17 +154,17 @@ func (c *Client) path(ctx context.Context, to *connection) (*path, error) {
 	}
 	return nil, &Error{
 		Reason: "UNAVAILABLE", Retryable: true, cause: err,
-		Message: fmt.Sprintf("none of %s relays to server %s: %v", strings.Join(c.servers, ", "), to.address, err),
+		Message: fmt.Sprintf("none of %s relays to server %s: %v", strings.Join(r.servers, ", "), to.address, err),
 	}
 }
 
 // connectedOf returns those of the servers that are connected. If none is, it returns all.
-func (c *Client) connectedOf(servers []string) []string {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+func (r *router) connectedOf(servers []string) []string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	var connected []string
 	for _, a := range servers {
-		if cc := c.mu.conns[a]; cc != nil && cc.first().GetState() == connectivity.Ready {
+		if cc := r.mu.conns[a]; cc != nil && cc.first().GetState() == connectivity.Ready {
 			connected = append(connected, a)
 		}
 	}
@@ -177,7 +177,7 @@ func (c *Client) connectedOf(servers []string) []string {
 // relayTo asks the given servers which of them reaches another one. It returns the first, or
 // the one that is that server itself: clients may have other addresses for a server than the
 // one that it advertises.
-func (c *Client) relayTo(ctx context.Context, address string, among []string) (*connection, error) {
+func (r *router) relayTo(ctx context.Context, address string, among []string) (*connection, error) {
 	type answer struct {
 		over   *connection
 		itself bool
@@ -190,19 +190,19 @@ func (c *Client) relayTo(ctx context.Context, address string, among []string) (*
 	defer cancel()
 	for _, a := range among {
 		asking.Go(func() {
-			cc, err := c.conn(a)
+			cc, err := r.conn(a)
 			if err != nil {
 				answers <- answer{err: err}
 				return
 			}
-			r, err := perdurepb.NewRelayClient(cc).Reach(ctx, &perdurepb.ReachRequest{Address: address})
+			reach, err := perdurepb.NewRelayClient(cc).Reach(ctx, &perdurepb.ReachRequest{Address: address})
 			switch {
 			case status.Code(err) == codes.Unimplemented:
 				err = errors.New("it runs an earlier version, which does not relay")
-			case err == nil && !r.Reached:
-				err = errors.New(r.Problem)
+			case err == nil && !reach.Reached:
+				err = errors.New(reach.Problem)
 			}
-			answers <- answer{cc, r.GetItself(), fromStatus(a, err)}
+			answers <- answer{cc, reach.GetItself(), fromStatus(a, err)}
 		})
 	}
 	var found *connection
@@ -319,7 +319,7 @@ func (l *link) mayMove(busy bool) bool {
 
 // stuck reports whether the link is relayed by a server that does not answer, while another
 // one could take its place.
-func (c *Client) stuck(l *link, endpoint string) bool {
+func (r *router) stuck(l *link, endpoint string) bool {
 	p := l.path.Load()
 	if p == nil || !p.relayed() {
 		return false
@@ -327,11 +327,11 @@ func (c *Client) stuck(l *link, endpoint string) bool {
 	ctx, cancel := context.WithTimeout(l.ctx, openOverdue)
 	defer cancel()
 	var answer *Error
-	if _, err := c.resolveAt(ctx, p.relay(), endpoint); err == nil || errors.As(err, &answer) {
+	if _, err := r.resolveAt(ctx, p.relay(), endpoint); err == nil || errors.As(err, &answer) {
 		return false
 	}
-	others := slices.DeleteFunc(c.known(), func(a string) bool { return a == p.relay() || a == l.address })
-	_, err := c.relayTo(l.ctx, l.address, others)
+	others := slices.DeleteFunc(r.known(), func(a string) bool { return a == p.relay() || a == l.address })
+	_, err := r.relayTo(l.ctx, l.address, others)
 	return len(others) > 0 && err == nil
 }
 

@@ -14,26 +14,26 @@ import (
 
 // lookAround asks a server for the regions of all others. It only helps to choose, so an error does
 // no harm: the client also learns regions when it looks for the leaders of stores.
-func (c *Client) lookAround(ctx context.Context, address string) {
-	if c.cfg.region == "" {
+func (r *router) lookAround(ctx context.Context, address string) {
+	if r.cfg.region == "" {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, openTimeout)
 	defer cancel()
-	status, err := statusAt(ctx, c, address)
+	status, err := statusAt(ctx, r, address)
 	if err != nil {
-		c.cfg.log.Debug("the regions of the servers are not known", "server", address, "err", err)
+		r.cfg.log.Debug("the regions of the servers are not known", "server", address, "err", err)
 		return
 	}
 	var servers []*perdurepb.Leader
 	for _, s := range status.GetServers() {
 		servers = append(servers, &perdurepb.Leader{Address: s.GetClient(), Region: s.GetRegion()})
 	}
-	c.locate(servers)
+	r.locate(servers)
 }
 
-func statusAt(ctx context.Context, c *Client, address string) (*perdurepb.StatusResponse, error) {
-	cc, err := c.conn(address)
+func statusAt(ctx context.Context, r *router, address string) (*perdurepb.StatusResponse, error) {
+	cc, err := r.conn(address)
 	if err != nil {
 		return nil, err
 	}
@@ -41,31 +41,31 @@ func statusAt(ctx context.Context, c *Client, address string) (*perdurepb.Status
 }
 
 // locate remembers in which regions servers are.
-func (c *Client) locate(servers []*perdurepb.Leader) {
-	if c.cfg.region == "" {
+func (r *router) locate(servers []*perdurepb.Leader) {
+	if r.cfg.region == "" {
 		return
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	for _, s := range servers {
-		at := slices.Index(c.mu.near, s.GetAddress())
+		at := slices.Index(r.mu.near, s.GetAddress())
 		switch {
 		case s.GetAddress() == "", s.GetRegion() == "": // an earlier version does not tell the region
-		case at < 0 && s.GetRegion() == c.cfg.region:
-			c.mu.near = append(c.mu.near, s.GetAddress())
-		case at >= 0 && s.GetRegion() != c.cfg.region:
-			c.mu.near = slices.Delete(c.mu.near, at, at+1)
+		case at < 0 && s.GetRegion() == r.cfg.region:
+			r.mu.near = append(r.mu.near, s.GetAddress())
+		case at >= 0 && s.GetRegion() != r.cfg.region:
+			r.mu.near = slices.Delete(r.mu.near, at, at+1)
 		}
 	}
 }
 
 // nearFirst returns a list of addresses with those of the client's region first. Otherwise it keeps
 // their order.
-func (c *Client) nearFirst(list []string) []string {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+func (r *router) nearFirst(list []string) []string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	far := func(address string) int {
-		if slices.Contains(c.mu.near, address) && c.mu.failures[address] == nil {
+		if slices.Contains(r.mu.near, address) && r.mu.failures[address] == nil {
 			return 0
 		}
 		return 1
@@ -76,13 +76,13 @@ func (c *Client) nearFirst(list []string) []string {
 }
 
 // readers returns the servers to ask for something that all of them know.
-func (c *Client) readers(list []string) []string {
-	c.mu.Lock()
-	for _, address := range c.mu.near {
+func (r *router) readers(list []string) []string {
+	r.mu.Lock()
+	for _, address := range r.mu.near {
 		if !slices.Contains(list, address) {
 			list = append(list, address)
 		}
 	}
-	c.mu.Unlock()
-	return c.nearFirst(list)
+	r.mu.Unlock()
+	return r.nearFirst(list)
 }

@@ -116,15 +116,15 @@ const (
 // explainTLS looks for servers that accept connections, but use TLS differently than this
 // client. gRPC does not say so. It returns the first reason, and whether there is one for each
 // server.
-func (c *Client) explainTLS(parent context.Context) (why error, all bool) {
+func (r *router) explainTLS(parent context.Context) (why error, all bool) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(parent), explainTimeout)
 	defer cancel()
-	reasons := make([]error, len(c.servers))
+	reasons := make([]error, len(r.servers))
 	var wg sync.WaitGroup
-	for i, address := range c.servers {
+	for i, address := range r.servers {
 		wg.Go(func() {
-			if conn, err := c.dial(ctx, address); err == nil {
-				if err := differs(ctx, conn, address, c.cfg.tls); err != nil {
+			if conn, err := r.dial(ctx, address); err == nil {
+				if err := differs(ctx, conn, address, r.cfg.tls); err != nil {
 					reasons[i] = fmt.Errorf("%s %w", address, err)
 				}
 				_ = conn.Close() // it only served to find the reason

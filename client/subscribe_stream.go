@@ -107,7 +107,7 @@ func (s *Subscription) connect(ctx context.Context, down error) (*subscribeLink,
 	if errors.As(down, &silent) {
 		seek.avoid = silent.address
 	}
-	if err := s.c.seek(ctx, seek); err != nil {
+	if err := s.c.router.seek(ctx, seek); err != nil {
 		return nil, err
 	}
 	return l, nil
@@ -138,14 +138,14 @@ func (s *Subscription) open() *perdurepb.SubscribeOpen {
 
 // openAt opens a stream at one server.
 func (s *Subscription) openAt(ctx context.Context, address string) (*subscribeLink, error) {
-	cc, err := s.c.conn(address)
+	cc, err := s.c.router.conn(address)
 	if err != nil {
 		return nil, err
 	}
 	open := s.open()
 	l := &subscribeLink{link: newLink(s.ctx, address), wake: make(chan struct{}, 1), joined: make(chan struct{}), prefetch: newPrefetch()}
-	err = l.handshake(ctx, s.c, s.endpoint, func() error {
-		w, err := s.c.path(l.ctx, cc)
+	err = l.handshake(ctx, s.c.router, s.endpoint, func() error {
+		w, err := s.c.router.path(l.ctx, cc)
 		if err != nil {
 			return err
 		}

@@ -15,7 +15,7 @@ func (s *Subscription) Unsubscribe(ctx context.Context) error {
 	opened := s.mu.opened
 	s.mu.leaving = true
 	s.mu.Unlock()
-	_, err := ask(ctx, s.c, "unsubscribe", repeats, unlessOld(s.c, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.UnsubscribeResponse, error) {
+	_, err := ask(ctx, s.c.router, "unsubscribe", repeats, unlessOld(s.c.router, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.UnsubscribeResponse, error) {
 		return admin.Unsubscribe(ctx, &perdurepb.UnsubscribeRequest{
 			Endpoint: s.endpoint, Durable: opened.Durable, DurableId: opened.DurableId, Subscription: s.opened().Subscription, Process: s.c.process,
 			Store: opened.Store, Holders: append(s.c.closedHolders(), s.id),

@@ -347,7 +347,7 @@ func (c *Client) route(ctx context.Context, endpoint string, fresh bool) (*perdu
 	}
 	var wait pauses
 	for start := time.Now(); ; {
-		r, err := c.resolve(ctx, endpoint)
+		r, err := c.router.resolve(ctx, endpoint)
 		if err == nil {
 			c.mu.Lock()
 			defer c.mu.Unlock()
