@@ -3,9 +3,6 @@ package client
 import (
 	"context"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 )
 
@@ -50,9 +47,7 @@ type Plan struct {
 // GetRealm returns the given revision of the realm definition. Revision 0 means the
 // newest.
 func (a *Admin) GetRealm(ctx context.Context, revision uint64) (*Realm, error) {
-	r, err := ask(ctx, a.c.router, "get realm", reads, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.GetRealmResponse, error) {
-		return admin.GetRealm(ctx, &perdurepb.GetRealmRequest{Revision: revision})
-	})
+	r, err := ask(ctx, a.c.router, "get realm", reads, rpc(perdurepb.AdminClient.GetRealm, &perdurepb.GetRealmRequest{Revision: revision}))
 	if err != nil {
 		return nil, err
 	}
@@ -65,9 +60,7 @@ func (a *Admin) GetRealm(ctx context.Context, revision uint64) (*Realm, error) {
 // Problems list everything that is wrong. file is the name that error messages use
 // for the document.
 func (a *Admin) PlanRealm(ctx context.Context, document []byte, file string) (*Plan, error) {
-	r, err := ask(ctx, a.c.router, "plan realm", reads, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.PlanRealmResponse, error) {
-		return admin.PlanRealm(ctx, &perdurepb.PlanRealmRequest{Document: document, File: file})
-	})
+	r, err := ask(ctx, a.c.router, "plan realm", reads, rpc(perdurepb.AdminClient.PlanRealm, &perdurepb.PlanRealmRequest{Document: document, File: file}))
 	if err != nil {
 		return nil, err
 	}
@@ -119,13 +112,9 @@ func (a *Admin) ApplyRealm(ctx context.Context, document []byte, file string, op
 	if request.Check {
 		does = once
 	}
-	call := func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.ApplyRealmResponse, error) {
-		return admin.ApplyRealm(ctx, request.ApplyRealmRequest)
-	}
+	call := rpc(perdurepb.AdminClient.ApplyRealm, request.ApplyRealmRequest)
 	if request.keep {
-		call = unlessOld(a.c.router, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.ApplyRealmResponse, error) {
-			return admin.ApplyRealmKeeping(ctx, request.ApplyRealmRequest)
-		})
+		call = rpc(perdurepb.AdminClient.ApplyRealmKeeping, request.ApplyRealmRequest)
 	}
 	r, err := ask(ctx, a.c.router, "apply realm", does, call)
 	if err != nil {
@@ -148,9 +137,7 @@ type Suspension struct {
 // is acknowledged or taken back, which takes up to the cluster's suspend_grace. It
 // may be called again.
 func (a *Admin) SuspendCluster(ctx context.Context, cluster string) (*Suspension, error) {
-	r, err := ask(ctx, a.c.router, "suspend cluster", repeats, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.SuspendClusterResponse, error) {
-		return admin.SuspendCluster(ctx, &perdurepb.SuspendClusterRequest{Cluster: cluster})
-	})
+	r, err := ask(ctx, a.c.router, "suspend cluster", repeats, rpc(perdurepb.AdminClient.SuspendCluster, &perdurepb.SuspendClusterRequest{Cluster: cluster}))
 	if err != nil {
 		return nil, err
 	}
@@ -160,9 +147,7 @@ func (a *Admin) SuspendCluster(ctx context.Context, cluster string) (*Suspension
 // ResumeCluster ends the suspension of a cluster. Waiting publishers and
 // subscribers continue by themselves.
 func (a *Admin) ResumeCluster(ctx context.Context, cluster string) error {
-	_, err := ask(ctx, a.c.router, "resume cluster", repeats, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.ResumeClusterResponse, error) {
-		return admin.ResumeCluster(ctx, &perdurepb.ResumeClusterRequest{Cluster: cluster})
-	})
+	_, err := ask(ctx, a.c.router, "resume cluster", repeats, rpc(perdurepb.AdminClient.ResumeCluster, &perdurepb.ResumeClusterRequest{Cluster: cluster}))
 	return err
 }
 
@@ -179,17 +164,8 @@ type Leadership struct {
 // with the new leader, as they do when a server stops. If the service cannot lead now, the
 // error is ErrCannotLead, and leadership stays where it is.
 func (a *Admin) LeadCluster(ctx context.Context, cluster, service string) (*Leadership, error) {
-	old := 0
-	r, err := ask(ctx, a.c.router, "lead cluster", repeats, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.LeadClusterResponse, error) {
-		r, err := admin.LeadCluster(ctx, &perdurepb.LeadClusterRequest{Cluster: cluster, Service: service})
-		if status.Code(err) == codes.Unimplemented {
-			// The leader may be of this version all the same, so ask the others too.
-			old++
-			return nil, &Error{Reason: ErrCannotLead.(*sentinel).code, Retryable: old < len(a.c.router.inOrder()),
-				Message: "a server runs an earlier version, which moves leadership only when it stops; upgrade all servers first"}
-		}
-		return r, err
-	})
+	r, err := ask(ctx, a.c.router, "lead cluster", repeats, rpc(perdurepb.AdminClient.LeadCluster, &perdurepb.LeadClusterRequest{Cluster: cluster, Service: service}).
+		ifTooOld(ErrCannotLead, "a server runs an earlier version, which moves leadership only when it stops; upgrade all servers first"))
 	if err != nil {
 		return nil, err
 	}
@@ -224,9 +200,8 @@ type ForcedQuorum struct {
 // ForceQuorum changes nothing and says what would happen. It returns ErrForceRefused if the
 // cluster needs no forced quorum.
 func (a *Admin) ForceQuorum(ctx context.Context, cluster string, missing []string, confirm bool) (*ForcedQuorum, error) {
-	r, err := ask(ctx, a.c.router, "force quorum", repeats, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.ForceQuorumResponse, error) {
-		return admin.ForceQuorum(ctx, &perdurepb.ForceQuorumRequest{Cluster: cluster, Missing: missing, Confirm: confirm})
-	})
+	r, err := ask(ctx, a.c.router, "force quorum", repeats,
+		rpc(perdurepb.AdminClient.ForceQuorum, &perdurepb.ForceQuorumRequest{Cluster: cluster, Missing: missing, Confirm: confirm}))
 	if err != nil {
 		return nil, err
 	}
@@ -240,9 +215,7 @@ func (a *Admin) ForceQuorum(ctx context.Context, cluster string, missing []strin
 // StopServer stops a server as SIGTERM does: the server hands over leadership and
 // ends. StopServer returns when the server begins to stop.
 func (a *Admin) StopServer(ctx context.Context, server string) error {
-	_, err := ask(ctx, a.c.router, "stop server", repeats, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.StopServerResponse, error) {
-		return admin.StopServer(ctx, &perdurepb.StopServerRequest{Server: server})
-	})
+	_, err := ask(ctx, a.c.router, "stop server", repeats, rpc(perdurepb.AdminClient.StopServer, &perdurepb.StopServerRequest{Server: server}))
 	return err
 }
 

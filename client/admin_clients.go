@@ -10,9 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 )
 
@@ -49,9 +46,7 @@ func clientID(process uint64) string {
 // Clients lists the clients of all servers, by name. Servers that are down have none. If another server does
 // not answer, Clients returns the list of the others beside the error.
 func (a *Admin) Clients(ctx context.Context) ([]ClientInfo, error) {
-	answers, err := eachServer(ctx, a, "list clients", func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.ListClientsResponse, error) {
-		return admin.ListClients(ctx, &perdurepb.ListClientsRequest{})
-	})
+	answers, err := eachServer(ctx, a, "list clients", rpc(perdurepb.AdminClient.ListClients, &perdurepb.ListClientsRequest{}))
 	var list []ClientInfo
 	at := map[uint64]int{} // by process
 	for _, r := range answers {
@@ -86,9 +81,8 @@ func (a *Admin) DisconnectClient(ctx context.Context, client string, keepOut tim
 	if keepOut < 0 {
 		return 0, refusal(ErrInvalidArgument, nil, "keep out for %v: it cannot be negative", keepOut)
 	}
-	answers, err := eachServer(ctx, a, "disconnect client", func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.DisconnectClientResponse, error) {
-		return admin.DisconnectClient(ctx, &perdurepb.DisconnectClientRequest{Client: client, RefuseMs: uint64(keepOut.Milliseconds())})
-	})
+	answers, err := eachServer(ctx, a, "disconnect client",
+		rpc(perdurepb.AdminClient.DisconnectClient, &perdurepb.DisconnectClientRequest{Client: client, RefuseMs: uint64(keepOut.Milliseconds())}))
 	for _, r := range answers {
 		streams += r.Streams
 	}
@@ -96,27 +90,20 @@ func (a *Admin) DisconnectClient(ctx context.Context, client string, keepOut tim
 }
 
 // eachServer calls every server that is up, and returns the answers in the order of the servers' ids.
-func eachServer[R any](ctx context.Context, a *Admin, what string, call func(context.Context, perdurepb.AdminClient) (R, error)) ([]R, error) {
-	first, err := ask(ctx, a.c.router, what, reads, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.StatusResponse, error) {
-		return admin.Status(ctx, &perdurepb.StatusRequest{ProcessOnly: true})
-	})
+func eachServer[R any](ctx context.Context, a *Admin, what string, call adminCall[R]) ([]R, error) {
+	first, err := ask(ctx, a.c.router, what, reads, listServers)
 	if err != nil {
 		return nil, err
 	}
 	servers := slices.DeleteFunc(first.Servers, func(s *perdurepb.ServerStatus) bool { return !s.Up || s.Client == "" })
 	answers, errs := make([]R, len(servers)), make([]error, len(servers))
+	call = call.ifTooOld(ErrUnsupported, "it runs an earlier version, which cannot do this; upgrade it")
 	var wg sync.WaitGroup
 	for i, s := range servers {
 		wg.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 			defer cancel()
-			answers[i], _, errs[i] = askAt(ctx, a.c.router, s.Client, func(ctx context.Context, admin perdurepb.AdminClient) (R, error) {
-				r, err := call(ctx, admin)
-				if status.Code(err) == codes.Unimplemented {
-					err = refusal(ErrUnsupported, err, "it runs an earlier version, which cannot do this; upgrade it")
-				}
-				return r, err
-			})
+			answers[i], _, errs[i] = askAt(ctx, a.c.router, s.Client, call)
 			if errs[i] != nil {
 				errs[i] = during(errs[i], "%s at server %s", what, s.Name)
 			}

@@ -28,9 +28,7 @@ type CoreServer struct {
 
 // CoreServers returns the core servers with their states.
 func (a *Admin) CoreServers(ctx context.Context) (*CoreServers, error) {
-	r, err := ask(ctx, a.c.router, "core servers", reads, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.CoreServersResponse, error) {
-		return admin.CoreServers(ctx, &perdurepb.CoreServersRequest{})
-	})
+	r, err := ask(ctx, a.c.router, "core servers", reads, rpc(perdurepb.AdminClient.CoreServers, &perdurepb.CoreServersRequest{}))
 	if err != nil {
 		return nil, err
 	}
@@ -53,9 +51,7 @@ func (a *Admin) ChangeCoreServers(ctx context.Context, servers []string, opts ..
 	for _, o := range opts {
 		o.changeCore(request)
 	}
-	changed, err := ask(ctx, a.c.router, "change core servers", repeats, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.ChangeCoreServersResponse, error) {
-		return admin.ChangeCoreServers(ctx, request)
-	})
+	changed, err := ask(ctx, a.c.router, "change core servers", repeats, rpc(perdurepb.AdminClient.ChangeCoreServers, request))
 	if err != nil {
 		return nil, err
 	}
@@ -82,8 +78,7 @@ func (a *Admin) RemoveServer(ctx context.Context, server string, opts ...EditOpt
 	for _, o := range opts {
 		o.changeCore(&edit)
 	}
-	r, err := ask(ctx, a.c.router, "remove server", repeats, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.RemoveServerResponse, error) {
-		return admin.RemoveServer(ctx, &perdurepb.RemoveServerRequest{Server: server, Owner: edit.GetOwner(), IgnoreLock: edit.GetIgnoreLock()})
-	})
+	r, err := ask(ctx, a.c.router, "remove server", repeats,
+		rpc(perdurepb.AdminClient.RemoveServer, &perdurepb.RemoveServerRequest{Server: server, Owner: edit.GetOwner(), IgnoreLock: edit.GetIgnoreLock()}))
 	return r.GetRemoved(), err
 }

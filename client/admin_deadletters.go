@@ -68,9 +68,8 @@ func (a *Admin) DeadLetters(ctx context.Context, store string, which Letters) it
 	return func(yield func(DeadLetter, error) bool) {
 		f := which.filter()
 		for {
-			r, err := ask(ctx, a.c.router, "list dead letters", reads, unlessOld(a.c.router, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.DeadLettersResponse, error) {
-				return admin.DeadLetters(ctx, &perdurepb.DeadLettersRequest{Store: store, Which: f, Content: which.Content})
-			}))
+			r, err := ask(ctx, a.c.router, "list dead letters", reads,
+				rpc(perdurepb.AdminClient.DeadLetters, &perdurepb.DeadLettersRequest{Store: store, Which: f, Content: which.Content}))
 			if err != nil {
 				yield(DeadLetter{}, err)
 				return
@@ -132,9 +131,8 @@ func (a *Admin) RedriveDeadLetters(ctx context.Context, store string, which Lett
 	result, lost := &Redriven{}, map[[2]string]int{}
 	f := which.filter()
 	for {
-		r, err := ask(ctx, a.c.router, "redrive dead letters", repeats, unlessOld(a.c.router, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.RedriveDeadLettersResponse, error) {
-			return admin.RedriveDeadLetters(ctx, &perdurepb.RedriveDeadLettersRequest{Store: store, Which: f, Endpoint: endpoint})
-		}))
+		r, err := ask(ctx, a.c.router, "redrive dead letters", repeats,
+			rpc(perdurepb.AdminClient.RedriveDeadLetters, &perdurepb.RedriveDeadLettersRequest{Store: store, Which: f, Endpoint: endpoint}))
 		if err != nil {
 			return result, err
 		}
@@ -162,9 +160,7 @@ func (a *Admin) RedriveDeadLetters(ctx context.Context, store string, which Lett
 func (a *Admin) PurgeDeadLetters(ctx context.Context, store string, which Letters) (letters uint64, err error) {
 	f := which.filter()
 	for {
-		r, err := ask(ctx, a.c.router, "purge dead letters", repeats, unlessOld(a.c.router, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.PurgeDeadLettersResponse, error) {
-			return admin.PurgeDeadLetters(ctx, &perdurepb.PurgeDeadLettersRequest{Store: store, Which: f})
-		}))
+		r, err := ask(ctx, a.c.router, "purge dead letters", repeats, rpc(perdurepb.AdminClient.PurgeDeadLetters, &perdurepb.PurgeDeadLettersRequest{Store: store, Which: f}))
 		if err != nil {
 			return letters, err
 		}

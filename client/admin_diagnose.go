@@ -58,7 +58,7 @@ func (a *Admin) diagnose(ctx context.Context, s namedServer) Diagnosis {
 	there, hither := time.Unix(0, r.Received).Sub(sent), back.Sub(time.Unix(0, r.Answered))
 	d.Report, d.Skew, d.SkewError = r, (there-hither)/2, max(0, (there+hither)/2)
 	if cc, err := a.c.router.conn(s.address); err == nil {
-		d.Relayed = a.c.router.mayDial(s.address) && !soon(ctx, cc.first())
+		d.Relayed = a.c.router.mayDial(s.address) && !cc.soon(ctx)
 	}
 	return d
 }

@@ -136,8 +136,8 @@ func (r *eventReader) after(at eventPosition) *perdurepb.EventsRequest {
 
 // page asks every server once.
 func (r *eventReader) page(ctx context.Context) (*EventPage, error) {
-	answers, problems, err := askServers(ctx, r.c.router, "events", r.servers, func(ctx context.Context, admin perdurepb.AdminClient, s namedServer) (*perdurepb.EventsResponse, error) {
-		return admin.Events(ctx, r.after(r.cursor.Servers[s.name]))
+	answers, problems, err := askServers(ctx, r.c.router, "events", r.servers, func(s namedServer) adminCall[*perdurepb.EventsResponse] {
+		return rpc(perdurepb.AdminClient.Events, r.after(r.cursor.Servers[s.name]))
 	})
 	if err != nil {
 		return nil, err

@@ -93,9 +93,7 @@ func (f *eventFollower) follow(ctx context.Context, s namedServer) {
 		for wait := time.Duration(0); ; {
 			request := f.after(at)
 			request.WaitMs = uint32(wait.Milliseconds())
-			m, err := askServer(ctx, f.c.router, namedServer{s.name, *followed.address.Load()}, wait+statusTimeout, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.EventsResponse, error) {
-				return admin.Events(ctx, request)
-			})
+			m, err := askServer(ctx, f.c.router, namedServer{s.name, *followed.address.Load()}, wait+statusTimeout, rpc(perdurepb.AdminClient.Events, request))
 			pause := eventRetry
 			if wait = 0; err == nil {
 				at, wait, pause = eventPosition{m.Incarnation, m.Last}, eventWait, eventPause

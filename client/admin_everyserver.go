@@ -25,18 +25,21 @@ type ServerProblem struct {
 // namedServer is a server of the realm, with its address for clients.
 type namedServer struct{ name, address string }
 
+// listServers is the call that asks a server for all servers of the realm.
+func listServers(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.StatusResponse, error) {
+	limited, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	r, err := admin.Status(limited, &perdurepb.StatusRequest{ProcessOnly: true})
+	if err != nil && limited.Err() != nil && ctx.Err() == nil {
+		err = status.Error(codes.Unavailable, "no answer in time") // so the next server is asked
+	}
+	return r, err
+}
+
 // everyServer lists the servers of the realm, also those that seem to be down. If only is not
 // empty, it lists that server.
 func (a *Admin) everyServer(ctx context.Context, what, only string) ([]namedServer, error) {
-	r, err := ask(ctx, a.c.router, what, reads, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.StatusResponse, error) {
-		limited, cancel := context.WithTimeout(ctx, statusTimeout)
-		defer cancel()
-		r, err := admin.Status(limited, &perdurepb.StatusRequest{ProcessOnly: true})
-		if err != nil && limited.Err() != nil && ctx.Err() == nil {
-			err = status.Error(codes.Unavailable, "no answer in time") // so the next server is asked
-		}
-		return r, err
-	})
+	r, err := ask(ctx, a.c.router, what, reads, listServers)
 	if err != nil {
 		return nil, err
 	}
@@ -63,16 +66,11 @@ func (a *Admin) everyServer(ctx context.Context, what, only string) ([]namedServ
 type namedAnswer interface{ GetServer() string }
 
 // askServer calls one server once.
-func askServer[R namedAnswer](ctx context.Context, router *router, s namedServer, timeout time.Duration, call func(context.Context, perdurepb.AdminClient) (R, error)) (R, error) {
+func askServer[R namedAnswer](ctx context.Context, router *router, s namedServer, timeout time.Duration, call adminCall[R]) (R, error) {
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	r, _, err := askAt(limited, router, s.address, func(ctx context.Context, admin perdurepb.AdminClient) (R, error) {
-		r, err := call(ctx, admin)
-		if status.Code(err) == codes.Unimplemented {
-			err = refusal(ErrUnsupported, nil, "server %s runs an earlier version, which cannot do this; upgrade it", s.name)
-		}
-		return r, err
-	})
+	call = call.ifTooOld(ErrUnsupported, "server "+s.name+" runs an earlier version, which cannot do this; upgrade it")
+	r, _, err := askAt(limited, router, s.address, call)
 	switch {
 	case ctx.Err() != nil:
 		err = ctx.Err()
@@ -86,13 +84,11 @@ func askServer[R namedAnswer](ctx context.Context, router *router, s namedServer
 
 // askServers calls the servers at the same time. It returns the answers, and why the other servers
 // gave none. It returns an error if no server answered.
-func askServers[R namedAnswer](ctx context.Context, router *router, what string, servers []namedServer, call func(context.Context, perdurepb.AdminClient, namedServer) (R, error)) ([]R, []ServerProblem, error) {
+func askServers[R namedAnswer](ctx context.Context, router *router, what string, servers []namedServer, call func(namedServer) adminCall[R]) ([]R, []ServerProblem, error) {
 	all, errs := make([]R, len(servers)), make([]error, len(servers))
 	var asking sync.WaitGroup
 	for i, s := range servers {
-		asking.Go(func() {
-			all[i], errs[i] = askServer(ctx, router, s, statusTimeout, func(ctx context.Context, admin perdurepb.AdminClient) (R, error) { return call(ctx, admin, s) })
-		})
+		asking.Go(func() { all[i], errs[i] = askServer(ctx, router, s, statusTimeout, call(s)) })
 	}
 	asking.Wait()
 	var answers []R

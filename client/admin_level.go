@@ -5,9 +5,6 @@ import (
 	"fmt"
 	"strings"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 )
 
@@ -24,13 +21,8 @@ type Raised struct {
 //
 // If a server does not know the level, the error names it. RaiseLevel may be called again.
 func (a *Admin) RaiseLevel(ctx context.Context, cluster string) (*Raised, error) {
-	r, err := ask(ctx, a.c.router, "raise the level", repeats, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.RaiseLevelResponse, error) {
-		r, err := admin.RaiseLevel(ctx, &perdurepb.RaiseLevelRequest{Cluster: cluster})
-		if status.Code(err) == codes.Unimplemented {
-			return nil, refusal(ErrInvalidArgument, nil, "a server runs a release before 0.3.0, which has no levels; perdure status shows which; upgrade all servers first")
-		}
-		return r, err
-	})
+	r, err := ask(ctx, a.c.router, "raise the level", repeats, rpc(perdurepb.AdminClient.RaiseLevel, &perdurepb.RaiseLevelRequest{Cluster: cluster}).
+		ifTooOld(ErrInvalidArgument, "a server runs a release before 0.3.0, which has no levels; perdure status shows which; upgrade all servers first"))
 	if err != nil {
 		return nil, err
 	}

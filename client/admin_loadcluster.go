@@ -71,9 +71,9 @@ type LoadedStore struct {
 func (a *Admin) LoadCluster(ctx context.Context, cluster string, r LoadRequest) (*LoadedState, error) {
 	again := false // the file was sent a second time, so the load may have been committed
 	load := r.Load // if 0: the key that the first server derives
-	start := time.Now()
-	l, err := askSince(ctx, a.c.router, "load cluster", reads, &start, func(ctx context.Context, admin perdurepb.AdminClient) (*LoadedState, error) {
-		ctx, heard, end := listen(ctx, &start)
+	tries := retryFor(a.c.cfg.retry)
+	l, err := askWith(ctx, a.c.router, "load cluster", reads, tries, func(ctx context.Context, admin perdurepb.AdminClient) (*LoadedState, error) {
+		ctx, heard, end := listen(ctx, tries)
 		defer end()
 		ctx, fail := context.WithCancelCause(ctx)
 		stream, err := admin.LoadCluster(ctx)
@@ -224,9 +224,9 @@ func (s *stateSender) file() (sent bool, err error) {
 // AbortLoad ends the load that is in progress in a cluster, and deletes what was
 // loaded so far. If there is none, the error is ErrNoSuchLoad.
 func (a *Admin) AbortLoad(ctx context.Context, cluster string) error {
-	start := time.Now()
-	_, err := askSince(ctx, a.c.router, "abort load", repeats, &start, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.StateLoaded, error) {
-		ctx, heard, end := listen(ctx, &start)
+	tries := retryFor(a.c.cfg.retry)
+	_, err := askWith(ctx, a.c.router, "abort load", repeats, tries, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.StateLoaded, error) {
+		ctx, heard, end := listen(ctx, tries)
 		defer end()
 		stream, err := admin.LoadCluster(ctx)
 		if err != nil {

@@ -44,9 +44,7 @@ type LogLevelsChange struct {
 // LogLevels returns the log levels of a server, or of all if server is empty. It fails if no
 // server answers.
 func (a *Admin) LogLevels(ctx context.Context, server string) (*LogLevels, error) {
-	return a.logLevels(ctx, "log levels", server, func(ctx context.Context, admin perdurepb.AdminClient, _ namedServer) (*perdurepb.LogLevelsResponse, error) {
-		return admin.LogLevels(ctx, &perdurepb.LogLevelsRequest{})
-	})
+	return a.logLevels(ctx, "log levels", server, rpc(perdurepb.AdminClient.LogLevels, &perdurepb.LogLevelsRequest{}))
 }
 
 // SetLogLevels changes log levels, and returns the new ones. It fails if no server answers.
@@ -58,18 +56,16 @@ func (a *Admin) SetLogLevels(ctx context.Context, c LogLevelsChange) (*LogLevels
 	if c.For > 0 {
 		request.ForMs = uint64(max(1, c.For.Milliseconds()))
 	}
-	return a.logLevels(ctx, "set log levels", c.Server, func(ctx context.Context, admin perdurepb.AdminClient, _ namedServer) (*perdurepb.LogLevelsResponse, error) {
-		return admin.SetLogLevels(ctx, request)
-	})
+	return a.logLevels(ctx, "set log levels", c.Server, rpc(perdurepb.AdminClient.SetLogLevels, request))
 }
 
-func (a *Admin) logLevels(ctx context.Context, what, only string, call func(context.Context, perdurepb.AdminClient, namedServer) (*perdurepb.LogLevelsResponse, error)) (*LogLevels, error) {
+func (a *Admin) logLevels(ctx context.Context, what, only string, call adminCall[*perdurepb.LogLevelsResponse]) (*LogLevels, error) {
 	servers, err := a.everyServer(ctx, what, only)
 	if err != nil {
 		return nil, err
 	}
 	began := time.Now()
-	answers, problems, err := askServers(ctx, a.c.router, what, servers, call)
+	answers, problems, err := askServers(ctx, a.c.router, what, servers, func(namedServer) adminCall[*perdurepb.LogLevelsResponse] { return call })
 	if err != nil {
 		return nil, err
 	}

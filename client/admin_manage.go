@@ -124,9 +124,7 @@ func (a *Admin) Store(ctx context.Context, name string) (*StoreInfo, error) {
 }
 
 func (a *Admin) listStores(ctx context.Context, m *perdurepb.ListStoresRequest) (*perdurepb.ListStoresResponse, error) {
-	return ask(ctx, a.c.router, "list stores", reads, unlessOld(a.c.router, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.ListStoresResponse, error) {
-		return admin.ListStores(ctx, m)
-	}))
+	return ask(ctx, a.c.router, "list stores", reads, rpc(perdurepb.AdminClient.ListStores, m))
 }
 
 func storeInfoOf(s *perdurepb.StoreInfo) StoreInfo {
@@ -174,9 +172,7 @@ func (a *Admin) Durable(ctx context.Context, store, name string) (*DurableInfo, 
 }
 
 func (a *Admin) listDurables(ctx context.Context, m *perdurepb.ListDurablesRequest) (*perdurepb.ListDurablesResponse, error) {
-	return ask(ctx, a.c.router, "list durables", reads, unlessOld(a.c.router, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.ListDurablesResponse, error) {
-		return admin.ListDurables(ctx, m)
-	}))
+	return ask(ctx, a.c.router, "list durables", reads, rpc(perdurepb.AdminClient.ListDurables, m))
 }
 
 var kindWords = map[perdurepb.Kind]string{
@@ -220,9 +216,7 @@ func (a *Admin) EnsureDurable(ctx context.Context, endpoint, name string, opts .
 			return false, refusal(ErrInvalidName, err, "%v", err)
 		}
 	}
-	r, err := ask(ctx, a.c.router, "create durable", repeats, unlessOld(a.c.router, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.SubscribeOpened, error) {
-		return admin.EnsureDurable(ctx, s.open())
-	}))
+	r, err := ask(ctx, a.c.router, "create durable", repeats, rpc(perdurepb.AdminClient.EnsureDurable, s.open()))
 	return r.GetCreated(), err
 }
 
@@ -230,7 +224,7 @@ func (a *Admin) EnsureDurable(ctx context.Context, endpoint, name string, opts .
 // ErrDurableDeleted. The realm definition lists other durables, so only a new definition deletes them.
 func (a *Admin) DeleteDurable(ctx context.Context, store, name string) error {
 	doubtful := false
-	_, err := ask(ctx, a.c.router, "delete durable", repeats, unlessOld(a.c.router, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.DeleteDurableResponse, error) {
+	_, err := ask(ctx, a.c.router, "delete durable", repeats, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.DeleteDurableResponse, error) {
 		r, err := admin.DeleteDurable(ctx, &perdurepb.DeleteDurableRequest{Store: store, Durable: name})
 		known := fromStatus("", err)
 		if doubtful && errors.Is(known, ErrNoSuchDurable) {
@@ -238,7 +232,7 @@ func (a *Admin) DeleteDurable(ctx context.Context, store, name string) error {
 		}
 		doubtful = doubtful || errors.Is(known, ErrUnavailable) || errors.Is(known, ErrOutcomeUnknown)
 		return r, err
-	}))
+	})
 	return err
 }
 
@@ -269,9 +263,7 @@ func (a *Admin) purge(ctx context.Context, store, durable string, last message.I
 			return 0, nil
 		}
 	}
-	r, err := ask(ctx, a.c.router, "purge", repeats, unlessOld(a.c.router, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.PurgeResponse, error) {
-		return admin.Purge(ctx, &perdurepb.PurgeRequest{Store: store, Durable: durable, LastId: uint64(last)})
-	}))
+	r, err := ask(ctx, a.c.router, "purge", repeats, rpc(perdurepb.AdminClient.Purge, &perdurepb.PurgeRequest{Store: store, Durable: durable, LastId: uint64(last)}))
 	return r.GetMessages(), err
 }
 
@@ -287,9 +279,8 @@ func (a *Admin) ResumeDurable(ctx context.Context, store, name string) error {
 }
 
 func (a *Admin) pause(ctx context.Context, store, name string, paused bool) error {
-	_, err := ask(ctx, a.c.router, "pause or resume durable", repeats, unlessOld(a.c.router, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.PauseDurableResponse, error) {
-		return admin.PauseDurable(ctx, &perdurepb.PauseDurableRequest{Store: store, Durable: name, Paused: paused})
-	}))
+	_, err := ask(ctx, a.c.router, "pause or resume durable", repeats,
+		rpc(perdurepb.AdminClient.PauseDurable, &perdurepb.PauseDurableRequest{Store: store, Durable: name, Paused: paused}))
 	return err
 }
 
@@ -321,11 +312,9 @@ func (a *Admin) EnsureEndpoint(ctx context.Context, e Endpoint, opts ...ApplyOpt
 	if edit.Check {
 		return false, refusal(ErrInvalidArgument, nil, "EnsureEndpoint cannot depend on a revision")
 	}
-	r, err := ask(ctx, a.c.router, "create endpoint", repeats, unlessOld(a.c.router, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.EnsureEndpointResponse, error) {
-		return admin.EnsureEndpoint(ctx, &perdurepb.EnsureEndpointRequest{
-			Name: e.Name, Store: e.Store, Cluster: e.Cluster, Templates: e.Templates, DefaultDurable: e.DefaultDurable, Definition: e.Definition,
-			NoWait: edit.NoWait, Owner: edit.Owner, IgnoreLock: edit.IgnoreLock,
-		})
+	r, err := ask(ctx, a.c.router, "create endpoint", repeats, rpc(perdurepb.AdminClient.EnsureEndpoint, &perdurepb.EnsureEndpointRequest{
+		Name: e.Name, Store: e.Store, Cluster: e.Cluster, Templates: e.Templates, DefaultDurable: e.DefaultDurable, Definition: e.Definition,
+		NoWait: edit.NoWait, Owner: edit.Owner, IgnoreLock: edit.IgnoreLock,
 	}))
 	return r.GetCreated(), err
 }

@@ -4,9 +4,6 @@ import (
 	"context"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 )
 
@@ -37,13 +34,9 @@ type Switched struct {
 // ErrReadOnly. Delivery and acknowledgements continue. SetReadOnly returns when the clusters
 // have applied the state, and may be called again.
 func (a *Admin) SetReadOnly(ctx context.Context, cluster, store string, readOnly bool) (*Switched, error) {
-	r, err := ask(ctx, a.c.router, "set read-only", repeats, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.SetReadOnlyResponse, error) {
-		r, err := admin.SetReadOnly(ctx, &perdurepb.SetReadOnlyRequest{Cluster: cluster, Store: store, ReadOnly: readOnly})
-		if status.Code(err) == codes.Unimplemented {
-			return nil, refusal(ErrInvalidArgument, nil, "nothing was changed: a server runs an earlier version; upgrade all servers first")
-		}
-		return r, err
-	})
+	r, err := ask(ctx, a.c.router, "set read-only", repeats,
+		rpc(perdurepb.AdminClient.SetReadOnly, &perdurepb.SetReadOnlyRequest{Cluster: cluster, Store: store, ReadOnly: readOnly}).
+			ifTooOld(ErrInvalidArgument, "nothing was changed: a server runs an earlier version; upgrade all servers first"))
 	if err != nil {
 		return nil, err
 	}

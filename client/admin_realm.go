@@ -116,9 +116,7 @@ func timeOf(s string) time.Time {
 // is not a secret. With steal, LockRealm also takes the lock from another owner.
 func (a *Admin) LockRealm(ctx context.Context, owner string, lease time.Duration, steal bool) (*RealmLock, error) {
 	request := &perdurepb.LockRealmRequest{Owner: owner, LeaseMs: uint64(max(lease, 0).Milliseconds()), Steal: steal}
-	r, err := ask(ctx, a.c.router, "lock realm", repeats, unlessOld(a.c.router, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.LockRealmResponse, error) {
-		return admin.LockRealm(ctx, request)
-	}))
+	r, err := ask(ctx, a.c.router, "lock realm", repeats, rpc(perdurepb.AdminClient.LockRealm, request))
 	if err != nil {
 		return nil, err
 	}
@@ -128,9 +126,7 @@ func (a *Admin) LockRealm(ctx context.Context, owner string, lease time.Duration
 // UnlockRealm ends the edit lock of an owner. With steal, it ends the lock of any owner. It succeeds
 // if there is no lock.
 func (a *Admin) UnlockRealm(ctx context.Context, owner string, steal bool) error {
-	_, err := ask(ctx, a.c.router, "unlock realm", repeats, unlessOld(a.c.router, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.UnlockRealmResponse, error) {
-		return admin.UnlockRealm(ctx, &perdurepb.UnlockRealmRequest{Owner: owner, Steal: steal})
-	}))
+	_, err := ask(ctx, a.c.router, "unlock realm", repeats, rpc(perdurepb.AdminClient.UnlockRealm, &perdurepb.UnlockRealmRequest{Owner: owner, Steal: steal}))
 	return err
 }
 
@@ -152,9 +148,7 @@ func (a *Admin) RealmHistory(ctx context.Context, limit int) ([]RealmRevision, e
 		if limit > 0 {
 			request.Limit = uint32(min(limit-len(list), 1<<20))
 		}
-		r, err := ask(ctx, a.c.router, "realm history", reads, unlessOld(a.c.router, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.RealmHistoryResponse, error) {
-			return admin.RealmHistory(ctx, request)
-		}))
+		r, err := ask(ctx, a.c.router, "realm history", reads, rpc(perdurepb.AdminClient.RealmHistory, request))
 		if err != nil {
 			return nil, err
 		}

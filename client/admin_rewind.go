@@ -16,8 +16,7 @@ import (
 // The replayed messages do not count for the limits of the durable, and its message_ttl begins again
 // for them. A replay that is under way continues.
 func (a *Admin) RewindDurable(ctx context.Context, store, name string, from StartOption) (message.ID, error) {
-	r, err := ask(ctx, a.c.router, "rewind durable", once, unlessOld(a.c.router, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.RewindDurableResponse, error) {
-		return admin.RewindDurable(ctx, &perdurepb.RewindDurableRequest{Store: store, Durable: name, From: from.position()})
-	}))
+	r, err := ask(ctx, a.c.router, "rewind durable", once,
+		rpc(perdurepb.AdminClient.RewindDurable, &perdurepb.RewindDurableRequest{Store: store, Durable: name, From: from.position()}))
 	return message.ID(r.GetFromId()), err
 }

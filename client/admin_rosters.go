@@ -34,9 +34,7 @@ func (a *Admin) Locks(ctx context.Context, endpoint string) ([]Roster, error) {
 
 func (a *Admin) rosters(ctx context.Context, what string, request *perdurepb.ListRostersRequest) (list []Roster, err error) {
 	for {
-		page, err := ask(ctx, a.c.router, what, reads, unlessOld(a.c.router, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.ListRostersResponse, error) {
-			return admin.ListRosters(ctx, request)
-		}))
+		page, err := ask(ctx, a.c.router, what, reads, rpc(perdurepb.AdminClient.ListRosters, request))
 		if err != nil {
 			return nil, err
 		}
@@ -56,8 +54,6 @@ func (a *Admin) rosters(ctx context.Context, what string, request *perdurepb.Lis
 // ReleaseGroup lets other subscribers have the unfinished messages of a group that will not return,
 // and returns their number. It fails with ErrConflict while the group has members.
 func (a *Admin) ReleaseGroup(ctx context.Context, endpoint, group string) (uint64, error) {
-	r, err := ask(ctx, a.c.router, "release group", repeats, unlessOld(a.c.router, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.ReleaseGroupResponse, error) {
-		return admin.ReleaseGroup(ctx, &perdurepb.ReleaseGroupRequest{Endpoint: endpoint, Group: group})
-	}))
+	r, err := ask(ctx, a.c.router, "release group", repeats, rpc(perdurepb.AdminClient.ReleaseGroup, &perdurepb.ReleaseGroupRequest{Endpoint: endpoint, Group: group}))
 	return r.GetMessages(), err
 }

@@ -76,9 +76,9 @@ func (a *Admin) SaveCluster(ctx context.Context, cluster string, r SaveRequest) 
 		Cluster: cluster, Service: r.Service, Stores: r.Stores, Online: r.Online, ToServer: r.Out == nil, Applied: r.Applied,
 		Revision: r.Revision,
 	}
-	start := time.Now()
-	return askSince(ctx, a.c.router, "save cluster", reads, &start, func(ctx context.Context, admin perdurepb.AdminClient) (*SavedState, error) {
-		ctx, heard, end := listen(ctx, &start)
+	tries := retryFor(a.c.cfg.retry)
+	return askWith(ctx, a.c.router, "save cluster", reads, tries, func(ctx context.Context, admin perdurepb.AdminClient) (*SavedState, error) {
+		ctx, heard, end := listen(ctx, tries)
 		defer end()
 		stream, err := admin.SaveCluster(ctx, request)
 		if err != nil {
@@ -112,15 +112,15 @@ func (a *Admin) SaveCluster(ctx context.Context, cluster string, r SaveRequest) 
 }
 
 // listen ends a stream whose server is silent for too long. Call heard for each
-// frame of the server; it also sets start to the present time.
-func listen(ctx context.Context, start *time.Time) (_ context.Context, heard, end func()) {
+// frame of the server; the retry duration then begins again.
+func listen(ctx context.Context, tries *retries) (_ context.Context, heard, end func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	timer := time.AfterFunc(stateSilence, func() {
 		cancel(&Error{Reason: "UNAVAILABLE", Retryable: true, Message: fmt.Sprintf("the server was silent for %v", stateSilence)})
 	})
 	heard = func() {
 		timer.Reset(stateSilence)
-		*start = time.Now()
+		tries.since = time.Now()
 	}
 	return ctx, heard, func() {
 		timer.Stop()
@@ -254,12 +254,8 @@ func (a *Admin) DiscardState(ctx context.Context, server, name string) error {
 
 // at finds a server by its name, and waits for it until the retry duration is over.
 func (a *Admin) at(ctx context.Context, server string) (perdurepb.AdminClient, error) {
-	start := time.Now()
-	r, err := ask(ctx, a.c.router, "status", reads, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.StatusResponse, error) {
-		ctx, cancel := context.WithTimeout(ctx, statusTimeout)
-		defer cancel()
-		return admin.Status(ctx, &perdurepb.StatusRequest{ProcessOnly: true})
-	})
+	tries := retryFor(a.c.cfg.retry)
+	r, err := ask(ctx, a.c.router, "status", reads, listServers)
 	if err != nil {
 		return nil, err
 	}
@@ -271,22 +267,16 @@ func (a *Admin) at(ctx context.Context, server string) (perdurepb.AdminClient, e
 	if i < 0 {
 		return nil, refusal(ErrInvalidArgument, nil, "the realm has no server %q; there are %s", server, strings.Join(names, ", "))
 	}
-	address := r.Servers[i].Client
-	cc, err := a.c.router.conn(address)
-	if err != nil {
-		return nil, err
-	}
-	for wait := (pauses{}); ; {
-		w, err := a.c.router.connected(ctx, address, cc)
+	for {
+		p, err := a.c.router.connected(ctx, r.Servers[i].Client)
 		if err == nil {
-			return perdurepb.NewAdminClient(w), nil
+			return perdurepb.NewAdminClient(p), nil
 		}
-		err = unanswered(server, err)
-		if over := a.c.cfg.retry != RetryForever && time.Since(start) >= a.c.cfg.retry; over {
+		if !errors.Is(err, ErrUnavailable) {
 			return nil, err
 		}
-		if ctx.Err() != nil || !sleep(ctx, wait.next()) {
-			return nil, endOf(ctx, err)
+		if !tries.wait(ctx) {
+			return nil, endOf(ctx, unanswered(server, err))
 		}
 	}
 }

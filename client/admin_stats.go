@@ -104,11 +104,7 @@ type Rates struct {
 // each server. It costs the servers less than Status, and its answer is bounded.
 func (a *Admin) Stats(ctx context.Context, r StatsRequest) (*Stats, error) {
 	request := &perdurepb.StatsRequest{Store: r.Store, Durables: uint32(min(max(r.Durables, 0), 1<<20))}
-	call := func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.StatsResponse, error) {
-		ctx, cancel := context.WithTimeout(ctx, statsTimeout)
-		defer cancel()
-		return admin.Stats(ctx, request)
-	}
+	call := rpc(perdurepb.AdminClient.Stats, request).within(statsTimeout)
 	first, err := ask(ctx, a.c.router, "stats", reads, call)
 	if err != nil {
 		return nil, err

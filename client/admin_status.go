@@ -264,11 +264,7 @@ func (a *Admin) Processes(ctx context.Context) (map[string]*ProcessStatus, error
 }
 
 func (a *Admin) statusEach(ctx context.Context, request *perdurepb.StatusRequest) (map[string]*Status, error) {
-	first, err := ask(ctx, a.c.router, "status", reads, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.StatusResponse, error) {
-		ctx, cancel := context.WithTimeout(ctx, statusTimeout)
-		defer cancel()
-		return admin.Status(ctx, request)
-	})
+	first, err := ask(ctx, a.c.router, "status", reads, rpc(perdurepb.AdminClient.Status, request).within(statusTimeout))
 	if err != nil {
 		return nil, err
 	}
@@ -306,9 +302,7 @@ func (a *Admin) StatusAt(ctx context.Context, address string) (*Status, error) {
 func (a *Admin) statusAt(ctx context.Context, address string, request *perdurepb.StatusRequest) (*Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	r, _, err := askAt(ctx, a.c.router, address, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.StatusResponse, error) {
-		return admin.Status(ctx, request)
-	})
+	r, _, err := askAt(ctx, a.c.router, address, rpc(perdurepb.AdminClient.Status, request))
 	if err != nil {
 		return nil, during(err, "status of %s", address)
 	}

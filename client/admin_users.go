@@ -2,9 +2,7 @@ package client
 
 import (
 	"context"
-
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
+	"errors"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/passwords"
@@ -51,36 +49,23 @@ func (a *Admin) setPassword(ctx context.Context, what, password string, m *perdu
 }
 
 func (a *Admin) putUser(ctx context.Context, what string, m *perdurepb.PutUserRequest) (defined bool, err error) {
-	r, err := ask(ctx, a.c.router, what, repeats, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.PutUserResponse, error) {
-		r, err := admin.PutUser(ctx, m)
-		return r, knowsUsers(err)
-	})
+	r, err := ask(ctx, a.c.router, what, repeats, rpc(perdurepb.AdminClient.PutUser, m).ifTooOld(ErrInvalidArgument, noUsers))
 	return r.GetDefined(), err
 }
 
 // RemoveUser removes the password of a user. The realm definition is not changed.
 func (a *Admin) RemoveUser(ctx context.Context, name string) error {
-	_, err := ask(ctx, a.c.router, "remove user", repeats, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.RemoveUserResponse, error) {
-		r, err := admin.RemoveUser(ctx, &perdurepb.RemoveUserRequest{Name: name})
-		return r, knowsUsers(err)
-	})
+	_, err := ask(ctx, a.c.router, "remove user", repeats,
+		rpc(perdurepb.AdminClient.RemoveUser, &perdurepb.RemoveUserRequest{Name: name}).ifTooOld(ErrInvalidArgument, noUsers))
 	return err
 }
 
-// knowsUsers explains the error of a server of an earlier version.
-func knowsUsers(err error) error {
-	if status.Code(err) != codes.Unimplemented {
-		return err
-	}
-	return refusal(ErrInvalidArgument, err, "a server runs an earlier version, which does not know users; upgrade all servers first")
-}
+// noUsers is the error text for a server of an earlier version.
+const noUsers = "a server runs an earlier version, which does not know users; upgrade all servers first"
 
 // Users returns the users with passwords, and those of the realm definition.
 func (a *Admin) Users(ctx context.Context) (*Users, error) {
-	r, err := ask(ctx, a.c.router, "list users", reads, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.ListUsersResponse, error) {
-		r, err := admin.ListUsers(ctx, &perdurepb.ListUsersRequest{})
-		return r, knowsUsers(err)
-	})
+	r, err := ask(ctx, a.c.router, "list users", reads, rpc(perdurepb.AdminClient.ListUsers, &perdurepb.ListUsersRequest{}).ifTooOld(ErrInvalidArgument, noUsers))
 	if err != nil {
 		return nil, err
 	}
@@ -100,13 +85,10 @@ type UserHash struct {
 
 // ExportUsers returns the hashes of all passwords.
 func (a *Admin) ExportUsers(ctx context.Context) ([]UserHash, error) {
-	r, err := ask(ctx, a.c.router, "export users", reads, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.ExportUsersResponse, error) {
-		r, err := admin.ExportUsers(ctx, &perdurepb.ExportUsersRequest{})
-		if status.Code(err) == codes.Unimplemented { // an earlier version, in whose realm there are no users yet
-			return r, nil
-		}
-		return r, err
-	})
+	r, err := ask(ctx, a.c.router, "export users", reads, rpc(perdurepb.AdminClient.ExportUsers, &perdurepb.ExportUsersRequest{}))
+	if errors.Is(err, errTooOld) { // its realm has no users yet
+		return nil, nil
+	}
 	if err != nil {
 		return nil, err
 	}

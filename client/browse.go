@@ -267,7 +267,7 @@ func (b *browser) openAt(ctx context.Context, address string) (*browseLink, erro
 	l := &browseLink{link: newLink(ctx, address)}
 	l.member = true
 	err = l.handshake(ctx, b.c.router, b.endpoint, func() error {
-		w, err := b.c.router.path(l.ctx, cc)
+		w, err := b.c.router.path(l.ctx, cc.address)
 		if err != nil {
 			return err
 		}

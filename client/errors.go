@@ -358,10 +358,14 @@ func unknown(cause error) error {
 	return errors.Join(ErrOutcomeUnknown, cause)
 }
 
-// unlessKnown returns ErrUnsupported if err says that a server does not know a call, and otherwise err.
-func unlessKnown(err error, address, what string) error {
-	if status.Code(err) == codes.Unimplemented {
-		return refusal(ErrUnsupported, nil, "server %s runs an earlier version, which has no %s; upgrade it", address, what)
+// errTooOld is the cause of the errors of tooOld. The router asks other servers before it gives up.
+var errTooOld = errors.New("client: the server runs an earlier version")
+
+// tooOld explains err with a reason and a text if it says that the server does not know the call. It
+// returns other errors unchanged.
+func tooOld(err, reason error, format string, args ...any) error {
+	if status.Code(err) != codes.Unimplemented {
+		return err
 	}
-	return err
+	return refusal(reason, errTooOld, format, args...)
 }

@@ -150,15 +150,11 @@ func (c *Client) askLeader(endpoint, address string) (*perdurepb.ResolveResponse
 func (c *Client) askAt(endpoint, address string) (*perdurepb.ResolveResponse, error) {
 	ctx, cancel := context.WithTimeout(c.ctx, openTimeout)
 	defer cancel()
-	cc, err := c.router.conn(address)
+	p, err := c.router.path(ctx, address)
 	if err != nil {
 		return nil, err
 	}
-	w, err := c.router.path(ctx, cc)
-	if err != nil {
-		return nil, err
-	}
-	route, err := c.router.resolveOver(ctx, w, endpoint)
+	route, err := c.router.resolveOver(ctx, p, endpoint)
 	if errors.Is(err, context.DeadlineExceeded) && c.ctx.Err() == nil {
 		return nil, silence(address, openTimeout)
 	}

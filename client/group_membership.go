@@ -115,7 +115,7 @@ func (m *membership) openAt(ctx context.Context, address string) (*joinLink, err
 	open.Stream, open.Resume = m.streams, m.lockToken() != 0
 	l := &joinLink{link: newLink(m.ctx, address)}
 	err = l.handshake(ctx, m.c.router, open.Endpoint, func() error {
-		w, err := m.c.router.path(l.ctx, cc)
+		w, err := m.c.router.path(l.ctx, cc.address)
 		if err != nil {
 			return err
 		}
@@ -127,7 +127,7 @@ func (m *membership) openAt(ctx context.Context, address string) (*joinLink, err
 		for l.first == nil {
 			r, err := l.stream.Recv()
 			if err != nil {
-				return unlessKnown(err, address, "groups and locks")
+				return tooOld(err, ErrUnsupported, "server %s runs an earlier version, which has no groups and locks; upgrade it", address)
 			}
 			l.first = r.Place
 		}

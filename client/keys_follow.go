@@ -143,7 +143,7 @@ func (f *follower) openAt(ctx context.Context, address string) (*followLink, err
 	l.member = f.request.StaleMs > 0
 	var first *perdurepb.WatchKeysResponse
 	err = l.handshake(ctx, f.c.router, f.endpoint, func() error {
-		w, err := f.c.router.path(l.ctx, cc)
+		w, err := f.c.router.path(l.ctx, cc.address)
 		if err != nil {
 			return err
 		}
@@ -177,11 +177,8 @@ func (f *follower) openAt(ctx context.Context, address string) (*followLink, err
 	return l, nil
 }
 
-// errEarlier is the cause if a server does not know last-value and map durables.
-var errEarlier = errors.New("client: the server runs an earlier version")
-
 func earlierServer(address string, others bool) error {
-	return &Error{Reason: "INTERNAL", Retryable: others, cause: errEarlier, Message: "server " + address + " runs an earlier version, which has no last-value and map durables; upgrade it"}
+	return &Error{Reason: "INTERNAL", Retryable: others, cause: errTooOld, Message: "server " + address + " runs an earlier version, which has no last-value and map durables; upgrade it"}
 }
 
 // read passes on what one stream brings. over is true if the application wants no more.

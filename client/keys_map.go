@@ -170,7 +170,7 @@ func (m *Map) call(ctx context.Context, stale bool, f func(context.Context, perd
 			if err != nil {
 				return err
 			}
-			w, err := m.c.router.path(ctx, cc)
+			w, err := m.c.router.path(ctx, cc.address)
 			if err != nil {
 				return err
 			}

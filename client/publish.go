@@ -49,7 +49,7 @@ type Publisher struct {
 		doubted    time.Time     // when a server first did not know the session; zero if they know it
 		expiry     *time.Timer   // set while there is no link and retrying ends some day
 		hold       time.Time     // after a rejection: nothing is sent before this time
-		pauses     pauses        // between rejections
+		rejections retries       // of the oldest batch
 		space      chan struct{} // closed when there may be room; nil if nobody waits
 		flush      bool          // the open batch is to go as soon as there is room
 		closed     bool

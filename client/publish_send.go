@@ -208,7 +208,7 @@ func (p *Publisher) outcome(l *publishLink, o *perdurepb.PublishOutcome) error {
 		return nil
 	}
 	if o.Error == nil || o.Error.Reason == perdurepb.Reason_REASON_RECEIPT_FORGOTTEN {
-		p.mu.pauses = pauses{}
+		p.mu.rejections = retries{}
 		p.remember(o)
 		b := w.confirm()
 		r := p.mu.receipt
@@ -260,15 +260,13 @@ func (p *Publisher) outcome(l *publishLink, o *perdurepb.PublishOutcome) error {
 // retryLater delays the next attempt, after the server has rejected the oldest batch with err.
 // It returns false if the retry duration of that batch is over.
 func (p *Publisher) retryLater(l *publishLink, err error) bool {
-	pause := p.mu.pauses.next()
-	if p.cfg.retry != RetryForever {
-		left := p.cfg.retry - time.Since(p.mu.win.batches[0].born)
-		if left <= 0 {
-			p.mu.pauses = pauses{}
-			p.c.events.gaveUp(p, p.mu.win.batches[0].count, err)
-			return false
-		}
-		pause = min(pause, left)
+	oldest, tries := p.mu.win.batches[0], &p.mu.rejections
+	tries.duration, tries.since = p.cfg.retry, oldest.born
+	pause, ok := tries.next()
+	if !ok {
+		p.mu.rejections = retries{}
+		p.c.events.gaveUp(p, oldest.count, err)
+		return false
 	}
 	p.mu.hold = time.Now().Add(pause)
 	time.AfterFunc(pause, l.nudge)

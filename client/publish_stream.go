@@ -135,7 +135,7 @@ func (p *Publisher) openAt(ctx context.Context, address string) (*publishLink, e
 		wake: make(chan struct{}, 1), joined: make(chan struct{}),
 	}
 	err = l.handshake(ctx, p.c.router, p.endpoint, func() error {
-		w, err := p.c.router.path(l.ctx, cc)
+		w, err := p.c.router.path(l.ctx, cc.address)
 		if err != nil {
 			return err
 		}
@@ -352,10 +352,7 @@ func (p *Publisher) expire() {
 	if p.mu.link != nil || p.cfg.retry == RetryForever {
 		return
 	}
-	why := p.mu.down
-	if p.cfg.retry > 0 {
-		why = fmt.Errorf("%w (%v): %w", ErrTimeout, p.cfg.retry, why)
-	}
+	why := timedOut(p.cfg.retry, p.mu.down)
 	limit := time.Now().Add(-p.cfg.retry)
 	unstored, unknown := p.mu.win.expired(limit)
 	p.endUnknown(unknown, why)

@@ -195,7 +195,7 @@ func (s *replyStream) openAt(ctx context.Context, address string) (*replyLink, e
 	}
 	l := &replyLink{link: newLink(s.ctx, address), out: make(chan *perdurepb.RepliesRequest), wake: make(chan struct{}, 1)}
 	err = l.handshake(ctx, s.c.router, s.endpoint, func() error {
-		w, err := s.c.router.path(l.ctx, cc)
+		w, err := s.c.router.path(l.ctx, cc.address)
 		if err != nil {
 			return err
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"slices"
 	"strings"
@@ -76,7 +77,7 @@ func (r *router) reach(parent context.Context) error {
 			return err
 		}
 		wait.Go(func() {
-			if ready(ctx, cc.first()) {
+			if cc.await(ctx, math.MaxInt) {
 				reached <- address
 			}
 		})

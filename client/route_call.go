@@ -7,11 +7,35 @@ import (
 	"slices"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
+	"google.golang.org/grpc"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 )
+
+// adminCall sends one request to a server.
+type adminCall[R any] func(context.Context, perdurepb.AdminClient) (R, error)
+
+// rpc returns the call of a method, such as perdurepb.AdminClient.GetRealm, with a request.
+func rpc[Q, R any](method func(perdurepb.AdminClient, context.Context, Q, ...grpc.CallOption) (R, error), request Q) adminCall[R] {
+	return func(ctx context.Context, admin perdurepb.AdminClient) (R, error) { return method(admin, ctx, request) }
+}
+
+// within limits how long each server may take.
+func (call adminCall[R]) within(d time.Duration) adminCall[R] {
+	return func(ctx context.Context, admin perdurepb.AdminClient) (R, error) {
+		ctx, cancel := context.WithTimeout(ctx, d)
+		defer cancel()
+		return call(ctx, admin)
+	}
+}
+
+// ifTooOld sets the error for a server that does not know the call.
+func (call adminCall[R]) ifTooOld(reason error, text string) adminCall[R] {
+	return func(ctx context.Context, admin perdurepb.AdminClient) (R, error) {
+		answer, err := call(ctx, admin)
+		return answer, tooOld(err, reason, "%s", text)
+	}
+}
 
 // effect says whether a call changes the realm and may be repeated. It decides
 // which error to return when no answer came.
@@ -26,24 +50,25 @@ const (
 // ask calls one server after the other until one gives a definite answer. It
 // follows hints to the leader at once. If no answer came to a change that may have
 // been carried out, it returns ErrOutcomeUnknown.
-func ask[R any](ctx context.Context, r *router, what string, does effect, call func(context.Context, perdurepb.AdminClient) (R, error)) (R, error) {
-	start := time.Now()
-	return askSince(ctx, r, what, does, &start, call)
+//
+// One server that knows the call is enough. If all are too old, the error is ErrUnsupported, unless
+// ifTooOld has given the call another one.
+func ask[R any](ctx context.Context, r *router, what string, does effect, call adminCall[R]) (R, error) {
+	return askWith(ctx, r, what, does, retryFor(r.cfg.retry), call)
 }
 
-// askSince is ask for long calls. The retry duration counts from start, which a
-// call moves forward while it makes progress.
-func askSince[R any](ctx context.Context, r *router, what string, does effect, start *time.Time, call func(context.Context, perdurepb.AdminClient) (R, error)) (R, error) {
+// askWith is ask for long calls, which move the start of the retry duration while they make progress.
+func askWith[R any](ctx context.Context, r *router, what string, does effect, tries *retries, call adminCall[R]) (R, error) {
+	call = call.ifTooOld(ErrUnsupported, "the server runs an earlier version, which cannot do this; upgrade all servers first")
 	var none R
-	var wait pauses
 	servers := func() []string {
 		if does == reads {
 			return r.readers(r.inOrder())
 		}
 		return r.inOrder()
 	}
-	queue := servers()
 	doubtful := false
+	old := 0         // answers of servers that are too old
 	var before error // the error of the last round
 	fail := func(err error) (R, error) {
 		if doubtful {
@@ -53,7 +78,7 @@ func askSince[R any](ctx context.Context, r *router, what string, does effect, s
 	}
 	for {
 		round := askRound{silent: map[string]error{}, named: map[string]*Leader{}}
-		for len(queue) > 0 {
+		for queue := servers(); len(queue) > 0; {
 			address := queue[0]
 			queue = queue[1:]
 			if round.silent[address] != nil {
@@ -63,6 +88,10 @@ func askSince[R any](ctx context.Context, r *router, what string, does effect, s
 			if err == nil {
 				r.prefer(address)
 				return answer, nil
+			}
+			if e := (*Error)(nil); errors.Is(err, errTooOld) && errors.As(err, &e) {
+				old++
+				e.Retryable = old < len(r.servers)
 			}
 			if does != reads && sent && (ctx.Err() != nil || errors.Is(err, ErrUnavailable) || errors.Is(err, ErrOutcomeUnknown)) {
 				doubtful = true
@@ -77,16 +106,7 @@ func askSince[R any](ctx context.Context, r *router, what string, does effect, s
 				queue = slices.Insert(queue, 0, hint)
 			}
 		}
-		queue = servers()
-		pause := wait.next()
-		if r.cfg.retry != RetryForever {
-			left := r.cfg.retry - time.Since(*start)
-			if left <= 0 {
-				return fail(round.trouble)
-			}
-			pause = min(pause, left)
-		}
-		if !sleep(ctx, pause) {
+		if !tries.wait(ctx) {
 			return fail(endOf(ctx, round.trouble))
 		}
 		before = round.trouble
@@ -165,12 +185,8 @@ func unanswered(server string, why error) error {
 
 // askAt calls one server. sent is false only if the request certainly did not reach
 // it.
-func askAt[R any](ctx context.Context, r *router, address string, call func(context.Context, perdurepb.AdminClient) (R, error)) (answer R, sent bool, err error) {
-	cc, err := r.conn(address)
-	if err != nil {
-		return answer, false, err
-	}
-	p, err := r.connected(ctx, address, cc)
+func askAt[R any](ctx context.Context, r *router, address string, call adminCall[R]) (answer R, sent bool, err error) {
+	p, err := r.connected(ctx, address)
 	if err != nil {
 		return answer, false, err
 	}
@@ -179,26 +195,12 @@ func askAt[R any](ctx context.Context, r *router, address string, call func(cont
 }
 
 // connected waits until a server can be reached, for as long as one try may take.
-func (r *router) connected(ctx context.Context, address string, cc *connection) (*path, error) {
+func (r *router) connected(ctx context.Context, address string) (*path, error) {
 	ctx, cancel := context.WithTimeout(ctx, openTimeout)
 	defer cancel()
-	p, err := r.path(ctx, cc)
-	if err != nil || p.relayed() || reachable(ctx, cc.first) {
+	p, err := r.path(ctx, address)
+	if err != nil || p.relayed() || p.target.await(ctx, 2) { // the first failure may be from long ago
 		return p, err
 	}
 	return nil, &Error{Reason: "UNAVAILABLE", Retryable: true, Message: fmt.Sprintf("server %s does not take connections%s", address, r.whyNot(address))}
-}
-
-// unlessOld makes call return ErrUnsupported if no server has the call. One server of this version is
-// enough.
-func unlessOld[R any](r *router, call func(context.Context, perdurepb.AdminClient) (R, error)) func(context.Context, perdurepb.AdminClient) (R, error) {
-	old := 0
-	return func(ctx context.Context, admin perdurepb.AdminClient) (R, error) {
-		answer, err := call(ctx, admin)
-		if status.Code(err) == codes.Unimplemented {
-			old++
-			return answer, &Error{Reason: ErrUnsupported.(*sentinel).code, Retryable: old < len(r.inOrder()), Message: "the server runs an earlier version, which cannot do this; upgrade all servers first"}
-		}
-		return answer, err
-	}
 }

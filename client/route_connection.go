@@ -92,6 +92,38 @@ func (c *connection) first() *grpc.ClientConn {
 	return c.mu.lines[0].ClientConn
 }
 
+// await waits until c is connected. It returns false when ctx ends, or when it has seen the given number
+// of failed attempts. The last attempt before the call counts.
+func (c *connection) await(ctx context.Context, failures int) bool {
+	for {
+		cc := c.first()
+		state := cc.GetState()
+		switch state {
+		case connectivity.Ready:
+			return true
+		case connectivity.Idle:
+			cc.Connect()
+		case connectivity.TransientFailure, connectivity.Shutdown:
+			if cc != c.first() {
+				continue // one with a renewed certificate has taken its place
+			}
+			if failures--; failures == 0 || state == connectivity.Shutdown {
+				return false
+			}
+		}
+		if !cc.WaitForStateChange(ctx, state) {
+			return false
+		}
+	}
+}
+
+// soon waits a short time for c to connect. It returns false at once if the last attempt failed.
+func (c *connection) soon(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, directTimeout)
+	defer cancel()
+	return c.await(ctx, 1)
+}
+
 // Invoke implements [grpc.ClientConnInterface].
 func (c *connection) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
 	ctx, err := c.outgoing(ctx)
@@ -184,67 +216,4 @@ func (c *connection) Close() error {
 		errs = append(errs, l.ClientConn.Close())
 	}
 	return errors.Join(errs...)
-}
-
-// reachable waits until the connection that present returns is connected; false if an attempt fails
-// or ctx ends.
-func reachable(ctx context.Context, present func() *grpc.ClientConn) bool {
-	for failed := false; ; {
-		cc := present()
-		state := cc.GetState()
-		switch state {
-		case connectivity.Ready:
-			return true
-		case connectivity.Idle:
-			cc.Connect()
-		case connectivity.TransientFailure, connectivity.Shutdown:
-			if cc != present() {
-				continue // one with a renewed certificate has taken its place
-			}
-			if failed || state == connectivity.Shutdown {
-				return false
-			}
-			failed = true // perhaps long ago: see the next attempt
-		}
-		if !cc.WaitForStateChange(ctx, state) {
-			return false
-		}
-	}
-}
-
-// ready waits until cc is connected; false if ctx ends first.
-func ready(ctx context.Context, cc *grpc.ClientConn) bool {
-	for {
-		state := cc.GetState()
-		switch state {
-		case connectivity.Ready:
-			return true
-		case connectivity.Idle:
-			cc.Connect()
-		}
-		if !cc.WaitForStateChange(ctx, state) {
-			return false
-		}
-	}
-}
-
-// soon waits a short time for a connection. It returns false at once if the last attempt
-// failed.
-func soon(ctx context.Context, cc *grpc.ClientConn) bool {
-	ctx, cancel := context.WithTimeout(ctx, directTimeout)
-	defer cancel()
-	for {
-		state := cc.GetState()
-		switch state {
-		case connectivity.Ready:
-			return true
-		case connectivity.TransientFailure, connectivity.Shutdown:
-			return false
-		case connectivity.Idle:
-			cc.Connect()
-		}
-		if !cc.WaitForStateChange(ctx, state) {
-			return false
-		}
-	}
 }

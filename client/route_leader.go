@@ -47,8 +47,7 @@ func (s *seeking) lagging(err error) bool {
 // returns a permanent error at once. When time is over, it returns the error of
 // ctx, or ErrTimeout, joined with the last reason.
 func (r *router) seek(ctx context.Context, s seeking) error {
-	var wait pauses
-	start := time.Now()
+	tries := retryFor(s.retry)
 	var before error // the error of the last round
 	for {
 		err := r.round(ctx, &s)
@@ -59,16 +58,12 @@ func (r *router) seek(ctx context.Context, s seeking) error {
 			return endOf(ctx, telling(err, before))
 		}
 		before = err
-		if !isRetryable(err) || s.retry == RetryNever {
+		if !isRetryable(err) {
 			return err
 		}
-		pause := wait.next()
-		if s.retry > 0 {
-			left := s.retry - time.Since(start)
-			if left <= 0 {
-				return fmt.Errorf("%w (%v): %w", ErrTimeout, s.retry, err)
-			}
-			pause = min(pause, left)
+		pause, ok := tries.next()
+		if !ok {
+			return timedOut(s.retry, err)
 		}
 		r.cfg.log.Debug("no leader yet", "endpoint", s.endpoint, "err", err)
 		if s.failed != nil {

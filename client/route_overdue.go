@@ -163,11 +163,7 @@ func (r *router) otherLeader(ctx context.Context, address, endpoint string) *per
 	if a := to.GetAddress(); err != nil || a == "" || a == address {
 		return nil
 	}
-	cc, err := r.conn(to.Address)
-	if err != nil {
-		return nil
-	}
-	p, err := r.path(ctx, cc)
+	p, err := r.path(ctx, to.Address)
 	if err != nil {
 		return nil
 	}

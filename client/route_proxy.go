@@ -132,14 +132,18 @@ func (r *router) mayDial(address string) bool {
 
 // path returns how to reach a server now. If it cannot be reached, the direct path is returned,
 // and calls over it fail with the reason.
-func (r *router) path(ctx context.Context, to *connection) (*path, error) {
+func (r *router) path(ctx context.Context, address string) (*path, error) {
+	to, err := r.conn(address)
+	if err != nil {
+		return nil, err
+	}
 	direct := &path{to, to}
 	relays := slices.DeleteFunc(r.known(), func(a string) bool { return a == to.address })
 	may := r.mayDial(to.address)
 	switch {
 	case may && (r.cfg.proxy == ProxyNever || len(relays) == 0):
 		return direct, nil
-	case may && direct.direct(), may && to.detour.none() && soon(ctx, to.first()):
+	case may && direct.direct(), may && to.detour.none() && to.soon(ctx):
 		to.detour.leave()
 		return direct, nil
 	}

@@ -20,7 +20,11 @@ func (r *router) lookAround(ctx context.Context, address string) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, openTimeout)
 	defer cancel()
-	status, err := statusAt(ctx, r, address)
+	cc, err := r.conn(address)
+	if err != nil {
+		return
+	}
+	status, err := perdurepb.NewAdminClient(cc).Status(ctx, &perdurepb.StatusRequest{ProcessOnly: true})
 	if err != nil {
 		r.cfg.log.Debug("the regions of the servers are not known", "server", address, "err", err)
 		return
@@ -30,14 +34,6 @@ func (r *router) lookAround(ctx context.Context, address string) {
 		servers = append(servers, &perdurepb.Leader{Address: s.GetClient(), Region: s.GetRegion()})
 	}
 	r.locate(servers)
-}
-
-func statusAt(ctx context.Context, r *router, address string) (*perdurepb.StatusResponse, error) {
-	cc, err := r.conn(address)
-	if err != nil {
-		return nil, err
-	}
-	return perdurepb.NewAdminClient(cc).Status(ctx, &perdurepb.StatusRequest{ProcessOnly: true})
 }
 
 // locate remembers in which regions servers are.

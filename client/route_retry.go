@@ -27,6 +27,41 @@ func (p *pauses) next() time.Duration {
 	return min(longestPause, p.last*2/3+rand.N(p.last*2/3))
 }
 
+// retries spaces the tries of one operation, and ends them when its retry duration is over.
+type retries struct {
+	duration time.Duration // as for WithRetry
+	since    time.Time     // a long operation moves it forward while it makes progress
+	pauses   pauses
+}
+
+// retryFor returns retries whose duration begins now.
+func retryFor(duration time.Duration) *retries {
+	return &retries{duration: duration, since: time.Now()}
+}
+
+// next returns the pause before the next try. It returns false if the duration is over.
+func (r *retries) next() (time.Duration, bool) {
+	if r.duration == RetryForever {
+		return r.pauses.next(), true
+	}
+	left := r.duration - time.Since(r.since)
+	return min(r.pauses.next(), left), left > 0
+}
+
+// wait waits for the next try. It returns false if the duration is over, or if ctx ends.
+func (r *retries) wait(ctx context.Context) bool {
+	pause, ok := r.next()
+	return ok && sleep(ctx, pause)
+}
+
+// timedOut returns the error of an operation that has failed with err for its retry duration.
+func timedOut(duration time.Duration, err error) error {
+	if duration == RetryNever {
+		return err
+	}
+	return fmt.Errorf("%w (%v): %w", ErrTimeout, duration, err)
+}
+
 // restarts delays the reopening of streams that end as soon as they open, to avoid
 // a tight loop. The first of them is reopened at once.
 type restarts struct {
@@ -58,11 +93,11 @@ func telling(newer, older error) error {
 	return older
 }
 
-// endOf returns the error for a ctx that ended while err was the reason for
-// retrying.
+// endOf returns the error of an operation that gives up while err is the reason for retrying. If ctx has
+// ended, the error says so too.
 func endOf(ctx context.Context, err error) error {
 	cause := context.Cause(ctx)
-	if errors.Is(err, cause) {
+	if cause == nil || errors.Is(err, cause) {
 		return err
 	}
 	return fmt.Errorf("%w: %w", cause, err)

@@ -109,7 +109,7 @@ func (c *Client) Subscribe(ctx context.Context, endpoint string, opts ...Subscri
 		if err = s.subscribeKeys(ctx); err == nil {
 			return s, nil
 		}
-		if mismatch != nil && errors.Is(err, errEarlier) {
+		if mismatch != nil && errors.Is(err, errTooOld) {
 			err = mismatch // the durable has no keys
 		}
 	}

@@ -145,7 +145,7 @@ func (s *Subscription) openAt(ctx context.Context, address string) (*subscribeLi
 	open := s.open()
 	l := &subscribeLink{link: newLink(s.ctx, address), wake: make(chan struct{}, 1), joined: make(chan struct{}), prefetch: newPrefetch()}
 	err = l.handshake(ctx, s.c.router, s.endpoint, func() error {
-		w, err := s.c.router.path(l.ctx, cc)
+		w, err := s.c.router.path(l.ctx, cc.address)
 		if err != nil {
 			return err
 		}
@@ -163,7 +163,7 @@ func (s *Subscription) openAt(ctx context.Context, address string) (*subscribeLi
 		for l.opened == nil {
 			response, err := stream.Recv()
 			if open.Turn != nil {
-				err = unlessKnown(err, address, "standby subscribers and groups")
+				err = tooOld(err, ErrUnsupported, "server %s runs an earlier version, which has no standby subscribers and groups; upgrade it", address)
 			}
 			if err != nil {
 				return err

@@ -345,8 +345,7 @@ func (c *Client) route(ctx context.Context, endpoint string, fresh bool) (*perdu
 	if ok && !fresh && time.Since(known.since) < routeAge {
 		return known.ResolveResponse, nil
 	}
-	var wait pauses
-	for start := time.Now(); ; {
+	for tries := retryFor(c.cfg.retry); ; {
 		r, err := c.router.resolve(ctx, endpoint)
 		if err == nil {
 			c.mu.Lock()
@@ -357,10 +356,7 @@ func (c *Client) route(ctx context.Context, endpoint string, fresh bool) (*perdu
 			c.mu.routes[endpoint] = knownRoute{r, time.Now()}
 			return r, nil
 		}
-		if !isRetryable(err) || c.cfg.retry != RetryForever && time.Since(start) >= c.cfg.retry {
-			return nil, err
-		}
-		if !sleep(ctx, wait.next()) {
+		if !isRetryable(err) || !tries.wait(ctx) {
 			return nil, endOf(ctx, err)
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"slices"
-	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -74,15 +73,14 @@ type transacting struct {
 	data     []byte
 	delays   []delays // in data
 	sent     *batch   // in the window of the publisher; nil if it must be sent
-	began    time.Time
-	pauses   pauses
+	tries    retries
 }
 
 // wait sends the transaction if it was not sent, and waits for the outcome. After
 // ErrOutcomeUnknown, a further call waits for the same outcome.
 func (t *transacting) wait(ctx context.Context) (transacted, error) {
-	if t.began.IsZero() {
-		t.began = time.Now()
+	if t.tries.since.IsZero() {
+		t.tries = *retryFor(t.c.cfg.retry)
 	}
 	for {
 		if t.sent == nil {
@@ -102,20 +100,11 @@ func (t *transacting) wait(ctx context.Context) (transacted, error) {
 			return transacted{}, err
 		}
 		t.sent = nil // it was refused
-		if !t.again(ctx, err) {
+		// The publisher has tried again after all other temporary errors.
+		if !errors.Is(err, ErrStoreFull) && !errors.Is(err, ErrOverloaded) || !t.tries.wait(ctx) {
 			return transacted{}, err
 		}
 	}
-}
-
-// again waits before a transaction is sent again that was refused for a reason that passes. It
-// returns false if the transaction is to be given up.
-func (t *transacting) again(ctx context.Context, err error) bool {
-	retry := t.c.cfg.retry
-	if !errors.Is(err, ErrStoreFull) && !errors.Is(err, ErrOverloaded) {
-		return false // the publisher has tried everything else again
-	}
-	return (retry == RetryForever || time.Since(t.began) < retry) && sleep(ctx, t.pauses.next())
 }
 
 func (t *transacting) send(ctx context.Context) error {
