@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/message"
@@ -107,7 +105,7 @@ func (m Stored) Store() string {
 	if m.f == nil {
 		return ""
 	}
-	return m.f.store
+	return m.f.opened.GetStore()
 }
 
 // DeliveryCount returns how many times the durable that OfDurable names has delivered the message,
@@ -174,8 +172,7 @@ var errNoStored = refusal(ErrInvalidArgument, nil, "this is the zero Stored, not
 // be as slow as it likes: the server keeps little for it.
 func (c *Client) Browse(ctx context.Context, endpoint string, opts ...BrowseOption) iter.Seq2[Stored, error] {
 	return func(yield func(Stored, error) bool) {
-		b := &browser{c: c, endpoint: endpoint, request: &perdurepb.BrowseRequest{Endpoint: endpoint, Name: c.cfg.name, Process: c.process}}
-		cfg := browseConfig{request: b.request}
+		cfg := browseConfig{request: new(perdurepb.BrowseRequest)}
 		for _, o := range opts {
 			o.applyBrowse(&cfg)
 		}
@@ -183,10 +180,9 @@ func (c *Client) Browse(ctx context.Context, endpoint string, opts ...BrowseOpti
 			yield(Stored{}, during(err, "browse %s", endpoint))
 			return
 		}
-		ctx, cancel := context.WithCancelCause(ctx)
-		defer cancel(nil)
-		defer context.AfterFunc(c.ctx, func() { cancel(ErrClosed) })()
-		if err := b.run(ctx, yield); err != nil {
+		ctx, cancel := until(ctx, c.ctx)
+		defer cancel()
+		if _, err := c.browse(ctx, endpoint, cfg.request, yield); err != nil {
 			yield(Stored{}, during(err, "browse %s", endpoint))
 		}
 	}
@@ -195,11 +191,8 @@ func (c *Client) Browse(ctx context.Context, endpoint string, opts ...BrowseOpti
 // browser is an iteration over messages. Its request always asks for the messages that the
 // application has not got yet.
 type browser struct {
-	c        *Client
-	endpoint string
-	request  *perdurepb.BrowseRequest
-	link     *browseLink
-	old      int // answers of servers that do not know the call
+	request *perdurepb.BrowseRequest
+	yield   func(Stored, error) bool
 }
 
 // browseLink is the stream of one server.
@@ -211,79 +204,42 @@ type browseLink struct {
 
 // browseFrame is a frame with messages.
 type browseFrame struct {
-	store    string
+	opened   *perdurepb.BrowseOpened
 	delivery *perdurepb.Delivery
 	batch    message.Batch
 	ids      idRanges
 }
 
-// run yields the messages. It returns nil at the end, and after yield has returned false.
-func (b *browser) run(ctx context.Context, yield func(Stored, error) bool) error {
-	var brief restarts
-	for {
-		if err := b.connect(ctx); err != nil {
-			return err
-		}
-		began := time.Now()
-		over, err := b.read(yield)
-		b.link.end()
-		switch {
-		case over:
-			return nil
-		case ctx.Err() != nil:
-			return endOf(ctx, err)
-		case !mayResume(err) || b.c.cfg.retry == RetryNever:
-			return err
-		}
-		b.c.cfg.log.Info("browsing continues at another server", "endpoint", b.endpoint, "err", err)
-		brief.pause(ctx, time.Since(began))
-	}
-}
-
-// connect finds a server that answers.
-func (b *browser) connect(ctx context.Context) error {
-	seek := seeking{
-		endpoint: b.endpoint, retry: b.c.cfg.retry, resumes: b.link != nil, member: true,
-		try: func(ctx context.Context, address string) error {
-			l, err := b.openAt(ctx, address)
-			if err == nil {
-				b.link = l
-			}
-			return err
+// browse yields the messages of a request, which it completes and changes. At the end, and after yield has
+// returned false, it returns the last server's description of the store.
+func (c *Client) browse(ctx context.Context, endpoint string, r *perdurepb.BrowseRequest, yield func(Stored, error) bool) (*perdurepb.BrowseOpened, error) {
+	r.Endpoint, r.Name, r.Process = endpoint, c.cfg.name, c.process
+	b := browser{r, yield}
+	stream := resumable[*browseLink]{
+		target: c.router.leaderOf(endpoint), life: ctx, open: b.openLink, serve: b.serve,
+		resuming: func(err error) {
+			c.cfg.log.Info("browsing continues at another server", "endpoint", endpoint, "err", err)
 		},
 	}
-	if b.link != nil {
-		seek.avoid = b.link.address
-	}
-	return b.c.router.seek(ctx, seek)
-}
-
-// openAt opens a stream at one server.
-func (b *browser) openAt(ctx context.Context, address string) (*browseLink, error) {
-	cc, err := b.c.router.conn(address)
-	if err != nil {
+	stream.member = true
+	if err := stream.read(); err != nil {
 		return nil, err
 	}
-	l := &browseLink{link: newLink(ctx, address)}
-	l.member = true
-	err = l.handshake(ctx, b.c.router, b.endpoint, func() error {
-		w, err := b.c.router.path(l.ctx, cc.address)
-		if err != nil {
-			return err
-		}
-		l.path.Store(w)
-		if l.stream, err = perdurepb.NewMessagesClient(w).Browse(l.ctx, b.request); err != nil {
+	return stream.current.opened, nil
+}
+
+// openLink opens a stream at one server.
+func (b *browser) openLink(ctx context.Context, to *link) (*browseLink, error) {
+	l := &browseLink{link: to}
+	err := l.handshake(ctx, func(messages perdurepb.MessagesClient) (err error) {
+		if l.stream, err = messages.Browse(l.ctx, b.request); err != nil {
 			return err
 		}
 		first, err := l.stream.Recv()
-		if status.Code(err) == codes.Unimplemented {
-			b.old++ // another server may know the call
-			return &Error{Reason: "INTERNAL", Retryable: b.old < len(b.c.router.known()), Message: "server " + address + " runs an earlier version, which cannot browse; upgrade it"}
-		}
 		if l.opened = first.GetOpened(); err == nil && l.opened == nil {
-			return refusal(ErrInternal, nil, "server %s did not say what it sends", address)
+			return refusal(ErrInternal, nil, "server %s did not say what it sends", l.address)
 		}
-		return err
+		return tooOld(err, ErrInternal, "server %s runs an earlier version, which cannot browse; upgrade it", l.address)
 	})
 	if err != nil {
 		return nil, err
@@ -294,46 +250,45 @@ func (b *browser) openAt(ctx context.Context, address string) (*browseLink, erro
 	return l, nil
 }
 
-// read yields the messages of one stream. over is true at the end of the iteration.
-func (b *browser) read(yield func(Stored, error) bool) (over bool, err error) {
-	l := b.link
+// serve yields the messages of one link. It returns nil at the end of the iteration.
+func (b *browser) serve(l *browseLink) error {
+	defer l.end()
 	for {
-		var response *perdurepb.BrowseResponse
-		l.await(func() { response, err = l.stream.Recv() })
+		response, err := awaitFrame(l.link, l.stream)
 		if errors.Is(err, io.EOF) {
-			return true, nil
+			return nil
 		}
 		if err != nil {
-			return false, l.reason(err)
+			return l.reason(err)
 		}
 		if response.GetDelivery() == nil {
 			b.request.FromId = max(b.request.FromId, response.GetNextId())
 			continue
 		}
-		f, err := newBrowseFrame(l.opened.GetStore(), response)
+		f, err := newBrowseFrame(l.opened, response)
 		if err != nil {
-			return false, &Error{Reason: "CORRUPT", Retryable: true, cause: err, Message: fmt.Sprintf("server %s sent damaged messages: %v", l.address, err)}
+			return &Error{Reason: "CORRUPT", Retryable: true, cause: err, Message: fmt.Sprintf("server %s sent damaged messages: %v", l.address, err)}
 		}
-		if !f.all(yield) {
-			return true, nil
+		if !f.all(b.yield) {
+			return nil
 		}
 		b.request.FromId = uint64(f.ids[len(f.ids)-1].last) + 1
 		if n := uint64(f.batch.Count()); b.request.Limit > n {
 			b.request.Limit -= n
 		} else if b.request.Limit > 0 {
-			return true, nil
+			return nil
 		}
 	}
 }
 
 // newBrowseFrame checks a frame of messages.
-func newBrowseFrame(store string, r *perdurepb.BrowseResponse) (*browseFrame, error) {
+func newBrowseFrame(opened *perdurepb.BrowseOpened, r *perdurepb.BrowseResponse) (*browseFrame, error) {
 	batch, err := message.ParseBatch(r.GetBatch())
 	if err != nil {
 		return nil, err
 	}
 	ids, err := parseRanges(r.GetDelivery().GetIds(), batch.Count())
-	return &browseFrame{store: store, delivery: r.GetDelivery(), batch: batch, ids: ids}, err
+	return &browseFrame{opened: opened, delivery: r.GetDelivery(), batch: batch, ids: ids}, err
 }
 
 // all yields the messages of a frame, and reports whether yield wants more.

@@ -30,9 +30,9 @@ type Client struct {
 
 		closedHolders []uint64 // see noteClosed
 
-		txPublishers map[string]*txPublisher   // of transactions, by endpoint
-		routes       map[string]knownRoute     // for transactions, by endpoint
-		replyStreams map[replyKey]*replyStream // for requests and replies
+		txPublishers map[string]*sharedPublisher // of transactions, by endpoint
+		routes       map[string]knownRoute       // for transactions, by endpoint
+		replyStreams map[replyKey]*replyStream   // for requests and replies
 	}
 }
 
@@ -65,7 +65,8 @@ func Connect(ctx context.Context, addrs string, opts ...Option) (*Client, error)
 		return nil, err
 	}
 	c.ctx, c.stop = context.WithCancelCause(context.Background())
-	c.mu.children = make(map[child]struct{})
+	c.mu.children, c.mu.replyStreams = map[child]struct{}{}, map[replyKey]*replyStream{}
+	c.mu.txPublishers, c.mu.routes = map[string]*sharedPublisher{}, map[string]knownRoute{}
 	if err := c.router.reach(ctx); err != nil {
 		return nil, errors.Join(err, c.Close(context.Background()))
 	}
@@ -141,4 +142,17 @@ func (c *Client) release(ch child) {
 	c.mu.Lock()
 	delete(c.mu.children, ch)
 	c.mu.Unlock()
+}
+
+// wakeUp wakes a goroutine. One pending wake-up is as good as many.
+type wakeUp chan struct{}
+
+func newWakeUp() wakeUp { return make(wakeUp, 1) }
+
+// nudge never blocks.
+func (w wakeUp) nudge() {
+	select {
+	case w <- struct{}{}:
+	default:
+	}
 }

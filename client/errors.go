@@ -317,12 +317,6 @@ type ownSide struct{ err error }
 func (e *ownSide) Error() string { return e.err.Error() }
 func (e *ownSide) Unwrap() error { return e.err }
 
-// mayResume reports whether to open a stream again that ended with err. A token may have expired,
-// and then the next stream has another one.
-func mayResume(err error) bool {
-	return isRetryable(err) || errors.Is(err, ErrInternal) || errors.Is(err, ErrUnauthenticated)
-}
-
 // leaderHint returns the address that an error names as the leader's, or "".
 func leaderHint(err error) string {
 	var e *Error

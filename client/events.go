@@ -106,7 +106,7 @@ func OnEvent(f func(Event)) Option {
 // be taken while any other is held.
 type events struct {
 	f    func(Event)
-	wake chan struct{} // one pending wake-up is as good as many
+	wake wakeUp
 	done chan struct{} // closed when f will not be called any more
 
 	mu struct {
@@ -117,7 +117,7 @@ type events struct {
 }
 
 func newEvents(f func(Event)) *events {
-	e := &events{f: f, wake: make(chan struct{}, 1), done: make(chan struct{})}
+	e := &events{f: f, wake: newWakeUp(), done: make(chan struct{})}
 	go e.run()
 	return e
 }
@@ -144,19 +144,12 @@ func (e *events) add(event Event) {
 		q[0].Missed += missed
 	}
 	e.mu.queue = append(q, event)
-	e.nudge()
+	e.wake.nudge()
 }
 
 // continues reports whether an event is about more of the same losses.
 func (e *Event) continues(last *Event) bool {
 	return e.Name == last.Name && e.Reason == last.Reason && e.Endpoint == last.Endpoint && e.Message == last.Message
-}
-
-func (e *events) nudge() {
-	select {
-	case e.wake <- struct{}{}:
-	default:
-	}
 }
 
 // run calls the function until end was called and no event waits.
@@ -190,7 +183,7 @@ func (e *events) end() {
 	e.mu.Lock()
 	e.mu.ended = true
 	e.mu.Unlock()
-	e.nudge()
+	e.wake.nudge()
 	grace := time.NewTimer(closeGrace)
 	defer grace.Stop()
 	select {

@@ -29,25 +29,21 @@ const (
 // observer asks the leaders for the state of their stores and reports changes.
 type observer struct {
 	c       *Client
-	poke    chan struct{} // one pending look is as good as many
+	poke    wakeUp
 	done    chan struct{} // closed when run has ended
 	outlook *outlook      // of run
 }
 
 func newObserver(c *Client) *observer {
-	o := &observer{c: c, poke: make(chan struct{}, 1), done: make(chan struct{}), outlook: newOutlook()}
+	o := &observer{c: c, poke: newWakeUp(), done: make(chan struct{}), outlook: newOutlook()}
 	go o.run()
 	return o
 }
 
 // look makes the client ask soon, because something has changed. It ignores a nil *observer.
 func (o *observer) look() {
-	if o == nil {
-		return
-	}
-	select {
-	case o.poke <- struct{}{}:
-	default:
+	if o != nil {
+		o.poke.nudge()
 	}
 }
 

@@ -57,6 +57,7 @@ type world struct {
 	resolves  int
 	onBrowse  func()   // after s1 has opened a stream of messages
 	browsed   []string // servers that were asked for messages, which are none
+	script    *script  // nil: the servers speak the whole protocol
 }
 
 // verdict says what the fake server does with a batch.
@@ -98,7 +99,7 @@ func (w *world) start(address string) {
 	s.grpc = grpc.NewServer(
 		grpc.ForceServerCodecV2(perdurepb.Codec()), grpc.MaxRecvMsgSize(33<<20), grpc.WaitForHandlers(true),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}),
-		grpc.StaticStreamWindowSize(4<<20), grpc.StaticConnWindowSize(16<<20),
+		grpc.StaticStreamWindowSize(4<<20), grpc.StaticConnWindowSize(16<<20), grpc.StreamInterceptor(s.intercept),
 	)
 	perdurepb.RegisterMessagesServer(s.grpc, s)
 	perdurepb.RegisterAdminServer(s.grpc, s)

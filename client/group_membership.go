@@ -73,61 +73,34 @@ func (c *Client) join(ctx context.Context, r *perdurepb.JoinRequest) (*membershi
 	m.ctx, m.stop = context.WithCancelCause(c.ctx)
 	m.mu.changed, m.mu.lapse = make(chan struct{}), time.AfterFunc(time.Hour, m.lapse)
 	m.mu.lapse.Stop()
-	var l *joinLink
+	stream := &resumable[*joinLink]{target: c.router.leaderOf(r.Endpoint), life: m.ctx, policy: resumeAlways, open: m.openLink, serve: m.serve}
 	err := c.adopt(m)
 	if err == nil {
-		l, err = m.connect(ctx, nil)
+		err = stream.connect(ctx)
 	}
 	if err != nil {
 		m.end(err)
 		return nil, err
 	}
-	go m.run(l)
+	go m.run(stream)
 	return m, nil
 }
 
-// connect finds the leader and joins there. down is why the last stream ended, if there was one.
-func (m *membership) connect(ctx context.Context, down error) (l *joinLink, err error) {
-	seek := seeking{
-		endpoint: m.request.Endpoint, retry: m.c.cfg.retry, hint: leaderHint(down), resumes: down != nil,
-		try: func(ctx context.Context, address string) (err error) {
-			l, err = m.openAt(ctx, address)
-			return err
-		},
-	}
-	if silent := (*silenceError)(nil); errors.As(down, &silent) {
-		seek.avoid = silent.address
-	}
-	if err := m.c.router.seek(ctx, seek); err != nil {
-		return nil, err
-	}
-	m.heard(l.first)
-	return l, nil
-}
-
-func (m *membership) openAt(ctx context.Context, address string) (*joinLink, error) {
-	cc, err := m.c.router.conn(address)
-	if err != nil {
-		return nil, err
-	}
+// openLink joins at one server.
+func (m *membership) openLink(ctx context.Context, to *link) (*joinLink, error) {
 	m.streams++
 	open := proto.CloneOf(m.request)
 	open.Stream, open.Resume = m.streams, m.lockToken() != 0
-	l := &joinLink{link: newLink(m.ctx, address)}
-	err = l.handshake(ctx, m.c.router, open.Endpoint, func() error {
-		w, err := m.c.router.path(l.ctx, cc.address)
-		if err != nil {
-			return err
-		}
-		l.path.Store(w)
-		if l.stream, err = perdurepb.NewMessagesClient(w).Join(l.ctx); err != nil {
+	l := &joinLink{link: to}
+	err := l.handshake(ctx, func(messages perdurepb.MessagesClient) (err error) {
+		if l.stream, err = messages.Join(l.ctx); err != nil {
 			return err
 		}
 		_ = l.stream.Send(open) // Recv has the reason if it fails
 		for l.first == nil {
 			r, err := l.stream.Recv()
 			if err != nil {
-				return tooOld(err, ErrUnsupported, "server %s runs an earlier version, which has no groups and locks; upgrade it", address)
+				return tooOld(err, ErrUnsupported, "server %s runs an earlier version, which has no groups and locks; upgrade it", l.address)
 			}
 			l.first = r.Place
 		}
@@ -137,57 +110,54 @@ func (m *membership) openAt(ctx context.Context, address string) (*joinLink, err
 		return nil, err
 	}
 	l.watch(l.first.HeartbeatMs, l.first.LeaseMs)
+	m.heard(l.first)
 	return l, nil
 }
 
-// run serves one stream after the other until the membership ends.
-func (m *membership) run(l *joinLink) {
-	var brief restarts
-	for {
-		began := time.Now()
-		err := m.serve(l)
-		if m.ctx.Err() != nil || !mayResume(err) {
-			m.end(err)
-			return
+// run serves the stream until the membership ends.
+func (m *membership) run(stream *resumable[*joinLink]) {
+	err := stream.run()
+	select {
+	case <-m.leaving: // the last leader may have stored that without an answer
+		err = ErrClosed
+	default:
+	}
+	m.end(err)
+}
+
+// serve returns why a link has ended. That is ErrClosed if the client has left.
+func (m *membership) serve(l *joinLink) error {
+	err := l.converse(func() { m.sendLoop(l) }, func() error { return m.receive(l) })
+	switch {
+	case !mayResume(err):
+		m.stop(err) // this reason counts, also if the client is about to leave
+	case errors.Is(err, ErrClientTimeout), errors.Is(err, ErrDisconnected):
+		m.forfeit(err) // the leader has given the place away
+	}
+	return err
+}
+
+// sendLoop sends heartbeats, and the request to leave. The first heartbeat tells the leader that this
+// stream has taken the place of the last.
+func (m *membership) sendLoop(l *joinLink) {
+	tick := time.NewTicker(beat(l.first.HeartbeatMs))
+	defer tick.Stop()
+	for leaving := m.leaving; ; {
+		if l.stream.Send(&perdurepb.JoinRequest{Leave: leaving == nil}) != nil {
+			return // receive finds out why
 		}
-		if errors.Is(err, ErrClientTimeout) || errors.Is(err, ErrDisconnected) {
-			m.forfeit(err) // the leader has given the place away
-		}
-		brief.pause(m.ctx, time.Since(began))
-		if l, err = m.connect(m.ctx, err); err != nil {
-			select {
-			case <-m.leaving: // the last leader may have stored that without an answer
-				err = ErrClosed
-			default:
-			}
-			m.end(err)
+		select {
+		case <-l.ctx.Done():
 			return
+		case <-leaving:
+			leaving = nil
+		case <-tick.C:
 		}
 	}
 }
 
-// serve returns why a stream ended. That is ErrClosed if the client has left.
-func (m *membership) serve(l *joinLink) error {
-	var sender sync.WaitGroup
-	defer sender.Wait()
-	defer l.end()
-	sender.Go(func() {
-		tick := time.NewTicker(beat(l.first.HeartbeatMs))
-		defer tick.Stop()
-		// The first heartbeat tells the leader that this stream has taken the place of the last.
-		for leaving := m.leaving; ; {
-			if l.stream.Send(&perdurepb.JoinRequest{Leave: leaving == nil}) != nil {
-				return // Recv has the reason
-			}
-			select {
-			case <-l.ctx.Done():
-				return
-			case <-leaving:
-				leaving = nil
-			case <-tick.C:
-			}
-		}
-	})
+// receive reads frames until the stream ends, and returns why it did.
+func (m *membership) receive(l *joinLink) error {
 	for {
 		r, err := l.stream.Recv()
 		if errors.Is(err, io.EOF) {

@@ -4,14 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"io"
 	"math"
 	"slices"
-	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/message"
@@ -21,13 +17,10 @@ import (
 // continues at the next leader, without gaps. If the cluster has forgotten deletions that it
 // missed, it gets all present values again, and finds out itself what is gone.
 type follower struct {
-	c        *Client
-	endpoint string
-	request  *perdurepb.WatchKeysRequest // for what the application has not got yet
-	retry    time.Duration
-	opened   *perdurepb.KeysOpened // the last one
-	link     *followLink
-	old      int // answers of servers that do not know the call
+	stream  resumable[*keysLink]
+	request *perdurepb.WatchKeysRequest // for what the application has not got yet
+	opened  *perdurepb.KeysOpened       // the last one
+	take    func([]keyEvent) error      // gets the events; an error ends the follower
 	// recreates, if not nil, is Map.recreates.
 	recreates func(context.Context, error) bool
 
@@ -44,10 +37,38 @@ type knownKey struct {
 	round       uint32
 }
 
-// followLink is the stream of one server.
-type followLink struct {
+// keysLink is a stream of keys from one server.
+type keysLink struct {
 	*link
 	stream grpc.ServerStreamingClient[perdurepb.WatchKeysResponse]
+	opened *perdurepb.KeysOpened
+}
+
+// watchKeys opens a stream of keys at one server. It completes the request with the endpoint and the
+// client's name.
+func watchKeys(ctx context.Context, to *link, request *perdurepb.WatchKeysRequest) (*keysLink, error) {
+	request.Endpoint, request.Name = to.endpoint, to.router.cfg.name
+	l := &keysLink{link: to}
+	err := l.handshake(ctx, func(messages perdurepb.MessagesClient) (err error) {
+		if l.stream, err = messages.WatchKeys(l.ctx, request); err != nil {
+			return err
+		}
+		first, err := l.stream.Recv()
+		if l.opened = first.GetOpened(); err == nil && l.opened == nil {
+			return refusal(ErrInternal, nil, "server %s did not say what it sends", l.address)
+		}
+		return tooOldForKeys(err, l.address)
+	})
+	if err != nil {
+		return nil, err
+	}
+	l.watch(l.opened.GetHeartbeatMs(), l.opened.GetTimeoutMs())
+	l.pause()
+	return l, nil
+}
+
+func tooOldForKeys(err error, address string) error {
+	return tooOld(err, ErrInternal, "server %s runs an earlier version, which has no last-value and map durables; upgrade it", address)
 }
 
 // keyEvent is what a follower tells the application.
@@ -57,38 +78,19 @@ type keyEvent struct {
 	anew                  bool   // see Delivery.NewSnapshot
 }
 
-func (c *Client) follow(endpoint string, r *perdurepb.WatchKeysRequest) *follower {
-	r.Endpoint, r.Name = endpoint, c.cfg.name
-	f := &follower{c: c, endpoint: endpoint, request: r, retry: c.cfg.retry}
+// follow returns a follower that ends with life. The caller sets take, and runs its stream.
+func follow(life context.Context, to target, r *perdurepb.WatchKeysRequest) *follower {
+	f := &follower{request: r}
+	f.stream = resumable[*keysLink]{
+		target: to, life: life, open: f.openLink, serve: f.serve,
+		resuming: func(err error) {
+			to.router.cfg.log.Info("following keys continues", "endpoint", to.endpoint, "durable", f.opened.GetDurable(), "err", err)
+		},
+	}
 	if r.AfterId == 0 {
 		f.known = map[string]knownKey{}
 	}
 	return f
-}
-
-// run passes events to take until take returns an error, or an error is permanent. The caller has
-// connected.
-func (f *follower) run(ctx context.Context, take func([]keyEvent) error) error {
-	var brief restarts
-	for {
-		began := time.Now()
-		over, err := f.read(take)
-		f.link.end()
-		switch {
-		case over:
-			return err
-		case ctx.Err() != nil:
-			return endOf(ctx, err)
-		case f.again(err):
-		case !mayResume(err) || f.retry == RetryNever:
-			return err
-		}
-		f.c.cfg.log.Info("following keys continues", "endpoint", f.endpoint, "durable", f.opened.GetDurable(), "err", err)
-		brief.pause(ctx, time.Since(began))
-		if err := f.connect(ctx, err); err != nil {
-			return err
-		}
-	}
 }
 
 // again asks for all present values if err says that the follower cannot continue where it is. It
@@ -108,63 +110,19 @@ func (f *follower) again(err error) bool {
 	return true
 }
 
-// connect finds the leader. down is why the last stream ended, if there was one.
-func (f *follower) connect(ctx context.Context, down error) error {
-	avoid := ""
-	if silent := (*silenceError)(nil); errors.As(down, &silent) {
-		avoid = silent.address
-	}
-	return f.c.router.seek(ctx, seeking{
-		endpoint: f.endpoint, retry: f.retry, hint: leaderHint(down), avoid: avoid, resumes: down != nil, member: f.request.StaleMs > 0,
-		try: func(ctx context.Context, address string) error {
-			l, err := f.openAt(ctx, address)
-			if f.recreates != nil && f.recreates(ctx, err) {
-				f.request.Complete = false // the new durable lacks the keys
-				l, err = f.openAt(ctx, address)
-			}
-			if f.opened != nil && f.again(err) {
-				l, err = f.openAt(ctx, address)
-			}
-			if err == nil {
-				f.link = l
-			}
-			return err
-		},
-	})
-}
-
-// openAt opens a stream at one server.
-func (f *follower) openAt(ctx context.Context, address string) (*followLink, error) {
-	cc, err := f.c.router.conn(address)
-	if err != nil {
+// openLink opens a stream at one server.
+func (f *follower) openLink(ctx context.Context, to *link) (*keysLink, error) {
+	l, err := watchKeys(ctx, to, f.request)
+	switch {
+	case f.recreates != nil && f.recreates(ctx, err):
+		f.request.Complete = false // the new durable lacks the keys
+		return nil, reopening{err}
+	case f.opened != nil && f.again(err):
+		return nil, reopening{err}
+	case err != nil:
 		return nil, err
 	}
-	l := &followLink{link: newLink(ctx, address)}
-	l.member = f.request.StaleMs > 0
-	var first *perdurepb.WatchKeysResponse
-	err = l.handshake(ctx, f.c.router, f.endpoint, func() error {
-		w, err := f.c.router.path(l.ctx, cc.address)
-		if err != nil {
-			return err
-		}
-		l.path.Store(w)
-		if l.stream, err = perdurepb.NewMessagesClient(w).WatchKeys(l.ctx, f.request); err != nil {
-			return err
-		}
-		first, err = l.stream.Recv()
-		if status.Code(err) == codes.Unimplemented {
-			f.old++ // another server may know the call
-			return earlierServer(address, f.old < len(f.c.router.known()))
-		}
-		if err == nil && first.GetOpened() == nil {
-			return refusal(ErrInternal, nil, "server %s did not say what it sends", address)
-		}
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
-	f.opened, f.request.Start = first.GetOpened(), perdurepb.WatchKeysRequest_START_UNSPECIFIED
+	f.opened, f.request.Start = l.opened, perdurepb.WatchKeysRequest_START_UNSPECIFIED
 	if f.opened.GetNewSnapshot() {
 		f.request.AfterId, f.known, f.complete, f.anew = 0, map[string]knownKey{}, false, true
 	}
@@ -172,31 +130,27 @@ func (f *follower) openAt(ctx context.Context, address string) (*followLink, err
 		f.request.UntilId = f.opened.GetLastId()
 	}
 	f.request.Lineage = f.opened.GetLineage()
-	l.watch(f.opened.GetHeartbeatMs(), f.opened.GetTimeoutMs())
-	l.pause()
 	return l, nil
 }
 
-func earlierServer(address string, others bool) error {
-	return &Error{Reason: "INTERNAL", Retryable: others, cause: errTooOld, Message: "server " + address + " runs an earlier version, which has no last-value and map durables; upgrade it"}
-}
-
-// read passes on what one stream brings. over is true if the application wants no more.
-func (f *follower) read(take func([]keyEvent) error) (over bool, err error) {
-	l := f.link
+// serve passes on what one link brings, and returns why it has ended.
+func (f *follower) serve(l *keysLink) error {
+	defer l.end()
 	for {
-		var r *perdurepb.WatchKeysResponse
-		l.await(func() { r, err = l.stream.Recv() })
-		if errors.Is(err, io.EOF) && f.request.Once {
-			return true, nil
-		}
+		r, err := awaitFrame(l.link, l.stream)
 		if err != nil {
-			return false, l.reason(err)
+			if err = l.reason(err); f.again(err) {
+				return reopening{err}
+			}
+			return err
+		}
+		if idle := len(r.GetValues()) == 0; idle && l.mayMove(false) {
+			l.move()
 		}
 		if events := f.events(r); len(events) > 0 {
 			events[0].anew, f.anew = f.anew, false
-			if err := take(events); err != nil {
-				return true, err
+			if err := f.take(events); err != nil {
+				return err
 			}
 		}
 		f.request.AfterId = max(f.request.AfterId, r.GetNextId())

@@ -1,8 +1,8 @@
 package client
 
 import (
+	"cmp"
 	"context"
-	"errors"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 )
@@ -46,16 +46,9 @@ func (s *Subscription) subscribeKeys(ctx context.Context) error {
 	if s.cfg.subscriber != "" {
 		return refusal(ErrInvalidArgument, nil, "a subscriber name cannot choose a durable with keys; name the durable")
 	}
-	f := s.c.follow(s.endpoint, &perdurepb.WatchKeysRequest{Durable: s.cfg.durable, Kind: kind, Matcher: s.cfg.matcher})
-	f.retry = s.cfg.retry
-	// The stream must outlive ctx.
-	opening, cancel := context.WithCancelCause(s.ctx)
-	stop := context.AfterFunc(ctx, func() { cancel(context.Cause(ctx)) })
-	if err := f.connect(opening, nil); err != nil || !stop() {
-		cancel(err)
-		if ctx.Err() != nil {
-			return endOf(ctx, err)
-		}
+	f := follow(s.ctx, s.target(), &perdurepb.WatchKeysRequest{Durable: s.cfg.durable, Kind: kind, Matcher: s.cfg.matcher})
+	f.take = s.queueKeys(f)
+	if err := f.stream.connect(ctx); err != nil {
 		return err
 	}
 	o := f.opened
@@ -64,15 +57,8 @@ func (s *Subscription) subscribeKeys(ctx context.Context) error {
 	s.mu.Unlock()
 	go func() {
 		defer close(s.done)
-		defer cancel(ErrClosed)
-		err := f.run(opening, s.queueKeys(f))
-		if s.ctx.Err() != nil {
-			err = ErrClosed
-		}
-		if !errors.Is(err, ErrClosed) {
-			s.c.cfg.log.Error("subscription ended", "endpoint", s.endpoint, "durable", o.GetDurable(), "err", err)
-		}
-		s.end(err)
+		err := f.stream.run()
+		s.streamEnded(cmp.Or(context.Cause(s.ctx), err))
 	}()
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"io"
 	"iter"
 	"maps"
 	"slices"
@@ -11,9 +12,6 @@ import (
 	"sync/atomic"
 	"time"
 	"unicode/utf8"
-
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/message"
@@ -158,47 +156,36 @@ func readOptions(opts []ReadOption) (cfg readConfig, err error) {
 
 // call calls the leader, or any server for stale reads, until it answers or an error is permanent.
 func (m *Map) call(ctx context.Context, stale bool, f func(context.Context, perdurepb.MessagesClient) error) error {
-	hint := ""
+	s := seeking{target: m.c.router.leaderOf(m.endpoint), resumes: m.opened != nil}
+	s.member = stale
 	if at := m.leader.Load(); at != nil && !stale {
-		hint = *at
+		s.hint = *at
 	}
-	old := 0
-	return m.c.router.seek(ctx, seeking{
-		endpoint: m.endpoint, retry: m.c.cfg.retry, hint: hint, resumes: m.opened != nil, member: stale,
-		try: func(ctx context.Context, address string) error {
-			cc, err := m.c.router.conn(address)
-			if err != nil {
-				return err
+	return s.seek(ctx, func(ctx context.Context, address string) error {
+		p, err := s.router.path(ctx, address)
+		if err != nil {
+			return err
+		}
+		trying, cancel := context.WithTimeout(ctx, proposalTimeout)
+		defer cancel()
+		l := s.newLink(trying, address)
+		l.path.Store(p)
+		l.suspect()
+		defer l.end()
+		err = f(l.ctx, perdurepb.NewMessagesClient(p))
+		switch {
+		case err == nil:
+			if s.hint != address && !stale {
+				m.leader.Store(&address)
 			}
-			w, err := m.c.router.path(ctx, cc.address)
-			if err != nil {
-				return err
-			}
-			trying, cancel := context.WithTimeout(ctx, proposalTimeout)
-			defer cancel()
-			l := newLink(trying, address)
-			l.member = stale
-			l.path.Store(w)
-			l.suspect(m.c.router, m.endpoint)
-			defer l.end()
-			err = f(l.ctx, perdurepb.NewMessagesClient(w))
-			switch {
-			case err == nil:
-				if hint != address && !stale {
-					m.leader.Store(&address)
-				}
-				return nil
-			case status.Code(err) == codes.Unimplemented:
-				old++
-				return earlierServer(address, old < len(m.c.router.known()))
-			case trying.Err() != nil && ctx.Err() == nil:
-				w.silent()
-				return silence(address, proposalTimeout)
-			case ctx.Err() == nil:
-				return l.reason(err) // another server may lead
-			}
+			return nil
+		case ctx.Err() != nil:
 			return fromStatus(address, err)
-		},
+		case trying.Err() != nil:
+			p.silent()
+			return silence(address, proposalTimeout)
+		}
+		return l.reason(tooOldForKeys(err, address)) // another server may lead
 	})
 }
 
@@ -287,45 +274,54 @@ func (m *Map) Range(ctx context.Context, prefix string, opts ...ReadOption) iter
 }
 
 // collect reads the keys. They come while they change, and the changes follow: at the end they are
-// as they were at one moment.
-func (m *Map) collect(ctx context.Context, prefix string, cfg readConfig) (_ map[string]*perdurepb.KeyedValue, lineage uint64, _ error) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	defer context.AfterFunc(m.c.ctx, func() { cancel(ErrClosed) })()
-	for {
-		f := m.c.follow(m.endpoint, &perdurepb.WatchKeysRequest{Durable: m.opened.GetDurable(), Prefix: prefix, Once: true, StaleMs: cfg.stale})
-		f.known, f.retry = nil, RetryNever // a stream that is cut off begins again
-		found := map[string]*perdurepb.KeyedValue{}
-		whole := false
-		err := f.connect(ctx, nil)
-		if err == nil {
-			err = f.run(ctx, func(events []keyEvent) error {
-				for _, e := range events {
-					switch {
-					case e.KeyedValue == nil:
-						whole = true
-					case e.GetDeleted():
-						delete(found, e.GetKey())
-					case found[e.GetKey()].GetId() < e.GetId():
-						found[e.GetKey()] = e.KeyedValue
-					}
-				}
-				return nil
-			})
+// as they were at one moment. So a stream that is cut off begins again.
+func (m *Map) collect(ctx context.Context, prefix string, cfg readConfig) (found map[string]*perdurepb.KeyedValue, lineage uint64, err error) {
+	ctx, cancel := until(ctx, m.c.ctx)
+	defer cancel()
+	request := &perdurepb.WatchKeysRequest{Durable: m.opened.GetDurable(), Prefix: prefix, Once: true, StaleMs: cfg.stale}
+	stream := resumable[*keysLink]{target: m.c.router.leaderOf(m.endpoint), life: ctx}
+	stream.member = cfg.stale > 0
+	again := func(err error) error {
+		if errors.Is(err, ErrCompacted) || errors.Is(err, ErrEpochChanged) || m.recreates(ctx, err) {
+			return reopening{err}
 		}
-		if err == nil && whole {
-			return found, f.opened.GetLineage(), nil
+		return err
+	}
+	stream.open = func(ctx context.Context, to *link) (*keysLink, error) {
+		l, err := watchKeys(ctx, to, request)
+		return l, again(err)
+	}
+	stream.serve = func(l *keysLink) (err error) {
+		lineage = l.opened.GetLineage()
+		found, err = l.snapshot()
+		return again(err)
+	}
+	err = stream.read()
+	return found, lineage, err
+}
+
+// snapshot reads a stream that ends when it has sent all values. It ends the link.
+func (l *keysLink) snapshot() (map[string]*perdurepb.KeyedValue, error) {
+	defer l.end()
+	found := map[string]*perdurepb.KeyedValue{}
+	for whole := false; ; {
+		r, err := awaitFrame(l.link, l.stream)
+		switch {
+		case errors.Is(err, io.EOF) && whole:
+			return found, nil
+		case errors.Is(err, io.EOF):
+			return nil, &Error{Reason: "UNAVAILABLE", Retryable: true, Message: "the server ended the stream early"}
+		case err != nil:
+			return nil, l.reason(err)
 		}
-		if err == nil {
-			err = refusal(ErrUnavailable, nil, "the server ended the stream early")
+		for _, v := range r.GetValues() {
+			if v.GetDeleted() {
+				delete(found, v.GetKey())
+			} else if found[v.GetKey()].GetId() < v.GetId() {
+				found[v.GetKey()] = v
+			}
 		}
-		if m.recreates(ctx, err) {
-			continue
-		}
-		if ctx.Err() != nil || m.c.cfg.retry == RetryNever || !mayResume(err) && !errors.Is(err, ErrCompacted) && !errors.Is(err, ErrEpochChanged) && !errors.Is(err, ErrUnavailable) {
-			return nil, 0, err
-		}
-		sleep(ctx, firstPause)
+		whole = whole || r.GetPresent()
 	}
 }
 
@@ -361,32 +357,28 @@ func AfterRevision(r message.ID) WatchOption {
 // ones replace. See LastValue for an example.
 func (m *Map) Watch(ctx context.Context, opts ...WatchOption) iter.Seq2[Delivery, error] {
 	return func(yield func(Delivery, error) bool) {
-		ctx, cancel := context.WithCancelCause(ctx)
-		defer cancel(nil)
-		defer context.AfterFunc(m.c.ctx, func() { cancel(ErrClosed) })()
+		ctx, cancel := until(ctx, m.c.ctx)
+		defer cancel()
 		r := &perdurepb.WatchKeysRequest{Durable: m.opened.GetDurable()}
 		for _, o := range opts {
 			o.applyWatch(r)
 		}
-		f := m.c.follow(m.endpoint, r)
+		f := follow(ctx, m.c.router.leaderOf(m.endpoint), r)
 		if f.complete = r.AfterId != 0; f.complete && r.Start == perdurepb.WatchKeysRequest_START_REVISION {
 			r.Lineage = m.seen.watched.Load()
 		}
 		f.recreates = m.recreates
-		err := f.connect(ctx, nil)
-		if err == nil {
-			err = f.run(ctx, func(events []keyEvent) error {
-				m.seen.watched.Store(f.opened.GetLineage())
-				c := keyChunk(f.opened, events)
-				for d, ok := c.pop(); ok; d, ok = c.pop() {
-					if !yield(d, nil) {
-						return errEnough
-					}
+		f.take = func(events []keyEvent) error {
+			m.seen.watched.Store(f.opened.GetLineage())
+			c := keyChunk(f.opened, events)
+			for d, ok := c.pop(); ok; d, ok = c.pop() {
+				if !yield(d, nil) {
+					return errEnough
 				}
-				return nil
-			})
+			}
+			return nil
 		}
-		if !errors.Is(err, errEnough) {
+		if err := f.stream.read(); !errors.Is(err, errEnough) {
 			yield(Delivery{}, during(err, "watch map %s", m.opened.GetDurable()))
 		}
 	}

@@ -89,15 +89,14 @@ func (c *Client) Publisher(ctx context.Context, endpoint string, opts ...Publish
 		p.stop(err)
 		return nil, err
 	}
-	l, err := p.connect(ctx, p.cfg.retry, nil)
-	if err != nil {
+	stream := p.stream()
+	if err := stream.connect(ctx); err != nil {
 		p.stop(err)
 		close(p.done)
 		c.release(p)
 		return nil, during(err, "publisher to %q", endpoint)
 	}
-	p.attach(l) // fits: there was no session before
-	go p.run(l)
+	go p.run(stream)
 	return p, nil
 }
 

@@ -109,5 +109,5 @@ func (p *Publisher) hearTime(l *publishLink, now int64) {
 			b.schedule(now)
 		}
 	}
-	l.nudge()
+	l.wake.nudge()
 }

@@ -20,12 +20,12 @@ func (p *Publisher) kick() {
 		return
 	}
 	if l.opened.Noconfirm || l.inFlight > 0 || len(p.mu.win.batches) > 1 {
-		l.nudge()
+		l.wake.nudge()
 		return
 	}
 	p.sendNext(l)
 	if p.mu.link == l && p.ready() {
-		l.nudge()
+		l.wake.nudge()
 	}
 }
 
@@ -87,7 +87,6 @@ func (p *Publisher) sendNext(l *publishLink) {
 
 // sendLoop sends what is ready when woken, and heartbeats.
 func (p *Publisher) sendLoop(l *publishLink) {
-	defer close(l.joined)
 	tick := time.NewTicker(beat(l.opened.HeartbeatMs))
 	defer tick.Stop()
 	for {
@@ -269,6 +268,6 @@ func (p *Publisher) retryLater(l *publishLink, err error) bool {
 		return false
 	}
 	p.mu.hold = time.Now().Add(pause)
-	time.AfterFunc(pause, l.nudge)
+	time.AfterFunc(pause, l.wake.nudge)
 	return true
 }

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,9 +19,9 @@ type publishLink struct {
 	*link
 	stream   grpc.BidiStreamingClient[perdurepb.PublishRequest, perdurepb.PublishResponse]
 	opened   *perdurepb.PublishOpened
-	asked    uint64        // the session that was asked for
-	wake     chan struct{} // one pending wake-up is as good as many
-	joined   chan struct{} // closed when the sender has ended
+	asked    uint64 // the session that was asked for
+	unfit    error  // why the publisher cannot use the stream; nil if it is attached
+	wake     wakeUp
 	sending  bool          // a goroutine is in Send, without the lock
 	idle     chan struct{} // closed when Send has returned; nil if no one waits for that
 	sent     bool          // since the sender looked last
@@ -33,95 +34,47 @@ type publishLink struct {
 	received perdurepb.PublishResponse
 }
 
-func (l *publishLink) nudge() {
-	select {
-	case l.wake <- struct{}{}:
-	default:
-	}
-}
-
-// run serves one stream after the other, l first, until the publisher ends.
-func (p *Publisher) run(l *publishLink) {
-	defer close(p.done)
-	var brief restarts
-	for attached := true; ; attached = p.attach(l) {
-		began := time.Now()
-		if !attached {
-			l.end()
-		} else {
-			go p.sendLoop(l)
-			err := p.receive(l)
-			l.end()
-			<-l.joined
-			p.awaitClose(l, err)
-			p.detach(l, err)
-		}
-		if p.ctx.Err() != nil {
-			p.fail(context.Cause(p.ctx))
-			return
-		}
-		p.mu.Lock()
-		down := p.mu.down
-		p.mu.Unlock()
-		if !mayResume(down) {
-			p.c.cfg.log.Error("publisher ended", "endpoint", p.endpoint, "err", down)
-			p.fail(down)
-			return
-		}
-		brief.pause(p.ctx, time.Since(began))
-		next, err := p.connect(p.ctx, RetryForever, down)
-		if err != nil {
-			if p.ctx.Err() == nil {
-				p.c.cfg.log.Error("publisher ended", "endpoint", p.endpoint, "err", err)
-			}
-			p.fail(err)
-			return
-		}
-		l = next
-	}
-}
-
-// connect finds the leader and opens a stream there. down is why the last one
-// ended, if there was one.
-func (p *Publisher) connect(ctx context.Context, retry time.Duration, down error) (*publishLink, error) {
-	var l *publishLink
-	s := seeking{
-		endpoint: p.endpoint, retry: retry, hint: leaderHint(down), resumes: down != nil,
-		try: func(ctx context.Context, address string) (err error) {
-			l, err = p.openAt(ctx, address)
-			switch {
-			case !sessionGone(err):
-			case p.bound():
-				err = p.doubt(err)
-			default:
-				// The session is gone, or its store. The next try opens a new one.
-				p.forgetSession(err)
-				l, err = p.openAt(ctx, address)
-			}
-			return err
-		},
+// stream returns the publisher's stream. It outlasts the retry duration, which limits only how long each
+// message waits.
+func (p *Publisher) stream() *resumable[*publishLink] {
+	return &resumable[*publishLink]{
+		target: target{router: p.c.router, endpoint: p.endpoint, retry: p.cfg.retry},
+		life:   p.ctx, policy: resumeForever, open: p.openLink, serve: p.serve,
 		failed: func(err error) {
 			p.mu.Lock()
+			defer p.mu.Unlock()
 			p.mu.down = err
-			p.mu.Unlock()
 		},
 	}
-	var silent *silenceError
-	if errors.As(down, &silent) {
-		s.avoid = silent.address
-	}
-	if err := p.c.router.seek(ctx, s); err != nil {
-		return nil, err
-	}
-	return l, nil
 }
 
-// openAt opens a stream at one server, resuming the session if there is one.
-func (p *Publisher) openAt(ctx context.Context, address string) (*publishLink, error) {
-	cc, err := p.c.router.conn(address)
-	if err != nil {
-		return nil, err
+// run serves the stream until the publisher ends.
+func (p *Publisher) run(stream *resumable[*publishLink]) {
+	defer close(p.done)
+	err := stream.run()
+	if p.ctx.Err() == nil {
+		p.c.cfg.log.Error("publisher ended", "endpoint", p.endpoint, "err", err)
 	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.end(err)
+}
+
+// serve sends batches and reads outcomes, and returns why the link has ended.
+func (p *Publisher) serve(l *publishLink) error {
+	err := l.unfit
+	if err != nil {
+		l.end()
+	} else {
+		err = l.converse(func() { p.sendLoop(l) }, func() error { return p.receive(l) })
+		p.awaitClose(l, err)
+		p.detach(l, err)
+	}
+	return cmp.Or(context.Cause(p.ctx), err)
+}
+
+// openLink opens a stream at one server, resuming the session if there is one.
+func (p *Publisher) openLink(ctx context.Context, to *link) (*publishLink, error) {
 	p.mu.Lock()
 	open := &perdurepb.PublishOpen{
 		Endpoint: p.endpoint, StoreId: p.mu.win.store,
@@ -130,41 +83,35 @@ func (p *Publisher) openAt(ctx context.Context, address string) (*publishLink, e
 		Lineage: p.mu.place.lineage, CrossesForks: !p.bound(), // a loss would give its batches other numbers
 	}
 	p.mu.Unlock()
-	l := &publishLink{
-		link: newLink(p.ctx, address), asked: open.Session,
-		wake: make(chan struct{}, 1), joined: make(chan struct{}),
-	}
-	err = l.handshake(ctx, p.c.router, p.endpoint, func() error {
-		w, err := p.c.router.path(l.ctx, cc.address)
-		if err != nil {
+	l := &publishLink{link: to, asked: open.Session, wake: newWakeUp()}
+	err := l.handshake(ctx, func(messages perdurepb.MessagesClient) (err error) {
+		if l.stream, err = messages.Publish(l.ctx); err != nil {
 			return err
 		}
-		l.path.Store(w)
-		stream, err := perdurepb.NewMessagesClient(w).Publish(l.ctx)
-		if err != nil {
-			return err
-		}
-		l.stream = stream
-		if err := stream.Send(&perdurepb.PublishRequest{Open: open}); err != nil {
-			_, err = stream.Recv() // has the reason
-			return err
-		}
+		_ = l.stream.Send(&perdurepb.PublishRequest{Open: open}) // Recv has the reason if it fails
 		for l.opened == nil {
-			response, err := stream.Recv()
+			response, err := l.stream.Recv()
 			if err != nil {
 				return err
 			}
 			l.opened = response.Opened
 		}
 		if p.cfg.nonpersistent && !l.opened.Nonpersistent {
-			return refusal(ErrUnsupported, nil, "server %s runs an earlier version, which would store the messages", address)
+			return refusal(ErrUnsupported, nil, "server %s runs an earlier version, which would store the messages", l.address)
 		}
 		return nil
 	})
-	if err != nil {
+	switch {
+	case sessionGone(err) && p.bound():
+		return nil, p.doubt(err)
+	case sessionGone(err): // or its store is gone; the next try opens a new session
+		p.forgetSession(err)
+		return nil, reopening{err}
+	case err != nil:
 		return nil, err
 	}
 	l.watch(l.opened.HeartbeatMs, l.opened.TimeoutMs)
+	l.unfit = p.attach(l)
 	return l, nil
 }
 
@@ -229,16 +176,15 @@ func (p *Publisher) forgetSession(why error) {
 	p.endUnknown(p.mu.win.abandon(), why)
 }
 
-// attach makes l the stream of the publisher, unless its session is no longer
+// attach makes l the stream of the publisher. It returns an error if the session of l is no longer
 // the publisher's.
-func (p *Publisher) attach(l *publishLink) bool {
+func (p *Publisher) attach(l *publishLink) error {
 	p.c.cfg.log.Info("publisher connected", "endpoint", p.endpoint, "server", l.address, "relay", l.path.Load().relay(), "session", l.opened.Session)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if l.asked != p.mu.win.session {
-		p.mu.down = refusal(ErrSessionUnknown, nil, "the session was given up meanwhile")
-		p.mu.down.(*Error).Retryable = true
-		return false
+		p.mu.down = &Error{Reason: "SESSION_UNKNOWN", Retryable: true, Message: "the session was given up meanwhile"}
+		return p.mu.down
 	}
 	p.reportLoss(l.opened)
 	unknown, ok := p.mu.win.opened(l.opened)
@@ -249,7 +195,7 @@ func (p *Publisher) attach(l *publishLink) bool {
 	if !ok {
 		p.mu.down = &Error{Reason: "SESSION_UNKNOWN", Retryable: true, Message: fmt.Sprintf("server %s has stored up to batch %d of the session, which does not fit what was sent", l.address, l.opened.LastSequence)}
 		p.broken(p.mu.down)
-		return false
+		return p.mu.down
 	}
 	p.mu.doubted = time.Time{}
 	p.mu.maxMessage = int(min(l.opened.MaxMessageSize, message.HardMaxMessageSize))
@@ -261,9 +207,9 @@ func (p *Publisher) attach(l *publishLink) bool {
 	if p.mu.expiry != nil {
 		p.mu.expiry.Stop()
 	}
-	l.nudge()
+	l.wake.nudge()
 	p.c.observer.look()
-	return true
+	return nil
 }
 
 // detach records why the stream ended.
@@ -282,14 +228,7 @@ func (p *Publisher) detach(l *publishLink, err error) {
 	p.c.observer.look()
 }
 
-// fail ends the publisher and all messages that have no outcome yet.
-func (p *Publisher) fail(err error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.end(err)
-}
-
-// end does what fail does; the lock is held.
+// end ends the publisher and all messages that have no outcome yet. The lock is held.
 func (p *Publisher) end(err error) {
 	p.mu.err, p.mu.link = err, nil
 	if p.mu.expiry != nil {

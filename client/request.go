@@ -56,7 +56,7 @@ func (c *Client) Request(ctx context.Context, endpoint string, m *message.Messag
 
 // request publishes a request, and waits for its reply.
 func (s *replyStream) request(ctx context.Context, m message.Message) (message.Message, error) {
-	ctx, cancel := s.bind(ctx)
+	ctx, cancel := until(ctx, s.ctx)
 	defer cancel()
 	number, answer, err := s.expect(ctx)
 	if err != nil {
@@ -97,7 +97,11 @@ func (s *replyStream) publish(ctx context.Context, m *message.Message) error {
 	if _, err := s.connected(ctx); err != nil {
 		return err
 	}
-	p, err := s.publisher(ctx)
+	retry := requestRetry
+	if s.c.cfg.retry != RetryForever {
+		retry = min(retry, s.c.cfg.retry)
+	}
+	p, err := s.requests.get(ctx, func() (*Publisher, error) { return s.c.confirmedPublisher(ctx, s.endpoint, retry) })
 	if err != nil {
 		return err
 	}
@@ -114,28 +118,4 @@ func (s *replyStream) publish(ctx context.Context, m *message.Message) error {
 		return refusal(ErrNoReplier, nil, "no durable of store %s wants the request; start a replier, or check the matcher of its durable", r.Store)
 	}
 	return nil
-}
-
-// publisher returns the publisher of requests. One caller opens it, and the others wait.
-func (s *replyStream) publisher(ctx context.Context) (*Publisher, error) {
-	var p *Publisher
-	select {
-	case p = <-s.sender:
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
-	}
-	defer func() { s.sender <- p }()
-	if p != nil && !p.ended() {
-		return p, nil
-	}
-	if p != nil {
-		_ = p.Close(ctx) // it has ended, and only its place is given back
-	}
-	retry := requestRetry
-	if s.c.cfg.retry != RetryForever {
-		retry = min(retry, s.c.cfg.retry)
-	}
-	p, err := s.c.Publisher(ctx, s.endpoint, WithRetry(retry), WithWindow(MaxWindowBatches, DefaultWindowBytes),
-		publisherOption(func(cfg *publisherConfig) { cfg.confirm = true }))
-	return p, err
 }

@@ -73,7 +73,7 @@ func (d Delivery) Reply(ctx context.Context, m *message.Message) (confirmed bool
 
 // reply sends a reply until it has a final outcome.
 func (s *replyStream) reply(ctx context.Context, inbox []byte, r *perdurepb.Reply) (confirmed bool, err error) {
-	ctx, cancel := s.bind(ctx)
+	ctx, cancel := until(ctx, s.ctx)
 	defer cancel()
 	ticket, answer, err := s.expect(ctx)
 	if err != nil {

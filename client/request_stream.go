@@ -10,8 +10,6 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 )
@@ -32,14 +30,14 @@ type replyKey struct {
 // One goroutine, run, opens streams and reads them. A second one sends.
 type replyStream struct {
 	replyKey
-	c       *Client
-	secret  []byte // of the inbox
-	ctx     context.Context
-	stop    context.CancelCauseFunc
-	closing chan struct{}   // closed by Close
-	done    chan struct{}   // closed when run has ended
-	places  chan struct{}   // has an element for each expected answer
-	sender  chan *Publisher // holds the publisher of requests, or nil; empty while a caller opens it
+	c        *Client
+	secret   []byte // of the inbox
+	ctx      context.Context
+	stop     context.CancelCauseFunc
+	closing  chan struct{} // closed by Close
+	done     chan struct{} // closed when run has ended
+	places   chan struct{} // has an element for each expected answer
+	requests *sharedPublisher
 
 	mu struct {
 		sync.Mutex
@@ -63,7 +61,7 @@ type replyLink struct {
 	opened   *perdurepb.RepliesResponse
 	out      chan *perdurepb.RepliesRequest
 	received atomic.Uint64 // replies that the sender must confirm
-	wake     chan struct{} // one pending wake-up is as good as many
+	wake     wakeUp
 }
 
 // replyStream returns a replyStream, and starts it if necessary.
@@ -78,17 +76,13 @@ func (c *Client) replyStream(key replyKey) (*replyStream, error) {
 	}
 	s := &replyStream{
 		replyKey: key, c: c, closing: make(chan struct{}), done: make(chan struct{}),
-		places: make(chan struct{}, maxExpected), sender: make(chan *Publisher, 1),
+		places: make(chan struct{}, maxExpected), requests: newSharedPublisher(),
 	}
 	if key.inbox {
 		s.secret = randomBytes(perdurepb.InboxSecretSize)
 	}
-	s.sender <- nil
 	s.ctx, s.stop = context.WithCancelCause(c.ctx)
 	s.mu.replaced, s.mu.expected = make(chan struct{}), map[uint64]chan replyAnswer{}
-	if c.mu.replyStreams == nil {
-		c.mu.replyStreams = map[replyKey]*replyStream{}
-	}
 	c.mu.replyStreams[key], c.mu.children[s] = s, struct{}{}
 	c.spawned.Go(s.run)
 	return s, nil
@@ -117,121 +111,68 @@ func (s *replyStream) Close(context.Context) error {
 	return nil
 }
 
-// run serves one stream after the other, and cleans up when the replyStream ends.
+// run serves the stream, and cleans up when it has ended.
 func (s *replyStream) run() {
 	defer close(s.done)
-	err := s.keepOpen()
+	stream := resumable[*replyLink]{
+		target: s.c.router.leaderOf(s.endpoint), life: s.ctx, policy: resumeAlways, open: s.openLink, serve: s.serve,
+		resuming: func(err error) { s.c.cfg.log.Info("stream of replies lost", "endpoint", s.endpoint, "err", err) },
+		failed: func(err error) {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			s.mu.down = err
+		},
+	}
+	err := stream.read()
 	s.c.mu.Lock()
 	delete(s.c.mu.replyStreams, s.replyKey)
 	s.c.mu.Unlock()
 	s.stop(err)
-	if p := <-s.sender; p != nil {
-		p.stop(err)
-		_ = p.Close(s.ctx) // its callers have the reason
-	}
+	s.requests.stop(s.ctx, err)
 	s.c.release(s)
 }
 
-// keepOpen returns why the replyStream ends.
-func (s *replyStream) keepOpen() error {
-	var brief restarts
-	var down error
-	for {
-		l, err := s.connect(down)
-		if err != nil {
-			return err
-		}
-		s.mu.Lock()
-		close(s.mu.replaced)
-		s.mu.link, s.mu.replaced, s.mu.down = l, make(chan struct{}), nil
-		s.mu.Unlock()
-		began := time.Now()
-		var sending sync.WaitGroup
-		sending.Go(func() { s.send(l) })
-		down = s.receive(l)
-		l.end()
-		sending.Wait()
-		select {
-		case <-s.closing:
-			return ErrClosed
-		default:
-		}
-		// ErrForceClosed: the server has handled an abandoned attempt to connect after this one.
-		if !mayResume(down) && !errors.Is(down, ErrForceClosed) {
-			return down
-		}
-		s.c.cfg.log.Info("stream of replies lost", "endpoint", s.endpoint, "err", down)
-		brief.pause(s.ctx, time.Since(began))
-	}
-}
-
-// connect opens a stream at the leader. down is why the last one ended, if there was one.
-func (s *replyStream) connect(down error) (l *replyLink, err error) {
-	seek := seeking{
-		endpoint: s.endpoint, retry: s.c.cfg.retry, hint: leaderHint(down), resumes: down != nil,
-		try: func(ctx context.Context, address string) (err error) {
-			l, err = s.openAt(ctx, address)
-			return err
-		},
-		failed: func(err error) {
-			s.mu.Lock()
-			s.mu.down = err
-			s.mu.Unlock()
-		},
-	}
-	var silent *silenceError
-	if errors.As(down, &silent) {
-		seek.avoid = silent.address
-	}
-	err = s.c.router.seek(s.ctx, seek)
-	return l, err
-}
-
-// openAt opens a stream at one server.
-func (s *replyStream) openAt(ctx context.Context, address string) (*replyLink, error) {
-	cc, err := s.c.router.conn(address)
-	if err != nil {
-		return nil, err
-	}
-	l := &replyLink{link: newLink(s.ctx, address), out: make(chan *perdurepb.RepliesRequest), wake: make(chan struct{}, 1)}
-	err = l.handshake(ctx, s.c.router, s.endpoint, func() error {
-		w, err := s.c.router.path(l.ctx, cc.address)
-		if err != nil {
-			return err
-		}
-		l.path.Store(w)
-		open := perdurepb.NewMessagesClient(w).Reply
+// openLink opens a stream at one server.
+func (s *replyStream) openLink(ctx context.Context, to *link) (*replyLink, error) {
+	l := &replyLink{link: to, out: make(chan *perdurepb.RepliesRequest), wake: newWakeUp()}
+	err := l.handshake(ctx, func(messages perdurepb.MessagesClient) (err error) {
+		open := messages.Reply
 		if s.inbox {
-			open = perdurepb.NewMessagesClient(w).Inbox
+			open = messages.Inbox
 		}
 		if l.stream, err = open(l.ctx); err != nil {
 			return err
 		}
 		_ = l.stream.Send(&perdurepb.RepliesRequest{Endpoint: s.endpoint, Secret: s.secret}) // Recv has the reason
-		if l.opened, err = l.stream.Recv(); status.Code(err) == codes.Unimplemented {
-			return s.unsupported(l.ctx, w)
-		}
+		l.opened, err = l.stream.Recv()
 		if why := l.opened.GetUnsupported(); why != "" {
 			return refusal(ErrUnsupported, nil, "%s", why)
 		}
-		return err
+		return tooOld(err, ErrUnsupported, "server %s runs an earlier version, which has no requests and replies; upgrade it", l.address)
 	})
 	if err != nil {
 		return nil, err
 	}
 	l.watch(l.opened.GetHeartbeatMs(), l.opened.GetTimeoutMs())
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	close(s.mu.replaced)
+	s.mu.link, s.mu.replaced, s.mu.down = l, make(chan struct{}), nil
 	return l, nil
 }
 
-// unsupported returns the error for a server of an earlier version. It is permanent only if that server leads.
-func (s *replyStream) unsupported(ctx context.Context, w *path) error {
-	route, err := s.c.router.resolveOver(ctx, w, s.endpoint)
-	if err != nil {
-		return err
+// serve returns why a link has ended.
+func (s *replyStream) serve(l *replyLink) error {
+	err := l.converse(func() { s.send(l) }, func() error { return s.receive(l) })
+	select {
+	case <-s.closing:
+		return ErrClosed
+	default:
 	}
-	e := refusal(ErrUnsupported, nil, "server %s runs an earlier version, which has no requests and replies; upgrade it", w.target.address)
-	e.Retryable = route.GetLeader().GetAddress() != w.target.address
-	return e
+	if errors.Is(err, ErrForceClosed) { // the server has handled an abandoned attempt to connect after this one
+		return reopening{err}
+	}
+	return err
 }
 
 // send sends replies, confirmations and heartbeats until the stream ends.
@@ -270,10 +211,7 @@ func (s *replyStream) receive(l *replyLink) error {
 		l.heard()
 		if r := frame.GetReply(); r != nil {
 			l.received.Add(1) // first, because the caller may close the client at once
-			select {
-			case l.wake <- struct{}{}:
-			default:
-			}
+			l.wake.nudge()
 			s.answer(r.GetRequest(), replyAnswer{batch: r.GetBatch()})
 		}
 		for _, o := range frame.GetOutcomes() {
@@ -314,17 +252,7 @@ func (s *replyStream) forget(number uint64) {
 	<-s.places
 }
 
-// bind returns a context that also ends with the replyStream, and for its reason.
-func (s *replyStream) bind(ctx context.Context) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	stop := context.AfterFunc(s.ctx, func() { cancel(context.Cause(s.ctx)) })
-	return ctx, func() {
-		stop()
-		cancel(nil)
-	}
-}
-
-// connected waits until the replyStream has a stream. ctx comes from bind.
+// connected waits until the replyStream has a stream. ctx must end with s.ctx.
 func (s *replyStream) connected(ctx context.Context) (*replyLink, error) {
 	for {
 		s.mu.Lock()

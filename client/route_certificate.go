@@ -62,10 +62,7 @@ func (c *connection) noteCertificate(l *line, expires time.Time) {
 		return // other lines may still depend on the earlier certificate
 	}
 	c.mu.expires = expires
-	select {
-	case c.shown <- struct{}{}:
-	default:
-	}
+	c.shown.nudge()
 }
 
 // renewCertificate looks for a renewed certificate whenever half of the remaining time has passed.

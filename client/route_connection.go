@@ -35,7 +35,7 @@ type connection struct {
 	stop     context.CancelFunc
 	loginID  string // see loginHeader
 	renewing sync.WaitGroup
-	shown    chan struct{} // capacity 1: mu.expires has changed
+	shown    wakeUp // mu.expires has changed
 
 	suspected atomic.Bool   // the server may refuse the password
 	trying    chan struct{} // its one place guards the fields below
@@ -62,7 +62,7 @@ type line struct {
 // newConnection returns a connection that connects when it is used.
 func newConnection(address string, cfg *clientConfig, dial func(...grpc.DialOption) (*grpc.ClientConn, error)) (*connection, error) {
 	c := &connection{
-		address: address, dial: dial, cfg: cfg, login: cfg.login, loginID: rand.Text(), trying: make(chan struct{}, 1), shown: make(chan struct{}, 1),
+		address: address, dial: dial, cfg: cfg, login: cfg.login, loginID: rand.Text(), trying: make(chan struct{}, 1), shown: newWakeUp(),
 	}
 	first, err := c.newLine()
 	if err != nil {

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,36 +22,44 @@ const (
 	hedge = 150 * time.Millisecond
 )
 
-// seeking says what to look for, and for how long.
-type seeking struct {
+// target says which server a call or stream needs, and how long to look for it.
+type target struct {
+	router   *router
 	endpoint string
-	retry    time.Duration // from now on; RetryNever is a single round
-	hint     string        // the server to try first, or ""
-	avoid    string        // the server to try last, or ""
-	resumes  bool          // it worked before, so errors that may be temporary are retried
+	retry    time.Duration // RetryNever is a single round
 	member   bool          // every server of the cluster will do, so those of the client's region come first
-	// try is called with one address after the other until it returns nil.
-	try func(ctx context.Context, address string) error
-	// failed is called with the reason when a round has failed, before the next one.
-	failed func(error)
+}
+
+// leaderOf returns the leader of an endpoint's store as a target, with the client's retry duration.
+func (r *router) leaderOf(endpoint string) target {
+	return target{router: r, endpoint: endpoint, retry: r.cfg.retry}
+}
+
+// seeking is one search for a target.
+type seeking struct {
+	target
+	hint    string      // the server to try first, or ""
+	avoid   string      // the server to try last, or ""
+	resumes bool        // it worked before, so errors that may be temporary are retried
+	failed  func(error) // if not nil, it gets the reason when a round has failed, before the next one
 }
 
 // lagging reports whether err may come from a server that does not have the newest
 // revision of the realm yet. It does not cover unknown endpoints: resolve decides
 // whether an endpoint exists.
-func (s *seeking) lagging(err error) bool {
+func (s seeking) lagging(err error) bool {
 	return errors.Is(err, ErrNoSuchEndpoint) || errors.Is(err, ErrNoSuchStore) ||
 		s.resumes && errors.Is(err, ErrAlreadySubscribed) // the server has not noticed the end of our last stream yet
 }
 
-// seek looks for the leader of an endpoint's store until s.try accepts it. It
+// seek calls try with one server after the other until it returns nil. It
 // returns a permanent error at once. When time is over, it returns the error of
 // ctx, or ErrTimeout, joined with the last reason.
-func (r *router) seek(ctx context.Context, s seeking) error {
+func (s seeking) seek(ctx context.Context, try func(ctx context.Context, address string) error) error {
 	tries := retryFor(s.retry)
 	var before error // the error of the last round
 	for {
-		err := r.round(ctx, &s)
+		err := s.round(ctx, try)
 		if err == nil {
 			return nil
 		}
@@ -65,7 +74,7 @@ func (r *router) seek(ctx context.Context, s seeking) error {
 		if !ok {
 			return timedOut(s.retry, err)
 		}
-		r.cfg.log.Debug("no leader yet", "endpoint", s.endpoint, "err", err)
+		s.router.cfg.log.Debug("no leader yet", "endpoint", s.endpoint, "err", err)
 		if s.failed != nil {
 			s.failed(err)
 		}
@@ -79,9 +88,13 @@ func (r *router) seek(ctx context.Context, s seeking) error {
 // round tries the hint first, and then the servers that an answer names, the leader
 // before the others. It follows a hint in an answer at once. It returns nil, a
 // permanent error, or the most informative of the other errors.
-func (r *router) round(ctx context.Context, s *seeking) error {
+//
+// A server that is too old is a permanent error only if it leads, or if all servers are too old.
+func (s seeking) round(ctx context.Context, try func(context.Context, string) error) error {
 	var queue, tried []string
 	var trouble error
+	var leader string
+	old := map[string]error{} // by address
 	if s.hint != "" {
 		queue = append(queue, s.hint)
 	}
@@ -89,10 +102,10 @@ func (r *router) round(ctx context.Context, s *seeking) error {
 	for {
 		if len(queue) == 0 {
 			if resolved {
-				return trouble
+				return cmp.Or(old[leader], trouble, old[tried[0]])
 			}
 			resolved = true
-			route, by, err := r.resolveBy(ctx, s.endpoint)
+			route, by, err := s.router.resolveBy(ctx, s.endpoint)
 			if errors.Is(err, ErrPermissionDenied) && !slices.Contains(tried, by) {
 				// Any of five permissions would do for Resolve. The call itself names the one that it lacks.
 				queue, trouble = []string{by}, err
@@ -101,9 +114,9 @@ func (r *router) round(ctx context.Context, s *seeking) error {
 			if err != nil {
 				return err
 			}
-			queue = addressesOf(route)
+			queue, leader = addressesOf(route), route.GetLeader().GetAddress()
 			if s.member {
-				queue = r.nearFirst(queue)
+				queue = s.router.nearFirst(queue)
 			}
 			if i := slices.Index(queue, s.avoid); i >= 0 {
 				queue = append(slices.Delete(queue, i, i+1), s.avoid)
@@ -118,13 +131,17 @@ func (r *router) round(ctx context.Context, s *seeking) error {
 			continue
 		}
 		tried = append(tried, address)
-		err := s.try(ctx, address)
+		err := try(ctx, address)
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
 		var e *Error
 		if errors.As(err, &e) && (s.lagging(err) || s.resumes && errors.Is(err, ErrInternal)) {
 			e.Retryable = true
+		}
+		if !isRetryable(err) && errors.Is(err, errTooOld) {
+			old[address] = err
+			continue
 		}
 		if !isRetryable(err) || errors.Is(err, ErrSuspended) {
 			return err // only the leader says that it is suspended

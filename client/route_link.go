@@ -5,15 +5,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 )
 
-// link is one stream to a leader, with the timer that ends it when the server is
+// link is one stream to a server, with the timer that ends it when the server is
 // silent. cancel ends the stream.
 type link struct {
+	target
 	address  string
-	member   bool                 // every server of the cluster will do
 	path     atomic.Pointer[path] // to address; nil until it is found
 	waited   int                  // see mayMove; used by the sender
 	ctx      context.Context
@@ -24,25 +27,31 @@ type link struct {
 	doubt    doubt
 }
 
-func newLink(parent context.Context, address string) *link {
-	l := &link{address: address}
+func (t target) newLink(parent context.Context, address string) *link {
+	l := &link{target: t, address: address}
 	l.ctx, l.cancel = context.WithCancelCause(parent)
 	return l
 }
 
-// handshake runs open and cancels the link if that takes too long, if ctx ends
-// or if it fails.
-func (l *link) handshake(ctx context.Context, r *router, endpoint string, open func() error) error {
-	l.suspect(r, endpoint)
+// handshake finds the path to the server, and runs open, which must begin a stream with l.ctx and wait for
+// the first answer. It ends the link if that takes too long, if ctx ends or if it fails.
+func (l *link) handshake(ctx context.Context, open func(perdurepb.MessagesClient) error) error {
+	l.suspect()
 	timer := time.AfterFunc(openTimeout, func() { l.cancel(silence(l.address, openTimeout)) })
 	stop := context.AfterFunc(ctx, func() { l.cancel(context.Cause(ctx)) })
-	err := open()
+	p, err := l.router.path(l.ctx, l.address)
+	if err != nil {
+		l.cancel(err)
+	} else {
+		l.path.Store(p)
+		err = open(perdurepb.NewMessagesClient(p))
+	}
 	inTime := timer.Stop()
 	inContext := stop()
 	if err == nil && inTime && inContext {
 		return nil
 	}
-	if p := l.path.Load(); !inTime && p != nil {
+	if !inTime && p != nil {
 		p.silent()
 	}
 	err = l.reason(err)
@@ -71,17 +80,24 @@ func (l *link) heard() {
 	l.doubt.timer.Reset(l.doubt.idle)
 }
 
-// silenceError is the cause of an *Error about a silent server. The client tries
-// that server last.
-type silenceError struct{ address string }
-
-func (e *silenceError) Error() string { return "client: server " + e.address + " is silent" }
+// errSilent is the cause of an *Error about a silent server. The client tries that server last.
+var errSilent = errors.New("client: the server is silent")
 
 func silence(address string, d time.Duration) error {
 	return &Error{
-		Reason: "UNAVAILABLE", Retryable: true, cause: &silenceError{address},
+		Reason: "UNAVAILABLE", Retryable: true, cause: errSilent,
 		Message: fmt.Sprintf("server %s was silent for %v", address, d),
 	}
+}
+
+// converse runs send beside receive, which returns why the stream has ended. Then it ends the link, and
+// waits for send.
+func (l *link) converse(send func(), receive func() error) error {
+	var sender sync.WaitGroup
+	defer sender.Wait()
+	defer l.end()
+	sender.Go(send)
+	return receive()
 }
 
 // end stops the link's timer and stream.

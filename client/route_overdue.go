@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/grpc"
+
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 )
 
@@ -40,7 +42,7 @@ type doubt struct {
 }
 
 // suspect starts to wait for the first answer of a stream.
-func (l *link) suspect(r *router, endpoint string) {
+func (l *link) suspect() {
 	d := &l.doubt
 	overdue := openOverdue
 	if l.member {
@@ -49,22 +51,22 @@ func (l *link) suspect(r *router, endpoint string) {
 	d.mu.Lock() // the timer may run at once
 	defer d.mu.Unlock()
 	d.timer = time.AfterFunc(overdue, func() {
-		if !l.member || r.cfg.retry != RetryNever { // else a slow member would end the read
-			l.ask(r, endpoint)
+		if !l.member || l.retry != RetryNever { // else a slow member would end the read
+			l.ask()
 		}
 	})
 }
 
-// await runs recv, which waits for a frame of a stream that the program reads at its own pace. The
+// awaitFrame waits for a frame of a stream that the program reads at its own pace. The
 // server is silent only during that wait: a slow program is not its fault.
-func (l *link) await(recv func()) {
+func awaitFrame[F any](l *link, stream grpc.ServerStreamingClient[F]) (*F, error) {
 	l.watchdog.Reset(l.silence)
 	l.doubt.timer.Reset(l.doubt.idle)
-	recv()
-	l.pause()
+	defer l.pause()
+	return stream.Recv()
 }
 
-// pause stops counting silence after a frame, until the next await.
+// pause stops counting silence after a frame, until the next awaitFrame.
 func (l *link) pause() {
 	l.frames.Add(1)
 	l.watchdog.Stop()
@@ -81,7 +83,7 @@ func (l *link) late(owedSince time.Time) {
 }
 
 // ask looks for another leader. The timer calls it.
-func (l *link) ask(r *router, endpoint string) {
+func (l *link) ask() {
 	d := &l.doubt
 	d.mu.Lock()
 	if d.ended || d.asking != nil {
@@ -94,7 +96,7 @@ func (l *link) ask(r *router, endpoint string) {
 	asking := make(chan struct{})
 	d.asking = asking
 	d.mu.Unlock()
-	r.lookElsewhere(l, endpoint)
+	l.lookElsewhere()
 	d.mu.Lock()
 	d.asking = nil
 	d.mu.Unlock()
@@ -119,22 +121,22 @@ func (l *link) trust() {
 
 // lookElsewhere asks other servers who leads, until the link's server sends something or
 // the link ends. If another server leads, lookElsewhere ends the link.
-func (r *router) lookElsewhere(l *link, endpoint string) {
+func (l *link) lookElsewhere() {
 	heard := l.frames.Load()
 	wait := pauses{last: askAgain}
 	for {
-		to := r.otherLeader(l.ctx, l.address, endpoint)
+		to := l.router.otherLeader(l.ctx, l.address, l.endpoint)
 		if l.frames.Load() != heard {
 			return
 		}
 		if to != nil {
 			l.cancel(&Error{
-				Reason: "UNAVAILABLE", Retryable: true, cause: &silenceError{l.address}, Leader: &Leader{Server: to.Server, Address: to.Address},
+				Reason: "UNAVAILABLE", Retryable: true, cause: errSilent, Leader: &Leader{Server: to.Server, Address: to.Address},
 				Message: fmt.Sprintf("server %s does not answer, and server %s leads now", l.address, to.Server),
 			})
 			return
 		}
-		if r.stuck(l, endpoint) && l.frames.Load() == heard {
+		if l.stuck() && l.frames.Load() == heard {
 			l.cancel(&Error{
 				Reason: "UNAVAILABLE", Retryable: true, Leader: &Leader{Address: l.address},
 				Message: fmt.Sprintf("server %s does not answer, and relays to server %s no more", l.path.Load().relay(), l.address),

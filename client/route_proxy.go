@@ -312,9 +312,10 @@ func (d *detour) attempt() bool {
 var errPostponed = errors.New("another server relays, and the next attempt to connect comes later")
 
 // mayMove reports whether a relayed stream should be replaced by a direct one. The sender of
-// the stream calls it at intervals of beat, and says whether that would disturb anything.
+// the stream calls it at intervals of beat, and says whether that would disturb anything. With
+// RetryNever a stream stays, because its owner would fail between the two streams.
 func (l *link) mayMove(busy bool) bool {
-	if p := l.path.Load(); !p.relayed() || !p.direct() {
+	if p := l.path.Load(); !p.relayed() || l.retry == RetryNever || !p.direct() {
 		return false
 	}
 	l.waited++
@@ -323,15 +324,15 @@ func (l *link) mayMove(busy bool) bool {
 
 // stuck reports whether the link is relayed by a server that does not answer, while another
 // one could take its place.
-func (r *router) stuck(l *link, endpoint string) bool {
-	p := l.path.Load()
+func (l *link) stuck() bool {
+	r, p := l.router, l.path.Load()
 	if p == nil || !p.relayed() {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(l.ctx, openOverdue)
 	defer cancel()
 	var answer *Error
-	if _, err := r.resolveAt(ctx, p.relay(), endpoint); err == nil || errors.As(err, &answer) {
+	if _, err := r.resolveAt(ctx, p.relay(), l.endpoint); err == nil || errors.As(err, &answer) {
 		return false
 	}
 	others := slices.DeleteFunc(r.known(), func(a string) bool { return a == p.relay() || a == l.address })

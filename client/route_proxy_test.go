@@ -9,11 +9,13 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/perduretest"
 )
@@ -59,11 +61,16 @@ type relays struct {
 	slog.Handler
 	mu   sync.Mutex
 	last map[string]string // by message
+
+	keysMoved atomic.Bool
 }
 
 func (r *relays) Enabled(context.Context, slog.Level) bool { return true }
 
 func (r *relays) Handle(_ context.Context, record slog.Record) error {
+	if record.Message == "following keys continues" {
+		r.keysMoved.Store(true)
+	}
 	record.Attrs(func(a slog.Attr) bool {
 		if a.Key == "relay" {
 			r.mu.Lock()
@@ -243,4 +250,43 @@ func TestParseProxy(t *testing.T) {
 	if _, err := client.Connect(t.Context(), "127.0.0.1:1", client.WithProxy(9)); !errors.Is(err, client.ErrInvalidArgument) {
 		t.Errorf("an unknown value: %v", err)
 	}
+}
+
+// When the leader can be reached again, a subscription of last values moves there. Streams with RetryNever
+// stay with the server that relays, because a move would make them fail.
+func TestWhichStreamsLeaveTheRelay(t *testing.T) {
+	testtier.Long(t)
+	t.Parallel()
+	leader, near := behind(t)
+	b := &borders{}
+	b.set(leader)
+	log := &relays{last: map[string]string{}}
+	c := connect(t, near, client.WithDialer(b.dial), client.WithLogger(slog.New(log)))
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	_, err := c.Admin().EnsureEndpoint(ctx, client.Endpoint{Name: "prices", Store: "default", Templates: []string{"ftl.lastvalue.template"}})
+	check(t, "endpoint", err, nil)
+	p, err := c.Publisher(ctx, "default")
+	check(t, "publisher", err, nil)
+	if _, err := c.Subscribe(ctx, "prices", client.Durable("latest"), client.LastValue()); err != nil {
+		t.Fatal(err)
+	}
+	s, err := c.Subscribe(ctx, "default", client.WithRetry(client.RetryNever))
+	if err != nil {
+		t.Fatal(err)
+	}
+	b.set()
+	for !log.keysMoved.Load() {
+		select {
+		case <-ctx.Done():
+			t.Fatal("the subscription of last values has not moved")
+		case <-time.After(10 * time.Millisecond):
+		}
+	}
+	idle, stop := context.WithTimeout(ctx, 2*time.Second) // several heartbeats
+	defer stop()
+	if _, err := s.Receive(idle); !errors.Is(err, context.DeadlineExceeded) {
+		t.Fatalf("the subscription with RetryNever: %v", err)
+	}
+	exchange(t, p, s, "still relayed")
 }

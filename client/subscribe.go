@@ -36,7 +36,7 @@ type Subscription struct {
 	stop     context.CancelCauseFunc
 	done     chan struct{} // closed when run has ended
 	halted   chan struct{} // closed when no more messages are handed out
-	arrived  chan struct{} // one pending wake-up; the receiver that takes it passes it on
+	arrived  wakeUp        // the receiver that takes it passes it on
 
 	mu struct {
 		sync.Mutex
@@ -78,7 +78,7 @@ type Subscription struct {
 func (c *Client) Subscribe(ctx context.Context, endpoint string, opts ...SubscribeOption) (*Subscription, error) {
 	s := &Subscription{
 		c: c, id: rand.Uint64() | 1, endpoint: endpoint, cfg: subscribeConfig{retry: c.cfg.retry},
-		done: make(chan struct{}), halted: make(chan struct{}), arrived: make(chan struct{}, 1),
+		done: make(chan struct{}), halted: make(chan struct{}), arrived: newWakeUp(),
 	}
 	for _, o := range opts {
 		o.applySubscribe(&s.cfg)
@@ -95,14 +95,16 @@ func (c *Client) Subscribe(ctx context.Context, endpoint string, opts ...Subscri
 		return nil, err
 	}
 	s.ctx, s.stop = context.WithCancelCause(c.ctx)
+	s.mu.timer = time.AfterFunc(time.Hour, s.nudge)
+	s.mu.timer.Stop()
 	if err := c.adopt(s); err != nil {
 		s.stop(err)
 		return nil, err
 	}
-	var l *subscribeLink
+	stream := &resumable[*subscribeLink]{target: s.target(), life: s.ctx, open: s.openLink, serve: s.serve}
 	var err error
 	if !s.cfg.kind.keyed() {
-		l, err = s.connect(ctx, nil)
+		err = stream.connect(ctx)
 	}
 	if s.cfg.kind.keyed() || s.cfg.kind == KindAny && errors.Is(err, ErrKindMismatch) {
 		mismatch := err
@@ -123,10 +125,7 @@ func (c *Client) Subscribe(ctx context.Context, endpoint string, opts ...Subscri
 		c.release(s)
 		return nil, during(err, "subscribe %q", endpoint)
 	}
-	s.mu.timer = time.AfterFunc(time.Hour, s.nudge)
-	s.mu.timer.Stop()
-	s.attach(l)
-	go s.run(l)
+	go s.run(stream)
 	return s, nil
 }
 
@@ -324,9 +323,7 @@ func (s *Subscription) end(why error) {
 		s.mu.endErr = why
 		s.mu.ledger.fail(why)
 	}
-	if s.mu.timer != nil {
-		s.mu.timer.Stop()
-	}
+	s.mu.timer.Stop()
 	s.wakeQuiescing()
 }
 
@@ -379,9 +376,6 @@ func (s *Subscription) wait(ctx context.Context) error {
 // passOn wakes one more receiver if there is work for it.
 func (s *Subscription) passOn() {
 	if s.mu.waiting > 0 && len(s.mu.queue) > 0 {
-		select {
-		case s.arrived <- struct{}{}:
-		default:
-		}
+		s.arrived.nudge()
 	}
 }

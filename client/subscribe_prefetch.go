@@ -74,7 +74,7 @@ func (s *Subscription) begin(d Delivery) {
 func (s *Subscription) resumeCredit() {
 	if l := s.mu.link; l != nil && l.prefetch.stalled {
 		l.prefetch.stalled = false
-		l.nudge()
+		l.wake.nudge()
 	}
 }
 

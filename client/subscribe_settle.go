@@ -189,7 +189,7 @@ func (s *Subscription) nudge() {
 
 func (s *Subscription) nudgeLocked() {
 	if s.mu.link != nil {
-		s.mu.link.nudge()
+		s.mu.link.wake.nudge()
 	}
 }
 

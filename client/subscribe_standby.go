@@ -59,12 +59,14 @@ func (s *Subscription) turn() *perdurepb.Turn {
 	return nil
 }
 
-// deposed makes an error retryable if it only means that the subscriber must wait for its turn again.
-func (s *Subscription) deposed(err error) error {
-	if s.cfg.standby && errors.Is(err, ErrForceClosed) || s.cfg.grouped && errors.Is(err, ErrFenced) {
-		return &Error{Reason: "NOT_OWNER", Retryable: true, Message: sentence(err, "it is the turn of another subscriber")}
-	}
-	return err
+// deposed reports whether err only means that the subscriber must wait for its turn again.
+func (s *Subscription) deposed(err error) bool {
+	return s.cfg.standby && errors.Is(err, ErrForceClosed) || s.cfg.grouped && errors.Is(err, ErrFenced)
+}
+
+// notItsTurn returns the temporary error of a subscriber that was deposed with err.
+func notItsTurn(err error) error {
+	return &Error{Reason: "NOT_OWNER", Retryable: true, Message: sentence(err, "it is the turn of another subscriber")}
 }
 
 // followGroup ends the subscription when its membership ends, because its turn would never come. The caller

@@ -22,10 +22,9 @@ type subscribeLink struct {
 	*link
 	stream  grpc.BidiStreamingClient[perdurepb.SubscribeRequest, perdurepb.SubscribeResponse]
 	opened  *perdurepb.SubscribeOpened
-	history uint64        // of the subscription, when the stream began
-	wake    chan struct{} // one pending wake-up is as good as many
-	joined  chan struct{} // closed when the sender has ended
-	owed    time.Time     // since when the server owes the answer to a settlement; zero if it does not
+	history uint64 // of the subscription, when the stream began
+	wake    wakeUp
+	owed    time.Time // since when the server owes the answer to a settlement; zero if it does not
 
 	carried uint64      // messages of credit that deliveries of earlier streams use
 	moving  atomic.Bool // the stream is being closed, and a direct one takes its place
@@ -39,78 +38,47 @@ type subscribeLink struct {
 	token    atomic.Uint64 // of the subscriber's group; 0 while it waits, or is in none
 }
 
-func (l *subscribeLink) nudge() {
-	select {
-	case l.wake <- struct{}{}:
-	default:
-	}
+// target returns the server that the subscription needs.
+func (s *Subscription) target() target {
+	return target{router: s.c.router, endpoint: s.endpoint, retry: s.cfg.retry}
 }
 
-// run serves one stream after the other until the subscription ends.
-func (s *Subscription) run(l *subscribeLink) {
+// run serves the stream until the subscription ends.
+func (s *Subscription) run(stream *resumable[*subscribeLink]) {
 	defer close(s.done)
-	defer func() {
-		if !l.left {
-			s.c.noteClosed(s.id)
-		}
-	}()
 	defer s.followGroup()()
-	var brief restarts
-	for {
-		began := time.Now()
-		go s.sendLoop(l)
-		err := s.deposed(s.receive(l))
-		l.end()
-		<-l.joined
-		closed := s.detach(err)
-		switch {
-		case s.ctx.Err() != nil || closed:
-			s.end(ErrClosed)
-			return
-		case s.unsubscribed(err):
-			s.end(ErrClosed)
-			return
-		case !mayResume(err) || s.cfg.retry == RetryNever:
-			s.c.cfg.log.Error("subscription ended", "endpoint", s.endpoint, "durable", l.opened.Durable, "err", err)
-			if errors.Is(err, ErrForceClosed) {
-				s.c.events.taken(s)
-			}
-			s.end(err)
-			return
-		}
-		brief.pause(s.ctx, time.Since(began))
-		next, err := s.connect(s.ctx, err)
-		if s.unsubscribed(err) {
-			err = ErrClosed
-		}
-		if err != nil {
-			s.end(err)
-			return
-		}
-		s.attach(next)
-		l = next
+	err := stream.run()
+	if !stream.current.left {
+		s.c.noteClosed(s.id)
 	}
+	s.streamEnded(err)
 }
 
-// connect finds the leader and opens a stream there. down is why the last one
-// ended, if there was one.
-func (s *Subscription) connect(ctx context.Context, down error) (*subscribeLink, error) {
-	var l *subscribeLink
-	seek := seeking{
-		endpoint: s.endpoint, retry: s.cfg.retry, hint: leaderHint(down), resumes: down != nil,
-		try: func(ctx context.Context, address string) (err error) {
-			l, err = s.openAt(ctx, address)
-			return s.deposed(err)
-		},
+// streamEnded ends the subscription, whose stream has ended for good. It reports a reason that the
+// program has not caused.
+func (s *Subscription) streamEnded(err error) {
+	if s.unsubscribed(err) {
+		err = ErrClosed
 	}
-	var silent *silenceError
-	if errors.As(down, &silent) {
-		seek.avoid = silent.address
+	if !errors.Is(err, ErrClosed) {
+		s.c.cfg.log.Error("subscription ended", "endpoint", s.endpoint, "durable", s.Durable(), "err", err)
 	}
-	if err := s.c.router.seek(ctx, seek); err != nil {
-		return nil, err
+	if errors.Is(err, ErrForceClosed) {
+		s.c.events.taken(s)
 	}
-	return l, nil
+	s.end(err)
+}
+
+// serve sends settlements and reads frames, and returns why the link has ended.
+func (s *Subscription) serve(l *subscribeLink) error {
+	err := l.converse(func() { s.sendLoop(l) }, func() error { return s.receive(l) })
+	if s.deposed(err) {
+		err = reopening{notItsTurn(err)}
+	}
+	if closed := s.detach(err); closed || s.ctx.Err() != nil {
+		return ErrClosed
+	}
+	return err
 }
 
 // open returns the request of the subscriber.
@@ -136,32 +104,21 @@ func (s *Subscription) open() *perdurepb.SubscribeOpen {
 	return open
 }
 
-// openAt opens a stream at one server.
-func (s *Subscription) openAt(ctx context.Context, address string) (*subscribeLink, error) {
-	cc, err := s.c.router.conn(address)
-	if err != nil {
-		return nil, err
-	}
-	open := s.open()
-	l := &subscribeLink{link: newLink(s.ctx, address), wake: make(chan struct{}, 1), joined: make(chan struct{}), prefetch: newPrefetch()}
-	err = l.handshake(ctx, s.c.router, s.endpoint, func() error {
-		w, err := s.c.router.path(l.ctx, cc.address)
-		if err != nil {
-			return err
-		}
-		l.path.Store(w)
-		subscribe := perdurepb.NewMessagesClient(w).Subscribe
+// openLink opens a stream at one server.
+func (s *Subscription) openLink(ctx context.Context, to *link) (*subscribeLink, error) {
+	open, address := s.open(), to.address
+	l := &subscribeLink{link: to, wake: newWakeUp(), prefetch: newPrefetch()}
+	err := l.handshake(ctx, func(messages perdurepb.MessagesClient) (err error) {
+		subscribe := messages.Subscribe
 		if open.Turn != nil {
-			subscribe = perdurepb.NewMessagesClient(w).SubscribeInTurn
+			subscribe = messages.SubscribeInTurn
 		}
-		stream, err := subscribe(l.ctx)
-		if err != nil {
+		if l.stream, err = subscribe(l.ctx); err != nil {
 			return err
 		}
-		l.stream = stream
-		_ = stream.Send(&perdurepb.SubscribeRequest{Open: open}) // Recv has the reason if it fails
+		_ = l.stream.Send(&perdurepb.SubscribeRequest{Open: open}) // Recv has the reason if it fails
 		for l.opened == nil {
-			response, err := stream.Recv()
+			response, err := l.stream.Recv()
 			if open.Turn != nil {
 				err = tooOld(err, ErrUnsupported, "server %s runs an earlier version, which has no standby subscribers and groups; upgrade it", address)
 			}
@@ -181,10 +138,14 @@ func (s *Subscription) openAt(ctx context.Context, address string) (*subscribeLi
 		}
 		return s.checkTerm(l)
 	})
+	if s.deposed(err) {
+		err = notItsTurn(err)
+	}
 	if err != nil {
 		return nil, err
 	}
 	l.watch(l.opened.HeartbeatMs, l.opened.TimeoutMs)
+	s.attach(l)
 	return l, nil
 }
 
@@ -232,7 +193,7 @@ func (s *Subscription) attach(l *subscribeLink) {
 	if s.mu.ledger.idle() {
 		s.wakeQuiescing() // no answer will come that would wake them
 	}
-	l.nudge()
+	l.wake.nudge()
 	s.c.observer.look()
 }
 
@@ -273,7 +234,6 @@ func (s *Subscription) opened() *perdurepb.SubscribeOpened {
 // sendLoop sends settlements and credit when woken, sends heartbeats, and at the
 // end asks the server to close.
 func (s *Subscription) sendLoop(l *subscribeLink) {
-	defer close(l.joined)
 	tick := time.NewTicker(beat(l.opened.HeartbeatMs))
 	defer tick.Stop()
 	sent := false // since the last tick
@@ -419,12 +379,12 @@ func (s *Subscription) deliver(l *subscribeLink, frame *perdurepb.SubscribeRespo
 	if !s.mu.echoes.empty() {
 		if copies := s.dropEchoes(c); len(copies) > 0 {
 			s.mu.ledger.again(copies)
-			l.nudge()
+			l.wake.nudge()
 		}
 	}
 	s.prefetched(c)
 	if s.hold(c); c.left < c.batch.Count() {
-		l.nudge() // the copies have freed credit
+		l.wake.nudge() // the copies have freed credit
 	}
 	if s.mu.err != nil || l.moving.Load() {
 		return nil // the server takes the messages back when the stream is closed

@@ -96,17 +96,18 @@ func (f *tableFeed) repeat(ctx context.Context) error {
 			f.distrust()
 		case errors.Is(err, ErrForceClosed):
 			return during(err, "another subscriber uses durable %s; a copy of a table's directory must not include the file \"durable\"", f.durable)
-		case f.cfg.lastValues != "" && f.t.c.cfg.retry != RetryNever && mayResume(err) && !errors.Is(err, ErrTimeout): // a stream broke
 		case f.rows == nil:
 			return err // the client has retried for as long as its options say
 		case mayResume(err), errors.Is(err, ErrTimeout), errors.Is(err, ErrDurableDeleted), errors.Is(err, ErrAlreadySubscribed):
 		default:
 			return err
 		}
-		f.logger.Warn("table recovers", "err", err)
+		f.noteRecovery(err)
 		brief.pause(ctx, time.Since(began))
 	}
 }
+
+func (f *tableFeed) noteRecovery(err error) { f.logger.Warn("table recovers", "err", err) }
 
 // distrust keeps readers from the rows until the table has recovered.
 func (f *tableFeed) distrust() { f.t.change(func() { f.t.mu.heard = time.Time{} }) }

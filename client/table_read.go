@@ -34,18 +34,12 @@ func isStoreGap(err error) bool {
 // browse passes stored messages to take, each with the server's description of the store. It returns the
 // last description.
 func (f *tableFeed) browse(ctx context.Context, r *perdurepb.BrowseRequest, take func(Stored, *perdurepb.BrowseOpened) error) (*perdurepb.BrowseOpened, error) {
-	c := f.t.c
-	r.Endpoint, r.Name, r.Process = f.t.endpoint, c.cfg.name, c.process
-	b := &browser{c: c, endpoint: r.Endpoint, request: r}
 	var refused error
-	err := b.run(ctx, func(m Stored, _ error) bool {
-		refused = take(m, b.link.opened)
+	opened, err := f.t.c.browse(ctx, f.t.endpoint, r, func(m Stored, _ error) bool {
+		refused = take(m, m.f.opened)
 		return refused == nil
 	})
-	if err = cmp.Or(refused, err); err != nil {
-		return nil, err
-	}
-	return b.link.opened, nil
+	return opened, cmp.Or(refused, err)
 }
 
 // head returns the name, lineage and last id of the store. If lineage is not 0 and the store has

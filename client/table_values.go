@@ -8,15 +8,22 @@ import (
 	"github.com/perdure/perdure/message"
 )
 
-// followValues mirrors a last-value or map durable until its stream ends. Each stream starts with all
+// followValues mirrors a last-value or map durable until its stream ends for good. Each link starts with all
 // values, because a client cannot tell whether the durable was deleted and created again meanwhile.
 func (f *tableFeed) followValues(ctx context.Context) error {
 	f.durable = f.cfg.lastValues
-	w := f.t.c.follow(f.t.endpoint, &perdurepb.WatchKeysRequest{Durable: f.durable})
-	if err := w.connect(ctx, nil); err != nil {
-		return err
+	stream := resumable[*keysLink]{
+		target: f.t.c.router.leaderOf(f.t.endpoint), life: ctx, serve: f.mirror, resuming: f.noteRecovery,
+		open: func(ctx context.Context, to *link) (*keysLink, error) {
+			return watchKeys(ctx, to, &perdurepb.WatchKeysRequest{Durable: f.durable})
+		},
 	}
-	l, o := w.link, w.opened
+	return stream.read()
+}
+
+// mirror applies the values of one link, and returns why it has ended.
+func (f *tableFeed) mirror(l *keysLink) error {
+	o := l.opened
 	defer l.end()
 	if f.cfg.key != "" && f.cfg.key != o.KeyField {
 		return refusal(ErrInvalidArgument, nil, "durable %q has the key field %q, not %q", f.durable, o.KeyField, f.cfg.key)
@@ -24,9 +31,7 @@ func (f *tableFeed) followValues(ctx context.Context) error {
 	rows := newTableRows(&tablepb.Begin{Store: o.Store, KeyField: o.KeyField, LastValues: f.durable, Lineage: o.Lineage})
 	var encoder rowEncoder
 	for {
-		var r *perdurepb.WatchKeysResponse
-		var err error
-		l.await(func() { r, err = l.stream.Recv() })
+		r, err := awaitFrame(l.link, l.stream)
 		if err != nil {
 			return l.reason(err)
 		}

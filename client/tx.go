@@ -350,9 +350,6 @@ func (c *Client) route(ctx context.Context, endpoint string, fresh bool) (*perdu
 		if err == nil {
 			c.mu.Lock()
 			defer c.mu.Unlock()
-			if c.mu.routes == nil {
-				c.mu.routes = make(map[string]knownRoute)
-			}
 			c.mu.routes[endpoint] = knownRoute{r, time.Now()}
 			return r, nil
 		}

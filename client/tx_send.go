@@ -145,80 +145,25 @@ func (p *Publisher) transactionEnded(o *perdurepb.PublishOutcome) bool {
 	return true
 }
 
-// txPublisher is the publisher whose session has the transactions that begin at an endpoint. It is
-// opened with the first of them.
-type txPublisher struct {
-	ready chan struct{} // closed when p or err is set
-	p     *Publisher
-	err   error
-}
-
-// txPublisher returns the publisher for the transactions of an endpoint. One caller opens it, and the
-// others wait.
+// txPublisher returns the publisher whose session has the transactions that begin at an endpoint.
 func (c *Client) txPublisher(ctx context.Context, endpoint string) (*Publisher, error) {
-	for {
-		c.mu.Lock()
-		x := c.mu.txPublishers[endpoint]
-		mine := x == nil
-		if mine {
-			x = &txPublisher{ready: make(chan struct{})}
-			if c.mu.txPublishers == nil {
-				c.mu.txPublishers = make(map[string]*txPublisher)
-			}
-			c.mu.txPublishers[endpoint] = x
-		}
-		c.mu.Unlock()
-		if mine {
-			x.p, x.err = c.openTxPublisher(ctx, endpoint)
-			if x.err != nil {
-				c.dropTxPublisher(endpoint, x)
-			}
-			close(x.ready)
-			return x.p, x.err
-		}
-		select {
-		case <-x.ready:
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
-		}
-		if x.err == nil && !x.p.ended() {
-			return x.p, nil
-		}
-		c.dropTxPublisher(endpoint, x) // the next one may have more luck
-		if x.p != nil {
-			_ = x.p.Close(ctx) // it has ended, and only its place is given back
-		}
+	c.mu.Lock()
+	shared := c.mu.txPublishers[endpoint]
+	if shared == nil {
+		shared = newSharedPublisher()
+		c.mu.txPublishers[endpoint] = shared
 	}
-}
-
-func (c *Client) openTxPublisher(ctx context.Context, endpoint string) (*Publisher, error) {
-	p, err := c.Publisher(ctx, endpoint, WithWindow(MaxWindowBatches, DefaultWindowBytes),
-		publisherOption(func(cfg *publisherConfig) { cfg.confirm = true }))
-	if err != nil {
-		return nil, err
-	}
-	if !p.transactional() {
-		return nil, errors.Join(errNoTransactions, p.Close(ctx))
-	}
-	return p, nil
+	c.mu.Unlock()
+	return shared.get(ctx, func() (*Publisher, error) {
+		p, err := c.confirmedPublisher(ctx, endpoint, c.cfg.retry)
+		if err == nil && !p.transactional() {
+			return nil, errors.Join(errNoTransactions, p.Close(ctx))
+		}
+		return p, err
+	})
 }
 
 var errNoTransactions = refusal(ErrUnsupported, nil, "the leader of the store runs an earlier version, which has no transactions")
-
-func (c *Client) dropTxPublisher(endpoint string, x *txPublisher) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.mu.txPublishers[endpoint] == x {
-		delete(c.mu.txPublishers, endpoint)
-	}
-}
-
-// ended reports whether the publisher takes no more messages.
-func (p *Publisher) ended() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.mu.err != nil || p.mu.closed
-}
 
 // transactional reports whether the server knows transactions. While there is no connection, that
 // is not known, and the next server will say so.

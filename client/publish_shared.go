@@ -1,0 +1,62 @@
+package client
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+)
+
+// sharedPublisher is a publisher that the client opens for its own use: for the transactions or the
+// requests of an endpoint. One caller opens it, and the others wait. If it ends, the next caller opens
+// another.
+type sharedPublisher struct {
+	opening chan struct{} // its one place belongs to the caller that opens
+	current atomic.Pointer[Publisher]
+}
+
+func newSharedPublisher() *sharedPublisher { return &sharedPublisher{opening: make(chan struct{}, 1)} }
+
+// get returns the publisher. It calls open if there is none.
+func (s *sharedPublisher) get(ctx context.Context, open func() (*Publisher, error)) (*Publisher, error) {
+	if p := s.current.Load(); p != nil && !p.ended() && ctx.Err() == nil {
+		return p, nil
+	}
+	select {
+	case s.opening <- struct{}{}:
+		defer func() { <-s.opening }()
+	case <-ctx.Done():
+	}
+	switch p := s.current.Load(); {
+	case ctx.Err() != nil:
+		return nil, context.Cause(ctx)
+	case p != nil && !p.ended():
+		return p, nil
+	case p != nil:
+		_ = p.Close(ctx) // it has ended, and only its place is given back
+	}
+	p, err := open()
+	s.current.Store(p)
+	return p, err
+}
+
+// stop ends the publisher for a reason. No caller opens another.
+func (s *sharedPublisher) stop(ctx context.Context, why error) {
+	s.opening <- struct{}{}
+	if p := s.current.Load(); p != nil {
+		p.stop(why)
+		_ = p.Close(ctx) // its callers have the reason
+	}
+}
+
+// confirmedPublisher opens a publisher whose batches are confirmed also by an endpoint that confirms no messages.
+func (c *Client) confirmedPublisher(ctx context.Context, endpoint string, retry time.Duration) (*Publisher, error) {
+	return c.Publisher(ctx, endpoint, WithRetry(retry), WithWindow(MaxWindowBatches, DefaultWindowBytes),
+		publisherOption(func(cfg *publisherConfig) { cfg.confirm = true }))
+}
+
+// ended reports whether the publisher takes no more messages.
+func (p *Publisher) ended() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.mu.err != nil || p.mu.closed
+}

@@ -1,0 +1,69 @@
+package client_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client"
+)
+
+// A call that no server knows ends with ErrUnsupported, or with the reason that the call has for that.
+func TestCallsThatNoServerKnows(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		c := w.connect()
+		defer closeAll(t, c)
+		ctx, a := t.Context(), c.Admin()
+		_, err := a.Stats(ctx, client.StatsRequest{})
+		check(t, "stats", err, client.ErrUnsupported)
+		_, err = a.RemoveServer(ctx, "s4")
+		check(t, "remove server", err, client.ErrUnsupported)
+		_, err = a.Users(ctx)
+		check(t, "users", err, client.ErrInvalidArgument)
+		_, err = a.RaiseLevel(ctx, "")
+		check(t, "raise level", err, client.ErrInvalidArgument)
+		_, err = a.ExportUsers(ctx)
+		check(t, "export users", err, nil)
+	})
+}
+
+// One server that knows a call is enough, whichever the client asks first.
+func TestOneServerKnowsTheCall(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		c := w.connect()
+		defer closeAll(t, c)
+		for _, newer := range []string{"s1", "s2", "s3"} {
+			w.with(func() {
+				w.admin = func(server string, _ any) (any, error) {
+					if server != newer {
+						return nil, status.Error(codes.Unimplemented, "unknown method")
+					}
+					return &perdurepb.SetReadOnlyResponse{}, nil
+				}
+			})
+			_, err := c.Admin().SetReadOnly(t.Context(), "main", "", true)
+			check(t, "at "+newer, err, nil)
+		}
+	})
+}
+
+// A call that goes to every server gives up on servers that hang, also while it asks for their list.
+func TestClientsOfHungServers(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		c := w.connect(client.WithRetry(client.RetryNever))
+		defer closeAll(t, c)
+		for _, server := range []string{"s1", "s2", "s3"} {
+			w.freeze(server)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		if _, err := c.Admin().Clients(ctx); !errors.Is(err, client.ErrUnavailable) || ctx.Err() != nil {
+			t.Errorf("%v, want ErrUnavailable before the deadline", err)
+		}
+	})
+}
