@@ -224,32 +224,27 @@ func (r *stateReader) Close() error {
 // MarkLoaded renames a file of a server's state directory, to show that it was
 // loaded, and returns the new name.
 func (a *Admin) MarkLoaded(ctx context.Context, server, name string) (string, error) {
-	admin, err := a.at(ctx, server)
-	if err != nil {
-		return "", during(err, "mark loaded")
-	}
-	ctx, cancel := context.WithTimeout(ctx, stateSilence)
-	defer cancel()
-	r, err := admin.MarkLoaded(ctx, &perdurepb.MarkLoadedRequest{Name: name})
-	if err != nil {
-		return "", during(fromStatus(server, err), "mark loaded")
-	}
-	return r.GetName(), nil
+	r, err := askNamed(ctx, a, "mark loaded", server, rpc(perdurepb.AdminClient.MarkLoaded, &perdurepb.MarkLoadedRequest{Name: name}))
+	return r.GetName(), err
 }
 
 // DiscardState deletes a file of an earlier epoch from a server's state directory. The server
 // refuses other files. See [ClusterStatus].OldStates.
 func (a *Admin) DiscardState(ctx context.Context, server, name string) error {
+	_, err := askNamed(ctx, a, "discard state", server, rpc(perdurepb.AdminClient.DiscardState, &perdurepb.DiscardStateRequest{Name: name}))
+	return err
+}
+
+// askNamed waits for the server with a name, and calls it once.
+func askNamed[R any](ctx context.Context, a *Admin, what, server string, call adminCall[R]) (answer R, _ error) {
 	admin, err := a.at(ctx, server)
 	if err != nil {
-		return during(err, "discard state")
+		return answer, during(err, "%s", what)
 	}
-	ctx, cancel := context.WithTimeout(ctx, stateSilence)
-	defer cancel()
-	if _, err := admin.DiscardState(ctx, &perdurepb.DiscardStateRequest{Name: name}); err != nil {
-		return during(fromStatus(server, err), "discard state")
+	if answer, err = call.within(stateSilence)(ctx, admin); err != nil {
+		return answer, during(fromStatus(server, err), "%s", what)
 	}
-	return nil
+	return answer, nil
 }
 
 // at finds a server by its name, and waits for it until the retry duration is over.

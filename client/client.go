@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"sync"
+	"time"
 )
 
 // Client owns the connections to the servers. Its publishers and subscriptions
@@ -154,5 +155,29 @@ func (w wakeUp) nudge() {
 	select {
 	case w <- struct{}{}:
 	default:
+	}
+}
+
+// awaitGrace waits until done is closed, for closeGrace at most.
+func awaitGrace(done <-chan struct{}) {
+	select {
+	case <-done:
+	case <-time.After(closeGrace):
+	}
+}
+
+// atLeast returns a context that ends with ctx, but not within d from now.
+func atLeast(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+	later, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	timer := time.AfterFunc(d, func() {
+		select {
+		case <-ctx.Done():
+			cancel(context.Cause(ctx))
+		case <-later.Done():
+		}
+	})
+	return later, func() {
+		timer.Stop()
+		cancel(nil)
 	}
 }

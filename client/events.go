@@ -184,12 +184,7 @@ func (e *events) end() {
 	e.mu.ended = true
 	e.mu.Unlock()
 	e.wake.nudge()
-	grace := time.NewTimer(closeGrace)
-	defer grace.Stop()
-	select {
-	case <-e.done:
-	case <-grace.C:
-	}
+	awaitGrace(e.done)
 }
 
 // taken reports the end of a subscription if another subscriber has taken its durable.

@@ -132,7 +132,7 @@ func (c *Client) askLeader(endpoint, address string) (*perdurepb.ResolveResponse
 			return route, nil
 		}
 	}
-	route, err := c.router.resolve(c.ctx, endpoint)
+	route, _, err := c.router.resolve(c.ctx, endpoint)
 	if err != nil {
 		return nil, err
 	}
@@ -146,16 +146,9 @@ func (c *Client) askLeader(endpoint, address string) (*perdurepb.ResolveResponse
 func (c *Client) askAt(endpoint, address string) (*perdurepb.ResolveResponse, error) {
 	ctx, cancel := context.WithTimeout(c.ctx, openTimeout)
 	defer cancel()
-	p, err := c.router.path(ctx, address)
-	if err != nil {
-		return nil, err
-	}
-	route, err := c.router.resolveOver(ctx, p, endpoint)
-	if errors.Is(err, context.DeadlineExceeded) && c.ctx.Err() == nil {
+	route, err := c.router.resolveAtLeader(ctx, address, endpoint)
+	if errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, ErrUnavailable) && c.ctx.Err() == nil {
 		return nil, silence(address, openTimeout)
-	}
-	if err == nil && route.GetLeader().GetAddress() != address {
-		err = &Error{Reason: "NOT_LEADER", Retryable: true, Message: fmt.Sprintf("server %s does not lead cluster %q", address, route.Cluster)}
 	}
 	return route, err
 }

@@ -36,10 +36,7 @@ func (k Kind) keyed() bool { return k == KindLastValue || k == KindMap }
 
 // subscribeKeys is the rest of Subscribe for a durable with keys.
 func (s *Subscription) subscribeKeys(ctx context.Context) error {
-	kind := perdurepb.Kind_KIND_LAST_VALUE
-	if s.cfg.kind == KindMap {
-		kind = perdurepb.Kind_KIND_MAP
-	}
+	kind := cmp.Or(s.cfg.kind, KindLastValue).proto()
 	if s.cfg.mustExist {
 		kind = perdurepb.Kind_KIND_UNSPECIFIED
 	}

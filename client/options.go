@@ -96,6 +96,16 @@ const (
 	KindMap       // the same, as a table to read and write
 )
 
+// kindOf returns KindAny for a kind that it does not know. The others have the numbers of the protocol.
+func kindOf(pb perdurepb.Kind) Kind {
+	if pb < 0 || pb > perdurepb.Kind_KIND_MAP {
+		return KindAny
+	}
+	return Kind(pb)
+}
+
+func (k Kind) proto() perdurepb.Kind { return perdurepb.Kind(kindOf(perdurepb.Kind(k))) }
+
 func (k Kind) applySubscribe(c *subscribeConfig) { c.kind = k }
 
 // String returns "standard", "shared", "last-value", "map" or "any".

@@ -104,7 +104,7 @@ func (s *replyStream) Close(context.Context) error {
 	l := s.mu.link
 	s.mu.Unlock()
 	if l != nil {
-		sleep(l.ctx, closeGrace)
+		awaitGrace(l.ctx.Done())
 	}
 	s.stop(ErrClosed)
 	<-s.done

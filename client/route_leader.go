@@ -105,7 +105,7 @@ func (s seeking) round(ctx context.Context, try func(context.Context, string) er
 				return cmp.Or(old[leader], trouble, old[tried[0]])
 			}
 			resolved = true
-			route, by, err := s.router.resolveBy(ctx, s.endpoint)
+			route, by, err := s.router.resolve(ctx, s.endpoint)
 			if errors.Is(err, ErrPermissionDenied) && !slices.Contains(tried, by) {
 				// Any of five permissions would do for Resolve. The call itself names the one that it lacks.
 				queue, trouble = []string{by}, err
@@ -170,14 +170,9 @@ func addressesOf(route *perdurepb.ResolveResponse) []string {
 	return list
 }
 
-// resolve asks the servers which store and servers an endpoint stands for.
-func (r *router) resolve(ctx context.Context, endpoint string) (*perdurepb.ResolveResponse, error) {
-	route, _, err := r.resolveBy(ctx, endpoint)
-	return route, err
-}
-
-// resolveBy is resolve. It also returns the server that has answered, or has refused for good.
-func (r *router) resolveBy(ctx context.Context, endpoint string) (*perdurepb.ResolveResponse, string, error) {
+// resolve asks the servers which store and servers an endpoint stands for. It also returns the server that
+// has answered, or has refused for good.
+func (r *router) resolve(ctx context.Context, endpoint string) (*perdurepb.ResolveResponse, string, error) {
 	route, by, err := r.resolveAmong(ctx, r.readers(r.known()), endpoint)
 	if err == nil {
 		r.prefer(by)
@@ -264,4 +259,17 @@ func (r *router) resolveOver(ctx context.Context, p *path, endpoint string) (*pe
 	address := p.target.address
 	route, err := perdurepb.NewMessagesClient(p).Resolve(ctx, &perdurepb.ResolveRequest{Endpoint: endpoint, Name: r.cfg.name})
 	return route, fromStatus(address, err)
+}
+
+// resolveAtLeader asks one server, through a relay if necessary. It fails unless that server says that it leads.
+func (r *router) resolveAtLeader(ctx context.Context, address, endpoint string) (*perdurepb.ResolveResponse, error) {
+	p, err := r.path(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	route, err := r.resolveOver(ctx, p, endpoint)
+	if err == nil && route.GetLeader().GetAddress() != address {
+		err = &Error{Reason: "NOT_LEADER", Retryable: true, Message: fmt.Sprintf("server %s does not lead cluster %q", address, route.Cluster)}
+	}
+	return route, err
 }

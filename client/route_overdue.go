@@ -165,11 +165,7 @@ func (r *router) otherLeader(ctx context.Context, address, endpoint string) *per
 	if a := to.GetAddress(); err != nil || a == "" || a == address {
 		return nil
 	}
-	p, err := r.path(ctx, to.Address)
-	if err != nil {
-		return nil
-	}
-	if route, err = r.resolveOver(ctx, p, endpoint); err != nil || route.GetLeader().GetAddress() != to.Address {
+	if _, err := r.resolveAtLeader(ctx, to.Address, endpoint); err != nil {
 		return nil
 	}
 	return to

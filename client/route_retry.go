@@ -105,28 +105,10 @@ func endOf(ctx context.Context, err error) error {
 
 // sleep waits, and reports false if ctx ended first.
 func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
 	select {
-	case <-t.C:
+	case <-time.After(d):
 		return true
 	case <-ctx.Done():
 		return false
-	}
-}
-
-// atLeast returns a context that ends with ctx, but not within d from now.
-func atLeast(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
-	later, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
-	timer := time.AfterFunc(d, func() {
-		select {
-		case <-ctx.Done():
-			cancel(context.Cause(ctx))
-		case <-later.Done():
-		}
-	})
-	return later, func() {
-		timer.Stop()
-		cancel(nil)
 	}
 }

@@ -210,19 +210,7 @@ func (s *Subscription) Store() string { return s.opened().Store }
 func (s *Subscription) Created() bool { return s.opened().Created }
 
 // Kind returns the kind of the durable.
-func (s *Subscription) Kind() Kind {
-	switch s.opened().Kind {
-	case perdurepb.Kind_KIND_SHARED:
-		return KindShared
-	case perdurepb.Kind_KIND_STANDARD:
-		return KindStandard
-	case perdurepb.Kind_KIND_LAST_VALUE:
-		return KindLastValue
-	case perdurepb.Kind_KIND_MAP:
-		return KindMap
-	}
-	return KindAny
-}
+func (s *Subscription) Kind() Kind { return kindOf(s.opened().Kind) }
 
 // Err returns why the subscription has ended, or nil.
 func (s *Subscription) Err() error {
@@ -292,12 +280,7 @@ func (s *Subscription) Close(context.Context) error {
 	s.nudgeLocked()
 	s.mu.Unlock()
 	if flushing {
-		grace := time.NewTimer(closeGrace)
-		select {
-		case <-s.done:
-		case <-grace.C:
-		}
-		grace.Stop()
+		awaitGrace(s.done)
 	}
 	s.stop(ErrClosed)
 	<-s.done

@@ -86,7 +86,7 @@ func (s *Subscription) followGroup() (stop func() bool) {
 func (s *Subscription) Active() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.mu.err == nil && s.mu.waitsSince == 0 && (s.mu.link != nil || Kind(s.mu.opened.Kind).keyed())
+	return s.mu.err == nil && s.mu.waitsSince == 0 && (s.mu.link != nil || kindOf(s.mu.opened.Kind).keyed())
 }
 
 // activated takes the frame that ends the wait.

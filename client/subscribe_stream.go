@@ -85,21 +85,11 @@ func (s *Subscription) serve(l *subscribeLink) error {
 func (s *Subscription) open() *perdurepb.SubscribeOpen {
 	open := &perdurepb.SubscribeOpen{
 		Holder: s.holder(), Endpoint: s.endpoint, Durable: s.cfg.durable, Subscriber: s.cfg.subscriber,
-		Matcher: s.cfg.matcher, Process: s.c.process, Name: s.c.cfg.name, Turn: s.turn(),
+		Kind: s.cfg.kind.proto(), Matcher: s.cfg.matcher, Process: s.c.process, Name: s.c.cfg.name, Turn: s.turn(),
 		CreditMessages: uint64(s.cfg.prefetch), CreditBytes: uint64(s.cfg.prefetchBytes), MustExist: s.cfg.mustExist, NoLocal: s.cfg.noLocal, NonpersistentBytes: nonPersistentRoom, From: s.cfg.from,
 	}
 	if last := s.opened(); last != nil {
 		open.ResumesDurable, open.ResumesLineage = last.DurableId, last.Lineage
-	}
-	switch s.cfg.kind {
-	case KindStandard:
-		open.Kind = perdurepb.Kind_KIND_STANDARD
-	case KindShared:
-		open.Kind = perdurepb.Kind_KIND_SHARED
-	case KindLastValue:
-		open.Kind = perdurepb.Kind_KIND_LAST_VALUE
-	case KindMap:
-		open.Kind = perdurepb.Kind_KIND_MAP
 	}
 	return open
 }

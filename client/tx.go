@@ -346,7 +346,7 @@ func (c *Client) route(ctx context.Context, endpoint string, fresh bool) (*perdu
 		return known.ResolveResponse, nil
 	}
 	for tries := retryFor(c.cfg.retry); ; {
-		r, err := c.router.resolve(ctx, endpoint)
+		r, _, err := c.router.resolve(ctx, endpoint)
 		if err == nil {
 			c.mu.Lock()
 			defer c.mu.Unlock()
