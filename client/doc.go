@@ -1,14 +1,23 @@
-// Package client publishes to and subscribes from a Perdure cluster.
+// Package client is the Go client of a Perdure realm.
 //
-//	Connect ─▶ Client ─┬─ Publisher ──▶ Publish, PublishAsync, PublishBatch, Flush
-//	                   ├─ Subscribe ──▶ Receive, Fetch, All, Consume; Ack, AckSync, Nack
-//	                   └─ Admin ──────▶ GetRealm, PlanRealm, ApplyRealm, Status; SuspendCluster,
-//	                                    SaveCluster, LoadCluster, ResumeCluster
+//	Connect ─▶ Client ─┬─ Publisher ────▶ Publish, PublishAsync, PublishBatch, Flush
+//	                   ├─ Subscribe ────▶ Receive, Fetch, All, Consume; Ack, Nack, Reject, Reply
+//	                   ├─ Request         publishes a message and waits for a reply
+//	                   ├─ Browse          reads a store and changes nothing
+//	                   ├─ Tx ───────────▶ Publish, Ack, Commit: all or nothing
+//	                   ├─ Map, Table      the newest message of each key: at the servers, or in memory
+//	                   ├─ Group, Lock     one active member or holder, with a Fence for its writes
+//	                   └─ Admin           the realm, clusters, stores, durables, users, saved states
 //
-// Publishers and subscriptions reconnect by themselves. They find the leader of
-// their store, notice a broken or silent connection, look for the next leader, and
-// resend what was not confirmed. A publisher or subscription that ends for good
-// reports the reason as an error.
+// Options of Connect add TLS and credentials, prefer a region, and report events (OnEvent).
+// docs/client.md is the guide.
+//
+// # Failures
+//
+// All streams reconnect by themselves. They find the leader of their store, notice a
+// broken or silent connection, and continue at the next leader. If the client cannot
+// reach a server, another one relays (WithProxy). WithRetry limits how long the client
+// tries. A stream that ends for good reports the reason as an error.
 //
 // # What is guaranteed
 //
@@ -34,9 +43,10 @@
 //
 // # What it does not do
 //
-// The client has no transactions across publishers and keeps nothing on disk. It
-// does not filter out messages that were delivered to another process before. If a
-// program dies before a message is confirmed, the message may or may not be stored.
+// A transaction cannot span clusters or storage classes. The client keeps nothing on
+// disk but the log of a Table. It does not filter out messages that were delivered to
+// another process before. If a program dies before a message is confirmed, the message
+// may or may not be stored.
 //
 // # Ownership and concurrency
 //
@@ -48,4 +58,11 @@
 // Every Close may be called repeatedly, and returns when its goroutines have ended.
 // The context limits how long Close waits, but unsent data always gets one second. So
 // you can pass Close the context whose end told the program to stop.
+//
+// # Where the code is
+//
+// The prefix of a file names its family: publish, subscribe, request, keys, group, tx,
+// table, events and admin. All of them stand on the route files, which know nothing of
+// messages. There, router owns the connections and finds servers, resumable keeps a
+// stream open, ask repeats a call, and retries measures the retry duration.
 package client
