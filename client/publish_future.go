@@ -79,6 +79,10 @@ type batch struct {
 	complete bool
 	refused  bool // never taken: nothing of it was or will be sent
 
+	collected bool   // from single messages, which need not be stored together
+	front     *batch // the messages that split has cut off last; it is complete before this batch
+	first     int    // how many messages split has cut off in all
+
 	delays []delays // until they are delivery times
 	asked  bool     // the publisher has asked for the time since the batch came into the window
 
@@ -145,12 +149,16 @@ func (f Future) Wait(ctx context.Context) (Receipt, error) {
 			return Receipt{}, errors.Join(ErrOutcomeUnknown, context.Cause(ctx))
 		}
 	}
-	if f.b.err != nil {
-		return Receipt{}, f.b.err
+	b := f.b
+	for f.i < b.first {
+		b = b.front
 	}
-	r := f.b.receipt
+	if b.err != nil {
+		return Receipt{}, b.err
+	}
+	r := b.receipt
 	if r.ID != 0 {
-		r.ID += message.ID(f.i)
+		r.ID += message.ID(f.i - b.first)
 	}
 	return r, nil
 }
