@@ -40,6 +40,7 @@ func check(t *testing.T, what string, err, want error) {
 
 // These tests share three servers.
 func TestManaging(t *testing.T) {
+	t.Parallel()
 	servers := perduretest.StartCluster(t, 3)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()

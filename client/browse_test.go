@@ -41,6 +41,7 @@ func stored(t *testing.T, c *client.Client, n, size int) {
 // The iteration continues at another server without gaps or repetitions, also when its server is
 // killed again and again.
 func TestBrowseContinuesAtAnotherServer(t *testing.T) {
+	t.Parallel()
 	servers := perduretest.StartCluster(t, 3)
 	c := servers.Connect(t)
 	const messages = 4000

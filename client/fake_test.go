@@ -21,10 +21,14 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	testtier.Overlap()
+	goleak.VerifyTestMain(m)
+}
 
 // world is a cluster of servers in memory. They share one store and one durable,
 // because clients do not see how servers replicate. Tests set the faults.

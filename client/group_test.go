@@ -161,6 +161,7 @@ func TestLeaseEndsWithoutServers(t *testing.T) {
 }
 
 func TestLock(t *testing.T) {
+	t.Parallel()
 	x := startTeam(t)
 	lost := make(chan client.Event, 1)
 	c := x.Connect(t, client.WithName("first"), client.OnEvent(func(e client.Event) {
@@ -270,6 +271,7 @@ func TestDeposedMemberCannotAct(t *testing.T) {
 }
 
 func TestRedeliveryOfGroups(t *testing.T) {
+	t.Parallel()
 	x := startTeam(t)
 	work := func(g *client.Group, durable string) *client.Subscription {
 		return subscribe(t, x.c, client.Durable(durable), client.InGroup(g), client.Prefetch(10))

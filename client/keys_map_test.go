@@ -40,6 +40,7 @@ endpoints:
 }
 
 func TestMap(t *testing.T) {
+	t.Parallel()
 	servers := perduretest.Start(t, perduretest.Realm(keysRealm(1)))
 	c := servers.Connect(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

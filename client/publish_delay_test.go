@@ -52,6 +52,7 @@ func (s *timedStore) next() (message.ID, *message.Message) {
 
 // On every path, a delay counts from a time after the call.
 func TestDelaysAreInFull(t *testing.T) {
+	t.Parallel()
 	s := newTimedStore(t, perduretest.Start(t), client.WithCompression(message.CompressZstd))
 	lock, err := s.c.Lock(s.ctx, "default", "delays")
 	s.ok(err)

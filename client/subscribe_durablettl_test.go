@@ -13,6 +13,7 @@ import (
 // A time to live that a template gets later applies to the durables made from it. An unused one is
 // deleted when it is over.
 func TestDurableTTL(t *testing.T) {
+	t.Parallel()
 	servers := perduretest.Start(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
