@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"fmt"
+	"io"
 	"slices"
 	"strings"
 
@@ -105,6 +107,26 @@ const (
 	roomyName = 22
 	tightName = 8
 )
+
+// NewTable returns a table whose cells are the texts of values.
+func NewTable(columns []Column, rows [][]any) *Table {
+	t := &Table{Columns: columns}
+	for _, row := range rows {
+		t.Rows = append(t.Rows, namesOf(row, func(v any) string { return fmt.Sprint(v) }))
+	}
+	return t
+}
+
+// PrintTable prints rows in full under a header. It draws no frames, so that other programs can cut the
+// columns.
+func PrintTable(w io.Writer, header []string, rows [][]any) {
+	columns := make([]Column, len(header))
+	for i, title := range header {
+		columns[i].Title = usertext.Shown(title)
+	}
+	lines, _ := NewTable(columns, rows).Lines(0)
+	fmt.Fprintln(w, strings.Join(lines, "\n"))
+}
 
 // Lines returns the header and the rows, and the titles of the columns that it has omitted. No
 // line is wider than width. Width 0 means any width. Lines escapes the cells.

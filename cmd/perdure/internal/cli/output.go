@@ -11,8 +11,6 @@ import (
 	"sync/atomic"
 	"unicode/utf8"
 
-	"github.com/jedib0t/go-pretty/v6/table"
-	"github.com/jedib0t/go-pretty/v6/text"
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/internal/usertext"
@@ -69,36 +67,6 @@ func (p *Program) Print(output Format, v any, text func(w io.Writer)) error {
 // Printf is [Program.Print] for a result whose text is one format.
 func (p *Program) Printf(output Format, v any, format string, args ...any) error {
 	return p.Print(output, v, func(w io.Writer) { fmt.Fprintf(w, format, args...) })
-}
-
-// PrintTable prints rows under a header. It draws no frames, so that other programs can cut the
-// columns.
-func PrintTable(w io.Writer, header []string, rows [][]any) {
-	t := table.NewWriter()
-	style := table.StyleDefault
-	style.Options = table.Options{SeparateColumns: true}
-	style.Box.PaddingLeft, style.Box.PaddingRight = "", ""
-	style.Box.MiddleVertical = "  "
-	style.Format.Header = text.FormatUpper
-	t.SetStyle(style)
-	t.SuppressTrailingSpaces()
-	t.AppendHeader(row(header))
-	for _, r := range rows {
-		cells := make(table.Row, len(r))
-		for i, c := range r {
-			cells[i] = usertext.Shown(fmt.Sprint(c))
-		}
-		t.AppendRow(cells)
-	}
-	fmt.Fprintln(w, t.Render())
-}
-
-func row(cells []string) table.Row {
-	r := make(table.Row, len(cells))
-	for i, c := range cells {
-		r[i] = usertext.Shown(c)
-	}
-	return r
 }
 
 // TextWriter writes to a terminal. It escapes characters that would act on the terminal, except

@@ -26,23 +26,7 @@ func (l *layout) say(format string, args ...any) {
 }
 
 func (l *layout) table(columns []cli.Column, rows [][]any) {
-	if l.width == 0 {
-		header := make([]string, len(columns))
-		for i, c := range columns {
-			header[i] = c.Title
-		}
-		cli.PrintTable(l.w, header, rows)
-		return
-	}
-	t := cli.Table{Columns: columns}
-	for _, row := range rows {
-		cells := make([]string, len(row))
-		for i, cell := range row {
-			cells[i] = fmt.Sprint(cell)
-		}
-		t.Rows = append(t.Rows, cells)
-	}
-	lines, omitted := t.Lines(l.width)
+	lines, omitted := cli.NewTable(columns, rows).Lines(l.width)
 	fmt.Fprintln(l.w, strings.Join(lines, "\n"))
 	for _, title := range omitted {
 		if !slices.Contains(l.omitted, title) {
