@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
+	"encoding/binary"
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
@@ -257,10 +258,6 @@ func (s *summing) Read(b []byte) (int, error) {
 // loadID returns the idempotency key for loading the file. It is the same in every attempt,
 // and never 0.
 func (f *File) loadID() uint64 {
-	var id uint64
 	sum, _ := hex.DecodeString(f.SHA256) // validate has accepted it
-	for _, b := range sum[:8] {
-		id = id<<8 | uint64(b)
-	}
-	return max(id, 1)
+	return max(binary.BigEndian.Uint64(sum), 1)
 }

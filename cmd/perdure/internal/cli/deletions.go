@@ -10,35 +10,11 @@ import (
 	"github.com/perdure/perdure/internal/usertext"
 )
 
-// HeldDurable is a durable that a subscriber created, in a store that would be deleted.
-type HeldDurable struct {
-	Name    string `json:"name"`
-	Pending uint64 `json:"pending"`
-}
-
-// HeldMessages describes the messages that a deletion would delete.
-type HeldMessages struct {
-	Messages uint64        `json:"messages"` // in stores
-	Bytes    uint64        `json:"bytes"`    // of these
-	Pending  uint64        `json:"pending"`  // on durables
-	Dynamic  []HeldDurable `json:"dynamic_durables,omitempty"`
-	Unknown  string        `json:"unknown,omitempty"` // why the messages are not known
-	// Stays means that nothing is deleted: the definition has not adopted the durable, which
-	// a subscriber created.
-	Stays bool `json:"stays,omitempty"`
-}
-
-// HeldBy converts what a server reports.
-func HeldBy(h *client.Held) HeldMessages {
-	out := HeldMessages{Messages: h.Messages, Bytes: h.Bytes, Pending: h.Pending, Unknown: h.Unknown, Stays: h.Stays}
-	for _, d := range h.Dynamic {
-		out.Dynamic = append(out.Dynamic, HeldDurable(d))
-	}
-	return out
-}
+// HeldMessages describes the messages that a deletion would delete, also as a text for people.
+type HeldMessages client.Held
 
 // Any reports whether the deletion deletes messages, or may delete some.
-func (h HeldMessages) Any() bool { return h.Unknown != "" || h.Messages > 0 || h.Pending > 0 }
+func (h HeldMessages) Any() bool { return (*client.Held)(&h).Any() }
 
 // String describes the effect of the deletion.
 func (h HeldMessages) String() string {
@@ -99,7 +75,7 @@ func RefusedDeletion(file string, err error) error {
 	e := &WouldDelete{File: file}
 	for _, c := range refused.Deletes {
 		if c.Holds != nil {
-			e.Deletes = append(e.Deletes, Deletion{Path: c.Path, HeldMessages: HeldBy(c.Holds)})
+			e.Deletes = append(e.Deletes, Deletion{Path: c.Path, HeldMessages: HeldMessages(*c.Holds)})
 		}
 	}
 	return e

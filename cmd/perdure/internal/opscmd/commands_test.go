@@ -2,11 +2,16 @@ package opscmd
 
 import (
 	"fmt"
+	"io"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/spf13/cobra"
+
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/loglevel"
 )
 
@@ -83,6 +88,29 @@ func TestSince(t *testing.T) {
 	for text, want := range map[string]time.Duration{"10m": 10 * time.Minute, "1d": 24 * time.Hour, "2026-11-22 11:30": 30 * time.Minute, "2026-11-22T10:00:00Z": time.Hour, "2026-11-22": 12 * time.Hour} {
 		if got, err := parseSince(text, now); err != nil || now.Sub(got) != want {
 			t.Errorf("%s: %v, %v", text, got, err)
+		}
+	}
+}
+
+// --server completes as in all other commands: only the names that begin with the typed text.
+func TestServerIsCompleted(t *testing.T) {
+	address := admit(t, func(*ward) {})
+	for _, command := range [][]string{{"events"}, {"log", "level"}} {
+		var out strings.Builder
+		// A shell waits only briefly, so a busy machine may give no names at first.
+		for try := 0; try < 100 && !strings.Contains(out.String(), "s2"); try++ {
+			p, root := &cli.Program{}, &cobra.Command{Use: "perdure"}
+			root.AddCommand(Commands(p)...)
+			p.CompleteNames(root, nil)
+			root.SetOut(&out)
+			root.SetErr(io.Discard)
+			root.SetArgs(slices.Concat([]string{"__complete"}, command, []string{"--connect", address, "--server", "s2"}))
+			if err := root.ExecuteContext(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if text := out.String(); !strings.Contains(text, "s2\n") || strings.Contains(text, "s1") {
+			t.Errorf("%v: %q", command, text)
 		}
 	}
 }

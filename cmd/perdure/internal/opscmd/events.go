@@ -45,7 +45,7 @@ func eventsCommand(p *cli.Program) *cobra.Command {
 	cmd.Flags().BoolVar(&kinds, "kinds", false, "list the kinds of events; needs no server")
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
-	completeEvents(p, cmd)
+	completeEvents(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
 		if kinds {
 			return printKinds(p, *output)
@@ -73,8 +73,7 @@ func eventsCommand(p *cli.Program) *cobra.Command {
 	return cmd
 }
 
-func completeEvents(p *cli.Program, cmd *cobra.Command) {
-	completeServer(p, cmd)
+func completeEvents(cmd *cobra.Command) {
 	cli.Choices(cmd, "severity", "info", "warning", "error")
 	var kinds []string
 	for _, k := range client.EventKinds() {

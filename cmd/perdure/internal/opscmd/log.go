@@ -55,7 +55,6 @@ func levelCommand(p *cli.Program) *cobra.Command {
 	cmd.Flags().BoolVar(&change.Reset, "reset", false, "revert to the levels of the start now")
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
-	completeServer(p, cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		change.Levels = strings.Join(strings.FieldsFunc(strings.Join(args, ","), func(r rune) bool { return r == ',' }), ",")
 		_, err := loglevel.Parse(change.Levels)

@@ -136,7 +136,7 @@ func (o *Impact) reported() bool {
 	}
 	for _, c := range o.Plan.Changes {
 		if c.Destroys {
-			o.holds[c.Path] = cli.HeldBy(c.Holds)
+			o.holds[c.Path] = cli.HeldMessages(*c.Holds)
 		}
 	}
 	return true
@@ -208,7 +208,7 @@ func storeHoldings(found map[string]cli.HeldMessages, path string, store *realm.
 				h.Pending += d.Pending
 				pending[d.Name], dynamic[d.Name] = d.Pending, d.Dynamic
 				if d.Dynamic || store.Durable(d.Name) == nil {
-					h.Dynamic = append(h.Dynamic, cli.HeldDurable{Name: d.Name, Pending: d.Pending})
+					h.Dynamic = append(h.Dynamic, client.HeldDurable{Name: d.Name, Pending: d.Pending})
 				}
 			}
 		}
