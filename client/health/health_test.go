@@ -172,3 +172,23 @@ func TestHealthUnderLoad(t *testing.T) {
 		}
 	})
 }
+
+// A busy read replica gets the same second look as a service with a vote.
+func TestReadReplicaUnderLoad(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var commit uint64
+		r, err := awaitHealth(t.Context(), func(context.Context) (*client.Status, error) {
+			commit += 1000
+			s := trio()
+			services := s.Clusters[0].Services
+			for i := range services {
+				services[i].Commit, services[i].Applied = commit, commit
+			}
+			services[2].Reader, services[2].Applied = true, commit-50
+			return s, nil
+		}, Options{})
+		if err != nil || !r.Healthy {
+			t.Errorf("%+v, %v", r, err)
+		}
+	})
+}

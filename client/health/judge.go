@@ -26,6 +26,8 @@ type Cluster struct {
 	UpToDate int       `json:"up_to_date"`           // of these
 	Missing  int       `json:"missing_for_majority"` // services that must return before the cluster works
 	Problems []Problem `json:"problems"`
+
+	lags bool // a running service is not up to date, which a second look may not confirm
 }
 
 // Problem is something that needs attention.
@@ -96,6 +98,7 @@ func healthOf(s *client.Status, c *client.ClusterStatus, before committed) Clust
 		}
 		if svc.Running() {
 			upToDate := svc.Applied >= before[c.Name]
+			h.lags = h.lags || !upToDate
 			if !svc.Reader {
 				h.Voting++
 				if upToDate {
@@ -277,5 +280,5 @@ func isDown(s *client.Status, name string) bool {
 
 // lags reports whether a service was behind, which a second look may not confirm.
 func (r *Report) lags() bool {
-	return slices.ContainsFunc(r.Clusters, func(h Cluster) bool { return h.UpToDate < h.Voting })
+	return slices.ContainsFunc(r.Clusters, func(h Cluster) bool { return h.lags })
 }
