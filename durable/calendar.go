@@ -6,8 +6,6 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/tidwall/btree"
-
 	"github.com/perdure/perdure/message"
 )
 
@@ -24,10 +22,11 @@ const minCrowd = 4096
 // Each time is a page, whose number is the time in steps. Page 0 has the number of runs at which
 // the calendar is swept next.
 type Calendar struct {
-	days  btree.Map[uint64, *day] // by number
-	runs  int                     // of all days
-	crowd uint64                  // see Crowded; 0 until the first sweep
-	mark  Mark                    // of page 0
+	days  map[uint64]*day // by number, for look-ups only
+	heap  []uint64        // the numbers, the least first
+	runs  int             // of all days
+	crowd uint64          // see Crowded; 0 until the first sweep
+	mark  Mark            // of page 0
 	track Tracker
 }
 
@@ -47,10 +46,14 @@ func (c *Calendar) Add(at int64, first, last message.ID) int64 {
 	if at > 0 {
 		number = max(1, (uint64(at)+CalendarStep-1)/CalendarStep)
 	}
-	d, ok := c.days.Get(number)
-	if !ok {
+	d := c.days[number]
+	if d == nil {
 		d = new(day)
-		c.days.Set(number, d)
+		if c.days == nil {
+			c.days = make(map[uint64]*day)
+		}
+		c.days[number] = d
+		c.push(number)
 	}
 	c.track.Touch(&d.mark, number)
 	c.runs -= len(d.runs)
@@ -79,35 +82,31 @@ func (d *day) add(r Run) {
 
 // Next returns the earliest time; ok is false if the calendar is empty.
 func (c *Calendar) Next() (at int64, ok bool) {
-	number, _, ok := c.days.Min()
-	return timeOf(number), ok
+	if len(c.heap) == 0 {
+		return 0, false
+	}
+	return timeOf(c.heap[0]), true
 }
 
 // Take removes up to most runs whose time has come at now, and appends them to dst.
 func (c *Calendar) Take(now int64, most int, dst []Run) []Run {
-	for most > 0 {
-		number, d, ok := c.days.Min()
-		if !ok || timeOf(number) > now {
-			break
-		}
+	for most > 0 && len(c.heap) > 0 && timeOf(c.heap[0]) <= now {
+		number := c.heap[0]
+		d := c.days[number]
 		n := min(most, len(d.runs))
-		dst, most = append(dst, d.runs[:n]...), most-n
-		c.replace(number, d, d.runs[n:])
+		dst = append(dst, d.runs[:n]...)
+		most -= n
+		c.runs -= n
+		if n < len(d.runs) {
+			c.track.Touch(&d.mark, number)
+			d.runs = slices.Delete(d.runs, 0, n)
+			return dst
+		}
+		c.track.Drop(&d.mark, number)
+		delete(c.days, number)
+		c.pop()
 	}
 	return dst
-}
-
-// replace gives a day other runs. It deletes a day without any.
-func (c *Calendar) replace(number uint64, d *day, runs []Run) {
-	c.runs += len(runs) - len(d.runs)
-	switch {
-	case len(runs) == 0:
-		c.track.Drop(&d.mark, number)
-		c.days.Delete(number)
-	case !slices.Equal(runs, d.runs):
-		c.track.Touch(&d.mark, number)
-		d.runs = runs
-	}
 }
 
 // Crowded reports whether the calendar has twice as many runs as after the last sweep. Its owner
@@ -116,33 +115,52 @@ func (c *Calendar) Crowded() bool { return uint64(c.runs) >= max(c.crowd, minCro
 
 // Sweep removes the runs for which needed returns false.
 func (c *Calendar) Sweep(needed func(Run) bool) {
-	numbers, days := c.days.KeyValues()
-	for i, d := range days {
-		c.replace(numbers[i], d, slices.DeleteFunc(slices.Clone(d.runs), func(r Run) bool { return !needed(r) }))
-	}
+	c.filter(func(runs []Run) []Run {
+		return slices.DeleteFunc(slices.Clone(runs), func(r Run) bool { return !needed(r) })
+	})
 	c.track.Touch(&c.mark, 0)
 	c.crowd = max(minCrowd, 2*uint64(c.runs))
 }
 
 // Keep removes the ids that are not in p.
 func (c *Calendar) Keep(p *Pending) {
-	numbers, days := c.days.KeyValues()
-	for i, d := range days {
+	c.filter(func(runs []Run) []Run {
 		var left day
-		for _, r := range d.runs {
+		for _, r := range runs {
 			p.Runs(r.First, r.Last, func(first message.ID, n uint64) bool {
 				left.add(Run{first, first + message.ID(n-1)})
 				return true
 			})
 		}
-		c.replace(numbers[i], d, left.runs)
+		return left.runs
+	})
+}
+
+// filter gives each day the runs that keep returns for its present ones. It deletes days without any.
+func (c *Calendar) filter(keep func([]Run) []Run) {
+	c.heap = slices.DeleteFunc(c.heap, func(number uint64) bool {
+		d := c.days[number]
+		runs := keep(d.runs)
+		c.runs += len(runs) - len(d.runs)
+		switch {
+		case len(runs) == 0:
+			c.track.Drop(&d.mark, number)
+			delete(c.days, number)
+		case !slices.Equal(runs, d.runs):
+			c.track.Touch(&d.mark, number)
+			d.runs = runs
+		}
+		return len(runs) == 0
+	})
+	for i := len(c.heap)/2 - 1; i >= 0; i-- {
+		c.sink(i)
 	}
 }
 
-// Each yields every run, the earliest times first.
+// Each yields every run, in no particular order.
 func (c *Calendar) Each(yield func(Run)) {
-	for _, d := range c.days.Scan {
-		for _, r := range d.runs {
+	for _, number := range c.heap {
+		for _, r := range c.days[number].runs {
 			yield(r)
 		}
 	}
@@ -150,6 +168,42 @@ func (c *Calendar) Each(yield func(Run)) {
 
 // Len returns the number of runs.
 func (c *Calendar) Len() int { return c.runs }
+
+func (c *Calendar) push(number uint64) {
+	c.heap = append(c.heap, number)
+	for i := len(c.heap) - 1; i > 0; {
+		parent := (i - 1) / 2
+		if c.heap[parent] <= c.heap[i] {
+			return
+		}
+		c.heap[i], c.heap[parent] = c.heap[parent], c.heap[i]
+		i = parent
+	}
+}
+
+func (c *Calendar) pop() {
+	n := len(c.heap) - 1
+	c.heap[0] = c.heap[n]
+	c.heap = c.heap[:n]
+	c.sink(0)
+}
+
+func (c *Calendar) sink(i int) {
+	for h := c.heap; ; {
+		child := 2*i + 1
+		if child >= len(h) {
+			return
+		}
+		if child+1 < len(h) && h[child+1] < h[child] {
+			child++
+		}
+		if h[i] <= h[child] {
+			return
+		}
+		h[i], h[child] = h[child], h[i]
+		i = child
+	}
+}
 
 // AppendPage implements [Source].
 func (c *Calendar) AppendPage(dst []byte, page uint64) ([]byte, *Mark) {
@@ -159,8 +213,8 @@ func (c *Calendar) AppendPage(dst []byte, page uint64) ([]byte, *Mark) {
 		}
 		return binary.AppendUvarint(dst, c.crowd), &c.mark
 	}
-	d, ok := c.days.Get(page)
-	if !ok {
+	d := c.days[page]
+	if d == nil {
 		return dst, nil
 	}
 	next := message.ID(0)
@@ -195,10 +249,14 @@ func (c *Calendar) LoadPage(page uint64, value []byte) error {
 		value, next = value[a+b:], last+1
 		d.runs = append(d.runs, Run{first, last})
 	}
-	if _, twice := c.days.Get(page); twice || len(d.runs) == 0 {
+	if len(d.runs) == 0 || c.days[page] != nil {
 		return fmt.Errorf("%w: calendar page %d is empty or there twice", ErrPage, page)
 	}
-	c.days.Set(page, d)
+	if c.days == nil {
+		c.days = make(map[uint64]*day)
+	}
+	c.days[page] = d
+	c.push(page)
 	c.runs += len(d.runs)
 	c.track.Loaded(&d.mark, page)
 	return nil
@@ -212,7 +270,7 @@ func (c *Calendar) Pages(yield func(page uint64)) {
 	if c.crowd != 0 {
 		yield(0)
 	}
-	for number := range c.days.Scan {
+	for _, number := range c.heap {
 		yield(number)
 	}
 }
@@ -223,7 +281,8 @@ func (c *Calendar) Move() {
 	if c.crowd != 0 {
 		c.track.Touch(&c.mark, 0)
 	}
-	for number, d := range c.days.Scan {
+	for _, number := range c.heap {
+		d := c.days[number]
 		d.mark = Mark{}
 		c.track.Touch(&d.mark, number)
 	}
