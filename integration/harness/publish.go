@@ -79,12 +79,7 @@ func (h *History) Publish(c *client.Client, endpoint string, load Load, opts ...
 // Stop ends publishing and waits for every outcome.
 func (p *Publishing) Stop(ctx context.Context) error {
 	p.stop()
-	select {
-	case <-p.finished:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
+	return p.Wait(ctx)
 }
 
 // Wait waits until the publisher has published up to its limit, and every

@@ -96,11 +96,10 @@ func (f *Fleet) Other(not ...*Node) *Node {
 	return nil
 }
 
-// AwaitState waits until the service of a cluster on a server is in a state.
-func (f *Fleet) AwaitState(cluster string, n *Node, state string) client.ServiceStatus {
+// awaitCluster waits until check accepts the status of a cluster.
+func (f *Fleet) awaitCluster(cluster string, limit time.Duration, what string, check func(client.ClusterStatus) error) {
 	f.t.Helper()
-	var found client.ServiceStatus
-	Await(f.t, 30*time.Second, fmt.Sprintf("the service of %s on %s to be %s", cluster, n.Name, state), func(ctx context.Context) error {
+	Await(f.t, limit, what, func(ctx context.Context) error {
 		s, err := f.Status(ctx)
 		if err != nil {
 			return err
@@ -109,6 +108,15 @@ func (f *Fleet) AwaitState(cluster string, n *Node, state string) client.Service
 		if err != nil {
 			return err
 		}
+		return check(c)
+	})
+}
+
+// AwaitState waits until the service of a cluster on a server is in a state.
+func (f *Fleet) AwaitState(cluster string, n *Node, state string) client.ServiceStatus {
+	f.t.Helper()
+	var found client.ServiceStatus
+	f.awaitCluster(cluster, 30*time.Second, fmt.Sprintf("the service of %s on %s to be %s", cluster, n.Name, state), func(c client.ClusterStatus) error {
 		for _, svc := range c.Services {
 			if svc.Server == n.Name {
 				found = svc
@@ -127,15 +135,7 @@ func (f *Fleet) AwaitState(cluster string, n *Node, state string) client.Service
 // have the same state. Meanwhile no client may publish or acknowledge.
 func (f *Fleet) AwaitIdentical(cluster string) {
 	f.t.Helper()
-	Await(f.t, time.Minute, "the services of "+cluster+" to be at one entry in one state", func(ctx context.Context) error {
-		s, err := f.Status(ctx)
-		if err != nil {
-			return err
-		}
-		c, err := ClusterIn(s, cluster)
-		if err != nil {
-			return err
-		}
+	f.awaitCluster(cluster, time.Minute, "the services of "+cluster+" to be at one entry in one state", func(c client.ClusterStatus) error {
 		for _, svc := range c.Services {
 			if svc.Applied == 0 || svc.Applied != c.Services[0].Applied || svc.StateHash != c.Services[0].StateHash {
 				return fmt.Errorf("they are %+v", c.Services)
@@ -148,15 +148,7 @@ func (f *Fleet) AwaitIdentical(cluster string) {
 // AwaitWarning waits until the status of a cluster has a warning with a text, or none.
 func (f *Fleet) AwaitWarning(cluster, text string, want bool) {
 	f.t.Helper()
-	Await(f.t, 2*time.Minute, fmt.Sprintf("status to say %q: %v", text, want), func(ctx context.Context) error {
-		s, err := f.Status(ctx)
-		if err != nil {
-			return err
-		}
-		c, err := ClusterIn(s, cluster)
-		if err != nil {
-			return err
-		}
+	f.awaitCluster(cluster, 2*time.Minute, fmt.Sprintf("status to say %q: %v", text, want), func(c client.ClusterStatus) error {
 		if slices.ContainsFunc(c.Warnings, func(w string) bool { return strings.Contains(w, text) }) != want {
 			return fmt.Errorf("its warnings are %q", c.Warnings)
 		}
