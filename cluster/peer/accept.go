@@ -8,9 +8,10 @@ import (
 	"os"
 	"time"
 
+	pb "go.etcd.io/raft/v3/raftpb"
+
 	peerpb "github.com/perdure/perdure/api/peer/v1"
 	"github.com/perdure/perdure/cluster"
-	pb "go.etcd.io/raft/v3/raftpb"
 )
 
 // accept takes connections until the listener is closed.
@@ -124,8 +125,7 @@ func (p *peer) receive(c *conn, place **line, serve func(*line) error) error {
 	// Before the welcome: a welcomed connection is not refused afterwards.
 	l, err := p.attach(c, place)
 	if err != nil {
-		p.t.sendRefusal(c, err)
-		return err
+		return p.t.sendRefusal(c, err)
 	}
 	defer p.detach(l, place)
 	c.tie(p.ctx)

@@ -87,9 +87,7 @@ func because(ctx context.Context, err error) error {
 // serveCall reads one request, answers it and closes. p is nil for strangers.
 func (t *Transport) serveCall(c *conn, p *peer) error {
 	if !t.calls.take() {
-		err := refuse(peerpb.Refusal_REFUSAL_BUSY, "%d calls are being served; try again", cap(t.calls))
-		t.sendRefusal(c, err)
-		return err
+		return t.sendRefusal(c, refuse(peerpb.Refusal_REFUSAL_BUSY, "%d calls are being served; try again", cap(t.calls)))
 	}
 	defer t.calls.give()
 	if err := t.sendWelcome(c); err != nil {

@@ -135,22 +135,18 @@ func (t *Transport) greet(c *conn) (peerpb.ConnectionKind, *peer, error) {
 		return 0, nil, fmt.Errorf("%w: hello: %w", ErrCorrupt, err)
 	}
 	p, err := t.checkHello(c, h, proven)
-	if err != nil {
-		t.sendRefusal(c, err)
-	}
-	return h.GetKind(), p, err
+	return h.GetKind(), p, t.sendRefusal(c, err)
 }
 
-// sendRefusal tells the dialing side why it is refused. That may fail: it
-// then sees a closed connection.
-func (t *Transport) sendRefusal(c *conn, err error) {
-	r := &refusal{}
-	if !errors.As(err, &r) {
-		return
+// sendRefusal tells the dialing side why it is refused, and returns err. If the write
+// fails, that side sees a closed connection.
+func (t *Transport) sendRefusal(c *conn, err error) error {
+	if r := new(refusal); errors.As(err, &r) {
+		w := t.newWelcome(c)
+		w.Refusal, w.Reason = r.code, r.reason
+		_ = c.writeProto(frameWelcome, w, t.opts.Limits.Handshake)
 	}
-	w := t.newWelcome(c)
-	w.Refusal, w.Reason = r.code, r.reason
-	_ = c.writeProto(frameWelcome, w, t.opts.Limits.Handshake)
+	return err
 }
 
 // sendWelcome completes the handshake.

@@ -1,9 +1,11 @@
 package peer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"net"
 	"slices"
 	"time"
@@ -20,13 +22,8 @@ type Peer struct {
 // Core returns the servers of a core list, name to address, under their fixed
 // ids: the position of the name in the sorted list, from 1.
 func Core(addresses map[string]string) map[uint64]Peer {
-	names := make([]string, 0, len(addresses))
-	for name := range addresses {
-		names = append(names, name)
-	}
-	slices.Sort(names)
-	peers := make(map[uint64]Peer, len(names))
-	for i, name := range names {
+	peers := make(map[uint64]Peer, len(addresses))
+	for i, name := range slices.Sorted(maps.Keys(addresses)) {
 		peers[uint64(i+1)] = Peer{Name: name, Address: addresses[name]}
 	}
 	return peers
@@ -105,35 +102,18 @@ type Limits struct {
 }
 
 func (l *Limits) setDefaults() {
-	durations := []struct {
-		field *time.Duration
-		value time.Duration
-	}{
-		{&l.Handshake, 5 * time.Second},
-		{&l.Clock, 500 * time.Millisecond},
-		{&l.Silence, 5 * time.Second},
-		{&l.Stall, 30 * time.Second},
-		{&l.Answer, 2 * time.Minute},
-		{&l.MinBackoff, 20 * time.Millisecond},
-		{&l.MaxBackoff, 500 * time.Millisecond},
-	}
-	for _, d := range durations {
-		if *d.field == 0 {
-			*d.field = d.value
-		}
-	}
-	if l.Beat == 0 {
-		l.Beat = min(cluster.Beat, l.Clock)
-	}
-	counts := []struct {
-		field *int
-		value int
-	}{{&l.Connections, 1024}, {&l.Handshakes, 128}, {&l.Calls, 64}, {&l.Snapshots, 16}}
-	for _, c := range counts {
-		if *c.field == 0 {
-			*c.field = c.value
-		}
-	}
+	l.Handshake = cmp.Or(l.Handshake, 5*time.Second)
+	l.Clock = cmp.Or(l.Clock, 500*time.Millisecond)
+	l.Beat = cmp.Or(l.Beat, min(cluster.Beat, l.Clock))
+	l.Silence = cmp.Or(l.Silence, 5*time.Second)
+	l.Stall = cmp.Or(l.Stall, 30*time.Second)
+	l.Answer = cmp.Or(l.Answer, 2*time.Minute)
+	l.MinBackoff = cmp.Or(l.MinBackoff, 20*time.Millisecond)
+	l.MaxBackoff = cmp.Or(l.MaxBackoff, 500*time.Millisecond)
+	l.Connections = cmp.Or(l.Connections, 1024)
+	l.Handshakes = cmp.Or(l.Handshakes, 128)
+	l.Calls = cmp.Or(l.Calls, 64)
+	l.Snapshots = cmp.Or(l.Snapshots, 16)
 }
 
 // prepare checks the options and fills in defaults.

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"os"
 	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -195,7 +194,7 @@ func (p *peer) hearEchoes(l *line) error {
 // ended returns why reading ended.
 func ended(err error, silence time.Duration) error {
 	switch {
-	case errors.Is(err, os.ErrDeadlineExceeded):
+	case timedOut(err):
 		return fmt.Errorf("%w for %s", ErrSilent, silence)
 	case errors.Is(err, io.EOF):
 		return errEnded
@@ -214,7 +213,7 @@ func writeAll(c *conn, b []byte, timeout time.Duration) error {
 
 // stalled names a write that waited too long.
 func stalled(err error) error {
-	if errors.Is(err, os.ErrDeadlineExceeded) {
+	if timedOut(err) {
 		return fmt.Errorf("%w: the other side does not read", ErrStalled)
 	}
 	return err

@@ -270,8 +270,7 @@ func (p *peer) receiveSnapshot(c *conn) error {
 		err = refuse(peerpb.Refusal_REFUSAL_BUSY, "%d snapshots are being received; try again", cap(p.t.receiving))
 	}
 	if err != nil {
-		p.t.sendRefusal(c, err)
-		return err
+		return p.t.sendRefusal(c, err)
 	}
 	defer p.t.receiving.give()
 	if err := p.t.sendWelcome(c); err != nil {

@@ -58,9 +58,7 @@ func (s *stream) Close() error {
 // serveStream passes an accepted connection on, and returns when it has ended.
 func (p *peer) serveStream(c *conn) error {
 	if p.t.opts.OnStream == nil {
-		err := refuse(peerpb.Refusal_REFUSAL_KIND, "this server accepts no streams")
-		p.t.sendRefusal(c, err)
-		return err
+		return p.t.sendRefusal(c, refuse(peerpb.Refusal_REFUSAL_KIND, "this server accepts no streams"))
 	}
 	ctx, cancel := context.WithCancel(p.ctx)
 	defer cancel()

@@ -2,6 +2,7 @@ package raftlog
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"hash/crc32"
@@ -140,12 +141,7 @@ func (r *registry) find(group uint64) *registryCopy {
 func (r *registry) put(group uint64, c Copy) {
 	r.remove(group)
 	r.Copies = append(r.Copies, registryCopy{Group: group, Replica: c.ReplicaID, Epoch: c.Epoch, Voters: c.Voters})
-	slices.SortFunc(r.Copies, func(a, b registryCopy) int {
-		if a.Group < b.Group {
-			return -1
-		}
-		return 1
-	})
+	slices.SortFunc(r.Copies, func(a, b registryCopy) int { return cmp.Compare(a.Group, b.Group) })
 }
 
 func (r *registry) remove(group uint64) {
