@@ -69,14 +69,17 @@ func TestOutcomesOfCutBatches(t *testing.T) {
 					return verdict{pause: time.Millisecond, lose: random.IntN(20) == 0, drop: random.IntN(20) == 0}
 				}
 			})
+			defer w.with(func() { w.store.room = 0 }) // so that Close ends after a failure
+			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+			defer cancel()
 			var futures []client.Future
 			for _, body := range numbered(500) {
-				futures = append(futures, p.PublishAsync(t.Context(), text(body)))
+				futures = append(futures, p.PublishAsync(ctx, text(body)))
 			}
-			flushed := p.Flush(t.Context())
+			flushed := p.Flush(ctx)
 			stored := w.stored()
 			for i, f := range futures {
-				r, err := f.Wait(t.Context())
+				r, err := f.Wait(ctx)
 				at := slices.Index(stored, fmt.Sprint(i))
 				if err == nil && r.ID != message.ID(at+1) || err != nil && !errors.Is(err, client.ErrOutcomeUnknown) && at >= 0 {
 					t.Fatalf("message %d is at place %d, and has the id %v: %v", i, at, r.ID, err)
