@@ -54,7 +54,7 @@ func (s *dueSet) add(r Range, from int, time int64) {
 
 // mayWait reports whether a message of d may wait for its time.
 func (d *durableState) mayWait() bool {
-	return d.store.extensions().delayed.set.Len() > 0 || d.extensions().held.set.Len() > 0
+	return d.store.ext != nil && d.store.ext.delayed.set.Len() > 0 || d.ext != nil && d.ext.held.set.Len() > 0
 }
 
 // sortAll gives d a dueSet, if it needs one and has none.

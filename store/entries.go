@@ -11,7 +11,7 @@ type entries struct {
 	chunks []*entryChunk // ascending, none empty, but perhaps the last while an entry is applied
 	newest uint64        // the latest entry with a batch
 	dead   []uint64      // dead entries that Dead has not yielded yet
-	free   freeList[entryChunk]
+	free   []*entryChunk
 }
 
 // chunkEntries is how many entries one chunk counts for. Neighbouring entries are
@@ -28,9 +28,7 @@ type entryChunk struct {
 func (e *entries) add(index uint64) {
 	number := index / chunkEntries
 	if n := len(e.chunks); n == 0 || e.chunks[n-1].number != number {
-		c := e.free.take()
-		c.number = number
-		e.chunks = append(e.chunks, c)
+		e.chunks = append(e.chunks, e.chunk(number))
 	}
 	c := e.chunks[len(e.chunks)-1]
 	if c.live[index%chunkEntries] == 0 {
@@ -38,6 +36,17 @@ func (e *entries) add(index uint64) {
 	}
 	c.live[index%chunkEntries]++
 	e.newest = index
+}
+
+// chunk returns an empty chunk.
+func (e *entries) chunk(number uint64) *entryChunk {
+	if n := len(e.free); n > 0 {
+		c := e.free[n-1]
+		e.free = e.free[:n-1]
+		*c = entryChunk{number: number}
+		return c
+	}
+	return &entryChunk{number: number}
 }
 
 // addAll counts the batches of a loaded state. indexes has the entry of each, in any order.
@@ -100,8 +109,18 @@ func (e *entries) close(index uint64) {
 
 // trim removes the chunk at i if it is empty.
 func (e *entries) trim(i int) {
-	if e.chunks[i].some == 0 {
-		e.chunks = e.free.recycle(e.chunks, i)
+	c := e.chunks[i]
+	if c.some > 0 {
+		return
+	}
+	if i == 0 && len(e.chunks) > 64 {
+		e.chunks[0] = nil
+		e.chunks = e.chunks[1:] // a backlog that is settled in order: nothing is moved
+	} else {
+		e.chunks = slices.Delete(e.chunks, i, i+1)
+	}
+	if len(e.free) < maxFree {
+		e.free = append(e.free, c)
 	}
 }
 

@@ -49,7 +49,7 @@ type index struct {
 	next  uint64       // number of the next batch
 	hot   []*indexPage // the open pages, and nils; at most hotPages
 	hand  int          // the position in hot of the page to close next
-	free  freeList[indexPage]
+	free  []*indexPage
 	room  [][]batch // memory for pages that will be opened
 	buf   []byte    // memory for encoding pages that are closed
 	track durable.Tracker
@@ -81,9 +81,7 @@ func (x *index) add(b batch) {
 	x.next++
 	n := len(x.pages)
 	if n == 0 || x.pages[n-1].number != number {
-		p := x.free.take()
-		p.number = number
-		x.pages = append(x.pages, p)
+		x.pages = append(x.pages, x.newPage(number))
 		n++
 	}
 	p := x.pages[n-1]
@@ -215,9 +213,27 @@ func (x *index) release(first message.ID, n uint64, died func(entry uint64)) (me
 func (x *index) drop(page int) {
 	p := x.pages[page]
 	x.track.Drop(&p.mark, p.number)
+	if page == 0 && len(x.pages) > 64 {
+		x.pages[0] = nil
+		x.pages = x.pages[1:] // a backlog that is settled in order: nothing is moved
+	} else {
+		x.pages = slices.Delete(x.pages, page, page+1)
+	}
 	x.hot[p.at] = nil
 	x.giveRoom(p)
-	x.pages = x.free.recycle(x.pages, page)
+	if len(x.free) < maxFree {
+		x.free = append(x.free, p)
+	}
+}
+
+func (x *index) newPage(number uint64) *indexPage {
+	if n := len(x.free); n > 0 {
+		p := x.free[n-1]
+		x.free = x.free[:n-1]
+		*p = indexPage{number: number}
+		return p
+	}
+	return &indexPage{number: number}
 }
 
 // get returns the batch that holds id. It is valid until the next use of the index.
@@ -242,30 +258,4 @@ func (x *index) each(yield func(*batch)) {
 			yield(&list[i])
 		}
 	}
-}
-
-// freeList keeps up to maxFree values for reuse.
-type freeList[T any] []*T
-
-// take returns a zero value.
-func (f *freeList[T]) take() *T {
-	n := len(*f)
-	if n == 0 {
-		return new(T)
-	}
-	x := (*f)[n-1]
-	*f, *x = (*f)[:n-1], *new(T)
-	return x
-}
-
-// recycle takes element i out of a list and keeps it for reuse. It returns the shorter list.
-func (f *freeList[T]) recycle(list []*T, i int) []*T {
-	if len(*f) < maxFree {
-		*f = append(*f, list[i])
-	}
-	if i == 0 && len(list) > 64 {
-		list[0] = nil
-		return list[1:] // a backlog that is settled in order: nothing is moved
-	}
-	return slices.Delete(list, i, i+1)
 }

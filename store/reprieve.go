@@ -27,7 +27,10 @@ func (d *durableState) reprieve() reprieve { return d.extensions().record.reprie
 
 // replays reports whether a replayed message in [first, last] is pending in d.
 func (d *durableState) replays(first, last message.ID) bool {
-	r := d.reprieve()
+	if d.ext == nil {
+		return false
+	}
+	r := &d.ext.record.reprieve
 	return r.last != 0 && first <= r.last && d.pending.Overlaps(max(first, r.first), min(last, r.last))
 }
 
