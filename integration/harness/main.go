@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/perdure/perdure/internal/heap"
 	"github.com/perdure/perdure/server"
 )
 
@@ -51,6 +52,7 @@ func serve(args []string) int {
 		fmt.Fprintln(os.Stderr, "usage:", err)
 		return ExitUsage
 	}
+	heap.Prepare(os.Environ())
 	var level slog.Level
 	_ = level.UnmarshalText([]byte(config.LogLevel)) // LoadConfig has checked it
 	logger := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: level}))

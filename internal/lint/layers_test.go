@@ -102,7 +102,7 @@ var layers = []layer{
 	{"cmd/perdure", of("cmd/perdure/internal/...", "server", "server/console", "server/httpapi", "internal/fleet", "internal/heap", "internal/loglevel")},
 
 	{"integration/...", of("api/...", "message", "realm/...", "durable/...", "store/...", "cluster/...", "server/...",
-		"client", "bench", "internal/flights", "integration/...")},
+		"client", "bench", "internal/flights", "internal/heap", "integration/...")},
 }
 
 // testOnly packages hold harnesses. Only tests and integration import them, so
