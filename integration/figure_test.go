@@ -19,7 +19,7 @@ func TestFigure(t *testing.T) {
 	var clusters []harness.Cluster
 	var names []string
 	for i := range 5 {
-		c := harness.Cluster{Name: fmt.Sprintf("cluster-%c", 'a'+i)}
+		c := harness.Cluster{Name: fmt.Sprintf("cluster-%c", 'a'+i), ElectionTimeout: electionTimeout}
 		if i%2 == 1 {
 			c.Durability = "async"
 		}

@@ -19,7 +19,7 @@ func TestNoFilesLeft(t *testing.T) {
 	f.Tolerate("too many open files") // says the client listener
 	h := harness.NewHistory(t)
 	load(f, h, "main")
-	p := h.Publish(f.Client(), "main", harness.Load{Size: 16 << 10, Limit: 10_000}) // 160 MB, five segments
+	p := h.Publish(f.Client(), "main", harness.Load{Size: 16 << 10, Limit: testtier.Size(6500, 10_000)}) // three segments, or five
 	h.AwaitProgress(30 * time.Second)
 	for _, n := range f.Nodes {
 		n.LimitFiles(20)

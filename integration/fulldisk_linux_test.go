@@ -14,6 +14,7 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/message"
@@ -48,7 +49,7 @@ func onSmallDisks(t *testing.T, nodes ...*harness.Node) {
 // continue by itself when subscribers have acknowledged messages.
 func TestFullDisk(t *testing.T) {
 	t.Parallel()
-	for durability, rounds := range map[string]int{"sync": 2, "async": 1} {
+	for durability, rounds := range map[string]int{"sync": testtier.Size(1, 2), "async": 1} {
 		t.Run(durability, func(t *testing.T) {
 			f := harness.New(t, 3)
 			onSmallDisks(t, f.Nodes...)

@@ -23,7 +23,7 @@ import (
 func TestGarbageOnListeners(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
-	f := harness.Start(t, 3, harness.Definition(harness.Cluster{Name: "main"}))
+	f := harness.Start(t, 3, harness.Definition(harness.Cluster{Name: "main", ElectionTimeout: electionTimeout}))
 	hello := recordHello(t, f)
 	h := harness.NewHistory(t)
 	load(f, h, "main")

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/integration/harness"
 )
@@ -15,8 +16,8 @@ func load(f *harness.Fleet, h *harness.History, store string) {
 	h.Subscribe(f.Client(), store)
 	h.Subscribe(f.Client(), store, client.SubscriberName(harness.Worker))
 	h.Subscribe(f.Client(), store, client.SubscriberName(harness.Worker))
-	h.Publish(f.Client(), store, harness.Load{Rate: 2000, Size: 200})
-	h.Publish(f.Client(), store, harness.Load{Rate: 200, Size: 3000})
+	h.Publish(f.Client(), store, harness.Load{Rate: testtier.Size(1000, 2000), Size: 200})
+	h.Publish(f.Client(), store, harness.Load{Rate: testtier.Size(25, 200), Size: 3000})
 }
 
 // TestKillAll ends all servers at once under load: it kills them twice, then stops

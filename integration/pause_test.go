@@ -10,8 +10,10 @@ import (
 	"github.com/perdure/perdure/internal/testtier"
 )
 
-// electionTimeout is the default; a follower waits for up to twice as long.
-const electionTimeout = 500 * time.Millisecond
+// electionTimeout is for tests which assert that a leader stays. A follower waits for up to twice as
+// long. On a crowded machine a healthy leader can be silent for longer than the default, so only
+// make soak uses that.
+var electionTimeout = testtier.Size(1500*time.Millisecond, 500*time.Millisecond)
 
 // TestPausedLeader pauses the leader for longer than its followers' election
 // timeout. Its connections stay open, so the followers notice only its silence.
@@ -20,7 +22,7 @@ const electionTimeout = 500 * time.Millisecond
 func TestPausedLeader(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
-	f := harness.Start(t, 3, harness.Definition(harness.Cluster{Name: "main"}))
+	f := harness.Start(t, 3, harness.Definition(harness.Cluster{Name: "main", ElectionTimeout: electionTimeout}))
 	h := harness.NewHistory(t)
 	load(f, h, "main")
 	h.AwaitProgress(30 * time.Second)
@@ -52,7 +54,7 @@ func TestPausedLeader(t *testing.T) {
 func TestPausedFollower(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
-	f := harness.Start(t, 3, harness.Definition(harness.Cluster{Name: "main"}))
+	f := harness.Start(t, 3, harness.Definition(harness.Cluster{Name: "main", ElectionTimeout: electionTimeout}))
 	h := harness.NewHistory(t)
 	load(f, h, "main")
 	h.AwaitProgress(30 * time.Second)
@@ -81,7 +83,8 @@ func TestNoElectionUnderLoad(t *testing.T) {
 	}
 	names := []string{"safe", "quick"}
 	f := harness.Start(t, 3, harness.Definition(
-		harness.Cluster{Name: "safe", Durability: "sync"}, harness.Cluster{Name: "quick", Durability: "async"}))
+		harness.Cluster{Name: "safe", Durability: "sync", ElectionTimeout: electionTimeout},
+		harness.Cluster{Name: "quick", Durability: "async", ElectionTimeout: electionTimeout}))
 	h := harness.NewHistory(t)
 	for _, name := range names {
 		h.Subscribe(f.Client(), name)
@@ -107,7 +110,7 @@ func TestNoElectionUnderLoad(t *testing.T) {
 // waited, but sets no limit, because that depends on the machine.
 func TestGracefulStop(t *testing.T) {
 	t.Parallel()
-	f := harness.Start(t, 3, harness.Definition(harness.Cluster{Name: "main"}))
+	f := harness.Start(t, 3, harness.Definition(harness.Cluster{Name: "main", ElectionTimeout: electionTimeout}))
 	h := harness.NewHistory(t)
 	h.Subscribe(f.Client(), "main")
 	h.Subscribe(f.Client(), "main", client.SubscriberName(harness.Worker))

@@ -3,6 +3,7 @@ package harness
 import (
 	"fmt"
 	"strings"
+	"time"
 )
 
 // Cluster describes a cluster for a definition. It has a store and an endpoint with the
@@ -13,6 +14,8 @@ type Cluster struct {
 	Servers    []string // the servers of its services; s1, s2 and s3 if nil
 	Weight     int      // weight of the first service, the others have 1; 0: all are equal
 	Stores     []string // additional stores, each with an endpoint of the same name
+
+	ElectionTimeout time.Duration // the default if 0
 }
 
 // The durables of each store, and the subscriber name that maps to Shared.
@@ -34,7 +37,11 @@ func Definition(clusters ...Cluster) string {
 		if c.Servers == nil {
 			c.Servers = []string{"s1", "s2", "s3"}
 		}
-		fmt.Fprintf(&b, "  - name: %s\n    durability: %s\n    services:\n", c.Name, c.Durability)
+		fmt.Fprintf(&b, "  - name: %s\n    durability: %s\n", c.Name, c.Durability)
+		if c.ElectionTimeout > 0 {
+			fmt.Fprintf(&b, "    election_timeout: %dms\n", c.ElectionTimeout.Milliseconds())
+		}
+		b.WriteString("    services:\n")
 		for i, server := range c.Servers {
 			weight := ""
 			if i > 0 && c.Weight > 0 {

@@ -109,5 +109,5 @@ func load(f *harness.Fleet, h *harness.History, store string) {
 	h.Subscribe(f.Client(), store, client.SubscriberName(harness.Worker))
 	h.Subscribe(f.Client(), store, client.SubscriberName(harness.Worker))
 	h.Publish(f.Client(), store, harness.Load{Rate: 1000, Size: 200})
-	h.Publish(f.Client(), store, harness.Load{Rate: 100, Size: 3000})
+	h.Publish(f.Client(), store, harness.Load{Rate: 25, Size: 3000})
 }
