@@ -25,7 +25,7 @@ type Load struct {
 }
 
 // burst is the interval at which a publisher with a rate publishes.
-const burst = 5 * time.Millisecond
+const burst = 10 * time.Millisecond
 
 // waiting limits the messages whose outcome is awaited. It is more than any window holds.
 const waiting = 1 << 14
