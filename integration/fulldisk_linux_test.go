@@ -14,9 +14,9 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
-	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 )
 

@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // load starts two publishers to a store, a subscriber of its standard durable and two
