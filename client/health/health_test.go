@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -134,7 +135,8 @@ func TestStoppedForGood(t *testing.T) {
 // look, too.
 func TestHealthUnderLoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		asked, stuck := 0, false
+		var stuck atomic.Bool
+		asked := 0
 		ask := func(context.Context) (*client.Status, error) {
 			asked++
 			s := trio()
@@ -144,7 +146,7 @@ func TestHealthUnderLoad(t *testing.T) {
 				svc.Applied = svc.Commit
 			}
 			lags := &s.Clusters[0].Services[2]
-			if lags.Applied -= 50; stuck {
+			if lags.Applied -= 50; stuck.Load() {
 				lags.Applied = 500
 			}
 			lags.LagEntries = lags.Commit - lags.Applied
@@ -153,15 +155,15 @@ func TestHealthUnderLoad(t *testing.T) {
 		if v, err := awaitHealth(t.Context(), ask, Options{}); err != nil || !v.Healthy || asked != 2 {
 			t.Errorf("under load: %+v after %d looks, %v", v, asked, err)
 		}
-		stuck = true
+		stuck.Store(true)
 		if v, err := awaitHealth(t.Context(), ask, Options{Clusters: []string{"main"}}); err != nil || v.Healthy {
 			t.Errorf("a service that does not catch up: %+v, %v", v, err)
 		}
-		time.AfterFunc(time.Minute, func() { stuck = false })
+		time.AfterFunc(time.Minute, func() { stuck.Store(false) })
 		if v, err := awaitHealth(t.Context(), ask, Options{Wait: true}); err != nil || !v.Healthy {
 			t.Errorf("waited: %+v, %v", v, err)
 		}
-		stuck = true
+		stuck.Store(true)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		if v, err := awaitHealth(ctx, ask, Options{Wait: true}); err != nil || v.Healthy {
