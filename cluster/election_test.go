@@ -10,6 +10,8 @@ import (
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // hustings is a group in simulated time. Messages and writes take time. Messages from
@@ -224,6 +226,7 @@ func (h *hustings) publish() {
 // do not disturb each other. If a write takes up to 150 ms, some elections need the
 // timeout. The seeds for that case were chosen because each shows what one rule is for.
 func TestTheDeadHaveASuccessorAtOnce(t *testing.T) {
+	testtier.Long(t)
 	const timeout = 500 * time.Millisecond
 	for _, tc := range []struct {
 		replicas int
@@ -240,9 +243,6 @@ func TestTheDeadHaveASuccessorAtOnce(t *testing.T) {
 		{3, 150 * time.Millisecond, 0, []uint64{157, 177, 312, 904, 936}},
 	} {
 		t.Run(fmt.Sprintf("%d replicas, writes up to %v", tc.replicas, tc.write), func(t *testing.T) {
-			if testing.Short() {
-				tc.seeds /= 4
-			}
 			for seed := range tc.seeds {
 				tc.also = append(tc.also, seed)
 			}

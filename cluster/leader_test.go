@@ -11,6 +11,8 @@ import (
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // plainLog is Raft's own storage in memory; nothing is checkpointed.
@@ -337,11 +339,8 @@ type outcome struct {
 // the answers come in order. A proposal is told that it had no effect only if it is not
 // in the log.
 func TestAnswersAreTrueWhileLeadershipMoves(t *testing.T) {
-	seeds := uint64(30)
-	if testing.Short() {
-		seeds = 10
-	}
-	for seed := range seeds {
+	testtier.Long(t)
+	for seed := range uint64(30) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		p := newPuppet(t, 1, 2, 3)
 		p.lead()
