@@ -3,11 +3,10 @@ package server
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
@@ -141,14 +140,8 @@ func (s *Server) applyRealm(ctx context.Context, m *perdurepb.ApplyRealmRequest,
 		return nil, fault.Of(err)
 	}
 	r, err := s.realm.submitAs(ctx, m, command, false)
-	if err != nil {
-		if ctx.Err() != nil {
-			return nil, fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "the realm was not changed, or it is not known whether it was: %v", err)
-		}
-		return nil, fault.Of(err)
-	}
-	if r.Code != catalog.OK {
-		return nil, realmFault(r)
+	if f := changeFault(ctx, r, err, "the realm was not changed, or it is not known whether it was"); f != nil {
+		return nil, f
 	}
 	s.logger.Info("realm definition applied", "revision", r.Revision, "changes", len(r.Changes))
 	if len(r.Changes) > 0 {
@@ -203,47 +196,34 @@ func (s *Server) askLeaders(ctx context.Context, v *catalog.View, about func(*ca
 		}
 	}
 	leaders := map[uint64]clusterState{}
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	for server, ids := range ids {
-		wg.Go(func() {
-			states := s.statesAt(ctx, server, ids)
-			mu.Lock()
-			defer mu.Unlock()
-			for i, st := range states {
-				if st.Leads {
-					leaders[ids[i]] = st
-				}
+	for server, states := range s.statesAt(ctx, ids) {
+		for i, st := range states {
+			if st.Leads {
+				leaders[ids[server][i]] = st
 			}
-		})
+		}
 	}
-	wg.Wait()
 	return leaders
 }
 
-// statesAt asks one server. It returns nil if that server does not answer.
-func (s *Server) statesAt(ctx context.Context, server uint64, ids []uint64) []clusterState {
-	if server == s.serverID() {
-		return s.clusterStates(ids)
-	}
-	body, err := json.Marshal(ids)
-	if err != nil {
-		return nil
-	}
-	answer, err := s.transport.Call(ctx, server, callClusters, body)
-	var states []clusterState
-	if err != nil || json.Unmarshal(answer, &states) != nil || len(states) != len(ids) {
-		return nil
-	}
-	return states
+// clustersCall asks a server about its part in some clusters, by their ids.
+const clustersCall = peerCall[[]uint64, []clusterState](callClusters)
+
+func (s *Server) serveHosted() { clustersCall.serve(s, s.clusterStates) }
+
+// statesAt asks servers about clusters. Both maps are by server. One that does not answer is missing.
+func (s *Server) statesAt(ctx context.Context, ids map[uint64][]uint64) map[uint64][]clusterState {
+	all := gather(maps.Keys(ids), func(server uint64) ([]clusterState, error) { return clustersCall.ask(ctx, s, server, ids[server]) })
+	maps.DeleteFunc(all, func(server uint64, states []clusterState) bool { return len(states) != len(ids[server]) })
+	return all
 }
 
 // clusterStates does not query any group: the reconciler keeps what it reports.
-func (s *Server) clusterStates(ids []uint64) []clusterState {
+func (s *Server) clusterStates(_ context.Context, ids []uint64) ([]clusterState, error) {
 	states := make([]clusterState, len(ids))
 	for i, id := range ids {
 		states[i].Members = s.members(id)
-		for _, h := range s.reconciler.of(id) {
+		for _, h := range s.of(id) {
 			if !h.running() {
 				continue
 			}
@@ -256,68 +236,7 @@ func (s *Server) clusterStates(ids []uint64) []clusterState {
 			}
 		}
 	}
-	return states
-}
-
-// onCall answers another server.
-func (s *Server) onCall(ctx context.Context, from uint64, kind uint8, body []byte) ([]byte, error) {
-	switch kind {
-	case callHello:
-		return s.realm.formation.onHello()
-	case callFound:
-		return s.realm.formation.onFound(body)
-	case callView:
-		return s.realm.onView(ctx, body)
-	case callConfirm:
-		return s.realm.onConfirm(ctx, body), nil
-	case callCommands:
-		return s.realm.onCommands(ctx, body)
-	case callClusters:
-		var ids []uint64
-		if err := json.Unmarshal(body, &ids); err != nil {
-			return nil, err
-		}
-		return json.Marshal(s.clusterStates(ids))
-	case callSaved:
-		return s.startLoads.OnSaved(body)
-	case callLoaded:
-		return nil, s.startLoads.OnLoaded(body)
-	case callFeatures:
-		return json.Marshal(features)
-	case callMade:
-		return s.onMade(ctx, body)
-	case callReadmit:
-		return s.onReadmit(ctx, from, body)
-	case callRetired:
-		return s.onRetired(ctx, body)
-	case callRescue:
-		return s.onRescue(ctx, body)
-	case callCopyState:
-		return nil, s.onCopyState(ctx, body)
-	case callStoreMove:
-		return s.onStoreMove(ctx, body)
-	case callStatePiece:
-		return s.onStatePiece(body)
-	case callRealmEpoch:
-		return nil, s.realm.onEpoch(ctx, body)
-	case callRealmEnd:
-		return s.realm.onEnd()
-	case callParts:
-		return s.onParts()
-	case callMove:
-		return nil, s.onMove(ctx, body)
-	case callUsers:
-		return nil, s.onUsers(ctx, body)
-	case callShortage:
-		return nil, s.onShortage(body)
-	case callHeld:
-		return s.onHeld(ctx, body)
-	case callRevision:
-		return s.realm.onRevision(body)
-	case callHistory:
-		return s.realm.onHistory(body)
-	}
-	return nil, fmt.Errorf("unknown call %d: server %s is of another version", kind, s.config.Name)
+	return states, nil
 }
 
 func problemsProto(ps []realm.Problem) []*perdurepb.Problem {

@@ -104,7 +104,7 @@ func (p *subscribeStream) open(ctx context.Context, open *perdurepb.SubscribeOpe
 		return nil, err
 	}
 	_, term := t.hosted.group.Leader()
-	p.rejects = p.server.knows(ctx, featureDurables, t.cluster)
+	p.rejects = len(p.server.lacking(ctx, featureDurables, serversOf(t.cluster), askBriefly)) == 0
 	return &perdurepb.SubscribeOpened{
 		Rejects: p.rejects, WaitsSince: since, Token: p.token, Resumed: p.sub.Resumes, Kept: p.sub.Kept,
 		Subscription: p.sub.ID, DurableId: d.id, Durable: name, Kind: perdurepb.Kind(d.kind), Matcher: d.matcher,
@@ -159,11 +159,11 @@ func (p *subscribeStream) durable(ctx context.Context, open *perdurepb.Subscribe
 		// cluster has lost or replaced it. Another subscriber may have created one of the same name.
 		// If the durable still exists, the endpoint may lead to another one now.
 		_, exists := svc.Durable(open.GetResumesDurable())
-		deleted = !exists && open.GetResumesLineage() != 0 && t.lineage(p.server, svc, open.GetResumesDurable()) == open.GetResumesLineage()
+		deleted = !exists && open.GetResumesLineage() != 0 && t.lineage(svc, open.GetResumesDurable()) == open.GetResumesLineage()
 	}
 	err = t.do(ctx, look)
 	if err == nil && (!found || deleted) { // a deposed leader may lack the durable
-		if err = t.confirm(ctx, p.server); err == nil {
+		if err = t.confirm(ctx); err == nil {
 			err = t.do(ctx, look)
 		}
 	}
@@ -182,7 +182,7 @@ func (p *subscribeStream) durable(ctx context.Context, open *perdurepb.Subscribe
 		if open.GetMustExist() {
 			return d, false, fault.Newf(perdurepb.Reason_REASON_NO_SUCH_DURABLE, "store %s has no durable %s, and this subscriber does not create one", t.store.Name, name)
 		}
-		if err := p.server.mayOn(ctx, realm.MayCreateDurables, t.endpoint.Name); err != nil {
+		if err := mayOn(ctx, realm.MayCreateDurables, t.endpoint.Name, ""); err != nil {
 			return d, false, err
 		}
 		kind := durable.Kind(max(open.GetKind(), perdurepb.Kind_KIND_STANDARD))
@@ -198,7 +198,7 @@ func (p *subscribeStream) durable(ctx context.Context, open *perdurepb.Subscribe
 		}
 		command := store.AppendCreateDurable(nil, create)
 		if from := open.GetFrom(); from != nil || !kind.First() {
-			if why := p.server.missing(ctx, featureDurables, t.cluster); why != "" {
+			if why := p.server.lacking(ctx, featureDurables, serversOf(t.cluster), askAlways).until(); why != "" {
 				return d, false, fault.Newf(perdurepb.Reason_REASON_NO_SUCH_DURABLE, "durable %s can be created when %s", name, why)
 			}
 			command = store.AppendCreateDurableFrom(nil, create, startOf(from))
@@ -289,7 +289,7 @@ func (p *subscribeStream) replicateAttachment(ctx context.Context, d durableInfo
 // one, so that the client gets both of the same moment.
 func (p *subscribeStream) lineage(svc *service.Service, durable uint64) uint64 {
 	if d, ok := svc.Durable(durable); ok && p.lasting == 0 {
-		p.lasting = svc.LastingLineage(p.target.place(p.server), d)
+		p.lasting = svc.LastingLineage(p.target.place(), d)
 	}
-	return p.target.lineage(p.server, svc, durable)
+	return p.target.lineage(svc, durable)
 }

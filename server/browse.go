@@ -20,12 +20,14 @@ import (
 // expect. Then it looks for messages in short turns of the group, and reads and sends them
 // outside of these. It holds one batch in memory, however slowly the browser reads.
 
+// browseBatches is how many batches are looked for in one turn of the group.
+const browseBatches = 64
+
+// confirmPatience bounds the wait for a leader's confirmation, and until this replica has
+// applied what that says. It is shorter than a client waits before it asks another server.
+const confirmPatience = 1500 * time.Millisecond
+
 const (
-	// browseBatches is how many batches are looked for in one turn of the group.
-	browseBatches = 64
-	// confirmPatience bounds the wait for the leader's answer, and until this service has
-	// applied what that says. It is shorter than a client waits before it asks another server.
-	confirmPatience = 1500 * time.Millisecond
 	// A log may have dropped a batch that its service still lists: while a snapshot is being
 	// installed, the log is ahead. So the service is asked again, this often.
 	missingMost  = 50
@@ -34,6 +36,7 @@ const (
 
 // browsing is one browser's stream.
 type browsing struct {
+	server  *Server
 	target  *target
 	stream  perdurepb.Messages_BrowseServer
 	request *perdurepb.BrowseRequest
@@ -58,7 +61,7 @@ func (s *Server) Browse(m *perdurepb.BrowseRequest, stream perdurepb.Messages_Br
 		return err
 	}
 	defer release()
-	b := &browsing{stream: stream, request: m, left: m.GetLimit(), held: meter.Of(stream.Context())}
+	b := &browsing{server: s, stream: stream, request: m, left: m.GetLimit(), held: meter.Of(stream.Context())}
 	if b.matcher, err = message.ParseMatcher(orAll(m.GetMatcher())); err != nil {
 		return fault.Of(err)
 	}
@@ -69,20 +72,7 @@ func (s *Server) Browse(m *perdurepb.BrowseRequest, stream perdurepb.Messages_Br
 	if err := s.awaitFresh(ctx, b.target, time.Duration(min(m.GetStaleMs(), maxStaleMs))*time.Millisecond); err != nil {
 		return s.browseEnd(stream.Context(), err, b.target)
 	}
-	// Sending blocks while the browser does not read, and this server must be able to stop. The
-	// goroutine ends at the latest when the stream does.
-	ended := make(chan error, 1)
-	s.spawn(func() {
-		err := fault.ErrPanicked
-		defer func() { ended <- err }()
-		err = b.run(ctx, s)
-	})
-	select {
-	case err = <-ended:
-	case <-ctx.Done():
-		err = context.Cause(ctx)
-	}
-	return s.browseEnd(stream.Context(), err, b.target)
+	return s.browseEnd(stream.Context(), s.sendUntil(ctx, b.run), b.target)
 }
 
 // maxStaleMs is a hundred years.
@@ -90,11 +80,11 @@ const maxStaleMs = 100 * 365 * 24 * 3600 * 1000
 
 // browseEnd returns what a browser's stream that ended with err returns to gRPC. ctx is gRPC's.
 func (s *Server) browseEnd(ctx context.Context, err error, t *target) error {
-	switch {
-	case err == nil:
+	if err == nil {
 		return nil
-	case unsent(err) || ctx.Err() != nil:
-		return &fault.Gone{Cause: err}
+	}
+	if gone := clientGone(ctx, err); gone != nil {
+		return gone
 	}
 	f := fault.Of(err)
 	if f.Reason == perdurepb.Reason_REASON_INTERNAL || f.Reason == perdurepb.Reason_REASON_CORRUPT {
@@ -115,7 +105,7 @@ func (s *Server) member(endpoint string) (*target, error) {
 	if t.cluster.StateHash != "" {
 		return nil, fault.Newf(perdurepb.Reason_REASON_SUSPENDED, "cluster %s was formed again, and is loading its saved messages", t.cluster.Name)
 	}
-	for _, h := range s.reconciler.of(t.cluster.ID) {
+	for _, h := range s.of(t.cluster.ID) {
 		// While the durability changes, the cluster has two replicas here.
 		if h.running() && (t.hosted == nil || h.joined() && !t.hosted.joined()) {
 			t.hosted = h
@@ -126,7 +116,7 @@ func (s *Server) member(endpoint string) (*target, error) {
 		f.Leader = s.leader(t.cluster)
 		return nil, f
 	}
-	if f := t.arriving(context.Background(), s); f != nil {
+	if f := t.arriving(context.Background()); f != nil {
 		return nil, f
 	}
 	if t.hosted.group.Leads() {
@@ -178,17 +168,17 @@ func (s *Server) awaitFresh(ctx context.Context, t *target, stale time.Duration)
 }
 
 // run sends the messages, and returns nil after the last one.
-func (b *browsing) run(ctx context.Context, s *Server) error {
+func (b *browsing) run(ctx context.Context) error {
 	m := b.request
 	b.lineage = m.GetLineage()
 	b.reading = store.Reading{
 		Store: b.target.store.ID, Since: m.GetFromStamp(), From: message.ID(m.GetFromId()), Until: message.ID(m.GetUntilId()),
 	}
 	opened := &perdurepb.BrowseOpened{
-		Server: s.config.Name, Store: b.target.store.Name,
+		Server: b.server.config.Name, Store: b.target.store.Name,
 		HeartbeatMs: uint64(b.target.cluster.Tuning.ClientHeartbeat.Milliseconds()), TimeoutMs: uint64(b.target.cluster.Tuning.ClientTimeout.Milliseconds()),
 	}
-	found, next, err := b.look(ctx, s)
+	found, next, err := b.look(ctx)
 	if err != nil {
 		return err
 	}
@@ -223,7 +213,7 @@ func (b *browsing) run(ctx context.Context, s *Server) error {
 			return nil
 		}
 		b.reading.From = next
-		if found, next, err = b.look(ctx, s); err != nil {
+		if found, next, err = b.look(ctx); err != nil {
 			return err
 		}
 		if err := b.keepalive(b.reading.From); err != nil {
@@ -234,7 +224,7 @@ func (b *browsing) run(ctx context.Context, s *Server) error {
 
 // look finds the next batches in a turn of the group. The store and the durable must still be
 // those with which the browser began.
-func (b *browsing) look(ctx context.Context, s *Server) (found []store.Found, next message.ID, err error) {
+func (b *browsing) look(ctx context.Context) (found []store.Found, next message.ID, err error) {
 	t, name := b.target, b.request.GetDurable()
 	turn := t.do(ctx, func(svc *service.Service) {
 		st, ok := svc.Store(t.store.ID)
@@ -242,7 +232,7 @@ func (b *browsing) look(ctx context.Context, s *Server) (found []store.Found, ne
 			err = fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "cluster %s does not have store %s yet, or not any more; try again", t.cluster.Name, t.store.Name)
 			return
 		}
-		lineage := s.storeLineage(svc, t)
+		lineage := t.storeLineage(svc)
 		if b.lineage != 0 && b.lineage != lineage {
 			err = fault.Newf(perdurepb.Reason_REASON_EPOCH_CHANGED, "store %s has another history than the browser knows: a saved state was loaded, or the store began anew; begin again", t.store.Name)
 			return
@@ -255,7 +245,7 @@ func (b *browsing) look(ctx context.Context, s *Server) (found []store.Found, ne
 		if b.reading.Until == 0 {
 			b.reading.Until = st.LastID()
 		} else if b.reading.Until > st.LastID() { // possible only if staleness is allowed
-			err = fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "service %s on server %s does not have all messages yet that the browser expects; ask another server", t.hosted.name, s.config.Name)
+			err = fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "service %s on server %s does not have all messages yet that the browser expects; ask another server", t.hosted.name, b.server.config.Name)
 			return
 		}
 		if name != "" {
@@ -279,10 +269,8 @@ func (b *browsing) miss(ctx context.Context, f *store.Found) (from message.ID, e
 		return 0, fault.Newf(perdurepb.Reason_REASON_OVERLOADED, "the log of service %s has replaced its content, and the service has not yet; try again, or ask another server", b.target.hosted.name)
 	}
 	if b.missing > 1 {
-		select {
-		case <-ctx.Done():
+		if !pause(ctx, missingPause) { // poll: the end of an installation causes no notification here
 			return 0, context.Cause(ctx)
-		case <-time.After(missingPause): // poll: the end of an installation causes no notification here
 		}
 	}
 	return f.Runs[0].First, nil

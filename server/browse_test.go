@@ -97,8 +97,8 @@ func TestBrowse(t *testing.T) {
 		t.Fatal(e)
 	}
 	var second int64
-	if err := n.reconciler.all()[0].group.Do(n.ctx(), func(cluster.Now) {
-		b, _ := n.reconciler.all()[0].service.Batch(n.realm.view().Clusters[0].Stores[0].ID, 4)
+	if err := n.all()[0].group.Do(n.ctx(), func(cluster.Now) {
+		b, _ := n.all()[0].service.Batch(n.realm.view().Clusters[0].Stores[0].ID, 4)
 		second = b.Stamp
 	}); err != nil {
 		t.Fatal(err)

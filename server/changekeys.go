@@ -88,7 +88,7 @@ func (p *publishStream) conditionOnKey(d store.Durable, c *perdurepb.Transaction
 	revision := c.GetLastId()
 	if c.GetLineage() != 0 {
 		svc := p.target.hosted.service
-		if svc.Lineage(p.target.place(p.server), d.Store()) != c.GetLineage() {
+		if svc.Lineage(p.target.place(), d.Store()) != c.GetLineage() {
 			return fault.Newf(perdurepb.Reason_REASON_CONFLICT, "the version of key %q is from another history of its store: a saved state was loaded, or the store began anew; read the key again", c.GetKey())
 		}
 		if revision = c.GetRevision(); t.head.Load == nil {

@@ -42,7 +42,7 @@ func TestManyClustersAreClaimedTogether(t *testing.T) {
 		t.Errorf("%d entries in the realm's log for %d clusters", n, clusters)
 	}
 	for _, n := range nodes {
-		if got := len(n.reconciler.all()); got != clusters {
+		if got := len(n.all()); got != clusters {
 			t.Errorf("%s has %d services", n.config.Name, got)
 		}
 	}

@@ -56,8 +56,8 @@ func firstPart(v *catalog.View, c *catalog.ClusterView) string {
 }
 
 // otherParts returns the names of the other parts of a cluster, if a request names all of it.
-func (s *Server) otherParts(cluster string) (names []string) {
-	if v := s.realm.view(); v != nil {
+func otherParts(v *catalog.View, cluster string) (names []string) {
+	if v != nil {
 		for _, c := range v.Parts(cluster) {
 			if c.Name != cluster {
 				names = append(names, c.Name)
@@ -126,10 +126,8 @@ func atLeader[M, R any](ctx context.Context, s *Server, request M, here func(con
 		if time.Now().After(end) {
 			return r, fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "%s", fault.Of(err).Text)
 		}
-		select {
-		case <-ctx.Done():
+		if !pause(ctx, partRetry) {
 			return r, context.Cause(ctx)
-		case <-time.After(partRetry):
 		}
 	}
 }
@@ -163,7 +161,7 @@ func received(err error) error {
 // onePart returns the part of a cluster that a request for a state file means. A file has the
 // state of one part.
 func (s *Server) onePart(cluster string, stores []string) (string, error) {
-	others := s.otherParts(cluster)
+	others := otherParts(s.realm.view(), cluster)
 	if len(others) == 0 {
 		return cluster, nil
 	}

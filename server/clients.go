@@ -4,14 +4,16 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/internal/eventlog"
+	"github.com/perdure/perdure/server/access"
 	"github.com/perdure/perdure/server/fault"
-	"github.com/perdure/perdure/server/service"
 )
 
 // A client is known to a server by the streams that it has open there. Each server lists and ends
@@ -22,10 +24,12 @@ const (
 	// each.
 	clientsAtOnce = 5000
 	streamsAtOnce = 100
-	// mostBarred bounds how many clients are kept out at a time, and longestBar for how long.
-	mostBarred = 1000
+	// longestBar bounds for how long a client is kept out.
 	longestBar = 24 * time.Hour
 )
+
+// mostBarred bounds how many clients are kept out at a time.
+const mostBarred = 1000
 
 // clientSelf is what a client says of itself. Clients of earlier versions do not always say the process.
 type clientSelf struct {
@@ -112,16 +116,9 @@ func (s *Server) DisconnectClient(ctx context.Context, m *perdurepb.DisconnectCl
 	case out > longestBar:
 		return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "a client can be kept out for %v at most; take its permissions away instead", longestBar)
 	}
-	if f := s.barred.add(m.GetClient(), out); f != nil {
+	n, f := s.disconnect(m.GetClient(), out)
+	if f != nil {
 		return nil, f
-	}
-	why := fault.Newf(perdurepb.Reason_REASON_DISCONNECTED, "an operator has disconnected client %q", m.GetClient())
-	n := uint64(0)
-	for _, c := range s.guarded.all() {
-		if slices.Contains(selfOf(c.stream.first.Load()).keys(), m.GetClient()) {
-			n++
-			s.guarded.end(c, why)
-		}
 	}
 	s.logger.Info("an operator disconnects a client", "client", m.GetClient(), "streams", n, "refuse", out)
 	if n > 0 {
@@ -130,26 +127,51 @@ func (s *Server) DisconnectClient(ctx context.Context, m *perdurepb.DisconnectCl
 	return &perdurepb.DisconnectClientResponse{Streams: n}, nil
 }
 
-// all returns the open streams.
-func (g *guarded) all() []*caller {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	list := make([]*caller, 0, len(g.calls))
-	for c := range g.calls {
-		list = append(list, c)
+// disconnect ends the streams of a client, and keeps it out for some time. It returns the number of streams.
+func (s *Server) disconnect(client string, out time.Duration) (streams uint64, _ *fault.Fault) {
+	if f := s.barred.add(client, out); f != nil {
+		return 0, f
 	}
+	why := fault.Newf(perdurepb.Reason_REASON_DISCONNECTED, "an operator has disconnected client %q", client)
+	s.guarded.endEach(func(c *caller) *fault.Fault {
+		if !slices.Contains(selfOf(c.stream.first.Load()).keys(), client) {
+			return nil
+		}
+		streams++
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.denied = why
+		return why
+	})
+	return streams, nil
+}
+
+// clientStream is a stream that a client has open on this server.
+type clientStream struct {
+	who    access.Principal
+	self   clientSelf
+	since  time.Time
+	first  any // request; nil if none has arrived
+	detail any // see describeStream
+}
+
+// openStreams returns the open streams, the oldest first.
+func (s *Server) openStreams() (list []clientStream) {
+	s.guarded.mu.Lock()
+	calls := slices.Collect(maps.Keys(s.guarded.calls))
+	s.guarded.mu.Unlock()
+	for _, c := range calls {
+		first := c.stream.first.Load()
+		list = append(list, clientStream{c.principal(), selfOf(first), c.since, first, c.detail.Load()})
+	}
+	slices.SortFunc(list, func(a, b clientStream) int { return a.since.Compare(b.since) })
 	return list
 }
 
-// end ends a stream, if it is still open, and tells the client why.
-func (g *guarded) end(c *caller, why *fault.Fault) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if end := g.calls[c]; end != nil {
-		c.mu.Lock()
-		c.denied = why
-		c.mu.Unlock()
-		end(why)
+// describeStream keeps what a handler says of its stream, for openStreams.
+func describeStream(ctx context.Context, detail any) {
+	if c := callerIn(ctx); c != nil {
+		c.detail.Store(detail)
 	}
 }
 
@@ -162,17 +184,16 @@ type clientKey struct {
 // ListClients implements perdurepb.AdminServer.
 func (s *Server) ListClients(ctx context.Context, _ *perdurepb.ListClientsRequest) (*perdurepb.ListClientsResponse, error) {
 	r := &perdurepb.ListClientsResponse{Server: s.config.Name}
-	streams := s.guarded.all()
-	slices.SortFunc(streams, func(a, b *caller) int { return a.since.Compare(b.since) })
-	unacked := s.unacked(ctx, streams)
+	streams := s.openStreams()
+	unacked := unackedBy(ctx, streams)
 	clients := map[clientKey]*perdurepb.ClientInfo{}
-	for _, c := range streams {
+	for i, c := range streams {
 		what := s.streamOf(c)
 		if what == nil {
 			continue // it has not opened, or is not about messages
 		}
-		who := c.principal()
-		key := clientKey{clientSelf: selfOf(c.stream.first.Load()), user: who.Name}
+		who := c.who
+		key := clientKey{clientSelf: c.self, user: who.Name}
 		if key.process == 0 {
 			key.address = who.Address
 		}
@@ -186,7 +207,7 @@ func (s *Server) ListClients(ctx context.Context, _ *perdurepb.ListClientsReques
 			}
 			r.Clients = append(r.Clients, p)
 		}
-		what.Unacked = unacked[c]
+		what.Unacked = unacked[i]
 		p.Streams = addStream(p.Streams, what)
 	}
 	slices.SortStableFunc(r.Clients, func(a, b *perdurepb.ClientInfo) int { return cmp.Compare(a.Name, b.Name) })
@@ -210,17 +231,17 @@ func addStream(list []*perdurepb.ClientStream, one *perdurepb.ClientStream) []*p
 }
 
 // streamOf describes a stream, or returns nil.
-func (s *Server) streamOf(c *caller) *perdurepb.ClientStream {
+func (s *Server) streamOf(c clientStream) *perdurepb.ClientStream {
 	out := &perdurepb.ClientStream{}
-	switch m := c.stream.first.Load().(type) {
+	switch m := c.first.(type) {
 	case *perdurepb.PublishRequest:
 		out.What, out.Endpoint = "publish", m.GetOpen().GetEndpoint()
 	case *perdurepb.SubscribeRequest:
-		p := c.subscribed.Load()
-		if p == nil {
+		p, open := c.detail.(subscriber)
+		if !open {
 			return nil
 		}
-		out.What, out.Endpoint, out.Durable = "subscribe", m.GetOpen().GetEndpoint(), p.name
+		out.What, out.Endpoint, out.Durable = "subscribe", m.GetOpen().GetEndpoint(), p.durable
 	case *perdurepb.JoinRequest:
 		if out.What, out.Endpoint = "group", m.GetEndpoint(); m.GetLock() {
 			out.What = "lock"
@@ -236,27 +257,26 @@ func (s *Server) streamOf(c *caller) *perdurepb.ClientStream {
 	return out
 }
 
-// unacked returns how many messages subscribers hold. It takes one turn of each group.
-func (s *Server) unacked(ctx context.Context, streams []*caller) map[*caller]uint64 {
-	byGroup := map[*hosted][]*caller{}
-	for _, c := range streams {
-		if p := c.subscribed.Load(); p != nil {
-			byGroup[p.target.hosted] = append(byGroup[p.target.hosted], c)
+// unackedBy returns how many messages each stream holds. It takes one turn of each group.
+func unackedBy(ctx context.Context, streams []clientStream) []uint64 {
+	byGroup := map[*hosted][]int{}
+	for i, c := range streams {
+		if p, open := c.detail.(subscriber); open {
+			byGroup[p.service] = append(byGroup[p.service], i)
 		}
 	}
-	held := map[*caller]uint64{}
+	held := make([]uint64, len(streams))
 	for h, list := range byGroup {
-		t := &target{hosted: h}
 		found := make([]uint64, len(list))
-		err := t.do(ctx, func(svc *service.Service) {
-			for i, c := range list {
-				found[i] = svc.Held(c.subscribed.Load().sub.ID)
+		if h.group.Do(ctx, func(cluster.Now) {
+			for i, at := range list {
+				found[i] = h.service.Held(streams[at].detail.(subscriber).id)
 			}
-		})
-		for i, c := range list {
-			if err == nil { // else the group has stopped, or ctx has ended and found is still being written
-				held[c] = found[i]
-			}
+		}) != nil {
+			continue // the group has stopped, or ctx has ended and found is still being written
+		}
+		for i, at := range list {
+			held[at] = found[i]
 		}
 	}
 	return held

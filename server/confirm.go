@@ -5,7 +5,6 @@ import (
 	"errors"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
-	"github.com/perdure/perdure/cluster/peer"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/service"
@@ -17,12 +16,12 @@ import (
 
 // confirm waits until a majority has confirmed that the target's service has everything that its
 // cluster had confirmed before the call.
-func (t *target) confirm(ctx context.Context, s *Server) error {
+func (t *target) confirm(ctx context.Context) error {
 	waiting, cancel := context.WithTimeout(ctx, confirmPatience)
 	defer cancel()
 	err := t.hosted.group.ConfirmTogether(waiting)
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
-		return fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "server %s leads cluster %s, but hears no majority of its services; try again", s.config.Name, t.cluster.Name)
+		return fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "server %s leads cluster %s, but hears no majority of its services; try again", t.server.config.Name, t.cluster.Name)
 	}
 	return err
 }
@@ -48,8 +47,7 @@ func (n *realmNode) confirm(ctx context.Context) error {
 		if err == nil {
 			return nil
 		}
-		remote := (*peer.RemoteError)(nil)
-		earlier = earlier || errors.As(err, &remote)
+		earlier = earlier || isRefusal(err)
 	}
 	if earlier {
 		return nil
@@ -72,7 +70,7 @@ func (n *realmNode) confirmAt(ctx context.Context, c CoreServer) error {
 	if v := n.view(); v != nil {
 		have = viewSum(v.Encode())
 	}
-	body, err := n.server.transport.CallAddress(ctx, c.Addr, callConfirm, have)
+	body, err := confirmCall.askAt(ctx, n.server, c.Addr, have)
 	switch {
 	case err != nil:
 		return err
@@ -90,40 +88,22 @@ func (n *realmNode) confirmAt(ctx context.Context, c CoreServer) error {
 
 // onConfirm answers confirmAt: with nothing if no majority confirms the view, with the checksum if
 // the caller has the view, and otherwise with the view.
-func (n *realmNode) onConfirm(ctx context.Context, have []byte) []byte {
+func (n *realmNode) onConfirm(ctx context.Context, have []byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, confirmPatience)
 	defer cancel()
 	if n.confirmHere(ctx) != nil || n.view() == nil {
-		return nil
+		return nil, nil
 	}
 	if encoded := n.view().Encode(); string(viewSum(encoded)) != string(have) {
-		return encoded
+		return encoded, nil
 	}
-	return have
-}
-
-// byView has the calls whose answer follows from the server's view of the realm.
-var byView = map[string]bool{
-	perdurepb.Admin_PlanRealm_FullMethodName:         true,
-	perdurepb.Admin_RealmHistory_FullMethodName:      true,
-	perdurepb.Admin_EnsureEndpoint_FullMethodName:    true,
-	perdurepb.Admin_ChangeCoreServers_FullMethodName: true,
-	perdurepb.Admin_PutUser_FullMethodName:           true,
-	perdurepb.Admin_RemoveUser_FullMethodName:        true,
-	perdurepb.Admin_ListUsers_FullMethodName:         true,
-	perdurepb.Admin_ExportUsers_FullMethodName:       true,
-	perdurepb.Admin_SetReadOnly_FullMethodName:       true,
-	perdurepb.Admin_RaiseLevel_FullMethodName:        true,
-	// These concern all parts of a cluster, and the view says which parts there are.
-	perdurepb.Admin_SuspendCluster_FullMethodName: true,
-	perdurepb.Admin_ResumeCluster_FullMethodName:  true,
-	perdurepb.Admin_LeadCluster_FullMethodName:    true,
+	return have, nil
 }
 
 // viewFor returns the view with which a call begins. For the calls of byView it is confirmed first. Clusters
 // work while the realm has no majority, so these calls then begin with the newest view that there is.
 func (s *Server) viewFor(ctx context.Context, method string) *catalog.View {
-	if byView[method] && s.forming() == nil {
+	if is(method, byView) && s.forming() == nil {
 		if err := s.realm.confirm(ctx); err != nil {
 			s.logger.Debug("a call begins with a view that is not confirmed", "method", method, "err", err)
 		}
@@ -155,7 +135,7 @@ func (s *Server) unlessOutdated(ctx context.Context, v *catalog.View, err error)
 
 // knowsParts returns an error if the log of the part that t leads has heard of a later revision of the
 // realm than this server. The cluster may have other parts in it, and a store may be on its way.
-func (s *Server) knowsParts(ctx context.Context, t *target) error {
+func (t *target) knowsParts(ctx context.Context) error {
 	var heard uint64
 	err := t.do(ctx, func(svc *service.Service) {
 		heard = svc.Revision()
@@ -164,8 +144,8 @@ func (s *Server) knowsParts(ctx context.Context, t *target) error {
 			return true
 		})
 	})
-	if err != nil || s.realm.view().Revision >= heard {
+	if err != nil || t.server.realm.view().Revision >= heard {
 		return err
 	}
-	return fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "cluster %s has heard of revision %d of the realm, and its leader, server %s, has not; check its connections to the core servers", t.cluster.Name, heard, s.config.Name)
+	return fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "cluster %s has heard of revision %d of the realm, and its leader, server %s, has not; check its connections to the core servers", t.cluster.Name, heard, t.server.config.Name)
 }

@@ -13,6 +13,15 @@ import (
 // them.
 const maxKeptFiles = 4096
 
+// mostConnections returns how many client and operator connections this process accepts.
+func mostConnections() (clients, operators int) {
+	files, known := openFiles()
+	if !known {
+		files = math.MaxInt32
+	}
+	return connectionsFor(files)
+}
+
 // connectionsFor returns how many client and operator connections a process accepts if
 // it may open the given number of files.
 func connectionsFor(files uint64) (clients, operators int) {
@@ -186,4 +195,11 @@ func (l *boundedListener) left(c *boundedConn) {
 	if l.mu.open <= l.most-max(1, l.most/10) {
 		l.mu.full = false
 	}
+}
+
+// count returns the number of open connections, and their limit.
+func (l *boundedListener) count() (open, most int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.mu.open, l.most
 }

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
@@ -24,7 +25,7 @@ func (p *publishStream) mayControl(sequence uint64) *fault.Fault {
 	if p.server.extends(c.ID) {
 		return nil
 	}
-	if missing := p.server.missing(p.stream.Context(), featureDurables, c); missing != "" {
+	if missing := p.server.lacking(p.stream.Context(), featureDurables, serversOf(c), askAlways).until(); missing != "" {
 		return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "batch %d: messages of store %s can have a time to live, a delivery time or a key when %s", sequence, p.target.store.Name, missing)
 	}
 	return nil
@@ -34,15 +35,7 @@ func (p *publishStream) mayControl(sequence uint64) *fault.Fault {
 // state of package store. It does not ask them, and does not block.
 func (s *Server) extends(cluster uint64) bool {
 	c := s.realm.view().ClusterByID(cluster)
-	if c == nil {
-		return false
-	}
-	for id := range serversOf(c) {
-		if id != s.serverID() && !s.announced.has(id, featureDurables) {
-			return false
-		}
-	}
-	return true
+	return c != nil && len(s.lacking(context.Background(), featureDurables, serversOf(c), askNever)) == 0
 }
 
 // clusterClock estimates the time of a cluster for a publisher, whose own clock may be wrong.

@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -37,20 +36,13 @@ func (s *Server) copyState(ctx context.Context, c *catalog.ClusterView, seat uin
 		return nil // it was copied when it was saved, for an earlier epoch
 	}
 	from := c.Service(seat).ServerID
-	body, err := json.Marshal(stateCopy{c.ID, c.Epoch, from, saved.File, saved.StateHash})
-	if err != nil {
-		return err
-	}
+
 	errs := []error{errors.New("no other server of the cluster could copy it")}
 	for _, svc := range c.Services {
-		switch {
-		case svc.ServerID == from || slices.Contains(missing, svc.ReplicaID):
+		if svc.ServerID == from || slices.Contains(missing, svc.ReplicaID) {
 			continue
-		case svc.ServerID == s.serverID():
-			err = s.onCopyState(ctx, body)
-		default:
-			_, err = s.transport.Call(ctx, svc.ServerID, callCopyState, body)
 		}
+		_, err := copyStateCall.ask(ctx, s, svc.ServerID, stateCopy{c.ID, c.Epoch, from, saved.File, saved.StateHash})
 		if err == nil {
 			return nil
 		}
@@ -63,11 +55,7 @@ func (s *Server) copyState(ctx context.Context, c *catalog.ClusterView, seat uin
 }
 
 // onCopyState answers a server that has a cluster formed again.
-func (s *Server) onCopyState(ctx context.Context, body []byte) error {
-	var m stateCopy
-	if err := json.Unmarshal(body, &m); err != nil {
-		return err
-	}
+func (s *Server) onCopyState(ctx context.Context, m stateCopy) error {
 	c := s.realm.view().ClusterByID(m.Cluster)
 	at := -1
 	if c != nil && c.Epoch == m.Epoch {
@@ -77,24 +65,9 @@ func (s *Server) onCopyState(ctx context.Context, body []byte) error {
 		return fmt.Errorf("server %s has no service of cluster %d in epoch %d", s.config.Name, m.Cluster, m.Epoch)
 	}
 	name := states.FileOfEpoch(c.Name, c.Services[at].Name, c.Epoch+1)
-	err := s.states.Fetch(ctx, name, m.StateHash, func(ctx context.Context, offset int64) ([]byte, error) {
-		ask, err := json.Marshal(statePiece{m.File, offset})
-		if err != nil {
-			return nil, err
-		}
-		return s.transport.Call(ctx, m.Server, callStatePiece, ask)
-	})
+	err := s.fetchState(ctx, m.Server, m.File, m.StateHash, name)
 	if err == nil {
 		s.logger.Info("the state with which the next epoch begins is here too", "cluster", c.Name, "file", name)
 	}
 	return err
-}
-
-// onStatePiece answers a server that copies a state file of this one.
-func (s *Server) onStatePiece(body []byte) ([]byte, error) {
-	var m statePiece
-	if err := json.Unmarshal(body, &m); err != nil {
-		return nil, err
-	}
-	return s.states.Piece(m.File, m.Offset)
 }

@@ -188,7 +188,7 @@ func (s *Server) DeadLetters(ctx context.Context, m *perdurepb.DeadLettersReques
 		most = min(most, n)
 	}
 	if err := b.page(ctx, most); err != nil {
-		return nil, s.hinted(fault.Of(err), b.target.cluster)
+		return nil, b.target.fault(err)
 	}
 	r := &perdurepb.DeadLettersResponse{NextId: uint64(b.next), UntilId: uint64(b.until), Cluster: b.target.cluster.Name}
 	for i := range b.letters {
@@ -269,7 +269,7 @@ func (b *letterBox) each(ctx context.Context, do func() (taken int, done bool, e
 			b.next = at
 		}
 		if err != nil && letters == 0 {
-			return 0, b.server.hinted(fault.Of(err), b.target.cluster)
+			return 0, b.target.fault(err)
 		}
 		if err != nil {
 			break

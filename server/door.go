@@ -56,16 +56,13 @@ func (c *caller) enter(ctx context.Context) (*requests, error) {
 // admit returns nil if the client is a user of the realm, or if the realm is open to everyone.
 func (c *caller) admit(ctx context.Context) error {
 	// The view comes first: without it, identify does not look at credentials.
-	if err := c.server.closed(diagnoses(c.method) && ownMachine(ctx)); err != nil {
+	if err := c.server.closed(is(strings.TrimPrefix(c.method, perdurepb.RelayedPrefix), diagnosis) && ownMachine(ctx)); err != nil {
 		return err
 	}
 	if err := c.identify(ctx); err != nil {
 		return err
 	}
-	if f := permit(c.server.realm.view(), c.principal(), need{}); f != nil {
-		return f
-	}
-	return nil
+	return c.server.permitUser(c.principal())
 }
 
 // closed returns an error while the server does not know its realm, and so does not know who may do
@@ -75,16 +72,6 @@ func (s *Server) closed(ownDiagnosis bool) error {
 		return nil
 	}
 	return s.forming()
-}
-
-// diagnoses reports whether a method only tells how this server is.
-func diagnoses(method string) bool {
-	switch strings.TrimPrefix(method, perdurepb.RelayedPrefix) {
-	case perdurepb.Admin_Status_FullMethodName, perdurepb.Admin_Events_FullMethodName, perdurepb.Admin_LogLevels_FullMethodName,
-		perdurepb.Admin_Diagnose_FullMethodName, perdurepb.Relay_Reach_FullMethodName:
-		return true
-	}
-	return false
 }
 
 // ownMachine reports whether the client of a call runs on the machine of this server: it connects from

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"io"
 	"math"
@@ -305,19 +304,19 @@ func TestWaitingSettlementIsCounted(t *testing.T) {
 	t.Parallel()
 	n := start(t, testRealm)
 	s := n.mustSubscriber(&perdurepb.SubscribeOpen{Endpoint: "flights", Durable: "delays"})
-	var p *subscribeStream
-	for _, c := range n.guarded.all() {
-		p = cmp.Or(p, c.subscribed.Load())
-	}
+	h := n.all()[0]
 	busy, free := make(chan struct{}), make(chan struct{})
 	defer close(free)
-	go p.target.hosted.group.Go(func(cluster.Now) { close(busy); <-free })
+	go h.group.Go(func(cluster.Now) { close(busy); <-free })
 	<-busy
 	const nacks, reason = 256, 1024
 	nack := &perdurepb.Nack{First: 1, Last: 1, Reason: strings.Repeat("r", reason)}
 	s.say(&perdurepb.SubscribeRequest{Settle: &perdurepb.Settle{Nacks: slices.Repeat([]*perdurepb.Nack{nack}, nacks)}})
-	n.until("the settlement waits", func() bool { return len(p.posted) == 1 })
-	if held := n.meter.Held(); held < nacks*reason {
-		t.Errorf("the meter counts %d bytes", held)
+	n.until("the settlement has arrived", func() bool { return n.meter.Held() >= nacks*reason })
+	for range 100 { // meanwhile the stream passes the settlement to the group
+		must(n.admin.LogLevels(n.ctx(), &perdurepb.LogLevelsRequest{}))
+		if held := n.meter.Held(); held < nacks*reason {
+			t.Fatalf("the meter counts %d bytes", held)
+		}
 	}
 }

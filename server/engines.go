@@ -299,9 +299,7 @@ func (e *engines) find(wanted func(id uint64) bool) (map[realm.Durability][]uint
 // hurry gives engines that wait for disk space a time limit. After that, a write
 // without room ends the process. stop cancels the limit.
 func (e *engines) hurry(after time.Duration) (stop func()) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	open := slices.Collect(maps.Values(e.byMode)) // close holds the lock while it waits
+	open := e.opened() // close holds the lock while it waits
 	timer := time.AfterFunc(after, func() {
 		for _, eng := range open {
 			eng.EndPatience()
@@ -324,12 +322,17 @@ func (e *engines) close() error {
 	return errors.Join(errs...)
 }
 
-// syncs counts the syncs of all engines.
-func (e *engines) syncs() uint64 {
+// opened returns the engines that are open, by mode.
+func (e *engines) opened() map[realm.Durability]*raftlog.Engine {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	return maps.Clone(e.byMode)
+}
+
+// syncs counts the syncs of all engines.
+func (e *engines) syncs() uint64 {
 	var n uint64
-	for _, eng := range e.byMode {
+	for _, eng := range e.opened() {
 		n += eng.Syncs()
 	}
 	return n

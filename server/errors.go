@@ -21,17 +21,14 @@ func receiveFault(err error) error {
 }
 
 // streamEnd returns what a stream that ended with err returns to gRPC. ctx is gRPC's.
-func (s *Server) streamEnd(ctx context.Context, err error, t *target) error {
-	var gone *fault.Gone
-	switch {
-	case errors.Is(err, io.EOF):
+func (t *target) streamEnd(ctx context.Context, err error) error {
+	if errors.Is(err, io.EOF) {
 		return nil
-	case errors.As(err, &gone):
-		return gone
-	case unsent(err) || ctx.Err() != nil:
-		return &fault.Gone{Cause: err}
 	}
-	return s.asFaultAt(err, t)
+	if gone := clientGone(ctx, err); gone != nil {
+		return gone
+	}
+	return t.streamFault(err)
 }
 
 // unrelayed is the error of a call that did not reach the server to which it was to be
@@ -73,4 +70,13 @@ var endings = map[perdurepb.Reason]string{
 	perdurepb.Reason_REASON_FENCED:          "another member of the group is active",
 	perdurepb.Reason_REASON_FORCE_CLOSED:    "a newer subscriber took the durable",
 	perdurepb.Reason_REASON_DURABLE_DELETED: "the durable was deleted",
+}
+
+// clientGone returns the error for a call that has ended with err because its client is gone, or nil. ctx
+// is gRPC's.
+func clientGone(ctx context.Context, err error) (gone *fault.Gone) {
+	if !errors.As(err, &gone) && (unsent(err) || ctx.Err() != nil) {
+		gone = &fault.Gone{Cause: err}
+	}
+	return gone
 }

@@ -128,10 +128,10 @@ func TestReceiveFault(t *testing.T) {
 		t.Errorf("a client that left: %v", err)
 	}
 	s := &Server{logger: slog.New(slog.DiscardHandler)}
-	if err := s.streamEnd(t.Context(), receiveFault(status.Error(codes.Canceled, "the client left")), nil); status.Code(err) != codes.Canceled {
+	if err := s.targetOf(nil, nil).streamEnd(t.Context(), receiveFault(status.Error(codes.Canceled, "the client left"))); status.Code(err) != codes.Canceled {
 		t.Errorf("stream of a client that left: %v", err)
 	}
-	if err := s.streamEnd(t.Context(), errors.Join(io.EOF), nil); err != nil {
+	if err := s.targetOf(nil, nil).streamEnd(t.Context(), errors.Join(io.EOF)); err != nil {
 		t.Errorf("stream that ended well: %v", err)
 	}
 	wantReason(t, receiveFault(invalidRequest("too large")), perdurepb.Reason_REASON_INVALID_ARGUMENT)
@@ -149,8 +149,9 @@ func (careless) Resolve(context.Context, *perdurepb.ResolveRequest) (*perdurepb.
 func (careless) Publish(perdurepb.Messages_PublishServer) error { panic("publish") }
 func (c careless) Subscribe(stream perdurepb.Messages_SubscribeServer) error {
 	o := newOutbox[int]()
-	c.s.receive(o.end, func() error { panic("receive") })
-	return c.s.streamEnd(stream.Context(), converse(stream.Context(), c.s.spawn, o, newLiveness(patience, patience), nil, nil), &target{cluster: &catalog.ClusterView{}, store: &catalog.StoreView{}})
+	c.s.spawnThen(o.end, func() error { panic("receive") })
+	t := &target{cluster: &catalog.ClusterView{}, store: &catalog.StoreView{}, server: c.s}
+	return t.streamEnd(stream.Context(), converse(stream.Context(), c.s.spawn, o, newLiveness(patience, patience), nil, nil))
 }
 
 // A panic while serving a client only fails that client's call.
@@ -161,8 +162,7 @@ func TestPanicsAreAnswered(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	g := grpc.NewServer(grpc.ForceServerCodecV2(perdurepb.Codec()), grpc.StreamInterceptor(s.guardStream))
-	offer(g, &perdurepb.Messages_ServiceDesc, careless{s: s}, s.guardCall)
+	g := newGRPC([]offered{{&perdurepb.Messages_ServiceDesc, careless{s: s}}}, s.guardCall, grpc.StreamInterceptor(s.guardStream))
 	done := make(chan error, 1)
 	go func() { done <- g.Serve(l) }()
 	conn, err := grpc.NewClient(l.Addr().String(), grpc.WithTransportCredentials(insecure.NewCredentials()))
@@ -192,7 +192,7 @@ func TestPanicsAreAnswered(t *testing.T) {
 	if err := <-done; err != nil {
 		t.Error(err)
 	}
-	if got := s.metrics.panics.Load(); got != 3 {
+	if got := s.panics.Load(); got != 3 {
 		t.Errorf("%d panics counted", got)
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
-	"sync"
 	"time"
 
 	grpcpeer "google.golang.org/grpc/peer"
@@ -20,22 +19,15 @@ import (
 	"github.com/perdure/perdure/server/service"
 )
 
+// longestEventWait bounds how long Events waits for an event.
+const longestEventWait = 10 * time.Second
+
 const (
-	// longestEventWait bounds how long Events waits for an event.
-	longestEventWait = 10 * time.Second
 	// certificatesEvery is how often a server looks for certificates that expire. It reports each
 	// condition once in remindEvery.
 	certificatesEvery = time.Minute
 	remindEvery       = 24 * time.Hour
 )
-
-// serverEvents are the recent events of a server, and the conditions whose end is an event.
-type serverEvents struct {
-	eventlog.Ring
-	over   chan struct{} // closed when calls must not wait for events any more
-	down   sync.Map      // the ids of servers that were reported as down
-	fenced sync.Map      // the seats (cluster id, replica) of services that were reported as fenced
-}
 
 // Events implements perdurepb.AdminServer.
 func (s *Server) Events(ctx context.Context, m *perdurepb.EventsRequest) (*perdurepb.EventsResponse, error) {
@@ -48,7 +40,7 @@ func (s *Server) Events(ctx context.Context, m *perdurepb.EventsRequest) (*perdu
 		select {
 		case <-page.Added:
 		case <-time.After(min(time.Duration(m.GetWaitMs())*time.Millisecond, longestEventWait)):
-		case <-s.events.over:
+		case <-s.eventsOver:
 		case <-ctx.Done():
 		}
 		page = s.events.Read(after, since)
@@ -104,16 +96,16 @@ type watchedHost struct {
 
 // PeerDown implements peer.Receiving.
 func (w watchedHost) PeerDown(id uint64) {
-	if s := w.server; !s.stopping() {
-		s.events.down.Store(id, true)
-		s.events.Add(eventlog.ServerDown, "", "lost the connection to %s", s.serverName(id))
+	if !w.server.stopping() {
+		w.server.reportedDown.Store(id, true)
+		w.server.events.Add(eventlog.ServerDown, "", "lost the connection to %s", w.server.serverName(id))
 	}
 	w.Host.PeerDown(id)
 }
 
 // PeerUp implements peer.Receiving. The first connection is not an event: the start of the server is.
 func (w watchedHost) PeerUp(id uint64) {
-	if _, was := w.server.events.down.LoadAndDelete(id); was {
+	if _, was := w.server.reportedDown.LoadAndDelete(id); was {
 		w.server.events.Add(eventlog.ServerUp, "", "connected to %s again", w.server.serverName(id))
 	}
 	w.Host.PeerUp(id)
@@ -142,7 +134,7 @@ func (s *Server) leaderWatch(name string) func(server, term uint64, here bool) {
 func (s *Server) noteUnstarted(h *hosted, cluster string) {
 	if !h.lost() {
 		s.events.Add(eventlog.ServiceFailed, cluster, "service %s of cluster %s does not start: %s", h.name, cluster, plainError(h.err))
-	} else if _, known := s.events.fenced.LoadOrStore([2]uint64{h.cluster, h.replica}, true); !known {
+	} else if _, known := s.reportedFenced.LoadOrStore([2]uint64{h.cluster, h.replica}, true); !known {
 		s.events.Add(eventlog.ServiceFenced, cluster, "service %s of cluster %s needs a new replica: %s", h.name, cluster, plainError(h.err))
 	}
 }
@@ -162,7 +154,7 @@ func plainError(err error) string { return strings.ReplaceAll(err.Error(), "clus
 
 // noteRejoined makes an event of a service that was fenced and takes part again.
 func (s *Server) noteRejoined(h *hosted, cluster string) {
-	if _, was := s.events.fenced.LoadAndDelete([2]uint64{h.cluster, h.replica}); was {
+	if _, was := s.reportedFenced.LoadAndDelete([2]uint64{h.cluster, h.replica}); was {
 		s.events.Add(eventlog.ServiceJoined, cluster, "service %s of cluster %s has caught up, and votes again", h.name, cluster)
 	}
 }
@@ -243,7 +235,7 @@ func (s *Server) noteEnd(ctx context.Context, err error) {
 // limitLog returns a logger for a part whose warnings all mean that a limit was reached. They become
 // events, whatever the log level is.
 func (s *Server) limitLog(logger *slog.Logger) *slog.Logger {
-	return slog.New(limitWarnings{logger.Handler(), &s.events.Ring})
+	return slog.New(limitWarnings{logger.Handler(), s.events})
 }
 
 type limitWarnings struct {
@@ -285,10 +277,8 @@ func (s *Server) noteCertificates(ctx context.Context) {
 			}
 		}
 		told = still
-		select {
-		case <-ctx.Done():
+		if !pause(ctx, certificatesEvery) {
 			return
-		case <-time.After(certificatesEvery):
 		}
 	}
 }
@@ -316,3 +306,6 @@ func listOf[T ~string](items []T) string {
 	}
 	return strings.Join(words, ", ")
 }
+
+// watched returns the host for the transport.
+func (s *Server) watched() cluster.Receiving { return watchedHost{s.host, s} }

@@ -47,7 +47,7 @@ func TestEventsAndDiagnosisOfASecuredServer(t *testing.T) {
 }
 
 func TestLimitsBecomeEventsAtAnyLogLevel(t *testing.T) {
-	var s Server
+	s := Server{events: new(eventlog.Ring)}
 	var log bytes.Buffer
 	limited := s.limitLog(slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelError})))
 	for range 3 {

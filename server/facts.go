@@ -44,7 +44,7 @@ func (s *Server) awaited(ctx context.Context, c *catalog.ClusterView) (names []s
 	if len(names) == 0 {
 		ctx, cancel := context.WithTimeout(ctx, askTime)
 		defer cancel()
-		return s.without(ctx, featureReadmit, others)
+		return s.lacking(ctx, featureReadmit, others, askAlways)
 	}
 	slices.Sort(names)
 	return names

@@ -14,7 +14,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/perdure/perdure/cluster/peer"
 	"github.com/perdure/perdure/realm/catalog"
 )
 
@@ -23,38 +22,27 @@ import (
 // not know the command would stop. Names are never reused.
 type feature string
 
-const featureAdoptDurable feature = "store/adopt-durable" // store.AppendAdoptDurable
-
-const featureRelay feature = "server/relay" // calls that another server relays
-
-const featureReadmit feature = "cluster/readmit" // new replicas in place of those that may have forgotten
-
-const featurePrefer feature = "realm/prefer" // the key prefer of a service in the realm definition
-
-const featureFormAgain feature = "cluster/form-again" // catalog.FormAgain
-
-const featureResize feature = "cluster/resize" // catalog.Apply with Resize, catalog.Resized
-
-const featureChangeCore feature = "realm/change-core" // catalog.ChangeCore, catalog.CoreChanged
-
-const featureSecurity feature = "realm/security" // the key security of the realm definition; catalog.PutUser, catalog.RemoveUser
-
-const featureAudiences feature = "realm/audiences" // the key audiences of an issuer; users whose name begins with '_'
-
-const featureReaders feature = "cluster/readers" // the key voter of a service; learners that stay in a group
+// The features, and what they stand for. The list features must have each of them.
+const (
+	featureAdoptDurable feature = "store/adopt-durable"   // store.AppendAdoptDurable
+	featureRelay        feature = "server/relay"          // calls that another server relays
+	featureReadmit      feature = "cluster/readmit"       // new replicas in place of those that may have forgotten
+	featurePrefer       feature = "realm/prefer"          // the key prefer of a service in the realm definition
+	featureFormAgain    feature = "cluster/form-again"    // catalog.FormAgain
+	featureResize       feature = "cluster/resize"        // catalog.Apply with Resize, catalog.Resized
+	featureChangeCore   feature = "realm/change-core"     // catalog.ChangeCore, catalog.CoreChanged
+	featureSecurity     feature = "realm/security"        // the key security of the realm definition; catalog.PutUser, catalog.RemoveUser
+	featureAudiences    feature = "realm/audiences"       // the key audiences of an issuer; users whose name begins with '_'
+	featureReaders      feature = "cluster/readers"       // the key voter of a service; learners that stay in a group
+	featureReadOnly     feature = "realm/read-only"       // the key read_write of the realm definition; catalog.SetAccess, catalog.Switch, store.AppendAccess
+	featureDurables     feature = "store/durables"        // the extended state of package store; rules of durables in the realm definition
+	featureClasses      feature = "realm/storage-classes" // the key durability of a store; parts of clusters
+	featureReach        feature = "realm/endpoint-reach"  // the key durables of an endpoint
+	featureRealmLock    feature = "realm/lock"            // catalog.SetLock, catalog.Guarded
+)
 
 // keyFeatures are the features that servers need to know realm.LaterKeys.
 var keyFeatures = map[string]feature{"prefer": featurePrefer, "security": featureSecurity, "voter": featureReaders, "read_write": featureReadOnly, "rules": featureDurables, "durability": featureClasses, "audiences": featureAudiences, "durables": featureReach}
-
-const featureReadOnly feature = "realm/read-only" // the key read_write of the realm definition; catalog.SetAccess, catalog.Switch, store.AppendAccess
-
-const featureDurables feature = "store/durables" // the extended state of package store; rules of durables in the realm definition
-
-const featureClasses feature = "realm/storage-classes" // the key durability of a store; parts of clusters
-
-const featureReach feature = "realm/endpoint-reach" // the key durables of an endpoint
-
-const featureRealmLock feature = "realm/lock" // catalog.SetLock, catalog.Guarded
 
 // featureLevel names a replicated level, of the clusters and of the catalog: see level.go.
 func featureLevel(level uint32) feature { return feature(fmt.Sprintf("level/%d", level)) }
@@ -160,62 +148,40 @@ func (a *announced) hear(server, incarnation uint64) {
 	a.heard[server] = incarnation
 }
 
-// ask asks a server for its features. If the server does not answer, its last answer counts.
-func (s *Server) ask(ctx context.Context, server uint64, f feature) bool {
-	s.inquire(ctx, server)
-	return s.announced.has(server, f)
+const featuresCall = peerCall[none, []feature](callFeatures)
+
+func (s *Server) servePeers() {
+	featuresCall.serve(s, func(context.Context, none) ([]feature, error) { return features, nil })
+	shortageCall.serve(s, func(_ context.Context, m shortage) (none, error) {
+		s.shortages.note(m, time.Now())
+		return none{}, nil
+	})
 }
 
 // inquire records the features of a server, and reports whether it has answered.
 func (s *Server) inquire(ctx context.Context, server uint64) bool {
 	ctx, cancel := context.WithTimeout(ctx, featurePatience)
 	defer cancel()
-	var known []feature
-	answer, err := s.transport.Call(ctx, server, callFeatures, nil)
-	if err == nil && json.Unmarshal(answer, &known) == nil {
-		s.announced.record(server, known)
-		return true
+	known, err := featuresCall.ask(ctx, s, server, none{})
+	if err != nil && !isRefusal(err) { // an earlier version does not know the question, and has no features
+		return false
 	}
-	if remote := (*peer.RemoteError)(nil); errors.As(err, &remote) {
-		s.announced.record(server, nil) // an earlier version, which does not know the question
-		return true
-	}
-	return false
+	s.announced.record(server, known)
+	return true
 }
 
 // meet asks servers that have started since they were asked last. It does not wait.
 func (s *Server) meet(ctx context.Context, v *catalog.View) {
 	for _, p := range s.transport.Peers() {
-		if _, ok := v.ServerByID(p.Server); ok && p.Up && !s.announced.hasHeard(p.Server, p.Incarnation) && s.seats.begin(0, p.Server) {
+		if _, ok := v.ServerByID(p.Server); ok && p.Up && !s.announced.hasHeard(p.Server, p.Incarnation) && s.meeting.begin(p.Server) {
 			s.wg.Go(func() {
-				defer s.seats.end(0, p.Server)
+				defer s.meeting.end(p.Server)
 				if s.inquire(ctx, p.Server) {
 					s.announced.hear(p.Server, p.Incarnation)
 				}
 			})
 		}
 	}
-}
-
-// missing returns what must happen before the servers of a cluster can use f, or "" if
-// they can. It is for status and logs, after words such as "until" and "when".
-func (s *Server) missing(ctx context.Context, f feature, c *catalog.ClusterView) string {
-	names := s.without(ctx, f, serversOf(c))
-	if len(names) == 0 {
-		return ""
-	}
-	return "these servers run, and run this version: " + strings.Join(names, ", ")
-}
-
-// unknown is missing, but it asks only if a server has not announced the feature before. So
-// clients do not wait for a server that is down.
-func (s *Server) unknown(ctx context.Context, f feature, c *catalog.ClusterView) string {
-	for id := range serversOf(c) {
-		if id != s.serverID() && !s.announced.has(id, f) {
-			return s.missing(ctx, f, c)
-		}
-	}
-	return ""
 }
 
 // serversOf returns the servers of a cluster's services.
@@ -227,42 +193,84 @@ func serversOf(c *catalog.ClusterView) map[uint64]string {
 	return servers
 }
 
-// knows reports whether all servers of a cluster have announced f. It waits only for those that
-// have not, and not for long.
-func (s *Server) knows(ctx context.Context, f feature, c *catalog.ClusterView) bool {
-	silent := map[uint64]string{}
-	for id, name := range serversOf(c) {
-		if id != s.serverID() && !s.announced.has(id, f) {
-			silent[id] = name
-		}
+// asking says which servers lacking asks before it decides. The last answer of a server counts if it is
+// not asked, or does not answer.
+type asking int
+
+const (
+	// askNever does not block.
+	askNever asking = iota
+	// askBriefly asks only the servers that have not announced the feature, and does not wait long.
+	askBriefly
+	// askIfNeeded asks all servers if one has not announced the feature. So clients do not wait for a
+	// server that is down.
+	askIfNeeded
+	// askAlways also notices a server that went back to an earlier version. A leader uses it before it
+	// proposes a rare command.
+	askAlways
+)
+
+// lack has the names of the servers that have not announced a feature, in order. They run an earlier
+// version, or have never answered.
+type lack []string
+
+// until returns what must happen before the servers can use the feature, or "" if they can. It is for
+// status and logs, after words such as "until" and "when".
+func (l lack) until() string {
+	if len(l) == 0 {
+		return ""
 	}
-	if len(silent) == 0 {
-		return true
-	}
-	ctx, cancel := context.WithTimeout(ctx, featurePatience/8)
-	defer cancel()
-	return len(s.without(ctx, f, silent)) == 0
+	return "these servers run, and run this version: " + strings.Join(l, ", ")
 }
 
-// without returns the names of the servers that have not announced f: they run an earlier
-// version, or never answered. A leader asks before it proposes a command that needs f.
-func (s *Server) without(ctx context.Context, f feature, servers map[uint64]string) []string {
-	var mu sync.Mutex
-	var names []string
-	var wg sync.WaitGroup
+// lacking returns those of some servers that have not announced f. servers has their names by id.
+func (s *Server) lacking(ctx context.Context, f feature, servers map[uint64]string, how asking) (names lack) {
+	knows := func(id uint64) bool { return id == s.serverID() || s.announced.has(id, f) }
 	for id, name := range servers {
-		if id == s.serverID() {
-			continue // this one knows
+		if !knows(id) {
+			names = append(names, name)
 		}
-		wg.Go(func() {
-			if !s.ask(ctx, id, f) {
-				mu.Lock()
-				defer mu.Unlock()
-				names = append(names, name)
-			}
-		})
+	}
+	if how == askNever || len(names) == 0 && how != askAlways {
+		slices.Sort(names)
+		return names
+	}
+	if how == askBriefly {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, featurePatience/8)
+		defer cancel()
+	}
+	var wg sync.WaitGroup
+	for id := range servers {
+		if id != s.serverID() && (how != askBriefly || !knows(id)) {
+			wg.Go(func() { s.inquire(ctx, id) })
+		}
 	}
 	wg.Wait()
-	slices.Sort(names)
-	return names
+	return s.lacking(ctx, f, servers, askNever)
+}
+
+// lacks reports whether a server has answered, and has not named f.
+func (a *announced) lacks(server uint64, f feature) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	list, answered := a.known[server]
+	return answered && !slices.Contains(list, f) && !slices.Equal(list, []feature{featureDurables}) // infer records that
+}
+
+// knownOlder returns those of some servers that have answered, and lack f. It returns an error if a server is up,
+// and does not answer.
+func (s *Server) knownOlder(ctx context.Context, f feature, servers map[uint64]string) (old []string, err error) {
+	lacking := s.lacking(ctx, f, servers, askAlways)
+	for _, p := range s.transport.Peers() {
+		switch name := servers[p.Server]; {
+		case !slices.Contains(lacking, name):
+		case p.Up && !s.inquire(ctx, p.Server):
+			return nil, fmt.Errorf("server %s has not said which release it runs", name)
+		case s.announced.lacks(p.Server, f):
+			old = append(old, name)
+		}
+	}
+	slices.Sort(old)
+	return old, nil
 }

@@ -36,7 +36,7 @@ endpoints: [{name: kept, store: kept}]
 	next := func(old *node) (found *node) {
 		leader.until("the cluster has a leader", func() bool {
 			for _, n := range nodes {
-				if list := n.reconciler.of(id); n != old && len(list) > 0 && list[0].group != nil && list[0].group.Leads() && list[0].defined() {
+				if list := n.of(id); n != old && len(list) > 0 && list[0].group != nil && list[0].group.Leads() && list[0].defined() {
 					found = n
 				}
 			}

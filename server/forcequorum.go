@@ -34,7 +34,7 @@ func (s *Server) ForceQuorum(ctx context.Context, m *perdurepb.ForceQuorumReques
 		return nil, fault.Of(err)
 	}
 	lost := []*catalog.ClusterView{c}
-	if len(s.otherParts(m.GetCluster())) > 0 {
+	if len(otherParts(s.realm.view(), m.GetCluster())) > 0 {
 		if lost = slices.DeleteFunc(s.realm.view().Parts(c.Name), func(c *catalog.ClusterView) bool { return electable(s.settledMembers(ctx, c)) }); len(lost) == 0 {
 			lost = append(lost, c) // it is refused, with the reason
 		}
@@ -75,7 +75,7 @@ func (s *Server) forcePart(ctx context.Context, c *catalog.ClusterView, m *perdu
 		}
 	}
 	s.logger.Warn("an operator forces a quorum", "cluster", c.Name, "missing", m.GetMissing(), "source", out.GetSource())
-	s.events.Add(eventlog.QuorumForced, c.Name, "cluster %s continues without %s%s", c.Name, listOf(m.GetMissing()), s.by(ctx))
+	s.events.Add(eventlog.QuorumForced, c.Name, "cluster %s continues without %s%s", c.Name, strings.Join(m.GetMissing(), ", "), s.by(ctx))
 	forming, cancel := context.WithTimeout(context.WithoutCancel(ctx), formAgainPatience) // longestCall is too short for a large state
 	defer cancel()
 	if why := s.beginEpoch(forming, s.realm.view(), c, missing); why != "" {
@@ -97,10 +97,7 @@ func (s *Server) patientMembers(ctx context.Context, c *catalog.ClusterView, mis
 		if len(members)+missing >= len(c.Present()) || time.Now().After(end) || ctx.Err() != nil {
 			return members
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(reconcileEvery / 10):
-		}
+		pause(ctx, reconcileEvery/10)
 	}
 }
 

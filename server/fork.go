@@ -3,9 +3,7 @@ package server
 import (
 	"context"
 	"errors"
-	"fmt"
 	"math"
-	"slices"
 	"strings"
 	"time"
 
@@ -35,10 +33,10 @@ func epochsOf(c *catalog.ClusterView, st *catalog.StoreView) int {
 }
 
 // proposeDefinition proposes a definition. The first one of a cluster that was formed again is its fork.
-func (s *Server) proposeDefinition(ctx context.Context, c *catalog.ClusterView, h *hosted, command []byte, first bool) (r store.Result, err error) {
+func (s *Server) proposeDefinition(ctx context.Context, c *catalog.ClusterView, h *hosted, command []byte, first bool) (_ store.Result, err error) {
 	if first && c.Epoch > 0 {
 		if command, err = s.withFork(ctx, c, h, command); err != nil {
-			return r, err
+			return store.Result{}, err
 		}
 	}
 	return propose(ctx, h.group, command)
@@ -59,7 +57,7 @@ func (s *Server) withFork(ctx context.Context, c *catalog.ClusterView, h *hosted
 			fork.Floors = append(fork.Floors, &statepb.EpochFloor{Store: st.ID, Epoch: uint32(floor)})
 		}
 	}
-	t := &target{cluster: c, hosted: h}
+	t := s.targetOf(c, h)
 	var level store.Level
 	if err := h.group.Do(ctx, func(now cluster.Now) {
 		level, fork.TokenFloor = h.service.Level(), uint64(time.Unix(0, now.Wall).Add(tokenLead).UnixMicro())
@@ -87,27 +85,7 @@ func (s *Server) withFork(ctx context.Context, c *catalog.ClusterView, h *hosted
 // is down and has never answered does not count: it may be gone for good, and if it returns with such a
 // release, only its own replica waits for the upgrade. If such a server is up, the error asks for patience.
 func (s *Server) cannotFork(ctx context.Context, c *catalog.ClusterView) (old []string, err error) {
-	servers := serversOf(c)
-	lacking := s.without(ctx, featureLevel(uint32(store.LevelFork)), servers)
-	for _, p := range s.transport.Peers() {
-		switch name := servers[p.Server]; {
-		case !slices.Contains(lacking, name):
-		case p.Up && !s.inquire(ctx, p.Server):
-			return nil, fmt.Errorf("server %s has not said which release it runs", name)
-		case s.announced.lacks(p.Server, featureLevel(uint32(store.LevelFork))):
-			old = append(old, name)
-		}
-	}
-	slices.Sort(old)
-	return old, nil
-}
-
-// lacks reports whether a server has answered, and has not named f.
-func (a *announced) lacks(server uint64, f feature) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	list, answered := a.known[server]
-	return answered && !slices.Contains(list, f) && !slices.Equal(list, []feature{featureDurables}) // infer records that
+	return s.knownOlder(ctx, featureLevel(uint32(store.LevelFork)), serversOf(c))
 }
 
 // lastPlace returns the place of a cluster whose epoch ends, if its stores can keep their lineages in the

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/perdure/perdure/cluster"
@@ -53,7 +52,7 @@ type member struct {
 // members describes the services of a cluster on this server.
 func (s *Server) members(cluster uint64) []member {
 	list := make([]member, 0, 1)
-	for _, h := range s.reconciler.of(cluster) {
+	for _, h := range s.of(cluster) {
 		m := member{Seat: h.replica, Replica: h.id, Lost: h.lost()}
 		if h.running() {
 			leader, _ := h.group.Leader()
@@ -128,27 +127,18 @@ func (h *hosted) cannotReturn() bool { return strings.HasPrefix(h.needs(), "cann
 func (s *Server) askMembers(ctx context.Context, c *catalog.ClusterView) map[uint64]member {
 	ctx, cancel := context.WithTimeout(ctx, featurePatience)
 	defer cancel()
-	servers := map[uint64]bool{}
+	ids := map[uint64][]uint64{}
 	for _, svc := range c.All() {
-		servers[svc.ServerID] = true
+		ids[svc.ServerID] = []uint64{c.ID}
 	}
-	var mu sync.Mutex
 	found := map[uint64]member{}
-	var wg sync.WaitGroup
-	for id := range servers {
-		wg.Go(func() {
-			for _, st := range s.statesAt(ctx, id, []uint64{c.ID}) {
-				mu.Lock()
-				for _, m := range st.Members {
-					if svc := c.Service(m.Seat); svc != nil && svc.ServerID == id {
-						found[m.Seat] = m
-					}
-				}
-				mu.Unlock()
+	for server, states := range s.statesAt(ctx, ids) {
+		for _, m := range states[0].Members {
+			if svc := c.Service(m.Seat); svc != nil && svc.ServerID == server {
+				found[m.Seat] = m
 			}
-		})
+		}
 	}
-	wg.Wait()
 	return found
 }
 
@@ -275,7 +265,7 @@ func winsJoint(m member, members map[uint64]member) bool {
 func (r *reconciler) formAgain(ctx context.Context, v *catalog.View, c *catalog.ClusterView, h *hosted) string {
 	members := r.server.settledMembers(ctx, c)
 	o := foresee(c, members)
-	if why := r.server.missing(ctx, featureReadmit, c); why != "" && !o.dead {
+	if why := r.server.lacking(ctx, featureReadmit, serversOf(c), askAlways).until(); why != "" && !o.dead {
 		why = "returns with a new replica when " + why
 		if c.Durability == realm.Memory {
 			why += "; save the cluster before you restart them, because they lose its messages"
@@ -318,7 +308,7 @@ func (s *Server) beginEpoch(ctx context.Context, v *catalog.View, c *catalog.Clu
 			delete(servers, svc.ServerID) // it is gone, also as a core server
 		}
 	}
-	if names := s.without(ctx, featureFormAgain, servers); len(names) > 0 {
+	if names := s.lacking(ctx, featureFormAgain, servers, askAlways); len(names) > 0 {
 		return "servers do not answer, or must be upgraded first: " + strings.Join(names, ", ")
 	}
 	if why := s.outOfDate(ctx, v); why != "" {

@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"crypto/rand"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -44,11 +43,12 @@ type found struct {
 
 // formation decides whether and when this core server founds a realm.
 type formation struct {
-	self CoreServer // as in core; without an id if it is not there, and so founds no realm
-	core []CoreServer
-	dir  string
-	log  *slog.Logger
-	call func(ctx context.Context, server CoreServer, kind uint8, body []byte) ([]byte, error)
+	self  CoreServer // as in core; without an id if it is not there, and so founds no realm
+	core  []CoreServer
+	dir   string
+	log   *slog.Logger
+	greet func(ctx context.Context, server CoreServer, m hello) (hello, error)
+	tell  func(ctx context.Context, server CoreServer, m found) error
 	// number, if not nil, gives this server its id, when it is certain that the realm is
 	// founded with this list.
 	number func(id uint64)
@@ -61,11 +61,11 @@ type formation struct {
 		id      *identity
 		waiting string // the reason for waiting, for status
 	}
-	told chan struct{} // capacity 1: this server now belongs to a realm
+	told signal // this server now belongs to a realm
 }
 
 func newFormation(self CoreServer, core []CoreServer, dir string, id *identity, log *slog.Logger) *formation {
-	f := &formation{self: self, core: core, dir: dir, log: log, told: make(chan struct{}, 1)}
+	f := &formation{self: self, core: core, dir: dir, log: log, told: newSignal()}
 	f.mu.id = id
 	f.mu.waiting = "the other core servers"
 	return f
@@ -183,16 +183,8 @@ func (f *formation) attempt(ctx context.Context) error {
 func (f *formation) ask(ctx context.Context, c CoreServer) (hello, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	body, err := json.Marshal(f.hello())
+	h, err := f.greet(ctx, c, f.hello())
 	if err != nil {
-		return hello{}, err
-	}
-	answer, err := f.call(ctx, c, callHello, body)
-	if err != nil {
-		return hello{}, err
-	}
-	var h hello
-	if err := json.Unmarshal(answer, &h); err != nil {
 		return hello{}, err
 	}
 	if h.Name != c.Name {
@@ -207,13 +199,10 @@ func (f *formation) coordinate(ctx context.Context, elsewhere realmID) error {
 	if err != nil {
 		return err
 	}
-	body, err := json.Marshal(found{Core: f.list(), Realm: proposed})
-	if err != nil {
-		return err
-	}
+
 	for _, c := range f.core[1:] {
 		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
-		_, err := f.call(ctx, c, callFound, body)
+		err := f.tell(ctx, c, found{Core: f.list(), Realm: proposed})
 		cancel()
 		if err != nil {
 			f.wait("core server %s to found the realm: %v", c.Name, err)
@@ -275,10 +264,7 @@ func (f *formation) accept(realm realmID) error {
 	}); err != nil {
 		return err
 	}
-	select {
-	case f.told <- struct{}{}:
-	default:
-	}
+	f.told.send()
 	return nil
 }
 
@@ -318,26 +304,18 @@ func (f *formation) hello() hello {
 	return h
 }
 
-// onHello answers another core server.
-func (f *formation) onHello() ([]byte, error) { return json.Marshal(f.hello()) }
-
 // onFound carries out the coordinator's request to found the realm.
-func (f *formation) onFound(body []byte) ([]byte, error) {
-	var m found
-	if err := json.Unmarshal(body, &m); err != nil {
-		return nil, err
-	}
-	if !slices.Equal(m.Core, f.list()) {
-		return nil, errors.New("the core lists differ")
-	}
-	if m.Realm.zero() {
-		return nil, errors.New("no realm id")
-	}
-	if f.self.ID == 0 {
-		return nil, errors.New("this server is not in the list")
+func (f *formation) onFound(m found) error {
+	switch {
+	case !slices.Equal(m.Core, f.list()):
+		return errors.New("the core lists differ")
+	case m.Realm.zero():
+		return errors.New("no realm id")
+	case f.self.ID == 0:
+		return errors.New("this server is not in the list")
 	}
 	if f.number != nil {
 		f.number(f.self.ID)
 	}
-	return nil, f.accept(m.Realm)
+	return f.accept(m.Realm)
 }

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -53,14 +54,23 @@ func (w *founders) add(id uint64, dir string, core []CoreServer) *formation {
 		w.count[self.Name]++
 		return nil
 	}
-	f.call = w.call
+	f.greet = func(_ context.Context, to CoreServer, _ hello) (h hello, err error) {
+		err = w.call(to, callHello, func(f *formation) error {
+			h = f.hello()
+			return nil
+		})
+		return h, err
+	}
+	f.tell = func(_ context.Context, to CoreServer, m found) error {
+		return w.call(to, callFound, func(f *formation) error { return f.onFound(m) })
+	}
 	w.mu.Lock()
 	w.all[id] = f
 	w.mu.Unlock()
 	return f
 }
 
-func (w *founders) call(_ context.Context, server CoreServer, kind uint8, body []byte) ([]byte, error) {
+func (w *founders) call(server CoreServer, kind uint8, do func(*formation) error) error {
 	to := server.ID
 	w.mu.Lock()
 	f, fails := w.all[to], w.fails
@@ -69,24 +79,18 @@ func (w *founders) call(_ context.Context, server CoreServer, kind uint8, body [
 	}
 	w.mu.Unlock()
 	if f == nil {
-		return nil, errors.New("connection refused")
+		return errors.New("connection refused")
 	}
 	if fails != nil {
 		if err := fails(to, kind, false); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	var answer []byte
-	var err error
-	if kind == callHello {
-		answer, err = f.onHello()
-	} else {
-		answer, err = f.onFound(body)
-	}
+	err := do(f)
 	if fails != nil && err == nil {
 		err = fails(to, kind, true)
 	}
-	return answer, err
+	return err
 }
 
 // run runs formations for d. It returns the result of each that has ended, by server. A
@@ -176,7 +180,7 @@ func TestFormationNeedsOneList(t *testing.T) {
 				t.Errorf("%s waits for %q", f.self.Name, why)
 			}
 		}
-		if _, err := c.onFound([]byte(`{"core": ["s1=h:1"], "realm": "` + realmID{1}.String() + `"}`)); err == nil {
+		if err := c.onFound(found{Core: []string{"s1=h:1"}, Realm: realmID{1}}); err == nil {
 			t.Error("was told to found by a server with another list")
 		}
 	})
@@ -293,7 +297,8 @@ func TestFormationGoesOnFromAFollower(t *testing.T) {
 			t.Error("another realm than the one that was noted")
 		}
 		for _, bad := range []string{"", "{}", `{"core": 3}`} {
-			if _, err := b.onFound([]byte(bad)); err == nil {
+			var m found
+			if json.Unmarshal([]byte(bad), &m) == nil && b.onFound(m) == nil {
 				t.Errorf("told %q", bad)
 			}
 		}

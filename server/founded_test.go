@@ -102,10 +102,10 @@ func TestALostEngineIsNotReplacedByAnEmptyOne(t *testing.T) {
 	}
 	n = open(t, config)
 	n.until("the service is fenced", func() bool {
-		all := n.reconciler.all()
+		all := n.all()
 		return len(all) == 1 && (errors.Is(all[0].err, cluster.ErrMayHaveForgotten) || all[0].group != nil)
 	})
-	if h := n.reconciler.all()[0]; h.group != nil {
+	if h := n.all()[0]; h.group != nil {
 		t.Error("an empty copy takes the place of one that is lost")
 	}
 }

@@ -15,7 +15,6 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server/access"
-	"github.com/perdure/perdure/server/audit"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/secure"
 )
@@ -45,7 +44,13 @@ func (g *Gateway) Encrypted(r *http.Request) bool { return tlsOf(r) != nil }
 
 // tlsOf returns the state of a request's connection, or nil if it has no TLS.
 func tlsOf(r *http.Request) *tls.ConnectionState {
-	bounded, _ := r.Context().Value(connKey{}).(*boundedConn)
+	conn, _ := r.Context().Value(connKey{}).(net.Conn)
+	return connectionTLS(conn)
+}
+
+// connectionTLS returns the state of a connection that a boundedListener has accepted, or nil if it has no TLS.
+func connectionTLS(conn net.Conn) *tls.ConnectionState {
+	bounded, _ := conn.(*boundedConn)
 	if bounded == nil {
 		return nil
 	}
@@ -70,7 +75,7 @@ func fromThisMachine(r *http.Request) bool {
 // any, of the certificate. The user may be anonymous. With an error, the principal has what the audit
 // log may say.
 func (g *Gateway) Identify(r *http.Request, authorization []string) (access.Principal, error) {
-	s, remote := g.s, &peer.Peer{Addr: &operator{access.Principal{Address: r.RemoteAddr}}}
+	s, remote := g.s, &peer.Peer{Addr: operatorAddress(access.Principal{Address: r.RemoteAddr})}
 	var invalid error // why the certificate does not count
 	if state := tlsOf(r); state != nil {
 		if len(state.PeerCertificates) > 0 {
@@ -118,8 +123,8 @@ func (g *Gateway) Closed(r *http.Request, diagnosis bool) error {
 
 // Admit returns why the sender of a request may not make any call, or nil.
 func (g *Gateway) Admit(r *http.Request, who access.Principal) error {
-	if f := permit(g.s.realm.view(), who, need{}); f != nil {
-		return f
+	if err := g.s.permitUser(who); err != nil {
+		return err
 	}
 	// Operators open this listener for probes and scrapes, often to more machines than the one for clients.
 	if who.Method == access.Anonymous && !fromThisMachine(r) && !g.s.config.OpenAdminAPI {
@@ -132,36 +137,22 @@ func (g *Gateway) Admit(r *http.Request, who access.Principal) error {
 // Permit returns why a user does not have a permission on the realm, or on all clusters. It is for
 // work that the API does itself, without a call.
 func (g *Gateway) Permit(who access.Principal, p realm.Permission) error {
-	n := need{any: []realm.Permission{p}}
-	if p.OnCluster() {
-		n.what = "all clusters"
-	}
-	if f := permit(g.s.realm.view(), who, n); f != nil {
-		return f
-	}
-	return nil
+	return g.s.permitAll(who, p)
 }
 
 // PermitStore returns why a user may not administer the cluster of a store.
 func (g *Gateway) PermitStore(who access.Principal, store string) error {
-	if v := g.s.realm.view(); v != nil {
-		if f := permit(v, who, onStore(v, &perdurepb.PurgeRequest{Store: store})); f != nil {
-			return f
-		}
-	}
-	return nil
+	return g.s.permitStore(who, store)
 }
 
 // Record writes to the audit log what the API did or refused itself.
 func (g *Gateway) Record(who access.Principal, action, object string, err error) {
-	g.s.record(who, action, namedObject(object), nil, err)
+	g.s.recordAction(who, action, object, err)
 }
 
 // RecordFailure is Record for work that has failed, with a reason that a server may not have.
 func (g *Gateway) RecordFailure(who access.Principal, action, object, reason string) {
-	g.s.audit.Record(audit.Record{
-		User: who.Name, Method: string(who.Method), Address: who.Address, Action: action, Object: object, Outcome: audit.Failed, Reason: reason,
-	})
+	g.s.recordFailure(who, action, object, reason)
 }
 
 // Standing says what a user may do, so that a page can offer only that.
@@ -233,9 +224,7 @@ func (g *Gateway) Stopping() error {
 // Dial returns a connection to the gRPC services of the server, within the process. All calls on it
 // are those of who. The server relays them to other servers as it does for every client.
 func (g *Gateway) Dial(who access.Principal) net.Conn {
-	near, far := net.Pipe()
-	g.s.relay.from.take(&relayConn{far, &operator{who}})
-	return near
+	return g.s.relay.dial(who)
 }
 
 // operator is the remote address of a connection from Gateway.Dial. No connection from outside the
@@ -256,3 +245,6 @@ func operatorOf(ctx context.Context) *operator {
 	o, _ := remote.Addr.(*operator)
 	return o
 }
+
+// operatorAddress returns the remote address of a connection within the process, whose calls are those of who.
+func operatorAddress(who access.Principal) net.Addr { return &operator{who} }

@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"runtime/debug"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -25,27 +24,13 @@ const longestCall = 2 * time.Minute
 // unary serves a call that has one request and one answer. It gets the request from receive.
 type unary func(ctx context.Context, receive func(request any) error) (answer any, err error)
 
-// offer registers a service whose unary calls pass guard. An interceptor cannot do that: gRPC
-// reads and decodes the request before it calls one.
-func offer(g *grpc.Server, service *grpc.ServiceDesc, server any, guard func(ctx context.Context, method string, handle unary) (any, error)) {
-	d := *service
-	d.Methods = slices.Clone(d.Methods)
-	for i, m := range service.Methods {
-		name, handle := "/"+d.ServiceName+"/"+m.MethodName, unaryOf(server, m)
-		d.Methods[i].Handler = func(_ any, ctx context.Context, _ func(any) error, _ grpc.UnaryServerInterceptor) (any, error) {
-			return guard(ctx, name, handle)
-		}
-	}
-	g.RegisterService(&d, server)
-}
-
 func unaryOf(server any, m grpc.MethodDesc) unary {
 	return func(ctx context.Context, receive func(any) error) (any, error) {
 		return m.Handler(server, ctx, receive, nil)
 	}
 }
 
-// notOffered is the unary interceptor. Only the calls of a service that was registered without offer reach it.
+// notOffered is the unary interceptor. Only the calls of a service that newGRPC did not register reach it.
 func notOffered(_ context.Context, _ any, info *grpc.UnaryServerInfo, _ grpc.UnaryHandler) (any, error) {
 	return nil, unknownMethod(info.FullMethod)
 }
@@ -75,7 +60,7 @@ func (s *Server) guardCall(ctx context.Context, method string, handle unary) (an
 		if err := c.check(m); err != nil {
 			return err
 		}
-		if v = s.viewFor(ctx, method); byView[method] {
+		if v = s.viewFor(ctx, method); is(method, byView) {
 			return c.again(ctx) // that view may have other permissions
 		}
 		return nil
@@ -113,9 +98,9 @@ type caller struct {
 	rule   rule // of the method
 
 	// Of a stream.
-	since      time.Time
-	stream     *guardedStream
-	subscribed atomic.Pointer[subscribeStream] // once it is open
+	since  time.Time
+	stream *guardedStream
+	detail atomic.Value // see describeStream
 
 	mu      sync.Mutex
 	who     access.Principal
@@ -206,7 +191,7 @@ func shorten(name *string) {
 
 // callerOf returns the client of a call.
 func (s *Server) callerOf(ctx context.Context) access.Principal {
-	if c, ok := ctx.Value(callerKey{}).(*caller); ok {
+	if c := callerIn(ctx); c != nil {
 		return c.principal()
 	}
 	return access.Principal{}
@@ -260,8 +245,20 @@ func (s *Server) spawn(f func()) {
 // recovered is deferred: it turns a panic into an error.
 func (s *Server) recovered(where string, err *error) {
 	if p := recover(); p != nil {
-		s.metrics.panics.Add(1)
+		s.panics.Add(1)
 		s.logger.Error("panic while serving a client", "where", where, "panic", p, "stack", string(debug.Stack()))
 		*err = fault.Newf(perdurepb.Reason_REASON_INTERNAL, "internal error; see the server's log")
 	}
 }
+
+// callerIn returns the client of the call that has ctx. It returns nil if no client has asked for the work.
+func callerIn(ctx context.Context) *caller {
+	c, _ := ctx.Value(callerKey{}).(*caller)
+	return c
+}
+
+// forClient reports whether ctx belongs to the call of a client.
+func forClient(ctx context.Context) bool { return callerIn(ctx) != nil }
+
+// errUnguarded is the error for a handler that was called without the guard.
+var errUnguarded = fault.Newf(perdurepb.Reason_REASON_INTERNAL, "internal error: a call was not guarded")

@@ -4,8 +4,6 @@ import (
 	"context"
 	"sync"
 	"time"
-
-	"github.com/perdure/perdure/cluster"
 )
 
 // handOverTime bounds the transfer of one group's leadership.
@@ -14,9 +12,7 @@ const handOverTime = 2 * time.Second
 // leading is a group that can transfer its leadership.
 type leading interface {
 	Leads() bool
-	Leader() (server, term uint64)
 	HandOver(ctx context.Context, weights map[uint64]int) error
-	Done() <-chan struct{}
 }
 
 // handOver transfers the leadership of every group that this server leads.
@@ -34,7 +30,7 @@ func (s *Server) handOver(ctx context.Context) {
 			})
 		}
 	}
-	for _, h := range s.reconciler.all() {
+	for _, h := range s.all() {
 		if !h.running() {
 			continue
 		}
@@ -61,5 +57,3 @@ func (s *Server) handOver(ctx context.Context) {
 	}
 	wg.Wait()
 }
-
-var _ leading = (*cluster.Group[int])(nil)

@@ -22,40 +22,52 @@ import (
 	"github.com/perdure/perdure/store"
 )
 
-// hosted is one persistence service on this server: a replica of its cluster's
-// group. group and service are nil while it does not run.
+// hosted is one persistence service on this server: a replica of its cluster's group. Only the reconciler sets
+// its fields, and only before other goroutines see it. To try a start again, it makes a copy.
 type hosted struct {
-	cluster    uint64 // id
-	replica    uint64 // that the realm assigned: the service's seat in the group
-	id         uint64 // of the replica that has the seat; another one if it took over
+	cluster uint64               // id
+	known   *catalog.ClusterView // its cluster when the service was made
+	epoch   uint16               // of the cluster
+	tuning  realm.Tuning
+
 	name       string // of the service
-	tuning     realm.Tuning
+	replica    uint64 // in the group: the replica id that the realm assigned
+	id         uint64 // that has the seat; another one if it took over
 	copy       uint64 // its number in the log engine
 	durability realm.Durability
-	opened     chan struct{} // closed when group is set, or the replica did not start
+	late       bool // it was not there when its group began
+
+	// These are nil while it does not run.
 	group      *cluster.Group[store.Result]
 	service    *service.Service
-	space      func() cluster.Space                 // of its log's disk; set with group
-	publishing *histogram.Histogram                 // times of batches; set with group
-	log        *raftlog.Log                         // set with group
-	revision   *atomic.Uint64                       // of the definition that the service is known to have applied
-	settled    *atomic.Bool                         // whether the others are known to count on this replica; see reconciler.settle
-	suspended  *atomic.Bool                         // whether the cluster is suspended, as this replica has applied it
-	readOnly   *atomic.Pointer[readOnlyStoresSince] // as this replica has applied it
-	judged     *atomic.Pointer[catalog.View]        // the view for which the leader has computed the read-only stores; see readOnly
-	unplaced   *lacking                             // of a service that leads
-	err        error                                // why it does not run
-	was        error                                // why the previous attempt to start it failed
-	waiting    string                               // the condition for its start
-	waitsFor   *atomic.Pointer[string]              // the condition for a new replica; set while it is lost
-	hasStores  *atomic.Bool                         // see defined
-	late       bool                                 // it was not there when its group began
-	reader     *atomic.Bool                         // whether it is a read replica; that may change
-	epoch      uint16                               // of the cluster
-	stall      *stall                               // of a change of services, while this one leads
-	saved      *atomic.Pointer[savedStores]         // see reconciler.savesFirst
-	known      *catalog.ClusterView                 // its cluster when the service was made
-	resizing   *atomic.Uint64                       // the revision whose services the group was told to have; see resize.go
+	log        *raftlog.Log
+	publishing *histogram.Histogram // times of batches
+
+	opened  chan struct{} // closed when the group is set, or the replica did not start
+	err     error         // why it does not run
+	was     error         // why the previous attempt to start it failed
+	waiting string        // the condition for its start
+
+	*progress
+}
+
+// progress is what changes while a service exists. Its copies share it, and any goroutine may use it.
+type progress struct {
+	reader    atomic.Bool                         // whether it is a read replica
+	hasStores atomic.Bool                         // see defined
+	revision  atomic.Uint64                       // of the definition that the service is known to have applied
+	suspended atomic.Bool                         // whether the cluster is suspended, as this replica has applied it
+	readOnly  atomic.Pointer[readOnlyStoresSince] // as this replica has applied it
+	settled   atomic.Bool                         // whether the others are known to count on this replica
+	waitsFor  atomic.Pointer[string]              // the condition for a new replica; set while it is lost
+	resizing  atomic.Uint64                       // the revision whose services the group was told to have
+
+	// Of a service that leads.
+	judged    atomic.Pointer[catalog.View] // the view for which it has computed the read-only stores
+	unadopted atomic.Pointer[[]string]     // the durables of the definition that the cluster lacks, and why
+	changing  atomic.Pointer[string]       // how far a change of the durability is
+	stall     stall                        // of a change of services
+	saved     atomic.Pointer[savedStores]  // its last attempt to set stores aside
 }
 
 // defined reports whether the service has applied a definition. Before that, a new cluster has
@@ -68,28 +80,6 @@ func (h *hosted) defined() bool {
 	defer cancel()
 	err := h.group.Do(ctx, func(cluster.Now) { h.hasStores.Store(h.service.Revision() > 0) })
 	return err != nil || h.hasStores.Load() // the caller learns of the error by itself
-}
-
-// lacking says what of its definition a cluster does not have yet, and why.
-type lacking struct {
-	durables   atomic.Pointer[[]string] // see reconciler.adopt
-	durability atomic.Pointer[string]   // see reconciler.resize
-}
-
-// Store records the durables.
-func (l *lacking) Store(durables *[]string) { l.durables.Store(durables) }
-
-// Load returns everything, or nil if the cluster has its definition.
-func (l *lacking) Load() *[]string {
-	durables, durability := l.durables.Load(), l.durability.Load()
-	switch {
-	case durability == nil:
-		return durables
-	case durables == nil:
-		return &[]string{*durability}
-	}
-	all := append([]string{*durability}, *durables...)
-	return &all
 }
 
 // votes reports whether the service's replica runs and has a vote, as far as it knows.
@@ -112,6 +102,10 @@ func (h *hosted) ready(ctx context.Context) bool {
 	}
 }
 
+// leads reports whether the service leads its cluster, in its own opinion.
+func (h *hosted) leads() bool { return h.running() && h.group.Leads() }
+
+// running reports whether the service's replica has started, and has not stopped.
 func (h *hosted) running() bool { return h.group != nil && h.group.Err() == nil }
 
 // gaveUp reports whether the replica still runs, or has failed, and must not run again.
@@ -124,7 +118,12 @@ type target struct {
 	cluster  *catalog.ClusterView
 	store    *catalog.StoreView
 	hosted   *hosted
-	view     func() *catalog.View // returns the server's newest view; set with store
+	server   *Server
+}
+
+// targetOf returns the target for a service of a cluster. It has neither endpoint nor store.
+func (s *Server) targetOf(c *catalog.ClusterView, h *hosted) *target {
+	return &target{cluster: c, hosted: h, server: s}
 }
 
 // resolve finds an endpoint and what it maps to. If the realm has permissions, its error suggests
@@ -155,7 +154,7 @@ func (s *Server) resolveFor(who access.Principal, endpoint string) (*target, err
 	if st == nil {
 		return nil, fault.Newf(perdurepb.Reason_REASON_NO_SUCH_STORE, "endpoint %s maps to store %s, which does not exist", endpoint, e.Store)
 	}
-	return &target{endpoint: &e, cluster: c, store: st, view: s.realm.view}, nil
+	return &target{endpoint: &e, cluster: c, store: st, server: s}, nil
 }
 
 // knowsEndpoint are the permissions of which each lets a user know the name of an endpoint.
@@ -192,37 +191,34 @@ func (s *Server) target(endpoint string, store uint64) (*target, error) {
 	if moved := t.store.MovedFrom != 0 && store < t.store.ID; store != 0 && store != t.store.ID && !moved {
 		return nil, fault.Newf(perdurepb.Reason_REASON_NO_SUCH_STORE, "endpoint %s maps to store %s (id %d), no more to id %d", endpoint, t.store.Name, t.store.ID, store)
 	}
-	for _, h := range s.reconciler.of(t.cluster.ID) {
-		if h.running() && h.group.Leads() {
-			if f := s.startLoads.Refuses(t.cluster); f != nil {
-				return nil, f
-			}
-			if !h.defined() {
-				return nil, fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "cluster %s has just begun, and server %s is giving it its stores; try again", t.cluster.Name, s.config.Name)
-			}
-			t.hosted = h
-			if f := t.arriving(context.Background(), s); f != nil {
-				return nil, f
-			}
-			return t, nil
-		}
+	if t.hosted = s.leaderHere(t.cluster.ID); t.hosted == nil {
+		return nil, t.notLeader()
 	}
-	return nil, s.notLeader(t)
+	if f := s.startLoads.Refuses(t.cluster); f != nil {
+		return nil, f
+	}
+	if !t.hosted.defined() {
+		return nil, fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "cluster %s has just begun, and server %s is giving it its stores; try again", t.cluster.Name, s.config.Name)
+	}
+	if f := t.arriving(context.Background()); f != nil {
+		return nil, f
+	}
+	return t, nil
 }
 
 // notLeader returns the error that names the leader of the cluster, if this server
 // knows it.
-func (s *Server) notLeader(t *target) *fault.Fault {
-	leader := s.leader(t.cluster)
+func (t *target) notLeader() *fault.Fault {
+	leader := t.server.leader(t.cluster)
 	if leader == nil {
-		for _, h := range s.reconciler.of(t.cluster.ID) {
+		for _, h := range t.server.of(t.cluster.ID) {
 			if errors.Is(h.err, cluster.ErrMayHaveForgotten) {
-				return fault.Newf(perdurepb.Reason_REASON_MAY_HAVE_FORGOTTEN, "service %s of cluster %s takes no part, and server %s knows no leader: %v; ask another server", h.name, t.cluster.Name, s.config.Name, h.err)
+				return fault.Newf(perdurepb.Reason_REASON_MAY_HAVE_FORGOTTEN, "service %s of cluster %s takes no part, and server %s knows no leader: %v; ask another server", h.name, t.cluster.Name, t.server.config.Name, h.err)
 			}
 		}
-		return fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "cluster %s has no leader that server %s knows of; try again, or another server", t.cluster.Name, s.config.Name)
+		return fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "cluster %s has no leader that server %s knows of; try again, or another server", t.cluster.Name, t.server.config.Name)
 	}
-	f := fault.Newf(perdurepb.Reason_REASON_NOT_LEADER, "server %s does not lead cluster %s; %s does", s.config.Name, t.cluster.Name, leader.Server)
+	f := fault.Newf(perdurepb.Reason_REASON_NOT_LEADER, "server %s does not lead cluster %s; %s does", t.server.config.Name, t.cluster.Name, leader.Server)
 	f.Leader = leader
 	return f
 }
@@ -231,7 +227,7 @@ func (s *Server) notLeader(t *target) *fault.Fault {
 // returns nil if no replica on this server knows the leader.
 func (s *Server) leader(c *catalog.ClusterView) *perdurepb.Leader {
 	v := s.realm.view()
-	for _, h := range s.reconciler.of(c.ID) {
+	for _, h := range s.of(c.ID) {
 		if !h.running() {
 			continue
 		}
@@ -250,27 +246,29 @@ func (s *Server) leader(c *catalog.ClusterView) *perdurepb.Leader {
 const (
 	hintPatience     = 250 * time.Millisecond
 	handOverPatience = time.Second
-	hintEvery        = 5 * time.Millisecond
 )
 
-// asFaultAt gives a stream's error its reason. It adds a leader hint if the client
-// should go to the leader.
-func (s *Server) asFaultAt(err error, t *target) error {
+// pollEvery is how often a server looks at a group that sends no notification.
+const pollEvery = 5 * time.Millisecond
+
+// streamFault is fault for the error of a stream. It logs an error that is the server's.
+func (t *target) streamFault(err error) error {
 	f := fault.Of(err)
 	switch f.Reason {
 	case perdurepb.Reason_REASON_INTERNAL, perdurepb.Reason_REASON_CORRUPT:
-		s.logger.Error("stream failed", "cluster", t.cluster.Name, "store", t.store.Name, "err", err)
+		t.server.logger.Error("stream failed", "cluster", t.cluster.Name, "store", t.store.Name, "err", err)
 	}
-	return s.hinted(f, t.cluster)
+	return t.fault(f)
 }
 
-// hinted returns f, with a leader hint if the client should go to the leader.
-func (s *Server) hinted(f *fault.Fault, c *catalog.ClusterView) *fault.Fault {
+// fault gives an error its reason. It adds a leader hint if the client should go to the leader.
+func (t *target) fault(err error) *fault.Fault {
+	f := fault.Of(err)
 	switch f.Reason {
 	case perdurepb.Reason_REASON_NOT_LEADER, perdurepb.Reason_REASON_OUTCOME_UNKNOWN, perdurepb.Reason_REASON_STOPPING:
 		if f.Leader == nil {
 			copied := *f
-			copied.Leader = s.nextLeader(c)
+			copied.Leader = t.server.nextLeader(t.cluster)
 			return &copied
 		}
 	}
@@ -290,19 +288,24 @@ func (s *Server) nextLeader(c *catalog.ClusterView) *perdurepb.Leader {
 		patience = handOverPatience
 	}
 	for end := time.Now().Add(patience); ; {
-		if l := s.leader(c); l != nil && (l.Server != s.config.Name || s.leads(c)) {
+		if l := s.leader(c); l != nil && (l.Server != s.config.Name || s.leaderHere(c.ID) != nil) {
 			return l
 		}
 		if s.hasty.Load() || !time.Now().Before(end) {
 			return nil
 		}
-		time.Sleep(hintEvery)
+		time.Sleep(pollEvery)
 	}
 }
 
-// leads reports whether a replica on this server leads a cluster.
-func (s *Server) leads(c *catalog.ClusterView) bool {
-	return slices.ContainsFunc(s.reconciler.of(c.ID), func(h *hosted) bool { return h.running() && h.group.Leads() })
+// leaderHere returns the service on this server that leads a cluster, or nil.
+func (s *Server) leaderHere(cluster uint64) *hosted {
+	for _, h := range s.of(cluster) {
+		if h.leads() {
+			return h
+		}
+	}
+	return nil
 }
 
 func (t *target) noconfirm() bool { return t.store.PublisherMode == realm.NoConfirm }
@@ -400,10 +403,10 @@ func (t *target) absent(svc *service.Service) *fault.Fault {
 		return fault.Newf(perdurepb.Reason_REASON_SUSPENDED, "store %s does not exist yet: %s", t.store.Name, suspendedText(t.cluster.Name))
 	case svc.Revision() < t.store.CreatedRevision:
 		return fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "cluster %s does not have store %s yet; try again", t.cluster.Name, t.store.Name)
-	case svc.Revision() > t.view().Revision:
+	case svc.Revision() > t.server.realm.view().Revision:
 		return fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "cluster %s has revision %d of the realm, and this server has not heard of it; ask another server", t.cluster.Name, svc.Revision())
 	default:
-		if _, now := storeNamed(t.view(), t.store.Name); now == nil || now.MovedFrom == 0 {
+		if _, now := storeNamed(t.server.realm.view(), t.store.Name); now == nil || now.MovedFrom == 0 {
 			return nil
 		}
 	}
@@ -430,4 +433,49 @@ func kindOf(k realm.Kind) durable.Kind {
 		return durable.KindMap
 	}
 	return durable.KindStandard
+}
+
+// subscriber describes an open subscription, for the list of clients.
+type subscriber struct {
+	durable string
+	service *hosted
+	id      uint64 // of the subscription
+}
+
+// of returns this server's services of a cluster.
+func (s *Server) of(cluster uint64) []*hosted { return s.services.Load().byCluster[cluster] }
+
+// find returns this server's service for a replica of a cluster, or nil. A service that
+// changes its durability, or becomes a read replica, has two replicas here. Until the new one
+// has joined the group, the old one does the work, and find returns it.
+func (s *Server) find(cluster, replica uint64) *hosted {
+	all := s.services.Load()
+	h := all.find(cluster, replica)
+	if h == nil || !h.late || h.joined() {
+		return h
+	}
+	for _, other := range all.byCluster[cluster] {
+		if other.name == h.name && other.votes() {
+			return other
+		}
+	}
+	return h
+}
+
+// all returns the services. The caller must not change the list.
+func (s *Server) all() []*hosted { return s.services.Load().list }
+
+// set replaces the services. Only the reconciler calls it.
+func (s *Server) set(list []*hosted) { s.services.Store(newServices(list)) }
+
+// at returns the service in a seat, or nil. Unlike find, it never returns the other replica of the same service.
+func (s *Server) at(cluster, seat uint64) *hosted { return s.services.Load().find(cluster, seat) }
+
+// newHosted returns a service of a cluster that does not run yet. id is the replica that has its seat.
+func newHosted(c *catalog.ClusterView, s *catalog.ServiceView, id uint64) *hosted {
+	return &hosted{
+		cluster: c.ID, known: c, epoch: c.Epoch, tuning: c.Tuning,
+		replica: s.ReplicaID, id: id, copy: copyID(c.ID, id), name: s.Name, late: s.Late, durability: s.Durability,
+		progress: new(progress),
+	}
 }

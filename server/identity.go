@@ -10,6 +10,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"github.com/perdure/perdure/internal/wholefile"
 )
 
 // identityFile is the name of the file that records which server a data directory
@@ -89,31 +91,13 @@ func (id *identity) save(dir string) error {
 	return writeFile(dir, identityFile, data)
 }
 
-// writeFile replaces a file atomically: after a crash either the old or the new content
-// is there. It writes a temporary file, syncs and renames it, and syncs the directory.
-func writeFile(dir, name string, data []byte) (err error) {
-	defer func() {
-		if err != nil {
-			err = fmt.Errorf("data: write %s: %w", filepath.Join(dir, name), err)
-		}
-	}()
-	f, err := os.CreateTemp(dir, name+".new-*")
-	if err != nil {
-		return err
+// writeFile replaces a file of a data directory. After a crash, the file has the old or the new content.
+func writeFile(dir, name string, data []byte) error {
+	path := filepath.Join(dir, name)
+	if err := wholefile.Replace(path, data, 0o600); err != nil {
+		return fmt.Errorf("data: write %s: %w", path, err)
 	}
-	_, err = f.Write(data)
-	err = errors.Join(err, f.Sync(), f.Close())
-	if err == nil {
-		err = os.Rename(f.Name(), filepath.Join(dir, name))
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
+	return nil
 }
 
 // random64 draws a number that is not 0.

@@ -40,7 +40,7 @@ func (s *Server) Inbox(stream perdurepb.Messages_InboxServer) error {
 		return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "the secret of the inbox has %d bytes; send %d random bytes", len(secret), perdurepb.InboxSecretSize)
 	}
 	// Requests have a time to live, which all replicas must know.
-	if missing := s.unknown(stream.Context(), featureDurables, p.target.cluster); missing != "" {
+	if missing := s.lacking(stream.Context(), featureDurables, serversOf(p.target.cluster), askIfNeeded).until(); missing != "" {
 		return stream.Send(&perdurepb.RepliesResponse{Unsupported: "store " + p.target.store.Name + " takes requests when " + missing})
 	}
 	in := &inbox{key: inboxKey{p.target.store.ID, perdurepb.InboxAddress(secret)}, out: newOutbox[*perdurepb.Reply]()}
@@ -70,7 +70,7 @@ func (s *Server) Inbox(stream perdurepb.Messages_InboxServer) error {
 	default:
 		s.inboxes.remove(in, time.Now().Add(p.reconnectTime()))
 	}
-	return s.streamEnd(stream.Context(), err, p.target)
+	return p.target.streamEnd(stream.Context(), err)
 }
 
 // Reply implements perdurepb.MessagesServer.
@@ -105,7 +105,7 @@ func (s *Server) Reply(stream perdurepb.Messages_ReplyServer) error {
 		defer owed.release(len(outcomes))
 		return stream.Send(&perdurepb.RepliesResponse{Outcomes: outcomes})
 	})
-	return s.streamEnd(stream.Context(), err, p.target)
+	return p.target.streamEnd(stream.Context(), err)
 }
 
 // checkReply returns why a reply must not reach a requester, or nil.
@@ -173,7 +173,7 @@ func serveReplies[T any](p *repliesStream, out *outbox[T], take func(context.Con
 	if err := p.stream.Send(opened); err != nil {
 		return err
 	}
-	s.receive(out.end, func() error { return p.receive(ctx, take) })
+	s.spawnThen(out.end, func() error { return p.receive(ctx, take) })
 	return converse(ctx, s.spawn, out, p.liveness, send, func() error { return p.stream.Send(&perdurepb.RepliesResponse{}) })
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -37,18 +36,15 @@ const (
 	interruptPatience = time.Second
 )
 
-// holding are the streams through which a client holds messages, a lock or a place in a group.
-var holding = []string{perdurepb.Messages_Subscribe_FullMethodName, perdurepb.Messages_SubscribeInTurn_FullMethodName, perdurepb.Messages_Join_FullMethodName}
-
 // interrupted reports whether the client of a stream is probably alive and will resume: this
 // server has ended the stream, or the relaying server has ended it or was lost. It reports false
 // if the client has closed the stream, has broken its own connection, was silent, was disconnected
 // by an operator, or has lost its permission. ctx is the context of the stream, and err is why
 // the stream ended.
 func (s *Server) interrupted(ctx context.Context, err error) bool {
-	c, guarded := ctx.Value(callerKey{}).(*caller)
-	if guarded && c.revoked() != nil {
-		err = c.revoked()
+	expired, revoked := lostRights(ctx)
+	if revoked != nil {
+		err = revoked
 	}
 	var f *fault.Fault
 	switch {
@@ -63,7 +59,7 @@ func (s *Server) interrupted(ctx context.Context, err error) bool {
 		return cut.announced.Load() || cut.from.lost.Load()
 	}
 	// The server closes a connection whose certificate has expired, with all its streams.
-	return guarded && c.certificateExpired()
+	return expired
 }
 
 // resumable reports whether a healthy client opens a stream again that a server has ended with f.
@@ -141,7 +137,7 @@ var interruptions = grpc.ServiceDesc{
 // that has ctx. It ends after ctx, or when the caller calls end. If this server has interrupted
 // the client's stream, the other server learns that first.
 func (s *Server) onward(ctx context.Context, to *grpc.ClientConn, method string) (_ context.Context, end func()) {
-	if !slices.Contains(holding, method) {
+	if !holds(method) {
 		return ctx, func() {}
 	}
 	number := strconv.FormatUint(s.nextID(), 16)

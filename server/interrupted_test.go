@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"maps"
 	"net"
 	"slices"
 	"strings"
@@ -204,4 +205,22 @@ func TestNoHeartbeatsWithoutAMajority(t *testing.T) {
 	if err := p.beat(t.Context()); err != nil {
 		t.Error(err)
 	}
+}
+
+func (g *guarded) all() []*caller {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return slices.Collect(maps.Keys(g.calls))
+}
+
+func (g *guarded) end(c *caller, why *fault.Fault) {
+	g.endEach(func(other *caller) *fault.Fault {
+		if other != c {
+			return nil
+		}
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.denied = why
+		return why
+	})
 }

@@ -58,7 +58,7 @@ func (s *Server) Join(stream perdurepb.Messages_JoinServer) error {
 	defer unseat()
 	p.unseat = unseat
 	if err := p.prepare(ctx, open); err != nil {
-		return s.asFaultAt(err, t)
+		return t.streamFault(err)
 	}
 	release, err := s.streams.addTo(t.store.ID, p.out.end)
 	if err != nil {
@@ -73,12 +73,12 @@ func (s *Server) Join(stream perdurepb.Messages_JoinServer) error {
 			p.out.end(err)
 		}
 	})
-	s.receive(p.out.end, p.receive)
+	s.spawnThen(p.out.end, p.receive)
 	err = converse(ctx, s.spawn, p.out, p.liveness, p.send, func() error { return p.beat(seated) })
 	if !s.stopping() { // else the client keeps its place, and continues at the next leader
 		p.ended(s.interrupted(ctx, err), errors.As(err, new(*fault.Fault)))
 	}
-	return s.streamEnd(ctx, err, t)
+	return t.streamEnd(ctx, err)
 }
 
 // ended vacates the seat after the end of its stream. If the client will probably resume, the seat
@@ -133,7 +133,7 @@ func (p *joinStream) prepare(ctx context.Context, m *perdurepb.JoinRequest) erro
 		}
 	}
 	if !exists {
-		if why := p.server.unknown(ctx, featureDurables, t.cluster); why != "" {
+		if why := p.server.lacking(ctx, featureDurables, serversOf(t.cluster), askIfNeeded).until(); why != "" {
 			return bad("cluster %s can have groups and locks when %s", t.cluster.Name, why)
 		}
 	}

@@ -42,7 +42,7 @@ func (s *Server) keysTarget(ctx context.Context, endpoint string, staleMillis ui
 	if err != nil {
 		return nil, err
 	}
-	return t, t.confirm(ctx, s)
+	return t, t.confirm(ctx)
 }
 
 // keysKnown is a moment in the history of a store. Its lineage is 0 for a new client.
@@ -54,7 +54,7 @@ type keysKnown struct {
 
 // openKeyed finds a last-value or map durable. Without one it creates it, unless kind is unspecified.
 // known is what the client knew of the store when it was connected before.
-func (t *target) openKeyed(ctx context.Context, s *Server, name string, kind perdurepb.Kind, client string, known keysKnown) (*perdurepb.KeysOpened, error) {
+func (s *Server) openKeyed(ctx context.Context, t *target, name string, kind perdurepb.Kind, client string, known keysKnown) (*perdurepb.KeysOpened, error) {
 	p := subscribeStream{server: s, target: t}
 	ask := &perdurepb.SubscribeOpen{Endpoint: t.endpoint.Name, Durable: name, Name: client}
 	name, mayCreate, err := durableName(t.endpoint, ask)
@@ -66,7 +66,7 @@ func (t *target) openKeyed(ctx context.Context, s *Server, name string, kind per
 	unbroken := false // the store has lost nothing since the client knew it
 	look := func(svc *service.Service) {
 		var found bool
-		o.Lineage = s.storeLineage(svc, t)
+		o.Lineage = t.storeLineage(svc)
 		if st, ok := svc.Store(t.store.ID); ok {
 			o.LastId, unbroken = uint64(st.LastID()), known.lineage == o.Lineage && !st.ForkedSince(known.last)
 		}
@@ -130,11 +130,11 @@ func (s *Server) GetKeys(ctx context.Context, m *perdurepb.GetKeysRequest) (*per
 	}
 	r := &perdurepb.GetKeysResponse{}
 	if m.GetKind() != perdurepb.Kind_KIND_UNSPECIFIED {
-		if r.Opened, err = t.openKeyed(ctx, s, m.GetDurable(), m.GetKind(), m.GetName(), keysKnown{lineage: m.GetLineage(), last: message.ID(m.GetLastId())}); err != nil {
+		if r.Opened, err = s.openKeyed(ctx, t, m.GetDurable(), m.GetKind(), m.GetName(), keysKnown{lineage: m.GetLineage(), last: message.ID(m.GetLastId())}); err != nil {
 			return nil, s.keysFault(err, t)
 		}
 	}
-	if err = t.getKeys(ctx, s, m, r); err != nil {
+	if err = s.getKeys(ctx, t, m, r); err != nil {
 		return nil, s.keysFault(err, t)
 	}
 	return r, nil
@@ -145,12 +145,12 @@ func (s *Server) keysFault(err error, t *target) error {
 	if t == nil {
 		return fault.Of(err)
 	}
-	return s.asFaultAt(err, t)
+	return t.streamFault(err)
 }
 
 // getKeys puts the values into r, all as they were at one moment.
-func (t *target) getKeys(ctx context.Context, s *Server, m *perdurepb.GetKeysRequest, r *perdurepb.GetKeysResponse) error {
-	read := t.keyReader(ctx, s, m.GetDurable())
+func (s *Server) getKeys(ctx context.Context, t *target, m *perdurepb.GetKeysRequest, r *perdurepb.GetKeysResponse) error {
+	read := s.keyReader(ctx, t, m.GetDurable())
 	found := make([]store.Value, len(m.GetKeys()))
 	for range changedMost {
 		var none error
@@ -159,7 +159,7 @@ func (t *target) getKeys(ctx context.Context, s *Server, m *perdurepb.GetKeysReq
 			if d, none = t.keyedDurable(svc, m.GetDurable()); none != nil {
 				return
 			}
-			r.Count, r.Lineage = d.Pending().Len(), s.storeLineage(svc, t)
+			r.Count, r.Lineage = d.Pending().Len(), t.storeLineage(svc)
 			for i, key := range m.GetKeys() {
 				found[i], _ = d.Value([]byte(key))
 			}
@@ -195,7 +195,7 @@ type keyReader struct {
 	single message.Builder
 }
 
-func (t *target) keyReader(ctx context.Context, s *Server, name string) keyReader {
+func (s *Server) keyReader(ctx context.Context, t *target, name string) keyReader {
 	alive := func(b *store.Batch, most uint64) (runs []store.Range) {
 		_ = t.do(ctx, func(svc *service.Service) { // without an answer, the values are read one by one
 			if d, err := t.keyedDurable(svc, name); err == nil && d.Pending().Len() <= most {

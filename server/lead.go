@@ -25,7 +25,7 @@ func (s *Server) LeadCluster(ctx context.Context, m *perdurepb.LeadClusterReques
 	if err != nil {
 		return nil, err
 	}
-	if err := s.eachPart(s.otherParts(m.GetCluster()), func(_ int, part string) error {
+	if err := s.eachPart(otherParts(s.realm.view(), m.GetCluster()), func(_ int, part string) error {
 		_, err := atLeader(ctx, s, &perdurepb.LeadClusterRequest{Cluster: part, Service: m.GetService()}, s.leadPart, perdurepb.AdminClient.LeadCluster)
 		return err
 	})(); err != nil {
@@ -56,23 +56,20 @@ func (s *Server) leadPart(ctx context.Context, m *perdurepb.LeadClusterRequest) 
 		r.Preferred = other.Name
 	}
 	if to.ReplicaID == t.hosted.replica {
-		if err := t.confirm(ctx, s); err != nil {
+		if err := t.confirm(ctx); err != nil {
 			return nil, fault.Of(err)
 		}
 		if !t.hosted.group.Leads() {
-			return nil, s.notLeader(t)
+			return nil, t.notLeader()
 		}
 		_, term := t.hosted.group.Leader()
 		s.chosen.note(t.cluster.ID, term)
 		return r, nil
 	}
-	if end, ok := ctx.Deadline(); ok {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithDeadline(ctx, end.Add(-min(answerMargin, time.Until(end)/4)))
-		defer cancel()
-	}
+	ctx, cancel := beforeDeadline(ctx)
+	defer cancel()
 	if err := s.moveLead(ctx, t.cluster, t.hosted, to); err != nil {
-		return nil, s.hinted(fault.Of(err), t.cluster)
+		return nil, t.fault(err)
 	}
 	next := s.nextLeader(t.cluster)
 	if next.GetServer() == to.ServerName {
@@ -131,10 +128,8 @@ func (s *Server) moveLead(ctx context.Context, c *catalog.ClusterView, h *hosted
 		} else {
 			err = stays("it did not answer in time")
 		}
-		select {
-		case <-catchUp.Done():
+		if !pause(catchUp, catchUpEvery) {
 			return err
-		case <-time.After(catchUpEvery):
 		}
 	}
 }

@@ -1,14 +1,12 @@
 package server
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
-	"github.com/perdure/perdure/server/placement"
 )
 
 // steadyRealm is threeRealm with a leader that stays while the machine is busy.
@@ -114,7 +112,7 @@ func TestPreferredServiceLeads(t *testing.T) {
 		n.steady.Store(1) // not 30 s
 	}
 	v := preferred.realm.view().Cluster("main")
-	preferred.until("it leads again", func() bool { return preferred.reconciler.of(v.ID)[0].group.Leads() })
+	preferred.until("it leads again", func() bool { return preferred.of(v.ID)[0].group.Leads() })
 }
 
 // A definition with prefer needs servers that know it. Later definitions with it do not: a
@@ -158,7 +156,7 @@ func TestLeadersSpread(t *testing.T) {
 		out := make([]int, len(nodes))
 		for _, c := range v.Clusters {
 			for i, n := range nodes {
-				if h := n.reconciler.of(c.ID); len(h) == 1 && h[0].running() && h[0].group.Leads() {
+				if h := n.of(c.ID); len(h) == 1 && h[0].running() && h[0].group.Leads() {
 					out[i]++
 				}
 			}
@@ -168,7 +166,7 @@ func TestLeadersSpread(t *testing.T) {
 	nodes[0].until("s1 leads all clusters", func() bool {
 		for _, c := range v.Clusters {
 			for _, n := range nodes[1:] {
-				if h := n.reconciler.of(c.ID); len(h) == 1 && h[0].running() && h[0].group.Leads() {
+				if h := n.of(c.ID); len(h) == 1 && h[0].running() && h[0].group.Leads() {
 					_ = h[0].group.HandOver(n.ctx(), map[uint64]int{c.Services[0].ReplicaID: 1}) // it is tried again
 				}
 			}
@@ -189,9 +187,8 @@ func TestChosenLeaderIsReported(t *testing.T) {
 	nodes[0].until("the choice is reported", func() bool {
 		for _, n := range nodes {
 			_, err := n.lead("main-1")
-			answer, failed := n.onParts()
-			var parts []placement.Part
-			if err == nil && failed == nil && json.Unmarshal(answer, &parts) == nil && len(parts) == 1 && parts[0].Term != 0 && parts[0].Chosen == parts[0].Term {
+			parts, failed := partsCall.ask(n.ctx(), n.Server, n.serverID(), none{})
+			if err == nil && failed == nil && len(parts) == 1 && parts[0].Term != 0 && parts[0].Chosen == parts[0].Term {
 				return true
 			}
 		}

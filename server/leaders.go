@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -84,9 +83,9 @@ func (s *Server) giveBack(ctx context.Context, v *catalog.View, returns map[*hos
 	next := map[*hosted]*placement.Return{}
 	var wg sync.WaitGroup
 	slots := make(chan struct{}, movesAtOnce)
-	for _, h := range s.reconciler.all() {
+	for _, h := range s.all() {
 		c := v.ClusterByID(h.cluster)
-		if c == nil || !h.running() || !h.group.Leads() {
+		if c == nil || !h.leads() {
 			continue
 		}
 		to := preferred(c)
@@ -166,7 +165,7 @@ func (c *chosen) of(cluster, now uint64) uint64 {
 func (s *Server) takePart(unsteady map[*hosted]time.Time) map[*hosted]time.Time {
 	next := map[*hosted]time.Time{}
 	parts := make([]placement.Part, 0, len(unsteady))
-	for _, h := range s.reconciler.all() {
+	for _, h := range s.all() {
 		if !h.running() {
 			continue
 		}
@@ -186,13 +185,24 @@ func (s *Server) takePart(unsteady map[*hosted]time.Time) map[*hosted]time.Time 
 	return next
 }
 
-// onParts answers the server that spreads the leaders.
-func (s *Server) onParts() ([]byte, error) {
+// The calls of the server that spreads the leaders.
+const (
+	partsCall = peerCall[none, []placement.Part](callParts)
+	moveCall  = peerCall[placement.Move, none](callMove)
+)
+
+func (s *Server) serveLeaders() {
+	partsCall.serve(s, s.onParts)
+	moveCall.serve(s, func(ctx context.Context, m placement.Move) (none, error) { return none{}, s.onMove(ctx, m) })
+}
+
+// onParts reports which part each service of this server plays.
+func (s *Server) onParts(context.Context, none) ([]placement.Part, error) {
 	parts := s.parts.Load()
 	if parts == nil || s.stopping() {
 		return nil, errors.New("this server is starting or stopping")
 	}
-	return json.Marshal(*parts)
+	return *parts, nil
 }
 
 // spread asks all servers what they lead, and spreads the leaders over them. refused has
@@ -209,7 +219,7 @@ func (s *Server) spread(ctx context.Context, v *catalog.View, refused map[placem
 		slots <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-slots }()
-			if err := s.askToMove(ctx, m); err != nil {
+			if _, err := moveCall.ask(ctx, s, m.From, m); err != nil {
 				s.logger.Info("a leadership did not move", "cluster", m.Cluster, "from", m.From, "err", err)
 				mu.Lock()
 				defer mu.Unlock()
@@ -237,63 +247,28 @@ func placed(v *catalog.View) []placement.Cluster {
 func (s *Server) reports(ctx context.Context, v *catalog.View, refused map[placement.Move]time.Time) []placement.Report {
 	ctx, cancel := context.WithTimeout(ctx, placeEvery)
 	defer cancel()
-	var mu sync.Mutex
 	var reports []placement.Report
-	var wg sync.WaitGroup
-	for _, srv := range v.Servers {
-		wg.Go(func() {
-			var answer []byte
-			var err error
-			if srv.ID == s.serverID() {
-				answer, err = s.onParts()
-			} else {
-				answer, err = s.transport.Call(ctx, srv.ID, callParts, nil)
+	for srv, parts := range gather(slices.Values(v.Servers), func(srv catalog.Server) ([]placement.Part, error) { return partsCall.ask(ctx, s, srv.ID, none{}) }) {
+		for i, p := range parts {
+			if _, failed := refused[placement.Move{Cluster: p.Cluster, To: p.Seat}]; failed {
+				parts[i].Steady = false
 			}
-			r := placement.Report{Server: srv.ID}
-			if err != nil || json.Unmarshal(answer, &r.Parts) != nil {
-				return // it takes no part
-			}
-			for i, p := range r.Parts {
-				if _, failed := refused[placement.Move{Cluster: p.Cluster, To: p.Seat}]; failed {
-					r.Parts[i].Steady = false
-				}
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			reports = append(reports, r)
-		})
+		}
+		reports = append(reports, placement.Report{Server: srv.ID, Parts: parts})
 	}
-	wg.Wait()
 	return reports
 }
 
-// askToMove asks the server that leads a cluster to hand the leadership over.
-func (s *Server) askToMove(ctx context.Context, m placement.Move) error {
-	body, err := json.Marshal(m)
-	if err != nil {
-		return err
-	}
-	if m.From == s.serverID() {
-		return s.onMove(ctx, body)
-	}
-	_, err = s.transport.Call(ctx, m.From, callMove, body)
-	return err
-}
-
 // onMove hands a leadership over, if it is still the one that was decided about.
-func (s *Server) onMove(ctx context.Context, body []byte) error {
-	var m placement.Move
-	if err := json.Unmarshal(body, &m); err != nil {
-		return err
-	}
+func (s *Server) onMove(ctx context.Context, m placement.Move) error {
 	v := s.realm.view()
 	if v == nil || v.ClusterByID(m.Cluster) == nil {
 		return fmt.Errorf("server %s does not know cluster %d", s.config.Name, m.Cluster)
 	}
 	c := v.ClusterByID(m.Cluster)
 	i := slices.IndexFunc(c.Services, func(svc catalog.ServiceView) bool { return svc.ReplicaID == m.To })
-	for _, h := range s.reconciler.of(m.Cluster) {
-		if !h.running() || !h.group.Leads() || i < 0 {
+	for _, h := range s.of(m.Cluster) {
+		if !h.leads() || i < 0 {
 			continue
 		}
 		if _, term := h.group.Leader(); term == m.Term && !h.suspended.Load() && s.chosen.of(m.Cluster, term) != term {

@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"sync/atomic"
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
@@ -40,46 +39,7 @@ func (p *subscribeStream) rejected(list []*perdurepb.Reject) (rejects []service.
 	return rejects, nil
 }
 
-// undertaker returns a function that makes the leader move or delete failed messages until none is
-// left. It does not block.
-func (s *Server) undertaker(h *hosted) func() {
-	poke := make(chan struct{}, 1)
-	var running atomic.Bool
-	return func() {
-		select {
-		case poke <- struct{}{}:
-		default:
-		}
-		if !s.stopping() && running.CompareAndSwap(false, true) {
-			s.background(func(ctx context.Context) { s.bury(ctx, h, poke, &running) })
-		}
-	}
-}
-
-// bury works until nothing is left, and then sets running to false.
-func (s *Server) bury(ctx context.Context, h *hosted, poke chan struct{}, running *atomic.Bool) {
-	for h.ready(ctx) && h.group.Err() == nil {
-		wait := s.buryNext(ctx, h)
-		if wait < 0 {
-			continue
-		}
-		if wait == 0 {
-			running.Store(false)
-			if len(poke) == 0 || !running.CompareAndSwap(false, true) {
-				return
-			}
-			wait = time.Hour // there is a poke
-		}
-		select {
-		case <-poke:
-		case <-time.After(wait):
-		case <-ctx.Done():
-		}
-	}
-}
-
-// buryNext moves or deletes some failed messages. It returns how long to wait for the next ones:
-// 0 is until there are new ones, and a negative time means that there may be more at once.
+// buryNext moves or deletes some failed messages. It is a step of whenAsked.
 func (s *Server) buryNext(ctx context.Context, h *hosted) time.Duration {
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
@@ -96,7 +56,7 @@ func (s *Server) buryNext(ctx context.Context, h *hosted) time.Duration {
 		if err := h.group.Do(ctx, do); err != nil {
 			return retryPause
 		}
-		return -1
+		return stepAgain
 	}
 	for {
 		t, batch, n, err := stored.Letters(h.group.Log(), &f)

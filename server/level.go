@@ -10,6 +10,7 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/internal/eventlog"
+	"github.com/perdure/perdure/internal/version"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
@@ -27,7 +28,7 @@ const _, _ = uint(cluster.NewestLevel - store.NewestLevel), uint(cluster.NewestL
 // lackLevel returns the error that names the servers which have not announced a level, or nil if all
 // have. what names the thing that needs the level.
 func (s *Server) lackLevel(ctx context.Context, level uint32, servers map[uint64]string, what string) *fault.Fault {
-	names := s.without(ctx, featureLevel(level), servers)
+	names := s.lacking(ctx, featureLevel(level), servers, askAlways)
 	if len(names) == 0 {
 		return nil
 	}
@@ -55,17 +56,17 @@ func realmServers(v *catalog.View) map[uint64]string {
 
 // reachLevel raises the level of the cluster that t leads, unless it has the level. what names the
 // thing that needs it. If a member does not know the level, the error names its server.
-func (s *Server) reachLevel(ctx context.Context, t *target, level store.Level, what string) error {
+func (t *target) reachLevel(ctx context.Context, level store.Level, what string) error {
 	var have store.Level
 	if err := t.hosted.group.Do(ctx, func(cluster.Now) { have = t.hosted.service.Level() }); err != nil || have >= level {
 		return err
 	}
-	if f := s.lackLevel(ctx, uint32(level), replicaServers(t.cluster), what); f != nil {
+	if f := t.server.lackLevel(ctx, uint32(level), replicaServers(t.cluster), what); f != nil {
 		return f
 	}
 	r, err := t.propose(ctx, store.AppendRaise(nil, level))
 	if err == nil && r.Last < uint64(level) {
-		s.noteRaised(t.cluster.Name, uint32(level), what)
+		t.server.noteRaised(t.cluster.Name, uint32(level), what)
 	}
 	return err
 }
@@ -96,18 +97,6 @@ func (s *Server) noteRaised(name string, level uint32, what string) {
 	s.events.Add(eventlog.LevelRaised, name, "%s has level %d, for %s; earlier releases cannot open its data", group, level, what)
 }
 
-// behind returns the names of a cluster's servers whose last answer lacks a level. It does not block.
-func (s *Server) behind(c *catalog.ClusterView, level store.Level) (names []string) {
-	f := featureLevel(uint32(level))
-	for id, name := range replicaServers(c) {
-		if id != s.serverID() && !s.announced.has(id, f) {
-			names = append(names, name)
-		}
-	}
-	slices.Sort(names)
-	return names
-}
-
 // refusesMembers returns an error if the next definition of a cluster names a server that does not know the
 // cluster's level. Its replica would stop, and the change would never end.
 func (s *Server) refusesMembers(ctx context.Context, v *catalog.View, c *catalog.ClusterView, next *realm.Cluster) *fault.Fault {
@@ -117,13 +106,13 @@ func (s *Server) refusesMembers(ctx context.Context, v *catalog.View, c *catalog
 			servers[srv.ID] = srv.Name
 		}
 	}
-	if len(s.without(ctx, featureLevel(cluster.NewestLevel), servers)) == 0 {
+	if len(s.lacking(ctx, featureLevel(cluster.NewestLevel), servers, askAlways)) == 0 {
 		return nil
 	}
 	asking, cancel := context.WithTimeout(ctx, leaderPatience)
 	defer cancel()
 	for id := range replicaServers(c) {
-		if held, _ := s.heldAt(asking, id, []uint64{c.ID}); len(held) > 0 && held[0].Level > 0 {
+		if held, _ := heldCall.ask(asking, s, id, []uint64{c.ID}); len(held) > 0 && held[0].Level > 0 {
 			return s.lackLevel(ctx, held[0].Level, servers, "a member of cluster "+c.Name)
 		}
 	}
@@ -134,16 +123,16 @@ func (s *Server) refusesMembers(ctx context.Context, v *catalog.View, c *catalog
 func (s *Server) allowRaises(svc *service.Service, c *catalog.ClusterView) {
 	svc.MayRaise = func(level store.Level) bool {
 		now := s.realm.view().ClusterByID(c.ID)
-		return now != nil && len(s.behind(now, level)) == 0
+		return now != nil && len(s.lacking(context.Background(), featureLevel(uint32(level)), replicaServers(now), askNever)) == 0
 	}
 	svc.OnRaised = func(level store.Level, what string) { s.noteRaised(c.Name, uint32(level), what) }
 }
 
 // addLevels adds the build of this server to a status, with the levels that its replicas have.
 func (s *Server) addLevels(ctx context.Context, v *catalog.View, r *perdurepb.StatusResponse) {
-	r.BuildRevision, r.NewestLevel, r.Level = BuildRevision(), cluster.NewestLevel, uint32(v.Level)
+	r.BuildRevision, r.NewestLevel, r.Level = version.Revision(), cluster.NewestLevel, uint32(v.Level)
 	for _, out := range r.Clusters {
-		for _, h := range s.reconciler.of(out.Id) {
+		for _, h := range s.of(out.Id) {
 			var have, needed store.Level
 			var what string
 			var warns bool // a healthy cluster in a rolling upgrade only wants the level
@@ -160,7 +149,7 @@ func (s *Server) addLevels(ctx context.Context, v *catalog.View, r *perdurepb.St
 			if out.Level = max(out.Level, uint32(have)); what == "" {
 				continue
 			}
-			if names := s.behind(v.ClusterByID(out.Id), needed); len(names) > 0 {
+			if names := s.lacking(ctx, featureLevel(uint32(needed)), replicaServers(v.ClusterByID(out.Id)), askNever); len(names) > 0 {
 				out.LevelWaits = fmt.Sprintf("%s waits for level %d, which these servers do not know: %s; upgrade them", what, needed, strings.Join(names, ", "))
 				if warns {
 					out.Warnings = append(out.Warnings, out.LevelWaits)
@@ -182,13 +171,13 @@ func (s *Server) RaiseLevel(ctx context.Context, m *perdurepb.RaiseLevelRequest)
 	}
 	var before store.Level
 	if err = t.do(ctx, func(svc *service.Service) { before = svc.Level() }); err == nil {
-		err = s.reachLevel(ctx, t, store.NewestLevel, what)
+		err = t.reachLevel(ctx, store.NewestLevel, what)
 	}
 	if err != nil {
-		return nil, s.hinted(fault.Of(err), t.cluster)
+		return nil, t.fault(err)
 	}
 	r := &perdurepb.RaiseLevelResponse{Before: uint32(before), Level: uint32(store.NewestLevel)}
-	for _, part := range s.otherParts(m.GetCluster()) {
+	for _, part := range otherParts(s.realm.view(), m.GetCluster()) {
 		other, err := atLeader(ctx, s, &perdurepb.RaiseLevelRequest{Cluster: part}, s.RaiseLevel, perdurepb.AdminClient.RaiseLevel)
 		if err != nil {
 			return nil, err

@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
@@ -146,7 +145,7 @@ func TestSaveAndLoad(t *testing.T) {
 		if got := fmt.Sprint(stores); got != "[flights<flights 4 4 6 loose<loose 0 1 0 small<small 2 1 2]" {
 			t.Errorf("stores %s", got)
 		}
-		if other.reconciler.all()[0].suspended.Load() == dry {
+		if other.all()[0].suspended.Load() == dry {
 			t.Errorf("dry run %v: suspended %v", dry, !dry)
 		}
 	}
@@ -243,7 +242,7 @@ func (n *node) begin(open *perdurepb.LoadOpen, file []byte, part int) (l *loadSt
 // parts is how many parts of a load under way the leader has applied.
 func (n *node) parts() (next uint64) {
 	n.t.Helper()
-	for _, h := range n.reconciler.all() {
+	for _, h := range n.all() {
 		if err := h.group.Do(n.ctx(), func(cluster.Now) { _, next = h.service.Load() }); err != nil {
 			n.t.Fatal(err)
 		}
@@ -279,7 +278,7 @@ func TestLoadInterrupted(t *testing.T) {
 	}
 	_, err = l.next()
 	wantReason(t, err, perdurepb.Reason_REASON_INVALID_ARGUMENT)
-	if stats := other.stores(other.ctx(), other.reconciler.all()[0]); stats[0].Messages != 0 {
+	if stats := other.stores(other.ctx(), other.all()[0]); stats[0].Messages != 0 {
 		t.Errorf("something is seen: %v", stats)
 	}
 
@@ -395,7 +394,7 @@ func TestSaveAndLoadThreeServers(t *testing.T) {
 	for at, n := range nodes {
 		if n == first {
 			n = third
-			n.until("it runs", func() bool { return n.reconciler.all() != nil && n.reconciler.all()[0].running() })
+			n.until("it runs", func() bool { return n.all() != nil && n.all()[0].running() })
 		}
 		n.until("it has loaded it, and opened an epoch", func() bool {
 			_, saved, err := n.saving(&perdurepb.SaveClusterRequest{Cluster: "main", Service: fmt.Sprintf("main-%d", at+1), ToServer: true})

@@ -102,8 +102,8 @@ func TestLoadWithReplaceGoesOn(t *testing.T) {
 // last returns the last id of a store of cluster main.
 func (n *node) last(name string) (id message.ID) {
 	n.t.Helper()
-	if err := n.reconciler.all()[0].group.Do(n.ctx(), func(cluster.Now) {
-		st, _ := n.reconciler.all()[0].service.StoreByName(name)
+	if err := n.all()[0].group.Do(n.ctx(), func(cluster.Now) {
+		st, _ := n.all()[0].service.StoreByName(name)
 		id = st.LastID()
 	}); err != nil {
 		n.t.Fatal(err)

@@ -17,7 +17,7 @@ import (
 // nothingLoaded checks that no load is under way, after a refused one.
 func (n *node) nothingLoaded() {
 	n.t.Helper()
-	h := n.reconciler.all()[0]
+	h := n.all()[0]
 	if err := h.group.Do(n.ctx(), func(cluster.Now) {
 		if load, _ := h.service.Load(); load != 0 {
 			n.t.Errorf("load %016x is under way", load)
@@ -32,7 +32,7 @@ func TestLoadBadFiles(t *testing.T) {
 	n, _ := used(t)
 	file, _, _ := n.save(&perdurepb.SaveClusterRequest{})
 	other := start(t, testRealm)
-	h := other.reconciler.all()[0]
+	h := other.all()[0]
 	last := func() uint64 {
 		last, err := h.group.Log().LastIndex()
 		if err != nil {
@@ -128,7 +128,7 @@ func TestLoadRefused(t *testing.T) {
 			}
 		}
 		other.nothingLoaded()
-		if other.reconciler.all()[0].suspended.Load() {
+		if other.all()[0].suspended.Load() {
 			t.Error("it is suspended")
 		}
 	}

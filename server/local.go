@@ -19,7 +19,7 @@ func (p *subscribeStream) mayRefuseLocal(ctx context.Context, kind durable.Kind)
 	if p.sub.Process == 0 {
 		return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "no_local needs process, which identifies the client")
 	}
-	if why := p.server.unknown(ctx, featureDurables, p.target.cluster); why != "" {
+	if why := p.server.lacking(ctx, featureDurables, serversOf(p.target.cluster), askIfNeeded).until(); why != "" {
 		return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "cluster %s can leave out local messages when %s", p.target.cluster.Name, why)
 	}
 	return nil

@@ -47,16 +47,16 @@ func (s *Server) storeTarget(ctx context.Context, cluster, name string) (*target
 	if err != nil {
 		return nil, err
 	}
-	if t.store, t.view = t.cluster.StoreByName(name), s.realm.view; t.store == nil {
+	if t.store = t.cluster.StoreByName(name); t.store == nil {
 		return nil, noStore(v, cluster, name) // it was deleted a moment ago
 	}
-	if err := t.confirm(ctx, s); err != nil {
+	if err := t.confirm(ctx); err != nil {
 		return nil, err
 	}
 	if t.cluster.StateHash != "" {
 		return nil, fault.Newf(perdurepb.Reason_REASON_SUSPENDED, "cluster %s was formed again, and is loading its saved messages", t.cluster.Name)
 	}
-	if f := t.arriving(ctx, s); f != nil {
+	if f := t.arriving(ctx); f != nil {
 		return nil, f
 	}
 	return t, nil
@@ -99,7 +99,7 @@ func (s *Server) ListStores(ctx context.Context, m *perdurepb.ListStoresRequest)
 	if m.GetStore() != "" {
 		t, err = s.storeTarget(ctx, m.GetCluster(), m.GetStore())
 	} else if t, err = s.clusterTarget(m.GetCluster()); err == nil {
-		err = t.confirm(ctx, s)
+		err = t.confirm(ctx)
 	}
 	if err != nil {
 		return nil, fault.Of(err)
@@ -142,7 +142,7 @@ func (s *Server) ListStores(ctx context.Context, m *perdurepb.ListStoresRequest)
 		})
 	})
 	if err != nil {
-		return nil, s.hinted(fault.Of(err), t.cluster)
+		return nil, t.fault(err)
 	}
 	slices.SortFunc(r.Stores, func(a, b *perdurepb.StoreInfo) int { return strings.Compare(a.Name, b.Name) })
 	return r, nil
@@ -160,7 +160,7 @@ func (s *Server) ListDurables(ctx context.Context, m *perdurepb.ListDurablesRequ
 			r.Durables = append(r.Durables, t.durableDetails(svc, d))
 		})
 		if err != nil {
-			return nil, s.hinted(fault.Of(err), t.cluster)
+			return nil, t.fault(err)
 		}
 		return r, nil
 	}
@@ -174,7 +174,7 @@ func (s *Server) ListDurables(ctx context.Context, m *perdurepb.ListDurablesRequ
 		})
 	})
 	if err != nil {
-		return nil, s.hinted(fault.Of(err), t.cluster)
+		return nil, t.fault(err)
 	}
 	slices.Sort(names) // outside of the group's turn, because there may be many
 	r := &perdurepb.ListDurablesResponse{Total: uint64(len(names))}
@@ -198,7 +198,7 @@ func (s *Server) ListDurables(ctx context.Context, m *perdurepb.ListDurablesRequ
 		}
 	})
 	if err != nil {
-		return nil, s.hinted(fault.Of(err), t.cluster)
+		return nil, t.fault(err)
 	}
 	return r, nil
 }
@@ -276,7 +276,7 @@ func (s *Server) EnsureDurable(ctx context.Context, m *perdurepb.SubscribeOpen) 
 	p := &subscribeStream{server: s, target: t}
 	d, created, err := p.durable(ctx, m, m.GetDurable(), true)
 	if err != nil {
-		return nil, s.hinted(fault.Of(err), t.cluster)
+		return nil, t.fault(err)
 	}
 	return &perdurepb.SubscribeOpened{
 		DurableId: d.id, Durable: d.name, Kind: perdurepb.Kind(d.kind), Matcher: d.matcher, Created: created, Store: t.store.Name,
@@ -292,22 +292,23 @@ func (s *Server) DeleteDurable(ctx context.Context, m *perdurepb.DeleteDurableRe
 	id, dynamic := uint64(0), false
 	err = t.onDurable(ctx, m.GetDurable(), func(_ *service.Service, d store.Durable) { id, dynamic = d.ID(), d.Dynamic() })
 	if err == nil && !dynamic {
-		err = staticDurable(t, m.GetDurable())
+		err = staticDurable(t.store.Name, m.GetDurable())
 	}
 	if err == nil {
 		_, err = t.propose(ctx, store.AppendDeleteDurable(nil, id))
 	}
 	if err != nil {
-		return nil, s.hinted(fault.Of(err), t.cluster)
+		return nil, t.fault(err)
 	}
 	s.logger.Info("durable deleted", "cluster", t.cluster.Name, "store", t.store.Name, "durable", m.GetDurable())
 	s.noteDurable(ctx, t, m.GetDurable(), "deleted")
 	return &perdurepb.DeleteDurableResponse{}, nil
 }
 
-func staticDurable(t *target, name string) *fault.Fault {
+// staticDurable is the refusal to delete a durable of the definition.
+func staticDurable(store, name string) *fault.Fault {
 	return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "durable %s of store %s belongs to the realm definition, so only a definition without it deletes it: perdure realm edit; "+
-		"perdure durable purge deletes its messages", name, t.store.Name)
+		"perdure durable purge deletes its messages", name, store)
 }
 
 // Purge implements perdurepb.AdminServer.
@@ -328,7 +329,7 @@ func (s *Server) Purge(ctx context.Context, m *perdurepb.PurgeRequest) (*perdure
 		r, err = t.propose(ctx, store.AppendPurge(nil, purge))
 	}
 	if err != nil {
-		return nil, s.hinted(fault.Of(err), t.cluster)
+		return nil, t.fault(err)
 	}
 	s.logger.Info("messages purged", "cluster", t.cluster.Name, "store", t.store.Name, "durable", m.GetDurable(), "last", m.GetLastId(), "messages", r.Last)
 	s.notePurge(ctx, t, m.GetDurable(), r.Last)
@@ -352,7 +353,7 @@ func (s *Server) PauseDurable(ctx context.Context, m *perdurepb.PauseDurableRequ
 		}
 	}
 	if err != nil {
-		return nil, s.hinted(fault.Of(err), t.cluster)
+		return nil, t.fault(err)
 	}
 	s.logger.Info("durable paused or resumed", "cluster", t.cluster.Name, "store", t.store.Name, "durable", m.GetDurable(), "paused", m.GetPaused())
 	s.noteDurable(ctx, t, m.GetDurable(), map[bool]string{true: "paused", false: "resumed"}[m.GetPaused()])
@@ -361,7 +362,7 @@ func (s *Server) PauseDurable(ctx context.Context, m *perdurepb.PauseDurableRequ
 
 // knowsDurables returns an error if a member of the cluster does not know the extended state.
 func (s *Server) knowsDurables(ctx context.Context, c *catalog.ClusterView) error {
-	if why := s.missing(ctx, featureDurables, c); why != "" {
+	if why := s.lacking(ctx, featureDurables, serversOf(c), askAlways).until(); why != "" {
 		return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "nothing was changed; cluster %s can do this when %s", c.Name, why)
 	}
 	return nil
@@ -402,7 +403,7 @@ func (s *Server) Unsubscribe(ctx context.Context, m *perdurepb.UnsubscribeReques
 		case m.GetDurable() != "" && m.GetDurable() != d.Name(): // each cluster has its own ids
 			refused = elsewhere
 		case !d.Dynamic():
-			refused = staticDurable(t, d.Name())
+			refused = staticDurable(t.store.Name, d.Name())
 		case len(others) > 0:
 			refused = fault.Newf(perdurepb.Reason_REASON_ALREADY_SUBSCRIBED, "durable %s is not deleted, because client %q subscribes to it too", d.Name(), others[0].Name)
 		}
@@ -417,7 +418,7 @@ func (s *Server) Unsubscribe(ctx context.Context, m *perdurepb.UnsubscribeReques
 		}
 	}
 	if err != nil {
-		return nil, s.hinted(fault.Of(err), t.cluster)
+		return nil, t.fault(err)
 	}
 	return &perdurepb.UnsubscribeResponse{}, nil
 }

@@ -12,11 +12,33 @@ import (
 	"github.com/perdure/perdure/realm/catalog"
 )
 
-// method says how large the requests of a method may be, and who may call it.
+// method says how large the requests of a method may be, who may call it, and how the guard treats it.
 type method struct {
-	sizes sizes
-	rule  rule
+	sizes  sizes
+	rule   rule
+	traits traits
 }
+
+// traits are the facts in which a method differs from most.
+type traits uint8
+
+const (
+	// unaudited: the audit log has only its refusals, because it changes nothing and returns no messages or secrets.
+	unaudited traits = 1 << iota
+	// byView: its answer follows from the server's view of the realm, so the server confirms that view first. This
+	// includes the calls about all parts of a cluster, because the view says which parts there are.
+	byView
+	// diagnosis: it only tells how this server is. The server's own machine may ask before the realm is known.
+	diagnosis
+	// holding: through its stream, a client holds messages, a lock or a place in a group.
+	holding
+)
+
+// is reports whether a method has a trait.
+func is(method string, t traits) bool { return methods[method].traits&t != 0 }
+
+// holds reports whether a client holds something through the stream of a method.
+func holds(method string) bool { return is(method, holding) }
 
 // sizes bound the requests of a method, in bytes.
 type sizes struct {
@@ -53,81 +75,81 @@ func anyUser(*catalog.View, any) need { return need{} }
 
 // methods has an entry for every method that the server offers. It does not start otherwise.
 var methods = map[string]method{
-	perdurepb.Messages_Resolve_FullMethodName: {ofNames, onEndpoint(realm.MayPublish, realm.MaySubscribe, realm.MayCreateDurables, realm.MayBrowse, realm.MayCoordinate)},
-	perdurepb.Messages_Publish_FullMethodName: {ofBatches, onEndpoint(realm.MayPublish)},
-	perdurepb.Messages_Browse_FullMethodName:  {ofWatch, onEndpoint(realm.MayBrowse)},
+	perdurepb.Messages_Resolve_FullMethodName: {ofNames, onEndpoint(realm.MayPublish, realm.MaySubscribe, realm.MayCreateDurables, realm.MayBrowse, realm.MayCoordinate), unaudited},
+	perdurepb.Messages_Publish_FullMethodName: {ofBatches, onEndpoint(realm.MayPublish), unaudited},
+	perdurepb.Messages_Browse_FullMethodName:  {ofWatch, onEndpoint(realm.MayBrowse), unaudited},
 
-	perdurepb.Messages_GetKeys_FullMethodName:   {ofKeys, onEndpoint(realm.MaySubscribe)},
-	perdurepb.Messages_WatchKeys_FullMethodName: {ofWatch, onEndpoint(realm.MaySubscribe)},
+	perdurepb.Messages_GetKeys_FullMethodName:   {ofKeys, onEndpoint(realm.MaySubscribe), unaudited},
+	perdurepb.Messages_WatchKeys_FullMethodName: {ofWatch, onEndpoint(realm.MaySubscribe), unaudited},
 
 	// To create a durable, package server asks for realm.MayCreateDurables too.
-	perdurepb.Messages_Subscribe_FullMethodName:       {ofSettlements, onEndpoint(realm.MaySubscribe)},
-	perdurepb.Messages_SubscribeInTurn_FullMethodName: {ofSettlements, onEndpoint(realm.MaySubscribe)},
+	perdurepb.Messages_Subscribe_FullMethodName:       {ofSettlements, onEndpoint(realm.MaySubscribe), unaudited | holding},
+	perdurepb.Messages_SubscribeInTurn_FullMethodName: {ofSettlements, onEndpoint(realm.MaySubscribe), unaudited | holding},
 
-	perdurepb.Messages_Join_FullMethodName:      {ofSmallFrames, onClusterOfEndpoint(realm.MayCoordinate)},
-	perdurepb.Admin_ListRosters_FullMethodName:  {ofNames, onRealm(realm.MayReadRealm)},
-	perdurepb.Admin_ReleaseGroup_FullMethodName: {ofNames, onClusterOfEndpoint(realm.MayAdminister)},
+	perdurepb.Messages_Join_FullMethodName:      {ofSmallFrames, onClusterOfEndpoint(realm.MayCoordinate), unaudited | holding},
+	perdurepb.Admin_ListRosters_FullMethodName:  {ofNames, onRealm(realm.MayReadRealm), unaudited},
+	perdurepb.Admin_ReleaseGroup_FullMethodName: {ofNames, onClusterOfEndpoint(realm.MayAdminister), 0},
 
-	perdurepb.Messages_Inbox_FullMethodName: {ofSmallFrames, onEndpoint(realm.MayPublish)},
-	perdurepb.Messages_Reply_FullMethodName: {ofBatches, onEndpoint(realm.MaySubscribe)},
+	perdurepb.Messages_Inbox_FullMethodName: {ofSmallFrames, onEndpoint(realm.MayPublish), unaudited},
+	perdurepb.Messages_Reply_FullMethodName: {ofBatches, onEndpoint(realm.MaySubscribe), unaudited},
 
-	perdurepb.Admin_GetRealm_FullMethodName:          {ofNames, onRealm(realm.MayReadRealm)},
-	perdurepb.Admin_PlanRealm_FullMethodName:         {ofDocument, onRealm(realm.MayReadRealm)},
-	perdurepb.Admin_ApplyRealm_FullMethodName:        {ofDocument, onRealm(realm.MayWriteRealm)},
-	perdurepb.Admin_ApplyRealmKeeping_FullMethodName: {ofDocument, onRealm(realm.MayWriteRealm)},
-	perdurepb.Admin_RealmHistory_FullMethodName:      {ofNames, onRealm(realm.MayReadRealm)},
-	perdurepb.Admin_LockRealm_FullMethodName:         {ofNames, onRealm(realm.MayWriteRealm)},
-	perdurepb.Admin_UnlockRealm_FullMethodName:       {ofNames, onRealm(realm.MayWriteRealm)},
-	perdurepb.Admin_CoreServers_FullMethodName:       {ofNames, onRealm(realm.MayReadRealm)},
-	perdurepb.Admin_ChangeCoreServers_FullMethodName: {ofTexts, onRealm(realm.MayWriteRealm)},
-	perdurepb.Admin_RemoveServer_FullMethodName:      {ofNames, onRealm(realm.MayWriteRealm)},
-	perdurepb.Admin_Status_FullMethodName:            {ofNames, onRealm(realm.MayReadRealm)},
-	perdurepb.Admin_Stats_FullMethodName:             {ofNames, onRealm(realm.MayReadRealm)},
-	perdurepb.Admin_PutUser_FullMethodName:           {ofNames, onRealm(realm.MayWriteRealm)},
-	perdurepb.Admin_RemoveUser_FullMethodName:        {ofNames, onRealm(realm.MayWriteRealm)},
-	perdurepb.Admin_ListUsers_FullMethodName:         {ofNames, onRealm(realm.MayWriteRealm)},
-	perdurepb.Admin_ExportUsers_FullMethodName:       {ofNames, onRealm(realm.MayWriteRealm)},
+	perdurepb.Admin_GetRealm_FullMethodName:          {ofNames, onRealm(realm.MayReadRealm), unaudited},
+	perdurepb.Admin_PlanRealm_FullMethodName:         {ofDocument, onRealm(realm.MayReadRealm), unaudited | byView},
+	perdurepb.Admin_ApplyRealm_FullMethodName:        {ofDocument, onRealm(realm.MayWriteRealm), 0},
+	perdurepb.Admin_ApplyRealmKeeping_FullMethodName: {ofDocument, onRealm(realm.MayWriteRealm), 0},
+	perdurepb.Admin_RealmHistory_FullMethodName:      {ofNames, onRealm(realm.MayReadRealm), unaudited | byView},
+	perdurepb.Admin_LockRealm_FullMethodName:         {ofNames, onRealm(realm.MayWriteRealm), 0},
+	perdurepb.Admin_UnlockRealm_FullMethodName:       {ofNames, onRealm(realm.MayWriteRealm), 0},
+	perdurepb.Admin_CoreServers_FullMethodName:       {ofNames, onRealm(realm.MayReadRealm), unaudited},
+	perdurepb.Admin_ChangeCoreServers_FullMethodName: {ofTexts, onRealm(realm.MayWriteRealm), byView},
+	perdurepb.Admin_RemoveServer_FullMethodName:      {ofNames, onRealm(realm.MayWriteRealm), 0},
+	perdurepb.Admin_Status_FullMethodName:            {ofNames, onRealm(realm.MayReadRealm), unaudited | diagnosis},
+	perdurepb.Admin_Stats_FullMethodName:             {ofNames, onRealm(realm.MayReadRealm), unaudited},
+	perdurepb.Admin_PutUser_FullMethodName:           {ofNames, onRealm(realm.MayWriteRealm), byView},
+	perdurepb.Admin_RemoveUser_FullMethodName:        {ofNames, onRealm(realm.MayWriteRealm), byView},
+	perdurepb.Admin_ListUsers_FullMethodName:         {ofNames, onRealm(realm.MayWriteRealm), unaudited | byView},
+	perdurepb.Admin_ExportUsers_FullMethodName:       {ofNames, onRealm(realm.MayWriteRealm), byView},
 
-	perdurepb.Admin_SuspendCluster_FullMethodName: {ofNames, onCluster},
-	perdurepb.Admin_ResumeCluster_FullMethodName:  {ofNames, onCluster},
-	perdurepb.Admin_LeadCluster_FullMethodName:    {ofNames, onCluster},
-	perdurepb.Admin_SaveCluster_FullMethodName:    {ofDocument, onCluster},
-	perdurepb.Admin_LoadCluster_FullMethodName:    {ofState, onCluster},
-	perdurepb.Admin_ForceQuorum_FullMethodName:    {ofNames, onGroup},
-	perdurepb.Admin_SetReadOnly_FullMethodName:    {ofNames, onGroup},
-	perdurepb.Admin_RaiseLevel_FullMethodName:     {ofNames, onGroup},
+	perdurepb.Admin_SuspendCluster_FullMethodName: {ofNames, onCluster, byView},
+	perdurepb.Admin_ResumeCluster_FullMethodName:  {ofNames, onCluster, byView},
+	perdurepb.Admin_LeadCluster_FullMethodName:    {ofNames, onCluster, byView},
+	perdurepb.Admin_SaveCluster_FullMethodName:    {ofDocument, onCluster, 0},
+	perdurepb.Admin_LoadCluster_FullMethodName:    {ofState, onCluster, 0},
+	perdurepb.Admin_ForceQuorum_FullMethodName:    {ofNames, onGroup, 0},
+	perdurepb.Admin_SetReadOnly_FullMethodName:    {ofNames, onGroup, byView},
+	perdurepb.Admin_RaiseLevel_FullMethodName:     {ofNames, onGroup, byView},
 
-	perdurepb.Admin_ListStores_FullMethodName:     {ofNames, onRealm(realm.MayReadRealm)},
-	perdurepb.Admin_ListDurables_FullMethodName:   {ofNames, onRealm(realm.MayReadRealm)},
-	perdurepb.Admin_ListClients_FullMethodName:    {ofNames, onRealm(realm.MayReadRealm)},
-	perdurepb.Admin_DeleteDurable_FullMethodName:  {ofNames, onStore},
-	perdurepb.Admin_Purge_FullMethodName:          {ofNames, onStore},
-	perdurepb.Admin_PauseDurable_FullMethodName:   {ofNames, onStore},
-	perdurepb.Admin_RewindDurable_FullMethodName:  {ofNames, onStore},
-	perdurepb.Admin_EnsureDurable_FullMethodName:  {ofTexts, onEndpoint(realm.MayCreateDurables)},
-	perdurepb.Admin_Unsubscribe_FullMethodName:    {ofNames, onEndpoint(realm.MayCreateDurables)},
-	perdurepb.Admin_EnsureEndpoint_FullMethodName: {ofDocument, onRealm(realm.MayWriteRealm)},
+	perdurepb.Admin_ListStores_FullMethodName:     {ofNames, onRealm(realm.MayReadRealm), unaudited},
+	perdurepb.Admin_ListDurables_FullMethodName:   {ofNames, onRealm(realm.MayReadRealm), unaudited},
+	perdurepb.Admin_ListClients_FullMethodName:    {ofNames, onRealm(realm.MayReadRealm), unaudited},
+	perdurepb.Admin_DeleteDurable_FullMethodName:  {ofNames, onStore, 0},
+	perdurepb.Admin_Purge_FullMethodName:          {ofNames, onStore, 0},
+	perdurepb.Admin_PauseDurable_FullMethodName:   {ofNames, onStore, 0},
+	perdurepb.Admin_RewindDurable_FullMethodName:  {ofNames, onStore, 0},
+	perdurepb.Admin_EnsureDurable_FullMethodName:  {ofTexts, onEndpoint(realm.MayCreateDurables), 0},
+	perdurepb.Admin_Unsubscribe_FullMethodName:    {ofNames, onEndpoint(realm.MayCreateDurables), 0},
+	perdurepb.Admin_EnsureEndpoint_FullMethodName: {ofDocument, onRealm(realm.MayWriteRealm), byView},
 
-	perdurepb.Admin_DisconnectClient_FullMethodName:   {ofNames, onAllClusters},
-	perdurepb.Admin_DeadLetters_FullMethodName:        {ofIDs, onStore},
-	perdurepb.Admin_RedriveDeadLetters_FullMethodName: {ofIDs, onStore},
-	perdurepb.Admin_PurgeDeadLetters_FullMethodName:   {ofIDs, onStore},
+	perdurepb.Admin_DisconnectClient_FullMethodName:   {ofNames, onAllClusters, 0},
+	perdurepb.Admin_DeadLetters_FullMethodName:        {ofIDs, onStore, unaudited},
+	perdurepb.Admin_RedriveDeadLetters_FullMethodName: {ofIDs, onStore, 0},
+	perdurepb.Admin_PurgeDeadLetters_FullMethodName:   {ofIDs, onStore, 0},
 
-	perdurepb.Admin_ReadState_FullMethodName:    {ofNames, onAllClusters},
-	perdurepb.Admin_MarkLoaded_FullMethodName:   {ofNames, onAllClusters},
-	perdurepb.Admin_DiscardState_FullMethodName: {ofNames, onAllClusters},
-	perdurepb.Admin_StopServer_FullMethodName:   {ofNames, onAllClusters},
+	perdurepb.Admin_ReadState_FullMethodName:    {ofNames, onAllClusters, 0},
+	perdurepb.Admin_MarkLoaded_FullMethodName:   {ofNames, onAllClusters, 0},
+	perdurepb.Admin_DiscardState_FullMethodName: {ofNames, onAllClusters, 0},
+	perdurepb.Admin_StopServer_FullMethodName:   {ofNames, onAllClusters, 0},
 
-	perdurepb.Admin_Events_FullMethodName:       {ofNames, onRealm(realm.MayReadRealm)},
-	perdurepb.Admin_LogLevels_FullMethodName:    {ofNames, onRealm(realm.MayReadRealm)},
-	perdurepb.Admin_SetLogLevels_FullMethodName: {ofNames, onAllClusters},
-	perdurepb.Admin_Diagnose_FullMethodName:     {ofNames, onAllClusters},
+	perdurepb.Admin_Events_FullMethodName:       {ofNames, onRealm(realm.MayReadRealm), unaudited | diagnosis},
+	perdurepb.Admin_LogLevels_FullMethodName:    {ofNames, onRealm(realm.MayReadRealm), unaudited | diagnosis},
+	perdurepb.Admin_SetLogLevels_FullMethodName: {ofNames, onAllClusters, 0},
+	perdurepb.Admin_Diagnose_FullMethodName:     {ofNames, onAllClusters, unaudited | diagnosis},
 
-	perdurepb.Relay_Reach_FullMethodName: {ofNames, anyUser},
+	perdurepb.Relay_Reach_FullMethodName: {ofNames, anyUser, unaudited | diagnosis},
 
-	healthpb.Health_Check_FullMethodName: {ofProbe, nil},
-	healthpb.Health_List_FullMethodName:  {ofProbe, nil},
-	healthpb.Health_Watch_FullMethodName: {ofProbe, nil},
+	healthpb.Health_Check_FullMethodName: {ofProbe, nil, unaudited},
+	healthpb.Health_List_FullMethodName:  {ofProbe, nil, unaudited},
+	healthpb.Health_Watch_FullMethodName: {ofProbe, nil, unaudited},
 }
 
 // methodNamed returns the entry of a method. A call that is to be relayed has the sizes of the method
@@ -141,7 +163,7 @@ func methodNamed(name string) (m method, ok bool) {
 	if !ok { // the other server may run a later version
 		m.sizes = ofState
 	}
-	return method{m.sizes, anyUser}, true
+	return method{sizes: m.sizes, rule: anyUser}, true
 }
 
 // mustBeGuarded panics if a method of a gRPC server has no entry in methods, or if its entry lacks a size.

@@ -11,6 +11,7 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/internal/certs"
+	"github.com/perdure/perdure/internal/version"
 	"github.com/perdure/perdure/realm"
 	table "github.com/perdure/perdure/server/metrics"
 )
@@ -18,11 +19,8 @@ import (
 // scrapeTime is how long a scrape waits for groups. A group that takes longer counts as not running.
 const scrapeTime = 2 * time.Second
 
-// observed has what a server keeps only for its metrics.
+// observed counts refused batches by their reason.
 type observed struct {
-	once    sync.Once
-	handler http.Handler
-
 	mu       sync.Mutex
 	refusals map[perdurepb.Reason]uint64
 }
@@ -56,8 +54,7 @@ func (o *observed) refusalCounts() map[perdurepb.Reason]uint64 {
 
 // serveMetrics answers a scrape.
 func (s *Server) serveMetrics(w http.ResponseWriter, r *http.Request) {
-	s.observed.once.Do(func() { s.observed.handler = table.Handler(s.config.Name, s.logger, s.collect) })
-	s.observed.handler.ServeHTTP(w, r)
+	s.scrapes().ServeHTTP(w, r)
 }
 
 // collect reads the counters of all parts of the server.
@@ -79,7 +76,7 @@ func (s *Server) collectServer(out *table.Scrape) {
 	if v := s.realm.view(); v != nil && v.Realm != nil {
 		name, revision = v.Realm.Name, v.Revision
 	}
-	out.Count(table.Info, 1, BuildVersion(), name, s.config.Region)
+	out.Count(table.Info, 1, version.Build(), name, s.config.Region)
 	out.Count(table.Revision, revision)
 	out.Flag(table.Ready, len(s.unready()) == 0)
 	for use, keeper := range map[string]*certs.Keeper{"clients": s.tls.own, "peers": s.tls.peer} {
@@ -88,23 +85,17 @@ func (s *Server) collectServer(out *table.Scrape) {
 			out.Value(table.Certificate, float64(end.Unix()), use)
 		}
 	}
-	s.clients.mu.Lock()
-	connections := s.clients.mu.open
-	s.clients.mu.Unlock()
-	s.streams.mu.Lock()
-	streams := len(s.streams.ends)
-	s.streams.mu.Unlock()
+	connections, most := s.clients.count()
 	out.Value(table.Connections, float64(connections))
-	out.Value(table.MostClients, float64(s.clients.most))
-	out.Value(table.Streams, float64(streams))
+	out.Value(table.MostClients, float64(most))
+	out.Value(table.Streams, float64(s.streams.count()))
 	out.Value(table.ClientMemory, float64(s.meter.Held()))
-	c := &s.values
-	out.Value(table.ValueCache, float64(c.values.size()+c.outlines.size()+c.sums.size()+c.directories.size()))
+	out.Value(table.ValueCache, float64(s.cachedBytes()))
 	for why, n := range s.observed.refusalCounts() {
 		out.Count(table.Refusals, n, strings.TrimPrefix(why.String(), "REASON_"))
 	}
-	out.Count(table.Unconfirmed, s.metrics.dropped.Load())
-	out.Count(table.Panics, s.metrics.panics.Load())
+	out.Count(table.Unconfirmed, s.dropped.Load())
+	out.Count(table.Panics, s.panics.Load())
 	if s.realm.isCore() {
 		leads, runs, term := false, false, uint64(0)
 		if g := s.realm.group(); g != nil && g.Err() == nil {
@@ -127,7 +118,7 @@ func (s *Server) collectPeers(out *table.Scrape) {
 		}
 	}
 	if v := s.realm.view(); v != nil {
-		for _, h := range s.reconciler.all() {
+		for _, h := range s.all() {
 			if c := v.ClusterByID(h.cluster); c != nil {
 				for _, svc := range c.All() {
 					needed[svc.ServerName] = true
@@ -148,10 +139,7 @@ func (s *Server) collectPeers(out *table.Scrape) {
 }
 
 func (s *Server) collectEngines(out *table.Scrape) {
-	s.engines.mu.Lock()
-	engines := maps.Clone(s.engines.byMode)
-	s.engines.mu.Unlock()
-	for mode, engine := range engines {
+	for mode, engine := range s.engines.opened() {
 		m, name := engine.Metrics(), mode.String()
 		out.Value(table.CacheBytes, float64(m.CacheBytes), name)
 		out.Count(table.CacheHits, m.CacheHits, name)

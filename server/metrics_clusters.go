@@ -16,7 +16,7 @@ import (
 // collectClusters reports the services on this server, with their stores and durables.
 func (s *Server) collectClusters(ctx context.Context, out *table.Scrape, v *catalog.View) {
 	byCluster := map[uint64]*hosted{} // a server may have two replicas of a cluster for a while
-	for _, h := range s.reconciler.all() {
+	for _, h := range s.all() {
 		if other := byCluster[h.cluster]; other == nil || standing(h) > standing(other) {
 			byCluster[h.cluster] = h
 		}

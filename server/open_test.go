@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	"google.golang.org/grpc/codes"
@@ -135,7 +134,7 @@ func TestHealthFollowsTheState(t *testing.T) {
 	n.apply(testRealm)
 	n.wantHealth(healthpb.HealthCheckResponse_SERVING)
 	told(healthpb.HealthCheckResponse_SERVING)
-	if err := n.reconciler.all()[0].group.Close(); err != nil {
+	if err := n.all()[0].group.Close(); err != nil {
 		t.Fatal(err)
 	}
 	n.wantHealth(healthpb.HealthCheckResponse_NOT_SERVING)
@@ -150,7 +149,7 @@ func TestServicesThatAreAboutToStart(t *testing.T) {
 	for want, h := range map[string]*hosted{
 		"about to start": nil,
 		"waits":          {waiting: "waits"},
-		"broken":         {err: errors.New("broken"), waitsFor: &atomic.Pointer[string]{}},
+		"broken":         {err: errors.New("broken"), progress: new(progress)},
 	} {
 		if got := unreadyService(h); !strings.Contains(got, want) {
 			t.Errorf("%q, want %q", got, want)
@@ -163,7 +162,7 @@ func TestNoLeader(t *testing.T) {
 	n := start(t, testRealm)
 	p := n.mustPublisher("flights")
 	s := n.mustSubscriber(&perdurepb.SubscribeOpen{Endpoint: "flights"})
-	if err := n.reconciler.all()[0].group.Close(); err != nil {
+	if err := n.all()[0].group.Close(); err != nil {
 		t.Fatal(err)
 	}
 	// Idle publishers are told, too.
@@ -212,7 +211,7 @@ func TestALostDiskIsReported(t *testing.T) {
 	}
 	n = open(t, config)
 	n.until("the service is fenced", func() bool {
-		all := n.reconciler.all()
+		all := n.all()
 		return len(all) == 1 && errors.Is(all[0].err, cluster.ErrMayHaveForgotten)
 	})
 	_, err := n.publisher(&perdurepb.PublishOpen{Endpoint: "flights"})
@@ -236,7 +235,7 @@ func TestRestart(t *testing.T) {
 	n.stop()
 	n = open(t, config)
 	n.until("it is ready", func() bool { return len(n.unready()) == 0 })
-	n.until("it leads", func() bool { return n.reconciler.all()[0].group.Leads() })
+	n.until("it leads", func() bool { return n.all()[0].group.Leads() })
 	p, err := n.publisher(&perdurepb.PublishOpen{Endpoint: "flights", Session: session})
 	if err != nil || p.opened.LastSequence != 1 {
 		t.Fatalf("resumed %v: %v", p, err)
@@ -258,7 +257,7 @@ func TestTuningIsLive(t *testing.T) {
 	n := start(t, testRealm)
 	n.mustPublisher("flights").stored(1, 1, bodies("a"))
 	n.apply(replace(t, testRealm, "durability: async", "durability: async\n    profile: fast"))
-	n.until("it leads again", func() bool { return n.reconciler.all()[0].group.Leads() })
+	n.until("it leads again", func() bool { return n.all()[0].group.Leads() })
 	n.mustSubscriber(&perdurepb.SubscribeOpen{Endpoint: "flights"}).receive(1)
 }
 

@@ -54,34 +54,16 @@ func (s *Server) problems() (problems, suspensions []string) {
 	if expired, _ := s.tls.expiring(time.Now()); len(expired) > 0 {
 		return expired, nil
 	}
-	if err := s.realm.failure(); err != nil {
-		return []string{"realm: " + err.Error()}, nil
+	if why := s.realm.unreadyRealm(); why != "" {
+		return []string{"realm: " + why}, nil
 	}
 	v := s.realm.view()
-	if v == nil || !v.Founded {
-		return []string{"realm: waiting for " + s.realm.waitingFor()}, nil
-	}
-	if s.serverID() == 0 {
-		return []string{"realm: this server is not registered yet"}, nil
-	}
-	if s.realm.isCore() {
-		g := s.realm.group()
-		if g == nil {
-			return []string{"realm: the replica of this core server starts"}, nil
-		}
-		if leader, _ := g.Leader(); leader == 0 {
-			return []string{"realm: no leader"}, nil
-		}
-		if !slices.Contains(g.Voters(), s.realm.replica()) {
-			return []string{"realm: the replica of this core server catches up, and has no vote yet"}, nil
-		}
-	}
 	for i := range v.Clusters {
 		c := &v.Clusters[i]
 		suspended := false
 		for _, svc := range c.Present() {
 			if svc.ServerName == s.config.Name {
-				h := s.reconciler.find(c.ID, svc.ReplicaID)
+				h := s.find(c.ID, svc.ReplicaID)
 				if why := unreadyService(h); why != "" {
 					problems = append(problems, fmt.Sprintf("service %s of cluster %s: %s", svc.Name, c.Name, why))
 				}

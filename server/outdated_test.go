@@ -178,8 +178,8 @@ func TestStoreOnItsWay(t *testing.T) {
 	n := start(t, classRealm)
 	n.mustPublisher("flights").stored(1, 1, bodies("a"))
 	n.suspend()
-	const next = 3      // the id that the store gets
-	n.moves.begin(next) // so the copy does not begin
+	const next = 3              // the id that the store gets
+	n.copyingStores.begin(next) // so the copy does not begin
 	moved := replace(t, classRealm, "name: flights, durables", "name: flights, durability: memory, durables")
 	apply := func(document string) error {
 		_, err := n.admin.ApplyRealm(n.ctx(), &perdurepb.ApplyRealmRequest{Document: []byte(document)})
@@ -195,7 +195,7 @@ func TestStoreOnItsWay(t *testing.T) {
 	wantReason(t, apply(replace(t, moved, "flights, durability: memory", "flights, durability: sync")), perdurepb.Reason_REASON_LOADING)
 	wantReason(t, apply(replace(t, moved, "[{name: audit, type: standard}]", "[{name: audit, type: standard}, {name: more, type: standard}]")), perdurepb.Reason_REASON_LOADING)
 
-	n.moves.end(next, nil)
+	n.copyingStores.end(next)
 	n.resume()
 	n.mustSubscriber(&perdurepb.SubscribeOpen{Endpoint: "flights"}).receive(1)
 }
@@ -217,7 +217,7 @@ func TestOldPartIsFormedAgainBeforeTheCopy(t *testing.T) {
 			first := n.mustPublisher(tc.store).stored(1, 1, bodies("a")).FirstId
 			n.suspend()
 			const next = 3 // the id that the store gets
-			n.moves.begin(next)
+			n.copyingStores.begin(next)
 			if _, err := n.admin.ApplyRealm(n.ctx(), &perdurepb.ApplyRealmRequest{Document: []byte(replace(t, classRealm, tc.from, tc.to))}); err != nil {
 				t.Fatal(err)
 			}
@@ -233,10 +233,10 @@ func TestOldPartIsFormedAgainBeforeTheCopy(t *testing.T) {
 			}
 			n.until("the old part runs again", func() bool {
 				c := n.realm.view().ClusterByID(old.ID)
-				all := n.reconciler.of(old.ID)
+				all := n.of(old.ID)
 				return c.Epoch == 1 && c.StateHash == "" && len(all) == 1 && all[0].epoch == 1 && all[0].revision.Load() > 0
 			})
-			n.moves.end(next, nil)
+			n.copyingStores.end(next)
 			n.resume()
 			second := n.mustPublisher(tc.store).stored(1, 1, bodies("b")).FirstId
 			stores, err := n.admin.ListStores(n.ctx(), &perdurepb.ListStoresRequest{Store: tc.store})
@@ -269,7 +269,7 @@ func TestManyStoresMoveAtOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.until("all stores have arrived", func() bool {
-		n.reconciler.again()
+		n.wakeReconciler.send()
 		late, _ := n.lateStore(n.ctx(), "main")
 		return late == nil
 	})
@@ -308,7 +308,7 @@ func TestBothPartsAreFormedAgainAfterAMove(t *testing.T) {
 		}
 		var all []*hosted
 		n.until(name+" has its stores again", func() bool {
-			all = n.reconciler.of(c.ID)
+			all = n.of(c.ID)
 			return len(all) == 1 && all[0].epoch == 1 && all[0].revision.Load() > 0
 		})
 		return all[0]
@@ -318,8 +318,8 @@ func TestBothPartsAreFormedAgainAfterAMove(t *testing.T) {
 	v := n.realm.view()
 	c, st := storeNamed(v, "prices")
 	n.reconciler.takeStores(n.ctx(), h, v, c)
-	n.until("no copy is under way", func() bool { return n.moves.begin(st.ID) })
-	n.moves.end(st.ID, nil)
+	n.until("no copy is under way", func() bool { return n.copyingStores.begin(st.ID) })
+	n.copyingStores.end(st.ID)
 	if err := os.Rename(hidden, file); err != nil {
 		t.Fatal(err)
 	}

@@ -82,6 +82,7 @@ func onClusterOfEndpoint(may realm.Permission) rule {
 	}
 }
 
+// endpointObject returns an endpoint as the object of a permission.
 func endpointObject(v *catalog.View, name string) realm.Object {
 	e := v.Endpoints[name]
 	return realm.Object{Endpoint: name, Store: e.Store, Cluster: wholeName(v, e.Cluster)}
@@ -188,4 +189,33 @@ func reached(v *catalog.View, n need) *fault.Fault {
 		return fault.Newf(perdurepb.Reason_REASON_PERMISSION_DENIED, "endpoint %q does not reach durable %.256q; its key durables in the realm definition must list it", e.Name, n.durable)
 	}
 	return nil
+}
+
+// permits returns why a user lacks something in the newest view, or nil.
+func (s *Server) permits(who access.Principal, needs func(*catalog.View) need) error {
+	if v := s.realm.view(); v != nil {
+		if f := permit(v, who, needs(v)); f != nil {
+			return f
+		}
+	}
+	return nil
+}
+
+// permitUser returns why a user may make no call at all, or nil.
+func (s *Server) permitUser(who access.Principal) error {
+	return s.permits(who, func(*catalog.View) need { return need{} })
+}
+
+// permitAll returns why a user does not have a permission on the realm, or on all clusters.
+func (s *Server) permitAll(who access.Principal, p realm.Permission) error {
+	n := need{any: []realm.Permission{p}}
+	if p.OnCluster() {
+		n.what = "all clusters"
+	}
+	return s.permits(who, func(*catalog.View) need { return n })
+}
+
+// permitStore returns why a user may not administer the cluster of a store.
+func (s *Server) permitStore(who access.Principal, store string) error {
+	return s.permits(who, func(v *catalog.View) need { return onStore(v, &perdurepb.PurgeRequest{Store: store}) })
 }

@@ -76,8 +76,8 @@ func (s *Server) Publish(stream perdurepb.Messages_PublishServer) error {
 	// A deposed leader may lack the session, or its latest batches. The client would then give up the
 	// session, and report the outcome of the sent messages as unknown.
 	if open.GetSession() != 0 {
-		if err := t.confirm(stream.Context(), s); err != nil {
-			return s.asFaultAt(err, t)
+		if err := t.confirm(stream.Context()); err != nil {
+			return t.streamFault(err)
 		}
 	}
 	ctx, cancel := context.WithCancelCause(stream.Context())
@@ -92,19 +92,19 @@ func (s *Server) Publish(stream perdurepb.Messages_PublishServer) error {
 	defer release()
 	opened, err := p.open(ctx, open)
 	if err != nil {
-		return s.asFaultAt(err, t)
+		return t.streamFault(err)
 	}
 	defer p.close()
 	if err := stream.Send(&perdurepb.PublishResponse{Opened: opened}); err != nil {
 		return err
 	}
-	s.receive(p.out.end, func() error { return p.receive(ctx) })
+	s.spawnThen(p.out.end, func() error { return p.receive(ctx) })
 	err = converse(ctx, s.spawn, p.out, p.liveness, p.send, func() error {
 		return stream.Send(&perdurepb.PublishResponse{Heartbeat: true, Done: p.done.Load(), Time: p.clock.now()})
 	})
 	cancel(err)
 	p.close() // at once, because streamEnd may take time
-	return s.streamEnd(stream.Context(), err, t)
+	return t.streamEnd(stream.Context(), err)
 }
 
 // open finds the publisher's session, or opens a new one.
@@ -126,7 +126,7 @@ func (p *publishStream) open(ctx context.Context, open *perdurepb.PublishOpen) (
 			crossed.refused = fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "cluster %s does not have store %s yet, or not any more; try again", t.cluster.Name, t.store.Name)
 			return
 		}
-		epoch, opened.Lineage, opened.Forks = st.Epoch(), p.server.storeLineage(svc, t), forksProto(st)
+		epoch, opened.Lineage, opened.Forks = st.Epoch(), t.storeLineage(svc), forksProto(st)
 		opened.Epoch = uint64(int64(t.cluster.Epoch)+t.store.Epochs)<<16 | uint64(epoch) // a session outlives a move
 		if opened.Crossed = !opened.Noconfirm && !opened.Nonpersistent && open.GetSession() != 0 && open.GetEpoch() != opened.Epoch; opened.Crossed {
 			crossed = p.cross(svc, st, open, opened)
@@ -138,7 +138,7 @@ func (p *publishStream) open(ctx context.Context, open *perdurepb.PublishOpen) (
 		return nil, crossed.refused
 	}
 	opened.Time = p.clock.now()
-	if f := t.refuses(p.server); f != nil && opened.Noconfirm {
+	if f := t.refuses(); f != nil && opened.Noconfirm {
 		return nil, f // the publisher would not learn that its batches are refused
 	}
 	p.passing.on = opened.Nonpersistent
@@ -368,7 +368,7 @@ func (p *publishStream) timed(began time.Duration, r store.Result, err error) {
 // were not stored, and learns with the heartbeats how far the server has come.
 func (p *publishStream) unconfirmed(sequence uint64, r store.Result, err error) {
 	if err != nil || r.Code != store.OK {
-		p.server.metrics.dropped.Add(1)
+		p.server.dropped.Add(1)
 	}
 	if err == nil {
 		p.done.Store(sequence)
@@ -403,11 +403,11 @@ func (p *publishStream) check(sequence uint64, batch []byte) *fault.Fault {
 	if err := b.Validate(p.limit); err != nil {
 		return batchFault(sequence, err, perdurepb.Reason_REASON_MESSAGE_TOO_LARGE)
 	}
-	return p.target.refuses(p.server)
+	return p.target.refuses()
 }
 
 // refuses returns why the cluster accepts no messages at the moment, or nil if it does.
-func (t *target) refuses(s *Server) *fault.Fault {
+func (t *target) refuses() *fault.Fault {
 	// The state machine would refuse the batch too, but only after every replica has
 	// written it.
 	if f := t.suspended(); f != nil {
@@ -416,7 +416,7 @@ func (t *target) refuses(s *Server) *fault.Fault {
 	if f := t.readOnly(); f != nil {
 		return f
 	}
-	return t.full(s)
+	return t.full()
 }
 
 func batchFault(sequence uint64, err error, tooLarge perdurepb.Reason) *fault.Fault {

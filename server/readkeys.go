@@ -10,25 +10,21 @@ import (
 )
 
 // readKeys reads the keys of messages that a durable with an order of keys will hand out, and tells
-// the dispatch. It returns false if no durable needs any, or this server does not lead.
-func (s *Server) readKeys(h *hosted) bool {
+// the dispatch. It is a step of whenAsked.
+func (s *Server) readKeys(ctx context.Context, h *hosted) time.Duration {
 	var u service.Unread
 	var found bool
 	// Nobody asks again before this was answered, so there is no time limit.
-	if err := h.group.Do(context.Background(), func(cluster.Now) { u, found = h.service.NextUnread() }); err != nil || !found {
-		return false
+	if err := h.group.Do(ctx, func(cluster.Now) { u, found = h.service.NextUnread() }); err != nil || !found {
+		return stepIdle
 	}
 	keyed, err := stored.Keys(h.group.Log(), u)
 	if err != nil {
 		s.logger.Error("the keys of messages cannot be read, so they are not delivered", "cluster", h.cluster, "durable", u.Durable, "err", err)
 		h.group.Go(func(cluster.Now) { h.service.Unreadable(u) })
-		select {
-		case <-time.After(replayPause):
-		case <-h.group.Done():
-			return false
-		}
-		return true
+		pause(ctx, replayPause)
+		return stepAgain
 	}
 	h.group.Go(func(cluster.Now) { h.service.Learn(u, keyed) })
-	return true
+	return stepAgain
 }

@@ -13,7 +13,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/perdure/perdure/realm/catalog"
@@ -45,11 +44,11 @@ type seats struct {
 
 	mu    sync.Mutex
 	taken map[[2]uint64]uint64 // cluster, seat -> replica
-	busy  map[[2]uint64]bool   // a new replica is being asked for
+
 }
 
 func openSeats(dir string) (*seats, error) {
-	s := &seats{dir: dir, taken: map[[2]uint64]uint64{}, busy: map[[2]uint64]bool{}}
+	s := &seats{dir: dir, taken: map[[2]uint64]uint64{}}
 	path := filepath.Join(dir, seatsFile)
 	data, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -120,31 +119,6 @@ func (s *seats) take(cluster, seat, replica uint64) error {
 	return nil
 }
 
-// begin reports whether the caller may ask for a new replica; then it must call end.
-func (s *seats) begin(cluster, seat uint64) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	key := [2]uint64{cluster, seat}
-	if s.busy[key] {
-		return false
-	}
-	s.busy[key] = true
-	return true
-}
-
-// isBusy reports whether a caller is between begin and end.
-func (s *seats) isBusy(cluster, seat uint64) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.busy[[2]uint64{cluster, seat}]
-}
-
-func (s *seats) end(cluster, seat uint64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.busy, [2]uint64{cluster, seat})
-}
-
 // readmitPatience bounds the request for a new replica. The leader answers when a majority
 // has the entry that admits it.
 const readmitPatience = 10 * time.Second
@@ -158,11 +132,11 @@ const readmitPatience = 10 * time.Second
 func (r *reconciler) readmitAll(ctx context.Context, v *catalog.View, list []*hosted) {
 	for _, h := range list {
 		c := v.ClusterByID(h.cluster)
-		if !h.lost() && !h.unheard() || !r.server.seats.begin(h.cluster, h.replica) {
+		if !h.lost() && !h.unheard() || !r.server.readmitting.begin([2]uint64{h.cluster, h.replica}) {
 			continue
 		}
 		if r.server.seats.replica(h.cluster, h.replica) != h.id { // it got a new replica since the list was made
-			r.server.seats.end(h.cluster, h.replica)
+			r.server.readmitting.end([2]uint64{h.cluster, h.replica})
 			continue
 		}
 		r.server.wg.Go(func() {
@@ -172,9 +146,9 @@ func (r *reconciler) readmitAll(ctx context.Context, v *catalog.View, list []*ho
 			} else if again = r.leaveRetired(ctx, c, h); !again && h.stranded() {
 				r.leaveStranded(ctx, c, h)
 			}
-			r.server.seats.end(h.cluster, h.replica)
+			r.server.readmitting.end([2]uint64{h.cluster, h.replica})
 			if again {
-				r.again()
+				r.server.wakeReconciler.send()
 			}
 		})
 	}
@@ -201,10 +175,7 @@ func (r *reconciler) readmit(ctx context.Context, v *catalog.View, c *catalog.Cl
 	if !errors.Is(h.err, errLate) && stays(c, h.replica) {
 		return false
 	}
-	select { // it may wait for long, while others get their copies
-	case <-ctx.Done():
-	case <-time.After(reconcileEvery):
-	}
+	pause(ctx, reconcileEvery) // it may wait for long, while others get their copies
 	return true
 }
 
@@ -240,42 +211,15 @@ type retirement struct {
 
 // isRetired reports whether some server of a cluster knows that the group has replaced a replica.
 func (s *Server) isRetired(ctx context.Context, c *catalog.ClusterView, replica uint64) bool {
-	body, err := json.Marshal(retirement{c.ID, replica})
-	if err != nil {
-		return false
-	}
 	ctx, cancel := context.WithTimeout(ctx, featurePatience)
 	defer cancel()
-	var retired atomic.Bool
-	var wg sync.WaitGroup
-	for _, svc := range c.All() {
-		wg.Go(func() {
-			var answer []byte
-			var err error
-			if svc.ServerID == s.serverID() {
-				answer, err = s.onRetired(ctx, body)
-			} else {
-				answer, err = s.transport.Call(ctx, svc.ServerID, callRetired, body)
-			}
-			var yes bool
-			if err == nil && json.Unmarshal(answer, &yes) == nil && yes {
-				retired.Store(true)
-			}
-		})
-	}
-	wg.Wait()
-	return retired.Load()
+	answers := gather(maps.Keys(replicaServers(c)), func(server uint64) (bool, error) { return retiredCall.ask(ctx, s, server, retirement{c.ID, replica}) })
+	return slices.Contains(slices.Collect(maps.Values(answers)), true)
 }
 
 // onRetired answers a server whose replica hears no leader.
-func (s *Server) onRetired(ctx context.Context, body []byte) ([]byte, error) {
-	var m retirement
-	if err := json.Unmarshal(body, &m); err != nil {
-		return nil, err
-	}
-	return json.Marshal(slices.ContainsFunc(s.reconciler.of(m.Cluster), func(h *hosted) bool {
-		return h.running() && h.group.Retired(ctx, m.Replica)
-	}))
+func (s *Server) onRetired(ctx context.Context, m retirement) (bool, error) {
+	return slices.ContainsFunc(s.of(m.Cluster), func(h *hosted) bool { return h.running() && h.group.Retired(ctx, m.Replica) }), nil
 }
 
 // settle finds out whether the others count on the replicas that have taken over a seat
@@ -294,7 +238,7 @@ func (r *reconciler) settle(ctx context.Context, v *catalog.View, list []*hosted
 			settled = settled && (m.Lost || !votes(c, seat) || slices.Contains(m.Voters, h.id))
 		}
 		if h.settled.Store(settled); !settled {
-			time.AfterFunc(settleEvery, r.again)
+			time.AfterFunc(settleEvery, r.server.wakeReconciler.send)
 		} else {
 			r.server.noteRejoined(h, c.Name)
 		}
@@ -336,23 +280,9 @@ type readmitted struct {
 
 // askForReplica asks the servers of a cluster, one of which leads it, for a new replica.
 func (s *Server) askForReplica(ctx context.Context, c *catalog.ClusterView, seat uint64) (readmitted, error) {
-	body, err := json.Marshal(readmission{c.ID, seat})
-	if err != nil {
-		return readmitted{}, err
-	}
 	var errs []error
-	for _, svc := range c.All() {
-		var answer []byte
-		var err error
-		if svc.ServerID == s.serverID() { // which may have another service of the cluster
-			answer, err = s.onReadmit(ctx, svc.ServerID, body)
-		} else {
-			answer, err = s.transport.Call(ctx, svc.ServerID, callReadmit, body)
-		}
-		var got readmitted
-		if err == nil {
-			err = json.Unmarshal(answer, &got)
-		}
+	for _, svc := range c.All() { // this server may have another service of the cluster
+		got, err := readmitCall.ask(ctx, s, svc.ServerID, readmission{c.ID, seat})
 		if err == nil && got.Replica != 0 {
 			return got, nil
 		}
@@ -362,61 +292,82 @@ func (s *Server) askForReplica(ctx context.Context, c *catalog.ClusterView, seat
 }
 
 // onReadmit answers a server that asks for a new replica.
-func (s *Server) onReadmit(ctx context.Context, server uint64, body []byte) ([]byte, error) {
-	var m readmission
-	if err := json.Unmarshal(body, &m); err != nil {
-		return nil, err
-	}
+func (s *Server) onReadmit(ctx context.Context, m readmission) (readmitted, error) {
+	server := asker(ctx)
 	if m.Cluster == catalog.RealmGroup {
 		return s.realm.onRejoin(ctx, server)
 	}
 	v := s.realm.view()
 	if v == nil || v.ClusterByID(m.Cluster) == nil {
-		return nil, fmt.Errorf("server %s does not know cluster %d", s.config.Name, m.Cluster)
+		return readmitted{}, fmt.Errorf("server %s does not know cluster %d", s.config.Name, m.Cluster)
 	}
 	c := v.ClusterByID(m.Cluster)
 	service := c.Service(m.Seat)
 	if service == nil || service.ServerID != server {
-		return nil, fmt.Errorf("cluster %s has no service with replica %d on server %d", c.Name, m.Seat, server)
+		return readmitted{}, fmt.Errorf("cluster %s has no service with replica %d on server %d", c.Name, m.Seat, server)
 	}
-	for _, h := range s.reconciler.of(c.ID) {
-		if !h.running() || !h.group.Leads() {
-			continue
-		}
-		if service.Late && c.Resizing != 0 {
-			if !s.seats.begin(c.ID, newcomer) {
-				return nil, fmt.Errorf("cluster %s is admitting another service", c.Name)
-			}
-			defer s.seats.end(c.ID, newcomer)
-			if err := s.copying(ctx, c, h, m.Seat); err != nil {
-				return nil, err
-			}
-		}
-		others := map[uint64]string{}
-		for _, svc := range c.All() {
-			if svc.ServerID != server {
-				others[svc.ServerID] = svc.ServerName
-			}
-		}
-		if names := s.without(ctx, featureReadmit, others); len(names) > 0 {
-			return nil, fmt.Errorf("a new replica needs all servers of cluster %s; these do not answer, or must be upgraded first: %s", c.Name, strings.Join(names, ", "))
-		}
-		h.group.Place(members(c))
-		id, err := uint64(0), error(nil)
-		if service.Reader {
-			id, err = h.group.AdmitReader(ctx, m.Seat, cmp.Or(c.Resizing, v.Revision))
-		} else {
-			id, err = h.group.Readmit(ctx, m.Seat)
-		}
-		if err != nil {
-			return nil, err
-		}
-		log, err := s.engines.log(h.durability, h.copy)
-		if err != nil {
-			return nil, err
-		}
-		s.logger.Info("new replica admitted", "cluster", c.Name, "service", service.Name, "replica", id)
-		return json.Marshal(readmitted{id, log.Copy().Voters})
+	h := s.leaderHere(c.ID)
+	if h == nil {
+		return readmitted{}, fmt.Errorf("server %s does not lead cluster %s", s.config.Name, c.Name)
 	}
-	return nil, fmt.Errorf("server %s does not lead cluster %s", s.config.Name, c.Name)
+	if service.Late && c.Resizing != 0 {
+		if !s.admitting.begin(c.ID) {
+			return readmitted{}, fmt.Errorf("cluster %s is admitting another service", c.Name)
+		}
+		defer s.admitting.end(c.ID)
+		if err := s.copying(ctx, c, h, m.Seat); err != nil {
+			return readmitted{}, err
+		}
+	}
+	others := map[uint64]string{}
+	for _, svc := range c.All() {
+		if svc.ServerID != server {
+			others[svc.ServerID] = svc.ServerName
+		}
+	}
+	if names := s.lacking(ctx, featureReadmit, others, askAlways); len(names) > 0 {
+		return readmitted{}, fmt.Errorf("a new replica needs all servers of cluster %s; these do not answer, or must be upgraded first: %s", c.Name, strings.Join(names, ", "))
+	}
+	h.group.Place(members(c))
+	id, err := uint64(0), error(nil)
+	if service.Reader {
+		id, err = h.group.AdmitReader(ctx, m.Seat, cmp.Or(c.Resizing, v.Revision))
+	} else {
+		id, err = h.group.Readmit(ctx, m.Seat)
+	}
+	if err != nil {
+		return readmitted{}, err
+	}
+	log, err := s.engines.log(h.durability, h.copy)
+	if err != nil {
+		return readmitted{}, err
+	}
+	s.logger.Info("new replica admitted", "cluster", c.Name, "service", service.Name, "replica", id)
+	return readmitted{id, log.Copy().Voters}, nil
+}
+
+// The calls with which servers repair a cluster.
+const (
+	retiredCall   = peerCall[retirement, bool](callRetired)
+	rescueCall    = peerCall[rescue, rescued](callRescue)
+	copyStateCall = peerCall[stateCopy, none](callCopyState)
+)
+
+func (s *Server) serveRepair() {
+	readmitCall.serve(s, s.onReadmit)
+	retiredCall.serve(s, s.onRetired)
+	rescueCall.serve(s, s.onRescue)
+	copyStateCall.serve(s, func(ctx context.Context, m stateCopy) (none, error) { return none{}, s.onCopyState(ctx, m) })
+}
+
+// repairPass does the repairs that are due for the services of a view. Only the reconciler calls it, once in each pass.
+func (r *reconciler) repairPass(ctx context.Context, v *catalog.View, list []*hosted) {
+	r.readmitAll(ctx, v, list)
+	r.settle(ctx, v, list)
+	r.resize(ctx, v, list)
+	r.begin(ctx, v, list)
+	r.sweep(ctx, v, list)
+	r.tidy(v, list)
+	r.retireAll(ctx, v)
+	r.watchCore(v)
 }

@@ -14,7 +14,7 @@ import (
 func TestNumberOfAnEarlierEpoch(t *testing.T) {
 	t.Parallel()
 	n := start(t, testRealm)
-	h := n.reconciler.all()[0]
+	h := n.all()[0]
 	c := n.realm.view().ClusterByID(h.cluster)
 	const number = catalog.MaxReplica + 1
 	earlier := newCopy{id: copyID(c.ID, number), replica: number, voters: []uint64{1}}
@@ -49,13 +49,13 @@ func TestNumberOfAnEarlierRealmEpoch(t *testing.T) {
 func TestNoSecondNewReplica(t *testing.T) {
 	t.Parallel()
 	n := start(t, testRealm)
-	lost := *n.reconciler.all()[0]
+	lost := *n.all()[0]
 	lost.group, lost.err = nil, cluster.ErrMayHaveForgotten
 	if err := n.seats.take(lost.cluster, lost.replica, catalog.MaxReplica+1); err != nil {
 		t.Fatal(err)
 	}
 	n.reconciler.readmitAll(t.Context(), n.realm.view(), []*hosted{&lost})
-	if !n.seats.begin(lost.cluster, lost.replica) {
+	if !n.readmitting.begin([2]uint64{lost.cluster, lost.replica}) {
 		t.Error("the service asks for a second new replica")
 	}
 }
@@ -71,11 +71,11 @@ func TestPassDuringAReadmission(t *testing.T) {
 	c := &v.Clusters[0]
 	c.Services[0].Late = true
 	seat := c.Services[0].ReplicaID
-	r := newReconciler(n.Server)
+	r := newReconciler(n.twin())
 	lost := r.replace(nil, c, &c.Services[0])
 	lost.err = errLate
-	r.set([]*hosted{lost})
-	if !n.seats.begin(c.ID, seat) {
+	r.server.set([]*hosted{lost})
+	if !r.server.readmitting.begin([2]uint64{c.ID, seat}) {
 		t.Fatal("the seat is busy")
 	}
 	if err := n.seats.take(c.ID, seat, catalog.MaxReplica+1); err != nil {
@@ -84,7 +84,7 @@ func TestPassDuringAReadmission(t *testing.T) {
 	if _, fresh := r.wanted(v); len(fresh) > 0 {
 		t.Errorf("the pass looks for the copy of replica %d, which is being made", fresh[0].id)
 	}
-	n.seats.end(c.ID, seat)
+	r.server.readmitting.end([2]uint64{c.ID, seat})
 	if _, fresh := r.wanted(v); len(fresh) != 1 || fresh[0].id != catalog.MaxReplica+1 {
 		t.Errorf("the pass after the request starts %v", fresh)
 	}
@@ -98,13 +98,13 @@ func TestLateRequestForAReplica(t *testing.T) {
 	nodes[0].apply(readerRealm)
 	reader := nodes[1]
 	reader.until("it is ready", reader.Ready)
-	before := reader.reconciler.all()[0]
-	unknown, err := nodes[0].reconciler.all()[0].group.AdmitReader(reader.ctx(), before.replica, 1)
+	before := reader.all()[0]
+	unknown, err := nodes[0].all()[0].group.AdmitReader(reader.ctx(), before.replica, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
 	reader.until("it has a replica of the group again", func() bool {
-		h := reader.reconciler.all()[0]
+		h := reader.all()[0]
 		return h.id > unknown && h.joined()
 	})
 }
@@ -121,7 +121,7 @@ func TestReaderOnALateServer(t *testing.T) {
 	config.Name, config.Data, config.ListenPeer = "s2", t.TempDir()+"/s2", "127.0.0.1:0"
 	late := open(t, config)
 	late.until("the read replica has its data", func() bool {
-		all := late.reconciler.all()
+		all := late.all()
 		return len(all) == 1 && all[0].joined()
 	})
 }

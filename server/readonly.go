@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 	"time"
-	_ "time/tzdata" // for systems without a database of time zones
+	_ "time/tzdata"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	statepb "github.com/perdure/perdure/api/state/v1"
@@ -24,7 +24,6 @@ import (
 // no leader. A switch is an entry of the log, and takes effect there on all members.
 type readOnly struct {
 	server *Server
-	poke   chan struct{} // capacity 1: look again
 
 	view *catalog.View // that run saw last
 	uses bool          // whether it limits anything, so that most realms cost nothing
@@ -56,14 +55,7 @@ const (
 )
 
 func newReadOnly(s *Server) *readOnly {
-	return &readOnly{server: s, poke: make(chan struct{}, 1), done: map[uint64]judgement{}, busy: map[uint64]bool{}}
-}
-
-func (r *readOnly) again() {
-	select {
-	case r.poke <- struct{}{}:
-	default:
-	}
+	return &readOnly{server: s, done: map[uint64]judgement{}, busy: map[uint64]bool{}}
 }
 
 func (r *readOnly) run(ctx context.Context) {
@@ -82,7 +74,7 @@ func (r *readOnly) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-changed:
-		case <-r.poke:
+		case <-r.server.wakeReadOnly:
 		case <-timer.C:
 		}
 	}
@@ -99,9 +91,9 @@ func (r *readOnly) look(ctx context.Context, v *catalog.View) (next time.Time) {
 		_, term := g.Leader()
 		next = r.begin(v, catalog.RealmGroup, term, func() (time.Time, bool) { return r.judgeRealm(ctx, g, v) })
 	}
-	for _, h := range r.server.reconciler.all() {
+	for _, h := range r.server.all() {
 		c := v.ClusterByID(h.cluster)
-		if c == nil || !h.running() || !h.group.Leads() {
+		if c == nil || !h.leads() {
 			continue
 		}
 		if since := h.readOnly.Load(); (since == nil || len(since.list) == 0) && (!r.uses || !limited(v, c)) {
@@ -134,7 +126,7 @@ func (r *readOnly) begin(v *catalog.View, group, term uint64, judge func() (time
 		delete(r.done, group)
 		if ok {
 			r.done[group] = judgement{v, term, next}
-			r.again() // the view may have changed meanwhile
+			r.server.wakeReadOnly.send() // the view may have changed meanwhile
 		}
 	})
 	return next
@@ -194,7 +186,7 @@ func (r *readOnly) judgeCluster(ctx context.Context, h *hosted, v *catalog.View,
 		return next, false
 	}
 	if !slices.Equal(want, have) {
-		if why := r.server.unknown(ctx, featureReadOnly, c); why != "" {
+		if why := r.server.lacking(ctx, featureReadOnly, serversOf(c), askIfNeeded).until(); why != "" {
 			logger.Warn("the cluster does not become read-only or read-write until " + why)
 			return next, false
 		}
@@ -210,7 +202,7 @@ func (r *readOnly) judgeCluster(ctx context.Context, h *hosted, v *catalog.View,
 		logger.Info("stores switched", "read_only", len(want), "of", len(c.Stores))
 	}
 	if h.judged.Swap(v) == nil {
-		r.server.reconciler.again() // the definition of a new cluster may wait for that
+		r.server.wakeReconciler.send() // the definition of a new cluster may wait for that
 	}
 	return local(next, now), true
 }

@@ -22,7 +22,7 @@ func (s *Server) SetReadOnly(ctx context.Context, m *perdurepb.SetReadOnlyReques
 	if err != nil || m.GetStore() != "" {
 		return r, err
 	}
-	for _, part := range s.otherParts(m.GetCluster()) {
+	for _, part := range otherParts(s.realm.view(), m.GetCluster()) {
 		more, err := s.setReadOnly(ctx, &perdurepb.SetReadOnlyRequest{Cluster: part, ReadOnly: m.GetReadOnly()})
 		if err != nil {
 			return nil, err
@@ -37,17 +37,12 @@ func (s *Server) setReadOnly(ctx context.Context, m *perdurepb.SetReadOnlyReques
 	if err != nil {
 		return nil, fault.Of(err)
 	}
-	if old := s.without(ctx, featureReadOnly, s.everyone(v)); len(old) > 0 {
+	if old := s.lacking(ctx, featureReadOnly, s.everyone(v), askAlways); len(old) > 0 {
 		return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "nothing was changed: that needs all servers of the realm; these do not answer, or must be upgraded first: %s", strings.Join(old, ", "))
 	}
 	r, err := s.realm.submit(ctx, catalog.SetAccess{Part: part, ReadOnly: m.GetReadOnly()}.Encode(), true)
-	switch {
-	case err != nil && ctx.Err() != nil:
-		return nil, fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "nothing was changed, or it is not known whether it was: %v", err)
-	case err != nil:
-		return nil, fault.Of(err)
-	case r.Code != catalog.OK:
-		return nil, realmFault(r)
+	if f := changeFault(ctx, r, err, "nothing was changed, or it is not known whether it was"); f != nil {
+		return nil, f
 	}
 	s.logger.Info("an operator set what is read-only", "cluster", m.GetCluster(), "store", m.GetStore(), "read_only", m.GetReadOnly())
 	s.noteAccess(ctx, m)
@@ -112,11 +107,8 @@ func storeOf(c *catalog.ClusterView, p catalog.Part) *catalog.StoreView {
 func (s *Server) awaitAccess(ctx context.Context, before *catalog.View, part catalog.Part, readOnly bool) (v *catalog.View, late []string) {
 	ctx, cancel := context.WithTimeout(ctx, readOnlyPatience)
 	defer cancel()
-	if end, ok := ctx.Deadline(); ok { // the client waits no longer than that
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithDeadline(ctx, end.Add(-min(answerMargin, time.Until(end)/4)))
-		defer cancel()
-	}
+	ctx, cancel = beforeDeadline(ctx)
+	defer cancel()
 	for {
 		var changed <-chan struct{}
 		v, changed = s.realm.watch()
@@ -145,10 +137,8 @@ func (s *Server) awaitAccess(ctx context.Context, before *catalog.View, part cat
 		if late == nil {
 			return v, nil
 		}
-		select {
-		case <-ctx.Done():
+		if !pause(ctx, realmRetry) {
 			return v, late
-		case <-time.After(realmRetry):
 		}
 	}
 }

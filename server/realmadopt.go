@@ -2,11 +2,10 @@ package server
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/realm"
@@ -14,12 +13,15 @@ import (
 	"github.com/perdure/perdure/store"
 )
 
-// unplacedNow returns what [reconciler.adopt] recorded last.
-func (h *hosted) unplacedNow() []string {
-	if list := h.unplaced.Load(); list != nil {
-		return *list
+// unplacedNow says what of its definition the cluster of a leader does not have yet, and why.
+func (h *hosted) unplacedNow() (notes []string) {
+	if text := h.changing.Load(); text != nil {
+		notes = append(notes, *text)
 	}
-	return nil
+	if list := h.unadopted.Load(); list != nil {
+		notes = append(notes, *list...)
+	}
+	return notes
 }
 
 // adopt turns durables that subscribers created into those that the definition lists
@@ -37,7 +39,7 @@ func (r *reconciler) adopt(ctx context.Context, h *hosted, v *catalog.View, c *c
 	if slices.ContainsFunc(list, func(u store.Unplaced) bool { return u.Conflict == "" }) {
 		if suspended {
 			later = "while " + suspendedText(c.Name)
-		} else if why := r.server.missing(ctx, featureAdoptDurable, c); why != "" {
+		} else if why := r.server.lacking(ctx, featureAdoptDurable, serversOf(c), askAlways).until(); why != "" {
 			later = "until " + why
 		}
 	}
@@ -66,16 +68,16 @@ func (r *reconciler) adopt(ctx context.Context, h *hosted, v *catalog.View, c *c
 		r.server.logger.Warn("the definition's durables are not all there", "cluster", c.Name, "revision", v.Revision, "why", strings.Join(notes, "; "))
 	}
 	if len(notes) == 0 {
-		h.unplaced.Store(nil)
+		h.unadopted.Store(nil)
 		return
 	}
-	h.unplaced.Store(&notes)
+	h.unadopted.Store(&notes)
 }
 
 // unplaced returns which durables of the definition a cluster lacks, and why. If the
 // leader runs a version that does not check this, a follower does.
 func (s *Server) unplaced(ctx context.Context, v *catalog.View, c *catalog.ClusterView) (notes []string) {
-	for _, h := range s.reconciler.of(c.ID) {
+	for _, h := range s.of(c.ID) {
 		if !h.running() {
 			continue
 		}
@@ -85,7 +87,7 @@ func (s *Server) unplaced(ctx context.Context, v *catalog.View, c *catalog.Clust
 		var list []store.Unplaced
 		err := h.group.Do(ctx, func(cluster.Now) { list = h.service.Unplaced(deployment(v.Revision, c)) })
 		leader, _ := h.group.Leader()
-		if err != nil || len(list) == 0 || leader == 0 || len(s.without(ctx, featureAdoptDurable, map[uint64]string{leader: ""})) == 0 {
+		if err != nil || len(list) == 0 || leader == 0 || len(s.lacking(ctx, featureAdoptDurable, map[uint64]string{leader: ""}, askAlways)) == 0 {
 			continue
 		}
 		for _, u := range list {
@@ -110,21 +112,13 @@ type madeAnswer struct {
 	Made  []realm.Made `json:"made"`
 }
 
-// onMade answers another server.
-func (s *Server) onMade(ctx context.Context, body []byte) ([]byte, error) {
-	var queries []madeQuery
-	if err := json.Unmarshal(body, &queries); err != nil {
-		return nil, err
-	}
-	return json.Marshal(s.madeHere(ctx, queries))
-}
-
-func (s *Server) madeHere(ctx context.Context, queries []madeQuery) (a madeAnswer) {
+// madeHere answers queries about the clusters that this server leads.
+func (s *Server) madeHere(ctx context.Context, queries []madeQuery) (a madeAnswer, _ error) {
 	v := s.realm.view()
 	for _, q := range queries {
 		c := v.ClusterByID(q.Cluster)
-		for _, h := range s.reconciler.of(q.Cluster) {
-			if c == nil || !h.running() || !h.group.Leads() {
+		for _, h := range s.of(q.Cluster) {
+			if c == nil || !h.leads() {
 				continue
 			}
 			err := h.group.Do(ctx, func(cluster.Now) {
@@ -140,7 +134,7 @@ func (s *Server) madeHere(ctx context.Context, queries []madeQuery) (a madeAnswe
 			}
 		}
 	}
-	return a
+	return a, nil
 }
 
 // made returns the durables that subscribers created under names that next newly lists.
@@ -163,20 +157,12 @@ func (s *Server) made(ctx context.Context, v *catalog.View, next *realm.Realm) (
 	}
 	ctx, cancel := context.WithTimeout(ctx, featurePatience)
 	defer cancel()
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	for id, list := range queries {
-		wg.Go(func() {
-			a := s.madeAt(ctx, id, list)
-			mu.Lock()
-			defer mu.Unlock()
-			made = append(made, a.Made...)
-			for _, c := range a.Leads {
-				delete(asked, c)
-			}
-		})
+	for _, a := range gather(maps.Keys(queries), func(server uint64) (madeAnswer, error) { return madeCall.ask(ctx, s, server, queries[server]) }) {
+		made = append(made, a.Made...)
+		for _, c := range a.Leads {
+			delete(asked, c)
+		}
 	}
-	wg.Wait()
 	for _, name := range asked {
 		silent = append(silent, name)
 	}
@@ -203,20 +189,4 @@ func newlyListed(c *catalog.ClusterView, next *realm.Cluster) (queries []madeQue
 		}
 	}
 	return queries
-}
-
-// madeAt asks one server. The answer is empty if that server does not answer.
-func (s *Server) madeAt(ctx context.Context, server uint64, queries []madeQuery) (a madeAnswer) {
-	if server == s.serverID() {
-		return s.madeHere(ctx, queries)
-	}
-	body, err := json.Marshal(queries)
-	if err != nil {
-		return a
-	}
-	answer, err := s.transport.Call(ctx, server, callMade, body)
-	if err != nil || json.Unmarshal(answer, &a) != nil {
-		return madeAnswer{}
-	}
-	return a
 }

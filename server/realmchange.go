@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
@@ -64,19 +63,10 @@ func (n *realmNode) agreed(ctx context.Context, voters []uint64) bool {
 
 // askOthers asks the other core servers, and returns the answers by name.
 func (n *realmNode) askOthers(ctx context.Context) map[string]hello {
-	var mu sync.Mutex
 	answers := map[string]hello{}
-	var wg sync.WaitGroup
-	for _, c := range n.others() {
-		wg.Go(func() {
-			if h, err := n.formation.ask(ctx, c); err == nil {
-				mu.Lock()
-				defer mu.Unlock()
-				answers[c.Name] = h
-			}
-		})
+	for c, h := range gather(slices.Values(n.others()), func(c CoreServer) (hello, error) { return n.formation.ask(ctx, c) }) {
+		answers[c.Name] = h
 	}
-	wg.Wait()
 	return answers
 }
 
@@ -177,10 +167,9 @@ func (s *Server) CoreServers(ctx context.Context, _ *perdurepb.CoreServersReques
 	if err := s.forming(); err != nil {
 		return nil, err
 	}
-	n := s.realm
-	v, known := n.view(), n.known()
-	answers := n.askOthers(ctx)
-	answers[s.config.Name] = n.formation.hello()
+	v, known := s.realm.view(), s.realm.known()
+	answers := s.realm.askOthers(ctx)
+	answers[s.config.Name] = s.realm.formation.hello()
 	r := &perdurepb.CoreServersResponse{Revision: v.CoreRevision, Changing: v.CoreChanging}
 	for _, c := range known.core {
 		r.Servers = append(r.Servers, &perdurepb.CoreServer{Name: c.Name, Address: c.Addr, State: coreState(c.Name, answers)})
@@ -226,13 +215,8 @@ func (s *Server) ChangeCoreServers(ctx context.Context, m *perdurepb.ChangeCoreS
 		return nil, f
 	}
 	r, err := s.realm.submitAs(ctx, m, next.Encode(), true)
-	switch {
-	case err != nil && ctx.Err() != nil:
-		return nil, fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "the core servers were not changed, or it is not known whether they were: %v", err)
-	case err != nil:
-		return nil, fault.Of(err)
-	case r.Code != catalog.OK:
-		return nil, realmFault(r)
+	if f := changeFault(ctx, r, err, "the core servers were not changed, or it is not known whether they were"); f != nil {
+		return nil, f
 	}
 	s.logger.Info("an operator changes the core servers", "core", strings.Join(next.Servers, ","))
 	return &perdurepb.ChangeCoreServersResponse{Revision: next.Revision}, nil
@@ -271,7 +255,7 @@ func (s *Server) refusesCore(ctx context.Context, v *catalog.View, core []string
 	if len(silent) > 0 {
 		return refuse("%s is down; start it, or leave it out of the list", strings.Join(silent, ", "))
 	}
-	if old := s.without(ctx, featureChangeCore, needed); len(old) > 0 {
+	if old := s.lacking(ctx, featureChangeCore, needed, askAlways); len(old) > 0 {
 		return refuse("these servers do not answer, or must be upgraded first: %s", strings.Join(old, ", "))
 	}
 	if v.Level > 0 {

@@ -2,10 +2,8 @@ package server
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
@@ -48,10 +46,8 @@ func (n *realmNode) submitAll(ctx context.Context, commands [][]byte, repeatable
 		if err == nil || !repeatable && !nothingHappened(err) {
 			return results, err
 		}
-		select {
-		case <-ctx.Done():
+		if !pause(ctx, realmRetry) {
 			return nil, fmt.Errorf("%w: %w", err, context.Cause(ctx))
-		case <-time.After(realmRetry):
 		}
 	}
 }
@@ -121,22 +117,16 @@ type answered struct {
 }
 
 func (n *realmNode) remote(ctx context.Context, addr string, commands [][]byte) ([]catalog.Result, error) {
-	request, err := json.Marshal(commands)
-	if err != nil {
-		return nil, err
-	}
+
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
-	body, err := n.server.transport.CallAddress(ctx, addr, callCommands, request)
+	answers, err := commandsCall.askAt(ctx, n.server, addr, commands)
 	if errors.Is(err, peer.ErrNotSent) {
 		return nil, err
 	} else if err != nil {
 		return nil, fmt.Errorf("%w: %w", cluster.ErrUnknownOutcome, err)
 	}
-	var answers []answered
-	if err := json.Unmarshal(body, &answers); err != nil {
-		return nil, err
-	}
+
 	if len(answers) != len(commands) {
 		return nil, fmt.Errorf("%d answers to %d commands", len(answers), len(commands))
 	}
@@ -151,11 +141,7 @@ func (n *realmNode) remote(ctx context.Context, addr string, commands [][]byte) 
 }
 
 // onCommands carries out commands for another server, if this one leads the realm.
-func (n *realmNode) onCommands(ctx context.Context, body []byte) ([]byte, error) {
-	var commands [][]byte
-	if err := json.Unmarshal(body, &commands); err != nil {
-		return nil, err
-	}
+func (n *realmNode) onCommands(ctx context.Context, commands [][]byte) ([]answered, error) {
 	if len(commands) > commandsAtOnce {
 		return nil, fmt.Errorf("%d commands in one call, at most %d", len(commands), commandsAtOnce)
 	}
@@ -165,7 +151,7 @@ func (n *realmNode) onCommands(ctx context.Context, body []byte) ([]byte, error)
 		for i := range answers {
 			answers[i].Definite = "server " + n.server.config.Name + " does not lead the realm"
 		}
-		return json.Marshal(answers)
+		return answers, nil
 	}
 	for i, o := range proposeAll(ctx, g, n.guarded(commands)) {
 		switch {
@@ -177,7 +163,7 @@ func (n *realmNode) onCommands(ctx context.Context, body []byte) ([]byte, error)
 			return nil, o.err
 		}
 	}
-	return json.Marshal(answers)
+	return answers, nil
 }
 
 // realmFault translates the result of a realm command into an error for the client.
@@ -201,4 +187,18 @@ func realmFault(r catalog.Result) *fault.Fault {
 		f.Reason = perdurepb.Reason_REASON_INVALID_ARGUMENT
 	}
 	return f
+}
+
+// changeFault returns the error for a client whose change of the realm has the result r, or nil. unknown says
+// that the outcome is not known.
+func changeFault(ctx context.Context, r catalog.Result, err error, unknown string) *fault.Fault {
+	switch {
+	case err != nil && ctx.Err() != nil:
+		return fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "%s: %v", unknown, err)
+	case err != nil:
+		return fault.Of(err)
+	case r.Code != catalog.OK:
+		return realmFault(r)
+	}
+	return nil
 }

@@ -233,15 +233,9 @@ func (n *realmNode) ownID(id *identity) uint64 {
 	return 0
 }
 
-// connect lets this server call the core servers. If it has an id, it also connects to them.
+// connect connects to the core servers, if this server has an id.
 func (n *realmNode) connect() {
-	n.formation.call = func(ctx context.Context, c CoreServer, kind uint8, body []byte) ([]byte, error) {
-		return n.server.transport.CallAddress(ctx, c.Addr, kind, body)
-	}
 	if n.server.serverID() != 0 {
 		n.server.setCorePeers(n.known().all())
 	}
 }
-
-// number gives this server its id in a realm that is about to be founded.
-func (n *realmNode) number(id uint64) { n.server.setServerID(id) }

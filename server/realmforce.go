@@ -3,13 +3,11 @@ package server
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
@@ -129,7 +127,7 @@ func (n *realmNode) force(ctx context.Context, m *perdurepb.ForceQuorumRequest) 
 		return out, nil
 	}
 	n.logger.Warn("an operator forces a quorum of the realm group", "missing", m.GetMissing())
-	n.server.events.Add(eventlog.QuorumForced, "", "the realm continues without %s%s", listOf(m.GetMissing()), n.server.by(ctx))
+	n.server.events.Add(eventlog.QuorumForced, "", "the realm continues without %s%s", strings.Join(m.GetMissing(), ", "), n.server.by(ctx))
 	if err := n.formAgain(ctx, members); err != nil {
 		return nil, refuseForce("the realm group is not formed again; repeat the command: %v", err)
 	}
@@ -252,7 +250,7 @@ func (n *realmNode) formAgain(ctx context.Context, members map[string]realmMembe
 	defer n.epochs.Unlock()
 	defer func() {
 		if err != nil {
-			n.again() // to return to the old group with a new replica, if that has a leader
+			n.reborn.send() // to return to the old group with a new replica, if that has a leader
 		}
 	}()
 	if err := n.endReplicas(ctx, members); err != nil {
@@ -263,7 +261,7 @@ func (n *realmNode) formAgain(ctx context.Context, members map[string]realmMembe
 		m.Epoch = max(m.Epoch, other.Epoch)
 	}
 	// If two operators do this in two halves of a network, the halves must not mistake
-	// each other for members. So the lower half of the epoch is drawn.
+	// each other for members. So the low byte of the epoch is random.
 	m.Epoch = (m.Epoch>>8+1)<<8 | uint16(rand.IntN(256))
 	v, err := n.capture(ctx, &m)
 	if err != nil {
@@ -284,15 +282,12 @@ func (n *realmNode) formAgain(ctx context.Context, members map[string]realmMembe
 	if 2*there <= len(next.core) {
 		return fmt.Errorf("only %d of the core servers %s answer", there, names(next.core))
 	}
-	body, err := json.Marshal(m)
-	if err != nil {
-		return err
-	}
+
 	for _, c := range next.core {
 		if _, answers := members[c.Name]; !answers || c.Name == n.server.config.Name {
 			continue
 		}
-		if _, err := n.server.transport.CallAddress(ctx, c.Addr, callRealmEpoch, body); err != nil {
+		if _, err := epochCall.askAt(ctx, n.server, c.Addr, m); err != nil {
 			return fmt.Errorf("core server %s: %w", c.Name, err)
 		}
 	}
@@ -310,11 +305,7 @@ func (n *realmNode) endReplicas(ctx context.Context, members map[string]realmMem
 		if _, answers := members[c.Name]; !answers {
 			continue
 		}
-		answer, err := n.server.transport.CallAddress(ctx, c.Addr, callRealmEnd, nil)
-		var m realmMember
-		if err == nil {
-			err = json.Unmarshal(answer, &m)
-		}
+		m, err := endCall.askAt(ctx, n.server, c.Addr, none{})
 		if err != nil {
 			return fmt.Errorf("end the replica of core server %s: %w", c.Name, err)
 		}
@@ -342,16 +333,16 @@ func (n *realmNode) end() (realmMember, error) {
 }
 
 // onEnd answers a core server that is about to form the realm group again.
-func (n *realmNode) onEnd() ([]byte, error) {
+func (n *realmNode) onEnd(context.Context, none) (realmMember, error) {
 	n.epochs.Lock()
 	defer n.epochs.Unlock()
 	m, err := n.end()
 	if err != nil {
-		return nil, err
+		return m, err
 	}
 	n.logger.Warn("the replica of the realm group ends, because the group is formed again")
-	n.again()
-	return json.Marshal(m)
+	n.reborn.send()
+	return m, nil
 }
 
 // capture reads the state of the realm into m, with all entries of the log. The replica may
@@ -401,28 +392,14 @@ func (n *realmNode) continueLatest(ctx context.Context, v *catalog.View, m *real
 	if own := n.view(); own != nil && older(latest, own) {
 		latest = own
 	}
-	var mu sync.Mutex
-	var wg sync.WaitGroup
 	asking, cancel := context.WithTimeout(ctx, featurePatience)
 	defer cancel()
-	for _, p := range v.Servers {
-		if p.Name == n.server.config.Name || p.Peer == "" {
-			continue
+	others := slices.DeleteFunc(slices.Clone(v.Servers), func(p catalog.Server) bool { return p.Name == n.server.config.Name || p.Peer == "" })
+	for _, body := range gather(slices.Values(others), func(p catalog.Server) ([]byte, error) { return viewCall.askAt(asking, n.server, p.Peer, nil) }) {
+		if theirs, err := catalog.DecodeView(body); err == nil && theirs.RealmID == v.RealmID && older(latest, theirs) {
+			latest = theirs
 		}
-		wg.Go(func() {
-			body, err := n.server.transport.CallAddress(asking, p.Peer, callView, nil)
-			if err != nil || len(body) == 0 {
-				return
-			}
-			theirs, err := catalog.DecodeView(body)
-			mu.Lock()
-			defer mu.Unlock()
-			if err == nil && theirs.RealmID == v.RealmID && older(latest, theirs) {
-				latest = theirs
-			}
-		})
 	}
-	wg.Wait()
 	if older(v, latest) {
 		n.logger.Warn("another server has a later record of the realm, which continues", "revision", latest.Revision)
 	}
@@ -441,11 +418,7 @@ func (n *realmNode) continueLatest(ctx context.Context, v *catalog.View, m *real
 }
 
 // onEpoch answers a core server that forms the realm group again.
-func (n *realmNode) onEpoch(ctx context.Context, body []byte) error {
-	m := &realmEpoch{}
-	if err := json.Unmarshal(body, m); err != nil {
-		return err
-	}
+func (n *realmNode) onEpoch(ctx context.Context, m *realmEpoch) error {
 	realm := n.realmID()
 	switch {
 	case !slices.ContainsFunc(m.Seats, func(s realmSeat) bool { return s.Server == n.server.config.Name }):
@@ -460,21 +433,13 @@ func (n *realmNode) onEpoch(ctx context.Context, body []byte) error {
 	return n.begin(ctx, m)
 }
 
-// again has this server's replica of the realm group started.
-func (n *realmNode) again() {
-	select {
-	case n.reborn <- struct{}{}:
-	default:
-	}
-}
-
 // begin replaces this server's replica of the realm group by one of the next epoch. If this
 // server has left the core servers, it only ends.
 func (n *realmNode) begin(ctx context.Context, m *realmEpoch) error {
 	n.stop()
 	i := slices.IndexFunc(m.Seats, func(s realmSeat) bool { return s.Server == n.server.config.Name })
 	if i < 0 {
-		n.again()
+		n.reborn.send()
 		return nil
 	}
 	seat, old, _ := n.held() // whatever became of it, it is replaced
@@ -501,7 +466,7 @@ func (n *realmNode) begin(ctx context.Context, m *realmEpoch) error {
 		n.logger.Warn("the copy of the earlier epoch was not removed", "err", err)
 	}
 	n.logger.Warn("the realm group begins a new epoch", "epoch", m.Epoch)
-	n.again()
+	n.reborn.send()
 	return nil
 }
 
@@ -522,14 +487,14 @@ func (n *realmNode) install(ctx context.Context, m *realmEpoch, number, id uint6
 }
 
 // awaitAlone waits until a replica that runs alone has applied its whole log.
-func awaitAlone(ctx context.Context, g leading) error {
+func awaitAlone[R any](ctx context.Context, g *cluster.Group[R]) error {
 	for !g.Leads() {
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-g.Done():
 			return cluster.ErrStopped
-		case <-time.After(hintEvery):
+		case <-time.After(pollEvery):
 		}
 	}
 	return nil

@@ -18,35 +18,6 @@ import (
 	"github.com/perdure/perdure/realm/catalog"
 )
 
-// Kinds of calls between servers. Numbers are never reused.
-const (
-	callHello      uint8 = 1  // hello -> hello
-	callFound      uint8 = 2  // found -> nothing
-	callView       uint8 = 4  // checksum of the view the caller has -> the view, when it is another
-	callCommands   uint8 = 6  // catalog commands as JSON -> a list of answered as JSON
-	callClusters   uint8 = 7  // cluster ids as JSON -> a list of clusterState as JSON
-	callSaved      uint8 = 8  // name of a cluster as JSON -> states.stateAge as JSON
-	callLoaded     uint8 = 9  // states.loadedState as JSON -> nothing
-	callFeatures   uint8 = 10 // nothing -> a list of feature as JSON
-	callMade       uint8 = 11 // a list of madeQuery as JSON -> madeAnswer as JSON
-	callShortage   uint8 = 12 // shortage as JSON -> nothing
-	callReadmit    uint8 = 13 // readmission as JSON -> readmitted as JSON
-	callRescue     uint8 = 14 // rescue as JSON -> rescued as JSON
-	callRealmEpoch uint8 = 15 // realmEpoch as JSON -> nothing
-	callRealmEnd   uint8 = 16 // epoch as JSON -> realmMember as JSON
-	callCopyState  uint8 = 18 // stateCopy as JSON -> nothing
-	callStatePiece uint8 = 19 // statePiece as JSON -> bytes of the file
-	callParts      uint8 = 20 // nothing -> a list of placement.Part as JSON
-	callMove       uint8 = 21 // placement.Move as JSON -> nothing
-	callStoreMove  uint8 = 22 // storeMove as JSON -> storeMoved as JSON
-	callConfirm    uint8 = 23 // checksum of the view the caller has -> see realmNode.onConfirm
-	callUsers      uint8 = 40 // catalog.View.Changes as JSON -> nothing, when the server knows the users of then
-	callHeld       uint8 = 30 // cluster ids as JSON -> a list of heldStores as JSON
-	callRevision   uint8 = 31 // number of a revision as JSON -> perdurepb.GetRealmResponse; nothing if there is none
-	callRetired    uint8 = 50 // retirement as JSON -> bool as JSON
-	callHistory    uint8 = 32 // perdurepb.RealmHistoryRequest -> perdurepb.RealmHistoryResponse
-)
-
 // viewFile caches the newest view of the realm, so that a server can serve its clusters
 // while no core server answers.
 const viewFile = "realm.view"
@@ -116,15 +87,14 @@ type realmNode struct {
 	cached   *catalog.View // with which this process began, or nil
 	portable portable
 	told     atomic.Uint64 // revision of the core servers that the group was told
-	lead     chan struct{} // capacity 1: this server began to lead the realm
-	// reborn has capacity 1: there is a new copy of the realm group; see begin.
-	reborn chan struct{}
-	epochs sync.Mutex // held while this server's copy of the realm group is replaced
-	caches sync.Mutex // held while the view is written
+	lead     signal        // this server began to lead the realm
+	reborn   signal        // there is a new copy of the realm group; see begin
+	epochs   sync.Mutex    // held while this server's copy of the realm group is replaced
+	caches   sync.Mutex    // held while the view is written
 }
 
 func newRealmNode(s *Server, core []CoreServer) *realmNode {
-	n := &realmNode{server: s, listed: core, logger: loglevel.Of(s.logger, loglevel.Realm).With("group", "realm"), lead: make(chan struct{}, 1), reborn: make(chan struct{}, 1)}
+	n := &realmNode{server: s, listed: core, logger: loglevel.Of(s.logger, loglevel.Realm).With("group", "realm"), lead: newSignal(), reborn: newSignal()}
 	n.mu.change = make(chan struct{})
 	self := CoreServer{Name: s.config.Name}
 	for _, c := range core {
@@ -133,7 +103,14 @@ func newRealmNode(s *Server, core []CoreServer) *realmNode {
 		}
 	}
 	n.formation = newFormation(self, core, s.config.Data, s.id, n.logger)
-	n.formation.found, n.formation.place, n.formation.number, n.formation.exists = n.create, n.member, n.number, n.founded
+	n.formation.found, n.formation.place, n.formation.number, n.formation.exists = n.create, n.member, s.setServerID, n.founded
+	n.formation.greet = func(ctx context.Context, c CoreServer, m hello) (hello, error) {
+		return helloCall.askAt(ctx, s, c.Addr, m)
+	}
+	n.formation.tell = func(ctx context.Context, c CoreServer, m found) error {
+		_, err := foundCall.askAt(ctx, s, c.Addr, m)
+		return err
+	}
 	if data, err := os.ReadFile(filepath.Join(s.config.Data, viewFile)); err == nil {
 		if v, err := catalog.DecodeView(data); err == nil {
 			n.mu.view, n.cached = v, v
@@ -383,11 +360,8 @@ func (n *realmNode) start() error {
 		return fmt.Errorf("data: the copy of the realm group is of replica %d, not %d; %s", c.ReplicaID, id, startEmpty)
 	}
 	machine := &realmMachine{Machine: catalog.New(), changed: n.setView, onLead: func() {
-		n.server.readOnly.again()
-		select {
-		case n.lead <- struct{}{}:
-		default:
-		}
+		n.server.wakeReadOnly.send()
+		n.lead.send()
 	}}
 	g, err := cluster.StartGroup(n.server.host, n.config(id, cluster.Options{Epoch: epochOfReplica(id)}), log, machine, machine)
 	if err != nil {
@@ -509,4 +483,30 @@ func (n *realmNode) register(ctx context.Context) {
 		case <-time.After(time.Second):
 		}
 	}
+}
+
+// unreadyRealm returns why this server does not do its part in the realm, or "".
+func (n *realmNode) unreadyRealm() string {
+	if err := n.failure(); err != nil {
+		return err.Error()
+	}
+	switch v := n.view(); {
+	case v == nil || !v.Founded:
+		return "waiting for " + n.waitingFor()
+	case n.server.serverID() == 0:
+		return "this server is not registered yet"
+	case !n.isCore():
+		return ""
+	}
+	g := n.group()
+	if g == nil {
+		return "the replica of this core server starts"
+	}
+	if leader, _ := g.Leader(); leader == 0 {
+		return "no leader"
+	}
+	if !slices.Contains(g.Voters(), n.replica()) {
+		return "the replica of this core server catches up, and has no vote yet"
+	}
+	return ""
 }

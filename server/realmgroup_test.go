@@ -1,7 +1,6 @@
 package server
 
 import (
-	"encoding/json"
 	"net"
 	"testing"
 
@@ -47,16 +46,7 @@ func TestCommandsForAnotherLeader(t *testing.T) {
 	t.Parallel()
 	n := &realmNode{server: &Server{config: Config{Name: "s2"}}}
 	call := func(commands int) ([]answered, error) {
-		request, err := json.Marshal(make([][]byte, commands))
-		if err != nil {
-			t.Fatal(err)
-		}
-		body, err := n.onCommands(t.Context(), request)
-		if err != nil {
-			return nil, err
-		}
-		var answers []answered
-		return answers, json.Unmarshal(body, &answers)
+		return n.onCommands(t.Context(), make([][]byte, commands))
 	}
 	answers, err := call(2)
 	if err != nil || len(answers) != 2 || answers[0].Definite == "" || answers[1].Definite == "" {

@@ -3,7 +3,6 @@ package server
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -14,7 +13,6 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
-	"github.com/perdure/perdure/cluster/peer"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
@@ -34,20 +32,24 @@ type heldStores struct {
 	Level   uint32                   `json:"level,omitempty"`
 }
 
-// onHeld answers another server.
-func (s *Server) onHeld(ctx context.Context, body []byte) ([]byte, error) {
-	var clusters []uint64
-	if err := json.Unmarshal(body, &clusters); err != nil {
-		return nil, err
-	}
-	return json.Marshal(s.heldHere(ctx, clusters))
+// The calls with which a server examines a change of the realm, and makes it known.
+const (
+	heldCall  = peerCall[[]uint64, []heldStores](callHeld) // by the ids of clusters
+	madeCall  = peerCall[[]madeQuery, madeAnswer](callMade)
+	usersCall = peerCall[uint64, none](callUsers) // see onUsers
+)
+
+func (s *Server) serveEdits() {
+	heldCall.serve(s, s.heldHere)
+	madeCall.serve(s, s.madeHere)
+	usersCall.serve(s, s.onUsers)
 }
 
 // heldHere reports the clusters that this server leads.
-func (s *Server) heldHere(ctx context.Context, clusters []uint64) (held []heldStores) {
+func (s *Server) heldHere(ctx context.Context, clusters []uint64) (held []heldStores, _ error) {
 	for _, id := range clusters {
-		for _, h := range s.reconciler.of(id) {
-			if !h.running() || !h.group.Leads() || h.group.Confirm(ctx) != nil {
+		for _, h := range s.of(id) {
+			if !h.leads() || h.group.Confirm(ctx) != nil {
 				continue
 			}
 			stores := s.stores(ctx, h)
@@ -60,24 +62,7 @@ func (s *Server) heldHere(ctx context.Context, clusters []uint64) (held []heldSt
 			}
 		}
 	}
-	return held
-}
-
-// heldAt asks one server. old reports whether it runs an earlier version.
-func (s *Server) heldAt(ctx context.Context, server uint64, clusters []uint64) (held []heldStores, old bool) {
-	if server == s.serverID() {
-		return s.heldHere(ctx, clusters), false
-	}
-	body, err := json.Marshal(clusters)
-	if err != nil {
-		return nil, false
-	}
-	answer, err := s.transport.Call(ctx, server, callHeld, body)
-	if err != nil || json.Unmarshal(answer, &held) != nil {
-		remote := (*peer.RemoteError)(nil)
-		return nil, errors.As(err, &remote)
-	}
-	return held, false
+	return held, nil
 }
 
 // leaderPatience limits how long to wait for leaders to report their messages. It is longer than an
@@ -145,7 +130,7 @@ func (s *Server) heldStores(ctx context.Context, v *catalog.View, deletions []re
 	var wg sync.WaitGroup
 	for server, clusters := range asked {
 		wg.Go(func() {
-			held, old := s.heldAt(ctx, server, clusters)
+			held, err := heldCall.ask(ctx, s, server, clusters)
 			mu.Lock()
 			defer mu.Unlock()
 			for _, h := range held {
@@ -156,7 +141,7 @@ func (s *Server) heldStores(ctx context.Context, v *catalog.View, deletions []re
 				}
 			}
 			for _, id := range clusters {
-				if name := v.ClusterByID(id).Name; old {
+				if name := v.ClusterByID(id).Name; isRefusal(err) {
 					srv, _ := v.ServerByID(server)
 					outdated[name] = true
 					unknown[name] = fmt.Sprintf("server %s of cluster %s runs an earlier version, and may lead it", srv.Name, name)

@@ -2,13 +2,10 @@ package server
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"slices"
 	"sync"
 	"time"
-
-	"google.golang.org/protobuf/proto"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/realm"
@@ -31,15 +28,11 @@ func (s *Server) RealmHistory(ctx context.Context, m *perdurepb.RealmHistoryRequ
 	if complete(v) {
 		return history(v, m), nil
 	}
-	request, err := proto.Marshal(m)
-	if err != nil {
-		return nil, fault.Of(err)
-	}
-	var r perdurepb.RealmHistoryResponse
-	if !s.realm.askCore(ctx, callHistory, request, &r) {
+	r := askCore(ctx, s.realm, historyCall, m)
+	if r == nil {
 		return nil, fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "server %s has only the newest revision, and no core server answers, which has all; try again later", s.config.Name)
 	}
-	return &r, nil
+	return r, nil
 }
 
 // complete reports whether a view has all revisions. Those that core servers send have only the
@@ -104,15 +97,7 @@ func (n *realmNode) revisionElsewhere(ctx context.Context, revision uint64) *per
 	if complete(v) || revision > v.Revision {
 		return nil
 	}
-	request, err := json.Marshal(revision)
-	if err != nil {
-		return nil
-	}
-	var r perdurepb.GetRealmResponse
-	if !n.askCore(ctx, callRevision, request, &r) {
-		return nil
-	}
-	return &r
+	return askCore(ctx, n, revisionCall, revision)
 }
 
 // recorded reports whether the realm's history has consecutive revisions, which are not later than
@@ -126,24 +111,17 @@ func (n *realmNode) recorded(ctx context.Context, v *catalog.View, revisions ...
 	if complete(v) {
 		return has(history(v, m)), nil
 	}
-	request, err := proto.Marshal(m)
-	if err != nil {
-		return false, err
-	}
+
 	// A core server may be behind. So one that has the revisions outweighs all that lack them.
 	answered := false
 	for _, c := range n.others() {
 		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
-		body, err := n.server.transport.CallAddress(ctx, c.Addr, callHistory, request)
+		r, err := historyCall.askAt(ctx, n.server, c.Addr, m)
 		cancel()
-		var r perdurepb.RealmHistoryResponse
-		if err != nil || proto.Unmarshal(body, &r) != nil {
-			continue
-		}
-		if has(&r) {
+		if has(r) {
 			return true, nil
 		}
-		answered = true
+		answered = answered || err == nil
 	}
 	if !answered {
 		return false, errors.New("no core server answers, which has the history of the realm")
@@ -151,45 +129,33 @@ func (n *realmNode) recorded(ctx context.Context, v *catalog.View, revisions ...
 	return false, nil
 }
 
-// askCore asks one core server after the other until one has an answer.
-func (n *realmNode) askCore(ctx context.Context, kind uint8, request []byte, answer proto.Message) bool {
+// askCore asks one core server after the other until one has an answer. It returns nil if none has.
+func askCore[Q, A any](ctx context.Context, n *realmNode, kind peerCall[Q, *A], question Q) *A {
 	for _, c := range n.others() {
 		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
-		body, err := n.server.transport.CallAddress(ctx, c.Addr, kind, request)
+		answer, _ := kind.askAt(ctx, n.server, c.Addr, question)
 		cancel()
-		if err == nil && len(body) > 0 && proto.Unmarshal(body, answer) == nil {
-			return true
+		if answer != nil {
+			return answer
 		}
 	}
-	return false
+	return nil
 }
 
 // onRevision answers another server.
-func (n *realmNode) onRevision(body []byte) ([]byte, error) {
-	var revision uint64
-	if err := json.Unmarshal(body, &revision); err != nil {
-		return nil, err
+func (n *realmNode) onRevision(_ context.Context, revision uint64) (*perdurepb.GetRealmResponse, error) {
+	if v := n.view(); v != nil {
+		if rev, ok := v.At(revision); ok {
+			return n.revisionProto(v, rev), nil
+		}
 	}
-	v := n.view()
-	if v == nil {
-		return nil, nil
-	}
-	rev, ok := v.At(revision)
-	if !ok {
-		return nil, nil
-	}
-	return proto.Marshal(n.revisionProto(v, rev))
+	return nil, nil
 }
 
 // onHistory answers another server.
-func (n *realmNode) onHistory(body []byte) ([]byte, error) {
-	var m perdurepb.RealmHistoryRequest
-	if err := proto.Unmarshal(body, &m); err != nil {
-		return nil, err
+func (n *realmNode) onHistory(_ context.Context, m *perdurepb.RealmHistoryRequest) (*perdurepb.RealmHistoryResponse, error) {
+	if v := n.view(); v != nil && complete(v) {
+		return history(v, m), nil
 	}
-	v := n.view()
-	if v == nil || !complete(v) {
-		return nil, nil
-	}
-	return proto.Marshal(history(v, &m))
+	return nil, nil
 }

@@ -13,7 +13,7 @@ import (
 
 // heldBy returns how many messages the running services of a server have.
 func heldBy(n *node) (messages uint64) {
-	for _, h := range n.reconciler.all() {
+	for _, h := range n.all() {
 		if h.running() {
 			_ = h.group.Do(n.ctx(), func(cluster.Now) { // fails if the service ends just now
 				for _, st := range h.service.Stats() {
@@ -52,7 +52,7 @@ func TestForcedRealmContinuesTheLatestRecord(t *testing.T) {
 	nodes[0].apply(strings.Replace(document, "durability: async", "durability: sync", 1))
 	for _, n := range nodes[3:] {
 		n.until("the cluster has its new durability", func() bool {
-			all := n.reconciler.all()
+			all := n.all()
 			return n.realm.view().Clusters[0].Resizing == 0 && len(all) == 1 && all[0].durability == realm.Sync
 		})
 	}

@@ -63,9 +63,9 @@ func (s *Server) LockRealm(ctx context.Context, m *perdurepb.LockRealmRequest) (
 	if closed := s.realm.view().Access.Of(catalog.Part{}); closed != nil {
 		return nil, fault.Newf(perdurepb.Reason_REASON_READ_ONLY, "the realm was not locked: %s", closed.Why)
 	}
-	r, err := s.setLock(ctx, catalog.SetLock{Owner: m.GetOwner(), Lease: lease, Steal: m.GetSteal()})
-	if err != nil {
-		return nil, err
+	r, f := s.setLock(ctx, catalog.SetLock{Owner: m.GetOwner(), Lease: lease, Steal: m.GetSteal()})
+	if f != nil {
+		return nil, f
 	}
 	s.logger.Info("the realm is locked", "owner", m.GetOwner(), "lease", lease)
 	return &perdurepb.LockRealmResponse{Lock: lockProto(r.Lock)}, nil
@@ -80,8 +80,8 @@ func (s *Server) UnlockRealm(ctx context.Context, m *perdurepb.UnlockRealmReques
 	if f := s.cannotLock(ctx); f != nil {
 		return nil, f
 	}
-	if _, err := s.setLock(ctx, catalog.SetLock{Owner: m.GetOwner(), Steal: m.GetSteal()}); err != nil {
-		return nil, err
+	if _, f := s.setLock(ctx, catalog.SetLock{Owner: m.GetOwner(), Steal: m.GetSteal()}); f != nil {
+		return nil, f
 	}
 	s.logger.Info("the realm is unlocked", "owner", m.GetOwner(), "steal", m.GetSteal())
 	return &perdurepb.UnlockRealmResponse{}, nil
@@ -94,25 +94,18 @@ func (s *Server) cannotLock(ctx context.Context) *fault.Fault {
 	if v.Lock != nil {
 		return nil
 	}
-	if names := s.without(ctx, featureRealmLock, s.everyone(v)); len(names) > 0 {
+	if names := s.lacking(ctx, featureRealmLock, s.everyone(v), askAlways); len(names) > 0 {
 		return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "the edit lock needs all servers of the realm; these do not answer, or must be upgraded first: %s", strings.Join(names, ", "))
 	}
 	return nil
 }
 
-func (s *Server) setLock(ctx context.Context, c catalog.SetLock) (catalog.Result, error) {
+func (s *Server) setLock(ctx context.Context, c catalog.SetLock) (catalog.Result, *fault.Fault) {
 	r, err := s.realm.submit(ctx, c.Encode(), true)
-	switch {
-	case err != nil && ctx.Err() != nil:
-		return r, fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "the edit lock was not changed, or it is not known whether it was: %v", err)
-	case err != nil:
-		return r, fault.Of(err)
-	case r.Code == catalog.Locked:
+	if err == nil && r.Code == catalog.Locked {
 		return r, fault.Newf(perdurepb.Reason_REASON_REALM_LOCKED, "%s; --steal takes the lock away", r.Detail)
-	case r.Code != catalog.OK:
-		return r, realmFault(r)
 	}
-	return r, nil
+	return r, changeFault(ctx, r, err, "the edit lock was not changed, or it is not known whether it was")
 }
 
 // lockProto returns nil for nil, and for a lock that has expired.

@@ -121,7 +121,7 @@ func (s *Server) unknownKeys(ctx context.Context, v *catalog.View, next *realm.R
 		if len(realm.Uses(next, key)) == 0 || len(realm.Uses(v.Realm, key)) > 0 {
 			continue
 		}
-		if names := s.without(ctx, keyFeatures[key], s.everyone(v)); len(names) > 0 {
+		if names := s.lacking(ctx, keyFeatures[key], s.everyone(v), askAlways); len(names) > 0 {
 			problems = append(problems, realm.CheckKey(next, key, names)...)
 		}
 	}
@@ -140,14 +140,9 @@ func (s *Server) everyone(v *catalog.View) map[uint64]string {
 	return servers
 }
 
-const (
-	// registerPatience is how long a new cluster may wait for a server that is not
-	// registered: a server that was just started registers soon.
-	registerPatience = 3 * time.Second
-	// answerMargin is how long before its deadline a call is answered, so that the
-	// answer reaches the client in time.
-	answerMargin = 500 * time.Millisecond
-)
+// registerPatience is how long a new cluster may wait for a server that is not
+// registered: a server that was just started registers soon.
+const registerPatience = 3 * time.Second
 
 // awaitDeployed waits until the leader of every cluster has applied a revision. It
 // gives up early on new clusters that wait for an unregistered server, and on all
@@ -156,11 +151,8 @@ const (
 // and about durables that a cluster does not have yet.
 func (s *Server) awaitDeployed(ctx context.Context, revision uint64) (warnings []realm.Problem, err error) {
 	began := time.Now()
-	if end, ok := ctx.Deadline(); ok {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithDeadline(ctx, end.Add(-min(answerMargin, time.Until(end)/4)))
-		defer cancel()
-	}
+	ctx, cancel := beforeDeadline(ctx)
+	defer cancel()
 	done := map[uint64]clusterState{} // final: an applied revision stays applied
 	suspended := map[uint64]bool{}    // as last heard
 	for {
@@ -185,14 +177,12 @@ func (s *Server) awaitDeployed(ctx context.Context, revision uint64) (warnings [
 		if missing == nil {
 			return warnings, nil
 		}
-		select {
-		case <-ctx.Done():
+		if !pause(ctx, realmRetry) { // poll, because the state of another server causes no event here
 			warnings, missing = judgeDeployed(v, done, func(c *catalog.ClusterView) bool { return !suspended[c.ID] })
 			if missing == nil {
 				return warnings, nil
 			}
 			return nil, fault.Newf(perdurepb.Reason_REASON_SUSPENDED, "revision %d is applied to the realm, but %s, and takes no definition that deletes something before", revision, suspendedText(missing.Name))
-		case <-time.After(realmRetry): // poll, because the state of another server causes no event here
 		}
 	}
 }

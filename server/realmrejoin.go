@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -122,17 +121,10 @@ func (n *realmNode) askForReplica(ctx context.Context) (readmitted, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, readmitPatience)
 	defer cancel()
-	body, err := json.Marshal(readmission{catalog.RealmGroup, self.Seat})
-	if err != nil {
-		return readmitted{}, err
-	}
+
 	var errs []error
 	for _, c := range n.others() {
-		answer, err := n.server.transport.CallAddress(ctx, c.Addr, callReadmit, body)
-		var got readmitted
-		if err == nil {
-			err = json.Unmarshal(answer, &got)
-		}
+		got, err := readmitCall.askAt(ctx, n.server, c.Addr, readmission{catalog.RealmGroup, self.Seat})
 		if err == nil && got.Replica != 0 {
 			return got, nil
 		}
@@ -193,31 +185,31 @@ func (f *formation) belong(realm realmID) error {
 }
 
 // onRejoin answers a core server that asks for a new replica of the realm group.
-func (n *realmNode) onRejoin(ctx context.Context, server uint64) ([]byte, error) {
+func (n *realmNode) onRejoin(ctx context.Context, server uint64) (readmitted, error) {
 	g := n.group()
 	if g == nil || !g.Leads() {
-		return nil, fmt.Errorf("server %s does not lead the realm group", n.server.config.Name)
+		return readmitted{}, fmt.Errorf("server %s does not lead the realm group", n.server.config.Name)
 	}
 	core := n.core()
 	i := slices.IndexFunc(core, func(c CoreServer) bool { return c.ID == server })
 	if i < 0 || server == 0 {
-		return nil, fmt.Errorf("server %d is no core server", server)
+		return readmitted{}, fmt.Errorf("server %d is no core server", server)
 	}
 	if h, err := n.formation.ask(ctx, core[i]); err == nil && !h.Lost {
-		return nil, fmt.Errorf("core server %s at %s has its data; is another server started under its name?", h.Name, core[i].Addr)
+		return readmitted{}, fmt.Errorf("core server %s at %s has its data; is another server started under its name?", h.Name, core[i].Addr)
 	}
-	if names := n.server.without(ctx, featureReadmit, n.needed(core[i].Name)); len(names) > 0 {
-		return nil, fmt.Errorf("a new replica needs all core servers; these do not answer, or must be upgraded first: %s", strings.Join(names, ", "))
+	if names := n.server.lacking(ctx, featureReadmit, n.needed(core[i].Name), askAlways); len(names) > 0 {
+		return readmitted{}, fmt.Errorf("a new replica needs all core servers; these do not answer, or must be upgraded first: %s", strings.Join(names, ", "))
 	}
 	n.adapt(ctx, n.view())
 	id, err := g.Readmit(ctx, core[i].Seat)
 	if err != nil {
-		return nil, err
+		return readmitted{}, err
 	}
 	log, err := n.server.engines.log(syncEngine, n.copy(n.replica()))
 	if err != nil {
-		return nil, err
+		return readmitted{}, err
 	}
 	n.logger.Info("new replica admitted", "server", core[i].Name, "replica", id)
-	return json.Marshal(readmitted{id, log.Copy().Voters})
+	return readmitted{id, log.Copy().Voters}, nil
 }

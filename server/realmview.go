@@ -58,10 +58,7 @@ func (n *realmNode) followWhile(ctx context.Context, needed func() bool) {
 				continue
 			}
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(wait):
-		}
+		pause(ctx, wait)
 	}
 }
 
@@ -90,7 +87,7 @@ func (n *realmNode) fetch(ctx context.Context, c CoreServer) (newer bool, err er
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	body, err := n.server.transport.CallAddress(ctx, c.Addr, callView, have)
+	body, err := viewCall.askAt(ctx, n.server, c.Addr, have)
 	if err != nil || len(body) == 0 {
 		return false, err
 	}

@@ -28,7 +28,7 @@ const reconcileEvery = time.Second
 // services that were removed.
 type reconciler struct {
 	server *Server
-	poke   chan struct{} // capacity 1: start another pass
+
 	// claimPatience bounds the claims of one pass.
 	claimPatience time.Duration
 
@@ -37,8 +37,6 @@ type reconciler struct {
 	unretired sync.Map    // copy -> why the leftover is still here
 	retiring  atomic.Bool // see retireAll
 	coreStall stall
-
-	services atomic.Pointer[services] // replaced as a whole, never modified
 }
 
 // services are this server's services, as a list and indexed.
@@ -63,40 +61,9 @@ func (s *services) find(cluster, replica uint64) *hosted {
 }
 
 func newReconciler(s *Server) *reconciler {
-	r := &reconciler{server: s, poke: make(chan struct{}, 1), claimPatience: claimPatience}
-	r.set(nil)
+	r := &reconciler{server: s, claimPatience: claimPatience}
+	s.set(nil)
 	return r
-}
-
-// of returns this server's services of a cluster.
-func (r *reconciler) of(cluster uint64) []*hosted { return r.services.Load().byCluster[cluster] }
-
-// find returns this server's service for a replica of a cluster, or nil. A service that
-// changes its durability, or becomes a read replica, has two replicas here. Until the new one
-// has joined the group, the old one does the work, and find returns it.
-func (r *reconciler) find(cluster, replica uint64) *hosted {
-	all := r.services.Load()
-	h := all.find(cluster, replica)
-	if h == nil || !h.late || h.joined() {
-		return h
-	}
-	for _, other := range all.byCluster[cluster] {
-		if other.name == h.name && other.votes() {
-			return other
-		}
-	}
-	return h
-}
-
-func (r *reconciler) all() []*hosted { return r.services.Load().list }
-
-func (r *reconciler) set(list []*hosted) { r.services.Store(newServices(list)) }
-
-func (r *reconciler) again() {
-	select {
-	case r.poke <- struct{}{}:
-	default:
-	}
 }
 
 // run reconciles until ctx ends: whenever the realm changes or this server becomes a
@@ -113,13 +80,13 @@ func (r *reconciler) run(ctx context.Context) {
 				r.reconcile(ctx, v)
 			}
 		}
-		r.server.health.refresh()
+		r.server.afterPass()
 		timer.Reset(reconcileEvery)
 		select {
 		case <-ctx.Done():
 			return
 		case <-changed:
-		case <-r.poke:
+		case <-r.server.wakeReconciler:
 		case <-timer.C:
 		}
 	}
@@ -128,15 +95,14 @@ func (r *reconciler) run(ctx context.Context) {
 // wanted returns the services that a view gives this server. It stops those that must start
 // anew. fresh has copies of those that do not run; no other goroutine sees these yet.
 func (r *reconciler) wanted(v *catalog.View) (list, fresh []*hosted) {
-	old := r.services.Load()
 	for i := range v.Clusters {
 		c := &v.Clusters[i]
 		for _, s := range c.All() {
 			if s.ServerName != r.server.config.Name {
 				continue
 			}
-			h := old.find(c.ID, s.ReplicaID)
-			if h != nil && h.lost() && r.server.seats.isBusy(h.cluster, h.replica) {
+			h := r.server.at(c.ID, s.ReplicaID)
+			if h != nil && h.lost() && r.server.readmitting.has([2]uint64{h.cluster, h.replica}) {
 				list = append(list, h) // the request for a new replica owns its seat and its copies
 				continue
 			}
@@ -160,19 +126,17 @@ func (r *reconciler) wanted(v *catalog.View) (list, fresh []*hosted) {
 }
 
 func (r *reconciler) reconcile(ctx context.Context, v *catalog.View) {
-	old := r.services.Load()
 	list, fresh := r.wanted(v)
 	places := make(map[[2]uint64]int, len(list)) // cluster, replica -> position in list
 	for i, h := range list {
 		places[[2]uint64{h.cluster, h.replica}] = i
 	}
-	next := newServices(list)
-	for _, h := range old.list {
-		if next.find(h.cluster, h.replica) == nil {
+	for _, h := range r.server.all() {
+		if _, stays := places[[2]uint64{h.cluster, h.replica}]; !stays {
 			r.drop(v, h)
 		}
 	}
-	r.services.Store(next)
+	r.server.set(list)
 	r.server.engines.setSyncInterval(syncInterval(v, list))
 	started := slices.Clone(list)
 	startAll := func(some []*hosted) {
@@ -180,7 +144,7 @@ func (r *reconciler) reconcile(ctx context.Context, v *catalog.View) {
 			r.start(h, v.ClusterByID(h.cluster))
 			started[places[[2]uint64{h.cluster, h.replica}]] = h
 			if i%startsAtOnce == startsAtOnce-1 || i == len(some)-1 {
-				r.set(slices.Clone(started))
+				r.server.set(slices.Clone(started))
 			}
 		}
 	}
@@ -190,14 +154,7 @@ func (r *reconciler) reconcile(ctx context.Context, v *catalog.View) {
 	startAll(found)
 	r.claim(ctx, v, missing)
 	startAll(missing)
-	r.readmitAll(ctx, v, started)
-	r.settle(ctx, v, started)
-	r.resize(ctx, v, started)
-	r.begin(ctx, v, started)
-	r.sweep(ctx, v, started)
-	r.tidy(v, started)
-	r.retireAll(ctx, v)
-	r.watchCore(v)
+	r.repairPass(ctx, v, started)
 	r.deployAll(ctx, v, started)
 }
 
@@ -229,12 +186,11 @@ func syncInterval(v *catalog.View, list []*hosted) time.Duration {
 // replace returns a new service to start. It stops the old one, which runs with
 // outdated times or has failed.
 func (r *reconciler) replace(old *hosted, c *catalog.ClusterView, s *catalog.ServiceView) *hosted {
-	id := r.server.seats.replica(c.ID, s.ReplicaID)
-	h := &hosted{id: id, known: c, stall: &stall{}, saved: &atomic.Pointer[savedStores]{}, reader: &atomic.Bool{}, settled: &atomic.Bool{}, revision: &atomic.Uint64{}, suspended: &atomic.Bool{}, readOnly: &atomic.Pointer[readOnlyStoresSince]{}, judged: &atomic.Pointer[catalog.View]{}, unplaced: &lacking{}, waitsFor: &atomic.Pointer[string]{}, resizing: &atomic.Uint64{}, hasStores: &atomic.Bool{}, late: s.Late, epoch: c.Epoch, cluster: c.ID, replica: s.ReplicaID, name: s.Name, tuning: c.Tuning, copy: copyID(c.ID, id), durability: s.Durability}
+	h := newHosted(c, s, r.server.seats.replica(c.ID, s.ReplicaID))
 	if old != nil && old.group != nil {
 		if err := old.group.Close(); err != nil && !old.gaveUp() {
 			h.err = err // a failed replica is not restarted automatically
-			h.group, h.service, h.space, h.log = old.group, old.service, old.space, old.log
+			h.group, h.service, h.log = old.group, old.service, old.log
 		}
 	}
 	return h
@@ -251,7 +207,7 @@ func (r *reconciler) drop(v *catalog.View, h *hosted) {
 	}
 	if c := v.ClusterByID(h.cluster); c == nil || c.Epoch <= h.epoch {
 		// A service that did not run can have a copy too, for example a fenced one.
-		r.retire(v, leftover{h.known, h.name, h.durability, h.copy})
+		r.retireService(v, h)
 	}
 }
 
@@ -292,22 +248,20 @@ func (r *reconciler) open(h *hosted, c *catalog.ClusterView) error {
 		if svc.ExtendedDurables() {
 			r.server.announced.infer(serversOf(c), featureDurables)
 		}
-		r.again()
-		r.server.readOnly.again()
+		r.server.wakeReconciler.send()
+		r.server.wakeReadOnly.send()
 	}
-	svc.OnReplay = r.server.replayer(h)
-	svc.OnUnread = r.server.whenAsked(h, func() bool { return r.server.readKeys(h) })
+	r.server.attend(h, svc)
 	svc.MayHold = func() bool { return r.server.extends(c.ID) }
 	r.server.allowRaises(svc, c)
 	svc.Patience = func() int64 { return int64(cmp.Or(r.server.realm.view().ClusterByID(c.ID), c).Tuning.ClientTimeout) }
-	svc.OnFailed = r.server.undertaker(h)
 	svc.OnReadOnly = func(entry uint64, list []store.ReadOnlyStore) { h.readOnly.Store(&readOnlyStoresSince{entry, list}) }
 	svc.OnSuspend = func(suspended bool) {
 		h.suspended.Store(suspended)
 		if _, leads := svc.Leads(); leads && !suspended && len(svc.Replays()) > 0 {
 			svc.OnReplay()
 		}
-		r.again()
+		r.server.wakeReconciler.send()
 	}
 	g, err := cluster.StartGroup[store.Result](r.server.host, cluster.GroupConfig{
 		Options: cluster.Options{
@@ -316,14 +270,14 @@ func (r *reconciler) open(h *hosted, c *catalog.ClusterView) error {
 			Space: log.Space,
 		},
 		Name: c.Name, Members: members(c),
-		OnVoters: r.again,
+		OnVoters: r.server.wakeReconciler.send,
 		OnLeader: r.server.leaderWatch(c.Name),
-		OnFail:   func(err error) { r.server.groupFailed(c.Name, err); r.again() },
+		OnFail:   func(err error) { r.server.groupFailed(c.Name, err); r.server.wakeReconciler.send() },
 	}, r.server.tracing.replicating(log, svc, h, c.Name), svc, svc)
 	if err != nil {
 		return err
 	}
-	h.group, h.service, h.space, h.log, h.publishing = g, svc, log.Space, log, new(histogram.Histogram)
+	h.group, h.service, h.log, h.publishing = g, svc, log, new(histogram.Histogram)
 	r.server.logger.Info("service started", "cluster", c.Name, "service", h.name, "durability", h.durability.String())
 	return nil
 }
@@ -366,10 +320,10 @@ func (r *reconciler) deployAll(ctx context.Context, v *catalog.View, list []*hos
 	var wg sync.WaitGroup
 	slots := make(chan struct{}, deploysAtOnce)
 	for _, h := range list {
-		if !h.running() || !h.group.Leads() {
+		if !h.leads() {
 			continue
 		}
-		if h.revision.Load() >= v.Revision && h.unplaced.durables.Load() == nil {
+		if h.revision.Load() >= v.Revision && h.unadopted.Load() == nil {
 			r.loadSaved(ctx, h, v.ClusterByID(h.cluster))
 			r.takeStores(ctx, h, v, v.ClusterByID(h.cluster))
 			continue
@@ -433,7 +387,7 @@ func (r *reconciler) deploy(ctx context.Context, h *hosted, v *catalog.View, c *
 	}
 	command := store.AppendDeploy(nil, definition)
 	if define {
-		if why := r.server.missing(ctx, featureDurables, c); why != "" {
+		if why := r.server.lacking(ctx, featureDurables, serversOf(c), askAlways).until(); why != "" {
 			r.server.logger.Warn("definition not deployed", "cluster", c.Name, "revision", v.Revision, "until", why)
 			return
 		}
@@ -471,10 +425,8 @@ func (r *reconciler) yield(ctx context.Context, h *hosted, c *catalog.ClusterVie
 		if err := h.group.HandOver(ctx, map[uint64]int{preferred: 1}); err != nil {
 			return false
 		}
-		select {
-		case <-ctx.Done():
+		if !pause(ctx, yieldTime/10) { // the preferred service is not connected yet, or leads now
 			return !h.group.Leads()
-		case <-time.After(yieldTime / 10): // the preferred service is not connected yet, or leads now
 		}
 	}
 	return true

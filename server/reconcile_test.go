@@ -66,7 +66,7 @@ func TestWhatIsHereStartsBeforeClaims(t *testing.T) {
 		n.realm.mu.Unlock()
 	}()
 
-	r := newReconciler(n.Server)
+	r := newReconciler(n.twin())
 	r.claimPatience = 2 * patience
 	started := errors.New("the test saw what it waited for")
 	ctx, cancel := context.WithCancelCause(t.Context())
@@ -78,7 +78,7 @@ func TestWhatIsHereStartsBeforeClaims(t *testing.T) {
 	defer func() {
 		cancel(started)
 		<-done
-		for _, h := range r.all() {
+		for _, h := range r.server.all() {
 			if h.group != nil {
 				if err := h.group.Close(); err != nil {
 					t.Error(err)
@@ -87,12 +87,12 @@ func TestWhatIsHereStartsBeforeClaims(t *testing.T) {
 		}
 	}()
 	n.until("the service whose copy is here runs", func() bool {
-		h := r.find(here.ID, replica)
+		h := r.server.find(here.ID, replica)
 		return h != nil && h.running()
 	})
 	cancel(started)
 	<-done
-	h := r.find(absent.ID, absent.Services[0].ReplicaID)
+	h := r.server.find(absent.ID, absent.Services[0].ReplicaID)
 	if h == nil || h.running() || !strings.Contains(h.waiting, started.Error()) {
 		t.Errorf("the service without a claim: %+v", h)
 	}
@@ -116,4 +116,12 @@ func TestClaimsOfAPassHaveOneDeadline(t *testing.T) {
 			t.Errorf("waiting for %q", w)
 		}
 	})
+}
+
+// twin returns a second server on the same directory and realm, with its own table of services.
+func (n *node) twin() *Server {
+	return &Server{
+		config: n.config, logger: n.logger, events: n.events, id: n.id, engines: n.engines, seats: n.seats, realm: n.realm, host: n.host,
+		transport: n.transport, announced: n.announced, states: n.states, startLoads: n.startLoads, streams: n.streams, background: n.background,
+	}
 }

@@ -4,12 +4,10 @@ import (
 	"fmt"
 	"path"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
 	"google.golang.org/grpc/codes"
-	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
@@ -29,21 +27,6 @@ func (s *Server) openAudit() (err error) {
 		return fmt.Errorf("audit_log: %w; choose another --audit-log", err)
 	}
 	return nil
-}
-
-// unrecorded are the calls of which only refusals are in the audit log, because they change nothing and
-// return no messages or secrets.
-var unrecorded = []string{
-	perdurepb.Messages_Resolve_FullMethodName, perdurepb.Messages_Publish_FullMethodName, perdurepb.Messages_Subscribe_FullMethodName,
-	perdurepb.Messages_Browse_FullMethodName, perdurepb.Messages_GetKeys_FullMethodName, perdurepb.Messages_WatchKeys_FullMethodName,
-	perdurepb.Relay_Reach_FullMethodName, perdurepb.Admin_RealmHistory_FullMethodName, perdurepb.Admin_DeadLetters_FullMethodName,
-	perdurepb.Admin_GetRealm_FullMethodName, perdurepb.Admin_PlanRealm_FullMethodName, perdurepb.Admin_CoreServers_FullMethodName,
-	perdurepb.Admin_ListStores_FullMethodName, perdurepb.Admin_ListDurables_FullMethodName, perdurepb.Admin_ListClients_FullMethodName,
-	perdurepb.Messages_SubscribeInTurn_FullMethodName, perdurepb.Messages_Join_FullMethodName, perdurepb.Admin_ListRosters_FullMethodName,
-	perdurepb.Messages_Inbox_FullMethodName, perdurepb.Messages_Reply_FullMethodName,
-	perdurepb.Admin_Status_FullMethodName, perdurepb.Admin_Stats_FullMethodName, perdurepb.Admin_ListUsers_FullMethodName,
-	perdurepb.Admin_Events_FullMethodName, perdurepb.Admin_LogLevels_FullMethodName, perdurepb.Admin_Diagnose_FullMethodName,
-	healthpb.Health_Check_FullMethodName, healthpb.Health_List_FullMethodName, healthpb.Health_Watch_FullMethodName,
 }
 
 // record writes a call to the audit log: an administrative change, or a refusal. request is the first
@@ -71,7 +54,7 @@ func (s *Server) record(who access.Principal, method string, request, answer any
 		r.Stranger = who.Method == access.Anonymous && (r.Outcome == audit.Refused || !s.openToAll())
 	}
 	relayed := strings.HasPrefix(method, perdurepb.RelayedPrefix) // the server that carries it out records it
-	if r.Outcome == audit.Refused || !relayed && !slices.Contains(unrecorded, method) {
+	if r.Outcome == audit.Refused || !relayed && !is(method, unaudited) {
 		s.audit.Record(r)
 	}
 }
@@ -164,4 +147,16 @@ func objectOf(request any) string {
 		return fmt.Sprintf("server %s", m.GetServer())
 	}
 	return "realm"
+}
+
+// recordAction writes to the audit log what is not a call of gRPC.
+func (s *Server) recordAction(who access.Principal, action, object string, err error) {
+	s.record(who, action, namedObject(object), nil, err)
+}
+
+// recordFailure is recordAction for work that has failed, with a reason that a server may not have.
+func (s *Server) recordFailure(who access.Principal, action, object, reason string) {
+	s.audit.Record(audit.Record{
+		User: who.Name, Method: string(who.Method), Address: who.Address, Action: action, Object: object, Outcome: audit.Failed, Reason: reason,
+	})
 }

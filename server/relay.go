@@ -6,6 +6,7 @@ import (
 	"io"
 	"math"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -33,8 +34,7 @@ const (
 	// relayWindow bounds what the relaying server holds of a stream whose client does not
 	// read. For the other direction, streamWindow does.
 	relayWindow = 1 << 20
-	// readBuffer is for one connection. One system call reads a batch of usual size.
-	readBuffer = 128 << 10
+
 	// relayIdle is how long a connection to another server stays open without calls.
 	relayIdle = time.Minute
 	// reachPatience bounds the wait for a connection to another server.
@@ -44,9 +44,10 @@ const (
 // relay relays calls to other servers, and serves those that other servers relay.
 type relay struct {
 	perdurepb.UnimplementedRelayServer
-	server *Server
-	serves *grpc.Server   // calls of other servers, and of the admin API
-	from   *relayListener // their connections
+	server      *Server
+	ownServices []offered      // of messages and of operators
+	serves      *grpc.Server   // calls of other servers, and of the admin API
+	from        *relayListener // their connections
 
 	mu     sync.Mutex
 	closed bool
@@ -54,8 +55,9 @@ type relay struct {
 }
 
 func newRelay(s *Server) *relay {
-	r := &relay{server: s, from: newRelayListener(), conns: map[uint64]*grpc.ClientConn{}}
-	r.serves = s.newRelayed(r)
+	r := &relay{server: s, ownServices: []offered{{&perdurepb.Messages_ServiceDesc, s}, {&perdurepb.Admin_ServiceDesc, s}}, from: newRelayListener(), conns: map[uint64]*grpc.ClientConn{}}
+	r.serves = s.trustingServer(withCut, r.relayCall, r.services())
+	r.serves.RegisterService(&interruptions, nil)
 	return r
 }
 
@@ -95,35 +97,33 @@ func (r *relay) Reach(ctx context.Context, m *perdurepb.ReachRequest) (*perdurep
 // find returns the server of the realm that has an address for clients. No other address is
 // ever connected to.
 func (r *relay) find(address string) (catalog.Server, error) {
-	s := r.server
-	if s.stopping() {
-		return catalog.Server{}, errors.New("server " + s.config.Name + " is stopping")
+	if r.server.stopping() {
+		return catalog.Server{}, errors.New("server " + r.server.config.Name + " is stopping")
 	}
-	if own := s.registration(); address == own.Client {
+	if own := r.server.registration(); address == own.Client {
 		return own, nil
 	}
-	if v := s.realm.view(); v != nil {
+	if v := r.server.realm.view(); v != nil {
 		for _, srv := range v.Servers {
-			if srv.Client == address && srv.Name != s.config.Name {
+			if srv.Client == address && srv.Name != r.server.config.Name {
 				return srv, nil
 			}
 		}
 	}
-	return catalog.Server{}, errors.New("server " + s.config.Name + " knows no server with that address")
+	return catalog.Server{}, errors.New("server " + r.server.config.Name + " knows no server with that address")
 }
 
 // reach waits until another server is connected.
 func (r *relay) reach(ctx context.Context, to catalog.Server) error {
-	s := r.server
-	lost := errors.New("server " + s.config.Name + " does not reach server " + to.Name)
+	lost := errors.New("server " + r.server.config.Name + " does not reach server " + to.Name)
 	up := false
-	for _, p := range s.transport.Peers() {
+	for _, p := range r.server.transport.Peers() {
 		up = up || p.Server == to.ID && p.Up
 	}
 	if !up {
 		return lost
 	}
-	if !s.announced.has(to.ID, featureRelay) && !s.ask(ctx, to.ID, featureRelay) {
+	if len(r.server.lacking(ctx, featureRelay, map[uint64]string{to.ID: to.Name}, askIfNeeded)) > 0 {
 		return errors.New("server " + to.Name + " runs an earlier version, which takes no relayed calls")
 	}
 	c, err := r.conn(to)
@@ -191,7 +191,7 @@ func (r *relay) relayCall(_ any, stream grpc.ServerStream) error {
 		return unrelayed(err)
 	}
 	if to.Name == r.server.config.Name {
-		return r.server.serveHere(method, stream)
+		return r.server.serveHere(r.ownServices, method, stream)
 	}
 	c, err := r.conn(to)
 	if err != nil {
@@ -268,32 +268,7 @@ func back(from grpc.ClientStream, to grpc.ServerStream) error {
 	}
 }
 
-// serveHere serves a call that was to be relayed to this server: its client has reached this
-// server at another address than the one that it advertises.
-func (s *Server) serveHere(method string, stream grpc.ServerStream) error {
-	if g, ok := stream.(*guardedStream); ok {
-		stream = g.ServerStream // the call is guarded again, now under its own method
-	}
-	for _, d := range []*grpc.ServiceDesc{&perdurepb.Messages_ServiceDesc, &perdurepb.Admin_ServiceDesc} {
-		name, ours := strings.CutPrefix(method, "/"+d.ServiceName+"/")
-		if !ours {
-			continue
-		}
-		for _, m := range d.Streams {
-			if m.StreamName == name {
-				info := &grpc.StreamServerInfo{FullMethod: method, IsClientStream: m.ClientStreams, IsServerStream: m.ServerStreams}
-				return s.guardStream(s, stream, info, m.Handler)
-			}
-		}
-		for _, m := range d.Methods {
-			if m.MethodName == name {
-				answer, err := s.guardCall(stream.Context(), method, unaryOf(s, m))
-				if err != nil {
-					return err
-				}
-				return stream.SendMsg(answer)
-			}
-		}
-	}
-	return unknownMethod(method)
+// services returns the gRPC services that clients and other servers may call.
+func (r *relay) services() []offered {
+	return append(slices.Clone(r.ownServices), offered{&perdurepb.Relay_ServiceDesc, r})
 }

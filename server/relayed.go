@@ -3,21 +3,15 @@ package server
 import (
 	"context"
 	"errors"
-	"math"
 	"net"
-	"strings"
 	"sync"
 	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
-	"google.golang.org/grpc/experimental"
-	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 
-	perdurepb "github.com/perdure/perdure/api/perdure/v1"
-	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/access"
 )
 
 // This file has the receiving side of relayed calls, and what a relaying server says of the
@@ -35,7 +29,7 @@ var relayBackoff = backoff.Config{BaseDelay: 20 * time.Millisecond, Multiplier: 
 type relayedCall struct {
 	Server    string // that relays it
 	Client    string // address from which the client has connected to that server
-	Principal string // as principal returned it on that server
+	Principal string // for whom the client acts, as access.Principal writes it
 }
 
 type relayedKey struct{}
@@ -47,28 +41,18 @@ func relayedBy(ctx context.Context) (c relayedCall, ok bool) {
 	return c, ok
 }
 
-// principal returns for whom a client acts, in a form that other servers understand. An error
-// refuses the call.
-func (s *Server) principal(ctx context.Context) (string, error) {
-	c, ok := ctx.Value(callerKey{}).(*caller)
-	if !ok {
-		return "", fault.Newf(perdurepb.Reason_REASON_INTERNAL, "internal error: a call was not guarded")
-	}
-	return c.principal().String(), nil
-}
-
 // onBehalf returns the context of a call to another server, on behalf of the client whose
 // call has ctx. Nothing of the client's own metadata is passed on.
 func (s *Server) onBehalf(ctx context.Context) (context.Context, error) {
-	who, err := s.principal(ctx)
-	if err != nil {
-		return nil, err
+	c := callerIn(ctx)
+	if c == nil {
+		return nil, errUnguarded
 	}
 	client := ""
 	if p, ok := peer.FromContext(ctx); ok {
 		client = p.Addr.String()
 	}
-	return metadata.NewOutgoingContext(ctx, metadata.Pairs(relayedPrincipal, who, relayedClient, client)), nil
+	return metadata.NewOutgoingContext(ctx, metadata.Pairs(relayedPrincipal, c.principal().String(), relayedClient, client)), nil
 }
 
 // marked adds to a context what the relaying server says of the client.
@@ -89,58 +73,6 @@ func marked(ctx context.Context) context.Context {
 	return context.WithValue(ctx, relayedKey{}, c)
 }
 
-// markedStream is the stream of a relayed call.
-type markedStream struct {
-	grpc.ServerStream
-	ctx context.Context
-}
-
-func (m *markedStream) Context() context.Context { return m.ctx }
-
-// offered returns an error if another server asks this one to relay a call. Only the admin API of this
-// server may do that.
-func offered(ctx context.Context, method string) error {
-	relays := strings.HasPrefix(method, perdurepb.RelayedPrefix) || method == perdurepb.Relay_Reach_FullMethodName
-	if _, known := methods[method]; (relays || !known) && operatorOf(ctx) == nil {
-		return unknownMethod(method)
-	}
-	return nil
-}
-
-// newRelayed returns the gRPC server for calls whose user is known already: those that other servers
-// relay, and those of the admin API.
-func (s *Server) newRelayed(r *relay) *grpc.Server {
-	g := grpc.NewServer(
-		grpc.ForceServerCodecV2(perdurepb.Codec()), experimental.BufferPool(perdurepb.Pool()),
-		grpc.ReadBufferSize(readBuffer), grpc.MaxRecvMsgSize(maxReceive), grpc.MaxSendMsgSize(math.MaxInt32),
-		grpc.InitialWindowSize(streamWindow), grpc.InitialConnWindowSize(connectionWindow),
-		grpc.ConnectionTimeout(connectionTimeout), grpc.MaxHeaderListSize(maxHeadersRead),
-		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 30 * time.Second, Timeout: 10 * time.Second}),
-		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}),
-		grpc.WaitForHandlers(true), grpc.UnknownServiceHandler(r.relayCall),
-		grpc.UnaryInterceptor(notOffered),
-		grpc.StreamInterceptor(func(server any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
-			if err := offered(stream.Context(), info.FullMethod); err != nil {
-				return err
-			}
-			ctx, release := withCut(marked(stream.Context()))
-			defer release()
-			return s.guardStream(server, &markedStream{stream, ctx}, info, handle)
-		}),
-	)
-	guard := func(ctx context.Context, method string, handle unary) (any, error) {
-		if err := offered(ctx, method); err != nil {
-			return nil, err
-		}
-		return s.guardCall(marked(ctx), method, handle)
-	}
-	offer(g, &perdurepb.Messages_ServiceDesc, s, guard)
-	offer(g, &perdurepb.Admin_ServiceDesc, s, guard)
-	offer(g, &perdurepb.Relay_ServiceDesc, r, guard)
-	g.RegisterService(&interruptions, nil)
-	return g
-}
-
 // relayListener passes the connections of other servers to a gRPC server.
 type relayListener struct {
 	conns  chan net.Conn
@@ -152,10 +84,10 @@ func newRelayListener() *relayListener {
 	return &relayListener{conns: make(chan net.Conn), closed: make(chan struct{})}
 }
 
-// add takes a connection that a server has opened.
-func (l *relayListener) add(from string, c net.Conn) {
+// acceptPeer takes a connection that another server has opened.
+func (r *relay) acceptPeer(from string, c net.Conn) {
 	p := &relayPeer{serverName: serverName(from)}
-	l.take(&relayConn{peerConn{c, p}, p})
+	r.from.take(&relayConn{peerConn{c, p}, p})
 }
 
 func (l *relayListener) take(c *relayConn) {
@@ -225,3 +157,10 @@ type serverName string
 func (serverName) Network() string { return "server" }
 
 func (n serverName) String() string { return string(n) }
+
+// dial returns a connection to the gRPC services of this server, within the process. All calls on it are those of who.
+func (r *relay) dial(who access.Principal) net.Conn {
+	near, far := net.Pipe()
+	r.from.take(&relayConn{far, operatorAddress(who)})
+	return near
+}

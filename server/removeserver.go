@@ -33,13 +33,8 @@ func (s *Server) RemoveServer(ctx context.Context, m *perdurepb.RemoveServerRequ
 		return nil, fault.Of(err)
 	}
 	r, err := s.realm.submit(ctx, catalog.RemoveServer{Name: srv.Name, Owner: m.GetOwner(), IgnoreLock: m.GetIgnoreLock()}.Encode(), true)
-	switch {
-	case err != nil && ctx.Err() != nil:
-		return nil, fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "server %s was not removed, or it is not known whether it was: %v", srv.Name, err)
-	case err != nil:
-		return nil, fault.Of(err)
-	case r.Code != catalog.OK:
-		return nil, realmFault(r)
+	if f := changeFault(ctx, r, err, "server "+srv.Name+" was not removed, or it is not known whether it was"); f != nil {
+		return nil, f
 	}
 	s.logger.Info("an operator removes a server", "peer", srv.Name)
 	_ = s.realm.confirm(ctx) // so that this server's next status lacks it; the server is removed in any case

@@ -40,7 +40,7 @@ func TestRemovedServerReturns(t *testing.T) {
 	s2.until("it has a new id", func() bool { return s2.serverID() > id })
 	core.define(strings.Replace(readerRealm, "      - {name: main-3, server: s3, voter: false}\n", "", 1))
 	s2.until("its read replica has the data", func() bool {
-		all := s2.reconciler.all()
+		all := s2.all()
 		return len(all) == 1 && all[0].joined()
 	})
 }

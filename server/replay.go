@@ -10,6 +10,7 @@ import (
 	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/server/stored"
 	"github.com/perdure/perdure/store"
 )
@@ -30,60 +31,72 @@ func startOf(from *perdurepb.From) *statepb.Start {
 	return &statepb.Start{Id: from.GetId(), Time: from.GetTime()}
 }
 
-// replayer returns a function that makes the leader look through the retained messages for
-// durables that were rewound, until none is left. It does not block.
-func (s *Server) replayer(h *hosted) func() {
-	return s.whenAsked(h, func() bool { return s.replay(h) })
-}
+// The results of a step, besides a time to wait.
+const (
+	stepAgain time.Duration = -1 // there may be more work at once
+	stepIdle  time.Duration = 0  // there is none until the service asks again
+)
 
-// whenAsked returns a function that makes a goroutine call step until that returns false. It does
-// not block. The goroutine begins when the group of h is set.
-func (s *Server) whenAsked(h *hosted, step func() bool) func() {
-	var calls atomic.Int64
-	return func() {
-		if calls.Add(1) > 1 {
-			return // the goroutine will look again
-		}
-		s.background(func(ctx context.Context) {
-			if !h.ready(ctx) {
-				return
+// whenAsked returns a function with which a service asks for work. That function does not block. A goroutine
+// calls step until it returns stepIdle. If step returns a time, the goroutine waits that long, or until the
+// service asks again.
+func (s *Server) whenAsked(h *hosted, step func(context.Context, *hosted) time.Duration) func() {
+	asked := newSignal()
+	var running atomic.Bool
+	work := func(ctx context.Context) {
+		for ctx.Err() == nil && h.ready(ctx) && h.group.Err() == nil {
+			select {
+			case <-asked: // the step sees that work
+			default:
 			}
-			for {
-				seen := calls.Load()
-				for ctx.Err() == nil && step() {
+			switch wait := step(ctx, h); {
+			case wait > 0:
+				select {
+				case <-asked:
+				case <-time.After(wait):
+				case <-ctx.Done():
 				}
-				if calls.Add(-seen) == 0 {
+			case wait == stepIdle:
+				if running.Store(false); len(asked) == 0 || !running.CompareAndSwap(false, true) {
 					return
 				}
 			}
-		})
+		}
+	}
+	return func() {
+		if asked.send(); !s.stopping() && running.CompareAndSwap(false, true) {
+			s.background(work)
+		}
 	}
 }
 
-// replay brings each replay of the cluster one step further. It returns false if there is none,
-// if this server does not lead, or if the cluster is suspended.
-func (s *Server) replay(h *hosted) bool {
-	ctx, cancel := context.WithTimeout(context.Background(), proposeTimeout)
+// attend has a service's requests for background work carried out. The service has not started yet.
+func (s *Server) attend(h *hosted, svc *service.Service) {
+	svc.OnReplay, svc.OnUnread, svc.OnFailed = s.whenAsked(h, s.replay), s.whenAsked(h, s.readKeys), s.whenAsked(h, s.buryNext)
+}
+
+// replay brings each replay of the cluster one step further. It does nothing if this server does not lead, or
+// if the cluster is suspended. It is a step of whenAsked.
+func (s *Server) replay(running context.Context, h *hosted) time.Duration {
+	ctx, cancel := context.WithTimeout(running, proposeTimeout)
 	defer cancel()
 	var list []store.Replay
 	if err := h.group.Do(ctx, func(cluster.Now) {
 		if _, leads := h.service.Leads(); leads && !h.service.Suspended() {
 			list = h.service.Replays()
 		}
-	}); err != nil || len(list) == 0 {
-		return errors.Is(err, context.DeadlineExceeded)
+	}); errors.Is(err, context.DeadlineExceeded) {
+		return stepAgain
+	} else if err != nil || len(list) == 0 {
+		return stepIdle
 	}
 	for _, r := range list {
 		if err := s.backfill(ctx, h, r); err != nil {
 			s.logger.Warn("a replay waits", "cluster", h.cluster, "durable", r.Durable, "at", r.Next.String(), "err", err)
-			select {
-			case <-time.After(replayPause):
-			case <-h.group.Done():
-				return false
-			}
+			pause(running, replayPause)
 		}
 	}
-	return true
+	return stepAgain
 }
 
 // backfill brings one replay a step further.

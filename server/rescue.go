@@ -2,13 +2,10 @@ package server
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
 	"slices"
-	"sync/atomic"
-	"time"
 
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/realm"
@@ -57,7 +54,7 @@ func (s *Server) endReplicas(ctx context.Context, c *catalog.ClusterView, missin
 	defer cancel()
 	there := slices.DeleteFunc(c.All(), func(svc catalog.ServiceView) bool { return slices.Contains(missing, svc.ReplicaID) })
 	for _, svc := range there {
-		if _, err := s.sendRescue(ctx, c, rescue{Cluster: c.ID, Epoch: c.Epoch, Seat: svc.ReplicaID, End: true}); err != nil {
+		if _, err := rescueCall.ask(ctx, s, svc.ServerID, rescue{Cluster: c.ID, Epoch: c.Epoch, Seat: svc.ReplicaID, End: true}); err != nil {
 			return nil, fmt.Errorf("service %s: %w", svc.Name, err)
 		}
 	}
@@ -74,52 +71,30 @@ func (s *Server) endReplicas(ctx context.Context, c *catalog.ClusterView, missin
 func (s *Server) askForState(ctx context.Context, c *catalog.ClusterView, members map[uint64]member, source member) (rescued, error) {
 	m := rescue{Cluster: c.ID, Epoch: c.Epoch, Seat: source.Seat}
 	m.Held, m.Doubt = heldByMajority(c, members, source)
-	return s.sendRescue(ctx, c, m)
-}
-
-func (s *Server) sendRescue(ctx context.Context, c *catalog.ClusterView, m rescue) (got rescued, err error) {
-	body, err := json.Marshal(m)
-	if err != nil {
-		return got, err
-	}
-	server := c.Service(m.Seat).ServerID
-	var answer []byte
-	if server == s.serverID() {
-		answer, err = s.onRescue(ctx, body)
-	} else {
-		answer, err = s.transport.Call(ctx, server, callRescue, body)
-	}
-	if err == nil {
-		err = json.Unmarshal(answer, &got)
-	}
-	return got, err
+	return rescueCall.ask(ctx, s, c.Service(m.Seat).ServerID, m)
 }
 
 // onRescue answers a server that has a cluster formed again.
-func (s *Server) onRescue(ctx context.Context, body []byte) ([]byte, error) {
-	var m rescue
-	if err := json.Unmarshal(body, &m); err != nil {
-		return nil, err
-	}
+func (s *Server) onRescue(ctx context.Context, m rescue) (rescued, error) {
 	c := s.realm.view().ClusterByID(m.Cluster)
 	if c == nil || c.Epoch != m.Epoch || c.Service(m.Seat) == nil {
-		return nil, fmt.Errorf("server %s does not know service %d of cluster %d in epoch %d", s.config.Name, m.Seat, m.Cluster, m.Epoch)
+		return rescued{}, fmt.Errorf("server %s does not know service %d of cluster %d in epoch %d", s.config.Name, m.Seat, m.Cluster, m.Epoch)
 	}
 	h, err := s.reconciler.end(ctx, c, m.Seat)
 	if err != nil {
-		return nil, err
+		return rescued{}, err
 	}
 	if m.End {
-		return json.Marshal(rescued{})
+		return rescued{}, nil
 	}
-	if !s.seats.begin(c.ID, rescueSeat) {
-		return nil, fmt.Errorf("server %s is already saving the state of cluster %s", s.config.Name, c.Name)
+	if !s.saving.begin(c.ID) {
+		return rescued{}, fmt.Errorf("server %s is already saving the state of cluster %s", s.config.Name, c.Name)
 	}
-	defer s.seats.end(c.ID, rescueSeat)
+	defer s.saving.end(c.ID)
 	saved := rescued{StateHash: c.StateHash, Suspended: c.Suspended}
 	ending, err := s.lastPlace(ctx, c)
 	if err != nil {
-		return nil, err
+		return rescued{}, err
 	}
 	m.Doubt = m.Doubt && ending != nil // an earlier release cannot load a state with forks
 	err = s.aloneFor(ctx, c, h, m, func(h *hosted) error {
@@ -141,16 +116,13 @@ func (s *Server) onRescue(ctx context.Context, body []byte) ([]byte, error) {
 		return err
 	})
 	if errors.Is(err, cluster.ErrMayHaveForgotten) { // so is damaged data
-		return json.Marshal(rescued{Damaged: err.Error()})
+		return rescued{Damaged: err.Error()}, nil
 	}
 	if err != nil {
-		return nil, err
+		return rescued{}, err
 	}
-	return json.Marshal(saved)
+	return saved, nil
 }
-
-// rescueSeat is no seat: it marks in seats that a state is being saved.
-const rescueSeat = 0
 
 // alone calls f with a service that does not run otherwise. It has applied all entries of its
 // log.
@@ -165,7 +137,7 @@ func (s *Server) aloneFor(ctx context.Context, c *catalog.ClusterView, h *hosted
 		return err
 	}
 	svc := service.New()
-	machine := &doubting{Service: svc, cluster: c, place: (&target{cluster: c}).place(s)}
+	machine := &doubting{Service: svc, cluster: c, place: s.targetOf(c, h).place()}
 	if m.Doubt {
 		if machine.entries, err = doubtful(c, m.Seat, log, m.Held); err != nil {
 			return err
@@ -192,7 +164,7 @@ func (s *Server) aloneFor(ctx context.Context, c *catalog.ClusterView, h *hosted
 		return err
 	}
 	alone := *h
-	alone.group, alone.service, alone.suspended = g, svc, &atomic.Bool{}
+	alone.group, alone.service, alone.progress = g, svc, new(progress)
 	return f(&alone)
 }
 
@@ -202,7 +174,7 @@ func (r *reconciler) end(ctx context.Context, c *catalog.ClusterView, seat uint6
 	ctx, cancel := context.WithTimeout(ctx, readmitPatience)
 	defer cancel()
 	for {
-		h := r.services.Load().find(c.ID, seat) // not the other replica of the same service
+		h := r.server.at(c.ID, seat)
 		if h == nil {
 			return nil, fmt.Errorf("server %s has no replica %d of cluster %s", r.server.config.Name, seat, c.Name)
 		}
@@ -214,11 +186,9 @@ func (r *reconciler) end(ctx context.Context, c *catalog.ClusterView, seat uint6
 				return nil, err
 			}
 		}
-		r.again()
-		select {
-		case <-ctx.Done():
+		r.server.wakeReconciler.send()
+		if !pause(ctx, pollEvery) {
 			return nil, context.Cause(ctx)
-		case <-time.After(hintEvery):
 		}
 	}
 }
@@ -231,7 +201,7 @@ func (r *reconciler) sweep(ctx context.Context, v *catalog.View, list []*hosted)
 		if c.Epoch == 0 || c.StateHash != "" || !h.running() {
 			continue
 		}
-		if !r.server.seats.begin(c.ID, rescueSeat) {
+		if !r.server.saving.begin(c.ID) {
 			continue // it is being done; a replica may get the number of a copy that is deleted now
 		}
 		old := map[realm.Durability][]uint64{} // which may have changed since
@@ -241,11 +211,11 @@ func (r *reconciler) sweep(ctx context.Context, v *catalog.View, list []*hosted)
 			}
 		}
 		if len(old) == 0 {
-			r.server.seats.end(c.ID, rescueSeat)
+			r.server.saving.end(c.ID)
 			continue
 		}
 		r.server.wg.Go(func() {
-			defer r.server.seats.end(c.ID, rescueSeat)
+			defer r.server.saving.end(c.ID)
 			for d, ids := range old {
 				was := *h
 				was.durability = d
@@ -316,7 +286,7 @@ func (s *Server) discard(ctx context.Context, v *catalog.View, c *catalog.Cluste
 func (r *reconciler) begin(ctx context.Context, v *catalog.View, list []*hosted) {
 	for _, h := range list {
 		c := v.ClusterByID(h.cluster)
-		if c.StateHash == "" || !h.running() || !h.group.Leads() {
+		if c.StateHash == "" || !h.leads() {
 			continue
 		}
 		has, err := began(ctx, c, h)

@@ -24,7 +24,7 @@ func TestMajorityIsLostDuringTheLoad(t *testing.T) {
 	}
 	n.until("the next epoch begins", func() bool {
 		c = n.realm.view().Clusters[0]
-		h := n.reconciler.find(c.ID, c.Services[0].ReplicaID)
+		h := n.find(c.ID, c.Services[0].ReplicaID)
 		return c.Epoch == 1 && h != nil && h.running() && h.group.Leads()
 	})
 	if _, err := n.reconciler.end(n.ctx(), &c, c.Services[0].ReplicaID); err != nil {

@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 	"time"
@@ -56,7 +55,7 @@ func (s *Server) resizes(ctx context.Context, file string, document []byte) (boo
 			servers[srv.ID] = srv.Name
 		}
 	}
-	if names := s.without(ctx, featureResize, servers); len(names) > 0 {
+	if names := s.lacking(ctx, featureResize, servers, askAlways); len(names) > 0 {
 		return false, fault.Newf(perdurepb.Reason_REASON_REALM_INVALID, "the definition changes the services or the durability of cluster %s; that needs all servers, and these do not answer, or must be upgraded first: %s",
 			strings.Join(clusters, ", "), strings.Join(names, ", "))
 	}
@@ -73,7 +72,7 @@ func (r *reconciler) resize(ctx context.Context, v *catalog.View, list []*hosted
 	for _, h := range list {
 		c := v.ClusterByID(h.cluster)
 		if c.Resizing == 0 || !h.running() {
-			h.unplaced.durability.Store(nil)
+			h.changing.Store(nil)
 			h.stall.end()
 			continue
 		}
@@ -91,9 +90,9 @@ func (r *reconciler) resize(ctx context.Context, v *catalog.View, list []*hosted
 		now := time.Now()
 		stage, awaits := resizeStage(c, &st, now)
 		h.stall.note(now, stage, awaits)
-		h.unplaced.durability.Store(changes(c, &st))
+		h.changing.Store(changes(c, &st))
 		if !h.group.Fits(ctx) || !r.agreed(ctx, c, h.group.Voters()) {
-			time.AfterFunc(settleEvery, r.again)
+			time.AfterFunc(settleEvery, r.server.wakeReconciler.send)
 			continue
 		}
 		result, err := r.server.realm.submit(ctx, catalog.Resized{Cluster: c.ID, Revision: c.Resizing}.Encode(), true)
@@ -164,9 +163,6 @@ func votes(c *catalog.ClusterView, seat uint64) bool {
 func hasCopy(st *cluster.Status, seat cluster.Seat) bool {
 	return seat.Learner == 0 || st.Match[seat.Learner] >= seat.Until
 }
-
-// newcomer marks in seats that a new service is being admitted to a cluster. It is no seat.
-const newcomer = math.MaxUint64
 
 // copying returns an error while another new service than the one in this seat copies the data
 // of a cluster. h leads the cluster. New services get their copies one after the other, so that

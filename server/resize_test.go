@@ -14,10 +14,10 @@ import (
 func TestDurabilityOfOneServiceChanges(t *testing.T) {
 	t.Parallel()
 	n := start(t, testRealm)
-	old := n.reconciler.all()[0]
+	old := n.all()[0]
 	n.apply(strings.Replace(testRealm, "durability: async", "durability: memory", 1))
 	n.until("the old replica has left", func() bool {
-		all := n.reconciler.all()
+		all := n.all()
 		return len(all) == 1 && all[0].durability == realm.Memory && all[0].group.Leads()
 	})
 	opened, err := n.messages.Resolve(n.ctx(), &perdurepb.ResolveRequest{Endpoint: "flights"})
@@ -30,12 +30,12 @@ func TestDurabilityOfOneServiceChanges(t *testing.T) {
 	if err := n.engines.create(realm.Async, newCopy{old.copy, old.id, []uint64{old.id}}); err != nil {
 		t.Fatal(err)
 	}
-	next := newReconciler(n.Server)
-	next.tidy(n.realm.view(), n.reconciler.all())
+	next := &reconciler{server: n.Server}
+	next.tidy(n.realm.view(), n.all())
 	if copies := n.engines.of(realm.Async, old.cluster); len(copies) > 0 {
 		t.Errorf("these copies stay: %v", copies)
 	}
-	if copies := n.engines.of(realm.Memory, old.cluster); !slices.Equal(copies, []uint64{n.reconciler.all()[0].copy}) {
+	if copies := n.engines.of(realm.Memory, old.cluster); !slices.Equal(copies, []uint64{n.all()[0].copy}) {
 		t.Errorf("the service has the copies %v", copies)
 	}
 }
@@ -49,7 +49,7 @@ func TestTidyWithAnOldView(t *testing.T) {
 	if err := n.engines.create(realm.Async, later); err != nil {
 		t.Fatal(err)
 	}
-	newReconciler(n.Server).tidy(v, n.reconciler.all())
+	(&reconciler{server: n.Server}).tidy(v, n.all())
 	if there, err := n.engines.exists(realm.Async, later.id); !there || err != nil {
 		t.Errorf("the copy of a later service is gone: %v", err)
 	}

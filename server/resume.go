@@ -14,7 +14,6 @@ import (
 
 // The limits of what a subscriber names when it opens a stream.
 const (
-	maxHeldRanges   = 1 << 17
 	maxHeldMessages = 1 << 21
 	maxClosed       = 64
 )

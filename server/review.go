@@ -114,28 +114,35 @@ func (c *caller) revoked() error {
 	return c.denied
 }
 
-// mayOn is may for a permission on an endpoint.
-func (s *Server) mayOn(ctx context.Context, p realm.Permission, endpoint string) error {
-	v := s.realm.view()
-	return s.may(ctx, v, needOn(v, endpoint, p))
+// mayOn returns why the client of a call may not use an endpoint now, besides what the call itself requires.
+// The endpoint must also reach the durable, unless that is empty. The guard does not check this again later.
+func mayOn(ctx context.Context, p realm.Permission, endpoint, durable string) error {
+	return may(ctx, func(v *catalog.View) need {
+		n := needOn(v, endpoint, p)
+		n.durable = durable
+		return n
+	})
 }
 
-// may returns why the client of a call may not do something now, besides what the call itself
-// requires. That is not checked again later.
-func (s *Server) may(ctx context.Context, v *catalog.View, n need) error {
-	c, ok := ctx.Value(callerKey{}).(*caller)
-	if !ok {
-		return fault.Newf(perdurepb.Reason_REASON_INTERNAL, "internal error: a call was not guarded")
+// mayCoordinate is mayOn for the groups and locks of an endpoint's cluster.
+func mayCoordinate(ctx context.Context, endpoint string) error {
+	return may(ctx, func(v *catalog.View) need {
+		return onClusterOfEndpoint(realm.MayCoordinate)(v, &perdurepb.ResolveRequest{Endpoint: endpoint})
+	})
+}
+
+// may returns why the client of a call lacks something now, or nil.
+func may(ctx context.Context, needs func(*catalog.View) need) error {
+	c := callerIn(ctx)
+	if c == nil {
+		return errUnguarded
 	}
-	if f := permit(v, c.principal(), n); f != nil {
-		return f
-	}
-	return nil
+	return c.server.permits(c.principal(), needs)
 }
 
 // stillMay returns what the client of a call has lost while the call waited, or nil.
 func (s *Server) stillMay(ctx context.Context) error {
-	if c, ok := ctx.Value(callerKey{}).(*caller); ok {
+	if c := callerIn(ctx); c != nil {
 		return c.again(ctx)
 	}
 	return nil
@@ -163,12 +170,11 @@ func (c *caller) again(ctx context.Context) error {
 // authorize is stillMay with a view that a majority has confirmed. A server asks it before it changes
 // the realm for a client: the realm may have got its permissions while this server was cut off.
 func (n *realmNode) authorize(ctx context.Context) (confirmed bool, err error) {
-	c, ok := ctx.Value(callerKey{}).(*caller)
-	if !ok {
+	if !forClient(ctx) {
 		return true, nil
 	}
 	confirmed = n.confirm(ctx) == nil
-	return confirmed, c.again(ctx)
+	return confirmed, n.server.stillMay(ctx)
 }
 
 // guarded are the open streams, whose rights are checked again when the realm changes.
@@ -227,4 +233,13 @@ func (s *Server) reviewRights(ctx context.Context) {
 			s.guarded.endEach((*caller).expired)
 		}
 	}
+}
+
+// lostRights reports whether the certificate of a stream's client has expired. revoked says why the guard has
+// ended the stream, or is nil.
+func lostRights(ctx context.Context) (expired bool, revoked error) {
+	if c := callerIn(ctx); c != nil {
+		return c.certificateExpired(), c.revoked()
+	}
+	return false, nil
 }

@@ -33,14 +33,14 @@ func (s *Server) RewindDurable(ctx context.Context, m *perdurepb.RewindDurableRe
 		err = s.knowsDurables(ctx, t.cluster)
 	}
 	if err == nil && needs != "" {
-		err = s.reachLevel(ctx, t, store.LevelRewind, needs)
+		err = t.reachLevel(ctx, store.LevelRewind, needs)
 	}
 	var r store.Result
 	if err == nil {
 		r, err = t.propose(ctx, store.AppendRewind(nil, id, startOf(m.GetFrom())))
 	}
 	if err != nil {
-		return nil, s.hinted(fault.Of(err), t.cluster)
+		return nil, t.fault(err)
 	}
 	r.First = t.retainedFrom(ctx, r.First)
 	s.logger.Info("durable rewound", "cluster", t.cluster.Name, "store", t.store.Name, "durable", m.GetDurable(), "from", r.First.String())

@@ -17,7 +17,7 @@ const listedMembers = 1024
 
 // ListRosters implements perdurepb.AdminServer.
 func (s *Server) ListRosters(ctx context.Context, m *perdurepb.ListRostersRequest) (*perdurepb.ListRostersResponse, error) {
-	if t, err := s.resolve(m.GetEndpoint()); err == nil && len(s.reconciler.of(t.cluster.ID)) == 0 {
+	if t, err := s.resolve(m.GetEndpoint()); err == nil && len(s.of(t.cluster.ID)) == 0 {
 		return nil, s.elsewhere(t.cluster) // the client may know no other server
 	}
 	t, err := s.keysTarget(ctx, m.GetEndpoint(), 0)
@@ -96,7 +96,7 @@ func (s *Server) ReleaseGroup(ctx context.Context, m *perdurepb.ReleaseGroupRequ
 		}
 	}
 	if err != nil {
-		return nil, s.asFaultAt(err, t)
+		return nil, t.streamFault(err)
 	}
 	s.logger.Info("work of a group released", "cluster", t.cluster.Name, "name", m.GetGroup(), "messages", released)
 	return &perdurepb.ReleaseGroupResponse{Messages: released}, nil

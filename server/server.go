@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math"
 	"net"
 	"net/http"
 	"net/netip"
@@ -14,9 +13,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/experimental"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
-	"google.golang.org/grpc/keepalive"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
@@ -31,6 +28,7 @@ import (
 	"github.com/perdure/perdure/server/audit"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/meter"
+	table "github.com/perdure/perdure/server/metrics"
 	"github.com/perdure/perdure/server/placement"
 	"github.com/perdure/perdure/server/states"
 )
@@ -47,7 +45,14 @@ const (
 	maxStreamsInAll   = 65536 // publish and subscribe streams of all connections
 	connectionTimeout = 10 * time.Second
 	maxHeaderList     = 16 << 10
-	maxHeadersRead    = 64 << 10 // up to here, headers that are too large get a reason
+	readBuffer        = 128 << 10 // of a connection between servers; one system call reads a batch of usual size
+	maxHeadersRead    = 64 << 10  // up to here, headers that are too large get a reason
+)
+
+// Limits of the lists in a request.
+const (
+	maxSettled    = 16384   // ranges in one frame, which a turn of the group handles at once
+	maxHeldRanges = 1 << 17 // ranges that a subscriber names when it opens a stream
 )
 
 // Server is one process of Perdure. Open starts it, Close stops and joins it.
@@ -55,53 +60,69 @@ type Server struct {
 	perdurepb.UnimplementedMessagesServer
 	perdurepb.UnimplementedAdminServer
 
-	config      Config
-	logger      *slog.Logger
-	clientLog   *slog.Logger
-	peerLog     *slog.Logger
-	levels      *loglevel.Levels
-	events      serverEvents
-	probe       diskProbe
-	id          *identity
-	incarnation uint64
-	began       time.Time
-	engines     *engines
-	seats       *seats
-	announced   *announced
-	tls         serverTLS
-	access      *access.Authenticator
-	audit       *audit.Log
-	host        *cluster.Host
-	transport   *peer.Transport
-	realm       *realmNode
-	reconciler  *reconciler
-	readOnly    *readOnly
-	states      *states.States
-	startLoads  *states.StartLoads
-	grpc        *grpc.Server
-	relay       *relay
-	moves       storeMoves
-	clients     *boundedListener
-	meter       *meter.Meter // of the clients' data
-	health      *readiness
-	ops         *http.Server
-	web         web
-	tracing     *tracing
-	observed    observed
-	streams     *streams
-	values      valueCache // of keys
-	guarded     guarded
-	barred      barred
-	ensuring    ensuring
-	inboxes     inboxes
-	inflating   turns
-	lists       *listRoom
-	metrics     metrics
-	shortages   shortages
-	occupied    occupations
-	chosen      chosen
-	parts       atomic.Pointer[[]placement.Part]
-	steady      atomic.Int64 // placement.Steady; tests shorten it
+	config         Config
+	logger         *slog.Logger
+	clientLog      *slog.Logger
+	peerLog        *slog.Logger
+	levels         *loglevel.Levels
+	events         *eventlog.Ring
+	eventsOver     chan struct{} // closed when calls must not wait for events any more
+	reportedDown   sync.Map      // the ids of servers that were reported as down
+	reportedFenced sync.Map      // the seats (cluster id, replica) of services that were reported as fenced
+	probe          diskProbe
+	id             *identity
+	incarnation    uint64
+	began          time.Time
+	engines        *engines
+	seats          *seats
+	announced      *announced
+	handlers       map[uint8]handler
+	meeting        busy[uint64]    // servers that are being asked for their features
+	readmitting    busy[[2]uint64] // by cluster and seat: a new replica is being asked for
+	admitting      busy[uint64]    // by cluster: a new service is being admitted
+	saving         busy[uint64]    // by cluster: an old copy is being saved or deleted
+	tls            serverTLS
+	access         *access.Authenticator
+	audit          *audit.Log
+	host           *cluster.Host
+	transport      *peer.Transport
+	realm          *realmNode
+	reconciler     *reconciler
+	readOnly       *readOnly
+	afterPass      func()
+	services       atomic.Pointer[services] // replaced as a whole, never modified
+	wakeReconciler signal
+	wakeReadOnly   signal
+	states         *states.States
+	startLoads     *states.StartLoads
+	grpc           *grpc.Server
+	relay          *relay
+	arrivedStores  sync.Map     // the keys are of type arrival
+	copyingStores  busy[uint64] // by the id of the store
+	copyFailures   sync.Map     // likewise: why the last attempt failed
+	clients        *boundedListener
+	meter          *meter.Meter // of the clients' data
+	health         *readiness
+	ops            *http.Server
+	web            web
+	tracing        *tracing
+	observed       observed
+	streams        *streams
+	values         valueCache // of keys
+	guarded        guarded
+	barred         barred
+	ensuring       ensuring
+	inboxes        inboxes
+	inflating      turns
+	lists          *listRoom
+	dropped        atomic.Uint64 // noconfirm publishes that were not stored
+	panics         atomic.Uint64 // while serving clients
+	scrapes        func() http.Handler
+	shortages      shortages
+	occupied       occupations
+	chosen         chosen
+	parts          atomic.Pointer[[]placement.Part]
+	steady         atomic.Int64 // placement.Steady; tests shorten it
 
 	ids    atomic.Uint64
 	server atomic.Uint64 // this server's id; 0 until registered
@@ -124,12 +145,6 @@ type Server struct {
 	clientAddr, opsAddr string
 }
 
-// metrics counts events that are reported to no client.
-type metrics struct {
-	dropped atomic.Uint64 // noconfirm publishes that were not stored
-	panics  atomic.Uint64 // while serving clients
-}
-
 // OpenOn is Open on a network that is not plain TCP.
 func OpenOn(ctx context.Context, network Network, config Config, logger *slog.Logger) (_ *Server, err error) {
 	core, err := config.CoreServers()
@@ -146,9 +161,10 @@ func OpenOn(ctx context.Context, network Network, config Config, logger *slog.Lo
 	}
 	s := &Server{
 		config: config, incarnation: random64(), began: time.Now(), done: make(chan struct{}), asked: make(chan struct{}),
-		engines: &engines{dir: config.Data, networkFS: config.NetworkFS, byMode: map[realm.Durability]*raftlog.Engine{}, there: map[realm.Durability]map[uint64]bool{}},
-		streams: newStreams(maxStreamsInAll), inflating: make(turns, 1), lists: newListRoom(),
-		events: serverEvents{over: make(chan struct{})}, probe: diskProbe{turn: make(chan struct{}, 1)},
+		engines:        &engines{dir: config.Data, networkFS: config.NetworkFS, byMode: map[realm.Durability]*raftlog.Engine{}, there: map[realm.Durability]map[uint64]bool{}},
+		wakeReconciler: newSignal(), wakeReadOnly: newSignal(),
+		handlers: map[uint8]handler{}, streams: newStreams(maxStreamsInAll), inflating: make(turns, 1), lists: newListRoom(),
+		events: new(eventlog.Ring), eventsOver: make(chan struct{}), probe: diskProbe{turn: make(chan struct{}, 1)},
 	}
 	if err := s.openLogs(logger); err != nil {
 		return nil, err
@@ -187,11 +203,15 @@ func OpenOn(ctx context.Context, network Network, config Config, logger *slog.Lo
 		return nil, err
 	}
 	s.ids.Store(random64())
+	s.scrapes = sync.OnceValue(func() http.Handler { return table.Handler(s.config.Name, s.logger, s.collect) })
 	s.steady.Store(int64(placement.Steady))
 	s.reconciler = newReconciler(s)
 	s.readOnly = newReadOnly(s)
 	s.realm = newRealmNode(s, core)
 	s.states, s.startLoads = newStates(s)
+	for _, serve := range []func(){s.servePeers, s.realm.serveCalls, s.serveHosted, s.serveLeaders, s.serveTransfer, s.serveRepair, s.serveEdits} {
+		serve()
+	}
 	if err := s.listen(network); err != nil {
 		return nil, err
 	}
@@ -225,16 +245,16 @@ func (s *Server) listen(network Network) error {
 	}
 	listeners[1], listeners[2] = s.tls.peers(listeners[1]), s.tls.operators(listeners[2])
 	s.clientAddr, s.opsAddr = listeners[0].Addr().String(), listeners[2].Addr().String()
-	s.host = cluster.OpenHost(cluster.HostOptions{Server: s.serverID(), Incarnation: s.incarnation, Logger: loglevel.Of(s.logger, loglevel.Raft), OnPeerUp: s.reconciler.again, Now: network.Now})
+	s.host = cluster.OpenHost(cluster.HostOptions{Server: s.serverID(), Incarnation: s.incarnation, Logger: loglevel.Of(s.logger, loglevel.Raft), OnPeerUp: s.wakeReconciler.send, Now: network.Now})
 	s.relay = newRelay(s)
 	s.transport, err = peer.Open(peer.Options{
 		Server: s.serverID(), Name: s.config.Name, Realm: s.realm.realmID, Incarnation: s.incarnation, Now: network.Now,
-		Listener: listeners[1], Dial: s.tls.dialer(network.Dial), Identify: s.identifyPeer, Receiving: watchedHost{s.host, s}, Beat: s.host.Beat, Logger: s.peerLog, Accept: s.accept,
+		Listener: listeners[1], Dial: s.tls.dialer(network.Dial), Identify: s.identifyPeer, Receiving: s.watched(), Beat: s.host.Beat, Logger: s.peerLog, Accept: s.accept,
 		OnCall: func(ctx context.Context, from peer.PeerIdentity, kind uint8, body []byte) ([]byte, error) {
 			s.peerLog.Debug("call of a peer", "peer", from.Server, "kind", kind, "bytes", len(body))
 			return s.onCall(ctx, from.Server, kind, body)
 		},
-		OnStream: s.relay.from.add,
+		OnStream: s.relay.acceptPeer,
 	})
 	if err != nil {
 		return errors.Join(err, listeners[0].Close(), listeners[1].Close(), listeners[2].Close())
@@ -255,31 +275,14 @@ func (s *Server) listen(network Network) error {
 
 // serve serves clients and operators until the server stops.
 func (s *Server) serve(network Network, clients, operators net.Listener) {
-	files, known := openFiles()
-	if !known {
-		files = math.MaxInt32
-	}
-	mostClients, mostOperators := connectionsFor(files)
+	mostClients, mostOperators := mostConnections()
 	s.clients = newBoundedListener(clients, mostClients, s.limitLog(s.clientLog.With("listener", "clients")))
 	operators = newBoundedListener(operators, mostOperators, s.limitLog(s.clientLog.With("listener", "operators")))
 	s.access, s.meter = s.newAccess(time.Now), meter.New(meter.Limit, s.limitLog(s.clientLog))
-	s.grpc = grpc.NewServer(
-		grpc.Creds(s.meter.Credentials(s.tls.clients(s.secured))), grpc.InTapHandle(s.tap),
-		grpc.ForceServerCodecV2(perdurepb.Codec()), experimental.BufferPool(perdurepb.Pool()),
-		grpc.ReadBufferSize(0), grpc.MaxRecvMsgSize(maxReceive), grpc.MaxSendMsgSize(math.MaxInt32),
-		grpc.InitialWindowSize(streamWindow), grpc.InitialConnWindowSize(connectionWindow),
-		grpc.MaxConcurrentStreams(maxStreams), grpc.ConnectionTimeout(connectionTimeout), grpc.MaxHeaderListSize(maxHeadersRead),
-		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 30 * time.Second, Timeout: 10 * time.Second}),
-		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}),
-		grpc.WaitForHandlers(true), grpc.UnaryInterceptor(notOffered), grpc.StreamInterceptor(s.loggedStream),
-		grpc.UnknownServiceHandler(s.relay.relayCall),
-	)
 	s.health = newReadiness(s)
-	offer(s.grpc, &perdurepb.Messages_ServiceDesc, s, s.loggedCall)
-	offer(s.grpc, &perdurepb.Admin_ServiceDesc, s, s.loggedCall)
-	offer(s.grpc, &perdurepb.Relay_ServiceDesc, s.relay, s.loggedCall)
-	offer(s.grpc, &healthpb.Health_ServiceDesc, s.health, s.loggedCall)
-	mustBeGuarded(s.grpc)
+	s.afterPass = s.health.refresh
+	services := append(s.relay.services(), offered{&healthpb.Health_ServiceDesc, s.health})
+	s.grpc = s.clientServer(s.tls.clients(s.secured), s.relay.relayCall, services)
 	s.wg.Go(s.relay.run)
 	s.ops = s.openWeb(network)
 	s.wg.Go(func() {
@@ -384,7 +387,7 @@ func (s *Server) setServerID(id uint64) {
 	if err := s.realm.formation.numbered(id); err != nil {
 		s.logger.Error("server id not saved", "err", err) // not fatal: the realm reports the id again
 	}
-	s.reconciler.again()
+	s.wakeReconciler.send()
 }
 
 // nextID returns an id for a stream. The ids start at a random number, so two processes
@@ -437,7 +440,7 @@ func (s *Server) close(ctx context.Context) error {
 		s.events.Add(eventlog.ServerStopping, "", "%s is stopping", s.config.Name)
 		s.health.Shutdown()
 		s.handOver(ctx)
-		close(s.events.over)
+		close(s.eventsOver)
 		s.streams.endAll(fault.Newf(perdurepb.Reason_REASON_STOPPING, "server %s is stopping; reconnect to another", s.config.Name))
 		s.stopGRPC(ctx, s.grpc, s.relay.serves)
 		s.relay.close()
@@ -454,7 +457,7 @@ func (s *Server) close(ctx context.Context) error {
 	s.wg.Wait()
 	defer s.levels.Reset() // stops its timers
 	if s.reconciler != nil {
-		for _, h := range s.reconciler.all() {
+		for _, h := range s.all() {
 			if h.group != nil {
 				_ = h.group.Close() // the reason was logged when it stopped
 			}

@@ -33,6 +33,11 @@ type leftover struct {
 	copy       uint64
 }
 
+// retireService deletes the copy of a service that the realm does not have any more.
+func (r *reconciler) retireService(v *catalog.View, h *hosted) {
+	r.retire(v, leftover{h.known, h.name, h.durability, h.copy})
+}
+
 // retire deletes a leftover. In a realm that was formed again, that takes a while: see retireAll.
 func (r *reconciler) retire(v *catalog.View, l leftover) {
 	if !v.Forced() {
@@ -49,33 +54,31 @@ func (r *reconciler) retire(v *catalog.View, l leftover) {
 // tries again in each pass.
 func (r *reconciler) retireAll(ctx context.Context, v *catalog.View) {
 	var all []leftover
-	r.leftovers.Range(func(_, l any) bool {
+	for _, l := range r.leftovers.Range {
 		all = append(all, l.(leftover))
-		return true
-	})
+	}
 	if len(all) == 0 || !r.retiring.CompareAndSwap(false, true) {
 		return
 	}
-	s := r.server
-	s.wg.Go(func() {
+	r.server.wg.Go(func() {
 		defer r.retiring.Store(false)
 		for _, l := range all {
-			if !s.seats.begin(l.cluster.ID, rescueSeat) {
+			if !r.server.saving.begin(l.cluster.ID) {
 				continue // sweep may work on the same copy
 			}
-			err := s.saveIfLost(ctx, v, l)
+			err := r.server.saveIfLost(ctx, v, l)
 			if err == nil {
-				err = s.removeCopy(l)
+				err = r.server.removeCopy(l)
 			}
-			s.seats.end(l.cluster.ID, rescueSeat)
+			r.server.saving.end(l.cluster.ID)
 			if err == nil {
 				r.leftovers.Delete(l.copy)
 				r.unretired.Delete(l.copy)
 				continue
 			}
-			text := fmt.Sprintf("server %s keeps a copy of cluster %s that the definition lacks, because it cannot set the copy aside: %v", s.config.Name, l.cluster.Name, plainError(err))
+			text := fmt.Sprintf("server %s keeps a copy of cluster %s that the definition lacks, because it cannot set the copy aside: %v", r.server.config.Name, l.cluster.Name, plainError(err))
 			if was, _ := r.unretired.Swap(l.copy, text); was != text && ctx.Err() == nil {
-				s.logger.Warn("a copy that the definition lacks is not set aside yet", "cluster", l.cluster.Name, "service", l.service, "err", err)
+				r.server.logger.Warn("a copy that the definition lacks is not set aside yet", "cluster", l.cluster.Name, "service", l.service, "err", err)
 			}
 		}
 	})
@@ -182,8 +185,7 @@ func (r *reconciler) savesFirst(ctx context.Context, h *hosted, v *catalog.View,
 	if have == 0 || have+1 == v.Revision || !v.Forced() {
 		return false
 	}
-	s := r.server
-	recorded, err := s.realm.recorded(ctx, v, have)
+	recorded, err := r.server.realm.recorded(ctx, v, have)
 	if err != nil || recorded {
 		return err != nil
 	}
@@ -193,7 +195,7 @@ func (r *reconciler) savesFirst(ctx context.Context, h *hosted, v *catalog.View,
 	}
 	for _, st := range stores {
 		if c.Store(st.ID) == nil {
-			s.streams.endStore(st.ID, fault.Newf(perdurepb.Reason_REASON_NO_SUCH_STORE, "the realm was formed again, and its definition lacks store %s; see perdure status", st.Name))
+			r.server.streams.endStore(st.ID, fault.Newf(perdurepb.Reason_REASON_NO_SUCH_STORE, "the realm was formed again, and its definition lacks store %s; see perdure status", st.Name))
 		}
 	}
 	// A message that was on its way may have arrived during the save. Then the ids differ.
@@ -201,12 +203,12 @@ func (r *reconciler) savesFirst(ctx context.Context, h *hosted, v *catalog.View,
 	if saved := h.saved.Load(); len(want) == 0 || saved != nil && saved.revision == have && saved.covers(want) {
 		return false
 	}
-	if s.seats.begin(c.ID, rescueSeat) {
-		s.wg.Go(func() {
-			err := s.setAside(ctx, c, h, have, slices.Sorted(maps.Keys(want)))
+	if r.server.saving.begin(c.ID) {
+		r.server.wg.Go(func() {
+			err := r.server.setAside(ctx, c, h, have, slices.Sorted(maps.Keys(want)))
 			h.saved.Store(&savedStores{have, want, err})
-			if s.seats.end(c.ID, rescueSeat); err == nil {
-				r.again()
+			if r.server.saving.end(c.ID); err == nil {
+				r.server.wakeReconciler.send()
 			}
 		})
 	}
@@ -254,10 +256,7 @@ func (s *Server) addSetAside(r *perdurepb.StatusResponse, v *catalog.View, old m
 			}
 		}
 	}
-	s.reconciler.unretired.Range(func(_, text any) bool {
-		r.Warnings = append(r.Warnings, text.(string))
-		return true
-	})
+	r.Warnings = append(r.Warnings, s.reconciler.keptCopies()...)
 	slices.Sort(r.Warnings)
 }
 
@@ -270,4 +269,12 @@ func (s *Server) waysBack(part, file string) string {
 	name, _, _ := strings.Cut(part, "/")
 	return fmt.Sprintf("perdure cluster load %s --from-server %s %s loads them in place of what their stores have, perdure state export shows them, perdure cluster discard %s deletes them",
 		name, s.config.Name, file, name)
+}
+
+// keptCopies says why this server still has copies that the definition lacks.
+func (r *reconciler) keptCopies() (warnings []string) {
+	for _, text := range r.unretired.Range {
+		warnings = append(warnings, text.(string))
+	}
+	return warnings
 }

@@ -44,7 +44,7 @@ func (n *node) follows(core *node) {
 		for _, c := range v.Clusters {
 			services += len(c.All())
 		}
-		all, left := n.reconciler.all(), false
+		all, left := n.all(), false
 		n.reconciler.leftovers.Range(func(_, _ any) bool { left = true; return false })
 		return !left && len(all) == services && !slices.ContainsFunc(all, func(h *hosted) bool { return h.revision.Load() != v.Revision })
 	})
@@ -128,7 +128,7 @@ func loseRevision(t *testing.T, running bool) {
 	if running {
 		core.stop()
 		s2 = open(t, s2.config)
-		s2.until("its services run", func() bool { return len(s2.reconciler.all()) == 3 && s2.Ready() })
+		s2.until("its services run", func() bool { return len(s2.all()) == 3 && s2.Ready() })
 		core = open(t, record)
 	} else {
 		if err := os.Remove(filepath.Join(s2.config.Data, viewFile)); err != nil {
@@ -168,7 +168,7 @@ func TestTidyCopiesOfUnknownClusters(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	newReconciler(n.Server).tidy(n.realm.view(), n.reconciler.all())
+	(&reconciler{server: n.Server}).tidy(n.realm.view(), n.all())
 	if old, newer := n.engines.of(realm.Async, deleted), n.engines.of(realm.Async, later); len(old) != 0 || len(newer) != 1 {
 		t.Errorf("the deleted cluster has the copies %v, and the later one %v", old, newer)
 	}

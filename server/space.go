@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"encoding/json"
 	"maps"
 	"slices"
 	"strings"
@@ -32,12 +31,16 @@ const (
 	spaceEvery = 100 * time.Millisecond
 	// shortageEvery is how often it repeats that it has no room.
 	shortageEvery = time.Second
+
+	// leaveEvery spaces the attempts to hand leadership to a service that has room.
+	leaveEvery = 5 * time.Second
+)
+
+const (
 	// shortageTime bounds the call that tells the others.
 	shortageTime = time.Second
 	// toldFor is how long a report counts.
 	toldFor = 5 * time.Second
-	// leaveEvery spaces the attempts to hand leadership to a service that has room.
-	leaveEvery = 5 * time.Second
 )
 
 // shortage is a server's report to the others: the durability modes for which its disk
@@ -90,15 +93,7 @@ func (s *shortages) of(server uint64, d realm.Durability) bool {
 	return slices.Contains(s.told[server].short, d)
 }
 
-// onShortage receives another server's report.
-func (s *Server) onShortage(body []byte) error {
-	var m shortage
-	if err := json.Unmarshal(body, &m); err != nil {
-		return err
-	}
-	s.shortages.note(m, time.Now())
-	return nil
-}
+const shortageCall = peerCall[shortage, none](callShortage)
 
 // withoutRoom returns the servers of a cluster whose disks have no room, as far as this
 // server knows.
@@ -164,11 +159,11 @@ func (s *Server) down() map[uint64]bool {
 
 // full returns the error for a publisher whose messages have no room, or nil if there
 // is room.
-func (t *target) full(s *Server) *fault.Fault {
-	if t.hosted.space() == cluster.SpaceEnough && !s.shortages.any.Load() {
+func (t *target) full() *fault.Fault {
+	if t.hosted.log.Space() == cluster.SpaceEnough && !t.server.shortages.any.Load() {
 		return nil
 	}
-	if why, refuses := s.full(t.cluster, s.config.Name); refuses {
+	if why, refuses := t.server.full(t.cluster, t.server.config.Name); refuses {
 		return fault.Newf(perdurepb.Reason_REASON_STORE_FULL, "%s", why)
 	}
 	return nil
@@ -205,19 +200,12 @@ func (s *Server) watchSpace(ctx context.Context) {
 // that there is room. Then the replicas on this server take no more entries once their
 // room is used up.
 func (s *Server) tellShortage(ctx context.Context, m shortage) {
-	body, err := json.Marshal(m)
-	if err != nil || m.Server == 0 {
+	if m.Server == 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, shortageTime)
 	defer cancel()
-	var wg sync.WaitGroup
-	for _, p := range s.transport.Peers() {
-		if p.Up {
-			wg.Go(func() { _, _ = s.transport.Call(ctx, p.Server, callShortage, body) }) // the report is repeated
-		}
-	}
-	wg.Wait()
+	shortageCall.tell(ctx, s, m)
 }
 
 // leaveLead hands the leadership of the realm, and of clusters without room on this
@@ -234,9 +222,9 @@ func (s *Server) leaveLead(ctx context.Context) {
 			s.logger.Warn("leadership not handed over", "group", "realm", "err", err)
 		}
 	}
-	for _, h := range s.reconciler.all() {
+	for _, h := range s.all() {
 		c := v.ClusterByID(h.cluster)
-		if c == nil || !h.running() || !h.group.Leads() || h.space() == cluster.SpaceEnough {
+		if c == nil || !h.leads() || h.log.Space() == cluster.SpaceEnough {
 			continue
 		}
 		names := s.withoutRoom(c)

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"encoding/json"
 	"maps"
 	"slices"
 	"testing"
@@ -33,13 +32,10 @@ func TestFullDisks(t *testing.T) {
 		"a server of no cluster": {[]shortage{{9, []realm.Durability{realm.Async}}}, "s1", false, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := &Server{config: Config{Name: "s1"}, engines: &engines{}}
+			s := &Server{config: Config{Name: "s1"}, engines: &engines{}, handlers: map[uint8]handler{}}
+			s.servePeers()
 			for _, m := range tt.told {
-				body, err := json.Marshal(m)
-				if err == nil {
-					err = s.onShortage(body)
-				}
-				if err != nil {
+				if _, err := shortageCall.ask(t.Context(), s, 0, m); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -96,3 +96,8 @@ func (r *reconciler) watchCore(v *catalog.View) {
 	}
 	r.coreStall.note(time.Now(), fmt.Sprint(v.CoreRevision), "perdure realm core shows which server is missing; start it, or name other core servers")
 }
+
+// coreProblems returns the text for the status if a change of the core servers stalls.
+func (r *reconciler) coreProblems() []string {
+	return r.coreStall.problems(time.Now(), "the core servers")
+}

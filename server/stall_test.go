@@ -47,7 +47,7 @@ func TestStatusReportsAStall(t *testing.T) {
 	s2.stop()
 	core.define(replace(t, testRealm, "server: s1", "server: s2"))
 	stalls := func() bool {
-		for _, h := range core.reconciler.all() {
+		for _, h := range core.all() {
 			h.stall.mu.Lock()
 			h.stall.mu.since = time.Time{}
 			h.stall.mu.Unlock()

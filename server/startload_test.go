@@ -100,7 +100,7 @@ func served(t *testing.T, nodes []*node) (n *node) {
 }
 
 func suspendedHere(n *node) bool {
-	return slices.ContainsFunc(n.reconciler.all(), func(h *hosted) bool { return h.suspended.Load() })
+	return slices.ContainsFunc(n.all(), func(h *hosted) bool { return h.suspended.Load() })
 }
 
 // logs counts a text in the logs of servers.

@@ -22,16 +22,16 @@ import (
 // clusters that begin.
 func newStates(s *Server) (*states.States, *states.StartLoads) {
 	all := states.New(states.Options{
-		Server: s.config.Name, Dir: s.stateDir(), LogDir: s.config.Data, Logger: loglevel.Of(s.logger, loglevel.States), Events: &s.events.Ring,
+		Server: s.config.Name, Dir: s.stateDir(), LogDir: s.config.Data, Logger: loglevel.Of(s.logger, loglevel.States), Events: s.events,
 		Realm: s.realm.watch, Register: s.streams.add, Go: s.spawn,
 	})
 	return all, states.NewStartLoads(all, states.StartOptions{
 		Go: s.wg.Go, Stopping: s.stopping, All: s.config.Load,
 		AskSaved: func(ctx context.Context, server uint64, body []byte) ([]byte, error) {
-			return s.transport.Call(ctx, server, callSaved, body)
+			return savedCall.ask(ctx, s, server, body)
 		},
 		TellLoaded: func(ctx context.Context, server uint64, body []byte) error {
-			_, err := s.transport.Call(ctx, server, callLoaded, body)
+			_, err := loadedCall.ask(ctx, s, server, body)
 			return err
 		},
 	})
@@ -47,7 +47,7 @@ func (s *Server) stateDir() string {
 
 // stateTarget returns a running service of a cluster as package states needs it.
 func (s *Server) stateTarget(c *catalog.ClusterView, h *hosted) *states.Target {
-	t := &target{cluster: c, hosted: h}
+	t := s.targetOf(c, h)
 	return &states.Target{
 		Cluster: c, Service: h.name, Replica: h.replica, Group: h.group,
 		Do: t.do, AwaitQuiet: t.awaitQuiet, Suspended: h.suspended.Load,
@@ -58,14 +58,14 @@ func (s *Server) stateTarget(c *catalog.ClusterView, h *hosted) *states.Target {
 		},
 		Reach: func(ctx context.Context, level store.Level, what string, dry bool) error {
 			if !dry {
-				return s.reachLevel(ctx, t, level, what)
+				return t.reachLevel(ctx, level, what)
 			}
 			if f := s.lackLevel(ctx, uint32(level), replicaServers(c), what); f != nil {
 				return f
 			}
 			return nil
 		},
-		Full:     func() *fault.Fault { return t.full(s) },
+		Full:     func() *fault.Fault { return t.full() },
 		Arriving: func(ctx context.Context, stores []string) string { return s.firstArriving(ctx, c, h, stores) },
 	}
 }
@@ -88,7 +88,7 @@ func (s *Server) firstArriving(ctx context.Context, c *catalog.ClusterView, h *h
 // runBackups makes the scheduled backups of the services on this server.
 func (s *Server) runBackups(ctx context.Context) {
 	s.states.RunBackups(ctx, func(c *catalog.ClusterView, replica uint64) *states.Target {
-		if h := s.reconciler.find(c.ID, replica); h != nil && h.running() {
+		if h := s.find(c.ID, replica); h != nil && h.running() {
 			return s.stateTarget(c, h)
 		}
 		return nil
@@ -132,7 +132,7 @@ func (s *Server) SaveCluster(m *perdurepb.SaveClusterRequest, stream grpc.Server
 	}
 	defer s.occupied.begin(t.cluster.ID, "saved")()
 	err = s.states.Save(stream.Context(), target, m, stream.Send)
-	return s.stateEnd(stream.Context(), err, t.cluster, "saving")
+	return t.callEnd(stream.Context(), err, "saving")
 }
 
 // viewAt returns the view of the realm, or an error if it has another revision. 0 means any.
@@ -185,7 +185,7 @@ func (s *Server) LoadCluster(stream grpc.BidiStreamingServer[perdurepb.LoadClust
 	}
 	defer s.occupied.begin(t.cluster.ID, "loaded")()
 	err = s.states.Load(stream.Context(), s.stateTarget(t.cluster, t.hosted), open, receive, stream.Send)
-	return s.stateEnd(stream.Context(), err, t.cluster, "loading")
+	return t.callEnd(stream.Context(), err, "loading")
 }
 
 // ReadState implements perdurepb.AdminServer.
@@ -220,23 +220,20 @@ func (s *Server) DiscardState(_ context.Context, m *perdurepb.DiscardStateReques
 	return &perdurepb.DiscardStateResponse{}, nil
 }
 
-// stateEnd returns what a call about a state returns to gRPC if it ended with err. ctx
+// callEnd returns what a call about a state returns to gRPC if it ended with err. ctx
 // is gRPC's.
-func (s *Server) stateEnd(ctx context.Context, err error, c *catalog.ClusterView, what string) error {
-	var gone *fault.Gone
-	switch {
-	case err == nil:
+func (t *target) callEnd(ctx context.Context, err error, what string) error {
+	if err == nil {
 		return nil
-	case errors.As(err, &gone):
+	}
+	if gone := clientGone(ctx, err); gone != nil {
 		return gone
-	case unsent(err) || ctx.Err() != nil:
-		return &fault.Gone{Cause: err}
 	}
 	f := fault.Of(err)
 	if f.Reason == perdurepb.Reason_REASON_INTERNAL || f.Reason == perdurepb.Reason_REASON_CORRUPT {
-		s.logger.Error(what+" failed", "cluster", c.Name, "err", err)
+		t.server.logger.Error(what+" failed", "cluster", t.cluster.Name, "err", err)
 	}
-	return s.hinted(f, c)
+	return t.fault(f)
 }
 
 // serviceTarget finds a service of a cluster on this server. Without a name it finds
@@ -249,9 +246,9 @@ func (s *Server) serviceTarget(cluster, service string) (*target, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, h := range s.reconciler.of(c.ID) {
+	for _, h := range s.of(c.ID) {
 		if h.name == service && h.running() {
-			return &target{cluster: c, hosted: h}, nil
+			return s.targetOf(c, h), nil
 		}
 	}
 	return nil, s.hostOf(c, service)
@@ -267,7 +264,7 @@ func (s *Server) hostOf(c *catalog.ClusterView, service string) *fault.Fault {
 		switch {
 		case svc.Name != service:
 		case svc.ServerName == s.config.Name:
-			return fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "service %s of cluster %s on server %s: %s", service, c.Name, s.config.Name, unreadyService(s.reconciler.find(c.ID, svc.ReplicaID)))
+			return fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "service %s of cluster %s on server %s: %s", service, c.Name, s.config.Name, unreadyService(s.find(c.ID, svc.ReplicaID)))
 		default:
 			f := fault.Newf(perdurepb.Reason_REASON_NOT_LEADER, "service %s of cluster %s is on server %s", service, c.Name, svc.ServerName)
 			if srv, ok := s.realm.view().ServerByID(svc.ServerID); ok && srv.Client != "" {
@@ -277,4 +274,26 @@ func (s *Server) hostOf(c *catalog.ClusterView, service string) *fault.Fault {
 		}
 	}
 	return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "cluster %s has no service %q%s", c.Name, service, fault.Suggest(service, names))
+}
+
+// The calls that concern states. Package states encodes the first two.
+const (
+	savedCall     = peerCall[[]byte, []byte](callSaved)
+	loadedCall    = peerCall[[]byte, none](callLoaded)
+	pieceCall     = peerCall[statePiece, []byte](callStatePiece)
+	storeMoveCall = peerCall[storeMove, storeMoved](callStoreMove)
+)
+
+func (s *Server) serveTransfer() {
+	savedCall.serve(s, func(_ context.Context, body []byte) ([]byte, error) { return s.startLoads.OnSaved(body) })
+	loadedCall.serve(s, func(_ context.Context, body []byte) (none, error) { return none{}, s.startLoads.OnLoaded(body) })
+	pieceCall.serve(s, func(_ context.Context, m statePiece) ([]byte, error) { return s.states.Piece(m.File, m.Offset) })
+	storeMoveCall.serve(s, func(ctx context.Context, m storeMove) (storeMoved, error) { return s.storeMove(ctx, m), nil })
+}
+
+// fetchState copies a state file of another server into the state directory, under the name as.
+func (s *Server) fetchState(ctx context.Context, server uint64, file, hash, as string) error {
+	return s.states.Fetch(ctx, as, hash, func(ctx context.Context, offset int64) ([]byte, error) {
+		return pieceCall.ask(ctx, s, server, statePiece{file, offset})
+	})
 }

@@ -80,8 +80,8 @@ func (s *Server) Stats(ctx context.Context, m *perdurepb.StatsRequest) (*perdure
 	}
 	var leaders []*hosted
 	led := map[uint64]*hosted{}
-	for _, h := range s.reconciler.all() {
-		if h.running() && h.group.Leads() {
+	for _, h := range s.all() {
+		if h.leads() {
 			leaders, led[h.cluster] = append(leaders, h), h
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/internal/version"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/states"
 )
@@ -17,7 +18,7 @@ import (
 func (s *Server) Status(ctx context.Context, m *perdurepb.StatusRequest) (*perdurepb.StatusResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	r := &perdurepb.StatusResponse{Server: s.config.Name, Version: BuildVersion(), Process: s.processStatus()}
+	r := &perdurepb.StatusResponse{Server: s.config.Name, Version: version.Build(), Process: s.processStatus()}
 	v := s.realm.view()
 	if v == nil {
 		return r, nil
@@ -55,7 +56,7 @@ func (s *Server) Status(ctx context.Context, m *perdurepb.StatusRequest) (*perdu
 	}
 	s.addLevels(ctx, v, r)
 	s.addSetAside(r, v, old)
-	r.Problems = append(r.Problems, s.reconciler.coreStall.problems(time.Now(), "the core servers")...)
+	r.Problems = append(r.Problems, s.reconciler.coreProblems()...)
 	r.Warnings = append(r.Warnings, r.Problems...)
 	return r, nil
 }
@@ -92,8 +93,8 @@ func (s *Server) clusterStatus(ctx context.Context, v *catalog.View, c *catalog.
 		addMatched(out, c, led)
 	}
 	out.Problems = slices.Clone(s.unplaced(ctx, v, c))
-	for _, h := range s.reconciler.of(c.ID) {
-		if h.running() && h.group.Leads() {
+	for _, h := range s.of(c.ID) {
+		if h.leads() {
 			out.Problems = slices.Concat(out.Problems, h.stall.problems(time.Now(), "its services"), h.saved.Load().problems())
 		}
 	}
@@ -129,7 +130,7 @@ func stuckLetters(stores []*perdurepb.StoreStatus) (warnings []string) {
 // stores, and the status of the replica if that runs.
 func (s *Server) serviceStatus(ctx context.Context, v *catalog.View, c *catalog.ClusterView, svc catalog.ServiceView, out *perdurepb.ClusterStatus) (*perdurepb.ServiceStatus, *cluster.Status) {
 	st := &perdurepb.ServiceStatus{Name: svc.Name, Server: svc.ServerName, State: "unknown", Reader: svc.Reader}
-	h := s.reconciler.find(c.ID, svc.ReplicaID)
+	h := s.find(c.ID, svc.ReplicaID)
 	switch {
 	case h == nil:
 		if svc.ServerName == s.config.Name {

@@ -5,12 +5,9 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
-	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
@@ -34,63 +31,10 @@ import (
 //  4. The cluster can be resumed when all stores have arrived. Only then the old part deletes its
 //     store: a suspended cluster takes no definition that deletes something.
 
-// storeMoves knows which stores have arrived in the parts that this server leads.
-type storeMoves struct {
-	mu      sync.Mutex
-	arrived map[arrival]bool
-	busy    map[uint64]bool   // by the id of the store: a goroutine copies it
-	failed  map[uint64]string // likewise: why the last attempt failed
-}
-
 // arrival is a store in an epoch of its new part. The next epoch may lack it.
 type arrival struct {
 	store uint64
 	epoch uint16
-}
-
-// begin reports whether the caller is to copy a store.
-func (m *storeMoves) begin(id uint64) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.busy[id] {
-		return false
-	}
-	if m.busy == nil {
-		m.busy, m.failed = map[uint64]bool{}, map[uint64]string{}
-	}
-	m.busy[id] = true
-	return true
-}
-
-func (m *storeMoves) end(id uint64, err error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	delete(m.busy, id)
-	delete(m.failed, id)
-	if err != nil {
-		m.failed[id] = plainError(err)
-	}
-}
-
-func (m *storeMoves) has(a arrival) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.arrived[a]
-}
-
-func (m *storeMoves) put(a arrival) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.arrived == nil {
-		m.arrived = map[arrival]bool{}
-	}
-	m.arrived[a] = true
-}
-
-func (m *storeMoves) why(id uint64) string {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.failed[id]
 }
 
 // moveID names the load of a store that moves. The store has a new id after every move.
@@ -102,7 +46,7 @@ func moveID(store uint64) uint64 {
 // arrived reports whether a store has the data that it had in another part, as a service of the new part
 // knows. Before that, nobody can use it.
 func (s *Server) arrived(ctx context.Context, h *hosted, st *catalog.StoreView) bool {
-	if st.MovedFrom == 0 || s.moves.has(arrival{st.ID, h.epoch}) || s.realm.view().ClusterByID(st.MovedFrom) == nil {
+	if st.MovedFrom == 0 || s.knownArrived(st.ID, h.epoch) || s.realm.view().ClusterByID(st.MovedFrom) == nil {
 		return true
 	}
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
@@ -115,14 +59,14 @@ func (s *Server) arrived(ctx context.Context, h *hosted, st *catalog.StoreView) 
 	})
 	if err == nil && found {
 		h.log.Sync() // the old part deletes messages now that are far older than the last sync
-		s.moves.put(arrival{st.ID, h.epoch})
+		s.noteArrived(st.ID, h.epoch)
 	}
 	return err == nil && found
 }
 
 // arriving returns the error for clients of a store whose data has not arrived yet, or nil.
-func (t *target) arriving(ctx context.Context, s *Server) *fault.Fault {
-	if t.store.MovedFrom == 0 || s.arrived(ctx, t.hosted, t.store) {
+func (t *target) arriving(ctx context.Context) *fault.Fault {
+	if t.store.MovedFrom == 0 || t.server.arrived(ctx, t.hosted, t.store) {
 		return nil
 	}
 	return fault.Newf(perdurepb.Reason_REASON_SUSPENDED, "store %s is being copied to %s, because its storage class changes", t.store.Name, t.cluster.Name)
@@ -159,44 +103,34 @@ type storeMoved struct {
 	Why     string `json:"why"` // it was not sealed, or not saved
 }
 
-// onStoreMove answers another server.
-func (s *Server) onStoreMove(ctx context.Context, body []byte) ([]byte, error) {
-	var m storeMove
-	if err := json.Unmarshal(body, &m); err != nil {
-		return nil, err
-	}
-	return json.Marshal(s.storeMove(ctx, m))
-}
-
+// storeMove answers a question about a store that moves.
 func (s *Server) storeMove(ctx context.Context, m storeMove) (a storeMoved) {
 	if m.What == moveRemove {
 		s.states.Remove(m.File)
 		return a
 	}
 	c := s.realm.view().ClusterByID(m.Cluster)
-	for _, h := range s.reconciler.of(m.Cluster) {
-		if c == nil || !h.running() || !h.group.Leads() {
-			continue
-		}
-		a.Leads = true
-		if st := c.Store(m.Store); m.What == moveArrived {
-			a.Arrived = st != nil && s.arrived(ctx, h, st)
-			a.Why = s.moves.why(m.Store)
-			return a
-		}
-		if c.StateHash != "" {
-			a.Why = "cluster " + c.Name + " was formed again, and is loading its saved messages"
-			return a
-		}
-		name, err := s.sealStore(ctx, &target{cluster: c, hosted: h}, m, &a)
-		if err == nil && a.Sealed && m.What == moveSave {
-			a.File = states.FileOfMove(c.Name, h.name, m.Store)
-			a.Hash, err = s.states.SaveStore(ctx, s.stateTarget(c, h), a.File, name)
-		}
-		if err != nil {
-			a.Why = plainError(err)
-		}
+	h := s.leaderHere(m.Cluster)
+	if c == nil || h == nil {
 		return a
+	}
+	a.Leads = true
+	if st := c.Store(m.Store); m.What == moveArrived {
+		a.Arrived = st != nil && s.arrived(ctx, h, st)
+		a.Why = s.copyFailure(m.Store)
+		return a
+	}
+	if c.StateHash != "" {
+		a.Why = "cluster " + c.Name + " was formed again, and is loading its saved messages"
+		return a
+	}
+	name, err := s.sealStore(ctx, s.targetOf(c, h), m, &a)
+	if err == nil && a.Sealed && m.What == moveSave {
+		a.File = states.FileOfMove(c.Name, h.name, m.Store)
+		a.Hash, err = s.states.SaveStore(ctx, s.stateTarget(c, h), a.File, name)
+	}
+	if err != nil {
+		a.Why = plainError(err)
 	}
 	return a
 }
@@ -208,13 +142,13 @@ func (s *Server) sealStore(ctx context.Context, t *target, m storeMove, a *store
 		st, ok := svc.Store(m.Store)
 		a.Gone, a.Running = !ok && svc.Revision() >= m.Revision, !svc.Suspended()
 		if ok {
-			name, a.Sealed, a.Lineage = st.Name(), st.Sealed() != 0, svc.Lineage(t.place(s), m.Store)
+			name, a.Sealed, a.Lineage = st.Name(), st.Sealed() != 0, svc.Lineage(t.place(), m.Store)
 		}
 	}
 	if err := t.do(ctx, look); err != nil || a.Sealed || name == "" {
 		return name, err
 	}
-	if err := s.reachLevel(ctx, t, store.LevelSeal, "the move of store "+name); err != nil {
+	if err := t.reachLevel(ctx, store.LevelSeal, "the move of store "+name); err != nil {
 		return "", err
 	}
 	if _, err := t.propose(ctx, store.AppendSeal(nil, m.Store, m.Revision)); err != nil {
@@ -246,42 +180,36 @@ func (s *Server) storeMoveAt(ctx context.Context, server uint64, m storeMove) (a
 		ctx, cancel = context.WithTimeout(ctx, featurePatience)
 		defer cancel()
 	}
-	if server == s.serverID() {
-		return s.storeMove(ctx, m)
-	}
-	body, err := json.Marshal(m)
-	if err != nil {
-		return a
-	}
-	answer, err := s.transport.Call(ctx, server, callStoreMove, body)
-	if err != nil || json.Unmarshal(answer, &a) != nil {
-		return storeMoved{}
-	}
+	a, _ = storeMoveCall.ask(ctx, s, server, m) // without an answer, a does not have Leads
 	return a
 }
 
 // takeStores begins to copy the stores that have moved to a part, if h leads it. It does not wait.
 func (r *reconciler) takeStores(ctx context.Context, h *hosted, v *catalog.View, c *catalog.ClusterView) {
-	s := r.server
-	if c.StateHash != "" || s.startLoads.Refuses(c) != nil {
+	if c.StateHash != "" || r.server.startLoads.Refuses(c) != nil {
 		return // the part's own saved state comes first: it may have the stores, with later messages
 	}
 	for i := range c.Stores {
 		st := &c.Stores[i]
-		if s.arrived(ctx, h, st) {
+		if r.server.arrived(ctx, h, st) {
 			continue
 		}
-		if !s.moves.begin(st.ID) {
+		if !r.server.copyingStores.begin(st.ID) {
 			return // its copy is under way
 		}
-		s.wg.Go(func() {
-			err := s.takeStore(ctx, h, v.ClusterByID(st.MovedFrom), c, st)
-			s.moves.end(st.ID, err)
+		r.server.wg.Go(func() {
+			err := r.server.takeStore(ctx, h, v.ClusterByID(st.MovedFrom), c, st)
 			if err == nil {
-				r.again() // there may be others
+				r.server.copyFailures.Delete(st.ID)
+			} else {
+				r.server.copyFailures.Store(st.ID, plainError(err))
+			}
+			r.server.copyingStores.end(st.ID)
+			if err == nil {
+				r.server.wakeReconciler.send() // there may be others
 			}
 			if err != nil && ctx.Err() == nil {
-				s.logger.Warn("a store is not copied to its new storage class yet", "store", st.Name, "cluster", c.Name, "err", err)
+				r.server.logger.Warn("a store is not copied to its new storage class yet", "store", st.Name, "cluster", c.Name, "err", err)
 			}
 		})
 		return // one load at a time
@@ -298,7 +226,7 @@ func (s *Server) takeStore(ctx context.Context, h *hosted, from, c *catalog.Clus
 	case !saved.Leads:
 		return fmt.Errorf("cluster %s has no leader that answers", from.Name)
 	case saved.Gone:
-		s.moves.put(arrival{st.ID, c.Epoch}) // it has arrived long ago, and was never used
+		s.noteArrived(st.ID, c.Epoch) // it has arrived long ago, and was never used
 		return nil
 	case saved.Hash == "":
 		return errors.New(cmp.Or(saved.Why, "its leader did not save it"))
@@ -310,20 +238,14 @@ func (s *Server) takeStore(ctx context.Context, h *hosted, from, c *catalog.Clus
 	if server != s.serverID() {
 		file = states.FileOfMove(c.Name, h.name, st.ID)
 		s.states.Remove(file)
-		if err := s.states.Fetch(ctx, file, saved.Hash, func(ctx context.Context, offset int64) ([]byte, error) {
-			ask, err := json.Marshal(statePiece{saved.File, offset})
-			if err != nil {
-				return nil, err
-			}
-			return s.transport.Call(ctx, server, callStatePiece, ask)
-		}); err != nil {
+		if err := s.fetchState(ctx, server, saved.File, saved.Hash, file); err != nil {
 			return err
 		}
 		defer s.storeMoveAt(ctx, server, storeMove{What: moveRemove, File: saved.File})
 	}
 	defer s.states.Remove(file)
 	defer s.occupied.begin(c.ID, "loaded")()
-	if err := s.reachLevel(ctx, &target{cluster: c, hosted: h}, store.LevelLineage, "the move of store "+st.Name); err != nil {
+	if err := s.targetOf(c, h).reachLevel(ctx, store.LevelLineage, "the move of store "+st.Name); err != nil {
 		return err
 	}
 	// A new part is not suspended yet, and may have other stores.
@@ -347,14 +269,14 @@ func (s *Server) takeStore(ctx context.Context, h *hosted, from, c *catalog.Clus
 
 // arrivals returns a warning for each store that has not arrived in a part, if this server leads it.
 func (s *Server) arrivals(ctx context.Context, c *catalog.ClusterView) (warnings []string) {
-	for _, h := range s.reconciler.of(c.ID) {
-		if !h.running() || !h.group.Leads() {
+	for _, h := range s.of(c.ID) {
+		if !h.leads() {
 			continue
 		}
 		for i := range c.Stores {
 			if st := &c.Stores[i]; !s.arrived(ctx, h, st) {
 				text := fmt.Sprintf("store %s is being copied here, because its storage class changes; it cannot be used before", st.Name)
-				if why := s.moves.why(st.ID); why != "" {
+				if why := s.copyFailure(st.ID); why != "" {
 					text += "; the last attempt failed: " + why
 				}
 				warnings = append(warnings, text)
@@ -370,7 +292,7 @@ func (r *reconciler) departs(ctx context.Context, h *hosted, v *catalog.View, c 
 	for _, part := range v.Parts(c.Defined()) {
 		for i := range part.Stores {
 			st := &part.Stores[i]
-			if st.MovedFrom != c.ID || r.server.moves.has(arrival{st.ID, part.Epoch}) {
+			if st.MovedFrom != c.ID || r.server.knownArrived(st.ID, part.Epoch) {
 				continue
 			}
 			has := false
@@ -416,23 +338,18 @@ func (s *Server) withDeparting(ctx context.Context, v *catalog.View, c *catalog.
 // awaitStores waits until all stores of a cluster have arrived in their parts. Shortly before ctx ends,
 // it returns an error that names one that has not.
 func (s *Server) awaitStores(ctx context.Context, name string) error {
-	if end, ok := ctx.Deadline(); ok {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithDeadline(ctx, end.Add(-min(answerMargin, time.Until(end)/4)))
-		defer cancel()
-	}
+	ctx, cancel := beforeDeadline(ctx)
+	defer cancel()
 	for {
 		late, why := s.lateStore(ctx, name)
 		if late == nil {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !pause(ctx, realmRetry) { // poll, because the state of another server causes no event here
 			if why != "" {
 				why = "; the last attempt failed: " + why
 			}
 			return fault.Newf(perdurepb.Reason_REASON_LOADING, "store %s is being copied, because its storage class changes: repeat the command until it is done%s", late.Name, why)
-		case <-time.After(realmRetry): // poll, because the state of another server causes no event here
 		}
 	}
 }
@@ -582,4 +499,23 @@ func (s *Server) movesLater(ctx context.Context, v *catalog.View, next *realm.Re
 		return nil
 	}
 	return []realm.Problem{{Path: "clusters", Warning: true, Message: "it cannot be applied now: " + f.Text}}
+}
+
+// knownArrived reports whether this server has learnt that a store has arrived in an epoch of its new part.
+func (s *Server) knownArrived(store uint64, epoch uint16) bool {
+	_, known := s.arrivedStores.Load(arrival{store, epoch})
+	return known
+}
+
+// noteArrived records that a store has arrived.
+func (s *Server) noteArrived(store uint64, epoch uint16) {
+	s.arrivedStores.Store(arrival{store, epoch}, true)
+}
+
+// copyFailure returns why the last attempt to copy a store has failed, or "".
+func (s *Server) copyFailure(store uint64) string {
+	if why, failed := s.copyFailures.Load(store); failed {
+		return why.(string)
+	}
+	return ""
 }

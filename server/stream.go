@@ -18,16 +18,16 @@ type outbox[T any] struct {
 	mu    sync.Mutex
 	items []T
 	err   error // why the stream ends, once
-	wake  chan struct{}
+	wake  signal
 }
 
-func newOutbox[T any]() *outbox[T] { return &outbox[T]{wake: make(chan struct{}, 1)} }
+func newOutbox[T any]() *outbox[T] { return &outbox[T]{wake: newSignal()} }
 
 func (o *outbox[T]) put(item T) {
 	o.mu.Lock()
 	o.items = append(o.items, item)
 	o.mu.Unlock()
-	o.signal()
+	o.wake.send()
 }
 
 // end makes the stream end with err, after the waiting items were sent. Only the first
@@ -38,14 +38,7 @@ func (o *outbox[T]) end(err error) {
 		o.err = err
 	}
 	o.mu.Unlock()
-	o.signal()
-}
-
-func (o *outbox[T]) signal() {
-	select {
-	case o.wake <- struct{}{}:
-	default:
-	}
+	o.wake.send()
 }
 
 // take returns the waiting items. It reuses the memory of dst for the next ones.
@@ -158,14 +151,26 @@ func (p *liveness) send(f func() error) error {
 	return err
 }
 
-// receive runs f, the receiving half of a stream, and ends the stream with the error
-// that f returns.
-func (s *Server) receive(end func(error), f func() error) {
+// spawnThen runs f as spawn does, and passes its error to end, also after a panic.
+func (s *Server) spawnThen(end func(error), f func() error) {
 	s.spawn(func() {
 		err := fault.ErrPanicked
 		defer func() { end(err) }()
 		err = f()
 	})
+}
+
+// sendUntil runs send, and returns its error or that of ctx. Sending blocks while the client does not read, and
+// this server must be able to stop. The goroutine of send ends at the latest when the stream does.
+func (s *Server) sendUntil(ctx context.Context, send func(context.Context) error) error {
+	ended := make(chan error, 1)
+	s.spawnThen(func(err error) { ended <- err }, func() error { return send(ctx) })
+	select {
+	case err := <-ended:
+		return err
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
 }
 
 // converse sends the items of the outbox until the stream ends: with the error that was
@@ -294,4 +299,11 @@ func (s *streams) endAll(err error) {
 	for _, end := range s.ends {
 		end(err)
 	}
+}
+
+// count returns the number of open streams.
+func (s *streams) count() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.ends)
 }

@@ -20,8 +20,7 @@ import (
 const (
 	// maxPosted bounds the frames of one client that wait for the group's loop.
 	maxPosted = 64
-	// maxSettled bounds the ranges in one frame, which the loop handles at once.
-	maxSettled = 16384
+
 	// settleWindow bounds the unanswered settlements of one stream.
 	settleWindow = 4096
 	// maxNackDelay is a year, in milliseconds.
@@ -94,12 +93,10 @@ func (s *Server) Subscribe(stream perdurepb.Messages_SubscribeServer) error {
 	}
 	opened, err := p.open(ctx, open)
 	if err != nil {
-		return s.asFaultAt(err, t)
+		return t.streamFault(err)
 	}
 	defer p.detach()
-	if c, ok := ctx.Value(callerKey{}).(*caller); ok {
-		c.subscribed.Store(p)
-	}
+	describeStream(ctx, subscriber{durable: p.name, service: t.hosted, id: p.sub.ID})
 	if err := stream.Send(&perdurepb.SubscribeResponse{Opened: opened}); err != nil {
 		p.end(stream.Context(), err)
 		return err
@@ -107,7 +104,7 @@ func (s *Server) Subscribe(stream perdurepb.Messages_SubscribeServer) error {
 	if p.await != nil {
 		s.spawn(p.await)
 	}
-	s.receive(p.out.end, func() error { return p.receive(ctx) })
+	s.spawnThen(p.out.end, func() error { return p.receive(ctx) })
 	err = converse(ctx, s.spawn, p.out, p.liveness, p.send, func() error {
 		if !meter.Of(stream.Context()).Left() {
 			return nil // the client has something to read
@@ -116,7 +113,7 @@ func (s *Server) Subscribe(stream perdurepb.Messages_SubscribeServer) error {
 	})
 	cancel(err)
 	p.end(stream.Context(), err) // at once, because streamEnd may take time
-	return s.streamEnd(stream.Context(), err, t)
+	return t.streamEnd(stream.Context(), err)
 }
 
 // ended ends the stream because the subscription is over. It runs in a turn of the

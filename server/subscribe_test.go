@@ -275,7 +275,7 @@ func TestStoredBatchIsCorrupt(t *testing.T) {
 	t.Parallel()
 	n := start(t, testRealm)
 	n.mustPublisher("flights").stored(1, 1, bodies("a", "b"))
-	h := n.reconciler.all()[0]
+	h := n.all()[0]
 	for _, tc := range []struct {
 		name   string
 		change func(*dispatch.Batch)
@@ -308,7 +308,7 @@ func TestStoredBatchIsCorrupt(t *testing.T) {
 // deliverTo hands a delivery to a subscription, as dispatch does. It runs on the
 // group's loop.
 func (n *node) deliverTo(id uint64, d service.Delivery) {
-	n.reconciler.all()[0].service.Subscription(id).Deliver(d)
+	n.all()[0].service.Subscription(id).Deliver(d)
 }
 
 // A reader that stalls delays no other subscriber, and its credit bounds the data that
@@ -330,7 +330,7 @@ func TestStalledReaderHoldsUpNobody(t *testing.T) {
 	}
 	// Frames that the stalled one sends are taken nevertheless.
 	stalled.say(&perdurepb.SubscribeRequest{Settle: &perdurepb.Settle{Acks: []uint64{1, 200}, Token: 5}})
-	h := n.reconciler.all()[0]
+	h := n.all()[0]
 	n.until("its acknowledgements are applied", func() bool {
 		pending := uint64(1)
 		err := h.group.Do(n.ctx(), func(cluster.Now) {
@@ -347,7 +347,7 @@ func TestStalledReaderHoldsUpNobody(t *testing.T) {
 func TestFullQueue(t *testing.T) {
 	t.Parallel()
 	n := start(t, testRealm)
-	h := n.reconciler.all()[0]
+	h := n.all()[0]
 	held, release := make(chan struct{}), make(chan struct{})
 	h.group.Go(func(cluster.Now) {
 		close(held)

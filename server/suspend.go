@@ -21,13 +21,13 @@ func (s *Server) SuspendCluster(ctx context.Context, m *perdurepb.SuspendCluster
 	if err != nil {
 		return nil, fault.Of(err)
 	}
-	if err := s.knowsParts(ctx, t); err != nil {
-		return nil, s.hinted(fault.Of(err), t.cluster)
+	if err := t.knowsParts(ctx); err != nil {
+		return nil, t.fault(err)
 	}
 	if _, err := t.propose(ctx, store.AppendSuspend(nil, int64(t.cluster.Tuning.SuspendGrace))); err != nil {
-		return nil, s.hinted(fault.Of(err), t.cluster)
+		return nil, t.fault(err)
 	}
-	others := s.otherParts(m.GetCluster())
+	others := otherParts(s.realm.view(), m.GetCluster())
 	more := make([]uint64, len(others))
 	wait := s.eachPart(others, func(i int, part string) error { // suspend_grace passes for all parts at a time
 		r, err := atLeader(ctx, s, &perdurepb.SuspendClusterRequest{Cluster: part}, s.SuspendCluster, perdurepb.AdminClient.SuspendCluster)
@@ -39,7 +39,7 @@ func (s *Server) SuspendCluster(ctx context.Context, m *perdurepb.SuspendCluster
 		return nil, other
 	}
 	if err != nil {
-		return nil, s.hinted(fault.Of(err), t.cluster)
+		return nil, t.fault(err)
 	}
 	for _, n := range more {
 		recalled += n
@@ -55,8 +55,8 @@ func (s *Server) ResumeCluster(ctx context.Context, m *perdurepb.ResumeClusterRe
 	if err != nil {
 		return nil, fault.Of(err)
 	}
-	if err := s.knowsParts(ctx, t); err != nil {
-		return nil, s.hinted(fault.Of(err), t.cluster)
+	if err := t.knowsParts(ctx); err != nil {
+		return nil, t.fault(err)
 	}
 	if err := s.awaitStores(ctx, m.GetCluster()); err != nil {
 		return nil, err
@@ -66,11 +66,11 @@ func (s *Server) ResumeCluster(ctx context.Context, m *perdurepb.ResumeClusterRe
 		if f.Reason == perdurepb.Reason_REASON_LOADING {
 			f = fault.Newf(f.Reason, "a state is being loaded into cluster %s: repeat that command, or end it with perdure cluster load %[1]s --abort", t.cluster.Name)
 		}
-		return nil, s.hinted(f, t.cluster)
+		return nil, t.fault(f)
 	}
 	s.logger.Info("cluster resumed", "cluster", t.cluster.Name)
 	s.events.Add(eventlog.Resumed, t.cluster.Name, "cluster %s is resumed%s", t.cluster.Name, s.by(ctx))
-	if err := s.eachPart(s.otherParts(m.GetCluster()), func(_ int, part string) error {
+	if err := s.eachPart(otherParts(s.realm.view(), m.GetCluster()), func(_ int, part string) error {
 		_, err := atLeader(ctx, s, &perdurepb.ResumeClusterRequest{Cluster: part}, s.ResumeCluster, perdurepb.AdminClient.ResumeCluster)
 		return err
 	})(); err != nil {
@@ -86,16 +86,12 @@ func (s *Server) clusterTarget(name string) (*target, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &target{cluster: c}
-	services := s.reconciler.of(c.ID)
-	for _, h := range services {
-		if h.running() && h.group.Leads() {
-			t.hosted = h
-			return t, nil
-		}
+	t := s.targetOf(c, s.leaderHere(c.ID))
+	if t.hosted != nil {
+		return t, nil
 	}
-	f := s.notLeader(t)
-	if f.Leader == nil && len(services) == 0 {
+	f := t.notLeader()
+	if f.Leader == nil && len(s.of(c.ID)) == 0 {
 		f = s.elsewhere(c)
 	}
 	return nil, f

@@ -79,7 +79,7 @@ func TestSuspended(t *testing.T) {
 	if e := p.refused(2, 1, large, perdurepb.Reason_REASON_SUSPENDED); !strings.Contains(e.Message, "main") || !e.Retryable {
 		t.Errorf("refused: %v", e)
 	}
-	log := n.reconciler.all()[0].group.Log()
+	log := n.all()[0].group.Log()
 	last, err := log.LastIndex()
 	if err != nil {
 		t.Fatal(err)
@@ -198,7 +198,7 @@ func TestResumedMeanwhile(t *testing.T) {
 		_, err := n.admin.SuspendCluster(n.ctx(), &perdurepb.SuspendClusterRequest{Cluster: "main"})
 		ended <- err
 	}()
-	n.until("it is suspended", func() bool { return n.reconciler.all()[0].suspended.Load() })
+	n.until("it is suspended", func() bool { return n.all()[0].suspended.Load() })
 	n.until("it is resumed, and who waits was told", func() bool {
 		n.resume()
 		select {
@@ -216,7 +216,7 @@ func TestResumedMeanwhile(t *testing.T) {
 func TestSuspendedRealm(t *testing.T) {
 	t.Parallel()
 	n := start(t, testRealm)
-	h := n.reconciler.all()[0]
+	h := n.all()[0]
 	n.suspend()
 	more := replace(t, testRealm, "          - {name: delays, type: shared}\n", "          - {name: delays, type: shared}\n          - {name: more, type: shared}\n")
 	if _, err := n.admin.ApplyRealm(n.ctx(), &perdurepb.ApplyRealmRequest{Document: []byte(more)}); err != nil {
@@ -228,7 +228,7 @@ func TestSuspendedRealm(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.reconciler.again()
+	n.wakeReconciler.send()
 	durables := func() string {
 		var names []string
 		for _, d := range n.stores(n.ctx(), h)[0].Durables {

@@ -107,7 +107,7 @@ func leader(t testing.TB, nodes []*node) (found *node) {
 	t.Helper()
 	nodes[0].until("somebody leads", func() bool {
 		for _, n := range nodes {
-			for _, h := range n.reconciler.all() {
+			for _, h := range n.all() {
 				if h.running() && h.group.Leads() {
 					found = n
 					return true

@@ -171,10 +171,8 @@ func (s *Server) watchCertificates(ctx context.Context) {
 		for _, text := range soon {
 			s.logger.Warn("this server soon needs a new certificate", "err", text)
 		}
-		select {
-		case <-ctx.Done():
+		if !pause(ctx, 24*time.Hour) {
 			return
-		case <-time.After(24 * time.Hour):
 		}
 	}
 }

@@ -88,7 +88,7 @@ func (p *publishStream) transaction(ctx context.Context, data []byte) (*transact
 	if parts := len(m.GetPosts()) + len(m.GetAcked()) + len(m.GetConditions()) + len(m.GetFences()) + keysOf(&m); parts > maxParts || parts == 0 {
 		return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "the transaction has %d batches, durables and conditions; it must have 1 to %d", parts, maxParts)
 	}
-	if why := p.server.unknown(ctx, featureDurables, p.target.cluster); why != "" {
+	if why := p.server.lacking(ctx, featureDurables, serversOf(p.target.cluster), askIfNeeded).until(); why != "" {
 		return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "cluster %s can carry out transactions when %s", p.target.cluster.Name, why)
 	}
 	t := &transaction{head: new(statepb.Transact), body: data[n:]}
@@ -103,17 +103,14 @@ func (p *publishStream) transaction(ctx context.Context, data []byte) (*transact
 // denied records why the client may not use an endpoint in a transaction, and returns that error. The
 // client gets it in an outcome, which the guard does not see.
 func (p *publishStream) denied(ctx context.Context, endpoint string, why error) error {
-	p.server.record(p.server.callerOf(ctx), "Transact", namedObject("endpoint "+endpoint), nil, why)
+	p.server.recordAction(p.server.callerOf(ctx), "Transact", "endpoint "+endpoint, why)
 	return why
 }
 
 // member resolves an endpoint of a transaction, which must lead to the cluster of this stream. It must
 // also reach the durable, unless that is empty.
 func (p *publishStream) member(ctx context.Context, endpoint, durable string, may realm.Permission) (*target, error) {
-	v := p.server.realm.view()
-	n := needOn(v, endpoint, may)
-	n.durable = durable
-	if err := p.server.may(ctx, v, n); err != nil {
+	if err := mayOn(ctx, may, endpoint, durable); err != nil {
 		return nil, p.denied(ctx, endpoint, err)
 	}
 	t, err := p.server.resolveFor(p.server.callerOf(ctx), endpoint)
@@ -128,7 +125,7 @@ func (p *publishStream) member(ctx context.Context, endpoint, durable string, ma
 			p.target.endpoint.Name, p.target.cluster.Name, endpoint, t.cluster.Name)
 	}
 	t.hosted = p.target.hosted
-	if f := t.arriving(ctx, p.server); f != nil {
+	if f := t.arriving(ctx); f != nil {
 		return nil, f
 	}
 	return t, nil
@@ -184,10 +181,10 @@ func (p *publishStream) acked(ctx context.Context, m *perdurepb.Transaction, t *
 		t.head.Load = proto.Uint64(svc.LastLoad())
 		for i, a := range m.GetAcked() {
 			d, ok := svc.Durable(a.GetDurableId())
-			same := ok && from[i].lineage(p.server, svc, d.ID()) == a.GetLineage()
+			same := ok && from[i].lineage(svc, d.ID()) == a.GetLineage()
 			if !same && a.GetDurable() != "" { // its store may have moved, and then it has another id
 				d, ok = svc.DurableByName(from[i].store.ID, a.GetDurable())
-				same = ok && svc.LastingLineage(from[i].place(p.server), d) == a.GetLastingLineage()
+				same = ok && svc.LastingLineage(from[i].place(), d) == a.GetLastingLineage()
 			}
 			switch {
 			case !ok || d.Store() != from[i].store.ID:
@@ -214,8 +211,8 @@ func (p *publishStream) acked(ctx context.Context, m *perdurepb.Transaction, t *
 
 func (p *publishStream) conditions(ctx context.Context, m *perdurepb.Transaction, t *transaction) error {
 	if len(m.GetFences()) > 0 { // the outcome tells whether a lock is held
-		v, own := p.server.realm.view(), p.target.endpoint.Name
-		if err := p.server.may(ctx, v, onClusterOfEndpoint(realm.MayCoordinate)(v, &perdurepb.ResolveRequest{Endpoint: own})); err != nil {
+		own := p.target.endpoint.Name
+		if err := mayCoordinate(ctx, own); err != nil {
 			return p.denied(ctx, own, err)
 		}
 	}
@@ -245,7 +242,7 @@ func (p *publishStream) checkPosts(ctx context.Context, t *transaction) (refused
 	}
 	check := func() {
 		for i, b := range batches {
-			if refused = t.into[i].accepts(p.server, i, b); refused != nil {
+			if refused = t.into[i].accepts(i, b); refused != nil {
 				return
 			}
 		}
@@ -259,7 +256,7 @@ func (p *publishStream) checkPosts(ctx context.Context, t *transaction) (refused
 }
 
 // accepts returns why a store does not accept a batch of a transaction, or nil if it does.
-func (t *target) accepts(s *Server, i int, batch []byte) *fault.Fault {
+func (t *target) accepts(i int, batch []byte) *fault.Fault {
 	b, err := message.ParseBatch(batch)
 	if err != nil {
 		return batchFault(uint64(i+1), err, perdurepb.Reason_REASON_BATCH_TOO_LARGE)
@@ -267,7 +264,7 @@ func (t *target) accepts(s *Server, i int, batch []byte) *fault.Fault {
 	if err := b.Validate(int(t.store.MaxMessageSize)); err != nil {
 		return batchFault(uint64(i+1), fmt.Errorf("endpoint %s: %w", t.endpoint.Name, err), perdurepb.Reason_REASON_MESSAGE_TOO_LARGE)
 	}
-	return t.refuses(s)
+	return t.refuses()
 }
 
 // postsOf returns the first ids of the batches of a transaction.

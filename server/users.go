@@ -2,12 +2,10 @@ package server
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
@@ -57,7 +55,7 @@ func (s *Server) refusesUser(ctx context.Context, v *catalog.View, m *perdurepb.
 	case m.GetChange() && had == "":
 		return refuse("user %q has no password yet%s; perdure user add gives it one", name, fault.Suggest(name, v.UserNames()))
 	}
-	if old := s.without(ctx, featureSecurity, s.everyone(v)); len(old) > 0 {
+	if old := s.lacking(ctx, featureSecurity, s.everyone(v), askAlways); len(old) > 0 {
 		return refuse("these servers run an earlier version, which does not know users, or never answered: %s; upgrade them first", strings.Join(old, ", "))
 	}
 	return nil
@@ -136,31 +134,15 @@ func definedUsers(v *catalog.View) (names []string) {
 // changeUsers carries out a command, and waits until the servers that run know its result.
 func (s *Server) changeUsers(ctx context.Context, command []byte, done func(*catalog.View) bool) *fault.Fault {
 	r, err := s.realm.submit(ctx, command, true)
-	switch {
-	case err != nil && ctx.Err() != nil:
-		return fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "it is not known whether the user was changed: %v", err)
-	case err != nil:
-		return fault.Of(err)
-	case r.Code != catalog.OK && !done(s.realm.view()): // an earlier attempt may have succeeded
-		return realmFault(r)
+	f := changeFault(ctx, r, err, "it is not known whether the user was changed")
+	if f != nil && (err != nil || !done(s.realm.view())) { // an earlier attempt may have succeeded
+		return f
 	}
 	ctx, cancel := context.WithTimeout(ctx, usersPatience)
 	defer cancel()
-	changes, ok := s.awaitView(ctx, done)
-	if !ok {
-		return nil // this server learns it soon
+	if changes, ok := s.awaitView(ctx, done); ok { // a server that is not told learns it soon
+		usersCall.tell(ctx, s, changes)
 	}
-	body, err := json.Marshal(changes)
-	if err != nil {
-		return fault.Of(err)
-	}
-	var wg sync.WaitGroup
-	for _, p := range s.transport.Peers() {
-		if p.Up {
-			wg.Go(func() { _, _ = s.transport.Call(ctx, p.Server, callUsers, body) }) // it learns it soon in any case
-		}
-	}
-	wg.Wait()
 	return nil
 }
 
@@ -183,16 +165,12 @@ func (s *Server) awaitView(ctx context.Context, done func(*catalog.View) bool) (
 	}
 }
 
-// onUsers answers another server when this one knows the users of a certain time.
-func (s *Server) onUsers(ctx context.Context, body []byte) error {
-	var changes uint64
-	if err := json.Unmarshal(body, &changes); err != nil {
-		return err
-	}
+// onUsers answers another server when this one knows the users as of a number of changes.
+func (s *Server) onUsers(ctx context.Context, changes uint64) (none, error) {
 	ctx, cancel := context.WithTimeout(ctx, usersPatience)
 	defer cancel()
 	s.awaitView(ctx, func(v *catalog.View) bool { return v.Changes >= changes })
-	return nil
+	return none{}, nil
 }
 
 // canLogIn reports whether someone can log in and change the realm.

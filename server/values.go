@@ -127,3 +127,9 @@ func (c *placeCache[V]) put(at valueAt, v V, size, most int) {
 		m.order = m.order[1:]
 	}
 }
+
+// cachedBytes returns the size of the cache of values.
+func (s *Server) cachedBytes() int {
+	c := &s.values
+	return c.values.size() + c.outlines.size() + c.sums.size() + c.directories.size()
+}

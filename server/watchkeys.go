@@ -45,7 +45,7 @@ type keyWatch struct {
 	present bool            // the watcher knows that it has all values
 	owed    map[string]bool // keys whose messages were gone from the log: they have changed
 	missing int             // how often the watcher waited for them
-	wake    chan struct{}
+	wake    signal
 }
 
 // WatchKeys implements perdurepb.MessagesServer.
@@ -55,7 +55,7 @@ func (s *Server) WatchKeys(m *perdurepb.WatchKeysRequest, stream perdurepb.Messa
 	var err error
 	w := &keyWatch{
 		server: s, stream: stream, request: m, held: meter.Of(stream.Context()), at: message.ID(m.GetAfterId()), until: message.ID(m.GetUntilId()),
-		scans: m.GetOnce(), owed: map[string]bool{}, wake: make(chan struct{}, 1),
+		scans: m.GetOnce(), owed: map[string]bool{}, wake: newSignal(),
 	}
 	if w.matcher, err = message.ParseMatcher(orAll(m.GetMatcher())); err != nil {
 		return fault.Of(err)
@@ -72,27 +72,14 @@ func (s *Server) WatchKeys(m *perdurepb.WatchKeysRequest, stream perdurepb.Messa
 		return err
 	}
 	defer release()
-	if w.opened, err = w.target.openKeyed(ctx, s, m.GetDurable(), m.GetKind(), m.GetName(), keysKnown{m.GetLineage(), max(w.at, w.until), true}); err != nil {
+	if w.opened, err = s.openKeyed(ctx, w.target, m.GetDurable(), m.GetKind(), m.GetName(), keysKnown{m.GetLineage(), max(w.at, w.until), true}); err != nil {
 		return s.keysFault(err, w.target)
 	}
-	w.read = w.target.keyReader(ctx, s, w.opened.GetDurable())
-	// Sending blocks while the client does not read, and this server must be able to stop. The
-	// goroutine ends at the latest when the stream does.
-	ended := make(chan error, 1)
-	s.spawn(func() {
-		err := fault.ErrPanicked
-		defer func() { ended <- err }()
-		err = w.run(ctx)
-	})
-	select {
-	case err = <-ended:
-	case <-ctx.Done():
-		err = context.Cause(ctx)
-	}
-	if err == nil {
+	w.read = s.keyReader(ctx, w.target, w.opened.GetDurable())
+	if err = s.sendUntil(ctx, w.run); err == nil {
 		return nil
 	}
-	return s.streamEnd(stream.Context(), err, w.target)
+	return w.target.streamEnd(stream.Context(), err)
 }
 
 // run sends values until the watcher has enough.
@@ -112,12 +99,7 @@ func (w *keyWatch) run(ctx context.Context) error {
 	}); err != nil {
 		return err
 	}
-	watcher := &service.Watcher{Durable: w.durable, Wake: func() {
-		select {
-		case w.wake <- struct{}{}:
-		default:
-		}
-	}}
+	watcher := &service.Watcher{Durable: w.durable, Wake: w.wake.send}
 	if err := t.do(ctx, func(svc *service.Service) { svc.Watch(watcher) }); err != nil {
 		return err
 	}
@@ -201,7 +183,7 @@ func (w *keyWatch) wait(ctx context.Context, beat <-chan time.Time) error {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-beat:
-			w.read = w.target.keyReader(ctx, w.server, w.opened.GetDurable()) // an idle watcher keeps no entry
+			w.read = w.server.keyReader(ctx, w.target, w.opened.GetDurable()) // an idle watcher keeps no entry
 			if !w.held.Left() {
 				continue // the client has something to read
 			}
@@ -223,14 +205,14 @@ func (w *keyWatch) look(ctx context.Context) (values []store.Value, more bool, e
 		st, _ := svc.Store(t.store.ID)
 		_, leads := svc.Leads()
 		switch {
-		case w.server.storeLineage(svc, t) != w.opened.GetLineage():
+		case t.storeLineage(svc) != w.opened.GetLineage():
 			err = w.replaced()
 		case !found || !d.Kind().Keyed() || d.ID() != w.durable && d.Dynamic():
 			err = keyedDeleted(w.opened.GetDurable())
 		case d.ID() != w.durable:
 			err = fault.Newf(perdurepb.Reason_REASON_COMPACTED, "the definition has adopted or replaced durable %s; begin with the present values", d.Name())
 		case !leads && w.request.GetStaleMs() == 0:
-			err = w.server.notLeader(t)
+			err = t.notLeader()
 		case st.LastID() < max(w.at, w.until):
 			err = fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "server %s does not have all messages yet that the client knows; ask another server", w.server.config.Name)
 		case d.Forgotten() > max(w.at, w.until):

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"math"
 	"net"
 	"net/http"
 	"sync"
@@ -43,11 +42,7 @@ type connKey struct{}
 
 // openWeb returns the HTTP server of the operators' listener.
 func (s *Server) openWeb(network Network) *http.Server {
-	files, known := openFiles()
-	if !known {
-		files = math.MaxInt32
-	}
-	_, s.web.most = connectionsFor(files)
+	_, s.web.most = mostConnections()
 	s.web.hosts = s.config.opsHosts()
 	base, cancel := context.WithCancelCause(context.Background())
 	s.web.cancel = cancel
