@@ -20,6 +20,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // childEnv turns this test binary into a server. Its value is a Config as JSON. The
@@ -205,9 +206,7 @@ func perBatch(t testing.TB, servers []*child, lead *child, body, messages, batch
 // of the allocations are Raft's own messages, which the batches that arrive together
 // share. The limits leave room for machines on which fewer batches arrive together.
 func TestWholePathAllocations(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts processes")
-	}
+	testtier.Long(t)
 	addrs := freeAddresses(t, 3)
 	core := fmt.Sprintf("s1=%s,s2=%s,s3=%s", addrs[0], addrs[1], addrs[2])
 	var servers []*child

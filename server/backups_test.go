@@ -13,6 +13,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/eventlog"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/store/statefile"
 )
 
@@ -24,9 +25,7 @@ func backupName(service string, at time.Time) string {
 // A service saves its state on schedule, and deletes old backups. Other files in the directory
 // remain.
 func TestScheduledBackups(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for several backups")
-	}
+	testtier.Long(t)
 	t.Parallel()
 	config := single(t)
 	config.StateDir = filepath.Join(t.TempDir(), "state")
@@ -117,8 +116,8 @@ func TestScheduledBackupFails(t *testing.T) {
 func TestSavesWait(t *testing.T) {
 	t.Parallel()
 	n := start(t, testRealm)
-	for range cap(n.states.Saves) {
-		n.states.Saves <- struct{}{}
+	for range cap(n.transfer.States.Saves) {
+		n.transfer.States.Saves <- struct{}{}
 	}
 	ctx, cancel := context.WithCancel(n.ctx())
 	stream, err := n.admin.SaveCluster(ctx, &perdurepb.SaveClusterRequest{Cluster: "main", Online: true})
@@ -135,10 +134,10 @@ func TestSavesWait(t *testing.T) {
 	})
 	n.apply(strings.Replace(testRealm, "durability: async", "durability: async\n    backup: {every: 1h, keep: 1}", 1))
 	n.until("the server's own backup is made without waiting", func() bool { return len(n.stateFiles()) == 1 })
-	if len(n.states.Saves) != cap(n.states.Saves) {
-		t.Errorf("%d are counted", len(n.states.Saves))
+	if len(n.transfer.States.Saves) != cap(n.transfer.States.Saves) {
+		t.Errorf("%d are counted", len(n.transfer.States.Saves))
 	}
-	<-n.states.Saves
+	<-n.transfer.States.Saves
 	if _, saved, err := n.saving(&perdurepb.SaveClusterRequest{Cluster: "main", Online: true}); err != nil || saved == nil {
 		t.Errorf("%v, %v", saved, err)
 	}
@@ -149,7 +148,7 @@ func TestSavesWait(t *testing.T) {
 func TestSaveIsNotRead(t *testing.T) {
 	t.Parallel()
 	n := start(t, testRealm)
-	n.states.ReadPatience = 200 * time.Millisecond
+	n.transfer.States.ReadPatience = 200 * time.Millisecond
 	p := n.mustPublisher("flights")
 	noise := make([]byte, 60<<10)
 	rnd := rand.New(rand.NewPCG(1, 1))
@@ -163,8 +162,8 @@ func TestSaveIsNotRead(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.until("it is being saved", func() bool { return len(n.states.Saves) == 1 })
-	n.until("the save has ended", func() bool { return len(n.states.Saves) == 0 })
+	n.until("it is being saved", func() bool { return len(n.transfer.States.Saves) == 1 })
+	n.until("the save has ended", func() bool { return len(n.transfer.States.Saves) == 0 })
 	for err == nil {
 		_, err = stream.Recv()
 	}

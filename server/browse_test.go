@@ -12,6 +12,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 )
 
@@ -97,8 +98,8 @@ func TestBrowse(t *testing.T) {
 		t.Fatal(e)
 	}
 	var second int64
-	if err := n.all()[0].group.Do(n.ctx(), func(cluster.Now) {
-		b, _ := n.all()[0].service.Batch(n.realm.view().Clusters[0].Stores[0].ID, 4)
+	if err := n.services.All()[0].Group.Do(n.ctx(), func(cluster.Now) {
+		b, _ := n.services.All()[0].Machine.Batch(n.realm.View().Clusters[0].Stores[0].ID, 4)
 		second = b.Stamp
 	}); err != nil {
 		t.Fatal(err)
@@ -188,6 +189,7 @@ func TestEveryMemberServesBrowsers(t *testing.T) {
 // A browser that does not read stops neither the cluster nor the server. Messages that are
 // settled meanwhile are left out.
 func TestSlowBrowser(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	n := start(t, testRealm)
 	p := n.mustPublisher("flights")

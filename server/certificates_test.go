@@ -12,11 +12,11 @@ import (
 func TestExpiringCertificates(t *testing.T) {
 	t.Parallel()
 	n := securedServer(t, newAuthority(t)) // its certificate is valid for a day
-	expired, soon := n.tls.expiring(time.Now())
+	expired, soon := n.tls.Expiring(time.Now())
 	if len(expired) != 0 || len(soon) != 1 {
 		t.Errorf("expired: %v, soon: %v", expired, soon)
 	}
-	expired, soon = n.tls.expiring(time.Now().Add(24 * time.Hour))
+	expired, soon = n.tls.Expiring(time.Now().Add(24 * time.Hour))
 	if len(expired) != 1 || len(soon) != 0 || !strings.Contains(expired[0], n.config.TLSCert) {
 		t.Errorf("expired: %v, soon: %v", expired, soon)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/datadir"
 )
 
 // Many new clusters are claimed together. The number of writes to the realm, and of
@@ -27,13 +28,13 @@ func TestManyClustersAreClaimedTogether(t *testing.T) {
 		fmt.Fprintf(&b, "    stores:\n      - {name: store%d}\n", i)
 	}
 	b.WriteString("endpoints:\n  - {name: first, store: store0}\n")
-	nodes[0].until("the realm is founded", func() bool { return nodes[0].forming() == nil })
-	before, err := nodes[0].realm.group().Status(nodes[0].ctx())
+	nodes[0].until("the realm is founded", func() bool { return nodes[0].realm.Forming() == nil })
+	before, err := nodes[0].realm.Group().Status(nodes[0].ctx())
 	if err != nil {
 		t.Fatal(err)
 	}
 	nodes[0].apply(b.String()) // returns when every cluster has it
-	after, err := nodes[0].realm.group().Status(nodes[0].ctx())
+	after, err := nodes[0].realm.Group().Status(nodes[0].ctx())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,7 +43,7 @@ func TestManyClustersAreClaimedTogether(t *testing.T) {
 		t.Errorf("%d entries in the realm's log for %d clusters", n, clusters)
 	}
 	for _, n := range nodes {
-		if got := len(n.all()); got != clusters {
+		if got := len(n.services.All()); got != clusters {
 			t.Errorf("%s has %d services", n.config.Name, got)
 		}
 	}
@@ -54,20 +55,20 @@ func TestCopiesAreNoted(t *testing.T) {
 	t.Parallel()
 	n := start(t, testRealm)
 	e := n.engines
-	if err := e.create(realm.Async, newCopy{copyID(catalog.FirstCluster+1, 1), 1, []uint64{1}}, newCopy{copyID(catalog.FirstCluster+2, 1), 1, []uint64{1}}); err != nil {
+	if err := e.Create(realm.Async, datadir.NewCopy{ID: datadir.CopyID(catalog.FirstCluster+1, 1), Replica: 1, Voters: []uint64{1}}, datadir.NewCopy{ID: datadir.CopyID(catalog.FirstCluster+2, 1), Replica: 1, Voters: []uint64{1}}); err != nil {
 		t.Fatal(err)
 	}
-	path := filepath.Join(n.config.Data, copiesFile)
+	path := filepath.Join(n.config.Data, "copies.json")
 	data, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range []uint64{catalog.FirstCluster, catalog.FirstCluster + 1, catalog.FirstCluster + 2} {
-		if !strings.Contains(string(data), fmt.Sprint(copyID(c, 1))) {
+		if !strings.Contains(string(data), fmt.Sprint(datadir.CopyID(c, 1))) {
 			t.Errorf("copy of cluster %d is not noted: %s", c, data)
 		}
 	}
-	if there, err := e.exists(realm.Memory, copyID(catalog.FirstCluster, 1)); err == nil || there {
+	if there, err := e.Exists(realm.Memory, datadir.CopyID(catalog.FirstCluster, 1)); err == nil || there {
 		t.Errorf("a noted copy in another engine: there %v, %v", there, err)
 	}
 }
@@ -79,14 +80,14 @@ func TestCopiesAreNotedAgain(t *testing.T) {
 	n := open(t, config)
 	n.apply(testRealm)
 	n.stop()
-	path := filepath.Join(config.Data, copiesFile)
-	if err := os.WriteFile(path, fmt.Appendf(nil, "[%d]", copyID(catalog.RealmGroup, 1)), 0o600); err != nil {
+	path := filepath.Join(config.Data, "copies.json")
+	if err := os.WriteFile(path, fmt.Appendf(nil, "[%d]", datadir.CopyID(catalog.RealmGroup, 1)), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	n = open(t, config)
-	n.until("it is ready", func() bool { return len(n.unready()) == 0 })
+	n.until("it is ready", func() bool { return len(n.report.Unready()) == 0 })
 	data, err := os.ReadFile(path)
-	if err != nil || !strings.Contains(string(data), fmt.Sprint(copyID(catalog.FirstCluster, 1))) {
+	if err != nil || !strings.Contains(string(data), fmt.Sprint(datadir.CopyID(catalog.FirstCluster, 1))) {
 		t.Errorf("noted: %s, %v", data, err)
 	}
 }

@@ -4,19 +4,24 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io/fs"
+	"log/slog"
 	"net"
-	"net/netip"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 
 	"github.com/spf13/pflag"
 
+	"github.com/perdure/perdure/internal/certs"
+	"github.com/perdure/perdure/internal/loglevel"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/listeners"
+	"github.com/perdure/perdure/server/ops"
+	"github.com/perdure/perdure/server/realmnode"
+	"github.com/perdure/perdure/server/spans"
 )
 
 // Config is the configuration of one process. The realm definition, on which the
@@ -157,7 +162,7 @@ func (c *Config) validate(source func(key string) string) []error {
 		host, _, err := net.SplitHostPort(l.addr)
 		if err != nil {
 			bad(l.key, "%q is not HOST:PORT", l.addr)
-		} else if !c.Insecure && l.cert == "" && !loopback(host) {
+		} else if !c.Insecure && l.cert == "" && !listeners.Loopback(host) {
 			flag := "--tls-cert"
 			if l.key == "listen_peer" {
 				flag = "--peer-tls-cert"
@@ -170,7 +175,7 @@ func (c *Config) validate(source func(key string) string) []error {
 	} else if err := cmp.Or(c.checkNumber(core), c.checkOwn(core, source)); err != nil {
 		bad("core", "%w", err)
 	}
-	if err := validOpsHosts(c.OpsHosts); err != nil {
+	if err := ops.ValidOpsHosts(c.OpsHosts); err != nil {
 		bad("ops_hosts", "%w", err)
 	}
 	if err := validLogLevel(c.LogLevel); err != nil {
@@ -230,14 +235,6 @@ func samePlace(a, b string) bool {
 	return errA == nil && errB == nil && portA == portB && portA != "0" && hostA == hostB && !everywhere
 }
 
-func loopback(host string) bool {
-	if host == "localhost" {
-		return true
-	}
-	ip, err := netip.ParseAddr(host)
-	return err == nil && ip.IsLoopback()
-}
-
 // CoreServer is one of the servers that keep the realm.
 type CoreServer struct {
 	// ID is the server's id. Before the realm is founded, it is the position in the list
@@ -264,7 +261,7 @@ func (c *Config) CoreServers() ([]CoreServer, error) {
 // server only looks for the realm in it, because the realm exists already or other servers
 // found it.
 func (c *Config) checkNumber(core []CoreServer) error {
-	if _, err := os.Stat(filepath.Join(c.Data, viewFile)); err == nil || !slices.ContainsFunc(core, func(s CoreServer) bool { return s.Name == c.Name }) {
+	if _, err := os.Stat(filepath.Join(c.Data, realmnode.ViewFile)); err == nil || !slices.ContainsFunc(core, func(s CoreServer) bool { return s.Name == c.Name }) {
 		return nil
 	}
 	if n := len(core); n%2 == 0 || n > catalog.MaxCore {
@@ -305,16 +302,122 @@ func parseCore(core string) ([]CoreServer, error) {
 	return list, nil
 }
 
-// prepareDir creates a configured directory, and checks that it is writable.
-func prepareDir(key, dir string) error {
-	if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
-		return fmt.Errorf("%s: cannot create %s: %w; create its parent, or choose another --%[1]s", key, dir, err)
+// A server has two certificates: one for clients and operators, and one for other servers.
+// The second one should have an authority of its own, so that no client can pass for a server.
+
+// validateTLS makes the paths of the certificates absolute, and returns what is wrong.
+func (c *Config) validateTLS(source func(key string) string) (errs []error) {
+	for _, f := range []struct {
+		key  string
+		path *string
+	}{
+		{"tls_cert", &c.TLSCert}, {"tls_key", &c.TLSKey}, {"tls_ca", &c.TLSCA},
+		{"peer_tls_cert", &c.PeerTLSCert}, {"peer_tls_key", &c.PeerTLSKey}, {"peer_tls_ca", &c.PeerTLSCA},
+		{"issuer_ca", &c.IssuerCA},
+	} {
+		if *f.path == "" {
+			continue
+		}
+		abs, err := filepath.Abs(*f.path)
+		if err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", source(f.key), err))
+			continue
+		}
+		*f.path = abs
 	}
-	probe, err := os.CreateTemp(dir, ".probe-*")
-	if errors.Is(err, syscall.EROFS) {
-		return fmt.Errorf("%s: %s cannot be written: %w; mount the file system for writing, or choose another --%[1]s", key, dir, err)
-	} else if err != nil {
-		return fmt.Errorf("%s: %s cannot be written: %w; choose another --%[1]s, or change its owner", key, dir, err)
+	if (c.TLSCert == "") != (c.TLSKey == "") || c.TLSCA != "" && c.TLSCert == "" {
+		errs = append(errs, fmt.Errorf("%s: the server needs its certificate and its key; give --tls-cert and --tls-key", source("tls_cert")))
 	}
-	return errors.Join(probe.Close(), os.Remove(probe.Name()))
+	if given := c.peerFiles(); given.Given() && (given.Cert == "" || given.Key == "" || given.CA == "") {
+		errs = append(errs, fmt.Errorf("%s: servers check each other; give --peer-tls-cert, --peer-tls-key and --peer-tls-ca", source("peer_tls_cert")))
+	}
+	if _, err := parseIssuerTokens(c.IssuerTokens); err != nil {
+		errs = append(errs, fmt.Errorf("%s: %w", source("issuer_tokens"), err))
+	}
+	return errs
+}
+
+func (c *Config) peerFiles() certs.Files {
+	return certs.Files{Cert: c.PeerTLSCert, Key: c.PeerTLSKey, CA: c.PeerTLSCA}
+}
+
+// openTLS reads the certificates.
+func (c *Config) openTLS(logger *slog.Logger) (t listeners.TLS, err error) {
+	t.Plain, t.Members, t.Logger = c.Insecure, c.TLSCA != "", logger
+	if c.TLSCert != "" {
+		if t.Own, err = certs.Keep(certs.Files{Cert: c.TLSCert, Key: c.TLSKey, CA: c.TLSCA}, logger); err != nil {
+			return t, fmt.Errorf("tls: %w", err)
+		}
+	}
+	if c.PeerTLSCert == "" {
+		return t, nil
+	}
+	if t.Peer, err = certs.Keep(c.peerFiles(), logger); err != nil {
+		return t, fmt.Errorf("peer-tls: %w", err)
+	}
+	if name := t.Peer.Name(); name != c.Name {
+		return t, fmt.Errorf("peer-tls-cert: %s has the common name %q, and this server is %s; issue a certificate for that name", c.PeerTLSCert, name, c.Name)
+	}
+	return t, nil
+}
+
+func validLogLevel(level string) error {
+	_, err := loglevel.Parse(level)
+	return err
+}
+
+func validTraceEndpoint(endpoint string) error {
+	if endpoint == "" {
+		return nil
+	}
+	_, err := spans.ParseEndpoint(endpoint)
+	return err
+}
+
+// opsHosts returns the names of this server.
+func (c *Config) opsHosts() []string {
+	names := append(ops.GivenHosts(c.OpsHosts), "localhost", "*.localhost")
+	addresses := []string{c.ListenOps, c.ListenClient, c.AdvertiseClient, c.AdvertisePeer}
+	core, _ := parseCore(c.Core) // OpenOn has checked it
+	for _, s := range core {
+		if s.Name == c.Name {
+			addresses = append(addresses, s.Addr)
+		}
+	}
+	for _, a := range addresses {
+		if host, _, err := net.SplitHostPort(a); err == nil && host != "" {
+			names = append(names, ops.PlainHost(host))
+		}
+	}
+	if own, err := os.Hostname(); err == nil {
+		names = append(names, ops.PlainHost(own))
+	}
+	return names
+}
+
+// parseIssuerTokens returns the files of --issuer-tokens by address. Its errors do not quote the value,
+// in which someone may have put the token itself.
+func parseIssuerTokens(list string) (map[string]string, error) {
+	if strings.TrimSpace(list) == "" {
+		return nil, nil
+	}
+	files := map[string]string{}
+	for i, item := range strings.Split(list, ",") {
+		cut := strings.LastIndexByte(item, '=') // an address may have one too
+		address, err := url.Parse(strings.TrimSpace(item[:max(cut, 0)]))
+		file := strings.TrimSpace(item[cut+1:])
+		if err != nil || address.Scheme != "https" || address.Host == "" || file == "" {
+			return nil, fmt.Errorf("entry %d is not URL=FILE with an address that begins with https://", i+1)
+		}
+		files[address.String()] = file
+	}
+	return files, nil
+}
+
+// stateDir returns the path of the state directory.
+func (c *Config) stateDir() string {
+	if c.StateDir != "" {
+		return c.StateDir
+	}
+	return filepath.Join(c.Data, "state")
 }

@@ -10,6 +10,9 @@ import (
 	"unicode/utf16"
 
 	"github.com/spf13/pflag"
+
+	"github.com/perdure/perdure/server/datadir"
+	"github.com/perdure/perdure/server/realmnode"
 )
 
 // load loads a configuration as the command line does. file is YAML, "" for
@@ -294,7 +297,7 @@ func TestCoreServers(t *testing.T) {
 // realm there.
 func TestCoreServersToLookFor(t *testing.T) {
 	c := Config{Name: "s1", Core: "s1=h:1,s2=h:2", Data: t.TempDir()}
-	if err := writeFile(c.Data, viewFile, nil); err != nil {
+	if err := datadir.WriteFile(c.Data, realmnode.ViewFile, nil); err != nil {
 		t.Fatal(err)
 	}
 	if list, err := c.CoreServers(); err != nil || len(list) != 2 {
@@ -361,7 +364,7 @@ func TestCoreAsTyped(t *testing.T) {
 		t.Fatalf("%+v: %v", c, err)
 	}
 	list, err := c.CoreServers()
-	if err != nil || len(list) != 3 || list[0] != (CoreServer{1, 1, "s1", "127.0.0.1:7401"}) || list[2] != (CoreServer{3, 3, "s3", "h:2"}) {
+	if err != nil || len(list) != 3 || list[0] != (CoreServer{ID: 1, Seat: 1, Name: "s1", Addr: "127.0.0.1:7401"}) || list[2] != (CoreServer{ID: 3, Seat: 3, Name: "s3", Addr: "h:2"}) {
 		t.Errorf("%+v: %v", list, err)
 	}
 	for core, want := range map[string]string{

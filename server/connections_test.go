@@ -16,21 +16,13 @@ import (
 	"google.golang.org/grpc/health"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/test/bufconn"
+
+	"github.com/perdure/perdure/server/listeners"
+	"github.com/perdure/perdure/server/streaming"
 )
 
-func TestConnectionsFor(t *testing.T) {
-	for _, tc := range []struct {
-		files              uint64
-		clients, operators int
-	}{{200, 100, 12}, {1024, 512, 64}, {524_288, 520_192, 512}, {1 << 63, 1<<31 - 1, 512}, {0, 0, 1}} {
-		if clients, operators := connectionsFor(tc.files); clients != tc.clients || operators != tc.operators {
-			t.Errorf("%d files: %d clients, %d operators; want %d and %d", tc.files, clients, operators, tc.clients, tc.operators)
-		}
-	}
-}
-
 // dial connects to l and returns both ends; the second is nil if it was refused.
-func dial(t *testing.T, l *boundedListener, accepted <-chan net.Conn) (client, server net.Conn) {
+func dial(t *testing.T, l *listeners.Bounded, accepted <-chan net.Conn) (client, server net.Conn) {
 	t.Helper()
 	client, err := net.Dial("tcp", l.Addr().String())
 	if err != nil {
@@ -59,7 +51,7 @@ func TestBoundedListener(t *testing.T) {
 		t.Fatal(err)
 	}
 	log := &logged{}
-	l := newBoundedListener(inner, 3, slog.New(slog.NewTextHandler(log, nil)))
+	l := listeners.NewBounded(inner, 3, slog.New(slog.NewTextHandler(log, nil)))
 	accepted := make(chan net.Conn)
 	done := make(chan struct{})
 	go func() {
@@ -109,7 +101,7 @@ func TestBoundedListener(t *testing.T) {
 	if err := open[1].SetDeadline(time.Time{}); err != nil {
 		t.Error(err)
 	}
-	l.stop()
+	l.Stop()
 	for i, c := range open {
 		if err := c.SetReadDeadline(time.Now()); (err == nil) != (i == 1) {
 			t.Errorf("connection %d after the stop: %v", i, err)
@@ -130,9 +122,9 @@ func TestBoundedListener(t *testing.T) {
 func TestStopWithSilentConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		inner := bufconn.Listen(1 << 20)
-		l := newBoundedListener(inner, 10, slog.New(slog.DiscardHandler))
-		s := &Server{clients: l, grpc: grpc.NewServer(grpc.ConnectionTimeout(connectionTimeout))}
-		s.relay = newRelay(s)
+		l := listeners.NewBounded(inner, 10, slog.New(slog.DiscardHandler))
+		s := &Server{clients: l, grpc: grpc.NewServer(grpc.ConnectionTimeout(streaming.ConnectionTimeout))}
+
 		health := health.NewServer()
 		healthpb.RegisterHealthServer(s.grpc, health)
 		served := make(chan error, 1)
@@ -153,7 +145,7 @@ func TestStopWithSilentConnections(t *testing.T) {
 		if _, err := watch.Recv(); err != nil {
 			t.Fatal(err)
 		}
-		time.AfterFunc(time.Second, func() { // within stopPatience
+		time.AfterFunc(time.Second, func() { // within stopTimeout
 			health.Shutdown()
 			if r, err := watch.Recv(); err != nil || r.Status != healthpb.HealthCheckResponse_NOT_SERVING {
 				t.Errorf("a client that works was cut off: %v, %v", r, err)

@@ -17,6 +17,7 @@ import (
 	"github.com/perdure/perdure/internal/certs"
 	"github.com/perdure/perdure/internal/passwords"
 	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/server/guard"
 )
 
 // renewals is a secured server whose clock for credentials can be set forward.
@@ -24,14 +25,13 @@ type renewals struct {
 	*node
 	ours   *authority
 	tokens tokens
-	ahead  atomic.Int64
 }
 
 func startRenewals(t *testing.T) *renewals {
 	t.Helper()
 	r := &renewals{ours: newAuthority(t)}
 	r.node = securedServer(t, r.ours)
-	r.access = r.newAccess(func() time.Time { return time.Now().Add(time.Duration(r.ahead.Load())) })
+
 	var issuers string
 	r.tokens, issuers = newTokens(t)
 	document := replace(t, secured(), "      - name: small\n", "      - {name: values, durables: [{name: table, type: map}]}\n      - name: small\n")
@@ -58,7 +58,7 @@ func (r *renewals) connect(opts ...client.Option) *client.Client {
 // pass lets time pass, and has the server look at the open streams.
 func (r *renewals) pass(d time.Duration) {
 	r.ahead.Add(int64(d))
-	r.guarded.review(r.realm.view())
+	r.guard.Review(r.realm.View())
 }
 
 // work opens streams of all kinds. The function that it returns checks that they all still work.
@@ -118,16 +118,16 @@ func TestTokenIsRenewedInTime(t *testing.T) {
 	check := r.work(r.connect(client.WithTLS(r.ours.client()), r.source(&until)))
 	seats := r.joins()
 	until.Add(3600)
-	r.until("the client has shown its next token", func() bool { return r.access.Expiry(seats[0].principal()).Unix() == until.Load() })
+	r.until("the client has shown its next token", func() bool { return r.guard.Access.Expiry(seats[0].Who).Unix() == until.Load() })
 	r.pass(30 * time.Minute)
-	for _, c := range append(seats, r.guarded.all()...) {
-		if err := c.revoked(); err != nil {
-			t.Errorf("%s: %v", c.method, err)
+	for _, c := range append(seats, r.guard.Streams()...) {
+		if err := c.Revoked(); err != nil {
+			t.Errorf("%s: %v", c.Method, err)
 		}
 	}
 	check()
 	r.pass(time.Hour)
-	if slices.ContainsFunc(seats, func(c *caller) bool { return c.revoked() == nil }) {
+	if slices.ContainsFunc(seats, func(c guard.Stream) bool { return c.Revoked() == nil }) {
 		t.Error("a stream outlasts the renewed token")
 	}
 }

@@ -4,21 +4,19 @@ import (
 	"context"
 	"errors"
 	"io"
-	"log/slog"
-	"net"
 	"os"
 	"strings"
 	"testing"
-	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/guard"
+	"github.com/perdure/perdure/server/route"
+	"github.com/perdure/perdure/server/streaming"
 )
 
 // producers names the test that produces each reason on the wire. TestMain checks that the list is
@@ -124,17 +122,16 @@ func reasons() (all []perdurepb.Reason) {
 
 func TestReceiveFault(t *testing.T) {
 	var gone *fault.Gone
-	if err := receiveFault(status.Error(codes.Canceled, "the client left")); !errors.As(err, &gone) || status.Code(err) != codes.Canceled {
+	if err := fault.OfReceive(status.Error(codes.Canceled, "the client left")); !errors.As(err, &gone) || status.Code(err) != codes.Canceled {
 		t.Errorf("a client that left: %v", err)
 	}
-	s := &Server{logger: slog.New(slog.DiscardHandler)}
-	if err := s.targetOf(nil, nil).streamEnd(t.Context(), receiveFault(status.Error(codes.Canceled, "the client left"))); status.Code(err) != codes.Canceled {
+	if err := new(route.Target).StreamEnd(t.Context(), fault.OfReceive(status.Error(codes.Canceled, "the client left"))); status.Code(err) != codes.Canceled {
 		t.Errorf("stream of a client that left: %v", err)
 	}
-	if err := s.targetOf(nil, nil).streamEnd(t.Context(), errors.Join(io.EOF)); err != nil {
+	if err := new(route.Target).StreamEnd(t.Context(), errors.Join(io.EOF)); err != nil {
 		t.Errorf("stream that ended well: %v", err)
 	}
-	wantReason(t, receiveFault(invalidRequest("too large")), perdurepb.Reason_REASON_INVALID_ARGUMENT)
+	wantReason(t, fault.OfReceive(fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "too large")), perdurepb.Reason_REASON_INVALID_ARGUMENT)
 }
 
 // careless panics in every call.
@@ -146,31 +143,22 @@ type careless struct {
 func (careless) Resolve(context.Context, *perdurepb.ResolveRequest) (*perdurepb.ResolveResponse, error) {
 	panic("resolve")
 }
+
 func (careless) Publish(perdurepb.Messages_PublishServer) error { panic("publish") }
+
 func (c careless) Subscribe(stream perdurepb.Messages_SubscribeServer) error {
-	o := newOutbox[int]()
-	c.s.spawnThen(o.end, func() error { panic("receive") })
-	t := &target{cluster: &catalog.ClusterView{}, store: &catalog.StoreView{}, server: c.s}
-	return t.streamEnd(stream.Context(), converse(stream.Context(), c.s.spawn, o, newLiveness(patience, patience), nil, nil))
+	o := streaming.NewOutbox[int]()
+	c.s.process.SpawnThen(o.End, func() error { panic("receive") })
+	t := c.s.finder.TargetOf(&catalog.ClusterView{}, nil)
+	t.Store = &catalog.StoreView{}
+	return t.StreamEnd(stream.Context(), streaming.Converse(stream.Context(), c.s.process.Spawn, o, streaming.NewLiveness(patience, patience), nil, nil))
 }
 
 // A panic while serving a client only fails that client's call.
 func TestPanicsAreAnswered(t *testing.T) {
-	s := &Server{logger: slog.New(slog.DiscardHandler), realm: &realmNode{}}
-	s.realm.mu.view, s.access = &catalog.View{Founded: true}, s.newAccess(time.Now)
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	g := newGRPC([]offered{{&perdurepb.Messages_ServiceDesc, careless{s: s}}}, s.guardCall, grpc.StreamInterceptor(s.guardStream))
-	done := make(chan error, 1)
-	go func() { done <- g.Serve(l) }()
-	conn, err := grpc.NewClient(l.Addr().String(), grpc.WithTransportCredentials(insecure.NewCredentials()))
-	if err != nil {
-		t.Fatal(err)
-	}
-	c := perdurepb.NewMessagesClient(conn)
-	_, err = c.Resolve(t.Context(), &perdurepb.ResolveRequest{})
+	n := start(t, testRealm)
+	c := perdurepb.NewMessagesClient(n.guarded(guard.Service{Desc: &perdurepb.Messages_ServiceDesc, Server: careless{s: n.Server}}))
+	_, err := c.Resolve(t.Context(), &perdurepb.ResolveRequest{})
 	wantReason(t, err, perdurepb.Reason_REASON_INTERNAL)
 	p, err := c.Publish(t.Context())
 	if err != nil {
@@ -184,15 +172,5 @@ func TestPanicsAreAnswered(t *testing.T) {
 	}
 	_, err = sub.Recv()
 	wantReason(t, err, perdurepb.Reason_REASON_INTERNAL)
-	if err := conn.Close(); err != nil {
-		t.Error(err)
-	}
-	g.Stop()
-	s.helpers.Wait()
-	if err := <-done; err != nil {
-		t.Error(err)
-	}
-	if got := s.panics.Load(); got != 3 {
-		t.Errorf("%d panics counted", got)
-	}
+	n.until("all three are counted", func() bool { return n.process.Panics.Load() == 3 })
 }

@@ -1,8 +1,6 @@
 package server
 
 import (
-	"bytes"
-	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -10,12 +8,11 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/eventlog"
-	"github.com/perdure/perdure/server/fault"
 )
 
 // hasEvent reports whether a server has an event of a kind whose text contains part.
 func (s *Server) hasEvent(k eventlog.Kind, part string) bool {
-	return slices.ContainsFunc(s.events.Read(0, time.Time{}).Events, func(e eventlog.Event) bool { return e.Kind == k && strings.Contains(e.Text, part) })
+	return slices.ContainsFunc(s.process.Events.Read(0, time.Time{}).Events, func(e eventlog.Event) bool { return e.Kind == k && strings.Contains(e.Text, part) })
 }
 
 func TestEventsAndDiagnosisOfASecuredServer(t *testing.T) {
@@ -43,27 +40,5 @@ func TestEventsAndDiagnosisOfASecuredServer(t *testing.T) {
 	}
 	if !n.hasEvent(eventlog.LogLevel, "clients=debug (user administer)") {
 		t.Error("no event names the user who changed the level")
-	}
-}
-
-func TestLimitsBecomeEventsAtAnyLogLevel(t *testing.T) {
-	s := Server{events: new(eventlog.Ring)}
-	var log bytes.Buffer
-	limited := s.limitLog(slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelError})))
-	for range 3 {
-		limited.Warn("too many connections")
-		s.noteEnd(t.Context(), fault.Newf(perdurepb.Reason_REASON_OVERLOADED, "too many streams"))
-		s.noteEnd(t.Context(), fault.Newf(perdurepb.Reason_REASON_CLIENT_TIMEOUT, "silent"))
-		s.noteEnd(t.Context(), fault.Newf(perdurepb.Reason_REASON_NOT_LEADER, "usual"))
-	}
-	for _, full := range [][2]bool{{false, false}, {false, true}, {true, true}, {true, false}} {
-		s.noteRoom(full[0], full[1])
-	}
-	var kinds []string
-	for _, e := range s.events.Read(0, time.Time{}).Events {
-		kinds = append(kinds, e.Kind.Name)
-	}
-	if want := []string{"limit-reached", "limit-reached", "client-dropped", "disk-full", "disk-ok"}; !slices.Equal(kinds, want) || log.Len() > 0 {
-		t.Errorf("events %v, want %v; log: %s", kinds, want, &log)
 	}
 }

@@ -9,7 +9,7 @@ func TestNewLeaderInfersFeatures(t *testing.T) {
 	var leader *node
 	nodes[0].until("the realm has a leader", func() bool {
 		for _, n := range nodes {
-			if g := n.realm.group(); g != nil && g.Leads() {
+			if g := n.realm.Group(); g != nil && g.Leads() {
 				leader = n
 			}
 		}
@@ -18,7 +18,7 @@ func TestNewLeaderInfersFeatures(t *testing.T) {
 	for _, n := range nodes {
 		n.until("the servers know each other", func() bool {
 			for _, o := range nodes {
-				if o != n && !n.announced.hasHeard(o.serverID(), o.incarnation) {
+				if o != n && !n.peers.Announced.HasHeard(o.process.ServerID(), o.process.Incarnation) {
 					return false
 				}
 			}
@@ -32,11 +32,11 @@ clusters:
     stores: [{name: kept, retention: {time: 1h}}]
 endpoints: [{name: kept, store: kept}]
 `)
-	id := leader.realm.view().Clusters[0].ID
+	id := leader.realm.View().Clusters[0].ID
 	next := func(old *node) (found *node) {
 		leader.until("the cluster has a leader", func() bool {
 			for _, n := range nodes {
-				if list := n.of(id); n != old && len(list) > 0 && list[0].group != nil && list[0].group.Leads() && list[0].defined() {
+				if list := n.services.Of(id); n != old && len(list) > 0 && list[0].Group != nil && list[0].Group.Leads() && list[0].Defined() {
 					found = n
 				}
 			}
@@ -46,13 +46,11 @@ endpoints: [{name: kept, store: kept}]
 	}
 	old := next(nil)
 	for _, n := range nodes {
-		n.announced.mu.Lock()
-		delete(n.announced.known, old.serverID())
-		n.announced.mu.Unlock()
+		n.peers.Announced.Forget(old.process.ServerID())
 	}
 	old.stop()
 	n := next(old)
-	if err := n.knowsDurables(n.ctx(), n.realm.view().ClusterByID(id)); err != nil {
+	if err := n.finder.KnowsDurables(n.ctx(), n.realm.View().ClusterByID(id)); err != nil {
 		t.Error(err)
 	}
 }

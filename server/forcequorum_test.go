@@ -1,123 +1,10 @@
 package server
 
 import (
-	"cmp"
-	"strings"
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
-	"github.com/perdure/perdure/realm"
-	"github.com/perdure/perdure/realm/catalog"
 )
-
-func clusterOf(services int) *catalog.ClusterView {
-	c := &catalog.ClusterView{Name: "main", Durability: realm.Sync}
-	for i := range services {
-		name := string(rune('a' + i))
-		c.Services = append(c.Services, catalog.ServiceView{Name: name, ServerName: "on-" + name, ReplicaID: uint64(i) + 1})
-	}
-	return c
-}
-
-// A cluster is formed again only if it has no majority and every service is accounted for.
-func TestWeighForce(t *testing.T) {
-	whole := func(last uint64) member { return member{Term: 2, Last: last, Voters: []uint64{1, 2, 3}} }
-	lost := member{Lost: true}
-	for _, tc := range []struct {
-		name    string
-		members map[uint64]member
-		missing []string
-		source  string
-		refused string
-	}{
-		{"two of three are lost", map[uint64]member{1: lost, 2: whole(9), 3: lost}, nil, "b", ""},
-		{"the most advanced of two", map[uint64]member{1: whole(9), 2: whole(10), 3: lost}, nil, "", "elects a leader by itself"},
-		{"all are lost", map[uint64]member{1: lost, 2: lost, 3: lost}, nil, "", ""},
-		{"one is lost and one missing", map[uint64]member{1: lost, 2: whole(9)}, []string{"c"}, "b", ""},
-		{"one is silent", map[uint64]member{1: lost, 2: whole(9)}, nil, "", "do not answer, and may have newer messages: c; start"},
-		{"one is lost, and one has a new replica without a vote", map[uint64]member{1: lost, 2: whole(9), 3: {Replica: 99, Term: 2, Last: 5, Voters: []uint64{1, 2, 3}}}, nil, "b", ""},
-		{"two are missing", map[uint64]member{1: whole(9)}, []string{"b", "c"}, "", "only 1 of 3"},
-		{"one that answers is called missing", map[uint64]member{1: lost, 2: whole(9), 3: lost}, []string{"c"}, "", "not missing"},
-		{"one knows a leader", map[uint64]member{1: lost, 2: {Leader: true}, 3: lost}, nil, "", "has a leader"},
-		{"an unknown service", map[uint64]member{}, []string{"d"}, "", "no service"},
-	} {
-		for seat, m := range tc.members {
-			m.Seat, m.Replica = seat, cmp.Or(m.Replica, seat)
-			tc.members[seat] = m
-		}
-		out, err := weighForce(clusterOf(3), tc.members, tc.missing)
-		switch {
-		case tc.refused != "":
-			if err == nil || !strings.Contains(err.Error(), tc.refused) {
-				t.Errorf("%s: %v", tc.name, err)
-			}
-		case err != nil:
-			t.Errorf("%s: %v", tc.name, err)
-		case out.GetSource() != tc.source || len(out.GetMembers()) != 3:
-			t.Errorf("%s: %v", tc.name, out)
-		}
-	}
-}
-
-// A read replica counts for no majority. It must be accounted for, and the cluster can continue
-// with its data.
-func TestWeighForceWithReadReplica(t *testing.T) {
-	c := clusterOf(3)
-	c.Readers = []catalog.ServiceView{{Name: "reader", ServerName: "on-reader", ServerID: 4, ReplicaID: 4, Reader: true, Late: true}}
-	lost := func(seat uint64) member { return member{Seat: seat, Replica: seat, Lost: true} }
-	reader := member{Seat: 4, Replica: 77, Term: 2, Last: 9, Voters: []uint64{1, 2, 3}}
-	for _, tc := range []struct {
-		name    string
-		members map[uint64]member
-		missing []string
-		source  string
-		refused string
-	}{
-		{"only the read replica has data", map[uint64]member{1: lost(1), 2: lost(2), 3: lost(3), 4: reader}, nil, "reader", ""},
-		{"the read replica is silent", map[uint64]member{1: lost(1), 2: lost(2), 3: lost(3)}, nil, "", "may have newer messages: reader"},
-		{"it is gone for good", map[uint64]member{1: lost(1), 2: lost(2), 3: lost(3)}, []string{"reader"}, "", ""},
-		{"it does not replace a missing service", map[uint64]member{1: lost(1), 4: reader}, []string{"b", "c"}, "", "only 1 of 3"},
-	} {
-		out, err := weighForce(c, tc.members, tc.missing)
-		switch {
-		case tc.refused != "" && (err == nil || !strings.Contains(err.Error(), tc.refused)), tc.refused == "" && err != nil:
-			t.Errorf("%s: %v", tc.name, err)
-		case err == nil && (out.GetSource() != tc.source || len(out.GetMembers()) != 4):
-			t.Errorf("%s: %v", tc.name, out)
-		}
-	}
-	if o := foresee(c, map[uint64]member{1: {Seat: 1}, 2: {Seat: 2}, 3: lost(3), 4: lost(4)}); o.dead {
-		t.Error("a lost read replica counts as a lost vote")
-	}
-}
-
-// While a cluster gets other services, old ones may still have the majority.
-func TestWeighForceWhileResizing(t *testing.T) {
-	c := clusterOf(3)
-	c.Resizing = 2
-	for i := range c.Services {
-		c.Services[i].ServerID = uint64(i) + 1
-	}
-	c.Leaving = []catalog.ServiceView{{Name: "old", ServerName: "on-old", ServerID: 4, ReplicaID: 4}}
-	members := map[uint64]member{1: {Seat: 1, Lost: true}, 2: {Seat: 2, Lost: true}, 3: {Seat: 3, Lost: true}}
-	if _, err := weighForce(c, members, nil); err == nil || !strings.Contains(err.Error(), "on-old") {
-		t.Errorf("the old service does not answer: %v", err)
-	}
-	members[4] = member{Seat: 4, Replica: 4, Term: 1, Last: 9, Voters: []uint64{1, 2, 4}}
-	if _, err := weighForce(c, members, nil); err == nil || !strings.Contains(err.Error(), "server on-old has the newest messages") {
-		t.Errorf("no server of the next epoch has the newest messages: %v", err)
-	}
-	// A service that leaves knows only the configuration before the last one.
-	members[5] = member{Seat: 5, Replica: 5, Term: 1, Last: 8, Voters: []uint64{4, 5, 9}}
-	if electable(members) {
-		t.Error("the majority of an earlier configuration elects a leader")
-	}
-	delete(members, 5)
-	c.Services[2].ServerID = 4
-	if out, err := weighForce(c, members, nil); err != nil || out.GetSource() != "old" {
-		t.Errorf("%v: %v", out, err)
-	}
-}
 
 func TestForceRefused(t *testing.T) {
 	n := start(t, testRealm)
@@ -125,25 +12,4 @@ func TestForceRefused(t *testing.T) {
 	wantReason(t, err, perdurepb.Reason_REASON_FORCE_REFUSED)
 	_, err = n.admin.ForceQuorum(n.ctx(), &perdurepb.ForceQuorumRequest{})
 	wantReason(t, err, perdurepb.Reason_REASON_FORCE_REFUSED)
-}
-
-// Two new replicas have got their votes. After a restart of all servers, they do not know that yet.
-func TestReplicasThatOnlySeemStranded(t *testing.T) {
-	c := &catalog.ClusterView{Services: []catalog.ServiceView{{ReplicaID: 1}, {ReplicaID: 2}, {ReplicaID: 3}}}
-	members := map[uint64]member{1: {Seat: 1, Replica: 11, Stranded: true}, 2: {Seat: 2, Replica: 12, Stranded: true}}
-	if onlyStranded(c, members) {
-		t.Error("they end before the third server has answered")
-	}
-	if members[3] = (member{Seat: 3, Replica: 3, Replays: true, Voters: []uint64{1, 2, 3}}); onlyStranded(c, members) {
-		t.Error("they end before the third replica has applied its log")
-	}
-	if members[3] = (member{Seat: 3, Replica: 3, Joint: [][]uint64{{3, 11, 12}, {2, 3, 11}}}); onlyStranded(c, members) {
-		t.Error("they end, although they can elect the third replica in its joint configuration")
-	}
-	if members[3] = (member{Seat: 3, Replica: 3, Joint: [][]uint64{{2, 3, 11}, {1, 2, 3}}}); !onlyStranded(c, members) {
-		t.Error("they stay, although half of the joint configuration has no majority")
-	}
-	if members[3] = (member{Seat: 3, Replica: 3, Voters: []uint64{1, 2, 3}}); !onlyStranded(c, members) {
-		t.Error("they stay, although they can never get a vote")
-	}
 }

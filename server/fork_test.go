@@ -18,14 +18,14 @@ func TestNextLeaderFinishesTheLoadBehindAFork(t *testing.T) {
 	n.mustPublisher("flights").stored(1, 1, bodies("a", "b"))
 	n.suspend()
 	_, saved, manifest := n.save(&perdurepb.SaveClusterRequest{ToServer: true})
-	file := filepath.Join(n.stateDir(), saved.GetFile())
-	c := n.realm.view().Clusters[0]
-	r, err := n.realm.submit(n.ctx(), catalog.FormAgain{Cluster: c.ID, Epoch: 1, StateHash: manifest.StateHash, Replicas: c.Replicas(), Suspended: true}.Encode(), true)
+	file := filepath.Join(n.config.stateDir(), saved.GetFile())
+	c := n.realm.View().Clusters[0]
+	r, err := n.realm.Submit(n.ctx(), catalog.FormAgain{Cluster: c.ID, Epoch: 1, StateHash: manifest.StateHash, Replicas: c.Replicas(), Suspended: true}.Encode(), true)
 	if err != nil || r.Code != catalog.OK {
 		t.Fatal(r, err)
 	}
 	n.until("the state is loaded", func() bool {
-		c := n.realm.view().Clusters[0]
+		c := n.realm.View().Clusters[0]
 		return c.Epoch == 1 && c.StateHash == "" && os.Rename(file+".loaded", file) == nil
 	})
 	n.stop()

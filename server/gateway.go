@@ -1,8 +1,6 @@
 package server
 
 import (
-	"context"
-	"crypto/tls"
 	"maps"
 	"net"
 	"net/http"
@@ -10,13 +8,14 @@ import (
 
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/metadata"
-	"google.golang.org/grpc/peer"
+	grpcpeer "google.golang.org/grpc/peer"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server/access"
 	"github.com/perdure/perdure/server/fault"
-	"github.com/perdure/perdure/server/secure"
+	"github.com/perdure/perdure/server/guard"
+	"github.com/perdure/perdure/server/ops"
 )
 
 // Gateway is what the admin API needs of its server. It finds out who sent an HTTP request, and opens
@@ -28,74 +27,45 @@ type Gateway struct{ s *Server }
 func (g *Gateway) Name() string { return g.s.config.Name }
 
 // Address returns the address under which servers name this one to clients.
-func (g *Gateway) Address() string { return g.s.registration().Client }
+func (g *Gateway) Address() string { return g.s.realm.Registration().Client }
 
 // StateDir returns the directory of saved states.
-func (g *Gateway) StateDir() string { return g.s.stateDir() }
+func (g *Gateway) StateDir() string { return g.s.config.stateDir() }
 
 // Connections returns how many connections the operators' listener accepts.
-func (g *Gateway) Connections() int { return g.s.web.most }
+func (g *Gateway) Connections() int { return g.s.ops.Most }
 
 // Secured reports whether the realm definition has the section security.
-func (g *Gateway) Secured() bool { return g.s.secured() }
+func (g *Gateway) Secured() bool { return g.s.guard.Secured() }
 
 // Encrypted reports whether a request came over TLS.
-func (g *Gateway) Encrypted(r *http.Request) bool { return tlsOf(r) != nil }
-
-// tlsOf returns the state of a request's connection, or nil if it has no TLS.
-func tlsOf(r *http.Request) *tls.ConnectionState {
-	conn, _ := r.Context().Value(connKey{}).(net.Conn)
-	return connectionTLS(conn)
-}
-
-// connectionTLS returns the state of a connection that a boundedListener has accepted, or nil if it has no TLS.
-func connectionTLS(conn net.Conn) *tls.ConnectionState {
-	bounded, _ := conn.(*boundedConn)
-	if bounded == nil {
-		return nil
-	}
-	either, _ := bounded.Conn.(*secure.Conn)
-	if either == nil {
-		return nil
-	}
-	secured, err := either.TLS()
-	if err != nil || secured == nil {
-		return nil
-	}
-	state := secured.ConnectionState()
-	return &state
-}
-
-func fromThisMachine(r *http.Request) bool {
-	host, _, _ := net.SplitHostPort(r.RemoteAddr) // without a host, it is not this machine
-	return loopback(host)
-}
+func (g *Gateway) Encrypted(r *http.Request) bool { return ops.TLSOf(r) != nil }
 
 // Identify returns who sent a request: the user of the values of a header Authorization or, without
 // any, of the certificate. The user may be anonymous. With an error, the principal has what the audit
 // log may say.
 func (g *Gateway) Identify(r *http.Request, authorization []string) (access.Principal, error) {
-	s, remote := g.s, &peer.Peer{Addr: operatorAddress(access.Principal{Address: r.RemoteAddr})}
+	s, remote := g.s, &grpcpeer.Peer{Addr: guard.OperatorAddress(access.Principal{Address: r.RemoteAddr})}
 	var invalid error // why the certificate does not count
-	if state := tlsOf(r); state != nil {
+	if state := ops.TLSOf(r); state != nil {
 		if len(state.PeerCertificates) > 0 {
-			if invalid = s.tls.verify(*state); invalid != nil {
+			if invalid = s.tls.Verify(*state); invalid != nil {
 				state.PeerCertificates = nil
 			}
 		}
 		remote.AuthInfo = credentials.TLSInfo{State: *state}
 	}
-	ctx := metadata.NewIncomingContext(peer.NewContext(r.Context(), remote), metadata.MD{"authorization": authorization})
-	who, err := s.access.Identify(ctx)
+	ctx := metadata.NewIncomingContext(grpcpeer.NewContext(r.Context(), remote), metadata.MD{"authorization": authorization})
+	who, err := s.guard.Access.Identify(ctx)
 	who.Private = access.Private(ctx)
 	switch {
 	case err == nil && who.Method != access.Anonymous:
-		return who, s.access.Still(who)
-	case invalid != nil && (len(authorization) == 0 || !s.secured()):
+		return who, s.guard.Access.Still(who)
+	case invalid != nil && (len(authorization) == 0 || !s.guard.Secured()):
 		return who, unauthenticated("the certificate of the client is not accepted: %v", invalid)
-	case err != nil && s.forming() != nil:
+	case err != nil && s.realm.Forming() != nil:
 		return who, unauthenticated("this server accepts only clients with a certificate from its --tls-ca, because it does not know its realm and users yet; show one")
-	case err != nil && !s.secured():
+	case err != nil && !s.guard.Secured():
 		return who, unauthenticated("this server accepts only clients with a certificate from its --tls-ca, because the realm definition has no section security; show one")
 	}
 	return who, err
@@ -108,26 +78,26 @@ func unauthenticated(format string, args ...any) *fault.Fault {
 // Resume returns a user who logged in earlier as the sender of a request. It fails if the password or
 // token is not valid any more, or if others could have read the request.
 func (g *Gateway) Resume(r *http.Request, who access.Principal) (access.Principal, error) {
-	who.Address, who.Private = r.RemoteAddr, tlsOf(r) != nil || fromThisMachine(r)
+	who.Address, who.Private = r.RemoteAddr, ops.TLSOf(r) != nil || ops.FromThisMachine(r)
 	if !who.Private {
 		return who, unauthenticated("the browser sent its session over a connection without TLS, on which others can read it; connect with TLS, and log in again")
 	}
-	return who, g.s.access.Still(who)
+	return who, g.s.guard.Access.Still(who)
 }
 
 // Closed returns an error while the server does not know its realm. Only a diagnosis for its own
 // machine passes then.
 func (g *Gateway) Closed(r *http.Request, diagnosis bool) error {
-	return g.s.closed(diagnosis && fromThisMachine(r))
+	return g.s.guard.Closed(diagnosis && ops.FromThisMachine(r))
 }
 
 // Admit returns why the sender of a request may not make any call, or nil.
 func (g *Gateway) Admit(r *http.Request, who access.Principal) error {
-	if err := g.s.permitUser(who); err != nil {
+	if err := g.s.guard.PermitUser(who); err != nil {
 		return err
 	}
 	// Operators open this listener for probes and scrapes, often to more machines than the one for clients.
-	if who.Method == access.Anonymous && !fromThisMachine(r) && !g.s.config.OpenAdminAPI {
+	if who.Method == access.Anonymous && !ops.FromThisMachine(r) && !g.s.config.OpenAdminAPI {
 		return fault.Newf(perdurepb.Reason_REASON_PERMISSION_DENIED,
 			"the admin API refuses anonymous requests from other machines; secure the server and log in, or start it with --open-admin-api")
 	}
@@ -137,22 +107,22 @@ func (g *Gateway) Admit(r *http.Request, who access.Principal) error {
 // Permit returns why a user does not have a permission on the realm, or on all clusters. It is for
 // work that the API does itself, without a call.
 func (g *Gateway) Permit(who access.Principal, p realm.Permission) error {
-	return g.s.permitAll(who, p)
+	return g.s.guard.PermitAll(who, p)
 }
 
 // PermitStore returns why a user may not administer the cluster of a store.
 func (g *Gateway) PermitStore(who access.Principal, store string) error {
-	return g.s.permitStore(who, store)
+	return g.s.guard.PermitStore(who, store)
 }
 
 // Record writes to the audit log what the API did or refused itself.
 func (g *Gateway) Record(who access.Principal, action, object string, err error) {
-	g.s.recordAction(who, action, object, err)
+	g.s.guard.RecordAction(who, action, object, err)
 }
 
 // RecordFailure is Record for work that has failed, with a reason that a server may not have.
 func (g *Gateway) RecordFailure(who access.Principal, action, object, reason string) {
-	g.s.recordFailure(who, action, object, reason)
+	g.s.guard.RecordFailure(who, action, object, reason)
 }
 
 // Standing says what a user may do, so that a page can offer only that.
@@ -171,14 +141,14 @@ type Standing struct {
 
 // Standing returns what the sender of a request may do. who is nil if the sender was not admitted.
 func (g *Gateway) Standing(r *http.Request, who *access.Principal) Standing {
-	v, encrypted := g.s.realm.view(), g.Encrypted(r)
+	v, encrypted := g.s.realm.View(), g.Encrypted(r)
 	t := Standing{Login: []string{}}
 	t.May.Administer, t.May.Publish, t.May.Browse = []string{}, []string{}, []string{}
-	if encrypted && g.s.tls.members {
+	if encrypted && g.s.tls.Members {
 		t.Login = append(t.Login, string(access.Certificate))
 	}
 	defined := v != nil && v.Realm != nil
-	if defined && v.Realm.Security != nil && (encrypted || fromThisMachine(r)) {
+	if defined && v.Realm.Security != nil && (encrypted || ops.FromThisMachine(r)) {
 		t.Login = append(t.Login, string(access.Password))
 		if len(v.Realm.Security.Issuers) > 0 {
 			t.Login = append(t.Login, string(access.Token))
@@ -202,7 +172,7 @@ func (g *Gateway) Standing(r *http.Request, who *access.Principal) Standing {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(v.Endpoints)) {
-		on := endpointObject(v, name)
+		on := v.EndpointObject(name)
 		if may(realm.MayPublish, on) {
 			t.May.Publish = append(t.May.Publish, name)
 		}
@@ -215,8 +185,8 @@ func (g *Gateway) Standing(r *http.Request, who *access.Principal) Standing {
 
 // Stopping returns an error if the server takes no more calls.
 func (g *Gateway) Stopping() error {
-	if g.s.stopping() {
-		return g.s.stoppingFault()
+	if g.s.process.Stopping() {
+		return g.s.process.StoppingFault()
 	}
 	return nil
 }
@@ -224,27 +194,8 @@ func (g *Gateway) Stopping() error {
 // Dial returns a connection to the gRPC services of the server, within the process. All calls on it
 // are those of who. The server relays them to other servers as it does for every client.
 func (g *Gateway) Dial(who access.Principal) net.Conn {
-	return g.s.relay.dial(who)
+	return g.s.relay.Dial(who)
 }
 
-// operator is the remote address of a connection from Gateway.Dial. No connection from outside the
-// process can have an address of this type.
-type operator struct{ who access.Principal }
-
-// Network implements [net.Addr].
-func (*operator) Network() string { return "tcp" }
-
-func (o *operator) String() string { return o.who.Address }
-
-// operatorOf returns the user of a call that comes from the admin API, or nil.
-func operatorOf(ctx context.Context) *operator {
-	remote, ok := peer.FromContext(ctx)
-	if !ok {
-		return nil
-	}
-	o, _ := remote.Addr.(*operator)
-	return o
-}
-
-// operatorAddress returns the remote address of a connection within the process, whose calls are those of who.
-func operatorAddress(who access.Principal) net.Addr { return &operator{who} }
+// CheckHost returns an error if a request names a host that is not known as this server.
+func (g *Gateway) CheckHost(r *http.Request) error { return g.s.ops.CheckHost(r) }

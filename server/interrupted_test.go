@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"maps"
 	"net"
 	"slices"
 	"strings"
@@ -12,6 +11,8 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/guard"
+	"github.com/perdure/perdure/server/route"
 )
 
 // seated is a raw client's stream at a lock or in a group.
@@ -60,13 +61,13 @@ func (x *seated) next() error {
 }
 
 // joins returns the open streams of groups and locks, also those that the server relays.
-func (n *node) joins() []*caller {
-	return slices.DeleteFunc(n.guarded.all(), func(c *caller) bool { return !strings.HasSuffix(c.method, "/Join") })
+func (n *node) joins() []guard.Stream {
+	return slices.DeleteFunc(n.guard.Streams(), func(c guard.Stream) bool { return !strings.HasSuffix(c.Method, "/Join") })
 }
 
 func (n *node) endJoins(why perdurepb.Reason) {
 	for _, c := range n.joins() {
-		n.guarded.end(c, fault.Newf(why, "the test ends the stream"))
+		c.End(fault.Newf(why, "the test ends the stream"))
 	}
 }
 
@@ -117,7 +118,7 @@ func TestSeatAfterTheEndOfItsStream(t *testing.T) {
 	} {
 		for _, lock := range []bool{true, false} {
 			at := lead
-			if tc.relayed && relay.stopping() {
+			if tc.relayed && relay.process.Stopping() {
 				continue
 			} else if tc.relayed {
 				at = relay.through(lead)
@@ -189,10 +190,10 @@ func TestNoHeartbeatsWithoutAMajority(t *testing.T) {
 	nodes := three(t)
 	nodes[0].apply(replace(t, threeRealm, "    profile: fast\n", ""))
 	lead := leader(t, nodes)
-	var target *target
+	var target *route.Target
 	lead.until("it serves the endpoint", func() bool {
 		var err error
-		target, err = lead.target("flights", 0)
+		target, err = lead.finder.StreamTarget("flights", 0)
 		return err == nil
 	})
 	for _, n := range nodes {
@@ -200,27 +201,7 @@ func TestNoHeartbeatsWithoutAMajority(t *testing.T) {
 			n.stop()
 		}
 	}
-	// A heartbeat would panic, because there is no stream.
-	p := &joinStream{target: target, liveness: newLiveness(time.Nanosecond, 100*time.Millisecond)}
-	if err := p.beat(t.Context()); err != nil {
-		t.Error(err)
+	if target.StillLeads(t.Context(), time.Nanosecond) {
+		t.Error("the leader would send a heartbeat")
 	}
-}
-
-func (g *guarded) all() []*caller {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return slices.Collect(maps.Keys(g.calls))
-}
-
-func (g *guarded) end(c *caller, why *fault.Fault) {
-	g.endEach(func(other *caller) *fault.Fault {
-		if other != c {
-			return nil
-		}
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.denied = why
-		return why
-	})
 }

@@ -6,6 +6,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/server/streaming"
 )
 
 const mapRealm = `      - name: seats
@@ -69,7 +70,7 @@ func TestForgottenDeletions(t *testing.T) {
 		request *perdurepb.GetKeysRequest
 		want    perdurepb.Reason
 	}{
-		{&perdurepb.GetKeysRequest{Endpoint: "seats", Keys: make([]string, maxKeysAsked+1)}, perdurepb.Reason_REASON_INVALID_ARGUMENT},
+		{&perdurepb.GetKeysRequest{Endpoint: "seats", Keys: make([]string, streaming.MaxKeysAsked+1)}, perdurepb.Reason_REASON_INVALID_ARGUMENT},
 		{&perdurepb.GetKeysRequest{Endpoint: "seats", Durable: "log"}, perdurepb.Reason_REASON_KIND_MISMATCH},
 		{&perdurepb.GetKeysRequest{Endpoint: "seats", Durable: "none"}, perdurepb.Reason_REASON_NO_SUCH_DURABLE},
 	} {

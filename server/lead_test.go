@@ -7,6 +7,9 @@ import (
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testtier"
+	"github.com/perdure/perdure/server/peers"
+	"github.com/perdure/perdure/server/placement"
 )
 
 // steadyRealm is threeRealm with a leader that stays while the machine is busy.
@@ -22,7 +25,7 @@ func (n *node) lead(service string) (*perdurepb.LeadClusterResponse, error) {
 
 // leaderIs reports whether a server knows that another one leads cluster main.
 func (n *node) leaderIs(other *node) bool {
-	return n.leader(n.realm.view().Cluster("main")).GetServer() == other.config.Name
+	return n.finder.Leader(n.realm.View().Cluster("main")).GetServer() == other.config.Name
 }
 
 // A leader hands over to the service that the operator names, and names the new leader.
@@ -33,7 +36,7 @@ func TestLeadCluster(t *testing.T) {
 	nodes := three(t)
 	nodes[0].apply(steadyRealm(t))
 	for _, n := range nodes {
-		n.until("it is ready", func() bool { return len(n.unready()) == 0 })
+		n.until("it is ready", func() bool { return len(n.report.Unready()) == 0 })
 	}
 	first := leader(t, nodes)
 	var to *node
@@ -45,9 +48,9 @@ func TestLeadCluster(t *testing.T) {
 	p := first.mustPublisher("flights")
 	p.stored(1, 1, bodies("a"))
 	service := "main-" + strings.TrimPrefix(to.config.Name, "s")
-	c := first.realm.view().Cluster("main")
+	c := first.realm.View().Cluster("main")
 
-	end := first.occupied.begin(c.ID, "saved")
+	end := first.services.Occupied.Begin(c.ID, "saved")
 	_, err := first.lead(service)
 	if e := wantReason(t, err, perdurepb.Reason_REASON_CANNOT_LEAD); !strings.Contains(e.Message, "is being saved") {
 		t.Errorf("refused: %s", e.Message)
@@ -75,7 +78,7 @@ func TestLeadCluster(t *testing.T) {
 	p.stored(2, 1, bodies("b"))
 
 	first.stop()
-	to.until("it knows that the server is down", func() bool { return to.down()[first.serverID()] })
+	to.until("it knows that the server is down", func() bool { return to.peers.Down()[first.process.ServerID()] })
 	_, err = to.lead("main-" + strings.TrimPrefix(first.config.Name, "s"))
 	if e := wantReason(t, err, perdurepb.Reason_REASON_CANNOT_LEAD); !strings.Contains(e.Message, "does not run") {
 		t.Errorf("refused: %s", e.Message)
@@ -109,10 +112,10 @@ func TestPreferredServiceLeads(t *testing.T) {
 		return false
 	})
 	for _, n := range nodes {
-		n.steady.Store(1) // not 30 s
+		n.leaders.Steady.Store(1) // not 30 s
 	}
-	v := preferred.realm.view().Cluster("main")
-	preferred.until("it leads again", func() bool { return preferred.of(v.ID)[0].group.Leads() })
+	v := preferred.realm.View().Cluster("main")
+	preferred.until("it leads again", func() bool { return preferred.services.Of(v.ID)[0].Group.Leads() })
 }
 
 // A definition with prefer needs servers that know it. Later definitions with it do not: a
@@ -121,9 +124,9 @@ func TestPreferNeedsAllServers(t *testing.T) {
 	t.Parallel()
 	nodes := three(t)
 	nodes[0].apply(steadyRealm(t))
-	nodes[2].until("it is registered", func() bool { return nodes[2].serverID() != 0 && len(nodes[2].unready()) == 0 })
+	nodes[2].until("it is registered", func() bool { return nodes[2].process.ServerID() != 0 && len(nodes[2].report.Unready()) == 0 })
 	nodes[2].stop()
-	nodes[0].announced.record(nodes[2].serverID(), nil) // as if it had run an earlier version
+	nodes[0].peers.Announced.Record(nodes[2].process.ServerID(), nil) // as if it had run an earlier version
 	document := []byte(replace(t, steadyRealm(t), "server: s2}", "server: s2, prefer: false}"))
 	_, err := nodes[0].admin.PlanRealm(nodes[0].ctx(), &perdurepb.PlanRealmRequest{Document: document})
 	wantReason(t, err, perdurepb.Reason_REASON_REALM_INVALID)
@@ -133,7 +136,7 @@ func TestPreferNeedsAllServers(t *testing.T) {
 		t.Errorf("problems %v", e.Problems)
 	}
 	back := open(t, nodes[2].config)
-	back.until("it is ready", func() bool { return len(back.unready()) == 0 })
+	back.until("it is ready", func() bool { return len(back.report.Unready()) == 0 })
 	prefers := replace(t, steadyRealm(t), "server: s2}", "server: s2, prefer: true}")
 	nodes[0].apply(prefers)
 	back.stop()
@@ -144,6 +147,7 @@ func TestPreferNeedsAllServers(t *testing.T) {
 
 // If one server leads all clusters, the others take some of them.
 func TestLeadersSpread(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	nodes := three(t)
 	document := "realm: test\nclusters:\n"
@@ -151,12 +155,12 @@ func TestLeadersSpread(t *testing.T) {
 		document += fmt.Sprintf("  - name: c%d\n    durability: async\n    services: [{name: a, server: s1}, {name: b, server: s2}, {name: c, server: s3}]\n    stores: [{name: st%[1]d}]\n", i)
 	}
 	nodes[0].apply(document)
-	v := nodes[0].realm.view()
+	v := nodes[0].realm.View()
 	leads := func() []int {
 		out := make([]int, len(nodes))
 		for _, c := range v.Clusters {
 			for i, n := range nodes {
-				if h := n.of(c.ID); len(h) == 1 && h[0].running() && h[0].group.Leads() {
+				if h := n.services.Of(c.ID); len(h) == 1 && h[0].Running() && h[0].Group.Leads() {
 					out[i]++
 				}
 			}
@@ -166,15 +170,15 @@ func TestLeadersSpread(t *testing.T) {
 	nodes[0].until("s1 leads all clusters", func() bool {
 		for _, c := range v.Clusters {
 			for _, n := range nodes[1:] {
-				if h := n.of(c.ID); len(h) == 1 && h[0].running() && h[0].group.Leads() {
-					_ = h[0].group.HandOver(n.ctx(), map[uint64]int{c.Services[0].ReplicaID: 1}) // it is tried again
+				if h := n.services.Of(c.ID); len(h) == 1 && h[0].Running() && h[0].Group.Leads() {
+					_ = h[0].Group.HandOver(n.ctx(), map[uint64]int{c.Services[0].ReplicaID: 1}) // it is tried again
 				}
 			}
 		}
 		return leads()[0] == 6
 	})
 	for _, n := range nodes {
-		n.steady.Store(1) // not 30 s
+		n.leaders.Steady.Store(1) // not 30 s
 	}
 	nodes[0].until("each server leads two clusters", func() bool { return slices.Equal(leads(), []int{2, 2, 2}) })
 }
@@ -187,7 +191,7 @@ func TestChosenLeaderIsReported(t *testing.T) {
 	nodes[0].until("the choice is reported", func() bool {
 		for _, n := range nodes {
 			_, err := n.lead("main-1")
-			parts, failed := partsCall.ask(n.ctx(), n.Server, n.serverID(), none{})
+			parts, failed := peers.Call[peers.None, []placement.Part](peers.CallParts).Ask(n.ctx(), n.peers, n.process.ServerID(), peers.None{})
 			if err == nil && failed == nil && len(parts) == 1 && parts[0].Term != 0 && parts[0].Chosen == parts[0].Term {
 				return true
 			}
@@ -202,7 +206,7 @@ func TestStatusOfMissingServices(t *testing.T) {
 	nodes := three(t)
 	nodes[0].apply(steadyRealm(t))
 	for _, n := range nodes {
-		n.until("it is ready", func() bool { return len(n.unready()) == 0 })
+		n.until("it is ready", func() bool { return len(n.report.Unready()) == 0 })
 	}
 	first := leader(t, nodes)
 	gone := slices.IndexFunc(nodes, func(n *node) bool { return n != first })

@@ -15,6 +15,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/server/report"
 	"github.com/perdure/perdure/store/statefile"
 )
 
@@ -145,7 +146,7 @@ func TestSaveAndLoad(t *testing.T) {
 		if got := fmt.Sprint(stores); got != "[flights<flights 4 4 6 loose<loose 0 1 0 small<small 2 1 2]" {
 			t.Errorf("stores %s", got)
 		}
-		if other.all()[0].suspended.Load() == dry {
+		if other.services.All()[0].Suspended.Load() == dry {
 			t.Errorf("dry run %v: suspended %v", dry, !dry)
 		}
 	}
@@ -242,8 +243,8 @@ func (n *node) begin(open *perdurepb.LoadOpen, file []byte, part int) (l *loadSt
 // parts is how many parts of a load under way the leader has applied.
 func (n *node) parts() (next uint64) {
 	n.t.Helper()
-	for _, h := range n.all() {
-		if err := h.group.Do(n.ctx(), func(cluster.Now) { _, next = h.service.Load() }); err != nil {
+	for _, h := range n.services.All() {
+		if err := h.Group.Do(n.ctx(), func(cluster.Now) { _, next = h.Machine.Load() }); err != nil {
 			n.t.Fatal(err)
 		}
 	}
@@ -278,14 +279,14 @@ func TestLoadInterrupted(t *testing.T) {
 	}
 	_, err = l.next()
 	wantReason(t, err, perdurepb.Reason_REASON_INVALID_ARGUMENT)
-	if stats := other.stores(other.ctx(), other.all()[0]); stats[0].Messages != 0 {
+	if stats := report.Stores(other.ctx(), other.services.All()[0]); stats[0].Messages != 0 {
 		t.Errorf("something is seen: %v", stats)
 	}
 
 	before := other.parts()
 	other.stop()
 	other = open(t, other.config)
-	other.until("it leads", func() bool { _, err := other.clusterTarget("main"); return err == nil })
+	other.until("it leads", func() bool { _, err := other.finder.ClusterTarget("main"); return err == nil })
 	if at := other.parts(); at != before || before < 4 {
 		t.Errorf("%d parts, there were %d", at, before)
 	}
@@ -341,7 +342,7 @@ func TestSaveAndLoadThreeServers(t *testing.T) {
 	var hashes []string
 	for i := range 2 {
 		for at, n := range nodes {
-			n.until("it knows of the cluster", func() bool { return n.forming() == nil && n.realm.view().Cluster("main") != nil })
+			n.until("it knows of the cluster", func() bool { return n.realm.Forming() == nil && n.realm.View().Cluster("main") != nil })
 			_, saved, m := n.save(&perdurepb.SaveClusterRequest{Service: fmt.Sprintf("main-%d", at+1), ToServer: true, Applied: manifest.Applied})
 			hashes = append(hashes, m.StateHash)
 			if m.Applied != manifest.Applied || saved.File != fmt.Sprintf("main.main-%d.state", at+1) || saved.Server != n.config.Name {
@@ -394,7 +395,7 @@ func TestSaveAndLoadThreeServers(t *testing.T) {
 	for at, n := range nodes {
 		if n == first {
 			n = third
-			n.until("it runs", func() bool { return n.all() != nil && n.all()[0].running() })
+			n.until("it runs", func() bool { return n.services.All() != nil && n.services.All()[0].Running() })
 		}
 		n.until("it has loaded it, and opened an epoch", func() bool {
 			_, saved, err := n.saving(&perdurepb.SaveClusterRequest{Cluster: "main", Service: fmt.Sprintf("main-%d", at+1), ToServer: true})

@@ -18,11 +18,11 @@ import (
 // leads returns the service that leads cluster main, into which a state is loaded.
 func (n *node) leads() *states.Target {
 	n.t.Helper()
-	t, err := n.clusterTarget("main")
+	t, err := n.finder.ClusterTarget("main")
 	if err != nil {
 		n.t.Fatal(err)
 	}
-	return n.stateTarget(t.cluster, t.hosted)
+	return n.transfer.StateTarget(t.Cluster, t.Service)
 }
 
 // loadHere loads a file into cluster main without a connection. It calls begun when the
@@ -36,7 +36,7 @@ func (n *node) loadHere(t *states.Target, open *perdurepb.LoadOpen, file []byte,
 		left--
 		return &perdurepb.LoadClusterRequest{Chunk: file, End: true}, nil
 	}
-	err = n.states.Load(n.ctx(), t, open, receive, func(m *perdurepb.LoadClusterResponse) error {
+	err = n.transfer.States.Load(n.ctx(), t, open, receive, func(m *perdurepb.LoadClusterResponse) error {
 		if m.Verified != nil {
 			return begun()
 		}
@@ -102,8 +102,8 @@ func TestLoadWithReplaceGoesOn(t *testing.T) {
 // last returns the last id of a store of cluster main.
 func (n *node) last(name string) (id message.ID) {
 	n.t.Helper()
-	if err := n.all()[0].group.Do(n.ctx(), func(cluster.Now) {
-		st, _ := n.all()[0].service.StoreByName(name)
+	if err := n.services.All()[0].Group.Do(n.ctx(), func(cluster.Now) {
+		st, _ := n.services.All()[0].Machine.StoreByName(name)
 		id = st.LastID()
 	}); err != nil {
 		n.t.Fatal(err)

@@ -11,15 +11,16 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/durable"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/store/statefile"
 )
 
 // nothingLoaded checks that no load is under way, after a refused one.
 func (n *node) nothingLoaded() {
 	n.t.Helper()
-	h := n.all()[0]
-	if err := h.group.Do(n.ctx(), func(cluster.Now) {
-		if load, _ := h.service.Load(); load != 0 {
+	h := n.services.All()[0]
+	if err := h.Group.Do(n.ctx(), func(cluster.Now) {
+		if load, _ := h.Machine.Load(); load != 0 {
 			n.t.Errorf("load %016x is under way", load)
 		}
 	}); err != nil {
@@ -32,9 +33,9 @@ func TestLoadBadFiles(t *testing.T) {
 	n, _ := used(t)
 	file, _, _ := n.save(&perdurepb.SaveClusterRequest{})
 	other := start(t, testRealm)
-	h := other.all()[0]
+	h := other.services.All()[0]
 	last := func() uint64 {
-		last, err := h.group.Log().LastIndex()
+		last, err := h.Group.Log().LastIndex()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -64,8 +65,8 @@ func TestLoadBadFiles(t *testing.T) {
 		}
 	}
 	other.nothingLoaded()
-	if after := last(); after != before || h.suspended.Load() {
-		t.Errorf("%d entries were replicated, suspended %v", after-before, h.suspended.Load())
+	if after := last(); after != before || h.Suspended.Load() {
+		t.Errorf("%d entries were replicated, suspended %v", after-before, h.Suspended.Load())
 	}
 
 	// An error in the second transfer only ends the load.
@@ -128,7 +129,7 @@ func TestLoadRefused(t *testing.T) {
 			}
 		}
 		other.nothingLoaded()
-		if other.all()[0].suspended.Load() {
+		if other.services.All()[0].Suspended.Load() {
 			t.Error("it is suspended")
 		}
 	}
@@ -192,9 +193,7 @@ func crafted(t *testing.T, manifest statefile.Manifest, records ...statefile.Rec
 
 // A small file can need much memory, so the server limits the matchers that it keeps.
 func TestLoadBounded(t *testing.T) {
-	if testing.Short() {
-		t.Skip("writes a state of more than 64 MiB")
-	}
+	testtier.Long(t)
 	t.Parallel()
 	records := []statefile.Record{&statefile.Store{Name: "flights"}}
 	var members []string

@@ -288,11 +288,11 @@ func TestEveryCallIsGuarded(t *testing.T) {
 	}
 	bare := ours.client()
 	visitors := map[string]visitor{
-		"without credentials":     {bare, "", "", "UNAUTHENTICATED"},
-		"with an expired token":   {bare, signer.sign("root", time.Now().Add(-time.Hour)), "", "UNAUTHENTICATED"},
-		"with a wrong password":   {bare, "Basic " + base64.StdEncoding.EncodeToString([]byte("root:guess")), "", "UNAUTHENTICATED"},
-		"with unknown name":       {ours.client(ours.issue("stranger", time.Now())), "", "", "PERMISSION_DENIED"},
-		"with a stranger's token": {bare, signer.sign("stranger", time.Now().Add(time.Hour)), "", "PERMISSION_DENIED"},
+		"without credentials":     {config: bare, header: "", may: "", want: "UNAUTHENTICATED"},
+		"with an expired token":   {config: bare, header: signer.sign("root", time.Now().Add(-time.Hour)), may: "", want: "UNAUTHENTICATED"},
+		"with a wrong password":   {config: bare, header: "Basic " + base64.StdEncoding.EncodeToString([]byte("root:guess")), may: "", want: "UNAUTHENTICATED"},
+		"with unknown name":       {config: ours.client(ours.issue("stranger", time.Now())), header: "", may: "", want: "PERMISSION_DENIED"},
+		"with a stranger's token": {config: bare, header: signer.sign("stranger", time.Now().Add(time.Hour)), may: "", want: "PERMISSION_DENIED"},
 	}
 	for _, p := range realm.Permissions() {
 		visitors["who may "+p] = visitor{config: ours.client(ours.issue(p, time.Now())), may: p}
@@ -339,7 +339,7 @@ func TestEveryCallIsGuarded(t *testing.T) {
 			}
 		}
 	}
-	for pattern := range routes {
+	for pattern := range probes {
 		method, path, _ := strings.Cut(pattern, " ")
 		if permissions, ok := documented[path]; !ok || len(permissions) > 0 {
 			t.Errorf("docs/security.md does not say that everyone may ask for %s", path)

@@ -24,6 +24,20 @@ type Network struct {
 	API func(*Gateway) http.Handler
 	// Console serves all other paths, to everyone. It needs API.
 	Console http.Handler
+
+	// tuned has what the tests of this package change. Zero values mean the usual ones.
+	tuned struct {
+		streams int // that may be open at once
+
+		now func() time.Time // by which credentials expire
+	}
+}
+
+func (n Network) credentialsClock() func() time.Time {
+	if n.tuned.now != nil {
+		return n.tuned.now
+	}
+	return time.Now
 }
 
 func (n Network) listen(address string) (net.Listener, error) {

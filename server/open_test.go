@@ -18,12 +18,13 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/cluster/raftlog"
+	"github.com/perdure/perdure/server/hosted"
 )
 
 func TestRealmErrors(t *testing.T) {
 	t.Parallel()
 	n := open(t, single(t))
-	n.until("the realm is formed", func() bool { return n.forming() == nil })
+	n.until("the realm is formed", func() bool { return n.realm.Forming() == nil })
 	_, err := n.admin.GetRealm(n.ctx(), &perdurepb.GetRealmRequest{})
 	wantReason(t, err, perdurepb.Reason_REASON_INVALID_ARGUMENT)
 	_, err = n.publisher(&perdurepb.PublishOpen{Endpoint: "flights"})
@@ -71,7 +72,7 @@ func TestForming(t *testing.T) {
 	config := single(t)
 	config.Core = "s1=127.0.0.1:1,s2=127.0.0.1:2,s3=127.0.0.1:3"
 	n := open(t, config)
-	n.until("it has asked the others", func() bool { return strings.Contains(n.realm.waitingFor(), "s2") })
+	n.until("it has asked the others", func() bool { return strings.Contains(n.realm.Unready(), "s2") })
 	_, err := n.messages.Resolve(n.ctx(), &perdurepb.ResolveRequest{Endpoint: "flights"})
 	wantReason(t, err, perdurepb.Reason_REASON_REALM_FORMING)
 	_, err = n.publisher(&perdurepb.PublishOpen{Endpoint: "flights"})
@@ -99,7 +100,7 @@ func (n *node) wantHealth(want healthpb.HealthCheckResponse_ServingStatus) {
 		n.t.Errorf("readyz: %d %s, want %v", code, body, want)
 	}
 	c := healthpb.NewHealthClient(n.conn)
-	for _, name := range healthNames {
+	for _, name := range []string{"", "perdure.v1.Messages", "perdure.v1.Admin"} {
 		r, err := c.Check(n.ctx(), &healthpb.HealthCheckRequest{Service: name})
 		if err != nil || r.Status != want {
 			n.t.Errorf("health of %q: %v %v, want %v", name, r.GetStatus(), err, want)
@@ -134,7 +135,7 @@ func TestHealthFollowsTheState(t *testing.T) {
 	n.apply(testRealm)
 	n.wantHealth(healthpb.HealthCheckResponse_SERVING)
 	told(healthpb.HealthCheckResponse_SERVING)
-	if err := n.all()[0].group.Close(); err != nil {
+	if err := n.services.All()[0].Group.Close(); err != nil {
 		t.Fatal(err)
 	}
 	n.wantHealth(healthpb.HealthCheckResponse_NOT_SERVING)
@@ -146,12 +147,12 @@ func TestHealthFollowsTheState(t *testing.T) {
 
 // Before the reconciler has looked, a server that hosts services is not ready.
 func TestServicesThatAreAboutToStart(t *testing.T) {
-	for want, h := range map[string]*hosted{
+	for want, h := range map[string]*hosted.Service{
 		"about to start": nil,
-		"waits":          {waiting: "waits"},
-		"broken":         {err: errors.New("broken"), progress: new(progress)},
+		"waits":          {Waiting: "waits"},
+		"broken":         {Err: errors.New("broken"), Progress: new(hosted.Progress)},
 	} {
-		if got := unreadyService(h); !strings.Contains(got, want) {
+		if got := hosted.Unready(h); !strings.Contains(got, want) {
 			t.Errorf("%q, want %q", got, want)
 		}
 	}
@@ -162,7 +163,7 @@ func TestNoLeader(t *testing.T) {
 	n := start(t, testRealm)
 	p := n.mustPublisher("flights")
 	s := n.mustSubscriber(&perdurepb.SubscribeOpen{Endpoint: "flights"})
-	if err := n.all()[0].group.Close(); err != nil {
+	if err := n.services.All()[0].Group.Close(); err != nil {
 		t.Fatal(err)
 	}
 	// Idle publishers are told, too.
@@ -187,7 +188,7 @@ func TestMemoryIsForgotten(t *testing.T) {
 	p.stored(1, 1, bodies("a"))
 	n.stop()
 	n = open(t, config)
-	n.until("it is ready", func() bool { return len(n.unready()) == 0 })
+	n.until("it is ready", func() bool { return len(n.report.Unready()) == 0 })
 	_, err := n.publisher(&perdurepb.PublishOpen{Endpoint: "flights", Session: p.opened.Session, Epoch: p.opened.Epoch})
 	wantReason(t, err, perdurepb.Reason_REASON_EPOCH_CHANGED)
 	n.mustPublisher("flights").stored(1, 1, bodies("b"))
@@ -211,8 +212,8 @@ func TestALostDiskIsReported(t *testing.T) {
 	}
 	n = open(t, config)
 	n.until("the service is fenced", func() bool {
-		all := n.all()
-		return len(all) == 1 && errors.Is(all[0].err, cluster.ErrMayHaveForgotten)
+		all := n.services.All()
+		return len(all) == 1 && errors.Is(all[0].Err, cluster.ErrMayHaveForgotten)
 	})
 	_, err := n.publisher(&perdurepb.PublishOpen{Endpoint: "flights"})
 	wantReason(t, err, perdurepb.Reason_REASON_MAY_HAVE_FORGOTTEN)
@@ -234,8 +235,8 @@ func TestRestart(t *testing.T) {
 	session := p.opened.Session
 	n.stop()
 	n = open(t, config)
-	n.until("it is ready", func() bool { return len(n.unready()) == 0 })
-	n.until("it leads", func() bool { return n.all()[0].group.Leads() })
+	n.until("it is ready", func() bool { return len(n.report.Unready()) == 0 })
+	n.until("it leads", func() bool { return n.services.All()[0].Group.Leads() })
 	p, err := n.publisher(&perdurepb.PublishOpen{Endpoint: "flights", Session: session})
 	if err != nil || p.opened.LastSequence != 1 {
 		t.Fatalf("resumed %v: %v", p, err)
@@ -257,7 +258,7 @@ func TestTuningIsLive(t *testing.T) {
 	n := start(t, testRealm)
 	n.mustPublisher("flights").stored(1, 1, bodies("a"))
 	n.apply(replace(t, testRealm, "durability: async", "durability: async\n    profile: fast"))
-	n.until("it leads again", func() bool { return n.all()[0].group.Leads() })
+	n.until("it leads again", func() bool { return n.services.All()[0].Group.Leads() })
 	n.mustSubscriber(&perdurepb.SubscribeOpen{Endpoint: "flights"}).receive(1)
 }
 

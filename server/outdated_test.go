@@ -13,6 +13,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/hosted"
 )
 
 // cutter breaks the connections that one server makes to some addresses.
@@ -77,7 +78,7 @@ func outdated(t *testing.T) (nodes []*node, peers []string, links *cutter) {
 		}
 		nodes = append(nodes, openOn(t, network, config))
 	}
-	nodes[0].until("all servers have registered", func() bool { v := nodes[0].realm.view(); return v != nil && len(v.Servers) == 4 })
+	nodes[0].until("all servers have registered", func() bool { v := nodes[0].realm.View(); return v != nil && len(v.Servers) == 4 })
 	nodes[0].apply(outdatedRealm)
 	for part, service := range map[string]string{"main/sync": "m2", "main/async": "m3"} {
 		nodes[0].until(service+" leads "+part, func() bool {
@@ -108,10 +109,10 @@ func TestClassChangeBehindABrokenLink(t *testing.T) {
 		t.Fatal(err)
 	}
 	next.until("the store has arrived", func() bool {
-		late, _ := next.lateStore(ctx, "main")
-		return next.realm.view().Revision == 2 && late == nil
+		late, _ := next.transfer.LateStore(ctx, "main")
+		return next.realm.View().Revision == 2 && late == nil
 	})
-	if old.realm.view().Revision != 1 {
+	if old.realm.View().Revision != 1 {
 		t.Fatal("the old leader has heard of the move")
 	}
 
@@ -126,7 +127,7 @@ func TestClassChangeBehindABrokenLink(t *testing.T) {
 	wantReason(t, err, perdurepb.Reason_REASON_NO_LEADER)
 
 	links.cut()
-	old.until("it has heard of the move", func() bool { return old.realm.view().Revision == 2 })
+	old.until("it has heard of the move", func() bool { return old.realm.View().Revision == 2 })
 	old.resume()
 	q, err := next.publisher(resume)
 	if err != nil {
@@ -178,8 +179,8 @@ func TestStoreOnItsWay(t *testing.T) {
 	n := start(t, classRealm)
 	n.mustPublisher("flights").stored(1, 1, bodies("a"))
 	n.suspend()
-	const next = 3              // the id that the store gets
-	n.copyingStores.begin(next) // so the copy does not begin
+	const next = 3                       // the id that the store gets
+	n.transfer.CopyingStores.Begin(next) // so the copy does not begin
 	moved := replace(t, classRealm, "name: flights, durables", "name: flights, durability: memory, durables")
 	apply := func(document string) error {
 		_, err := n.admin.ApplyRealm(n.ctx(), &perdurepb.ApplyRealmRequest{Document: []byte(document)})
@@ -195,7 +196,7 @@ func TestStoreOnItsWay(t *testing.T) {
 	wantReason(t, apply(replace(t, moved, "flights, durability: memory", "flights, durability: sync")), perdurepb.Reason_REASON_LOADING)
 	wantReason(t, apply(replace(t, moved, "[{name: audit, type: standard}]", "[{name: audit, type: standard}, {name: more, type: standard}]")), perdurepb.Reason_REASON_LOADING)
 
-	n.copyingStores.end(next)
+	n.transfer.CopyingStores.End(next)
 	n.resume()
 	n.mustSubscriber(&perdurepb.SubscribeOpen{Endpoint: "flights"}).receive(1)
 }
@@ -217,26 +218,36 @@ func TestOldPartIsFormedAgainBeforeTheCopy(t *testing.T) {
 			first := n.mustPublisher(tc.store).stored(1, 1, bodies("a")).FirstId
 			n.suspend()
 			const next = 3 // the id that the store gets
-			n.copyingStores.begin(next)
+			n.transfer.CopyingStores.Begin(next)
 			if _, err := n.admin.ApplyRealm(n.ctx(), &perdurepb.ApplyRealmRequest{Document: []byte(replace(t, classRealm, tc.from, tc.to))}); err != nil {
 				t.Fatal(err)
 			}
-			v := n.realm.view()
-			_, st := storeNamed(v, tc.store)
+			v := n.realm.View()
+			_, st := v.StoreNamed(tc.store)
 			old := v.ClusterByID(st.MovedFrom)
 			if tc.kept > 0 {
 				n.until("the old part is formed again", func() bool { // the server may do it by itself meanwhile
-					return n.realm.view().ClusterByID(old.ID).Epoch > 0 || n.beginEpoch(n.ctx(), v, old, nil) == ""
+					if h := n.services.LeaderHere(old.ID); h != nil && h.Epoch == 0 {
+						if err := h.Log.GiveUp(); err != nil {
+							t.Error(err)
+						}
+						n.wakeReconciler.Send()
+					}
+					if n.realm.View().ClusterByID(old.ID).Epoch > 0 {
+						return true
+					}
+					_, _ = n.ForceQuorum(n.ctx(), &perdurepb.ForceQuorumRequest{Cluster: old.Name, Confirm: true}) // refused until the replica has ended
+					return false
 				})
-			} else if r, err := n.realm.submit(n.ctx(), catalog.FormAgain{Cluster: old.ID, Epoch: 1, Replicas: old.Replicas()}.Encode(), true); err != nil || r.Code != catalog.OK {
+			} else if r, err := n.realm.Submit(n.ctx(), catalog.FormAgain{Cluster: old.ID, Epoch: 1, Replicas: old.Replicas()}.Encode(), true); err != nil || r.Code != catalog.OK {
 				t.Fatal(r, err)
 			}
 			n.until("the old part runs again", func() bool {
-				c := n.realm.view().ClusterByID(old.ID)
-				all := n.of(old.ID)
-				return c.Epoch == 1 && c.StateHash == "" && len(all) == 1 && all[0].epoch == 1 && all[0].revision.Load() > 0
+				c := n.realm.View().ClusterByID(old.ID)
+				all := n.services.Of(old.ID)
+				return c.Epoch == 1 && c.StateHash == "" && len(all) == 1 && all[0].Epoch == 1 && all[0].Revision.Load() > 0
 			})
-			n.copyingStores.end(next)
+			n.transfer.CopyingStores.End(next)
 			n.resume()
 			second := n.mustPublisher(tc.store).stored(1, 1, bodies("b")).FirstId
 			stores, err := n.admin.ListStores(n.ctx(), &perdurepb.ListStoresRequest{Store: tc.store})
@@ -269,8 +280,8 @@ func TestManyStoresMoveAtOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.until("all stores have arrived", func() bool {
-		n.wakeReconciler.send()
-		late, _ := n.lateStore(n.ctx(), "main")
+		n.wakeReconciler.Send()
+		late, _ := n.transfer.LateStore(n.ctx(), "main")
 		return late == nil
 	})
 	n.resume()
@@ -297,33 +308,33 @@ func TestBothPartsAreFormedAgainAfterAMove(t *testing.T) {
 	n.resume()
 	n.mustPublisher("prices").stored(1, 1, bodies("a"))
 	_, saved, manifest := n.save(&perdurepb.SaveClusterRequest{Stores: []string{"prices"}, Online: true, ToServer: true})
-	file, hidden := filepath.Join(n.stateDir(), saved.File), filepath.Join(t.TempDir(), "hidden")
+	file, hidden := filepath.Join(n.config.stateDir(), saved.File), filepath.Join(t.TempDir(), "hidden")
 	if err := os.Rename(file, hidden); err != nil { // so the new part cannot load it yet
 		t.Fatal(err)
 	}
-	formAgain := func(name, hash string) *hosted {
-		c := n.realm.view().Cluster(name)
-		if r, err := n.realm.submit(n.ctx(), catalog.FormAgain{Cluster: c.ID, Epoch: 1, StateHash: hash, Replicas: c.Replicas()}.Encode(), true); err != nil || r.Code != catalog.OK {
+	formAgain := func(name, hash string) *hosted.Service {
+		c := n.realm.View().Cluster(name)
+		if r, err := n.realm.Submit(n.ctx(), catalog.FormAgain{Cluster: c.ID, Epoch: 1, StateHash: hash, Replicas: c.Replicas()}.Encode(), true); err != nil || r.Code != catalog.OK {
 			t.Fatal(r, err)
 		}
-		var all []*hosted
+		var all []*hosted.Service
 		n.until(name+" has its stores again", func() bool {
-			all = n.of(c.ID)
-			return len(all) == 1 && all[0].epoch == 1 && all[0].revision.Load() > 0
+			all = n.services.Of(c.ID)
+			return len(all) == 1 && all[0].Epoch == 1 && all[0].Revision.Load() > 0
 		})
 		return all[0]
 	}
 	h := formAgain("main/sync", manifest.StateHash)
 	formAgain("main/memory", "")
-	v := n.realm.view()
-	c, st := storeNamed(v, "prices")
-	n.reconciler.takeStores(n.ctx(), h, v, c)
-	n.until("no copy is under way", func() bool { return n.copyingStores.begin(st.ID) })
-	n.copyingStores.end(st.ID)
+	v := n.realm.View()
+	c, st := v.StoreNamed("prices")
+	n.transfer.TakeStores(n.ctx(), h, v, c)
+	n.until("no copy is under way", func() bool { return n.transfer.CopyingStores.Begin(st.ID) })
+	n.transfer.CopyingStores.End(st.ID)
 	if err := os.Rename(hidden, file); err != nil {
 		t.Fatal(err)
 	}
-	n.until("the epoch has begun", func() bool { return n.realm.view().Cluster("main/sync").StateHash == "" })
+	n.until("the epoch has begun", func() bool { return n.realm.View().Cluster("main/sync").StateHash == "" })
 	if r, err := n.admin.ListStores(n.ctx(), &perdurepb.ListStoresRequest{Store: "prices"}); err != nil || r.Stores[0].Messages != 1 {
 		t.Errorf("the store is %v, %v", r, err)
 	}

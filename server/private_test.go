@@ -49,7 +49,7 @@ func TestDataIsPrivate(t *testing.T) {
 		}
 	}
 	n = open(t, config)
-	n.until("the realm is formed", func() bool { return n.forming() == nil })
+	n.until("the realm is formed", func() bool { return n.realm.Forming() == nil })
 	n.stop()
 	check("after an upgrade")
 }

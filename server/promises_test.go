@@ -93,7 +93,7 @@ func TestListenersAcceptOnlyTheirAuthority(t *testing.T) {
 	t.Parallel()
 	clients, peers, others := newAuthority(t), newAuthority(t), newAuthority(t)
 	n := open(t, withCertificates(t, clients, peers))
-	n.until("the realm is formed", func() bool { return n.forming() == nil })
+	n.until("the realm is formed", func() bool { return n.realm.Forming() == nil })
 	since := time.Now().Add(-time.Hour)
 	for address, own := range map[string]*authority{n.ClientAddr(): clients, n.PeerAddr(): peers, n.OpsAddr(): clients} {
 		if alert := tlsAlert(t, address, own.client(own.issue("s1", since))); alert != "" {

@@ -23,6 +23,8 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/internal/certs"
 	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/server/guard"
+	"github.com/perdure/perdure/server/peers"
 )
 
 // pemFile returns a new file with a text.
@@ -56,18 +58,18 @@ func TestOneAuthorityForClientsAndServers(t *testing.T) {
 		t.Error("the diagnosis does not say that there is one authority")
 	}
 	accepted := func(n *node) bool {
-		_, err := n.transport.CallAddress(n.ctx(), s1.PeerAddr(), callFeatures, nil)
+		_, err := n.peers.Transport.CallAddress(n.ctx(), s1.PeerAddr(), peers.CallFeatures, nil)
 		return err == nil
 	}
 	core := "s1=" + s1.PeerAddr()
 	s2 := server("s2", core, ours.issue("s2", time.Now()))
-	if accepted(s2) || s2.realm.view() != nil {
+	if accepted(s2) || s2.realm.View() != nil {
 		t.Error("the realm accepts a server that it does not name")
 	}
 	s1.until("it says why", func() bool { return strings.Contains(s1.log.String(), "nor the realm definition names a server") })
 	s1.apply(replace(t, testRealm, "clusters:\n", "clusters:\n  - {name: other, services: [{name: other-1, server: s2}]}\n"))
-	s2.until("it has joined", func() bool { return s2.serverID() != 0 && accepted(s2) })
-	if impostor := server("s2", core, must(ours.by.Issue(certs.Subject{Name: "s2"}, time.Now(), time.Hour))); accepted(impostor) || impostor.realm.view() != nil {
+	s2.until("it has joined", func() bool { return s2.process.ServerID() != 0 && accepted(s2) })
+	if impostor := server("s2", core, must(ours.by.Issue(certs.Subject{Name: "s2"}, time.Now(), time.Hour))); accepted(impostor) || impostor.realm.View() != nil {
 		t.Error("the certificate of a client passes for a server")
 	}
 }
@@ -151,24 +153,24 @@ func TestCertificateIsRenewedInTime(t *testing.T) {
 	check := r.work(c)
 	seats := r.joins()
 	next := issue(3 * time.Hour)
-	r.until("the client has shown its next certificate", func() bool { return r.access.Expiry(seats[0].principal()).Equal(next) })
+	r.until("the client has shown its next certificate", func() bool { return r.guard.Access.Expiry(seats[0].Who).Equal(next) })
 	r.until("a new stream uses it", func() bool {
 		p := must(c.Publisher(r.ctx(), "flights"))
-		uses := slices.ContainsFunc(r.guarded.all(), func(c *caller) bool { return c.principal().Expires.Equal(next) })
+		uses := slices.ContainsFunc(r.guard.Streams(), func(c guard.Stream) bool { return c.Who.Expires.Equal(next) })
 		if err := p.Close(r.ctx()); err != nil {
 			t.Fatal(err)
 		}
 		return uses
 	})
 	r.pass(2 * time.Hour)
-	for _, c := range append(seats, r.guarded.all()...) {
-		if err := c.revoked(); err != nil {
-			t.Errorf("%s: %v", c.method, err)
+	for _, c := range append(seats, r.guard.Streams()...) {
+		if err := c.Revoked(); err != nil {
+			t.Errorf("%s: %v", c.Method, err)
 		}
 	}
 	check()
 	r.pass(2 * time.Hour)
-	if slices.ContainsFunc(seats, func(c *caller) bool { return c.revoked() == nil }) {
+	if slices.ContainsFunc(seats, func(c guard.Stream) bool { return c.Revoked() == nil }) {
 		t.Error("a stream outlasts the renewed certificate")
 	}
 }

@@ -125,7 +125,7 @@ func TestConfinedEndpoint(t *testing.T) {
 	// The key outlasts a restart.
 	n.stop()
 	n = open(t, n.config)
-	n.until("it is ready", func() bool { return len(n.unready()) == 0 })
+	n.until("it is ready", func() bool { return len(n.report.Unready()) == 0 })
 	_, err = ensure("eu", "secret")
 	wantReason(t, err, perdurepb.Reason_REASON_PERMISSION_DENIED)
 }
@@ -136,12 +136,12 @@ func TestConfiningNeedsAllServers(t *testing.T) {
 	nodes := three(t)
 	n, old := nodes[0], nodes[2]
 	n.apply(threeRealm)
-	old.until("it is registered", func() bool { return old.serverID() != 0 })
+	old.until("it is registered", func() bool { return old.process.ServerID() != 0 })
 	old.stop()
 	confined := []byte(replace(t, threeRealm, "default_durable: audit}", "durables: [audit]}"))
 	var err error
 	n.until("the plan is refused", func() bool { // an answer of s3 may be on its way
-		n.announced.record(old.serverID(), nil)
+		n.peers.Announced.Record(old.process.ServerID(), nil)
 		_, err = n.admin.PlanRealm(n.ctx(), &perdurepb.PlanRealmRequest{Document: confined})
 		return err != nil
 	})
@@ -219,7 +219,7 @@ func TestPlanWarnsOfSharedDurables(t *testing.T) {
 func TestConfinedRealmIsClosedToEarlierServers(t *testing.T) {
 	t.Parallel()
 	for document, want := range map[string]string{testRealm: "PRV1 0", regions: "PRV2 1"} {
-		v := start(t, document).realm.view()
+		v := start(t, document).realm.View()
 		encoded := v.Encode()
 		if got := fmt.Sprintf("%s %d", encoded[:4], v.Level); got != want {
 			t.Errorf("the view and the level are %s, want %s", got, want)
@@ -256,7 +256,7 @@ endpoints:
 	}
 
 	n.apply(definition("b"))
-	n.guarded.review(n.realm.view())
+	n.guard.Review(n.realm.View())
 	for _, m := range []*perdurepb.UnsubscribeRequest{{Durable: mine.Durable}, {Durable: victim.Durable, Store: mine.Store}} {
 		m.Endpoint, m.DurableId = "moves", victim.DurableId
 		_, err := n.admin.Unsubscribe(n.ctx(), m)

@@ -74,14 +74,14 @@ func TestReadReplica(t *testing.T) {
 	wantReason(t, err, perdurepb.Reason_REASON_CANNOT_LEAD)
 
 	nodes[0].apply(strings.ReplaceAll(readerRealm, ", voter: false", ""))
-	nodes[0].until("all have a vote", func() bool { return len(nodes[0].all()[0].group.Voters()) == 3 })
+	nodes[0].until("all have a vote", func() bool { return len(nodes[0].services.All()[0].Group.Voters()) == 3 })
 	for _, n := range nodes {
 		n.until("it is ready", func() bool { return n.Ready() && !n.service("main-2").Reader })
 	}
 	nodes[0].apply(readerRealm)
-	nodes[0].until("one has a vote", func() bool { return len(nodes[0].all()[0].group.Voters()) == 1 })
+	nodes[0].until("one has a vote", func() bool { return len(nodes[0].services.All()[0].Group.Voters()) == 1 })
 	for _, n := range nodes {
-		n.until("it has one service, which is ready", func() bool { return len(n.all()) == 1 && n.Ready() })
+		n.until("it has one service, which is ready", func() bool { return len(n.services.All()) == 1 && n.Ready() })
 		if got := n.mustBrowse(&perdurepb.BrowseRequest{Endpoint: "flights"}); len(got.ids) != messages {
 			t.Errorf("server %s shows %d of %d messages", n.config.Name, len(got.ids), messages)
 		}

@@ -137,9 +137,9 @@ func TestReadOnlyAround(t *testing.T) {
 func switches(nodes []*node) []uint64 {
 	var entries []uint64
 	for _, n := range nodes {
-		for _, h := range n.all() {
-			if since := h.readOnly.Load(); since != nil {
-				entries = append(entries, since.entry)
+		for _, h := range n.services.All() {
+			if since := h.ReadOnly.Load(); since != nil {
+				entries = append(entries, since.Entry)
 			}
 		}
 	}

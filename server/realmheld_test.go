@@ -94,7 +94,7 @@ func TestRealmHistory(t *testing.T) {
 	for _, limit := range limits {
 		n.apply(strings.Replace(testRealm, "4KiB", limit, 1))
 	}
-	other.until("it has the newest revision", func() bool { v := other.realm.view(); return v != nil && v.Revision == 4 })
+	other.until("it has the newest revision", func() bool { v := other.realm.View(); return v != nil && v.Revision == 4 })
 	for _, server := range []*node{n, other} {
 		var numbers, changes []uint64
 		for before := uint64(0); ; {

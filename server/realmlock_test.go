@@ -14,7 +14,7 @@ func TestRealmLock(t *testing.T) {
 	t.Parallel()
 	n := start(t, testRealm)
 	other := auxiliary(t, "s2", "s1="+n.PeerAddr())
-	other.until("it knows the realm", func() bool { return other.forming() == nil && other.serverID() != 0 })
+	other.until("it knows the realm", func() bool { return other.realm.Forming() == nil && other.process.ServerID() != 0 })
 	lock := func(at *node, owner string, lease time.Duration, steal bool) (*perdurepb.LockRealmResponse, error) {
 		return at.admin.LockRealm(n.ctx(), &perdurepb.LockRealmRequest{Owner: owner, LeaseMs: uint64(lease.Milliseconds()), Steal: steal})
 	}
@@ -50,7 +50,7 @@ func TestRealmLock(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r, err := other.realm.submit(n.ctx(), command, false); err != nil || r.Code != catalog.Locked {
+	if r, err := other.realm.Submit(n.ctx(), command, false); err != nil || r.Code != catalog.Locked {
 		t.Errorf("%v, %v", r, err)
 	}
 
@@ -87,7 +87,7 @@ func TestRealmLockSurvives(t *testing.T) {
 		_, err := n.admin.ApplyRealm(n.ctx(), &perdurepb.ApplyRealmRequest{Document: []byte(emptyRealm), Owner: "bob"})
 		wantReason(t, err, perdurepb.Reason_REASON_REALM_LOCKED)
 	}
-	leads := func(n *node) bool { return n.realm.group() != nil && n.realm.group().Leads() }
+	leads := func(n *node) bool { return n.realm.Group() != nil && n.realm.Group().Leads() }
 	for i, n := range nodes {
 		if leads(n) {
 			n.stop()
@@ -103,7 +103,7 @@ func TestRealmLockSurvives(t *testing.T) {
 		nodes[i] = open(t, n.config)
 	}
 	for _, n := range nodes {
-		n.until("it knows the realm", func() bool { return n.forming() == nil })
+		n.until("it knows the realm", func() bool { return n.realm.Forming() == nil })
 		refused(n)
 	}
 }
@@ -112,7 +112,7 @@ func TestRealmLockSurvives(t *testing.T) {
 func TestRealmLockNeedsAllServers(t *testing.T) {
 	t.Parallel()
 	n := start(t, testRealm)
-	if _, err := n.realm.submit(n.ctx(), catalog.Register{Server: catalog.Server{Name: "s9", Peer: "127.0.0.1:1"}}.Encode(), true); err != nil {
+	if _, err := n.realm.Submit(n.ctx(), catalog.Register{Server: catalog.Server{Name: "s9", Peer: "127.0.0.1:1"}}.Encode(), true); err != nil {
 		t.Fatal(err)
 	}
 	for _, err := range []error{
@@ -132,13 +132,13 @@ func TestReadOnlyRealmRefusesTheLock(t *testing.T) {
 	t.Parallel()
 	n := start(t, testRealm)
 	other := auxiliary(t, "s2", "s1="+n.PeerAddr())
-	other.until("it knows the realm", func() bool { return other.forming() == nil && other.serverID() != 0 })
+	other.until("it knows the realm", func() bool { return other.realm.Forming() == nil && other.process.ServerID() != 0 })
 	lock := func(at *node, steal bool) error {
 		return second(at.admin.LockRealm(n.ctx(), &perdurepb.LockRealmRequest{Owner: "ann", LeaseMs: 3_600_000, Steal: steal}))
 	}
 	n.until("both servers can lock", func() bool { return lock(n, false) == nil && lock(other, false) == nil })
 	n.setReadOnly("", "", true)
-	n.until("the realm is read-only", func() bool { return n.realm.view().Access.Of(catalog.Part{}) != nil })
+	n.until("the realm is read-only", func() bool { return n.realm.View().Access.Of(catalog.Part{}) != nil })
 	for _, at := range []*node{other, n} {
 		wantReason(t, lock(at, false), perdurepb.Reason_REASON_READ_ONLY)
 		wantReason(t, lock(at, true), perdurepb.Reason_REASON_READ_ONLY)
@@ -148,7 +148,7 @@ func TestReadOnlyRealmRefusesTheLock(t *testing.T) {
 	}
 	n.setReadOnly("", "", false)
 	n.setReadOnly("main", "", true)
-	n.until("the realm is read-write", func() bool { return n.realm.view().Access.Of(catalog.Part{}) == nil })
+	n.until("the realm is read-write", func() bool { return n.realm.View().Access.Of(catalog.Part{}) == nil })
 	if err := lock(other, false); err != nil {
 		t.Error(err)
 	}

@@ -3,18 +3,15 @@ package server
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"testing"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
-	grpcpeer "google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
@@ -176,33 +173,5 @@ func TestRelayedSlowReader(t *testing.T) {
 	n.through(lead).mustPublisher("flights").stored(1, 1, bodies("others continue"))
 	if got := s.receive(messages); len(got) != messages {
 		t.Errorf("received %d messages", len(got))
-	}
-}
-
-// A relaying server passes on what it knows of the client, and nothing that the client says of
-// itself. Only calls that other servers relay have such a mark.
-func TestRelayedOnBehalf(t *testing.T) {
-	t.Parallel()
-	n := open(t, single(t))
-	forged := metadata.Pairs(relayedClient, "forged", relayedPrincipal, "forged", "other", "forged")
-	client := grpcpeer.NewContext(t.Context(), &grpcpeer.Peer{Addr: serverName("10.0.0.9:4711")})
-	client = metadata.NewOutgoingContext(metadata.NewIncomingContext(client, forged), forged)
-	client = context.WithValue(client, callerKey{}, &caller{server: n.Server})
-	if c, ok := relayedBy(client); ok {
-		t.Errorf("a client passes for a server: %v", c)
-	}
-	ctx, err := n.onBehalf(client)
-	if err != nil {
-		t.Fatal(err)
-	}
-	passed, _ := metadata.FromOutgoingContext(ctx)
-	if got := fmt.Sprint(passed); strings.Contains(got, "forged") {
-		t.Errorf("passed on: %s", got)
-	}
-	there := grpcpeer.NewContext(t.Context(), &grpcpeer.Peer{Addr: serverName("s7")})
-	passed.Set(relayedPrincipal, "alice")
-	c, ok := relayedBy(marked(metadata.NewIncomingContext(there, passed)))
-	if want := (relayedCall{Server: "s7", Client: "10.0.0.9:4711", Principal: "alice"}); !ok || c != want {
-		t.Errorf("relayed by %+v, want %+v", c, want)
 	}
 }

@@ -26,7 +26,7 @@ func TestRelayedCallsHaveTheRightsOfTheirClient(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, other := range nodes {
-		other.until("it knows the definition", other.secured)
+		other.until("it knows the definition", other.guard.Secured)
 	}
 	relayed := n.through(to)
 	if _, err := relayed.admin.GetRealm(n.as("admin", password), &perdurepb.GetRealmRequest{}); err != nil {
@@ -46,7 +46,7 @@ func TestRelayedCallsHaveTheRightsOfTheirClient(t *testing.T) {
 
 	forged := access.Principal{Method: access.Password}
 	forged.Name = "admin"
-	ctx := metadata.AppendToOutgoingContext(n.ctx(), relayedPrincipal, forged.String(), relayedClient, "127.0.0.1:1")
+	ctx := metadata.AppendToOutgoingContext(n.ctx(), "perdure-relay-principal-bin", forged.String(), "perdure-relay-client", "127.0.0.1:1")
 	for name, c := range map[string]*node{"direct": n, "relayed": relayed} {
 		_, err = c.admin.GetRealm(ctx, &perdurepb.GetRealmRequest{})
 		if e := wantReason(t, err, perdurepb.Reason_REASON_UNAUTHENTICATED); e.Message == "" {

@@ -14,20 +14,20 @@ import (
 func TestRemovedServerReturns(t *testing.T) {
 	t.Parallel()
 	core, s2 := coreAndAuxiliary(t)
-	id := s2.serverID()
+	id := s2.process.ServerID()
 	remove := func() (*perdurepb.RemoveServerResponse, error) {
 		return core.admin.RemoveServer(core.ctx(), &perdurepb.RemoveServerRequest{Server: "s2"})
 	}
-	connected := func() bool { down, known := core.down()[id]; return known && !down }
+	connected := func() bool { down, known := core.peers.Down()[id]; return known && !down }
 	core.until("it is connected", connected)
 	_, err := remove()
-	if e := wantReason(t, err, perdurepb.Reason_REASON_INVALID_ARGUMENT); !strings.Contains(e.Message, "stop it first") || core.realm.view().Level != 0 {
-		t.Errorf("the realm has level %d after %v", core.realm.view().Level, e)
+	if e := wantReason(t, err, perdurepb.Reason_REASON_INVALID_ARGUMENT); !strings.Contains(e.Message, "stop it first") || core.realm.View().Level != 0 {
+		t.Errorf("the realm has level %d after %v", core.realm.View().Level, e)
 	}
 	s2.stop()
 	core.until("it is down", func() bool { return !connected() })
 	for _, want := range []bool{true, false} {
-		if r, err := remove(); err != nil || r.GetRemoved() != want || core.realm.view().Registered("s2") {
+		if r, err := remove(); err != nil || r.GetRemoved() != want || core.realm.View().Registered("s2") {
 			t.Fatalf("removed %v, want %v: %v", r, want, err)
 		}
 	}
@@ -37,11 +37,11 @@ func TestRemovedServerReturns(t *testing.T) {
 	})
 
 	s2 = open(t, s2.config)
-	s2.until("it has a new id", func() bool { return s2.serverID() > id })
+	s2.until("it has a new id", func() bool { return s2.process.ServerID() > id })
 	core.define(strings.Replace(readerRealm, "      - {name: main-3, server: s3, voter: false}\n", "", 1))
 	s2.until("its read replica has the data", func() bool {
-		all := s2.all()
-		return len(all) == 1 && all[0].joined()
+		all := s2.services.All()
+		return len(all) == 1 && all[0].Joined()
 	})
 }
 

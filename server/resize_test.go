@@ -7,6 +7,9 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/realm"
+	"github.com/perdure/perdure/server/datadir"
+	"github.com/perdure/perdure/server/hosted"
+	"github.com/perdure/perdure/server/repair"
 )
 
 // A cluster of one service changes its durability. Then a copy appears in the old engine, as if
@@ -14,28 +17,27 @@ import (
 func TestDurabilityOfOneServiceChanges(t *testing.T) {
 	t.Parallel()
 	n := start(t, testRealm)
-	old := n.all()[0]
+	old := n.services.All()[0]
 	n.apply(strings.Replace(testRealm, "durability: async", "durability: memory", 1))
 	n.until("the old replica has left", func() bool {
-		all := n.all()
-		return len(all) == 1 && all[0].durability == realm.Memory && all[0].group.Leads()
+		all := n.services.All()
+		return len(all) == 1 && all[0].Durability == realm.Memory && all[0].Group.Leads()
 	})
 	opened, err := n.messages.Resolve(n.ctx(), &perdurepb.ResolveRequest{Endpoint: "flights"})
 	if err != nil || opened.GetDurability() != perdurepb.Durability_DURABILITY_MEMORY {
 		t.Errorf("the endpoint has %v: %v", opened, err)
 	}
-	if there, err := n.engines.exists(realm.Async, old.copy); there || err != nil {
+	if there, err := n.engines.Exists(realm.Async, old.Copy); there || err != nil {
 		t.Errorf("the old copy is still there: %v, %v", there, err)
 	}
-	if err := n.engines.create(realm.Async, newCopy{old.copy, old.id, []uint64{old.id}}); err != nil {
+	if err := n.engines.Create(realm.Async, datadir.NewCopy{ID: old.Copy, Replica: old.Replica, Voters: []uint64{old.Replica}}); err != nil {
 		t.Fatal(err)
 	}
-	next := &reconciler{server: n.Server}
-	next.tidy(n.realm.view(), n.all())
-	if copies := n.engines.of(realm.Async, old.cluster); len(copies) > 0 {
+	n.firstPass(n.services.All()...)
+	if copies := n.engines.Of(realm.Async, old.Cluster); len(copies) > 0 {
 		t.Errorf("these copies stay: %v", copies)
 	}
-	if copies := n.engines.of(realm.Memory, old.cluster); !slices.Equal(copies, []uint64{n.all()[0].copy}) {
+	if copies := n.engines.Of(realm.Memory, old.Cluster); !slices.Equal(copies, []uint64{n.services.All()[0].Copy}) {
 		t.Errorf("the service has the copies %v", copies)
 	}
 }
@@ -44,13 +46,20 @@ func TestDurabilityOfOneServiceChanges(t *testing.T) {
 func TestTidyWithAnOldView(t *testing.T) {
 	t.Parallel()
 	n := start(t, testRealm)
-	v := n.realm.view()
-	later := newCopy{copyID(v.Clusters[0].ID, 9), 9, []uint64{1}}
-	if err := n.engines.create(realm.Async, later); err != nil {
+	v := n.realm.View()
+	later := datadir.NewCopy{ID: datadir.CopyID(v.Clusters[0].ID, 9), Replica: 9, Voters: []uint64{1}}
+	if err := n.engines.Create(realm.Async, later); err != nil {
 		t.Fatal(err)
 	}
-	(&reconciler{server: n.Server}).tidy(v, n.all())
-	if there, err := n.engines.exists(realm.Async, later.id); !there || err != nil {
+	n.firstPass(n.services.All()...)
+	if there, err := n.engines.Exists(realm.Async, later.ID); !there || err != nil {
 		t.Errorf("the copy of a later service is gone: %v", err)
 	}
+}
+
+// firstPass does the repairs of the first pass after a start, beside those of the server.
+func (n *node) firstPass(list ...*hosted.Service) *repair.Repairer {
+	rp := &repair.Repairer{Options: n.repair.Options}
+	rp.Pass(n.ctx(), n.realm.View(), list)
+	return rp
 }

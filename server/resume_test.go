@@ -7,6 +7,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/streaming"
 )
 
 // A subscriber keeps what it names, whether the server has ended its stream or has not noticed the end.
@@ -21,9 +22,9 @@ func TestSubscriberResumesWithItsMessages(t *testing.T) {
 		open.ResumesDurable, open.ResumesLineage = s.opened.DurableId, s.opened.Lineage
 		open.Holder.Held = []*perdurepb.HeldRange{{First: 1, Last: 2}}
 		for _, expires := range []bool{true, false} {
-			for _, c := range n.guarded.all() {
-				if expires && strings.HasSuffix(c.method, "/Subscribe") {
-					n.guarded.end(c, fault.Newf(perdurepb.Reason_REASON_UNAUTHENTICATED, "the token has expired"))
+			for _, c := range n.guard.Streams() {
+				if expires && strings.HasSuffix(c.Method, "/Subscribe") {
+					c.End(fault.Newf(perdurepb.Reason_REASON_UNAUTHENTICATED, "the token has expired"))
 					for err := error(nil); err == nil; {
 						_, err = s.stream.Recv()
 					}
@@ -49,8 +50,8 @@ func TestLimitsOfAHolder(t *testing.T) {
 		{Held: []*perdurepb.HeldRange{{First: 2, Last: 1}}},
 		{Held: []*perdurepb.HeldRange{{First: 1, Last: 1<<64 - 1}}},
 		{Held: []*perdurepb.HeldRange{{First: 1, Last: maxHeldMessages}, {First: 1, Last: 1}}},
-		{Held: slices.Repeat([]*perdurepb.HeldRange{{First: 1, Last: 1}}, maxHeldRanges+1)},
-		{Closed: make([]uint64, maxClosed+1)},
+		{Held: slices.Repeat([]*perdurepb.HeldRange{{First: 1, Last: 1}}, streaming.MaxHeldRanges+1)},
+		{Closed: make([]uint64, streaming.MaxClosed+1)},
 	} {
 		h.Id = 7
 		_, err := n.subscriber(&perdurepb.SubscribeOpen{Endpoint: "flights", Durable: "delays", Holder: h})

@@ -26,6 +26,7 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/internal/passwords"
 	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/server/guard"
 )
 
 // The user app works with the endpoint flights. The store sandbox is a second one that it may use,
@@ -68,16 +69,16 @@ type reviewed struct {
 
 func startReviewed(t *testing.T) *reviewed {
 	t.Helper()
-	r := &reviewed{nodes: three(t)}
+	r := &reviewed{}
+	var network Network
+	network.tuned.now = func() time.Time { return time.Now().Add(time.Duration(r.ahead.Load())) }
+	r.nodes = threeOn(t, network)
 	r.node = r.nodes[0]
-	for _, n := range r.nodes {
-		n.access = n.newAccess(func() time.Time { return time.Now().Add(time.Duration(r.ahead.Load())) })
-	}
 	var issuers string
 	r.tokens, issuers = newTokens(t)
 	r.document = reviewedRealm + issuers
 	r.apply(r.document)
-	r.until("it knows the definition", r.secured)
+	r.until("it knows the definition", r.guard.Secured)
 	r.define()
 	r.nodes[1].until("it reaches s1", func() bool {
 		reach, err := r.nodes[1].relay.Reach(r.ctx(), &perdurepb.ReachRequest{Address: r.ClientAddr()})
@@ -105,7 +106,7 @@ func (r *reviewed) define(pairs ...string) {
 	}
 	revision := must(r.admin.ApplyRealm(r.root(), &perdurepb.ApplyRealmRequest{Document: []byte(document)})).GetRevision()
 	for _, n := range r.nodes {
-		n.until("it knows the definition", func() bool { v := n.realm.view(); return v != nil && v.Revision >= revision })
+		n.until("it knows the definition", func() bool { v := n.realm.View(); return v != nil && v.Revision >= revision })
 	}
 }
 
@@ -118,10 +119,8 @@ func (r *reviewed) connect(user string) *client.Client {
 
 // serves reports whether s1 has a stream of the user app that it has permitted, and has not ended.
 func (r *reviewed) serves(method string) bool {
-	return slices.ContainsFunc(r.guarded.all(), func(c *caller) bool {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		return c.method == method && c.who.Name == "app" && len(c.needs) > 0 && c.denied == nil
+	return slices.ContainsFunc(r.guard.Streams(), func(c guard.Stream) bool {
+		return c.Method == method && c.Who.Name == "app" && c.Granted && c.Revoked() == nil
 	})
 }
 
@@ -271,7 +270,7 @@ func TestEveryStreamIsReviewed(t *testing.T) {
 	for range count {
 		must(p.Publish(r.ctx(), &message.Message{Body: body}))
 	}
-	if err := errors.Join(os.MkdirAll(r.stateDir(), 0o700), os.WriteFile(filepath.Join(r.stateDir(), "large.state"), make([]byte, size*count), 0o600)); err != nil {
+	if err := errors.Join(os.MkdirAll(r.config.stateDir(), 0o700), os.WriteFile(filepath.Join(r.config.stateDir(), "large.state"), make([]byte, size*count), 0o600)); err != nil {
 		t.Fatal(err)
 	}
 
@@ -289,7 +288,7 @@ func TestEveryStreamIsReviewed(t *testing.T) {
 					md, _ := metadata.FromOutgoingContext(r.as("app", "correct horse"))
 					header = md.Get("authorization")[0]
 					for _, n := range r.nodes {
-						n.until("it knows the password", func() bool { return n.realm.view().Changes >= r.realm.view().Changes })
+						n.until("it knows the password", func() bool { return n.realm.View().Changes >= r.realm.View().Changes })
 					}
 				}
 				ctx, cancel := context.WithCancel(r.with(header))
@@ -299,7 +298,7 @@ func TestEveryStreamIsReviewed(t *testing.T) {
 				for _, s := range open {
 					want := change.want(s)
 					if want == 0 {
-						if r.guarded.review(r.realm.view()); !r.serves(s.path) {
+						if r.guard.Review(r.realm.View()); !r.serves(s.path) {
 							t.Errorf("%s has ended", s.path)
 						}
 						continue
@@ -323,7 +322,7 @@ func TestEveryStreamIsReviewed(t *testing.T) {
 				}
 				cancel()
 				r.until("the streams are gone", func() bool {
-					return !slices.ContainsFunc(r.guarded.all(), func(c *caller) bool { return c.principal().Name == "app" })
+					return !slices.ContainsFunc(r.guard.Streams(), func(c guard.Stream) bool { return c.Who.Name == "app" })
 				})
 			})
 			if !passed {
@@ -337,14 +336,11 @@ func TestEveryStreamIsReviewed(t *testing.T) {
 func TestWaitForEventsIsReviewed(t *testing.T) {
 	t.Parallel()
 	r := startReviewed(t)
-	c := &caller{server: r.Server, relayed: true}
-	c.who.Name, c.who.Method = "app", "token"
-	if err := c.require(r.realm.view(), onAllClusters(nil, nil)); err != nil {
-		t.Fatal(err)
-	}
+	r.define(reviewedGrant, "{may: [write-realm]}")
+	call := r.inFlight(r.with(r.bearer("app", time.Hour)))
 	r.define(reviewedGrant, "")
 	waiting := &perdurepb.EventsRequest{Since: time.Now().Add(time.Hour).UnixNano(), WaitMs: 1}
-	_, err := r.Events(context.WithValue(r.ctx(), callerKey{}, c), waiting)
+	_, err := r.report.Events(call, waiting)
 	wantReason(t, err, perdurepb.Reason_REASON_PERMISSION_DENIED)
 }
 
@@ -363,7 +359,7 @@ func TestClientFollowsItsEndpoint(t *testing.T) {
 	must(watcher.Receive(ctx))
 
 	r.define("flights, store: flights", "flights, store: sandbox")
-	r.guarded.review(r.realm.view())
+	r.guard.Review(r.realm.View())
 	must(must(root.Publisher(ctx, "inner")).Publish(ctx, vegas("not for app")))
 	// A message that the client sends while its stream ends has an unknown outcome.
 	receipt, err := p.Publish(ctx, vegas("after"))
@@ -392,7 +388,7 @@ func TestClientFollowsItsEndpoint(t *testing.T) {
 	})
 
 	r.define(reviewedEndpoint, "", "stores: [flights, sandbox]", "endpoints: [flights]")
-	r.guarded.review(r.realm.view())
+	r.guard.Review(r.realm.View())
 	for err = nil; err == nil; {
 		_, err = s.Receive(ctx)
 	}

@@ -95,9 +95,7 @@ func TestStreamOpenedWithAnOldPassword(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.until("the client has logged in", func() bool {
-		n.guarded.mu.Lock()
-		defer n.guarded.mu.Unlock()
-		return len(n.guarded.calls) == 1
+		return len(n.guard.Streams()) == 1
 	})
 	set("new password")
 	if err := stream.Send(&perdurepb.SubscribeRequest{Open: &perdurepb.SubscribeOpen{Endpoint: "flights", Durable: "delays"}}); err != nil {
@@ -136,7 +134,7 @@ func TestCertificateExpiresOnOpenConnection(t *testing.T) {
 	if err := get(); err != nil {
 		t.Fatal(err)
 	}
-	n.access = n.newAccess(func() time.Time { return time.Now().Add(2 * time.Hour) })
+	n.ahead.Store(int64(2 * time.Hour))
 	if get() == nil {
 		t.Fatal("the certificate has expired, and its connection still serves calls")
 	}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"math/rand/v2"
 	"net"
 	"net/http"
 	"os"
@@ -24,7 +23,10 @@ import (
 	"google.golang.org/grpc/status"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/fleet"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/guard"
 )
 
 // TestMain also checks, after all tests, that at least one of them has seen each reason
@@ -37,6 +39,7 @@ func TestMain(m *testing.M) {
 		}
 		return
 	}
+	testtier.Overlap()
 	goleak.VerifyTestMain(m, goleak.Cleanup(func(code int) {
 		if testing.Short() { // some of these tests were skipped
 			os.Exit(code)
@@ -95,6 +98,7 @@ type node struct {
 	conn     *grpc.ClientConn
 	log      *logged
 	closed   sync.Once
+	ahead    atomic.Int64 // of the clock by which credentials expire
 }
 
 // logged keeps what a server logs, for failures.
@@ -133,6 +137,9 @@ func open(t testing.TB, config Config) *node {
 func openOn(t testing.TB, network Network, config Config) *node {
 	t.Helper()
 	n := &node{t: t, config: config, log: &logged{}}
+	if network.tuned.now == nil {
+		network.tuned.now = func() time.Time { return time.Now().Add(time.Duration(n.ahead.Load())) }
+	}
 	s, err := OpenOn(t.Context(), network, config, slog.New(slog.NewTextHandler(n.log, nil)))
 	if err != nil {
 		t.Fatal(err)
@@ -183,11 +190,11 @@ func (n *node) ctx() context.Context {
 // apply applies a realm definition as soon as a server accepts it.
 func (n *node) apply(document string) {
 	n.t.Helper()
-	n.until("the realm is formed", func() bool { return n.forming() == nil })
+	n.until("the realm is formed", func() bool { return n.realm.Forming() == nil })
 	if _, err := n.admin.ApplyRealm(n.ctx(), &perdurepb.ApplyRealmRequest{Document: []byte(document), File: "test.yaml"}); err != nil {
 		n.t.Fatal(err)
 	}
-	n.until("services run", func() bool { return len(n.unready()) == 0 })
+	n.until("services run", func() bool { return len(n.report.Unready()) == 0 })
 }
 
 // until polls for a condition that causes no event.
@@ -198,7 +205,7 @@ func (n *node) until(what string, ok func() bool) {
 	end := time.Now().Add(patience)
 	for !ok() {
 		if time.Now().After(end) {
-			n.t.Fatalf("server %s: %s: not after %v; unready: %v", n.config.Name, what, patience, n.unready())
+			n.t.Fatalf("server %s: %s: not after %v; unready: %v", n.config.Name, what, patience, n.report.Unready())
 		}
 		<-tick.C
 	}
@@ -264,27 +271,69 @@ func wantReason(t testing.TB, err error, want perdurepb.Reason) *perdurepb.Error
 	return e
 }
 
-// The tests take ports in turn, so that none gets the port of a server that another has stopped.
-var (
-	firstPort  = rand.N(20_000)
-	portsTaken atomic.Int32
-)
-
-// freeAddresses returns addresses with unused ports. The ports are outside the range
-// from which the system picks ports, so no other process gets one of them meanwhile.
-func freeAddresses(t testing.TB, n int) []string {
+// freeAddresses returns addresses with ports that no other test uses.
+func freeAddresses(t testing.TB, n int) (out []string) {
 	t.Helper()
-	var out []string
-	for len(out) < n {
-		addr := fmt.Sprintf("127.0.0.1:%d", 10_000+(firstPort+int(portsTaken.Add(1)))%20_000)
-		l, err := net.Listen("tcp", addr)
-		if err != nil {
-			continue
-		}
-		defer func() { _ = l.Close() }() // only to reserve it
-		out = append(out, addr)
+	for _, port := range must(fleet.FreePorts((n + 2) / 3))[:n] { // it returns three for each server
+		out = append(out, fmt.Sprintf("127.0.0.1:%d", port))
 	}
 	return out
+}
+
+// The limits that docs/protocol.md states.
+const (
+	smallRequest    = 8 << 10
+	maxText         = 4 << 10
+	maxEntries      = 1 << 14
+	maxHeldMessages = 1 << 21
+	maxLease        = 3_600_000
+	relayWindow     = 1 << 20
+)
+
+// inFlight makes a call of ApplyRealm with the metadata of ctx, and returns its context as the guard gives it to
+// the handler. The call lasts until the test ends.
+func (n *node) inFlight(ctx context.Context) context.Context {
+	n.t.Helper()
+	held := heldCalls{began: make(chan context.Context, 1)}
+	conn := n.guarded(guard.Service{Desc: &perdurepb.Admin_ServiceDesc, Server: held})
+	ended := make(chan error, 1)
+	go func() {
+		_, err := perdurepb.NewAdminClient(conn).ApplyRealm(ctx, &perdurepb.ApplyRealmRequest{})
+		ended <- err
+	}()
+	select {
+	case call := <-held.began:
+		return call
+	case err := <-ended:
+		n.t.Fatal(err)
+		return nil
+	}
+}
+
+type heldCalls struct {
+	perdurepb.UnimplementedAdminServer
+	began chan context.Context
+}
+
+func (h heldCalls) ApplyRealm(ctx context.Context, _ *perdurepb.ApplyRealmRequest) (*perdurepb.ApplyRealmResponse, error) {
+	h.began <- ctx
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
+
+// guarded serves a service of the test behind the guard of the server, and returns a connection to it.
+func (n *node) guarded(service guard.Service) *grpc.ClientConn {
+	g := n.guard.ClientServer(nil, nil, []guard.Service{service})
+	l := must(net.Listen("tcp", "127.0.0.1:0"))
+	var serving sync.WaitGroup
+	serving.Go(func() { _ = g.Serve(l) }) // until Stop
+	conn := must(grpc.NewClient(l.Addr().String(), grpc.WithTransportCredentials(insecure.NewCredentials())))
+	n.t.Cleanup(func() {
+		_ = conn.Close() // its calls end with it
+		g.Stop()
+		serving.Wait()
+	})
+	return conn
 }
 
 // three opens three core servers, which form a realm.

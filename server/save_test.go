@@ -57,10 +57,10 @@ func TestLoadsAreBounded(t *testing.T) {
 	n := start(t, testRealm)
 	n.suspend()
 	var open []*loadStream
-	for range cap(n.states.Loads) {
+	for range cap(n.transfer.States.Loads) {
 		open = append(open, n.loading(&perdurepb.LoadOpen{Cluster: "main"}))
 	}
-	n.until("all are open", func() bool { return len(n.states.Loads) == cap(n.states.Loads) })
+	n.until("all are open", func() bool { return len(n.transfer.States.Loads) == cap(n.transfer.States.Loads) })
 	_, err := n.loading(&perdurepb.LoadOpen{Cluster: "main"}).next()
 	wantReason(t, err, perdurepb.Reason_REASON_OVERLOADED)
 	_, err = n.loading(&perdurepb.LoadOpen{Cluster: "main", Abort: true}).next() // it is what ends loads
@@ -72,17 +72,17 @@ func TestLoadsAreBounded(t *testing.T) {
 		_, err := l.next()
 		wantReason(t, err, perdurepb.Reason_REASON_INVALID_ARGUMENT)
 	}
-	n.until("all are over", func() bool { return len(n.states.Loads) == 0 })
+	n.until("all are over", func() bool { return len(n.transfer.States.Loads) == 0 })
 }
 
 // A client that opens a load and sends nothing does not keep others from loading.
 func TestLoadIsNotSent(t *testing.T) {
 	t.Parallel()
 	n := start(t, testRealm)
-	n.states.SendPatience = 100 * time.Millisecond
+	n.transfer.States.SendPatience = 100 * time.Millisecond
 	_, err := n.loading(&perdurepb.LoadOpen{Cluster: "main"}).next()
 	wantReason(t, err, perdurepb.Reason_REASON_CLIENT_TIMEOUT)
-	n.until("it is over", func() bool { return len(n.states.Loads) == 0 })
+	n.until("it is over", func() bool { return len(n.transfer.States.Loads) == 0 })
 }
 
 // A stopping server ends saves and loads of clients, with an error that says so.
@@ -91,7 +91,7 @@ func TestStateCallsEnd(t *testing.T) {
 	n := start(t, testRealm)
 	n.suspend()
 	l := n.loading(&perdurepb.LoadOpen{Cluster: "main"})
-	n.until("it is open", func() bool { return len(n.states.Loads) == 1 })
+	n.until("it is open", func() bool { return len(n.transfer.States.Loads) == 1 })
 	go n.stop()
 	_, err := l.next()
 	wantReason(t, err, perdurepb.Reason_REASON_STOPPING)

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/store/statefile"
@@ -19,9 +20,7 @@ import (
 // A leader that hears no majority may have been replaced. It saves only if the client names its service,
 // and then says that messages may be missing.
 func TestSaveAsksTheMajority(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for a majority that does not come")
-	}
+	testtier.Long(t)
 	t.Parallel()
 	nodes := three(t)
 	nodes[0].apply(strings.Replace(threeRealm, "durability: async", "durability: async\n    election_timeout: 2s", 1))
@@ -61,7 +60,7 @@ func TestSaveWithoutData(t *testing.T) {
 		f(service.New())
 		return nil
 	}
-	err := n.states.Save(n.ctx(), target, &perdurepb.SaveClusterRequest{Service: "main-1", Online: true, ToServer: true}, func(*perdurepb.SaveClusterResponse) error { return nil })
+	err := n.transfer.States.Save(n.ctx(), target, &perdurepb.SaveClusterRequest{Service: "main-1", Online: true, ToServer: true}, func(*perdurepb.SaveClusterResponse) error { return nil })
 	if err == nil || !strings.Contains(fault.Of(err).Text, "has no data yet") || len(n.stateFiles()) > 0 {
 		t.Errorf("%v, with the files %q", err, n.stateFiles())
 	}
@@ -69,6 +68,7 @@ func TestSaveWithoutData(t *testing.T) {
 
 // A state with a store too many loads the others. That store is set aside, and can be loaded later.
 func TestStartLoadSetsAside(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	n := start(t, testRealm)
 	n.mustPublisher("flights").stored(1, 1, bodies("a", "b"))
@@ -88,7 +88,7 @@ func TestStartLoadSetsAside(t *testing.T) {
 		t.Fatalf("the status shows %v", old)
 	}
 	n.wantStates("main.main-1.state.loaded", old[0].File)
-	file, err := os.ReadFile(filepath.Join(n.stateDir(), old[0].File))
+	file, err := os.ReadFile(filepath.Join(n.config.stateDir(), old[0].File))
 	if err != nil {
 		t.Fatal(err)
 	}

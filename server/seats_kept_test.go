@@ -62,14 +62,14 @@ func TestSeatResumesBesideASilentServer(t *testing.T) {
 	n := nodes[0]
 	n.apply(replace(t, threeRealm, otherServices, ""))
 	first := n.mustSit(&perdurepb.JoinRequest{Lock: true, Name: "L", Member: 1, Stream: 1})
-	silent := nodes[2].serverID()
+	silent := nodes[2].process.ServerID()
 	nodes[2].stop()
 	n.until("the cluster has the new server", func() bool {
 		_, _ = n.admin.ApplyRealm(n.ctx(), &perdurepb.ApplyRealmRequest{Document: []byte(threeRealm), File: "test.yaml"}) // the realm may have no leader yet
-		target, err := n.resolve("flights")
-		return err == nil && serversOf(target.cluster)[silent] != ""
+		target, err := n.finder.Resolve("flights")
+		return err == nil && target.Cluster.Servers()[silent] != ""
 	})
-	n.announced.record(silent, nil) // as if it had never answered
+	n.peers.Announced.Record(silent, nil) // as if it had never answered
 	if again := n.mustSit(&perdurepb.JoinRequest{Lock: true, Name: "L", Member: 1, Stream: 2, Resume: true}); again.place.Token != first.place.Token {
 		t.Errorf("token %d, want %d", again.place.Token, first.place.Token)
 	}

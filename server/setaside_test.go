@@ -10,6 +10,9 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/datadir"
+	"github.com/perdure/perdure/server/hosted"
+	"github.com/perdure/perdure/server/realmnode"
 )
 
 // coreAndAuxiliary opens the only core server, s1, and the auxiliary server s2.
@@ -26,12 +29,12 @@ func coreAndAuxiliary(t *testing.T) (core, auxiliary *node) {
 // define records a definition, and does not wait for its clusters.
 func (n *node) define(document string) {
 	n.t.Helper()
-	n.until("the realm is formed", func() bool { return n.forming() == nil })
+	n.until("the realm is formed", func() bool { return n.realm.Forming() == nil })
 	apply, err := catalog.Apply{File: "test.yaml", Document: []byte(document), Resize: true}.Encode()
 	if err != nil {
 		n.t.Fatal(err)
 	}
-	if r, err := n.realm.submit(n.ctx(), apply, true); err != nil || r.Code != catalog.OK {
+	if r, err := n.realm.Submit(n.ctx(), apply, true); err != nil || r.Code != catalog.OK {
 		n.t.Fatal(r, err)
 	}
 }
@@ -40,13 +43,15 @@ func (n *node) define(document string) {
 func (n *node) follows(core *node) {
 	n.t.Helper()
 	n.until("its services have the definition", func() bool {
-		v, services := core.realm.view(), 0
+		v, services := core.realm.View(), 0
 		for _, c := range v.Clusters {
 			services += len(c.All())
 		}
-		all, left := n.all(), false
-		n.reconciler.leftovers.Range(func(_, _ any) bool { left = true; return false })
-		return !left && len(all) == services && !slices.ContainsFunc(all, func(h *hosted) bool { return h.revision.Load() != v.Revision })
+		all := n.services.All()
+		left := must(n.engines.Find(func(id uint64) bool {
+			return id>>16 != catalog.RealmGroup && id != catalog.RealmGroup && !slices.ContainsFunc(all, func(h *hosted.Service) bool { return h.Copy == id })
+		}))
+		return len(left) == 0 && len(all) == services && !slices.ContainsFunc(all, func(h *hosted.Service) bool { return h.Revision.Load() != v.Revision })
 	})
 }
 
@@ -111,7 +116,7 @@ func loseRevision(t *testing.T, running bool) {
 	}
 	core = open(t, core.config)
 	core.define(onS2("main sync same fewer+ store", "changed sync replica", "side sync cluster"))
-	core.until("the durability has changed", func() bool { return core.realm.view().Cluster("changed").Resizing == 0 })
+	core.until("the durability has changed", func() bool { return core.realm.View().Cluster("changed").Resizing == 0 })
 	s2.follows(core)
 	for _, endpoint := range []string{"same", "fewer", "store", "replica", "cluster"} {
 		s2.mustPublisher(endpoint).stored(1, 1, bodies("a", "b"))
@@ -121,17 +126,17 @@ func loseRevision(t *testing.T, running bool) {
 
 	core = open(t, record)
 	core.until("it is ready", core.Ready)
-	if err := core.realm.formAgain(core.ctx(), map[string]realmMember{"s1": core.realm.member()}); err != nil {
+	if err := core.realm.FormAgain(core.ctx()); err != nil {
 		t.Fatal(err)
 	}
-	core.until("the realm is formed again", func() bool { return core.realm.view().Forced() })
+	core.until("the realm is formed again", func() bool { return core.realm.View().Forced() })
 	if running {
 		core.stop()
 		s2 = open(t, s2.config)
-		s2.until("its services run", func() bool { return len(s2.all()) == 3 && s2.Ready() })
+		s2.until("its services run", func() bool { return len(s2.services.All()) == 3 && s2.Ready() })
 		core = open(t, record)
 	} else {
-		if err := os.Remove(filepath.Join(s2.config.Data, viewFile)); err != nil {
+		if err := os.Remove(filepath.Join(s2.config.Data, realmnode.ViewFile)); err != nil {
 			t.Fatal(err)
 		}
 		s2 = open(t, s2.config)
@@ -143,14 +148,14 @@ func loseRevision(t *testing.T, running bool) {
 	}
 
 	s2.mustPublisher("replica").stored(1, 1, bodies("c"))
-	changed := core.realm.view().Cluster("changed").ID
+	changed := core.realm.View().Cluster("changed").ID
 	s2.stop()
 	core.define(onS2("main sync same fewer", "changed async replica", "other sync other"))
 	core.define(onS2("main sync fewer"))
 	s2 = open(t, s2.config)
 	s2.follows(core)
-	if stores, _ := s2.keptAside(); !slices.Equal(stores, want) || len(s2.engines.of(realm.Async, changed)) > 0 {
-		t.Errorf("after deletions, %q are set aside, and the copies %v are left", stores, s2.engines.of(realm.Async, changed))
+	if stores, _ := s2.keptAside(); !slices.Equal(stores, want) || len(s2.engines.Of(realm.Async, changed)) > 0 {
+		t.Errorf("after deletions, %q are set aside, and the copies %v are left", stores, s2.engines.Of(realm.Async, changed))
 	}
 }
 
@@ -159,17 +164,17 @@ func loseRevision(t *testing.T, running bool) {
 func TestTidyCopiesOfUnknownClusters(t *testing.T) {
 	t.Parallel()
 	n := start(t, testRealm)
-	deleted := n.realm.view().Clusters[0].ID
+	deleted := n.realm.View().Clusters[0].ID
 	n.define("realm: test\nclusters: [{name: other, services: [{name: o1, server: s1}]}]\n")
 	n.follows(n)
 	later := deleted + 2
 	for _, id := range []uint64{deleted, later} {
-		if err := n.engines.create(realm.Async, newCopy{copyID(id, 1), 1, []uint64{1}}); err != nil {
+		if err := n.engines.Create(realm.Async, datadir.NewCopy{ID: datadir.CopyID(id, 1), Replica: 1, Voters: []uint64{1}}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	(&reconciler{server: n.Server}).tidy(n.realm.view(), n.all())
-	if old, newer := n.engines.of(realm.Async, deleted), n.engines.of(realm.Async, later); len(old) != 0 || len(newer) != 1 {
+	n.firstPass(n.services.All()...)
+	if old, newer := n.engines.Of(realm.Async, deleted), n.engines.Of(realm.Async, later); len(old) != 0 || len(newer) != 1 {
 		t.Errorf("the deleted cluster has the copies %v, and the later one %v", old, newer)
 	}
 }

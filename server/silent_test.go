@@ -14,12 +14,13 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/streaming"
 )
 
 // lines is one stream's outbox in a bubble of fake time.
 type lines struct {
-	out      *outbox[int]
-	liveness *liveness
+	out      *streaming.Outbox[int]
+	liveness *streaming.Liveness
 	block    chan struct{} // if not nil, sending waits for it
 	err      atomic.Value  // of sending, an error
 	began    time.Time
@@ -39,9 +40,9 @@ func (l *lines) said() (sent string, beats []time.Duration) {
 }
 
 func begin(ctx context.Context, block chan struct{}) *lines {
-	l := &lines{out: newOutbox[int](), liveness: newLiveness(time.Second, 5*time.Second), block: block, began: time.Now(), done: make(chan error, 1)}
+	l := &lines{out: streaming.NewOutbox[int](), liveness: streaming.NewLiveness(time.Second, 5*time.Second), block: block, began: time.Now(), done: make(chan error, 1)}
 	go func() {
-		l.done <- converse(ctx, func(f func()) { go f() }, l.out, l.liveness, l.send, l.idle)
+		l.done <- streaming.Converse(ctx, func(f func()) { go f() }, l.out, l.liveness, l.send, l.idle)
 	}()
 	return l
 }
@@ -73,11 +74,11 @@ func TestHeartbeatsFillSilence(t *testing.T) {
 		l := begin(t.Context(), nil)
 		for i := range 4 { // every 800 ms something is said, by both sides
 			time.Sleep(800 * time.Millisecond)
-			l.liveness.beat()
-			l.out.put(i)
+			l.liveness.Beat()
+			l.out.Put(i)
 		}
 		time.Sleep(2*time.Second + time.Millisecond)
-		l.out.end(io.EOF)
+		l.out.End(io.EOF)
 		if err := <-l.done; !errors.Is(err, io.EOF) {
 			t.Fatal(err)
 		}
@@ -95,7 +96,7 @@ func TestSilenceEndsAStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := begin(t.Context(), nil)
 		time.Sleep(3 * time.Second)
-		l.liveness.beat()
+		l.liveness.Beat()
 		wantReason(t, <-l.done, perdurepb.Reason_REASON_CLIENT_TIMEOUT)
 		if at := time.Since(l.began); at != 8*time.Second {
 			t.Errorf("ended after %v", at)
@@ -112,7 +113,7 @@ func TestSilenceEndsAStreamThatBlocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		block := make(chan struct{})
 		l := begin(t.Context(), block)
-		l.out.put(1)
+		l.out.Put(1)
 		wantReason(t, <-l.done, perdurepb.Reason_REASON_CLIENT_TIMEOUT)
 		if at := time.Since(l.began); at != 5*time.Second {
 			t.Errorf("ended after %v", at)
@@ -127,15 +128,15 @@ func TestSilenceEndsAStreamThatBlocks(t *testing.T) {
 func TestSilenceIsTheClients(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := begin(t.Context(), nil)
-		err := l.liveness.hold(func() error { time.Sleep(time.Minute); return nil })
+		err := l.liveness.Hold(func() error { time.Sleep(time.Minute); return nil })
 		if err != nil || len(l.done) != 0 {
 			t.Fatalf("held by the server: %v", err)
 		}
-		w := make(window, 1)
+		w := make(streaming.Window, 1)
 		var wg sync.WaitGroup
 		for range 2 {
 			wg.Go(func() {
-				if err := l.liveness.acquire(t.Context(), w); err != nil {
+				if err := l.liveness.Acquire(t.Context(), w); err != nil {
 					t.Error(err)
 				}
 			})
@@ -144,16 +145,16 @@ func TestSilenceIsTheClients(t *testing.T) {
 		if len(l.done) != 0 {
 			t.Fatalf("answers that are not known yet: %v", <-l.done)
 		}
-		w.release(1)
+		w.Release(1)
 		wg.Wait()
-		l.out.end(io.EOF)
+		l.out.End(io.EOF)
 		<-l.done
 
 		ctx, cancel := context.WithCancel(t.Context())
 		block := make(chan struct{})
 		l = begin(ctx, block)
-		l.out.put(1)
-		wg.Go(func() { _ = l.liveness.acquire(ctx, w) }) // the window is full: ends with ctx
+		l.out.Put(1)
+		wg.Go(func() { _ = l.liveness.Acquire(ctx, w) }) // the window is full: ends with ctx
 		wantReason(t, <-l.done, perdurepb.Reason_REASON_CLIENT_TIMEOUT)
 		cancel()
 		close(block)
@@ -163,12 +164,12 @@ func TestSilenceIsTheClients(t *testing.T) {
 
 func TestEndComesAfterWhatWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := &lines{out: newOutbox[int](), liveness: newLiveness(time.Second, 5*time.Second)}
-		l.out.put(1)
-		l.out.put(2)
-		l.out.end(errors.New("first"))
-		l.out.end(errors.New("second"))
-		err := converse(t.Context(), func(f func()) { go f() }, l.out, l.liveness, l.send, l.idle)
+		l := &lines{out: streaming.NewOutbox[int](), liveness: streaming.NewLiveness(time.Second, 5*time.Second)}
+		l.out.Put(1)
+		l.out.Put(2)
+		l.out.End(errors.New("first"))
+		l.out.End(errors.New("second"))
+		err := streaming.Converse(t.Context(), func(f func()) { go f() }, l.out, l.liveness, l.send, l.idle)
 		if sent, _ := l.said(); err == nil || err.Error() != "first" || sent != "[[1 2]]" {
 			t.Errorf("sent %s, then %v", sent, err)
 		}
@@ -184,7 +185,7 @@ func TestConverseEnds(t *testing.T) {
 		},
 		"when sending fails": func(l *lines, _ context.CancelCauseFunc) error {
 			l.err.Store(errors.New("broken pipe"))
-			l.out.put(1)
+			l.out.Put(1)
 			return l.failure()
 		},
 		"when a heartbeat fails": func(l *lines, _ context.CancelCauseFunc) error {
@@ -208,47 +209,47 @@ func TestConverseEnds(t *testing.T) {
 
 func TestWindow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newLiveness(time.Second, time.Second)
-		w := make(window, 3)
+		p := streaming.NewLiveness(time.Second, time.Second)
+		w := make(streaming.Window, 3)
 		for range 3 {
-			if err := p.acquire(t.Context(), w); err != nil {
+			if err := p.Acquire(t.Context(), w); err != nil {
 				t.Fatal(err)
 			}
 		}
 		done := make(chan error, 1)
-		go func() { done <- p.settled(t.Context(), w) }()
+		go func() { done <- p.Settled(t.Context(), w) }()
 		synctest.Wait()
-		w.release(2)
+		w.Release(2)
 		synctest.Wait()
 		if len(done) != 0 {
 			t.Fatal("settled while one was owed")
 		}
-		w.release(1)
+		w.Release(1)
 		if err := <-done; !errors.Is(err, io.EOF) {
 			t.Fatal(err)
 		}
 		ctx, cancel := context.WithCancelCause(t.Context())
 		cancel(errors.New("over"))
-		if err := p.acquire(ctx, w); err == nil || err.Error() != "over" {
+		if err := p.Acquire(ctx, w); err == nil || err.Error() != "over" {
 			t.Errorf("full, and over: %v", err)
 		}
 	})
 }
 
 func TestStreamsAfterTheEnd(t *testing.T) {
-	s := newStreams(10)
+	s := streaming.NewStreams(10)
 	var told []error
-	release, err := s.add(func(err error) { told = append(told, err) })
+	release, err := s.Add(func(err error) { told = append(told, err) })
 	if err != nil {
 		t.Fatal(err)
 	}
 	over := fault.Newf(perdurepb.Reason_REASON_STOPPING, "over")
-	s.endAll(over)
+	s.EndAll(over)
 	if len(told) != 1 || !errors.Is(told[0], over) {
 		t.Errorf("told %v", told)
 	}
 	release()
-	if _, err := s.add(func(error) {}); !errors.Is(err, over) {
+	if _, err := s.Add(func(error) {}); !errors.Is(err, over) {
 		t.Errorf("a stream after the end: %v", err)
 	}
 }
@@ -267,27 +268,4 @@ func TestSilentClients(t *testing.T) {
 	// Its messages go to another subscriber.
 	n.mustPublisher("flights").stored(1, 1, bodies("a"))
 	n.mustSubscriber(&perdurepb.SubscribeOpen{Endpoint: "flights", Process: 5}).receive(1)
-}
-
-// The server checks for silence just when it begins to send a heartbeat. That the
-// heartbeat is not sent yet does not show that the client does not read.
-func TestASendThatHasJustBegunIsNoSilence(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p := newLiveness(time.Second, 5*time.Second)
-		p.full.Store(true)
-		time.Sleep(time.Minute)
-		err := p.send(func() error {
-			if got := p.silence(); got != 0 {
-				t.Errorf("silent for %v when the send began", got)
-			}
-			time.Sleep(2 * time.Second)
-			if got := p.silence(); got != 2*time.Second {
-				t.Errorf("silent for %v after 2 s of waiting for the client", got)
-			}
-			return nil
-		})
-		if got := p.silence(); err != nil || got != 0 {
-			t.Errorf("silent for %v, %v", got, err)
-		}
-	})
 }

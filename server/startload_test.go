@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/server/hosted"
 )
 
 // savedThree starts three servers, and saves their suspended cluster in the state
@@ -63,7 +64,7 @@ func afresh(t *testing.T, nodes []*node, wipe bool) []*node {
 // stateFiles are the files in a server's state directory.
 func (n *node) stateFiles() []string {
 	n.t.Helper()
-	entries, err := os.ReadDir(n.stateDir())
+	entries, err := os.ReadDir(n.config.stateDir())
 	if err != nil && !os.IsNotExist(err) {
 		n.t.Fatal(err)
 	}
@@ -100,7 +101,7 @@ func served(t *testing.T, nodes []*node) (n *node) {
 }
 
 func suspendedHere(n *node) bool {
-	return slices.ContainsFunc(n.all(), func(h *hosted) bool { return h.suspended.Load() })
+	return slices.ContainsFunc(n.services.All(), func(h *hosted.Service) bool { return h.Suspended.Load() })
 }
 
 // logs counts a text in the logs of servers.
@@ -134,7 +135,7 @@ func TestStartLoad(t *testing.T) {
 	leader(t, nodes).stop()
 	var left []*node
 	for _, n := range nodes {
-		if !n.stopping() {
+		if !n.process.Stopping() {
 			left = append(left, n)
 		}
 	}
@@ -151,7 +152,7 @@ func TestStartLoadElsewhere(t *testing.T) {
 	t.Parallel()
 	nodes, _ := savedThree(t)
 	for i, n := range nodes[:2] {
-		if err := os.Remove(filepath.Join(n.stateDir(), fmt.Sprintf("main.main-%d.state", i+1))); err != nil {
+		if err := os.Remove(filepath.Join(n.config.stateDir(), fmt.Sprintf("main.main-%d.state", i+1))); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -185,7 +186,7 @@ func TestStartLoadInPlace(t *testing.T) {
 func TestStartLoadLeaves(t *testing.T) {
 	t.Parallel()
 	nodes, _ := savedThree(t)
-	state, err := os.ReadFile(filepath.Join(nodes[0].stateDir(), "main.main-1.state"))
+	state, err := os.ReadFile(filepath.Join(nodes[0].config.stateDir(), "main.main-1.state"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -233,7 +234,7 @@ func TestStartLoadDamaged(t *testing.T) {
 	t.Parallel()
 	nodes, _ := savedThree(t)
 	for i, n := range nodes {
-		name := filepath.Join(n.stateDir(), fmt.Sprintf("main.main-%d.state", i+1))
+		name := filepath.Join(n.config.stateDir(), fmt.Sprintf("main.main-%d.state", i+1))
 		state, err := os.ReadFile(name)
 		if err != nil {
 			t.Fatal(err)
@@ -244,7 +245,7 @@ func TestStartLoadDamaged(t *testing.T) {
 		}
 	}
 	nodes = afresh(t, nodes, true)
-	nodes[0].until("the realm is formed", func() bool { return nodes[0].forming() == nil })
+	nodes[0].until("the realm is formed", func() bool { return nodes[0].realm.Forming() == nil })
 	if _, err := nodes[0].admin.ApplyRealm(nodes[0].ctx(), &perdurepb.ApplyRealmRequest{Document: []byte(threeRealm), File: "test.yaml"}); err != nil {
 		t.Fatal(err)
 	}
@@ -253,7 +254,7 @@ func TestStartLoadDamaged(t *testing.T) {
 	})
 	n := leader(t, nodes)
 	why := "its saved state was not loaded: no server has a saved state that can be loaded: file main.main-"
-	n.until("it says that it is not ready, and why", func() bool { return strings.Contains(strings.Join(n.unready(), "\n"), why) })
+	n.until("it says that it is not ready, and why", func() bool { return strings.Contains(strings.Join(n.report.Unready(), "\n"), why) })
 	status, err := n.admin.Status(n.ctx(), &perdurepb.StatusRequest{})
 	if err != nil || !strings.Contains(fmt.Sprint(status.Clusters[0].Warnings), why) {
 		t.Errorf("status %v, %v", status, err)
@@ -290,7 +291,7 @@ func TestStartLoadWhatIsGood(t *testing.T) {
 	t.Parallel()
 	nodes, hash := savedThree(t)
 	for _, n := range nodes[:2] {
-		name := filepath.Join(n.stateDir(), n.stateFiles()[0])
+		name := filepath.Join(n.config.stateDir(), n.stateFiles()[0])
 		info, err := os.Stat(name)
 		if err != nil {
 			t.Fatal(err)

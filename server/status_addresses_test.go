@@ -11,7 +11,7 @@ func TestStatusHasPresentAddress(t *testing.T) {
 	nodes := three(t)
 	n := nodes[0]
 	n.until("the server is registered", func() bool {
-		v := n.realm.view()
+		v := n.realm.View()
 		if v == nil {
 			return false
 		}
@@ -23,7 +23,7 @@ func TestStatusHasPresentAddress(t *testing.T) {
 	}
 	n = open(t, n.config) // with another port, and without a majority that could record it
 	n.until("the status has the new address", func() bool {
-		status, err := n.Status(n.ctx(), &perdurepb.StatusRequest{})
+		status, err := n.report.Status(n.ctx(), &perdurepb.StatusRequest{})
 		return err == nil && len(status.Servers) > 0 && status.Servers[0].Client == n.ClientAddr()
 	})
 }

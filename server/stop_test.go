@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
-	"github.com/perdure/perdure/realm/catalog"
 )
 
 // TestStopServer asks servers to stop. Only the named server does. Another one refuses,
@@ -18,10 +17,10 @@ func TestStopServer(t *testing.T) {
 		return err
 	}
 	nodes[1].until("it knows the servers", func() bool {
-		if nodes[1].forming() != nil {
+		if nodes[1].realm.Forming() != nil {
 			return false
 		}
-		s1, ok := nodes[1].realm.view().Server("s1")
+		s1, ok := nodes[1].realm.View().Server("s1")
 		return ok && s1.Client != ""
 	})
 	e := wantReason(t, stop(nodes[1], "s1"), perdurepb.Reason_REASON_NOT_LEADER)
@@ -39,14 +38,5 @@ func TestStopServer(t *testing.T) {
 	case <-nodes[1].StopAsked():
 		t.Error("another was asked")
 	default:
-	}
-}
-
-// A core server is in the view before it has registered its address. The client must try again then.
-func TestStopServerWithoutAddress(t *testing.T) {
-	t.Parallel()
-	v := &catalog.View{Servers: []catalog.Server{{Name: "s1", Client: "127.0.0.1:1"}, {Name: "s2"}}}
-	if f := notServer(v, "s1", "s2"); f.Reason != perdurepb.Reason_REASON_NOT_LEADER || f.Leader != nil {
-		t.Errorf("%v: %s, with the hint %v", f.Reason, f.Text, f.Leader)
 	}
 }

@@ -14,6 +14,8 @@ import (
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/service"
+	"github.com/perdure/perdure/server/streaming"
+	"github.com/perdure/perdure/server/submit"
 	"github.com/perdure/perdure/store"
 )
 
@@ -128,7 +130,7 @@ func TestOneSubscriberOfManyAtOnce(t *testing.T) {
 	for range many {
 		go func() {
 			s, err := n.subscriber(&perdurepb.SubscribeOpen{Endpoint: "flights", Process: 1})
-			results <- result{s, err}
+			results <- result{s: s, err: err}
 		}()
 	}
 	var won *subscribing
@@ -183,7 +185,7 @@ func TestSettlementsThatAreNone(t *testing.T) {
 		{Acks: []uint64{0, 1}},
 		{Nacks: []*perdurepb.Nack{{First: 3, Last: 2}}},
 		{Nacks: []*perdurepb.Nack{{First: 1, Last: 1, DelayMs: 1 << 60}}},
-		{Acks: make([]uint64, 2*maxSettled+2)},
+		{Acks: make([]uint64, 2*streaming.MaxSettled+2)},
 	} {
 		s := n.mustSubscriber(&perdurepb.SubscribeOpen{Endpoint: "flights", Subscriber: "worker"})
 		s.say(&perdurepb.SubscribeRequest{Settle: m})
@@ -252,10 +254,10 @@ func TestDurableDeleted(t *testing.T) {
 
 func TestStreamsAreBounded(t *testing.T) {
 	t.Parallel()
-	n := start(t, testRealm)
-	n.streams.mu.Lock()
-	n.streams.most = 2
-	n.streams.mu.Unlock()
+	var network Network
+	network.tuned.streams = 2
+	n := openOn(t, network, single(t))
+	n.apply(testRealm)
 	n.mustPublisher("flights")
 	s := n.mustSubscriber(&perdurepb.SubscribeOpen{Endpoint: "flights"})
 	_, err := n.publisher(&perdurepb.PublishOpen{Endpoint: "flights"})
@@ -275,7 +277,7 @@ func TestStoredBatchIsCorrupt(t *testing.T) {
 	t.Parallel()
 	n := start(t, testRealm)
 	n.mustPublisher("flights").stored(1, 1, bodies("a", "b"))
-	h := n.all()[0]
+	h := n.services.All()[0]
 	for _, tc := range []struct {
 		name   string
 		change func(*dispatch.Batch)
@@ -285,9 +287,9 @@ func TestStoredBatchIsCorrupt(t *testing.T) {
 		{"the entry is too short", func(b *dispatch.Batch) { b.Bytes += 1000 }, false},
 	} {
 		s := n.mustSubscriber(&perdurepb.SubscribeOpen{Endpoint: "loose"}) // empty: nothing comes by itself
-		err := h.group.Do(n.ctx(), func(cluster.Now) {
-			st, _ := h.service.StoreByName("flights")
-			b, _ := h.service.Batch(st.ID(), 1)
+		err := h.Group.Do(n.ctx(), func(cluster.Now) {
+			st, _ := h.Machine.StoreByName("flights")
+			b, _ := h.Machine.Batch(st.ID(), 1)
 			d := service.Delivery{Batch: dispatch.Batch(b)}
 			tc.change(&d.Batch)
 			if tc.part {
@@ -308,7 +310,7 @@ func TestStoredBatchIsCorrupt(t *testing.T) {
 // deliverTo hands a delivery to a subscription, as dispatch does. It runs on the
 // group's loop.
 func (n *node) deliverTo(id uint64, d service.Delivery) {
-	n.all()[0].service.Subscription(id).Deliver(d)
+	n.services.All()[0].Machine.Subscription(id).Deliver(d)
 }
 
 // A reader that stalls delays no other subscriber, and its credit bounds the data that
@@ -330,12 +332,12 @@ func TestStalledReaderHoldsUpNobody(t *testing.T) {
 	}
 	// Frames that the stalled one sends are taken nevertheless.
 	stalled.say(&perdurepb.SubscribeRequest{Settle: &perdurepb.Settle{Acks: []uint64{1, 200}, Token: 5}})
-	h := n.all()[0]
+	h := n.services.All()[0]
 	n.until("its acknowledgements are applied", func() bool {
 		pending := uint64(1)
-		err := h.group.Do(n.ctx(), func(cluster.Now) {
-			st, _ := h.service.StoreByName("flights")
-			d, _ := h.service.DurableByName(st.ID(), "delays")
+		err := h.Group.Do(n.ctx(), func(cluster.Now) {
+			st, _ := h.Machine.StoreByName("flights")
+			d, _ := h.Machine.DurableByName(st.ID(), "delays")
 			pending = d.Pending().Len()
 		})
 		return err == nil && pending == 0
@@ -347,9 +349,9 @@ func TestStalledReaderHoldsUpNobody(t *testing.T) {
 func TestFullQueue(t *testing.T) {
 	t.Parallel()
 	n := start(t, testRealm)
-	h := n.all()[0]
+	h := n.services.All()[0]
 	held, release := make(chan struct{}), make(chan struct{})
-	h.group.Go(func(cluster.Now) {
+	h.Group.Go(func(cluster.Now) {
 		close(held)
 		<-release
 	})
@@ -358,13 +360,13 @@ func TestFullQueue(t *testing.T) {
 	for _, size := range []int{20 << 20, 2<<20 - 1} {
 		command := store.AppendPublish(nil, 0, 0, 0, 0, nil) // to no store
 		command = append(command, make([]byte, size-len(command))...)
-		if err := h.group.Propose(n.ctx(), cluster.Proposal[store.Result]{Command: command}); err != nil {
+		if err := h.Group.Propose(n.ctx(), cluster.Proposal[store.Result]{Command: command}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	ctx, cancel := context.WithCancel(n.ctx())
 	cancel()
-	_, err := propose(ctx, h.group, store.AppendOpenSession(nil, 1, 0, 0))
+	_, err := submit.One(ctx, h.Group, store.AppendOpenSession(nil, 1, 0, 0))
 	close(release)
 	wantReason(t, fault.Of(err), perdurepb.Reason_REASON_OVERLOADED)
 	n.mustPublisher("flights").stored(1, 1, bodies("a"))

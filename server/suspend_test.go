@@ -9,8 +9,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
-	"github.com/perdure/perdure/server/fault"
-	"github.com/perdure/perdure/store"
+	"github.com/perdure/perdure/server/report"
 )
 
 // suspend suspends cluster main, and returns how many messages were taken back.
@@ -79,7 +78,7 @@ func TestSuspended(t *testing.T) {
 	if e := p.refused(2, 1, large, perdurepb.Reason_REASON_SUSPENDED); !strings.Contains(e.Message, "main") || !e.Retryable {
 		t.Errorf("refused: %v", e)
 	}
-	log := n.all()[0].group.Log()
+	log := n.services.All()[0].Group.Log()
 	last, err := log.LastIndex()
 	if err != nil {
 		t.Fatal(err)
@@ -125,28 +124,6 @@ func TestSuspended(t *testing.T) {
 	n.mustPublisher("loose")
 }
 
-// The log holds a refused batch without its messages. If the batch turns out to be
-// stored already, the publisher must not be told that it is not.
-func TestRefusedAndStored(t *testing.T) {
-	t.Parallel()
-	for _, tc := range []struct {
-		code store.Code
-		last uint64
-		want perdurepb.Reason
-	}{
-		{store.Corrupt, 4, perdurepb.Reason_REASON_SUSPENDED},
-		{store.Corrupt, 5, perdurepb.Reason_REASON_OUTCOME_UNKNOWN},
-		{store.Aborted, 4, perdurepb.Reason_REASON_ABORTED},
-		{store.SequenceGap, 3, perdurepb.Reason_REASON_SEQUENCE_GAP},
-	} {
-		p := published{sequence: 5, refused: fault.Newf(perdurepb.Reason_REASON_SUSPENDED, "x"), result: store.Result{Code: tc.code, Last: tc.last}}
-		var o perdurepb.PublishOutcome
-		if p.outcome(&o); o.GetError().GetReason() != tc.want || o.Error.LastSequence != tc.last {
-			t.Errorf("%v after sequence %d: %v", tc.code, tc.last, o.Error)
-		}
-	}
-}
-
 func TestSuspendWhatIsNotThere(t *testing.T) {
 	t.Parallel()
 	n := start(t, testRealm)
@@ -163,10 +140,10 @@ func TestSuspendElsewhere(t *testing.T) {
 	t.Parallel()
 	nodes := three(t)
 	nodes[0].apply(strings.Replace(testRealm, "server: s1", "server: s3", 1))
-	nodes[2].until("it leads", func() bool { _, err := nodes[2].clusterTarget("main"); return err == nil })
+	nodes[2].until("it leads", func() bool { _, err := nodes[2].finder.ClusterTarget("main"); return err == nil })
 	for _, n := range nodes[:2] {
 		n.until("it has heard of the cluster, and of the server", func() bool {
-			v := n.realm.view()
+			v := n.realm.View()
 			if v == nil || v.Cluster("main") == nil {
 				return false
 			}
@@ -181,7 +158,7 @@ func TestSuspendElsewhere(t *testing.T) {
 	nodes[2].suspend()
 	nodes[2].wantSuspended(true)
 	for _, n := range nodes[:2] {
-		n.until("it is ready: it hosts nothing that is suspended", func() bool { return len(n.unready()) == 0 })
+		n.until("it is ready: it hosts nothing that is suspended", func() bool { return len(n.report.Unready()) == 0 })
 	}
 }
 
@@ -198,7 +175,7 @@ func TestResumedMeanwhile(t *testing.T) {
 		_, err := n.admin.SuspendCluster(n.ctx(), &perdurepb.SuspendClusterRequest{Cluster: "main"})
 		ended <- err
 	}()
-	n.until("it is suspended", func() bool { return n.all()[0].suspended.Load() })
+	n.until("it is suspended", func() bool { return n.services.All()[0].Suspended.Load() })
 	n.until("it is resumed, and who waits was told", func() bool {
 		n.resume()
 		select {
@@ -216,7 +193,7 @@ func TestResumedMeanwhile(t *testing.T) {
 func TestSuspendedRealm(t *testing.T) {
 	t.Parallel()
 	n := start(t, testRealm)
-	h := n.all()[0]
+	h := n.services.All()[0]
 	n.suspend()
 	more := replace(t, testRealm, "          - {name: delays, type: shared}\n", "          - {name: delays, type: shared}\n          - {name: more, type: shared}\n")
 	if _, err := n.admin.ApplyRealm(n.ctx(), &perdurepb.ApplyRealmRequest{Document: []byte(more)}); err != nil {
@@ -228,23 +205,23 @@ func TestSuspendedRealm(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.wakeReconciler.send()
+	n.wakeReconciler.Send()
 	durables := func() string {
 		var names []string
-		for _, d := range n.stores(n.ctx(), h)[0].Durables {
+		for _, d := range report.Stores(n.ctx(), h)[0].Durables {
 			names = append(names, d.Name)
 		}
 		return fmt.Sprint(names)
 	}
-	if got := durables(); got != "[audit delays vegas more]" || h.revision.Load() != r.Revision-1 {
-		t.Errorf("revision %d has durables %s", h.revision.Load(), got)
+	if got := durables(); got != "[audit delays vegas more]" || h.Revision.Load() != r.Revision-1 {
+		t.Errorf("revision %d has durables %s", h.Revision.Load(), got)
 	}
 	_, err = n.admin.ApplyRealm(n.ctx(), &perdurepb.ApplyRealmRequest{Document: []byte("realm: test\n")})
 	if e := wantReason(t, err, perdurepb.Reason_REASON_SUSPENDED); !strings.Contains(e.Message, "main") {
 		t.Errorf("a definition without the cluster: %s", e.Message)
 	}
 	n.resume()
-	n.until("the definition is deployed", func() bool { return h.revision.Load() == r.Revision })
+	n.until("the definition is deployed", func() bool { return h.Revision.Load() == r.Revision })
 	if got := durables(); got != "[audit vegas more]" {
 		t.Errorf("durables %s", got)
 	}
@@ -276,7 +253,7 @@ func TestSuspendedThreeServers(t *testing.T) {
 		t.Errorf("%d messages taken back", recalled)
 	}
 	for _, n := range nodes {
-		n.until("it has heard", func() bool { return len(n.unready()) > 0 })
+		n.until("it has heard", func() bool { return len(n.report.Unready()) > 0 })
 		n.wantSuspended(true)
 	}
 	session := p.opened.Session
@@ -301,7 +278,7 @@ func TestSuspendedThreeServers(t *testing.T) {
 	}
 	third := leader(t, nodes)
 	for _, n := range nodes {
-		n.until("it is suspended", func() bool { return strings.Contains(fmt.Sprint(n.unready()), "is suspended") })
+		n.until("it is suspended", func() bool { return strings.Contains(fmt.Sprint(n.report.Unready()), "is suspended") })
 	}
 	third.resume()
 	p, err = third.publisher(&perdurepb.PublishOpen{Endpoint: "flights", Session: session})

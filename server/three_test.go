@@ -107,8 +107,8 @@ func leader(t testing.TB, nodes []*node) (found *node) {
 	t.Helper()
 	nodes[0].until("somebody leads", func() bool {
 		for _, n := range nodes {
-			for _, h := range n.all() {
-				if h.running() && h.group.Leads() {
+			for _, h := range n.services.All() {
+				if h.Running() && h.Group.Leads() {
 					found = n
 					return true
 				}
@@ -125,13 +125,13 @@ func TestWipedServer(t *testing.T) {
 	nodes := three(t)
 	nodes[0].apply(threeRealm)
 	leader(t, nodes)
-	nodes[2].until("the realm is known", func() bool { return nodes[2].forming() == nil })
+	nodes[2].until("the realm is known", func() bool { return nodes[2].realm.Forming() == nil })
 	nodes[2].stop()
 	config := nodes[2].config
 	config.Data = fmt.Sprint(t.TempDir(), "/empty")
 	wiped := open(t, config)
-	wiped.until("it is fenced", func() bool { return wiped.realm.failure() != nil })
-	if err := wiped.realm.failure(); !errors.Is(err, cluster.ErrMayHaveForgotten) {
+	wiped.until("it is fenced", func() bool { return wiped.realm.Failure() != nil })
+	if err := wiped.realm.Failure(); !errors.Is(err, cluster.ErrMayHaveForgotten) {
 		t.Errorf("failure %v", err)
 	}
 	n := leader(t, nodes[:2])

@@ -84,7 +84,7 @@ endpoints:
 	odd := acked()
 	odd.Ranges = []uint64{2}
 	retained := acked()
-	retained.Endpoint, retained.DurableId = "loose", store.RetainedBy(n.realm.view().Endpoints["loose"].StoreID)
+	retained.Endpoint, retained.DurableId = "loose", store.RetainedBy(n.realm.View().Endpoints["loose"].StoreID)
 	attempt := uint32(1)
 	for what, c := range map[string]struct {
 		data []byte

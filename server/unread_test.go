@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/server/meter"
 )
 
@@ -43,6 +44,7 @@ func (n *node) browseUnread(to *node) {
 // Browsers that do not read cannot fill the memory of a server, whether it has the messages or relays
 // them.
 func TestBrowsersThatDoNotRead(t *testing.T) {
+	testtier.Long(t)
 	nodes := threeReaching(t, Network{})
 	lead := leader(t, nodes)
 	p := lead.mustPublisher("flights")

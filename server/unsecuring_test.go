@@ -3,37 +3,14 @@ package server
 import (
 	"context"
 	"errors"
-	"net"
+	"strings"
 	"testing"
-
-	"google.golang.org/grpc/metadata"
-	"google.golang.org/grpc/peer"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/internal/passwords"
-	"github.com/perdure/perdure/realm"
-	"github.com/perdure/perdure/realm/catalog"
-	"github.com/perdure/perdure/server/access"
 	"github.com/perdure/perdure/server/fault"
 )
-
-func TestRemovingSecurityIsWarnedOf(t *testing.T) {
-	parse := func(more string) *realm.Realm {
-		r, err := realm.Parse("realm.yaml", []byte("realm: r\nclusters:\n  - {name: main, services: [{name: m, server: s1}]}\n"+more))
-		if err != nil {
-			t.Fatal(err)
-		}
-		return r
-	}
-	open, secured := parse(""), parse("security:\n  users: [{name: ann, allow: [{may: [write-realm]}]}]\n")
-	if got := unsecuring("realm.yaml", realm.Diff(secured, open)); len(got) != 1 {
-		t.Errorf("removing the section: %v", got)
-	}
-	if got := unsecuring("realm.yaml", realm.Diff(open, secured)); got != nil {
-		t.Errorf("adding the section: %v", got)
-	}
-}
 
 // Only a request that says so removes the permissions, whichever call and server it takes.
 func TestOpeningTakesAWord(t *testing.T) {
@@ -74,23 +51,15 @@ func TestOpeningIsJudgedAgainstTheExpectedRevision(t *testing.T) {
 	t.Parallel()
 	n := start(t, testRealm)
 	must(n.admin.PutUser(n.ctx(), &perdurepb.PutUserRequest{Name: "admin", Hash: passwords.Hash([]byte("correct horse"))}))
-	secure := func() {
-		must(n.ApplyRealm(n.ctx(), &perdurepb.ApplyRealmRequest{Document: []byte(testRealm + rights), NoWait: true}))
+	early := &perdurepb.ApplyRealmRequest{Document: []byte(testRealm), Check: true, ExpectedRevision: n.realm.View().Revision + 1}
+	// The server judges nothing without that revision, which might arrive after its checks.
+	_, err := n.ApplyRealm(n.ctx(), early)
+	if e := wantReason(t, err, perdurepb.Reason_REASON_REVISION_CONFLICT); !strings.Contains(e.Message, "as far as server s1 knows") {
+		t.Errorf("the server has proposed the definition: %s", e.Message)
 	}
-	early := &perdurepb.ApplyRealmRequest{Document: []byte(testRealm), Check: true, ExpectedRevision: n.realm.view().Revision + 1}
-	_, err := n.applyRealm(n.ctx(), early, func(context.Context, *perdurepb.ApplyRealmRequest) *fault.Fault {
-		secure() // after all checks
-		return nil
-	})
-	wantReason(t, err, perdurepb.Reason_REASON_REVISION_CONFLICT)
-}
-
-// Grants name whole clusters, also for a store that is in another storage class than its cluster.
-func TestStoreOfAPartNeedsTheWholeCluster(t *testing.T) {
-	v := &catalog.View{Clusters: []catalog.ClusterView{{Name: "main/async", PartOf: "main", Stores: []catalog.StoreView{{Name: "ticks"}}}}}
-	if n := onStore(v, &perdurepb.PurgeRequest{Store: "ticks"}); n.on.Cluster != "main" {
-		t.Errorf("purging needs a permission on cluster %q, want main", n.on.Cluster)
-	}
+	must(n.ApplyRealm(n.ctx(), &perdurepb.ApplyRealmRequest{Document: []byte(testRealm + rights)}))
+	_, err = n.ApplyRealm(n.ctx(), early)
+	wantReason(t, err, perdurepb.Reason_REASON_WOULD_OPEN)
 }
 
 // A call that began while the realm was open, or at a server that thought so, changes nothing once the realm
@@ -100,14 +69,7 @@ func TestCallInFlightMeetsNewPermissions(t *testing.T) {
 	n := start(t, testRealm)
 	hash := passwords.Hash([]byte("correct horse"))
 	must(n.admin.PutUser(n.ctx(), &perdurepb.PutUserRequest{Name: "admin", Hash: hash}))
-	open := n.realm.view()
-	began := func() *caller {
-		c := &caller{server: n.Server, who: access.Principal{Private: true}}
-		if err := c.require(open, onRealm(realm.MayWriteRealm)(open, nil)); err != nil {
-			t.Fatal(err)
-		}
-		return c
-	}
+
 	apply := func(ctx context.Context) error {
 		_, err := n.ApplyRealm(ctx, &perdurepb.ApplyRealmRequest{Document: []byte(testRealm), AllowOpen: true})
 		return err
@@ -127,7 +89,7 @@ func TestCallInFlightMeetsNewPermissions(t *testing.T) {
 			return err
 		},
 		func(ctx context.Context) error {
-			_, err := n.SetReadOnly(ctx, &perdurepb.SetReadOnlyRequest{ReadOnly: true})
+			_, err := n.readOnly.SetReadOnly(ctx, &perdurepb.SetReadOnlyRequest{ReadOnly: true})
 			return err
 		},
 		func(ctx context.Context) error {
@@ -135,20 +97,18 @@ func TestCallInFlightMeetsNewPermissions(t *testing.T) {
 			return err
 		},
 	}
-	admin, callers := began(), make([]*caller, len(calls))
+	admin, callers := n.inFlight(n.as("admin", "correct horse")), make([]context.Context, len(calls))
 	for i := range calls {
-		callers[i] = began()
+		callers[i] = n.inFlight(n.ctx())
 	}
 	must(n.admin.ApplyRealm(n.ctx(), &perdurepb.ApplyRealmRequest{Document: []byte(testRealm + rights)}))
-	n.until("it has permissions", n.secured)
+	n.until("it has permissions", n.guard.Secured)
 	for i, call := range calls {
-		if err := call(context.WithValue(n.ctx(), callerKey{}, callers[i])); err == nil || fault.Of(err).Reason != perdurepb.Reason_REASON_UNAUTHENTICATED {
+		if err := call(callers[i]); err == nil || fault.Of(err).Reason != perdurepb.Reason_REASON_UNAUTHENTICATED {
 			t.Fatalf("call %d: %v", i, err)
 		}
 	}
-	login, _ := metadata.FromOutgoingContext(n.as("admin", "correct horse"))
-	ctx := peer.NewContext(metadata.NewIncomingContext(n.ctx(), login), &peer.Peer{Addr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}})
-	if err := apply(context.WithValue(ctx, callerKey{}, admin)); err != nil {
+	if err := apply(admin); err != nil {
 		t.Errorf("with a password: %v", err)
 	}
 }

@@ -61,7 +61,7 @@ func TestUsersLogIn(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, other := range nodes {
-		other.until("it knows the definition", other.secured)
+		other.until("it knows the definition", other.guard.Secured)
 		_, err := other.admin.ListUsers(other.as("bob", password), &perdurepb.ListUsersRequest{})
 		wantReason(t, err, perdurepb.Reason_REASON_PERMISSION_DENIED) // the server knows bob
 	}

@@ -58,7 +58,9 @@ func TestWatchWhileKeysChange(t *testing.T) {
 	}
 	putKeys(t, p, 1, keys...)
 	w := &heldWatch{ctx: n.ctx(), frames: make(chan *perdurepb.WatchKeysResponse), ended: make(chan error, 1)}
-	go func() { w.ended <- n.WatchKeys(&perdurepb.WatchKeysRequest{Endpoint: "seats", Durable: "table"}, w) }()
+	go func() {
+		w.ended <- n.WatchKeys(&perdurepb.WatchKeysRequest{Endpoint: "seats", Durable: "table"}, w)
+	}()
 	r, err := w.next() // opened
 	for i, last := range []func() bool{func() bool { return r.GetPresent() }, func() bool { return r.GetComplete() }} {
 		putKeys(t, p, uint64(2+i), keys...)

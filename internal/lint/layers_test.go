@@ -66,8 +66,39 @@ var layers = []layer{
 	{"server/console", nil},
 	{"server/states", of("server/fault", "server/service", "cluster", "store", "store/statefile", "message", "realm", "realm/catalog",
 		"api/perdure/v1", "api/state/v1", "internal/wholefile", "internal/eventlog", "internal/usertext")},
-	{"server", of("api/...", "message", "realm/...", "durable/...", "store/...", "cluster/...", "server/...", "internal/usertext", "internal/loglimit", "internal/certs", "internal/passwords",
-		"internal/eventlog", "internal/histogram", "internal/loglevel", "internal/version")},
+
+	// The parts of a server. None imports package server.
+	{"server/translate", part("durable")},
+	{"server/submit", part()},
+	{"server/process", part("internal/loglimit")},
+	{"server/datadir", part("cluster/raftlog", "internal/wholefile", "server/process")},
+	{"server/listeners", part("internal/certs", "server/process", "server/secure")},
+	{"server/streaming", part("server/process")},
+	{"server/peers", part("cluster/peer", "server/datadir", "server/process")},
+	{"server/guard", part("server/access", "server/audit", "server/listeners", "server/meter", "server/process", "server/streaming")},
+	{"server/realmnode", part("cluster/peer", "server/datadir", "server/guard", "server/listeners", "server/peers", "server/process", "server/secure", "server/submit", "server/translate")},
+	{"server/hosted", part("cluster/raftlog", "internal/histogram", "server/datadir", "server/peers", "server/realmnode", "server/submit", "server/translate")},
+	{"server/route", part("server/access", "server/datadir", "server/hosted", "server/peers", "server/process", "server/realmnode", "server/states", "server/submit")},
+	{"server/traces", part("internal/version", "server/hosted", "server/process", "server/spans")},
+	{"server/leaders", part("server/datadir", "server/hosted", "server/peers", "server/placement", "server/process", "server/realmnode", "server/route", "server/states")},
+	{"server/transfer", part("server/hosted", "server/peers", "server/process", "server/realmnode", "server/route", "server/states", "server/streaming", "server/submit", "store/statefile")},
+	{"server/repair", part("cluster/raftlog", "server/datadir", "server/guard", "server/hosted", "server/peers", "server/process", "server/realmnode", "server/route", "server/states", "server/streaming", "server/submit", "server/transfer", "server/translate")},
+	{"server/upkeep", part("server/hosted", "server/process", "server/realmnode", "server/stored", "server/submit", "server/translate")},
+	{"server/readonly", part("realm/schedule", "server/guard", "server/hosted", "server/peers", "server/process", "server/realmnode", "server/route", "server/submit", "server/translate")},
+	{"server/reconcile", part("internal/histogram", "server/datadir", "server/hosted", "server/peers", "server/process", "server/readonly", "server/realmnode", "server/repair", "server/route", "server/states", "server/submit", "server/traces", "server/transfer", "server/translate", "server/upkeep")},
+	{"server/relay", part("server/access", "server/guard", "server/meter", "server/peers", "server/process", "server/realmnode", "server/streaming")},
+	{"server/messaging", part("cluster/raftlog", "durable", "durable/dispatch", "server/guard", "server/hosted", "server/meter", "server/peers", "server/process", "server/realmnode", "server/relay", "server/route", "server/spans", "server/streaming", "server/submit", "server/traces", "server/translate")},
+	{"server/report", part("internal/certs", "internal/histogram", "internal/version", "server/datadir", "server/guard", "server/hosted", "server/listeners", "server/messaging", "server/meter", "server/metrics", "server/peers", "server/process", "server/realmnode", "server/repair", "server/route", "server/states", "server/streaming", "server/transfer", "server/translate")},
+	{"server/realmedit", part("internal/passwords", "server/guard", "server/hosted", "server/peers", "server/process", "server/realmnode", "server/report", "server/transfer", "server/translate")},
+	{"server/admin", part("server/guard", "server/hosted", "server/leaders", "server/peers", "server/process", "server/realmnode", "server/relay", "server/route", "server/states", "server/stored", "server/submit", "server/transfer", "server/translate")},
+	{"server/ops", part("server/listeners", "server/process", "server/streaming")},
+	{"server", part(
+		"cluster/peer", "internal/certs", "internal/version", "server/access", "server/admin", "server/datadir", "server/guard",
+		"server/hosted", "server/leaders", "server/listeners", "server/messaging", "server/meter", "server/ops", "server/peers",
+		"server/placement", "server/process", "server/readonly", "server/realmedit", "server/realmnode", "server/reconcile",
+		"server/relay", "server/repair", "server/report", "server/route", "server/spans", "server/states", "server/streaming",
+		"server/traces", "server/transfer", "server/upkeep",
+	)},
 
 	{"client", of("api/perdure/v1", "api/table/v1", "message", "internal/passwords", "internal/records", "internal/tablelog", "internal/eventlog")},
 	{"client/tracing", of("client", "message", "internal/spannames")},
@@ -115,6 +146,12 @@ type layer struct {
 }
 
 func of(dirs ...string) []string { return dirs }
+
+// part is of for a part of a server. All parts may use the cores, and the packages of errors, events and logs.
+func part(dirs ...string) []string {
+	return append(dirs, "api/perdure/v1", "api/state/v1", "cluster", "message", "realm", "realm/catalog", "store", "server/fault",
+		"server/service", "internal/eventlog", "internal/loglevel", "internal/usertext")
+}
 
 // place finds the line of a package.
 func place(dir string) (layer, bool) {

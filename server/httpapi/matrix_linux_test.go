@@ -32,6 +32,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server"
 	"github.com/perdure/perdure/server/meter"
@@ -522,6 +523,7 @@ func (m *matrix) run(senders []sender, scraper sender, between func()) {
 }
 
 func TestMatrixOfWrongRequests(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	m := startMatrix(t, "s1=127.0.0.1:1")
 	m.known = true
@@ -564,6 +566,7 @@ func TestMatrixOfWrongRequests(t *testing.T) {
 
 // A server that does not know its realm answers probes, and a diagnosis for its own machine.
 func TestMatrixWithoutAView(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	m := startMatrix(t, "s1=127.0.0.1:1,s2=127.0.0.1:2,s3=127.0.0.1:3")
 	far := sender{"", afar}

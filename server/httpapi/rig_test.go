@@ -21,11 +21,15 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/server"
 	"github.com/perdure/perdure/server/console"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	testtier.Overlap()
+	goleak.VerifyTestMain(m)
+}
 
 // patience bounds every wait of a test.
 const patience = 90 * time.Second

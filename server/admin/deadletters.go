@@ -1,0 +1,433 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	statepb "github.com/perdure/perdure/api/state/v1"
+	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/hosted"
+	"github.com/perdure/perdure/server/route"
+	"github.com/perdure/perdure/server/service"
+	"github.com/perdure/perdure/server/stored"
+	"github.com/perdure/perdure/server/submit"
+	"github.com/perdure/perdure/server/translate"
+	"github.com/perdure/perdure/store"
+)
+
+// Operators look through the letters of a dead-letter store in pages. A page is bounded, however
+// many letters there are, and one transaction moves or deletes its letters.
+
+const (
+	// pageLetters and pageBytes bound the letters of a page, but for its first.
+	pageLetters = 1024
+	pageBytes   = 1 << 20
+	// pageRead bounds what is read from the log for one page, but for its first batch.
+	pageRead = 8 << 20
+	// pagesTime is how long one call moves or deletes letters, page by page.
+	pagesTime = time.Second
+)
+
+// letter is a dead letter in its store.
+type letter struct {
+	message.Message // unpacked
+	stored          message.Message
+	id              message.ID
+	stamp           int64
+	store, durable  string // that it comes from
+}
+
+// letterBox is a dead-letter store in which an operator looks for letters.
+type letterBox struct {
+	admin   *Admin
+	target  *route.Target
+	which   *perdurepb.LetterFilter
+	matcher *message.Matcher
+	next    message.ID // 0: there are no more
+	until   message.ID
+	load    uint64   // the last load when the page was read
+	letters []letter // of the page
+}
+
+// letterBox opens a store whose cluster this server leads.
+func (adm *Admin) letterBox(ctx context.Context, name string, which *perdurepb.LetterFilter) (*letterBox, error) {
+	t, err := adm.Finder.StoreTarget(ctx, "", name)
+	if err != nil {
+		return nil, err
+	}
+	b := &letterBox{admin: adm, target: t, which: which, next: message.ID(max(which.GetNextId(), 1)), until: message.ID(which.GetUntilId())}
+	if b.matcher, err = message.ParseMatcher(translate.OrAll(which.GetMatcher())); err != nil {
+		return nil, err
+	}
+	if len(which.GetIds())%2 != 0 {
+		return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "ids has %d ids; each range needs a first and a last id", len(which.GetIds()))
+	}
+	if n := len(which.GetIds()); n > 0 {
+		b.next = max(b.next, message.ID(which.GetIds()[0]))
+	}
+	takes := false
+	err = t.Do(ctx, func(svc *service.Service) {
+		_, takes = svc.Durable(store.RetainedBy(t.Store.ID))
+		if now, ok := svc.Store(t.Store.ID); ok && b.until == 0 {
+			b.until = now.LastID()
+		}
+	})
+	if err == nil && !takes {
+		err = fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "store %s has no dead letters: no durable of cluster %s names it as its dead_letter", name, t.Cluster.Name)
+	}
+	return b, err
+}
+
+// page reads the next letters that the filter selects, at most the given number. There may be none
+// although there are more.
+func (b *letterBox) page(ctx context.Context, most int) error {
+	b.letters = b.letters[:0]
+	var found []store.Found
+	var next message.ID
+	err := b.target.Do(ctx, func(svc *service.Service) {
+		b.load = svc.LastLoad()
+		found, next = svc.Browse(store.Reading{Store: b.target.Store.ID, Durable: store.RetainedBy(b.target.Store.ID), From: b.next, Until: b.until}, hosted.BrowseBatches)
+	})
+	if err != nil {
+		return err
+	}
+	r := stored.Reader{Log: b.target.Service.Group.Log()}
+	read, size := 0, 0
+	for i := range found {
+		f := &found[i]
+		if !b.names(f.First, f.Last()) {
+			continue
+		}
+		if read += int(f.Bytes); read > pageRead && i > 0 {
+			b.next = f.Runs[0].First
+			return nil
+		}
+		for _, run := range f.Runs {
+			for id := run.First; id <= run.Last; id++ {
+				x, ok, err := b.letter(&r, f, id)
+				switch {
+				case errors.Is(err, cluster.ErrCollected):
+					continue // it was purged meanwhile
+				case err != nil:
+					return fault.Damaged(f, err)
+				case !ok:
+					continue
+				}
+				size += len(x.stored.Body)
+				if n := len(b.letters); n > 0 && (n >= most || size > pageBytes) {
+					b.next = id
+					return nil
+				}
+				b.letters = append(b.letters, x)
+			}
+		}
+	}
+	b.next = next
+	return nil
+}
+
+// names reports whether the operator asks for ids in this range.
+func (b *letterBox) names(first, last message.ID) bool {
+	ids := b.which.GetIds()
+	for r := range slices.Chunk(ids, 2) {
+		if message.ID(r[0]) <= last && message.ID(r[1]) >= first {
+			return true
+		}
+	}
+	return len(ids) == 0
+}
+
+// letter reads a message, and reports whether it is a letter that the filter selects.
+func (b *letterBox) letter(r *stored.Reader, f *store.Found, id message.ID) (x letter, ok bool, err error) {
+	if !b.names(id, id) {
+		return x, false, nil
+	}
+	x = letter{id: id, stamp: f.Stamp}
+	batch, err := r.Batch(f.Batch)
+	if err != nil {
+		return x, false, err
+	}
+	at := int(id - f.First)
+	if x.stored, err = batch.Message(at); err != nil {
+		return x, false, err
+	}
+	x.Message = x.stored
+	if err = x.Unpack(); err != nil {
+		return x, false, err
+	}
+	if _, ok = x.Header(message.HeaderReason); !ok {
+		return x, false, nil // a message that was published here
+	}
+	x.store, _ = x.Header(message.HeaderStore)
+	x.durable, _ = x.Header(message.HeaderDurable)
+	if w := b.which; w.GetStore() != "" && w.GetStore() != x.store || w.GetDurable() != "" && w.GetDurable() != x.durable {
+		return x, false, nil
+	}
+	if b.matcher.All() {
+		return x, true, nil
+	}
+	if _, packed := x.stored.Header(message.HeaderPacked); packed {
+		inner, err := message.ParseBatch(x.stored.Body)
+		return x, err == nil && b.matcher.Match(inner, 0), err
+	}
+	return x, b.matcher.Match(batch, at), nil
+}
+
+// DeadLetters implements perdurepb.AdminServer.
+func (adm *Admin) DeadLetters(ctx context.Context, m *perdurepb.DeadLettersRequest) (*perdurepb.DeadLettersResponse, error) {
+	b, err := adm.letterBox(ctx, m.GetStore(), m.GetWhich())
+	if err != nil {
+		return nil, fault.Of(err)
+	}
+	most := pageLetters
+	if n := int(m.GetLimit()); n > 0 {
+		most = min(most, n)
+	}
+	if err := b.page(ctx, most); err != nil {
+		return nil, b.target.Fault(err)
+	}
+	r := &perdurepb.DeadLettersResponse{NextId: uint64(b.next), UntilId: uint64(b.until), Cluster: b.target.Cluster.Name}
+	for i := range b.letters {
+		p, err := b.letters[i].proto(m.GetContent())
+		if err != nil {
+			return nil, fault.Of(err)
+		}
+		r.Letters = append(r.Letters, p)
+	}
+	return r, nil
+}
+
+func (x *letter) proto(content bool) (*perdurepb.DeadLetter, error) {
+	p := &perdurepb.DeadLetter{Id: uint64(x.id), Stamp: x.stamp, Store: x.store, Durable: x.durable, Bytes: uint64(len(x.Body))}
+	p.Reason, _ = x.Header(message.HeaderReason)
+	p.Error, _ = x.Header(message.HeaderError)
+	// Only servers write these headers, and a client that cannot read one shows nothing.
+	text, _ := x.Header(message.HeaderDeliveries)
+	p.Deliveries, _ = strconv.ParseUint(text, 10, 32)
+	text, _ = x.Header(message.HeaderID)
+	id, _ := message.ParseID(text)
+	p.OriginId = uint64(id)
+	text, _ = x.Header(message.HeaderTime)
+	if at, err := time.Parse(time.RFC3339Nano, text); err == nil {
+		p.OriginStamp = at.UnixNano()
+	}
+	if content {
+		var b message.Builder
+		b.AllowReserved()
+		if err := b.Add(&x.stored); err != nil {
+			return nil, err
+		}
+		p.Message = b.AppendTo(nil, message.Options{})
+	}
+	return p, nil
+}
+
+// take removes letters from the store, and does what else is in the transaction.
+func (b *letterBox) take(ctx context.Context, letters []letter, why uint32, t *statepb.Transact, batches ...[]byte) (done bool, err error) {
+	if len(letters) == 0 {
+		return true, nil
+	}
+	in := &statepb.SettleIn{Durable: store.RetainedBy(b.target.Store.ID), Why: why, Strict: true}
+	for i := range letters {
+		if n := len(in.Ranges); n > 0 && in.Ranges[n-1]+1 == uint64(letters[i].id) {
+			in.Ranges[n-1]++
+		} else {
+			in.Ranges = append(in.Ranges, uint64(letters[i].id), uint64(letters[i].id))
+		}
+	}
+	t.Settles, t.Load = []*statepb.SettleIn{in}, &b.load
+	r, err := submit.One(ctx, b.target.Service.Group, store.AppendTransact(nil, 0, 0, 0, t, batches...))
+	if err != nil {
+		return false, err
+	}
+	if r.Code == store.Conflict {
+		return false, nil // another operator has taken some of them
+	}
+	if r.Code != store.OK {
+		return false, fault.OfResult(r)
+	}
+	return true, nil
+}
+
+// each calls do for one page after the other, for a while. do returns how many letters it has taken,
+// and whether the page is done; if not, the page is read again. An error after some letters were
+// taken is left to the next call.
+func (b *letterBox) each(ctx context.Context, do func() (taken int, done bool, err error)) (letters uint64, err error) {
+	for start := time.Now(); b.next != 0 && time.Since(start) < pagesTime; {
+		at := b.next
+		err := b.page(ctx, pageLetters)
+		n, done := 0, false
+		if err == nil {
+			n, done, err = do()
+		}
+		letters += uint64(n)
+		if err != nil || !done {
+			b.next = at
+		}
+		if err != nil && letters == 0 {
+			return 0, b.target.Fault(err)
+		}
+		if err != nil {
+			break
+		}
+	}
+	return letters, nil
+}
+
+// PurgeDeadLetters implements perdurepb.AdminServer.
+func (adm *Admin) PurgeDeadLetters(ctx context.Context, m *perdurepb.PurgeDeadLettersRequest) (*perdurepb.PurgeDeadLettersResponse, error) {
+	b, err := adm.letterBox(ctx, m.GetStore(), m.GetWhich())
+	if err != nil {
+		return nil, fault.Of(err)
+	}
+	n, err := b.each(ctx, func() (int, bool, error) {
+		done, err := b.take(ctx, b.letters, 1+uint32(store.Purged), &statepb.Transact{})
+		if !done {
+			return 0, false, err
+		}
+		return len(b.letters), true, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &perdurepb.PurgeDeadLettersResponse{Letters: n, NextId: uint64(b.next), UntilId: uint64(b.until)}, nil
+}
+
+// redriving collects the messages of a page by where they go.
+type redriving struct {
+	box     *letterBox
+	to      *catalog.StoreView // of the operator's endpoint; nil: back to their durables
+	posts   []*redriven
+	lost    map[[2]string]uint64
+	letters []letter // that go
+}
+
+// redriven are messages for one durable, or for all of a store.
+type redriven struct {
+	message.Builder
+	store, durable uint64
+}
+
+// RedriveDeadLetters implements perdurepb.AdminServer.
+func (adm *Admin) RedriveDeadLetters(ctx context.Context, m *perdurepb.RedriveDeadLettersRequest) (*perdurepb.RedriveDeadLettersResponse, error) {
+	b, err := adm.letterBox(ctx, m.GetStore(), m.GetWhich())
+	if err != nil {
+		return nil, fault.Of(err)
+	}
+	d := redriving{box: b, lost: map[[2]string]uint64{}}
+	if m.GetEndpoint() != "" {
+		to, err := adm.Finder.Resolve(m.GetEndpoint())
+		if err != nil {
+			return nil, fault.Of(err)
+		}
+		switch {
+		case to.Cluster.ID != b.target.Cluster.ID:
+			return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "endpoint %s leads to cluster %s, and the letters are in cluster %s; name an endpoint of that one, because a letter moves in one step", m.GetEndpoint(), to.Cluster.Name, b.target.Cluster.Name)
+		case to.Store.ID == b.target.Store.ID:
+			return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "endpoint %s leads to the dead-letter store itself", m.GetEndpoint())
+		}
+		d.to = to.Store
+	}
+	n, err := b.each(ctx, func() (int, bool, error) { return d.page(ctx) })
+	if err != nil {
+		return nil, err
+	}
+	r := &perdurepb.RedriveDeadLettersResponse{Letters: n, NextId: uint64(b.next), UntilId: uint64(b.until)}
+	for from, letters := range d.lost {
+		r.Lost = append(r.Lost, &perdurepb.LostOrigin{Store: from[0], Durable: from[1], Letters: letters})
+	}
+	slices.SortFunc(r.Lost, func(a, b *perdurepb.LostOrigin) int {
+		return strings.Compare(a.Store+"\x00"+a.Durable, b.Store+"\x00"+b.Durable)
+	})
+	return r, nil
+}
+
+// page moves the letters of a page, as many as fit into a transaction.
+func (d *redriving) page(ctx context.Context) (moved int, done bool, err error) {
+	places, err := d.places(ctx)
+	if err != nil {
+		return 0, false, err
+	}
+	d.posts, d.letters = nil, nil
+	lost := map[[2]string]uint64{}
+	for i := range d.box.letters {
+		x := &d.box.letters[i]
+		from := [2]string{x.store, x.durable}
+		if d.to != nil {
+			from = [2]string{}
+		}
+		at, ok := places[from]
+		if !ok {
+			lost[from]++
+			continue
+		}
+		if err := d.post(at, x); errors.Is(err, message.ErrFull) {
+			d.box.next = x.id
+			break
+		} else if err != nil {
+			return 0, false, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "letter %v cannot be sent: %v", x.id, err)
+		}
+		d.letters = append(d.letters, *x)
+	}
+	t := &statepb.Transact{}
+	var batches [][]byte
+	for _, p := range d.posts {
+		batch := p.AppendTo(nil, message.Options{})
+		batches = append(batches, batch)
+		t.Posts = append(t.Posts, &statepb.Post{Store: p.store, Durable: p.durable, Bytes: uint32(len(batch))})
+	}
+	if done, err := d.box.take(ctx, d.letters, 0, t, batches...); !done {
+		return 0, false, err
+	}
+	for from, n := range lost {
+		d.lost[from] += n
+	}
+	return len(d.letters), true, nil
+}
+
+// places finds where the letters of the page go, by the names of their store and durable.
+func (d *redriving) places(ctx context.Context) (map[[2]string][2]uint64, error) {
+	places := map[[2]string][2]uint64{}
+	if d.to != nil {
+		places[[2]string{}] = [2]uint64{d.to.ID, 0}
+		return places, nil
+	}
+	return places, d.box.target.Do(ctx, func(svc *service.Service) {
+		for i := range d.box.letters {
+			x := &d.box.letters[i]
+			from := [2]string{x.store, x.durable}
+			if _, ok := places[from]; ok {
+				continue
+			}
+			at := slices.IndexFunc(d.box.target.Cluster.Stores, func(s catalog.StoreView) bool { return s.Name == x.store })
+			if at < 0 {
+				continue
+			}
+			id := d.box.target.Cluster.Stores[at].ID
+			if to, ok := svc.DurableByName(id, x.durable); ok && !to.Kind().Keyed() {
+				places[from] = [2]uint64{id, to.ID()}
+			}
+		}
+	})
+}
+
+// post adds a message without the headers of a letter.
+func (d *redriving) post(at [2]uint64, x *letter) error {
+	i := slices.IndexFunc(d.posts, func(p *redriven) bool { return p.store == at[0] && p.durable == at[1] })
+	if i < 0 {
+		i = len(d.posts)
+		d.posts = append(d.posts, &redriven{store: at[0], durable: at[1]})
+		d.posts[i].SetMaxMessageSize(message.HardMaxMessageSize)
+	}
+	m := x.Message
+	m.DropReserved()
+	return d.posts[i].Add(&m)
+}

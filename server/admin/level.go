@@ -1,0 +1,69 @@
+package admin
+
+import (
+	"context"
+	"maps"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/guard"
+	"github.com/perdure/perdure/server/service"
+	"github.com/perdure/perdure/store"
+)
+
+// Each group has a replicated level: see store.Level and catalog.Level. A leader raises it when a
+// command first needs it, or when an operator asks. Until then a server can return to the release
+// before.
+
+// This fails to compile if the directory formats do not cover the newest levels.
+const _, _ = uint(cluster.NewestLevel - store.NewestLevel), uint(cluster.NewestLevel - catalog.NewestLevel)
+
+// RaiseLevel implements perdurepb.AdminServer.
+func (adm *Admin) RaiseLevel(ctx context.Context, m *perdurepb.RaiseLevelRequest) (*perdurepb.RaiseLevelResponse, error) {
+	what := "an operator's upgrade" + guard.By(ctx)
+	if m.GetCluster() == "" {
+		return adm.raiseRealm(ctx, what)
+	}
+	t, err := adm.Finder.ClusterTarget(m.GetCluster())
+	if err != nil {
+		return nil, fault.Of(err)
+	}
+	var before store.Level
+	if err = t.Do(ctx, func(svc *service.Service) { before = svc.Level() }); err == nil {
+		err = t.ReachLevel(ctx, store.NewestLevel, what)
+	}
+	if err != nil {
+		return nil, t.Fault(err)
+	}
+	r := &perdurepb.RaiseLevelResponse{Before: uint32(before), Level: uint32(store.NewestLevel)}
+	for _, part := range adm.Realm.View().OtherParts(m.GetCluster()) {
+		other, err := atLeader(ctx, adm, &perdurepb.RaiseLevelRequest{Cluster: part}, adm.RaiseLevel, perdurepb.AdminClient.RaiseLevel)
+		if err != nil {
+			return nil, err
+		}
+		r.Before = min(r.Before, other.GetBefore())
+	}
+	return r, nil
+}
+
+// raiseRealm raises the level of the realm group. An upgrade begins with this group. So the servers
+// of all clusters must know the level, too: otherwise the way back would close for half an upgrade.
+func (adm *Admin) raiseRealm(ctx context.Context, what string) (*perdurepb.RaiseLevelResponse, error) {
+	if err := adm.Realm.Forming(); err != nil {
+		return nil, fault.Of(err)
+	}
+	v := adm.Realm.View()
+	servers := v.GroupServers()
+	for i := range v.Clusters {
+		maps.Copy(servers, v.Clusters[i].ReplicaServers())
+	}
+	if f := adm.Peers.LackLevel(ctx, uint32(catalog.NewestLevel), servers, "the upgrade"); f != nil {
+		return nil, f
+	}
+	if err := adm.Realm.ReachRealmLevel(ctx, catalog.NewestLevel, what); err != nil {
+		return nil, fault.Of(err)
+	}
+	return &perdurepb.RaiseLevelResponse{Before: uint32(v.Level), Level: uint32(catalog.NewestLevel)}, nil
+}

@@ -1,0 +1,93 @@
+package datadir
+
+import (
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/perdure/perdure/server/process"
+)
+
+// identityFile is the name of the file that records which server a data directory
+// belongs to. It is written before any promise in it takes effect, and its entries are
+// never removed.
+const identityFile = "server.json"
+
+// RealmID identifies a realm for ever. Zero means no realm.
+type RealmID [16]byte
+
+func (id RealmID) String() string { return hex.EncodeToString(id[:]) }
+
+func (id RealmID) Zero() bool { return id == RealmID{} }
+
+// MarshalText implements [encoding.TextMarshaler].
+func (id RealmID) MarshalText() ([]byte, error) { return []byte(id.String()), nil }
+
+// UnmarshalText implements [encoding.TextUnmarshaler].
+func (id *RealmID) UnmarshalText(text []byte) error {
+	b, err := hex.DecodeString(string(text))
+	if err != nil || len(b) != len(id) {
+		return fmt.Errorf("realm id %q: want %d hexadecimal digits", text, 2*len(id))
+	}
+	copy(id[:], b)
+	return nil
+}
+
+// Identity is what a data directory must remember about its server.
+type Identity struct {
+	// Install is drawn once for each directory. A server that returns with another
+	// number has lost its directory.
+	Install uint64 `json:"install,string"`
+	Name    string `json:"name"`
+	// Realm is the realm that the directory belongs to.
+	Realm RealmID `json:"realm"`
+	// Founded means that all core servers belong to the realm, so that this one may
+	// take part.
+	Founded bool `json:"founded"`
+	// Proposed is the realm id that this server drew for a formation that is not
+	// complete.
+	Proposed RealmID `json:"proposed"`
+	// Server is the id that the realm gave an auxiliary server.
+	Server uint64 `json:"server,string"`
+}
+
+// OpenIdentity reads the identity in dir, or draws a new one.
+func OpenIdentity(dir, name string) (*Identity, error) {
+	path := filepath.Join(dir, identityFile)
+	data, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		id := &Identity{Install: process.Random64(), Name: name}
+		return id, id.Save(dir)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("data: %w", err)
+	}
+	id := &Identity{}
+	err = json.Unmarshal(data, id)
+	if err == nil && id.Install == 0 {
+		err = errors.New("it has no install number")
+	}
+	if err != nil {
+		return nil, fmt.Errorf("data: %s is damaged: %w; restore it from a backup of the directory, or %s", path, err, StartEmpty)
+	}
+	if id.Name != name {
+		return nil, fmt.Errorf("data: %s belongs to server %q, this one is %q; choose another --data", dir, id.Name, name)
+	}
+	return id, nil
+}
+
+// Save writes the identity. It survives a power loss after save has returned.
+func (id *Identity) Save(dir string) error {
+	data, err := json.MarshalIndent(id, "", "  ")
+	if err != nil {
+		return err
+	}
+	return WriteFile(dir, identityFile, data)
+}
+
+// StartEmpty is the last advice for a data directory that cannot be used.
+const StartEmpty = "move the directory away and start with an empty one; the server then copies its data from the others, and a cluster without another copy begins empty"

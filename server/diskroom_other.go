@@ -1,6 +1,0 @@
-//go:build !linux && !darwin
-
-package server
-
-// diskRoom is not supported on this system.
-func diskRoom(string) (size, free uint64) { return 0, 0 }

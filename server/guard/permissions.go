@@ -1,0 +1,215 @@
+package guard
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/realm"
+	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/access"
+	"github.com/perdure/perdure/server/fault"
+)
+
+// need is what a call requires: one of the permissions, on an object. Without permissions, it only
+// requires that the client has shown who it is.
+type need struct {
+	any []realm.Permission
+	on  realm.Object
+	// what names the object in errors; empty for the realm.
+	what string
+
+	// The endpoint of on must also reach what the call reads.
+	durable string // empty: the call names none
+	chosen  bool   // the endpoint has chosen the durable, and not the client
+	all     bool   // the call reads the messages of all durables
+}
+
+// rule returns what a request requires. The request is the first one of a stream. A nil rule
+// permits the call to everyone.
+type rule func(v *catalog.View, request any) need
+
+func onRealm(p realm.Permission) rule {
+	return func(*catalog.View, any) need { return need{any: []realm.Permission{p}} }
+}
+
+// onEndpoint returns the rule for calls that name an endpoint. One of the permissions is enough.
+func onEndpoint(may ...realm.Permission) rule {
+	return func(v *catalog.View, request any) need {
+		switch m := request.(type) {
+		case *perdurepb.PublishRequest:
+			request = m.GetOpen()
+		case *perdurepb.SubscribeRequest:
+			request = m.GetOpen()
+		}
+		name := ""
+		if m, ok := request.(interface{ GetEndpoint() string }); ok {
+			name = m.GetEndpoint()
+		}
+		n := needOn(v, name, may...)
+		if m, ok := request.(interface{ GetDurable() string }); ok {
+			n.durable = m.GetDurable()
+		}
+		if n.durable != "" {
+			return n
+		}
+		switch e := v.Endpoints[name]; m := request.(type) {
+		case *perdurepb.BrowseRequest:
+			n.all = true
+		case *perdurepb.SubscribeOpen:
+			if n.durable, n.chosen = e.DefaultDurable, true; m.GetSubscriber() != "" {
+				n.durable = e.Subscribers[m.GetSubscriber()]
+			}
+		case *perdurepb.WatchKeysRequest:
+			n.durable, n.chosen = e.DefaultDurable, true
+		}
+		return n
+	}
+}
+
+// needOn returns the need for one of the permissions on an endpoint.
+func needOn(v *catalog.View, endpoint string, may ...realm.Permission) need {
+	return need{any: may, on: v.EndpointObject(endpoint), what: fmt.Sprintf("endpoint %q", endpoint)}
+}
+
+// onClusterOfEndpoint is onEndpoint for a permission that grants give for clusters.
+func onClusterOfEndpoint(may realm.Permission) rule {
+	return func(v *catalog.View, request any) need {
+		n := onEndpoint(may)(v, request)
+		n.what = "the cluster of " + n.what
+		return n
+	}
+}
+
+func administer(cluster, what string) need {
+	return need{any: []realm.Permission{realm.MayAdminister}, on: realm.Object{Cluster: cluster}, what: what}
+}
+
+func onCluster(v *catalog.View, request any) need {
+	name := ""
+	switch m := request.(type) {
+	case interface{ GetCluster() string }:
+		name = m.GetCluster()
+	case *perdurepb.LoadClusterRequest:
+		name = m.GetOpen().GetCluster()
+	}
+	return administer(v.WholeName(name), fmt.Sprintf("cluster %q", name))
+}
+
+// onStore is for calls that name a store, and perhaps its cluster.
+func onStore(v *catalog.View, request any) need {
+	name := ""
+	if m, ok := request.(interface{ GetStore() string }); ok {
+		name = m.GetStore()
+	}
+	// A refusal tells neither the cluster of the store, nor whether the store exists.
+	n := administer("", fmt.Sprintf("the cluster of store %q", name))
+	if c, _ := v.StoreNamed(name); c != nil {
+		n.on.Cluster = c.Defined()
+	}
+	return n
+}
+
+// onGroup is for calls that concern a cluster or, if they name none, the realm group.
+func onGroup(v *catalog.View, request any) need {
+	if m, ok := request.(interface{ GetCluster() string }); ok && m.GetCluster() == "" {
+		return onRealm(realm.MayWriteRealm)(v, request)
+	}
+	return onCluster(v, request)
+}
+
+// onAllClusters is for calls that concern a whole server, or its files.
+func onAllClusters(*catalog.View, any) need { return administer("", "all clusters") }
+
+// permit returns why a client may not do something, or nil if it may.
+func permit(v *catalog.View, who access.Principal, n need) *fault.Fault {
+	if v == nil || v.Realm == nil {
+		return nil
+	}
+	if f := granted(v.Realm.Security, who, n); f != nil {
+		return f
+	}
+	return reached(v, n)
+}
+
+// granted returns why the section security does not grant what a client needs, or nil.
+func granted(s *realm.Security, who access.Principal, n need) *fault.Fault {
+	if s == nil {
+		return nil
+	}
+	if who.Method == access.Anonymous {
+		return fault.Newf(perdurepb.Reason_REASON_UNAUTHENTICATED, "the realm has permissions, and the client has not shown who it is; give it a certificate, a user and password, or a token")
+	}
+	if len(n.any) == 0 || slices.ContainsFunc(n.any, func(p realm.Permission) bool { return s.Allows(who.Subject, p, n.on) }) {
+		return nil
+	}
+	words := make([]string, len(n.any))
+	for i, p := range n.any {
+		words[i] = p.String()
+	}
+	what := strings.Join(words, " or ")
+	if n.what != "" {
+		what += " on " + n.what
+	}
+	return fault.Newf(perdurepb.Reason_REASON_PERMISSION_DENIED, "user %q does not have the permission %s; the section security of the realm definition must grant it%s", who.Name, what, tokenRoles(who))
+}
+
+// rolesShown bounds the roles of a token that a refusal names.
+const rolesShown = 8
+
+// tokenRoles describes the roles of a client's token, as the end of a refusal. Providers spell roles
+// in their own ways, and omit them if there are many.
+func tokenRoles(who access.Principal) string {
+	switch n := len(who.Roles); {
+	case who.Method != access.Token:
+		return ""
+	case n == 0:
+		return "; the token names no roles"
+	case n > rolesShown:
+		return fmt.Sprintf("; the token names the roles %.64q and %d more", who.Roles[:rolesShown], n-rolesShown)
+	}
+	return fmt.Sprintf("; the token names the roles %.64q", who.Roles)
+}
+
+// reached returns why an endpoint does not reach what a call reads, or nil. The answer does not
+// depend on whether the durable exists.
+func reached(v *catalog.View, n need) *fault.Fault {
+	switch e := v.Endpoints[n.on.Endpoint]; {
+	case !e.Confined:
+	case n.all:
+		return fault.Newf(perdurepb.Reason_REASON_PERMISSION_DENIED, "endpoint %q reaches only its own durables, and not the whole store; name one of them", e.Name)
+	case n.durable != "" && !e.Reaches(n.durable):
+		return fault.Newf(perdurepb.Reason_REASON_PERMISSION_DENIED, "endpoint %q does not reach durable %.256q; its key durables in the realm definition must list it", e.Name, n.durable)
+	}
+	return nil
+}
+
+// permits returns why a user lacks something in the newest view, or nil.
+func (gd *Guard) permits(who access.Principal, needs func(*catalog.View) need) error {
+	if v := gd.Realm.View(); v != nil {
+		if f := permit(v, who, needs(v)); f != nil {
+			return f
+		}
+	}
+	return nil
+}
+
+// PermitUser returns why a user may make no call at all, or nil.
+func (gd *Guard) PermitUser(who access.Principal) error {
+	return gd.permits(who, func(*catalog.View) need { return need{} })
+}
+
+// PermitAll returns why a user does not have a permission on the realm, or on all clusters.
+func (gd *Guard) PermitAll(who access.Principal, p realm.Permission) error {
+	n := need{any: []realm.Permission{p}}
+	if p.OnCluster() {
+		n.what = "all clusters"
+	}
+	return gd.permits(who, func(*catalog.View) need { return n })
+}
+
+// PermitStore returns why a user may not administer the cluster of a store.
+func (gd *Guard) PermitStore(who access.Principal, store string) error {
+	return gd.permits(who, func(v *catalog.View) need { return onStore(v, &perdurepb.PurgeRequest{Store: store}) })
+}

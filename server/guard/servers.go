@@ -1,0 +1,126 @@
+package guard
+
+import (
+	"context"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/experimental"
+	"google.golang.org/grpc/keepalive"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/streaming"
+)
+
+// Service is a gRPC service with its implementation.
+type Service struct {
+	Desc   *grpc.ServiceDesc
+	Server any
+}
+
+// ClientServer returns the gRPC server for clients. creds is nil without TLS. unknown handles the calls of all
+// other services.
+func (gd *Guard) ClientServer(creds credentials.TransportCredentials, unknown grpc.StreamHandler, services []Service) *grpc.Server {
+	return newGRPC(services, gd.loggedCall, grpc.StreamInterceptor(gd.loggedStream), grpc.UnknownServiceHandler(unknown),
+		grpc.Creds(gd.Meter.Credentials(creds)), grpc.InTapHandle(gd.tap), grpc.ReadBufferSize(0), grpc.MaxConcurrentStreams(streaming.MaxStreams))
+}
+
+// TrustingServer returns the gRPC server for calls whose user is known already: those that other servers relay, and
+// those of the admin API. begin adds to the context of a stream, until the stream has ended.
+func (gd *Guard) TrustingServer(begin func(context.Context) (_ context.Context, end func()), unknown grpc.StreamHandler, services []Service) *grpc.Server {
+	call := func(ctx context.Context, method string, handle unary) (any, error) {
+		if err := relaysOnce(ctx, method); err != nil {
+			return nil, err
+		}
+		return gd.guardCall(marked(ctx), method, handle)
+	}
+	stream := func(server any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
+		if err := relaysOnce(stream.Context(), info.FullMethod); err != nil {
+			return err
+		}
+		ctx, end := begin(marked(stream.Context()))
+		defer end()
+		return gd.guardStream(server, &markedStream{stream, ctx}, info, handle)
+	}
+	return newGRPC(services, call, grpc.StreamInterceptor(stream), grpc.UnknownServiceHandler(unknown), grpc.ReadBufferSize(streaming.ReadBuffer))
+}
+
+// newGRPC returns a gRPC server whose unary calls pass guard.
+func newGRPC(services []Service, guard func(ctx context.Context, method string, handle unary) (any, error), options ...grpc.ServerOption) *grpc.Server {
+	g := grpc.NewServer(append(options,
+		grpc.ForceServerCodecV2(perdurepb.Codec()), experimental.BufferPool(perdurepb.Pool()),
+		grpc.MaxRecvMsgSize(streaming.MaxReceive), grpc.MaxSendMsgSize(math.MaxInt32),
+		grpc.InitialWindowSize(streaming.StreamWindow), grpc.InitialConnWindowSize(streaming.ConnectionWindow),
+		grpc.ConnectionTimeout(streaming.ConnectionTimeout), grpc.MaxHeaderListSize(streaming.MaxHeadersRead),
+		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 30 * time.Second, Timeout: 10 * time.Second}),
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}),
+		grpc.WaitForHandlers(true), grpc.UnaryInterceptor(notOffered),
+	)...)
+	for _, service := range services {
+		// An interceptor cannot guard a unary call: gRPC reads and decodes the request before it calls one.
+		d := *service.Desc
+		d.Methods = slices.Clone(d.Methods)
+		for i, m := range service.Desc.Methods {
+			name, handle := "/"+d.ServiceName+"/"+m.MethodName, unaryOf(service.Server, m)
+			d.Methods[i].Handler = func(_ any, ctx context.Context, _ func(any) error, _ grpc.UnaryServerInterceptor) (any, error) {
+				return guard(ctx, name, handle)
+			}
+		}
+		g.RegisterService(&d, service.Server)
+	}
+	mustBeGuarded(g)
+	return g
+}
+
+// relaysOnce returns an error if another server asks this one to relay a call. Only the admin API of this
+// server may do that.
+func relaysOnce(ctx context.Context, method string) error {
+	relays := strings.HasPrefix(method, perdurepb.RelayedPrefix) || method == perdurepb.Relay_Reach_FullMethodName
+	if _, known := methods[method]; (relays || !known) && operatorOf(ctx) == nil {
+		return fault.UnknownMethod(method)
+	}
+	return nil
+}
+
+// markedStream is the stream of a relayed call.
+type markedStream struct {
+	grpc.ServerStream
+	ctx context.Context
+}
+
+func (m *markedStream) Context() context.Context { return m.ctx }
+
+// ServeHere serves a call that was to be relayed to this server: its client has reached this
+// server at another address than the one that it advertises.
+func (gd *Guard) ServeHere(services []Service, method string, stream grpc.ServerStream) error {
+	if g, ok := stream.(*guardedStream); ok {
+		stream = g.ServerStream // the call is guarded again, now under its own method
+	}
+	for _, service := range services {
+		name, ours := strings.CutPrefix(method, "/"+service.Desc.ServiceName+"/")
+		if !ours {
+			continue
+		}
+		for _, m := range service.Desc.Streams {
+			if m.StreamName == name {
+				info := &grpc.StreamServerInfo{FullMethod: method, IsClientStream: m.ClientStreams, IsServerStream: m.ServerStreams}
+				return gd.guardStream(service.Server, stream, info, m.Handler)
+			}
+		}
+		for _, m := range service.Desc.Methods {
+			if m.MethodName == name {
+				answer, err := gd.guardCall(stream.Context(), method, unaryOf(service.Server, m))
+				if err != nil {
+					return err
+				}
+				return stream.SendMsg(answer)
+			}
+		}
+	}
+	return fault.UnknownMethod(method)
+}

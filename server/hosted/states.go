@@ -1,0 +1,172 @@
+package hosted
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/peers"
+	"github.com/perdure/perdure/server/realmnode"
+)
+
+// ClusterState is what a server tells another about its part in a cluster.
+type ClusterState struct {
+	Leads    bool   `json:"leads"`
+	Revision uint64 `json:"revision"`
+
+	Suspended bool `json:"suspended,omitempty"`
+	// Judged are the revision and the changes of the realm for which the leader has computed
+	// what is read-only.
+	Judged [2]uint64 `json:"judged"`
+	// Unplaced says which durables of the definition the cluster does not have, and why.
+	Unplaced []string `json:"unplaced,omitempty"`
+	// Members are the services of the cluster on the server.
+	Members []Member `json:"members,omitempty"`
+}
+
+// If a majority of a cluster may have forgotten something, it can have no leader any more,
+// and nobody can give its services new replicas. Then the cluster is formed again, in its
+// next epoch. Its services get new replica ids from the realm and begin as those of a new
+// cluster do. The cluster then loads what the most advanced of the old replicas had. Its stores
+// continue with higher ids: see fork.go.
+//
+// A cluster does this by itself if all its servers answer, and if its durability mode
+// allows the loss. Otherwise an operator decides: see forcequorum.go.
+
+// Member is what a server says of one of its services.
+type Member struct {
+	Seat    uint64 `json:"seat,string"`
+	Replica uint64 `json:"replica,string"`
+	Leader  bool   `json:"leader,omitempty"` // the service knows a leader
+	Lost    bool   `json:"lost,omitempty"`   // the replica may have forgotten something
+	Allowed bool   `json:"allowed,omitempty"`
+	// Term and Last are of the last entry in the replica's log, 0 if the log is empty or
+	// cannot be read.
+	Term uint64 `json:"term,string"`
+	Last uint64 `json:"last,string"`
+	// Stranded means that the replica is a new one without a vote, and knows no leader that
+	// could give it one.
+	Stranded bool `json:"stranded,omitempty"`
+	// Replays means that the replica has not applied all that it knows to be committed. So Stranded
+	// and Voters may be out of date.
+	Replays bool `json:"replays,omitempty"`
+	// Voters are the replicas with a vote, as this one knows them, in ascending order. There
+	// are none while the configuration is joint.
+	Voters []uint64 `json:"voters,omitempty"`
+	// Joint has the voters of both halves of a joint configuration, if the replica knows no leader.
+	Joint [][]uint64 `json:"joint,omitempty"`
+}
+
+// clustersCall asks a server about its part in some clusters, by their ids.
+const clustersCall = peers.Call[[]uint64, []ClusterState](peers.CallClusters)
+
+// clusterStates does not query any group: the reconciler keeps what it reports.
+func (tb *Table) clusterStates(_ context.Context, ids []uint64) ([]ClusterState, error) {
+	states := make([]ClusterState, len(ids))
+	for i, id := range ids {
+		states[i].Members = tb.members(id)
+		for _, h := range tb.Of(id) {
+			if !h.Running() {
+				continue
+			}
+			if h.Group.Leads() {
+				states[i].Leads, states[i].Revision = true, h.Revision.Load()
+				states[i].Suspended, states[i].Unplaced = h.Suspended.Load(), h.Unplaced()
+				if v := h.Judged.Load(); v != nil {
+					states[i].Judged = [2]uint64{v.Revision, v.Changes}
+				}
+			}
+		}
+	}
+	return states, nil
+}
+
+// members describes the services of a cluster on this server.
+func (tb *Table) members(cluster uint64) []Member {
+	list := make([]Member, 0, 1)
+	for _, h := range tb.Of(cluster) {
+		m := Member{Seat: h.Seat, Replica: h.Replica, Lost: h.Lost()}
+		if h.Running() {
+			leader, _ := h.Group.Leader()
+			if leader == 0 {
+				m.Replays, m.Joint = h.withoutLeader()
+			}
+			m.Leader, m.Stranded = leader != 0, h.Stranded()
+			m.Voters = slices.Sorted(slices.Values(h.Group.Voters()))
+		}
+		if !m.Lost && h.Group == nil {
+			continue // it is not known yet whether it has its data
+		}
+		m.Term, m.Last, m.Allowed = tb.Engines.Position(h.Durability, h.Copy)
+		list = append(list, m)
+	}
+	return list
+}
+
+// withoutLeader returns the fields Replays and Joint of a member. A replica that is too busy to say replays.
+func (h *Service) withoutLeader() (replays bool, joint [][]uint64) {
+	ctx, cancel := context.WithTimeout(context.Background(), realmnode.SettleEvery)
+	defer cancel()
+	status, err := h.Group.Status(ctx)
+	return err != nil || status.Applied < status.Commit, status.Halves
+}
+
+// statesAt asks servers about clusters. Both maps are by server. One that does not answer is missing.
+func (tb *Table) statesAt(ctx context.Context, ids map[uint64][]uint64) map[uint64][]ClusterState {
+	all := peers.Gather(maps.Keys(ids), func(server uint64) ([]ClusterState, error) {
+		return clustersCall.Ask(ctx, tb.Peers, server, ids[server])
+	})
+	maps.DeleteFunc(all, func(server uint64, states []ClusterState) bool { return len(states) != len(ids[server]) })
+	return all
+}
+
+// AskLeaders asks the servers of the clusters for which about returns true. It returns
+// the answers of the leaders by cluster id. A cluster whose leader does not answer is
+// missing.
+func (tb *Table) AskLeaders(ctx context.Context, v *catalog.View, about func(*catalog.ClusterView) bool) map[uint64]ClusterState {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	ids := map[uint64][]uint64{} // by server
+	for i := range v.Clusters {
+		c := &v.Clusters[i]
+		if !about(c) {
+			continue
+		}
+		for _, svc := range c.All() {
+			if !slices.Contains(ids[svc.ServerID], c.ID) {
+				ids[svc.ServerID] = append(ids[svc.ServerID], c.ID)
+			}
+		}
+	}
+	leaders := map[uint64]ClusterState{}
+	for server, states := range tb.statesAt(ctx, ids) {
+		for i, st := range states {
+			if st.Leads {
+				leaders[ids[server][i]] = st
+			}
+		}
+	}
+	return leaders
+}
+
+// AskMembers asks the servers of a cluster about its services, and returns them by seat.
+// Services whose servers do not answer are missing.
+func (tb *Table) AskMembers(ctx context.Context, c *catalog.ClusterView) map[uint64]Member {
+	ctx, cancel := context.WithTimeout(ctx, peers.AskTimeout)
+	defer cancel()
+	ids := map[uint64][]uint64{}
+	for _, svc := range c.All() {
+		ids[svc.ServerID] = []uint64{c.ID}
+	}
+	found := map[uint64]Member{}
+	for server, states := range tb.statesAt(ctx, ids) {
+		for _, m := range states[0].Members {
+			if svc := c.Service(m.Seat); svc != nil && svc.ServerID == server {
+				found[m.Seat] = m
+			}
+		}
+	}
+	return found
+}

@@ -1,0 +1,146 @@
+package hosted
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/datadir"
+	"github.com/perdure/perdure/server/peers"
+	"github.com/perdure/perdure/server/realmnode"
+)
+
+// Options are what a Table needs.
+type Options struct {
+	Engines *datadir.Engines
+	Peers   *peers.Peers
+	Realm   *realmnode.Node
+}
+
+// Table has the services of this server. Its methods may be called concurrently.
+type Table struct {
+	Options
+	Occupied Occupations
+
+	services      atomic.Pointer[services] // replaced as a whole, never modified
+	arrivedStores sync.Map                 // the keys are of type arrival
+}
+
+// New returns an empty table.
+func New(o Options) *Table {
+	tb := &Table{Options: o}
+	tb.Set(nil)
+	clustersCall.Serve(o.Peers, tb.clusterStates)
+	return tb
+}
+
+// services are this server's services, as a list and indexed.
+type services struct {
+	list      []*Service
+	byReplica map[[2]uint64]*Service // cluster, replica
+	byCluster map[uint64][]*Service
+}
+
+func newServices(list []*Service) *services {
+	s := &services{list: list, byReplica: make(map[[2]uint64]*Service, len(list)), byCluster: make(map[uint64][]*Service, len(list))}
+	for _, h := range list {
+		s.byReplica[[2]uint64{h.Cluster, h.Seat}] = h
+		s.byCluster[h.Cluster] = append(s.byCluster[h.Cluster], h)
+	}
+	return s
+}
+
+// find returns a service, or nil.
+func (s *services) find(cluster, replica uint64) *Service {
+	return s.byReplica[[2]uint64{cluster, replica}]
+}
+
+// Of returns this server's services of a cluster.
+func (tb *Table) Of(cluster uint64) []*Service { return tb.services.Load().byCluster[cluster] }
+
+// Find returns this server's service for a replica of a cluster, or nil. A service that
+// changes its durability, or becomes a read replica, has two replicas here. Until the new one
+// has joined the group, the old one does the work, and find returns it.
+func (tb *Table) Find(cluster, replica uint64) *Service {
+	all := tb.services.Load()
+	h := all.find(cluster, replica)
+	if h == nil || !h.Late || h.Joined() {
+		return h
+	}
+	for _, other := range all.byCluster[cluster] {
+		if other.Name == h.Name && other.votes() {
+			return other
+		}
+	}
+	return h
+}
+
+// At returns the service in a seat, or nil. Unlike find, it never returns the other replica of the same service.
+func (tb *Table) At(cluster, seat uint64) *Service { return tb.services.Load().find(cluster, seat) }
+
+// All returns the services. The caller must not change the list.
+func (tb *Table) All() []*Service { return tb.services.Load().list }
+
+// Set replaces the services. Only the reconciler calls it.
+func (tb *Table) Set(list []*Service) { tb.services.Store(newServices(list)) }
+
+// LeaderHere returns the service on this server that leads a cluster, or nil.
+func (tb *Table) LeaderHere(cluster uint64) *Service {
+	for _, h := range tb.Of(cluster) {
+		if h.Leads() {
+			return h
+		}
+	}
+	return nil
+}
+
+// PassEvery is how often a server retries what failed.
+const PassEvery = time.Second
+
+func Ticks(d, tick time.Duration) int { return int((d + tick - 1) / tick) }
+
+func Members(c *catalog.ClusterView) []cluster.Member {
+	all := c.All()
+	out := make([]cluster.Member, len(all))
+	for i, s := range all {
+		out[i] = cluster.Member{Replica: s.ReplicaID, Server: s.ServerID}
+	}
+	return out
+}
+
+// Occupations says which clusters clients are saving or loading on this server.
+type Occupations struct {
+	mu   sync.Mutex
+	what map[uint64][]string // by cluster
+}
+
+// Begin records that a cluster is being saved or loaded, until the caller calls end.
+func (o *Occupations) Begin(cluster uint64, what string) (end func()) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.what == nil {
+		o.what = map[uint64][]string{}
+	}
+	o.what[cluster] = append(o.what[cluster], what)
+	return func() {
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		i := slices.Index(o.what[cluster], what)
+		if o.what[cluster] = slices.Delete(o.what[cluster], i, i+1); len(o.what[cluster]) == 0 {
+			delete(o.what, cluster)
+		}
+	}
+}
+
+// Of returns "saved", "loaded" or "".
+func (o *Occupations) Of(cluster uint64) string {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if list := o.what[cluster]; len(list) > 0 {
+		return list[0]
+	}
+	return ""
+}

@@ -1,0 +1,235 @@
+package listeners
+
+import (
+	"crypto/tls"
+	"log/slog"
+	"math"
+	"net"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/perdure/perdure/server/secure"
+)
+
+// maxKeptFiles is the most file descriptors that are reserved for logs, states, other
+// servers and operators. If the process may open only a few files, clients get half of
+// them.
+const maxKeptFiles = 4096
+
+// MostConnections returns how many client and operator connections this process accepts.
+func MostConnections() (clients, operators int) {
+	files, known := OpenFiles()
+	if !known {
+		files = math.MaxInt32
+	}
+	return connectionsFor(files)
+}
+
+// connectionsFor returns how many client and operator connections a process accepts if
+// it may open the given number of files.
+func connectionsFor(files uint64) (clients, operators int) {
+	kept := min(files/2, maxKeptFiles)
+	return int(min(files-kept, math.MaxInt32)), int(max(1, kept/8))
+}
+
+// Bounded accepts a limited number of connections, and closes further ones at
+// once: a server that runs out of file descriptors cannot write its log. Only if another
+// address has more connections, one of those makes room instead, so that one machine cannot
+// take all places for long. The listener also tracks
+// the connections that are still in their handshake, because gRPC waits for those when
+// it stops.
+type Bounded struct {
+	net.Listener
+	most   int
+	logger *slog.Logger // of this listener
+
+	mu struct {
+		sync.Mutex
+		open     int
+		full     bool // the limit was reached and logged
+		stopping bool
+		greeting map[*boundedConn]struct{}            // in their handshake
+		from     map[string]map[*boundedConn]struct{} // all, by the address of the client without its port
+	}
+}
+
+func NewBounded(l net.Listener, most int, logger *slog.Logger) *Bounded {
+	c := &Bounded{Listener: l, most: most, logger: logger}
+	c.mu.greeting, c.mu.from = map[*boundedConn]struct{}{}, map[string]map[*boundedConn]struct{}{}
+	return c
+}
+
+// Accept implements [net.Listener].
+func (l *Bounded) Accept() (net.Conn, error) {
+	for {
+		conn, err := l.Listener.Accept()
+		if err != nil {
+			return nil, err
+		}
+		c, instead := l.admit(conn)
+		if instead != nil {
+			_ = instead.Close()
+		}
+		if c != nil {
+			return c, nil
+		}
+		_ = conn.Close() // clients try another server, or this one later
+	}
+}
+
+// admit counts a connection. If the limit is reached, it returns another connection to close
+// instead, or nothing.
+func (l *Bounded) admit(conn net.Conn) (c, instead *boundedConn) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.mu.stopping {
+		return nil, nil
+	}
+	c = &boundedConn{Conn: conn, listener: l, host: hostOf(conn)}
+	if l.mu.open >= l.most {
+		if !l.mu.full {
+			l.mu.full = true
+			l.logger.Warn("too many connections: further ones are refused until others end; allow the process more open files (ulimit -n, or LimitNOFILE of systemd)", "most", l.most)
+		}
+		if instead = l.surplus(c.host); instead == nil {
+			return nil, nil
+		}
+	}
+	l.mu.open++
+	l.mu.greeting[c] = struct{}{}
+	if l.mu.from[c.host] == nil {
+		l.mu.from[c.host] = map[*boundedConn]struct{}{}
+	}
+	l.mu.from[c.host][c] = struct{}{}
+	return c, instead
+}
+
+// surplus returns a connection of the host that has most, if host will have fewer. The caller
+// has locked l.mu.
+func (l *Bounded) surplus(host string) *boundedConn {
+	var most map[*boundedConn]struct{}
+	for _, conns := range l.mu.from {
+		if len(conns) > len(most) {
+			most = conns
+		}
+	}
+	if len(l.mu.from[host])+1 >= len(most) {
+		return nil
+	}
+	for c := range most {
+		if !c.replaced {
+			c.replaced = true
+			return c
+		}
+	}
+	return nil
+}
+
+// hostOf returns the address of a client without its port.
+func hostOf(c net.Conn) string {
+	address := c.RemoteAddr().String()
+	if host, _, err := net.SplitHostPort(address); err == nil {
+		return host
+	}
+	return address
+}
+
+// Stop refuses new connections and closes those that are still in their handshake.
+func (l *Bounded) Stop() {
+	l.mu.Lock()
+	l.mu.stopping = true
+	greeting := make([]*boundedConn, 0, len(l.mu.greeting))
+	for c := range l.mu.greeting {
+		greeting = append(greeting, c)
+	}
+	l.mu.Unlock()
+	for _, c := range greeting {
+		_ = c.Close() // no client has used it yet
+	}
+}
+
+// boundedConn is a connection that its listener counts.
+type boundedConn struct {
+	net.Conn
+	listener *Bounded
+	host     string
+	once     sync.Once
+	replaced bool // it is being closed to make room; guarded by listener.mu
+}
+
+// Socket returns the socket of the connection, or nil if its bytes come from elsewhere.
+func (c *boundedConn) Socket() *net.TCPConn {
+	tcp, _ := c.Conn.(*net.TCPConn)
+	return tcp
+}
+
+// SetDeadline implements [net.Conn]. gRPC sets a deadline for the handshake, and clears
+// it when the handshake is over.
+func (c *boundedConn) SetDeadline(t time.Time) error {
+	if t.IsZero() {
+		c.listener.greeted(c)
+	}
+	return c.Conn.SetDeadline(t)
+}
+
+// Close implements [net.Conn].
+func (c *boundedConn) Close() error {
+	err := c.Conn.Close()
+	c.once.Do(func() { c.listener.left(c) })
+	return err
+}
+
+func (l *Bounded) greeted(c *boundedConn) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.mu.greeting, c)
+}
+
+// left frees the place of a connection. The listener logs that it is full again only
+// after a tenth of the connections has ended.
+func (l *Bounded) left(c *boundedConn) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.mu.greeting, c)
+	if delete(l.mu.from[c.host], c); len(l.mu.from[c.host]) == 0 {
+		delete(l.mu.from, c.host)
+	}
+	l.mu.open--
+	if l.mu.open <= l.most-max(1, l.most/10) {
+		l.mu.full = false
+	}
+}
+
+// Count returns the number of open connections, and their limit.
+func (l *Bounded) Count() (open, most int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.mu.open, l.most
+}
+
+// TLSOf returns the state of a connection that a Bounded has accepted, or nil if it has no TLS.
+func TLSOf(conn net.Conn) *tls.ConnectionState {
+	bounded, _ := conn.(*boundedConn)
+	if bounded == nil {
+		return nil
+	}
+	either, _ := bounded.Conn.(*secure.Conn)
+	if either == nil {
+		return nil
+	}
+	secured, err := either.TLS()
+	if err != nil || secured == nil {
+		return nil
+	}
+	state := secured.ConnectionState()
+	return &state
+}
+
+func Loopback(host string) bool {
+	if host == "localhost" {
+		return true
+	}
+	ip, err := netip.ParseAddr(host)
+	return err == nil && ip.IsLoopback()
+}

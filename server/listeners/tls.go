@@ -1,0 +1,98 @@
+package listeners
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"time"
+
+	"google.golang.org/grpc/credentials"
+
+	"github.com/perdure/perdure/internal/certs"
+	"github.com/perdure/perdure/server/secure"
+)
+
+// TLS has the certificates of a server. A nil keeper means that there are none.
+type TLS struct {
+	Own, Peer *certs.Keeper
+	Members   bool // clients need a certificate, unless they can show in another way who they are
+	Plain     bool // connections without TLS are accepted too
+	Logger    *slog.Logger
+}
+
+// Clients returns the credentials of the gRPC server. They are nil if it has none. secured reports
+// whether the realm has a section security: then clients may log in instead of having a certificate.
+func (t *TLS) Clients(secured func() bool) credentials.TransportCredentials {
+	if t.Own == nil {
+		return nil
+	}
+	config := t.Own.Server(false)
+	if t.Members {
+		config = t.Own.Clients(func() bool { return !secured() })
+	}
+	return secure.NewCredentials(config, t.Plain, t.Logger)
+}
+
+// Operators returns the operators' listener. It asks for a certificate, but the handshake does not
+// check it: a probe needs none, and Gateway.Identify checks the certificate of other requests.
+func (t *TLS) Operators(l net.Listener) net.Listener {
+	if t.Own == nil {
+		return l
+	}
+	config := t.Own.Server(false)
+	if t.Members {
+		config.ClientAuth = tls.RequestClientCert
+	}
+	return secure.Listen(l, config, t.Plain)
+}
+
+// Verify returns an error if the certificate of a client is not valid now, or is of another authority.
+func (t *TLS) Verify(state tls.ConnectionState) error {
+	if !t.Members {
+		return errors.New("the server has no --tls-ca")
+	}
+	return t.Own.Server(true).VerifyConnection(state)
+}
+
+// Peers returns the listener for other servers.
+func (t *TLS) Peers(l net.Listener) net.Listener {
+	if t.Peer == nil {
+		return l
+	}
+	return secure.Listen(l, t.Peer.Peers(), t.Plain)
+}
+
+// Dialer returns the function that connects to other servers; nil is plain TCP.
+func (t *TLS) Dialer(dial secure.Dial) func(ctx context.Context, address string) (net.Conn, error) {
+	if t.Peer == nil {
+		return dial
+	}
+	return secure.Dialer(dial, t.Peer.Member(), t.Plain)
+}
+
+// OneAuthority reports whether an authority of the servers also vouches for clients.
+func (t *TLS) OneAuthority() bool {
+	return t.Own != nil && t.Peer != nil && t.Peer.Trusts(t.Own)
+}
+
+// renewBefore is how long before its end a certificate should be renewed.
+const renewBefore = 30 * 24 * time.Hour
+
+// Expiring returns what is wrong with the server's certificates, and what soon will be.
+func (t *TLS) Expiring(now time.Time) (expired, soon []string) {
+	for _, k := range []*certs.Keeper{t.Own, t.Peer} {
+		if k == nil {
+			continue
+		}
+		switch file, end := k.Ends(); {
+		case !now.Before(end):
+			expired = append(expired, fmt.Sprintf("a certificate in %s expired at %s, so clients or servers cannot connect; issue a new one", file, end.UTC().Format(time.RFC3339)))
+		case !now.Before(end.Add(-renewBefore)):
+			soon = append(soon, fmt.Sprintf("a certificate in %s expires at %s; issue a new one before", file, end.UTC().Format(time.RFC3339)))
+		}
+	}
+	return expired, soon
+}

@@ -1,0 +1,120 @@
+package messaging
+
+import (
+	"errors"
+	"fmt"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/durable/dispatch"
+	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/meter"
+	"github.com/perdure/perdure/server/service"
+)
+
+func (p *subscribeStream) send(items []delivered) error {
+	for i := range items {
+		if items[i].settled != nil {
+			if err := p.stream.Send(&perdurepb.SubscribeResponse{Settled: items[i].settled}); err != nil {
+				return err
+			}
+			p.window.Release(1)
+			continue
+		}
+		if items[i].opened != nil {
+			if err := p.stream.Send(&perdurepb.SubscribeResponse{Opened: items[i].opened}); err != nil {
+				return err
+			}
+			continue
+		}
+		if p.over.Load() {
+			continue // the message was released, and may be with another subscriber
+		}
+		if err := p.deliver(&items[i].delivery); err != nil && !p.over.Load() {
+			return err
+		}
+	}
+	return nil
+}
+
+// deliver reads the bodies from the log and sends them: the whole stored batch, or only
+// the messages of it that were handed out.
+func (p *subscribeStream) deliver(d *service.Delivery) error {
+	ctx := p.stream.Context()
+	if err := meter.Of(ctx).Room(ctx); err != nil {
+		return err
+	}
+	if d.Passed != nil {
+		return p.deliverPassed(d)
+	}
+	data, err := p.target.Service.Group.Log().Command(d.Batch.Index)
+	if errors.Is(err, cluster.ErrCollected) {
+		// It was settled meanwhile, so the credit is returned.
+		p.target.Service.Group.Go(func(cluster.Now) {
+			p.target.Service.Machine.Grant(p.sub.ID, dispatch.Credit{Messages: d.Messages(), Bytes: d.Bytes})
+		})
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	from, to := uint64(d.Batch.Offset), uint64(d.Batch.Offset)+uint64(d.Batch.Bytes)
+	if to > uint64(len(data)) {
+		return corrupt(d, fmt.Errorf("the entry has %d bytes, the batch ends at %d", len(data), to))
+	}
+	r := &perdurepb.SubscribeResponse{Delivery: &perdurepb.Delivery{Stamp: d.Batch.Stamp, Bytes: d.Bytes, AckTimeoutMs: uint64(d.Timeout / 1e6)}, Batch: data[from:to:to]}
+	if d.Ranges == nil {
+		r.Delivery.Ids = []uint64{uint64(d.Batch.First), uint64(d.Batch.Last())}
+	} else if err := p.cut(d, r); err != nil {
+		return corrupt(d, err)
+	}
+	if l := d.Lifetime; l.Mortal && (l.TTL != 0 || hasControl(r.Batch)) {
+		r.Delivery.Lifetime = &perdurepb.Lifetime{Age: p.target.Service.Group.Mono() - l.Born, MessageTtl: l.TTL}
+	}
+	for _, c := range d.Counts {
+		r.Delivery.Counted = append(r.Delivery.Counted, position(d, c.ID))
+		r.Delivery.Ended = append(r.Delivery.Ended, c.Ended)
+		r.Delivery.Possible = append(r.Delivery.Possible, c.Possible)
+	}
+	if p.messaging.Tracing != nil {
+		return p.sendTraced(r)
+	}
+	return p.stream.Send(r)
+}
+
+// corrupt reports damage in what this server has stored, which is not the client's
+// fault.
+func corrupt(d *service.Delivery, err error) *fault.Fault {
+	return fault.Newf(perdurepb.Reason_REASON_CORRUPT, "the batch of message %v in log entry %d is damaged on this server: %v; stop this server, and another one takes over", d.Batch.First, d.Batch.Index, err)
+}
+
+func (p *subscribeStream) cut(d *service.Delivery, r *perdurepb.SubscribeResponse) error {
+	p.at = p.at[:0]
+	for _, run := range d.Ranges {
+		r.Delivery.Ids = append(r.Delivery.Ids, uint64(run.First), uint64(run.Last))
+		for id := run.First; id <= run.Last; id++ {
+			p.at = append(p.at, int(id-d.Batch.First))
+		}
+	}
+	// The stream may still hold the bytes that were sent last, so each delivery
+	// has its own.
+	var err error
+	r.Batch, err = message.AppendSelection(nil, r.Batch, p.at)
+	return err
+}
+
+// position returns the position of a message among those that are sent.
+func position(d *service.Delivery, id message.ID) uint32 {
+	if d.Ranges == nil {
+		return uint32(id - d.Batch.First)
+	}
+	at := uint32(0)
+	for _, r := range d.Ranges {
+		if id <= r.Last {
+			return at + uint32(id-r.First)
+		}
+		at += uint32(r.Last-r.First) + 1
+	}
+	return at
+}

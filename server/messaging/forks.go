@@ -1,0 +1,38 @@
+package messaging
+
+import (
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/service"
+	"github.com/perdure/perdure/store"
+)
+
+// forksProto returns the forks of a store for clients.
+func forksProto(st store.Store) (forks []*perdurepb.Fork) {
+	for _, f := range st.Forks() {
+		forks = append(forks, &perdurepb.Fork{LastId: uint64(f.Last), Epoch: uint32(f.Epoch)})
+	}
+	return forks
+}
+
+// crossing is what has become of a publisher's session from an earlier epoch.
+type crossing struct {
+	refused *fault.Fault // why the publisher cannot continue here
+	lost    bool         // the store has nothing of the session
+}
+
+// cross decides whether a session from another epoch continues. It runs in a turn of the group.
+func (p *publishStream) cross(svc *service.Service, st store.Store, open *perdurepb.PublishOpen, opened *perdurepb.PublishOpened) crossing {
+	t, epoch, same := p.target, uint16(open.GetEpoch()), open.GetLineage() == opened.Lineage
+	fork, forked := st.ForkAfter(epoch)
+	empty := fork.Last == 0 && fork.LastSession == 0 // so the lineage does not matter
+	switch {
+	case !open.GetCrossesForks() || !forked || !same && !empty:
+		return crossing{refused: fault.Newf(perdurepb.Reason_REASON_EPOCH_CHANGED, "session %d belongs to epoch %d, but store %s is in epoch %d: it is not known whether unconfirmed messages are stored; open a new session",
+			open.GetSession(), open.GetEpoch(), t.Store.Name, opened.Epoch)}
+	case empty && svc.Suspended(): // the store may still get its saved state
+		return crossing{refused: fault.Newf(perdurepb.Reason_REASON_SUSPENDED, "%s", fault.SuspendedText(t.Cluster.Name))}
+	}
+	_, known := svc.Session(open.GetSession())
+	return crossing{lost: !known && open.GetSession() > fork.LastSession}
+}

@@ -1,0 +1,42 @@
+package messaging
+
+import (
+	"sync/atomic"
+
+	"github.com/perdure/perdure/server/guard"
+	"github.com/perdure/perdure/server/hosted"
+	"github.com/perdure/perdure/server/peers"
+	"github.com/perdure/perdure/server/process"
+	"github.com/perdure/perdure/server/realmnode"
+	"github.com/perdure/perdure/server/relay"
+	"github.com/perdure/perdure/server/route"
+	"github.com/perdure/perdure/server/streaming"
+	"github.com/perdure/perdure/server/traces"
+)
+
+// Options are what Messaging needs.
+type Options struct {
+	Process  *process.Process
+	Streams  *streaming.Streams
+	Peers    *peers.Peers
+	Guard    *guard.Guard
+	Realm    *realmnode.Node
+	Services *hosted.Table
+	Finder   *route.Finder
+	Tracing  *traces.Tracing // nil while tracing is off
+	Relay    *relay.Relay
+}
+
+// Messaging has the handlers, and what their streams share.
+type Messaging struct {
+	Options
+	Refusals Refusals
+	Dropped  atomic.Uint64 // noconfirm publishes that were not stored
+
+	values    valueCache // of keys
+	inboxes   inboxes
+	inflating turns
+}
+
+// New returns the handlers.
+func New(o Options) *Messaging { return &Messaging{Options: o, inflating: make(turns, 1)} }

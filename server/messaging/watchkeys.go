@@ -1,0 +1,317 @@
+package messaging
+
+import (
+	"context"
+	"errors"
+	"math"
+	"strings"
+	"time"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/meter"
+	"github.com/perdure/perdure/server/process"
+	"github.com/perdure/perdure/server/route"
+	"github.com/perdure/perdure/server/service"
+	"github.com/perdure/perdure/server/translate"
+	"github.com/perdure/perdure/store"
+)
+
+// A watcher of keys has a position: the id up to which it has everything. The next key above it
+// is what it gets next. So nothing is queued for a slow watcher, and values never go back.
+
+const (
+	// watchKeys is how many keys are looked for in one turn of the group.
+	watchKeys = 256
+	// watchBytes is about how much is sent in one frame.
+	watchBytes = 256 << 10
+)
+
+// keyWatch is one watcher's stream.
+type keyWatch struct {
+	messaging *Messaging
+	target    *route.Target
+	stream    perdurepb.Messages_WatchKeysServer
+	request   *perdurepb.WatchKeysRequest
+	opened    *perdurepb.KeysOpened
+	matcher   *message.Matcher
+	durable   uint64 // its id
+	read      keyReader
+	held      *meter.Call
+
+	at      message.ID      // the watcher has everything up to it
+	until   message.ID      // up to here it gets present values only
+	key     string          // where to continue while the keys are read in order
+	scans   bool            // they are
+	present bool            // the watcher knows that it has all values
+	owed    map[string]bool // keys whose messages were gone from the log: they have changed
+	missing int             // how often the watcher waited for them
+	wake    process.Signal
+}
+
+// WatchKeys implements perdurepb.MessagesServer.
+func (msg *Messaging) WatchKeys(m *perdurepb.WatchKeysRequest, stream perdurepb.Messages_WatchKeysServer) error {
+	ctx, cancel := context.WithCancelCause(stream.Context())
+	defer cancel(nil)
+	var err error
+	w := &keyWatch{
+		messaging: msg, stream: stream, request: m, held: meter.Of(stream.Context()), at: message.ID(m.GetAfterId()), until: message.ID(m.GetUntilId()),
+		scans: m.GetOnce(), owed: map[string]bool{}, wake: process.NewSignal(),
+	}
+	if w.matcher, err = message.ParseMatcher(translate.OrAll(m.GetMatcher())); err != nil {
+		return fault.Of(err)
+	}
+	stale := uint64(0)
+	if m.GetOnce() {
+		stale = m.GetStaleMs()
+	}
+	if w.target, err = msg.Finder.FreshTarget(ctx, m.GetEndpoint(), stale); err != nil {
+		return msg.keysFault(err, w.target)
+	}
+	release, err := msg.Streams.AddTo(w.target.Store.ID, cancel)
+	if err != nil {
+		return err
+	}
+	defer release()
+	if w.opened, err = msg.openKeyed(ctx, w.target, m.GetDurable(), m.GetKind(), m.GetName(), keysKnown{m.GetLineage(), max(w.at, w.until), true}); err != nil {
+		return msg.keysFault(err, w.target)
+	}
+	w.read = msg.keyReader(ctx, w.target, w.opened.GetDurable())
+	if err = msg.Process.SendUntil(ctx, w.run); err == nil {
+		return nil
+	}
+	return w.target.StreamEnd(stream.Context(), err)
+}
+
+// run sends values until the watcher has enough.
+func (w *keyWatch) run(ctx context.Context) error {
+	t, o := w.target, w.opened
+	if known := w.request.GetLineage(); known != 0 && known != o.GetLineage() {
+		return w.replaced()
+	}
+	var behind error
+	if err := t.Do(ctx, func(svc *service.Service) {
+		if d, ok := svc.DurableByName(t.Store.ID, o.GetDurable()); ok {
+			w.durable = d.ID()
+		}
+		if st, ok := svc.Store(t.Store.ID); ok {
+			behind = w.begin(st)
+		}
+	}); err != nil {
+		return err
+	}
+	watcher := &service.Watcher{Durable: w.durable, Wake: w.wake.Send}
+	if err := t.Do(ctx, func(svc *service.Service) { svc.Watch(watcher) }); err != nil {
+		return err
+	}
+	defer t.Service.Group.Go(func(cluster.Now) { t.Service.Machine.Unwatch(watcher) })
+	o.LastId = uint64(w.until)
+	o.HeartbeatMs, o.TimeoutMs = uint64(t.Cluster.Tuning.ClientHeartbeat.Milliseconds()), uint64(t.Cluster.Tuning.ClientTimeout.Milliseconds())
+	if err := w.stream.Send(&perdurepb.WatchKeysResponse{Opened: o}); err != nil {
+		return err
+	}
+	if behind != nil {
+		return behind // after Opened, because earlier clients begin again only then
+	}
+	beat := time.NewTicker(max(time.Millisecond, t.Cluster.Tuning.ClientHeartbeat/2))
+	defer beat.Stop()
+	for {
+		values, more, err := w.look(ctx)
+		if err != nil {
+			return err
+		}
+		if err := w.send(ctx, values, !more); err != nil || w.present && w.request.GetOnce() {
+			return err
+		}
+		if more {
+			continue
+		}
+		if err := w.wait(ctx, beat.C); err != nil {
+			return err
+		}
+	}
+}
+
+// begin decides where the watcher begins, in a turn of the group. It returns an error if a stream cannot
+// continue at its position.
+//
+// A position before a fork is good only if the watcher had all keys as they were there. Otherwise the
+// server may have left out a change because of a later one that is lost.
+func (w *keyWatch) begin(st store.Store) error {
+	r, position := w.request, max(w.at, w.until)
+	forked := position != 0 && st.ForkedSince(position)
+	switch start := r.GetStart(); {
+	case position == 0:
+	case start == perdurepb.WatchKeysRequest_START_UNSPECIFIED:
+		if forked && (st.Lost(position) || !r.GetComplete() || w.opened.GetCreated()) {
+			return fault.Newf(perdurepb.Reason_REASON_COMPACTED, "the ids of store %s have jumped since %v, and changes before that may be lost; begin with the present values", st.Name(), position)
+		}
+		return nil
+	case forked, start == perdurepb.WatchKeysRequest_START_REVISION && (position > st.LastID() || st.Reused(position)):
+		w.at, w.opened.NewSnapshot = 0, true
+	default:
+		return nil
+	}
+	w.until = st.LastID()
+	return nil
+}
+
+func (w *keyWatch) replaced() error {
+	return fault.Newf(perdurepb.Reason_REASON_EPOCH_CHANGED, "store %s has another history than the watcher knows: a saved state was loaded, or the store began anew; begin with the present values", w.target.Store.Name)
+}
+
+// wait waits for changes, and sends heartbeats meanwhile.
+func (w *keyWatch) wait(ctx context.Context, beat <-chan time.Time) error {
+	if len(w.owed) == 0 {
+		w.missing = 0
+	} else { // the log is ahead of the service, or the next change is about to come
+		if w.missing++; w.missing > missingMost {
+			return fault.Newf(perdurepb.Reason_REASON_OVERLOADED, "the log of service %s has replaced its content, and the service has not yet; try again", w.target.Service.Name)
+		}
+		select {
+		case <-time.After(missingPause): // poll: the end of an installation causes no notification here
+			return nil
+		case <-w.wake:
+			return nil
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	for {
+		select {
+		case <-w.wake:
+			return nil
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-beat:
+			w.read = w.messaging.keyReader(ctx, w.target, w.opened.GetDurable()) // an idle watcher keeps no entry
+			if !w.held.Left() {
+				continue // the client has something to read
+			}
+			if err := w.stream.Send(&perdurepb.WatchKeysResponse{NextId: uint64(w.at)}); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// look finds the next changes in a turn of the group. more is false if there are no others yet.
+func (w *keyWatch) look(ctx context.Context) (values []store.Value, more bool, err error) {
+	t := w.target
+	turn := t.Do(ctx, func(svc *service.Service) {
+		d, found := svc.DurableByName(t.Store.ID, w.opened.GetDurable())
+		if found {
+			svc.Use(d.ID())
+		}
+		st, _ := svc.Store(t.Store.ID)
+		_, leads := svc.Leads()
+		switch {
+		case t.StoreLineage(svc) != w.opened.GetLineage():
+			err = w.replaced()
+		case !found || !d.Kind().Keyed() || d.ID() != w.durable && d.Dynamic():
+			err = keyedDeleted(w.opened.GetDurable())
+		case d.ID() != w.durable:
+			err = fault.Newf(perdurepb.Reason_REASON_COMPACTED, "the definition has adopted or replaced durable %s; begin with the present values", d.Name())
+		case !leads && w.request.GetStaleMs() == 0:
+			err = t.NotLeader()
+		case st.LastID() < max(w.at, w.until):
+			err = fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "server %s does not have all messages yet that the client knows; ask another server", w.messaging.Process.Name)
+		case d.Forgotten() > max(w.at, w.until):
+			err = fault.Newf(perdurepb.Reason_REASON_COMPACTED, "durable %s has forgotten the deletions up to %v, and the client has those up to %v; begin with the present values", d.Name(), d.Forgotten(), max(w.at, w.until))
+		}
+		if err != nil {
+			return
+		}
+		if w.scans {
+			values = d.Values(nil, w.request.GetPrefix(), w.key, watchKeys)
+			if w.scans = len(values) == watchKeys; w.scans {
+				w.key = values[len(values)-1].Key + "\x00"
+			} else {
+				w.at = w.until
+			}
+			more = true // the changes since until follow
+			return
+		}
+		values = d.Changes(nil, w.at, w.until, watchKeys)
+		more = len(values) == watchKeys
+		if more && !w.present && !w.request.GetOnce() && w.until != 0 && values[watchKeys-1].ID >= w.until {
+			// Keys that have changed since the watcher began belong to the present values, too.
+			values, more = d.Changes(values, values[watchKeys-1].ID, w.until, math.MaxInt), false
+		}
+		if more {
+			w.at = values[len(values)-1].ID
+		} else {
+			w.at = st.LastID()
+		}
+	})
+	return values, more, errors.Join(turn, err)
+}
+
+// send sends what the watcher wants of the values. all says that there were no others.
+func (w *keyWatch) send(ctx context.Context, found []store.Value, all bool) error {
+	if err := w.held.Room(ctx); err != nil {
+		return err
+	}
+	r := &perdurepb.WatchKeysResponse{}
+	size := 0
+	for i := range found {
+		v, err := w.value(&found[i])
+		if err != nil {
+			return err
+		}
+		if v == nil {
+			continue
+		}
+		r.Values = append(r.Values, v)
+		if size += len(v.Key) + len(v.Body) + len(v.Message); size < watchBytes {
+			continue
+		}
+		if !w.scans {
+			r.NextId = v.Id // the client may continue here
+		}
+		if err := w.held.Behind(size, func() error { return w.stream.Send(r) }); err != nil {
+			return err
+		}
+		r, size = &perdurepb.WatchKeysResponse{}, 0
+	}
+	if !w.scans {
+		r.NextId = uint64(w.at)
+	}
+	r.Complete = all && len(w.owed) == 0
+	if !w.present && w.at >= w.until && !w.scans && len(w.owed) == 0 && (all || !w.request.GetOnce()) {
+		w.present, r.Present = true, true
+	}
+	if len(r.Values) == 0 && !r.Present {
+		return nil
+	}
+	return w.held.Behind(size, func() error { return w.stream.Send(r) })
+}
+
+// value returns what the watcher gets of a change, or nil.
+func (w *keyWatch) value(f *store.Value) (*perdurepb.KeyedValue, error) {
+	if !strings.HasPrefix(f.Key, w.request.GetPrefix()) {
+		return nil, nil
+	}
+	delete(w.owed, f.Key)
+	v := &perdurepb.KeyedValue{Key: f.Key, Id: uint64(f.ID), Updates: f.Updates, Deleted: f.Deleted}
+	if f.Deleted {
+		return v, nil
+	}
+	if !w.matcher.All() {
+		err := w.read.open(f)
+		if err == nil && !w.read.matches(w.matcher, f) {
+			if v.Deleted = true; f.ID <= w.until {
+				return nil, nil
+			}
+			return v, nil
+		}
+	}
+	err := w.read.read(f, v)
+	if errors.Is(err, cluster.ErrCollected) {
+		w.owed[f.Key] = true // it has changed, so it comes again
+		return nil, nil
+	}
+	return v, err
+}

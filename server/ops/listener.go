@@ -1,0 +1,172 @@
+package ops
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/listeners"
+	"github.com/perdure/perdure/server/process"
+	"github.com/perdure/perdure/server/streaming"
+)
+
+const (
+	// transferTimeout is how long an operator may take to send a request, and to read an answer.
+	// The admin API renews it before it writes, so it does not limit a long action.
+	transferTimeout = 30 * time.Second
+	// answerTimeout is how long a stopping server lets requests send their last answer.
+	answerTimeout = time.Second
+)
+
+// Listener serves the requests of operators.
+type Listener struct {
+	Most int // connections
+
+	process  *process.Process
+	server   *http.Server
+	hosts    []string // the names under which browsers may reach a listener without TLS
+	open     atomic.Int64
+	cancel   context.CancelCauseFunc // of all requests
+	requests sync.WaitGroup
+
+	mu struct {
+		sync.Mutex
+		closed bool
+	}
+}
+
+// New returns a Listener that accepts most connections. hosts are the names of this server.
+func New(pr *process.Process, most int, hosts []string) *Listener {
+	return &Listener{Most: most, process: pr, hosts: hosts}
+}
+
+// Serve passes the requests on l to routes, until Close. It does not block.
+func (b *Listener) Serve(l net.Listener, routes http.Handler) {
+	base, cancel := context.WithCancelCause(context.Background())
+	b.cancel = cancel
+	b.server = &http.Server{
+		Handler: b.wrap(routes), MaxHeaderBytes: streaming.MaxHeaderList,
+		ReadHeaderTimeout: streaming.ConnectionTimeout, ReadTimeout: transferTimeout, WriteTimeout: transferTimeout, IdleTimeout: time.Minute,
+		ErrorLog:    slog.NewLogLogger(b.process.Logger.With("listener", "operators").Handler(), slog.LevelWarn),
+		BaseContext: func(net.Listener) context.Context { return base },
+		ConnContext: func(ctx context.Context, c net.Conn) context.Context { return context.WithValue(ctx, connKey{}, c) },
+		ConnState:   b.count,
+	}
+	l = listeners.NewBounded(l, b.Most, b.process.LimitLog(b.process.ClientLog.With("listener", "operators")))
+	b.process.Go(func() {
+		if err := b.server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
+			b.process.Logger.Error("operators' listener", "err", err)
+		}
+	})
+}
+
+// Close ends all requests, and waits for them.
+func (b *Listener) Close() error {
+	b.mu.Lock()
+	b.mu.closed = true
+	b.mu.Unlock()
+	b.cancel(b.process.StoppingFault())
+	ended := make(chan struct{})
+	go func() {
+		b.requests.Wait()
+		close(ended)
+	}()
+	select {
+	case <-ended:
+	case <-time.After(answerTimeout):
+	}
+	err := b.server.Close()
+	<-ended
+	return err
+}
+
+// connKey is the key of a request's connection in its context.
+type connKey struct{}
+
+// Refuse answers a request outside the admin API that is not permitted.
+func Refuse(w http.ResponseWriter, err error) {
+	f, status := fault.Of(err), http.StatusForbidden
+	switch f.Reason {
+	case perdurepb.Reason_REASON_UNAUTHENTICATED:
+		w.Header().Set("WWW-Authenticate", `Bearer realm="perdure"`)
+		status = http.StatusUnauthorized
+	case perdurepb.Reason_REASON_THROTTLED:
+		status = http.StatusTooManyRequests
+	default:
+		if f.Proto().GetRetryable() {
+			status = http.StatusServiceUnavailable
+		}
+	}
+	http.Error(w, fmt.Sprintf("%s (%s)", f.Text, f.Reason.String()[len("REASON_"):]), status)
+}
+
+// wrap adds the headers that every answer has, and lets Close wait for the requests.
+func (b *Listener) wrap(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !b.begin() {
+			Reply(w, []string{"the server is stopping"})
+			return
+		}
+		defer b.requests.Done()
+		h := w.Header()
+		h.Set("Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'") // the console sets its own
+		h.Set("X-Content-Type-Options", "nosniff")
+		h.Set("X-Frame-Options", "DENY")
+		h.Set("Cross-Origin-Resource-Policy", "same-origin")
+		h.Set("Referrer-Policy", "same-origin")
+		if b.open.Load() > int64(b.Most/2) {
+			h.Set("Connection", "close") // idle connections must leave room for probes
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// begin counts a request. It returns false if the listener is closed.
+func (b *Listener) begin() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !b.mu.closed {
+		b.requests.Add(1)
+	}
+	return !b.mu.closed
+}
+
+func (b *Listener) count(_ net.Conn, state http.ConnState) {
+	switch state {
+	case http.StateNew:
+		b.open.Add(1)
+	case http.StateClosed, http.StateHijacked:
+		b.open.Add(-1)
+	}
+}
+
+func Reply(w http.ResponseWriter, problems []string) {
+	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	if len(problems) == 0 {
+		_, _ = fmt.Fprintln(w, "ok") // the operator's client may have disconnected
+		return
+	}
+	w.WriteHeader(http.StatusServiceUnavailable)
+	_, _ = fmt.Fprintln(w, strings.Join(problems, "\n"))
+}
+
+// TLSOf returns the state of a request's connection, or nil if it has no TLS.
+func TLSOf(r *http.Request) *tls.ConnectionState {
+	conn, _ := r.Context().Value(connKey{}).(net.Conn)
+	return listeners.TLSOf(conn)
+}
+
+func FromThisMachine(r *http.Request) bool {
+	host, _, _ := net.SplitHostPort(r.RemoteAddr) // without a host, it is not this machine
+	return listeners.Loopback(host)
+}

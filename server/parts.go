@@ -1,0 +1,168 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"path/filepath"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/loglevel"
+	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/access"
+	"github.com/perdure/perdure/server/admin"
+	"github.com/perdure/perdure/server/datadir"
+	"github.com/perdure/perdure/server/guard"
+	"github.com/perdure/perdure/server/hosted"
+	"github.com/perdure/perdure/server/leaders"
+	"github.com/perdure/perdure/server/listeners"
+	"github.com/perdure/perdure/server/messaging"
+	"github.com/perdure/perdure/server/meter"
+	"github.com/perdure/perdure/server/peers"
+	"github.com/perdure/perdure/server/process"
+	"github.com/perdure/perdure/server/readonly"
+	"github.com/perdure/perdure/server/realmedit"
+	"github.com/perdure/perdure/server/realmnode"
+	"github.com/perdure/perdure/server/reconcile"
+	"github.com/perdure/perdure/server/relay"
+	"github.com/perdure/perdure/server/repair"
+	"github.com/perdure/perdure/server/report"
+	"github.com/perdure/perdure/server/route"
+	"github.com/perdure/perdure/server/states"
+	"github.com/perdure/perdure/server/streaming"
+	"github.com/perdure/perdure/server/traces"
+	"github.com/perdure/perdure/server/transfer"
+	"github.com/perdure/perdure/server/upkeep"
+)
+
+// parts are the parts that a Server starts, stops or asks. None of them knows the Server.
+type parts struct {
+	process    *process.Process
+	engines    *datadir.Engines
+	id         *datadir.Identity
+	seats      *datadir.Seats
+	tls        *listeners.TLS
+	tracing    *traces.Tracing
+	meter      *meter.Meter // of the clients' data
+	streams    *streaming.Streams
+	peers      *peers.Peers
+	realm      *realmnode.Node
+	guard      *guard.Guard
+	services   *hosted.Table
+	finder     *route.Finder
+	leaders    *leaders.Mover
+	transfer   *transfer.Transfer
+	repair     *repair.Repairer
+	readOnly   *readonly.Switcher
+	reconciler *reconcile.Reconciler
+	relay      *relay.Relay
+	report     *report.Reporter
+
+	wakeReconciler process.Signal
+}
+
+// handlers has the methods of the gRPC services. The compiler checks that exactly one part has each.
+type handlers struct {
+	*messaging.Messaging
+	*admin.Admin
+	*realmedit.Editor
+	*report.Reporter
+	*readonly.Switcher
+	*repair.Repairer
+	*realmnode.Node
+	perdurepb.UnsafeMessagesServer
+	perdurepb.UnsafeAdminServer
+}
+
+// openFiles opens the data directory, and reads the certificates.
+func (s *Server) openFiles() (err error) {
+	c, pr := &s.config, s.process
+	// The engine comes first, because it locks the directory.
+	if s.engines, err = datadir.OpenEngines(c.Data, c.NetworkFS, loglevel.Of(pr.Levels.Logger(), loglevel.Storage)); err != nil {
+		return err
+	}
+	if s.id, err = datadir.OpenIdentity(c.Data, c.Name); err != nil {
+		return err
+	}
+	if s.seats, err = datadir.OpenSeats(c.Data); err != nil {
+		return err
+	}
+	t, err := c.openTLS(pr.Logger)
+	t.Logger, s.tls = pr.ClientLog, &t
+	return err
+}
+
+// build builds the other parts, the lowest first. It starts none of them. self is what the server registers.
+func (s *Server) build(ctx context.Context, network Network, core []CoreServer, self catalog.Server) (err error) {
+	c, pr := &s.config, s.process
+	wake, wakeReadOnly := process.NewSignal(), process.NewSignal()
+	s.wakeReconciler = wake
+	s.tracing = traces.Open(ctx, pr, c.TraceEndpoint)
+	s.meter = meter.New(meter.Limit, pr.LimitLog(pr.ClientLog))
+	s.streams = streaming.NewStreams(cmp.Or(network.tuned.streams, streaming.MaxStreamsInAll))
+	s.peers = peers.New(pr, c.Data)
+
+	listed := make([]realmnode.CoreServer, len(core))
+	for i := range core {
+		listed[i] = realmnode.CoreServer(core[i])
+	}
+	s.realm = realmnode.New(realmnode.Options{
+		Process: pr, Engines: s.engines, Seats: s.seats, Identity: s.id, TLS: s.tls, Peers: s.peers,
+		WakeReconciler: wake, WakeReadOnly: wakeReadOnly, Data: c.Data, Listed: listed, Self: self,
+	})
+	tokens, _ := parseIssuerTokens(c.IssuerTokens) // the configuration is valid
+	if s.guard, err = guard.Open(guard.Options{
+		Process: pr, TLS: s.tls, Meter: s.meter, Realm: s.realm, AuditLog: cmp.Or(c.AuditLog, filepath.Join(c.Data, "audit.log")),
+		Issuers: access.IssuerFiles{CA: c.IssuerCA, Tokens: tokens}, Now: network.credentialsClock(),
+	}); err != nil {
+		return err
+	}
+
+	saved := states.New(states.Options{
+		Server: c.Name, Dir: c.stateDir(), LogDir: c.Data, Logger: loglevel.Of(pr.Logger, loglevel.States), Events: pr.Events,
+		Realm: s.realm.Watch, Register: s.streams.Add, Go: pr.Spawn,
+	})
+	loads := transfer.NewStartLoads(pr, s.peers, saved, c.Load)
+	s.services = hosted.New(hosted.Options{Engines: s.engines, Peers: s.peers, Realm: s.realm})
+	s.finder = route.New(route.Options{Process: pr, Engines: s.engines, Peers: s.peers, Realm: s.realm, Services: s.services, StartLoads: loads})
+	s.leaders = leaders.New(leaders.Options{
+		Process: pr, Engines: s.engines, Peers: s.peers, Realm: s.realm, Services: s.services, Finder: s.finder, StartLoads: loads, Data: c.Data,
+	})
+	s.transfer = transfer.New(transfer.Options{
+		Process: pr, Streams: s.streams, Peers: s.peers, Realm: s.realm, Services: s.services, Finder: s.finder,
+		States: saved, StartLoads: loads, WakeReconciler: wake,
+	})
+	s.repair = repair.New(repair.Options{
+		Process: pr, Engines: s.engines, Seats: s.seats, Streams: s.streams, Peers: s.peers, Realm: s.realm, Services: s.services,
+		Finder: s.finder, States: saved, StartLoads: loads, Transfer: s.transfer, WakeReconciler: wake,
+	})
+	s.readOnly = readonly.New(readonly.Options{
+		Process: pr, Peers: s.peers, Realm: s.realm, Services: s.services, Finder: s.finder, WakeReconciler: wake, WakeReadOnly: wakeReadOnly,
+	})
+	s.reconciler = reconcile.New(reconcile.Options{
+		Process: pr, Engines: s.engines, Seats: s.seats, Identity: s.id, Peers: s.peers, Realm: s.realm, Services: s.services,
+		Finder: s.finder, StartLoads: loads, Tracing: s.tracing, Transfer: s.transfer, Repair: s.repair,
+		Upkeep: upkeep.New(upkeep.Options{Process: pr, Realm: s.realm}), WakeReconciler: wake, WakeReadOnly: wakeReadOnly,
+		AfterPass: func() { s.report.Health.Refresh() },
+	})
+	s.relay = relay.New(relay.Options{Process: pr, Streams: s.streams, Peers: s.peers, Guard: s.guard, Realm: s.realm})
+
+	h := &handlers{Switcher: s.readOnly, Repairer: s.repair, Node: s.realm}
+	h.Messaging = messaging.New(messaging.Options{
+		Process: pr, Streams: s.streams, Peers: s.peers, Guard: s.guard, Realm: s.realm, Services: s.services, Finder: s.finder,
+		Tracing: s.tracing, Relay: s.relay,
+	})
+	h.Reporter = report.New(report.Options{
+		Process: pr, Engines: s.engines, TLS: s.tls, Streams: s.streams, Meter: s.meter, Peers: s.peers, Guard: s.guard, Realm: s.realm,
+		Services: s.services, Finder: s.finder, States: saved, StartLoads: loads, Transfer: s.transfer, Repair: s.repair,
+		Messaging: h.Messaging, Data: c.Data, Clients: s.clients, Describe: func() *perdurepb.DiagnoseResponse { return c.describe(s.tls) },
+	})
+	h.Editor = realmedit.New(realmedit.Options{
+		Process: pr, Peers: s.peers, Guard: s.guard, Realm: s.realm, Services: s.services, Transfer: s.transfer, ClientCertificates: c.TLSCA != "",
+	})
+	h.Admin = admin.New(admin.Options{
+		Process: pr, Peers: s.peers, Guard: s.guard, Realm: s.realm, Services: s.services, Finder: s.finder, States: saved,
+		Leaders: s.leaders, Transfer: s.transfer, Relay: s.relay,
+	})
+	s.report, s.rpcs = h.Reporter, rpcs{h, h}
+	return nil
+}

@@ -1,0 +1,94 @@
+package peers
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/perdure/perdure/realm"
+)
+
+// Down returns the servers to which this one has no connection.
+func (ps *Peers) Down() map[uint64]bool {
+	down := map[uint64]bool{}
+	if ps.Transport != nil {
+		for _, p := range ps.Transport.Peers() {
+			down[p.Server] = !p.Up
+		}
+	}
+	return down
+}
+
+const (
+	// shortageTime bounds the call that tells the others.
+	shortageTime = time.Second
+	// ToldFor is how long a report counts.
+	ToldFor = 5 * time.Second
+)
+
+// Shortage is a server's report to the others: the durability modes for which its disk
+// has no room.
+type Shortage struct {
+	Server uint64             `json:"server"`
+	Short  []realm.Durability `json:"short"`
+}
+
+// Shortages are the reports of the other servers.
+type Shortages struct {
+	Any atomic.Bool // there is a report
+
+	mu   sync.Mutex
+	told map[uint64]told // by server
+}
+
+type told struct {
+	short []realm.Durability
+	until time.Time
+}
+
+// Note records a server's report.
+func (s *Shortages) Note(m Shortage, now time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.told == nil {
+		s.told = map[uint64]told{}
+	}
+	if len(m.Short) == 0 {
+		delete(s.told, m.Server)
+	} else {
+		s.told[m.Server] = told{m.Short, now.Add(ToldFor)}
+	}
+	s.Any.Store(len(s.told) > 0)
+}
+
+// Expire removes outdated reports.
+func (s *Shortages) Expire(now time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.DeleteFunc(s.told, func(_ uint64, t told) bool { return now.After(t.until) })
+	s.Any.Store(len(s.told) > 0)
+}
+
+// Of reports whether a server has reported that it has no room.
+func (s *Shortages) Of(server uint64, d realm.Durability) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Contains(s.told[server].short, d)
+}
+
+const shortageCall = Call[Shortage, None](CallShortage)
+
+// TellShortage tells the servers that are up. A server that misses the report assumes
+// that there is room. Then the replicas on this server take no more entries once their
+// room is used up.
+func (ps *Peers) TellShortage(ctx context.Context, m Shortage) {
+	if m.Server == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, shortageTime)
+	defer cancel()
+	shortageCall.Tell(ctx, ps, m)
+}

@@ -1,0 +1,3 @@
+// Package readonly switches the realm, clusters and stores between read-only and read-write, by their
+// windows or on an operator's command. Package realm/schedule computes the windows.
+package readonly

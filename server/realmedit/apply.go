@@ -1,0 +1,161 @@
+package realmedit
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/eventlog"
+	"github.com/perdure/perdure/internal/usertext"
+	"github.com/perdure/perdure/realm"
+	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/guard"
+	"github.com/perdure/perdure/server/realmnode"
+	"github.com/perdure/perdure/server/translate"
+)
+
+// ApplyRealm implements perdurepb.AdminServer. It returns when every cluster of
+// the new definition has applied it, unless no_wait is set.
+func (ed *Editor) ApplyRealm(ctx context.Context, m *perdurepb.ApplyRealmRequest) (*perdurepb.ApplyRealmResponse, error) {
+	return ed.applyExamined(ctx, m, nil)
+}
+
+// ApplyRealmKeeping implements perdurepb.AdminServer.
+func (ed *Editor) ApplyRealmKeeping(ctx context.Context, m *perdurepb.ApplyRealmRequest) (*perdurepb.ApplyRealmResponse, error) {
+	return ed.applyExamined(ctx, m, ed.wouldDelete)
+}
+
+// applyExamined applies a definition on condition that the realm still has the revision against which
+// this server has checked it. So an old view lets nothing through. last is a further check, or nil.
+func (ed *Editor) applyExamined(ctx context.Context, m *perdurepb.ApplyRealmRequest, last func(context.Context, *perdurepb.ApplyRealmRequest) *fault.Fault) (*perdurepb.ApplyRealmResponse, error) {
+	for {
+		if err := ed.Realm.Forming(); err != nil {
+			return nil, err
+		}
+		doubt := ed.Realm.Confirm(ctx)
+		v, changed := ed.Realm.Watch()
+		examined := proto.CloneOf(m)
+		if !m.GetCheck() {
+			examined.Check, examined.ExpectedRevision = true, v.Revision
+		}
+		if doubt != nil && examined.GetExpectedRevision() > v.Revision {
+			return nil, doubt
+		}
+		r, err := ed.apply(ctx, examined, last)
+		if f := (*fault.Fault)(nil); m.GetCheck() || !errors.As(err, &f) || f.Reason != perdurepb.Reason_REASON_REVISION_CONFLICT {
+			return r, err
+		}
+		select {
+		case <-ctx.Done():
+			return nil, err
+		case <-changed: // this server has not seen the newest revision yet
+		case <-time.After(realmnode.Retry):
+		}
+	}
+}
+
+// apply applies a definition if the realm has the revision that m expects. last is a last check,
+// right before the realm changes. It may be nil.
+func (ed *Editor) apply(ctx context.Context, m *perdurepb.ApplyRealmRequest, last func(context.Context, *perdurepb.ApplyRealmRequest) *fault.Fault) (*perdurepb.ApplyRealmResponse, error) {
+	if err := ed.Realm.Forming(); err != nil {
+		return nil, err
+	}
+	v, f := ed.viewSince(ctx, m.GetExpectedRevision())
+	if f != nil {
+		return nil, f
+	}
+	if err := guard.StillMay(ctx); err != nil { // under the revision that the definition replaces
+		return nil, err
+	}
+	if v.Revision > m.GetExpectedRevision() {
+		// The checks below would judge another change than the client means. The newest document may be
+		// applied again, because its answer may have been lost.
+		newest, _ := v.At(0)
+		if _, document, err := realm.Read(m.GetFile(), m.GetDocument()); err == nil && !bytes.Equal(newest.Document, document) {
+			return nil, fault.Newf(perdurepb.Reason_REASON_REVISION_CONFLICT, "the realm is at revision %d, not %d; look at what changed and apply again", v.Revision, m.GetExpectedRevision())
+		}
+	}
+	if f := wouldOpen(v, m); f != nil {
+		return nil, f
+	}
+	resizes, f := ed.resizes(ctx, m.GetFile(), m.GetDocument())
+	if f != nil {
+		return nil, f
+	}
+	command, err := catalog.Apply{
+		Document: m.GetDocument(), File: m.GetFile(), Expected: m.GetExpectedRevision(), Check: m.GetCheck(), Resize: resizes,
+	}.Encode()
+	var wrong *realm.Problems
+	if errors.As(err, &wrong) {
+		return nil, realmnode.Fault(catalog.Result{Code: catalog.Invalid, Problems: *wrong})
+	}
+	if err != nil {
+		return nil, fault.Newf(perdurepb.Reason_REASON_REALM_INVALID, "%v", err)
+	}
+	made, warnings, f := ed.checkDefinition(ctx, m.GetFile(), m.GetDocument())
+	if f != nil {
+		return nil, f
+	}
+	if last != nil {
+		if f := last(ctx, m); f != nil {
+			return nil, f
+		}
+	}
+	if err := ed.prepareFor(ctx, m.GetFile(), m.GetDocument()); err != nil {
+		return nil, fault.Of(err)
+	}
+	r, err := ed.Realm.SubmitAs(ctx, m, command, false)
+	if f := realmnode.ChangeFault(ctx, r, err, "the realm was not changed, or it is not known whether it was"); f != nil {
+		return nil, f
+	}
+	ed.Process.Logger.Info("realm definition applied", "revision", r.Revision, "changes", len(r.Changes))
+	if len(r.Changes) > 0 {
+		ed.Process.Events.Add(eventlog.RealmApplied, "", "revision %d has %s%s", r.Revision, usertext.Count(len(r.Changes), "change"), guard.By(ctx))
+	}
+	if open := unsecuring(m.GetFile(), r.Changes); open != nil {
+		ed.Process.Events.Add(eventlog.RealmUnsecured, "", "revision %d removes all permissions: everyone who can connect may do everything%s", r.Revision, guard.By(ctx))
+		warnings = append(warnings, open...)
+	}
+	r.Problems = append(r.Problems, warnings...)
+	if !m.GetNoWait() {
+		waits, err := ed.awaitDeployed(ctx, r.Revision)
+		if err != nil {
+			return nil, err
+		}
+		r.Problems = append(r.Problems, waits...)
+	}
+	return &perdurepb.ApplyRealmResponse{Revision: r.Revision, Changes: changesProto(realm.Adopting(r.Changes, made)), Warnings: translate.Problems(r.Problems)}, nil
+}
+
+// viewTimeout is how long a server waits to see a revision that the client knows.
+const viewTimeout = 2 * time.Second
+
+// viewSince returns a view that has a revision, or a later one. The checks of a definition need the
+// revision that it replaces.
+func (ed *Editor) viewSince(ctx context.Context, revision uint64) (*catalog.View, *fault.Fault) {
+	v, changed := ed.Realm.Watch()
+	for late := time.After(viewTimeout); v.Revision < revision; v, changed = ed.Realm.Watch() {
+		select {
+		case <-changed:
+			continue
+		case <-late:
+		case <-ctx.Done():
+		}
+		return nil, fault.Newf(perdurepb.Reason_REASON_REVISION_CONFLICT, "the realm is at revision %d, not %d, as far as server %s knows; look at what changed and apply again",
+			v.Revision, revision, ed.Process.Name)
+	}
+	return v, nil
+}
+
+func changesProto(cs []realm.Change) []*perdurepb.Change {
+	out := make([]*perdurepb.Change, len(cs))
+	for i, c := range cs {
+		out[i] = &perdurepb.Change{Path: c.Path, Action: string(c.Action), Detail: c.Detail, Destroys: c.Destroys}
+	}
+	return out
+}

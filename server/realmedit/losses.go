@@ -1,0 +1,274 @@
+package realmedit
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/realm"
+	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/peers"
+	"github.com/perdure/perdure/server/realmnode"
+	"github.com/perdure/perdure/server/report"
+)
+
+// A definition deletes the stores and durables that it omits. ApplyRealmKeeping refuses that while
+// they hold messages. It asks the leaders of the clusters right before it proposes the definition,
+// and the realm group accepts the definition only for the revision that was examined. A message
+// that is published between that answer and the moment at which the cluster adopts the definition
+// is still deleted: the clusters and the realm do not share a log.
+
+// heldStores are the messages of a cluster, as a server that leads it reports them.
+type heldStores struct {
+	Cluster uint64                   `json:"cluster"`
+	Term    uint64                   `json:"term"`
+	Stores  []*perdurepb.StoreStatus `json:"stores"`
+	Level   uint32                   `json:"level,omitempty"`
+}
+
+// The calls with which a server examines a change of the realm, and makes it known.
+const (
+	heldCall  = peers.Call[[]uint64, []heldStores](peers.CallHeld) // by the ids of clusters
+	madeCall  = peers.Call[[]madeQuery, madeAnswer](peers.CallMade)
+	usersCall = peers.Call[uint64, peers.None](peers.CallUsers) // see onUsers
+)
+
+// heldHere reports the clusters that this server leads.
+func (ed *Editor) heldHere(ctx context.Context, clusters []uint64) (held []heldStores, _ error) {
+	for _, id := range clusters {
+		for _, h := range ed.Services.Of(id) {
+			if !h.Leads() || h.Group.Confirm(ctx) != nil {
+				continue
+			}
+			stores := report.Stores(ctx, h)
+			var level uint32
+			if h.Group.Do(ctx, func(cluster.Now) { level = h.Machine.StateLevel() }) != nil {
+				continue
+			}
+			if status, err := h.Group.Status(ctx); err == nil && status.Role == "leader" {
+				held = append(held, heldStores{Cluster: id, Term: status.Term, Stores: stores, Level: level})
+			}
+		}
+	}
+	return held, nil
+}
+
+// leaderTimeout limits how long to wait for leaders to report their messages. It is longer than an
+// election.
+const leaderTimeout = 3 * time.Second
+
+// losses returns the messages in everything that next omits, by the path of the change. It waits a
+// little for clusters without a leader.
+func (ed *Editor) losses(ctx context.Context, v *catalog.View, next *realm.Realm) map[string]*perdurepb.Held {
+	deletions := realm.Deletions(v.Realm, next)
+	if len(deletions) == 0 {
+		return nil
+	}
+	patience := leaderTimeout
+	if end, ok := ctx.Deadline(); ok {
+		patience = min(patience, time.Until(end)/3) // leave time for applying the definition
+	}
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	for {
+		stores, unknown, outdated := ed.heldStores(ctx, v, deletions)
+		if len(unknown) > len(outdated) {
+			select {
+			case <-time.After(realmnode.Retry): // poll, because an election elsewhere causes no event here
+				continue
+			case <-ctx.Done():
+			}
+		}
+		found := make(map[string]*perdurepb.Held, len(deletions))
+		for _, d := range deletions {
+			held := heldIn(v.Realm, d, stores[d.Cluster], unknown[d.Cluster])
+			held.Outdated = outdated[d.Cluster]
+			if other := found[d.Path]; other != nil { // another part of the cluster
+				held.Messages, held.Bytes, held.Pending = held.Messages+other.Messages, held.Bytes+other.Bytes, held.Pending+other.Pending
+				held.Unknown, held.Outdated = cmp.Or(held.Unknown, other.Unknown), held.Outdated || other.Outdated
+			}
+			found[d.Path] = held
+		}
+		return found
+	}
+}
+
+// heldStores asks the leaders of the clusters from which something is deleted. It returns their
+// stores, or why they are not known, by the name of the cluster. outdated has the clusters of which a
+// server runs a version that cannot answer, and may lead.
+func (ed *Editor) heldStores(ctx context.Context, v *catalog.View, deletions []realm.Deletion) (stores map[string][]*perdurepb.StoreStatus, unknown map[string]string, outdated map[string]bool) {
+	asked := map[uint64][]uint64{} // by server
+	unknown = map[string]string{}
+	for _, d := range deletions {
+		c := v.Cluster(d.Cluster)
+		if unknown[c.Name] != "" {
+			continue
+		}
+		unknown[c.Name] = "cluster " + c.Name + " has no leader"
+		for _, svc := range c.All() {
+			if svc.ServerID != 0 && !slices.Contains(asked[svc.ServerID], c.ID) {
+				asked[svc.ServerID] = append(asked[svc.ServerID], c.ID)
+			}
+		}
+	}
+	stores = map[string][]*perdurepb.StoreStatus{}
+	terms := map[uint64]uint64{}
+	outdated = map[string]bool{}
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	for server, clusters := range asked {
+		wg.Go(func() {
+			held, err := heldCall.Ask(ctx, ed.Peers, server, clusters)
+			mu.Lock()
+			defer mu.Unlock()
+			for _, h := range held {
+				// A leader that lost its place does not know it at once, so the latest counts.
+				if h.Term >= terms[h.Cluster] {
+					terms[h.Cluster] = h.Term
+					stores[v.ClusterByID(h.Cluster).Name] = h.Stores
+				}
+			}
+			for _, id := range clusters {
+				if name := v.ClusterByID(id).Name; peers.IsRefusal(err) {
+					srv, _ := v.ServerByID(server)
+					outdated[name] = true
+					unknown[name] = fmt.Sprintf("server %s of cluster %s runs an earlier version, and may lead it", srv.Name, name)
+				}
+			}
+		})
+	}
+	wg.Wait()
+	for name := range stores {
+		delete(unknown, name)
+		delete(outdated, name)
+	}
+	return stores, unknown, outdated
+}
+
+// heldIn returns the messages of a deletion. stores are those of its cluster; why is the reason if
+// they are not known.
+func heldIn(old *realm.Realm, d realm.Deletion, stores []*perdurepb.StoreStatus, why string) *perdurepb.Held {
+	sum := &perdurepb.Held{Unknown: why}
+	if why != "" {
+		return sum
+	}
+	for _, defined := range old.Cluster(d.Cluster).Stores {
+		if d.Store != "" && d.Store != defined.Name {
+			continue
+		}
+		i := slices.IndexFunc(stores, func(s *perdurepb.StoreStatus) bool { return s.GetName() == defined.Name })
+		if i < 0 {
+			// The cluster may not have adopted the store's definition yet.
+			return &perdurepb.Held{Unknown: "the leader of cluster " + d.Cluster + " does not list store " + defined.Name}
+		}
+		if d.Durable != "" {
+			return heldByDurable(d, stores[i])
+		}
+		sum.Messages, sum.Bytes = sum.Messages+stores[i].GetMessages(), sum.Bytes+stores[i].GetBytes()
+		for _, s := range stores[i].GetDurables() {
+			sum.Pending += s.GetPending()
+			if d.Store != "" && (s.GetDynamic() || defined.Durable(s.GetName()) == nil) {
+				sum.Dynamic = append(sum.Dynamic, &perdurepb.HeldDurable{Name: s.GetName(), Pending: s.GetPending()})
+			}
+		}
+	}
+	return sum
+}
+
+func heldByDurable(d realm.Deletion, store *perdurepb.StoreStatus) *perdurepb.Held {
+	beyond := func(pending uint64) uint64 { return pending - min(pending, uint64(d.Keeps)) }
+	switch {
+	case d.Durable == realm.RetentionDurable:
+		return &perdurepb.Held{Messages: store.GetRetained()}
+	case d.Template:
+		sum := &perdurepb.Held{}
+		for _, s := range store.GetDurables() {
+			if s.GetTemplate() == d.Durable && beyond(s.GetPending()) > 0 {
+				sum.Dynamic = append(sum.Dynamic, &perdurepb.HeldDurable{Name: s.GetName(), Pending: beyond(s.GetPending())})
+				sum.Pending += beyond(s.GetPending())
+			}
+		}
+		return sum
+	}
+	for _, s := range store.GetDurables() {
+		switch {
+		case s.GetName() != d.Durable:
+		case s.GetDynamic():
+			return &perdurepb.Held{Stays: true}
+		default:
+			return &perdurepb.Held{Pending: beyond(s.GetPending())}
+		}
+	}
+	return &perdurepb.Held{Unknown: "the leader of cluster " + d.Cluster + " does not list durable " + d.Durable}
+}
+
+// addHeldMessages adds to the changes of a plan what each deletion would delete.
+func (ed *Editor) addHeldMessages(ctx context.Context, m *perdurepb.PlanRealmRequest, changes []*perdurepb.Change) []*perdurepb.Change {
+	if !slices.ContainsFunc(changes, (*perdurepb.Change).GetDestroys) {
+		return changes
+	}
+	v := ed.Realm.View()
+	r, next := v.Foresee(m.GetFile(), m.GetDocument())
+	if r.Code != catalog.OK {
+		return changes // the realm has changed since the plan was made
+	}
+	found := ed.losses(ctx, v, next)
+	for _, c := range changes {
+		c.Holds = found[c.GetPath()]
+	}
+	return changes
+}
+
+// wouldDelete returns a fault if a definition deletes messages, or may delete some.
+func (ed *Editor) wouldDelete(ctx context.Context, m *perdurepb.ApplyRealmRequest) *fault.Fault {
+	v := ed.Realm.View()
+	if v.Revision > m.GetExpectedRevision() {
+		return nil // the realm refuses the definition, or has it already
+	}
+	r, next := v.Foresee(m.GetFile(), m.GetDocument())
+	if r.Code != catalog.OK {
+		return nil // the realm refuses it, and says why
+	}
+	found := ed.losses(ctx, v, next)
+	f := fault.Newf(perdurepb.Reason_REASON_WOULD_DELETE, "%s would delete messages, so nothing was applied; add the missing parts to the definition, or allow the deletion", cmp.Or(m.GetFile(), "the definition"))
+	for _, c := range changesProto(r.Changes) {
+		if c.Holds = found[c.GetPath()]; holdsAny(c.GetHolds()) {
+			f.Deletes = append(f.Deletes, c)
+		}
+	}
+	if len(f.Deletes) == 0 {
+		return nil
+	}
+	return f
+}
+
+// holdsAny reports whether messages are deleted, or may be.
+func holdsAny(h *perdurepb.Held) bool {
+	return h.GetUnknown() != "" || h.GetMessages() > 0 || h.GetPending() > 0
+}
+
+// losesSuspended refuses a definition that lacks a suspended cluster: applying it would
+// delete data that the operator wants to keep. It is called once, before the realm
+// changes.
+func (ed *Editor) losesSuspended(ctx context.Context, v *catalog.View, next *realm.Realm) *fault.Fault {
+	goes := func(c *catalog.ClusterView) bool { return next.Cluster(c.Name) == nil && !c.Emptied() }
+	for i := range v.Clusters {
+		if c := &v.Clusters[i]; c.Emptied() && next.Cluster(c.Name) == nil {
+			if st, _ := ed.Transfer.LateStore(ctx, c.PartOf); st != nil {
+				return stillCopied(st.Name)
+			}
+		}
+	}
+	for id, st := range ed.Services.AskLeaders(ctx, v, goes) {
+		if st.Suspended {
+			return fault.Newf(perdurepb.Reason_REASON_SUSPENDED, "the definition deletes a suspended cluster: %s", fault.SuspendedText(v.ClusterByID(id).Name))
+		}
+	}
+	return nil
+}

@@ -1,0 +1,143 @@
+package realmedit
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/realm"
+	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/peers"
+	"github.com/perdure/perdure/server/realmnode"
+	"github.com/perdure/perdure/server/translate"
+)
+
+// PlanRealm implements perdurepb.AdminServer.
+func (ed *Editor) PlanRealm(ctx context.Context, m *perdurepb.PlanRealmRequest) (*perdurepb.PlanRealmResponse, error) {
+	if err := ed.Realm.Forming(); err != nil {
+		return nil, err
+	}
+	r := ed.plan(ctx, m.GetFile(), m.GetDocument())
+	if r.Code != catalog.OK {
+		return nil, realmnode.Fault(r)
+	}
+	return &perdurepb.PlanRealmResponse{Revision: r.Revision, Changes: ed.addHeldMessages(ctx, m, changesProto(r.Changes)), Warnings: translate.Problems(append(r.Problems, unsecuring(m.GetFile(), r.Changes)...))}, nil
+}
+
+// plan returns what applying a document would do. The realm's state machine judges the
+// document itself. In addition, plan asks the clusters which durables subscribers
+// created, and checks that the servers exist.
+func (ed *Editor) plan(ctx context.Context, file string, document []byte) catalog.Result {
+	v := ed.Realm.View()
+	r, next := v.Foresee(file, document)
+	if r.Code != catalog.OK {
+		return r
+	}
+	made, silent := ed.dynamicDurables(ctx, v, next)
+	if problems := append(ed.unknownKeys(ctx, v, next), realm.CheckMade(next, made)...); len(problems) > 0 {
+		return catalog.Result{Code: catalog.Invalid, Revision: v.Revision, Problems: problems, Detail: "the change is not possible; see the problems"}
+	}
+	r.Changes = realm.Adopting(r.Changes, made)
+	r.Problems = slices.Concat(r.Problems, realm.CheckServers(next, v.Registered), realm.CheckDurability(v.Realm, next), realm.CheckReach(next), undoes(v, next), unheard(silent), refusesNow(v, next), ed.movesLater(ctx, v, next), asWarnings(ed.lockedOut(ctx, v, next)))
+	return r
+}
+
+// moves reports whether a service of both definitions gets another server.
+func moves(old, next *realm.Realm) bool {
+	for _, c := range next.Clusters {
+		before := old.Cluster(c.Name)
+		if before == nil {
+			continue
+		}
+		for _, s := range c.Services {
+			if slices.ContainsFunc(before.Services, func(o realm.Service) bool { return o.Name == s.Name && o.Server != s.Server }) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// undoes returns a warning if a command wrote the newest revision and next moves services
+// again. Then next probably comes from an older file.
+func undoes(v *catalog.View, next *realm.Realm) []realm.Problem {
+	rev, ok := v.At(0)
+	if !ok || !strings.HasPrefix(rev.File, "perdure server ") || !moves(v.Realm, next) {
+		return nil
+	}
+	return []realm.Problem{{Path: "clusters", Warning: true, Message: fmt.Sprintf("revision %d was written by %q, and this definition moves services again; if it is older, begin with the output of perdure realm get", rev.Number, rev.File)}}
+}
+
+// refusesNow returns a warning if the definition changes something that is read-only.
+func refusesNow(v *catalog.View, next *realm.Realm) []realm.Problem {
+	closed := v.Closed(next)
+	if closed == nil {
+		return nil
+	}
+	return []realm.Problem{{Path: "document", Warning: true, Message: "it cannot be applied now: " + closed.Why}}
+}
+
+// unheard returns a warning for each cluster that did not report which durables
+// subscribers created.
+func unheard(clusters []string) (warnings []realm.Problem) {
+	for _, name := range clusters {
+		warnings = append(warnings, realm.Problem{Path: "clusters[" + name + "]", Warning: true, Message: "its leader runs an earlier version or does not answer, " +
+			"so it is not known whether subscribers made durables under the new names; perdure status says later if the definition cannot adopt one"})
+	}
+	return warnings
+}
+
+// checkDefinition returns why a definition must not be applied although the realm's state
+// machine would accept it, or nil if it may be applied. It is called once, before the
+// realm changes. It also returns the durables that the definition is to adopt, and
+// warnings.
+func (ed *Editor) checkDefinition(ctx context.Context, file string, document []byte) ([]realm.Made, []realm.Problem, *fault.Fault) {
+	v := ed.Realm.View()
+	r, next := v.Foresee(file, document)
+	if r.Code != catalog.OK {
+		return nil, nil, nil // the state machine reports what is wrong with it
+	}
+	if f := ed.losesSuspended(ctx, v, next); f != nil {
+		return nil, nil, f
+	}
+	if f := ed.refusesMoves(ctx, v, next); f != nil {
+		f.Text = "nothing was changed: " + f.Text
+		return nil, nil, f
+	}
+	made, silent := ed.dynamicDurables(ctx, v, next)
+	if problems := slices.Concat(ed.unknownKeys(ctx, v, next), ed.lockedOut(ctx, v, next), realm.CheckMade(next, made)); len(problems) > 0 {
+		return nil, nil, realmnode.Fault(catalog.Result{Code: catalog.Invalid, Problems: problems})
+	}
+	return made, unheard(silent), nil
+}
+
+// prepareFor raises the level of the realm if a definition needs that.
+func (ed *Editor) prepareFor(ctx context.Context, file string, document []byte) error {
+	v := ed.Realm.View()
+	if v.Level >= catalog.LevelConfine {
+		return nil
+	}
+	if r, next := v.Foresee(file, document); r.Code != catalog.OK || !next.Confines() {
+		return nil
+	}
+	return ed.Realm.ReachRealmLevel(ctx, catalog.LevelConfine, "a confined endpoint")
+}
+
+// unknownKeys returns a problem for each key of a definition that some server of the
+// realm does not know. A core server that does not know it would stop. If the present
+// definition has the key, all servers knew it when that was applied.
+func (ed *Editor) unknownKeys(ctx context.Context, v *catalog.View, next *realm.Realm) []realm.Problem {
+	var problems []realm.Problem
+	for _, key := range realm.LaterKeys {
+		if len(realm.Uses(next, key)) == 0 || len(realm.Uses(v.Realm, key)) > 0 {
+			continue
+		}
+		if names := ed.Peers.Lacking(ctx, peers.KeyFeatures[key], ed.Realm.Everyone(v), peers.AskAlways); len(names) > 0 {
+			problems = append(problems, realm.CheckKey(next, key, names)...)
+		}
+	}
+	return problems
+}

@@ -1,0 +1,37 @@
+package realmedit
+
+import (
+	"github.com/perdure/perdure/server/guard"
+	"github.com/perdure/perdure/server/hosted"
+	"github.com/perdure/perdure/server/peers"
+	"github.com/perdure/perdure/server/process"
+	"github.com/perdure/perdure/server/realmnode"
+	"github.com/perdure/perdure/server/transfer"
+)
+
+// Options are what an Editor needs.
+type Options struct {
+	Process  *process.Process
+	Peers    *peers.Peers
+	Guard    *guard.Guard
+	Realm    *realmnode.Node
+	Services *hosted.Table
+	Transfer *transfer.Transfer
+
+	ClientCertificates bool // clients can log in with a certificate
+}
+
+// Editor has the handlers. Its methods may be called concurrently.
+type Editor struct {
+	Options
+	ensuring ensuring
+}
+
+// New returns an Editor that answers other servers.
+func New(o Options) *Editor {
+	ed := &Editor{Options: o}
+	heldCall.Serve(ed.Peers, ed.heldHere)
+	madeCall.Serve(ed.Peers, ed.localDynamicDurables)
+	usersCall.Serve(ed.Peers, ed.onUsers)
+	return ed
+}

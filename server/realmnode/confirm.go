@@ -1,0 +1,85 @@
+package realmnode
+
+import (
+	"context"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/peers"
+	"github.com/perdure/perdure/server/submit"
+)
+
+// Confirm waits until this server's view has everything that the realm had confirmed before the call.
+// It returns an error if no majority of the core servers confirms that.
+func (n *Node) Confirm(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, submit.ConfirmTimeout)
+	defer cancel()
+	if g := n.Group(); g != nil && g.Leads() && g.ConfirmTogether(ctx) == nil {
+		return nil
+	}
+	// The link to the leader may be the broken one, so all core servers are asked.
+	places := n.places()
+	answers := make(chan error, len(places)+1)
+	n.Process.Spawn(func() { answers <- n.confirmHere(ctx) })
+	for _, c := range places {
+		n.Process.Spawn(func() { answers <- n.confirmAt(ctx, c) })
+	}
+	earlier := false // a core server runs a release that does not know the question
+	for range len(places) + 1 {
+		err := <-answers
+		if err == nil {
+			return nil
+		}
+		earlier = earlier || peers.IsRefusal(err)
+	}
+	if earlier {
+		return nil
+	}
+	return fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "server %s reaches no majority of the core servers, so it cannot tell whether it knows the newest definition; see perdure status", n.Process.Name)
+}
+
+// confirmHere is confirm by this server's own replica of the realm group.
+func (n *Node) confirmHere(ctx context.Context) error {
+	g := n.Group()
+	if g == nil {
+		return errNoRealmLeader
+	}
+	return g.ConfirmTogether(ctx)
+}
+
+// confirmAt is confirm by the replica of another server.
+func (n *Node) confirmAt(ctx context.Context, c CoreServer) error {
+	var have []byte
+	if v := n.View(); v != nil {
+		have = viewSum(v.Encode())
+	}
+	body, err := confirmCall.AskAt(ctx, n.Peers, c.Addr, have)
+	switch {
+	case err != nil:
+		return err
+	case len(body) == 0:
+		return errNoRealmLeader
+	case string(body) == string(have):
+		return nil
+	}
+	v, err := catalog.DecodeView(body)
+	if err == nil {
+		n.advance(v) // if it refuses, this server has a newer view already
+	}
+	return err
+}
+
+// onConfirm answers confirmAt: with nothing if no majority confirms the view, with the checksum if
+// the caller has the view, and otherwise with the view.
+func (n *Node) onConfirm(ctx context.Context, have []byte) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, submit.ConfirmTimeout)
+	defer cancel()
+	if n.confirmHere(ctx) != nil || n.View() == nil {
+		return nil, nil
+	}
+	if encoded := n.View().Encode(); string(viewSum(encoded)) != string(have) {
+		return encoded, nil
+	}
+	return have, nil
+}

@@ -1,0 +1,398 @@
+package realmnode
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/internal/loglevel"
+	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/datadir"
+	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/listeners"
+	"github.com/perdure/perdure/server/peers"
+	"github.com/perdure/perdure/server/process"
+	"github.com/perdure/perdure/server/submit"
+)
+
+// Retry spaces attempts to reach the realm group's leader.
+const Retry = 50 * time.Millisecond
+
+// Options are what a Node needs.
+type Options struct {
+	Process        *process.Process
+	Engines        *datadir.Engines
+	Seats          *datadir.Seats
+	Identity       *datadir.Identity
+	TLS            *listeners.TLS
+	Peers          *peers.Peers
+	WakeReconciler process.Signal
+	WakeReadOnly   process.Signal
+	Data           string // the data directory
+
+	Listed []CoreServer   // in --core
+	Self   catalog.Server // what this server registers: its name, addresses and region
+}
+
+// Node is this server's part in the realm. Its methods may be called concurrently.
+type Node struct {
+	Options
+	Cached *catalog.View // with which this process began, or nil
+
+	cores     atomic.Pointer[coreServers]
+	moved     atomic.Pointer[map[string]string] // addresses of core servers that are not where --core says
+	formation *formation
+	logger    *slog.Logger
+
+	mu struct {
+		sync.Mutex
+		view   *catalog.View
+		change chan struct{} // closed when view changes
+		group  *cluster.Group[catalog.Result]
+		err    error // why this core server does not take part
+	}
+
+	portable     portable
+	reportedDown sync.Map       // the ids of servers that were reported as down
+	told         atomic.Uint64  // revision of the core servers that the group was told
+	lead         process.Signal // this server began to lead the realm
+	reborn       process.Signal // there is a new copy of the realm group; see beginEpoch
+	epochs       sync.Mutex     // held while this server's copy of the realm group is replaced
+	caches       sync.Mutex     // held while the view is written
+}
+
+// New reads the cached view, and gives the process the id that the directory knows.
+func New(o Options) *Node {
+	n := &Node{Options: o, logger: loglevel.Of(o.Process.Logger, loglevel.Realm).With("group", "realm"), lead: process.NewSignal(), reborn: process.NewSignal()}
+	n.mu.change = make(chan struct{})
+	self := CoreServer{Name: n.Process.Name}
+	for _, c := range o.Listed {
+		if c.Name == n.Process.Name {
+			self = c
+		}
+	}
+	n.formation = newFormation(self, o.Listed, n.Data, n.Identity, n.logger)
+	n.formation.found, n.formation.place, n.formation.number, n.formation.exists = n.create, n.member, n.setServerID, n.founded
+	n.formation.greet = func(ctx context.Context, c CoreServer, m hello) (hello, error) {
+		return helloCall.AskAt(ctx, n.Peers, c.Addr, m)
+	}
+	n.formation.tell = func(ctx context.Context, c CoreServer, m found) error {
+		_, err := foundCall.AskAt(ctx, n.Peers, c.Addr, m)
+		return err
+	}
+	if data, err := os.ReadFile(filepath.Join(n.Data, ViewFile)); err == nil {
+		if v, err := catalog.DecodeView(data); err == nil {
+			n.mu.view, n.Cached = v, v
+		} else {
+			n.logger.Warn("cached view of the realm is not readable", "err", err)
+		}
+	}
+	n.Process.ID.Store(n.ownID(n.Identity))
+	n.serveCalls()
+	return n
+}
+
+// Start begins to take part in the realm. The transport must be open.
+func (n *Node) Start() {
+	if n.Process.ServerID() != 0 {
+		n.setCorePeers(n.known().all())
+	}
+	n.Process.Run(n.takePart, n.cache, n.register)
+}
+
+func (n *Node) Group() *cluster.Group[catalog.Result] {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.mu.group
+}
+
+// Failure returns why this core server does not take part in the realm group.
+func (n *Node) Failure() error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.mu.err
+}
+
+func (n *Node) waitingFor() string {
+	switch {
+	case n.formation.self.ID == 0:
+		return "a core server that answers"
+	case n.formation.founded():
+		return "the realm group's leader to record that it is founded"
+	}
+	return n.formation.waitingFor()
+}
+
+func (n *Node) ID() [16]byte {
+	if id := n.formation.realm(); !id.Zero() {
+		return id
+	}
+	return n.founded()
+}
+
+// founded returns the realm that this server knows to be founded, zero if there is none.
+func (n *Node) founded() datadir.RealmID {
+	if v := n.View(); v != nil && v.Founded {
+		return v.RealmID
+	}
+	return datadir.RealmID{}
+}
+
+// create creates this core server's copy of the realm group. It may be called again.
+func (n *Node) create(datadir.RealmID) error {
+	voters := make([]uint64, len(n.Listed))
+	for i, c := range n.Listed {
+		voters[i] = c.Seat
+	}
+	return n.Engines.Create(datadir.RealmMode, datadir.NewCopy{ID: catalog.RealmGroup, Replica: n.formation.self.Seat, Voters: voters})
+}
+
+// takePart takes part in the realm until ctx ends.
+func (n *Node) takePart(ctx context.Context) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() { n.locate(ctx) })
+	var err error
+	if n.founded().Zero() && n.formation.self.ID != 0 {
+		err = n.formation.run(ctx)
+		if n.Process.ServerID() != 0 {
+			n.setCorePeers(n.Listed) // now all of them have their ids
+		}
+	}
+	for ctx.Err() == nil {
+		if err == nil {
+			err = n.start()
+		}
+		if errors.Is(err, cluster.ErrMayHaveForgotten) {
+			if err = n.rejoin(ctx, err); err == nil {
+				continue
+			}
+		}
+		if ctx.Err() != nil {
+			return
+		}
+		if err != nil {
+			n.fail(err)
+			n.follow(ctx)
+			return
+		}
+		err = n.runReplica(ctx)
+	}
+}
+
+// lookEvery is how often a core server asks the others whether the realm group still counts on
+// its replica.
+const lookEvery = 2 * time.Second
+
+// runReplica runs while this server has a replica of the realm group. It returns nil if there
+// is a new copy to start, and an error if the group does not need this server's replica.
+func (n *Node) runReplica(ctx context.Context) error {
+	following, stop := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	wg.Go(func() { n.followViews(following) })
+	defer wg.Wait()
+	defer stop()
+	look := time.NewTicker(lookEvery)
+	defer look.Stop()
+	retired := 0 // how often in a row the others did not count on this replica
+	for {
+		v, changed := n.Watch()
+		if n.hasLeft(ctx) {
+			n.logger.Info("the realm group does not need this server's replica any more")
+			return errNoReplica
+		}
+		var settle <-chan time.Time
+		if n.applyCoreChange(ctx, v) {
+			settle = time.After(SettleEvery)
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-changed:
+		case <-settle:
+		case <-n.reborn:
+			n.stop() // it may have returned with another replica meanwhile
+			return nil
+		case <-look.C:
+			answers := n.askOthers(ctx)
+			if err := n.superseded(answers); err != nil {
+				return err
+			}
+			if !n.isRetired(answers) {
+				retired = 0
+			} else if retired++; retired > 1 {
+				n.logger.Warn("the realm group has given up the replica of this core server; it gets another one", "replica", n.replica())
+				return errNoReplica
+			}
+		case <-n.lead:
+			// This replica signals lead before Leads reports true, so the loop proposes
+			// before it checks Leads. If the replica loses its leadership, the loop
+			// ends; the next leader gets its own signal.
+			for !n.found(ctx) && n.Group().Leads() && ctx.Err() == nil {
+				n.logger.Info("founding the realm once more")
+			}
+		}
+	}
+}
+
+// start opens this core server's replica of the realm group.
+func (n *Node) start() error {
+	_, id, err := n.heldReplica()
+	if err == nil && id == 0 {
+		err = errNoReplica
+	}
+	if err != nil {
+		return err
+	}
+	log, err := n.Engines.Open(datadir.RealmMode, n.copyNumber(id))
+	if err != nil {
+		return err
+	}
+	if c := log.Copy(); c.ReplicaID != id {
+		return fmt.Errorf("data: the copy of the realm group is of replica %d, not %d; %s", c.ReplicaID, id, datadir.StartEmpty)
+	}
+	machine := &machine{Machine: catalog.New(), changed: n.setView, onLead: func() {
+		n.WakeReadOnly.Send()
+		n.lead.Send()
+	}}
+	g, err := cluster.StartGroup(n.Peers.Host, n.config(id, cluster.Options{Epoch: epochOfReplica(id)}), log, machine, machine)
+	if err != nil {
+		return err
+	}
+	n.told.Store(0)
+	n.mu.Lock()
+	n.mu.group = g
+	n.mu.Unlock()
+	return nil
+}
+
+// config completes the options of a replica of the realm group.
+func (n *Node) config(id uint64, o cluster.Options) cluster.GroupConfig {
+	rank := slices.IndexFunc(n.known().core, func(c CoreServer) bool { return c.Name == n.Process.Name })
+	o.Group, o.ID, o.Rank, o.Seed, o.Beat = catalog.RealmGroup, id, max(0, rank), n.Process.Incarnation, cluster.Beat
+	o.Tick, o.HeartbeatTicks, o.ElectionTicks = 50*time.Millisecond, 2, 10
+	return cluster.GroupConfig{
+		Options: o, Name: "realm", Members: n.members(epochOfReplica(id)),
+		OnFail: func(err error) { n.GroupFailed("", err) }, OnLeader: n.LeaderWatch(""),
+	}
+}
+
+// members returns the seats of the realm group in an epoch, with their servers.
+func (n *Node) members(epoch uint16) []cluster.Member {
+	var members []cluster.Member
+	for _, c := range n.known().all() {
+		members = append(members, cluster.Member{Replica: uint64(epoch)<<48 | c.Seat, Server: c.ID})
+	}
+	return members
+}
+
+// copyNumber returns the number of the realm group's copy in the log engine. The first copy of each
+// epoch has another number, because it is complete before the old one is removed.
+func (n *Node) copyNumber(replica uint64) uint64 {
+	switch {
+	case replica <= catalog.MaxReplica:
+		return catalog.RealmGroup
+	case !cluster.AssignedByGroup(replica):
+		replica = uint64(epochOfReplica(replica)) & catalog.MaxReplica
+	}
+	return datadir.CopyID(catalog.RealmGroup, replica)
+}
+
+// fail records why this core server does not take part in the realm group.
+func (n *Node) fail(err error) {
+	if err != nil {
+		n.logger.Error("this core server takes no part in the realm group", "err", err)
+		n.noteRealmFailure(err)
+	}
+	n.noteFailure(err)
+}
+
+// noteFailure is fail without a line in the log.
+func (n *Node) noteFailure(err error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.mu.err = err
+}
+
+// found records the realm's id and core list, as the first command of a realm. It
+// returns false if the leader, which may be another server by then, must try again.
+func (n *Node) found(ctx context.Context) bool {
+	if v := n.View(); v != nil && v.Founded {
+		return true
+	}
+	f := catalog.Found{RealmID: n.ID()}
+	for _, c := range n.Listed {
+		f.Core = append(f.Core, catalog.CoreServer{Name: c.Name, Peer: c.Addr})
+	}
+	r, err := submit.One(ctx, n.Group(), f.Encode())
+	if err != nil {
+		n.logger.Warn("founding the realm", "err", err)
+		return false
+	}
+	if r.Code != catalog.OK {
+		n.logger.Error("founding the realm", "result", r.String())
+	}
+	return true
+}
+
+// Unready returns why this server does not do its part in the realm, or "".
+func (n *Node) Unready() string {
+	if err := n.Failure(); err != nil {
+		return err.Error()
+	}
+	switch v := n.View(); {
+	case v == nil || !v.Founded:
+		return "waiting for " + n.waitingFor()
+	case n.Process.ServerID() == 0:
+		return "this server is not registered yet"
+	case !n.IsCore():
+		return ""
+	}
+	g := n.Group()
+	if g == nil {
+		return "the replica of this core server starts"
+	}
+	if leader, _ := g.Leader(); leader == 0 {
+		return "no leader"
+	}
+	if !slices.Contains(g.Voters(), n.replica()) {
+		return "the replica of this core server catches up, and has no vote yet"
+	}
+	return ""
+}
+
+// Forming is the error for calls that need a realm while this server knows none.
+func (n *Node) Forming() error {
+	if v := n.View(); v != nil && v.Founded {
+		return nil
+	}
+	if err := n.Failure(); err != nil {
+		return fault.Of(fmt.Errorf("server %s knows no realm: %w", n.Process.Name, err))
+	}
+	return fault.Newf(perdurepb.Reason_REASON_REALM_FORMING, "the realm is not formed yet; waiting for %s", n.waitingFor())
+}
+
+// ReachRealmLevel is route.ReachLevel for the realm group. Any server may call it.
+func (n *Node) ReachRealmLevel(ctx context.Context, level catalog.Level, what string) error {
+	v := n.View()
+	if v.Level >= level {
+		return nil
+	}
+	if f := n.Peers.LackLevel(ctx, uint32(level), v.GroupServers(), what); f != nil {
+		return f
+	}
+	if _, err := n.Submit(ctx, catalog.Raise{To: level}.Encode(), true); err != nil {
+		return fmt.Errorf("raise the level of the realm: %w", err)
+	}
+	n.Process.NoteRaised("", uint32(level), what)
+	return nil
+}

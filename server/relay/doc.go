@@ -1,0 +1,3 @@
+// Package relay carries the calls of a client to a server that the client cannot reach, and serves the
+// calls that other servers carry here. The admin API connects through the same door, within the process.
+package relay

@@ -1,0 +1,67 @@
+package repair
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/states"
+)
+
+// The state with which an epoch begins is first saved on one server. If that server were
+// lost before the cluster has loaded the state, the cluster would wait for ever. So another
+// server copies the file before the epoch begins.
+
+// stateCopy asks a server to copy a state file from the server that asks, or from another.
+type stateCopy struct {
+	Cluster   uint64 `json:"cluster,string"`
+	Epoch     uint16 `json:"epoch"` // that ends
+	Server    uint64 `json:"server,string"`
+	File      string `json:"file"`
+	StateHash string `json:"state_hash"`
+}
+
+// copyState has another server of the cluster copy the state that the service in a seat has
+// saved. It tries the servers one after the other.
+func (rp *Repairer) copyState(ctx context.Context, c *catalog.ClusterView, seat uint64, saved rescued, missing []uint64) error {
+	if saved.File == "" {
+		return nil // it was copied when it was saved, for an earlier epoch
+	}
+	from := c.Service(seat).ServerID
+
+	errs := []error{errors.New("no other server of the cluster could copy it")}
+	for _, svc := range c.Services {
+		if svc.ServerID == from || slices.Contains(missing, svc.ReplicaID) {
+			continue
+		}
+		_, err := copyStateCall.Ask(ctx, rp.Peers, svc.ServerID, stateCopy{c.ID, c.Epoch, from, saved.File, saved.StateHash})
+		if err == nil {
+			return nil
+		}
+		errs = append(errs, fmt.Errorf("server %s: %w", svc.ServerName, err))
+	}
+	if len(c.Services) == 1 && c.Services[0].ServerID == from {
+		return nil // there is no other server, also otherwise
+	}
+	return errors.Join(errs...)
+}
+
+// onCopyState answers a server that has a cluster formed again.
+func (rp *Repairer) onCopyState(ctx context.Context, m stateCopy) error {
+	c := rp.Realm.View().ClusterByID(m.Cluster)
+	at := -1
+	if c != nil && c.Epoch == m.Epoch {
+		at = slices.IndexFunc(c.Services, func(svc catalog.ServiceView) bool { return svc.ServerID == rp.Process.ServerID() })
+	}
+	if at < 0 {
+		return fmt.Errorf("server %s has no service of cluster %d in epoch %d", rp.Process.Name, m.Cluster, m.Epoch)
+	}
+	name := states.FileOfEpoch(c.Name, c.Services[at].Name, c.Epoch+1)
+	err := rp.Transfer.FetchState(ctx, m.Server, m.File, m.StateHash, name)
+	if err == nil {
+		rp.Process.Logger.Info("the state with which the next epoch begins is here too", "cluster", c.Name, "file", name)
+	}
+	return err
+}

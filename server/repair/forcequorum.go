@@ -1,0 +1,176 @@
+package repair
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/eventlog"
+	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/guard"
+	"github.com/perdure/perdure/server/hosted"
+	"github.com/perdure/perdure/server/process"
+	"github.com/perdure/perdure/server/translate"
+)
+
+// ForceQuorum implements perdurepb.AdminServer.
+func (rp *Repairer) ForceQuorum(ctx context.Context, m *perdurepb.ForceQuorumRequest) (*perdurepb.ForceQuorumResponse, error) {
+	if m.GetCluster() == "" {
+		return rp.Realm.ForceGroup(ctx, m)
+	}
+	// With an old view, the plan would describe services that the cluster does not have any more.
+	if err := rp.Realm.Forming(); err == nil && rp.Realm.Confirm(ctx) != nil {
+		return nil, fault.ForceRefused("the realm has no leader, and services of cluster %s cannot start without one; see perdure status, and perdure realm force-quorum --help", m.GetCluster())
+	}
+	c, err := rp.Finder.ClusterNamed(m.GetCluster())
+	if err != nil {
+		return nil, fault.Of(err)
+	}
+	lost := []*catalog.ClusterView{c}
+	if len(rp.Realm.View().OtherParts(m.GetCluster())) > 0 {
+		if lost = slices.DeleteFunc(rp.Realm.View().Parts(c.Name), func(c *catalog.ClusterView) bool { return electable(rp.settledMembers(ctx, c)) }); len(lost) == 0 {
+			lost = append(lost, c) // it is refused, with the reason
+		}
+	}
+	if len(lost) == 1 {
+		return rp.forcePart(ctx, lost[0], m)
+	}
+	all := &perdurepb.ForceQuorumResponse{Forced: m.GetConfirm()}
+	var sources []string
+	for _, part := range lost {
+		out, err := rp.forcePart(ctx, part, m)
+		if err != nil {
+			return nil, err
+		}
+		for _, member := range out.GetMembers() {
+			member.Name = part.Name + " " + member.Name
+			all.Members = append(all.Members, member)
+		}
+		if out.GetSource() != "" {
+			sources = append(sources, part.Name+" "+out.GetSource())
+		}
+	}
+	all.Source = strings.Join(sources, ", ")
+	return all, nil
+}
+
+// forcePart forms a cluster again, or a part of one.
+func (rp *Repairer) forcePart(ctx context.Context, c *catalog.ClusterView, m *perdurepb.ForceQuorumRequest) (*perdurepb.ForceQuorumResponse, error) {
+	members := rp.patientMembers(ctx, c, len(m.GetMissing()))
+	out, err := weighForce(c, members, m.GetMissing())
+	if err != nil || !m.GetConfirm() {
+		return out, err
+	}
+	var missing []uint64
+	for _, svc := range c.Present() {
+		if slices.Contains(m.GetMissing(), svc.Name) {
+			missing = append(missing, svc.ReplicaID)
+		}
+	}
+	rp.Process.Logger.Warn("an operator forces a quorum", "cluster", c.Name, "missing", m.GetMissing(), "source", out.GetSource())
+	rp.Process.Events.Add(eventlog.QuorumForced, c.Name, "cluster %s continues without %s%s", c.Name, strings.Join(m.GetMissing(), ", "), guard.By(ctx))
+	forming, cancel := context.WithTimeout(context.WithoutCancel(ctx), formAgainTimeout) // longestCall is too short for a large state
+	defer cancel()
+	if why := rp.beginEpoch(forming, rp.Realm.View(), c, missing); why != "" {
+		return nil, fault.ForceRefused("cluster %s is not formed again: %s", c.Name, why)
+	}
+	out.Forced = true
+	return out, nil
+}
+
+// forceTimeout is how long ForceQuorum waits for servers that have just started and do not
+// know yet whether their services have lost anything.
+const forceTimeout = 5 * time.Second
+
+// patientMembers returns the members of a cluster when all but the missing ones answer, or
+// after a while.
+func (rp *Repairer) patientMembers(ctx context.Context, c *catalog.ClusterView, missing int) map[uint64]hosted.Member {
+	for end := time.Now().Add(forceTimeout); ; {
+		members := rp.settledMembers(ctx, c)
+		if len(members)+missing >= len(c.Present()) || time.Now().After(end) || ctx.Err() != nil {
+			return members
+		}
+		process.Pause(ctx, hosted.PassEvery/10)
+	}
+}
+
+// weighForce decides whether a cluster may be formed again from the services that answer.
+// It returns an error if that is not necessary, or if the operator has not accounted for
+// all others.
+func weighForce(c *catalog.ClusterView, members map[uint64]hosted.Member, missing []string) (*perdurepb.ForceQuorumResponse, error) {
+	for _, name := range missing {
+		if !slices.ContainsFunc(c.Present(), func(svc catalog.ServiceView) bool { return svc.Name == name }) {
+			return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "cluster %s has no service %q%s", c.Name, name, fault.Suggest(name, c.ServiceNames()))
+		}
+	}
+	out := &perdurepb.ForceQuorumResponse{}
+	var silent []string
+	present := 0 // with a vote
+	for _, svc := range c.Present() {
+		m, answers := members[svc.ReplicaID]
+		state := translate.MemberWhole
+		switch gone := slices.Contains(missing, svc.Name); {
+		case !answers && !gone:
+			silent = append(silent, svc.Name)
+		case answers && gone:
+			return nil, fault.ForceRefused("service %s of cluster %s is not missing: server %s answers", svc.Name, c.Name, svc.ServerName)
+		case m.Leader:
+			return nil, fault.ForceRefused("cluster %s has a leader, as service %s knows; it needs no forced quorum", c.Name, svc.Name)
+		}
+		switch {
+		case !answers:
+			state = translate.MemberMissing
+		case m.Lost:
+			state = translate.MemberLost
+		}
+		if answers && !svc.Reader {
+			present++
+		}
+		out.Members = append(out.Members, &perdurepb.QuorumMember{Name: svc.Name, Server: svc.ServerName, State: state, LastTerm: m.Term, LastIndex: m.Last})
+	}
+	switch o := assessQuorum(c, members); {
+	case c.Resizing != 0 && len(o.silent) > 0:
+		return nil, fault.ForceRefused("cluster %s is getting other services, so all its old and new servers must answer; these do not: %s; start them, or empty servers under the names of those that are gone for good, whose messages are lost", c.Name, strings.Join(o.silent, ", "))
+	case len(silent) > 0:
+		return nil, fault.ForceRefused("these services of cluster %s do not answer, and may have newer messages: %s; start their servers, or give each service that is gone for good as --missing", c.Name, strings.Join(silent, ", "))
+	case electable(members):
+		return nil, fault.ForceRefused("a majority of cluster %s has its data, and elects a leader by itself", c.Name)
+	case 2*present <= len(c.Services):
+		return nil, fault.ForceRefused("only %d of %d services with a vote of cluster %s are there, and a majority is needed: start empty servers under the names of the missing ones, and keep the old data directories", present, len(c.Services), c.Name)
+	case len(o.sources) > 0:
+		from := c.Service(o.sources[0].Seat)
+		if !slices.ContainsFunc(c.Present(), func(svc catalog.ServiceView) bool { return svc.ServerID == from.ServerID }) {
+			return nil, fault.ForceRefused("server %s has the newest messages of cluster %s, which is leaving it: apply a definition in which the cluster has a service there", from.ServerName, c.Name)
+		}
+		out.Source = from.Name
+	}
+	return out, nil
+}
+
+// electable reports whether the replicas that have their data can elect a leader, or have one.
+// Only the configuration of the most advanced one counts: the others may know an earlier one,
+// whose majority elects nobody any more.
+func electable(members map[uint64]hosted.Member) bool {
+	whole := map[uint64]bool{}
+	var newest hosted.Member
+	for _, m := range members {
+		if m.Leader {
+			return true
+		}
+		whole[m.Replica] = !m.Lost
+		if !m.Lost && cmp.Or(cmp.Compare(m.Term, newest.Term), cmp.Compare(m.Last, newest.Last), cmp.Compare(len(m.Voters), len(newest.Voters))) > 0 {
+			newest = m
+		}
+	}
+	votes := 0
+	for _, id := range newest.Voters {
+		if whole[id] {
+			votes++
+		}
+	}
+	return 2*votes > len(newest.Voters)
+}

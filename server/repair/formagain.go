@@ -1,0 +1,266 @@
+package repair
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/perdure/perdure/internal/eventlog"
+	"github.com/perdure/perdure/realm"
+	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/hosted"
+	"github.com/perdure/perdure/server/peers"
+	"github.com/perdure/perdure/server/submit"
+)
+
+// settledMembers returns what the servers say of a cluster at one moment. A lost replica
+// stays lost, but while the servers are asked, its service may return with another replica.
+// So there are two rounds of questions. If both name the same replica as lost, it was lost
+// at the moment between the rounds.
+func (rp *Repairer) settledMembers(ctx context.Context, c *catalog.ClusterView) map[uint64]hosted.Member {
+	first := rp.Services.AskMembers(ctx, c)
+	second := rp.Services.AskMembers(ctx, c)
+	for seat, m := range second {
+		if before, ok := first[seat]; m.Lost && (!ok || !before.Lost || before.Replica != m.Replica) {
+			delete(second, seat) // ask again later
+		}
+	}
+	return second
+}
+
+// quorumState is what can become of a cluster.
+type quorumState struct {
+	dead    bool            // it can never have a leader again
+	allowed bool            // the durability mode allows the loss
+	sources []hosted.Member // the replicas with entries, those with the most advanced logs first
+	first   uint64          // the first lost seat, whose server acts
+	silent  []string        // servers that do not answer
+}
+
+// assessQuorum decides what can become of a cluster. It does so from what its servers say at one
+// moment. In every configuration that the group can have, each seat has one vote. So if a
+// majority of the seats is lost, no leader can be elected. While the cluster gets other
+// services, only its replicas know which seats have a vote. A read replica has none, but may have
+// the most advanced log of those that are left.
+func assessQuorum(c *catalog.ClusterView, members map[uint64]hosted.Member) quorumState {
+	o := quorumState{allowed: true}
+	lost := 0
+	for _, svc := range c.All() {
+		m, ok := members[svc.ReplicaID]
+		if !ok {
+			o.silent = append(o.silent, svc.ServerName)
+			continue
+		}
+		if m.Lost && !svc.Reader {
+			if lost++; lost == 1 {
+				o.first = m.Seat
+			}
+			neverRan := svc.Late && m.Replica == m.Seat // so it has lost nothing
+			o.allowed = o.allowed && (m.Allowed || svc.Durability == realm.Memory || neverRan)
+		}
+		if m.Last > 0 {
+			o.sources = append(o.sources, m)
+		}
+	}
+	slices.SortStableFunc(o.sources, func(a, b hosted.Member) int {
+		return cmp.Or(cmp.Compare(b.Term, a.Term), cmp.Compare(b.Last, a.Last))
+	})
+	if o.dead = 2*lost >= len(c.Services); c.Resizing != 0 {
+		o.dead = lost > 0 && len(o.silent) == 0 && !mayElect(members)
+	}
+	return o
+}
+
+// mayElect reports whether the replicas that have their data may elect a leader, or have one. A
+// replica whose configuration is joint names no voters.
+func mayElect(members map[uint64]hosted.Member) bool {
+	for _, m := range members {
+		if !m.Lost && len(m.Voters) == 0 {
+			return true
+		}
+	}
+	return electable(members)
+}
+
+// leaveStranded ends the stranded replica of a service for good if its cluster can have no
+// leader without such replicas. Then the service counts as lost, and the cluster can be formed
+// again. A replica may always end: what it has stays in its log.
+func (rp *Repairer) leaveStranded(ctx context.Context, c *catalog.ClusterView, h *hosted.Service) {
+	members := rp.settledMembers(ctx, c)
+	if !onlyStranded(c, members) {
+		return
+	}
+	if _, err := rp.retireReplica(ctx, c, h.Seat); err == nil {
+		rp.Process.Logger.Warn("a new replica ends before it got its vote, because its cluster has lost its majority", "cluster", c.Name, "service", h.Name, "replica", h.Replica, "members", members)
+	}
+}
+
+// onlyStranded reports whether a cluster has no majority without its stranded replicas. After a restart of all
+// servers, a replica may have a vote that only another one knows of. So all must have said what they know.
+func onlyStranded(c *catalog.ClusterView, members map[uint64]hosted.Member) bool {
+	without := maps.Clone(members)
+	for seat, m := range members {
+		if m.Leader || m.Replays || winsJoint(m, members) {
+			return false
+		}
+		counted := false // another replica knows that it has a vote
+		for _, other := range members {
+			counted = counted || slices.Contains(other.Voters, m.Replica)
+		}
+		m.Lost = m.Lost || m.Stranded && !counted
+		without[seat] = m
+	}
+	o := assessQuorum(c, without)
+	return o.dead && len(o.silent) == 0
+}
+
+// winsJoint reports whether a replica can be elected in its joint configuration. A replica may return to
+// one after a crash, because the log does not record each commit. Stranded replicas vote, too.
+func winsJoint(m hosted.Member, members map[uint64]hosted.Member) bool {
+	for _, half := range m.Joint {
+		votes := 0
+		for _, o := range members {
+			if !o.Lost && slices.Contains(half, o.Replica) && cmp.Or(cmp.Compare(m.Term, o.Term), cmp.Compare(m.Last, o.Last)) >= 0 {
+				votes++
+			}
+		}
+		if 2*votes <= len(half) {
+			return false
+		}
+	}
+	return len(m.Joint) > 0 && slices.Contains(m.Joint[0], m.Replica)
+}
+
+// formAgain has a cluster formed again if that is necessary and may happen without an
+// operator. It returns what a lost service waits for, or why it cannot return.
+func (rp *Repairer) formAgain(ctx context.Context, v *catalog.View, c *catalog.ClusterView, h *hosted.Service) string {
+	members := rp.settledMembers(ctx, c)
+	o := assessQuorum(c, members)
+	if why := rp.Peers.Lacking(ctx, peers.FeatureReadmit, c.Servers(), peers.AskAlways).Until(); why != "" && !o.dead {
+		why = "returns with a new replica when " + why
+		if c.Durability == realm.Memory {
+			why += "; save the cluster before you restart them, because they lose its messages"
+		}
+		return why
+	}
+	switch {
+	case !o.dead && len(o.silent) > 0:
+		return "waits for the leader of the cluster, or for servers that do not answer: " + strings.Join(o.silent, ", ")
+	case !o.dead && c.Resizing != 0 && !electable(members):
+		return noMajority
+	case !o.dead:
+		return "waits for the leader of the cluster, which gives it a new replica"
+	case len(o.silent) > 0:
+		return "waits for all servers of the cluster, because a majority may have forgotten something; these do not answer: " + strings.Join(o.silent, ", ")
+	case !o.allowed:
+		return noMajority
+	case o.first != h.Seat:
+		return "waits for the other services, which form the cluster again"
+	}
+	if why := rp.beginEpoch(ctx, v, c, nil); why != "" {
+		return "waits: the cluster cannot be formed again yet: " + why
+	}
+	return "waits for the other services, which form the cluster again"
+}
+
+// noMajority says that a cluster cannot recover by itself.
+const noMajority = "cannot return: the cluster has lost its majority; if all disks are mounted, run perdure cluster force-quorum"
+
+// beginEpoch has a dead cluster formed again. It returns why that is not possible yet.
+func (rp *Repairer) beginEpoch(ctx context.Context, v *catalog.View, c *catalog.ClusterView, missing []uint64) string {
+	servers := map[uint64]string{}
+	for _, srv := range v.Servers {
+		if srv.Core {
+			servers[srv.ID] = srv.Name
+		}
+	}
+	for _, svc := range c.Present() {
+		if servers[svc.ServerID] = svc.ServerName; slices.Contains(missing, svc.ReplicaID) {
+			delete(servers, svc.ServerID) // it is gone, also as a core server
+		}
+	}
+	if names := rp.Peers.Lacking(ctx, peers.FeatureFormAgain, servers, peers.AskAlways); len(names) > 0 {
+		return "servers do not answer, or must be upgraded first: " + strings.Join(names, ", ")
+	}
+	if why := rp.outOfDate(ctx, v); why != "" {
+		return why
+	}
+	members, err := rp.endReplicas(ctx, c, missing)
+	if err != nil {
+		return err.Error()
+	}
+	next := catalog.FormAgain{Cluster: c.ID, Epoch: c.Epoch + 1, Missing: missing, Replicas: c.Replicas()}
+	logger := rp.Process.Logger.With("cluster", c.Name, "epoch", next.Epoch)
+	o := assessQuorum(c, members)
+	saves := len(o.sources) == 0
+	if saves { // the epoch begins without messages, or with the state that the present one has not loaded
+		next.StateHash, next.Suspended = c.StateHash, c.Suspended
+	}
+	for _, m := range o.sources {
+		from := c.Service(m.Seat)
+		saved, err := rp.askForState(ctx, c, members, m)
+		if err != nil {
+			// Another service may lack messages that this one has, so wait for it.
+			return fmt.Sprintf("the state of service %s is not saved yet: %v", from.Name, err)
+		}
+		if saved.Damaged != "" {
+			logger.Warn("the data of a service is damaged; the next one is tried", "service", from.Name, "err", saved.Damaged)
+			continue
+		}
+		next.StateHash, next.Suspended, saves = saved.StateHash, saved.Suspended, true
+		copying, cancel := withReserve(ctx)
+		err = rp.copyState(copying, c, m.Seat, saved, missing)
+		cancel()
+		if err != nil && !slices.ContainsFunc(c.Services, func(svc catalog.ServiceView) bool { return svc.ServerID == from.ServerID }) {
+			return fmt.Sprintf("no server of the next epoch has the state of service %s yet: %v", from.Name, err)
+		}
+		if err != nil {
+			logger.Warn("only one server has the state with which the epoch begins; do not lose that server until the cluster runs", "server", from.ServerName, "err", err)
+		}
+		break
+	}
+	if !saves {
+		return "the data of all services is damaged"
+	}
+	switch result, err := rp.Realm.Submit(ctx, next.Encode(), true); {
+	case err != nil:
+		return fmt.Sprintf("the realm's leader does not answer: %v", err)
+	case result.Code != catalog.OK:
+		logger.Error("cluster not formed again", "detail", result.Detail)
+		return result.Detail
+	}
+	logger.Warn("cluster is formed again, because a majority of it had forgotten something", "state", next.StateHash)
+	rp.Process.Events.Add(eventlog.Reformed, c.Name, "cluster %s begins epoch %d from the best state that is left", c.Name, next.Epoch)
+	return ""
+}
+
+// withReserve returns a context that ends soon enough before ctx to still change the realm.
+func withReserve(ctx context.Context) (context.Context, context.CancelFunc) {
+	if end, ok := ctx.Deadline(); ok {
+		return context.WithDeadline(ctx, end.Add(-2*submit.Timeout))
+	}
+	return context.WithCancel(ctx)
+}
+
+// outOfDate returns why v may not be the newest view of the realm, or "". A server that has just
+// started may know only an earlier one, in which a cluster has other replicas. Then it would form
+// the cluster again without the data of the present ones. The realm refuses this claim, and so
+// changes nothing. Its answer names the newest revision.
+func (rp *Repairer) outOfDate(ctx context.Context, v *catalog.View) string {
+	r, err := rp.Realm.Submit(ctx, catalog.Claim{Cluster: catalog.RealmGroup, Server: rp.Process.ServerID(), Tag: 1}.Encode(), true)
+	switch {
+	case err != nil:
+		return fmt.Sprintf("the realm's leader does not answer: %v", err)
+	case r.Revision != v.Revision:
+		return fmt.Sprintf("this server knows revision %d of the definition, and the newest is %d", v.Revision, r.Revision)
+	}
+	return ""
+}
+
+// formAgainTimeout bounds an attempt to form a cluster again, with the time for saving its
+// state.
+const formAgainTimeout = 10 * time.Minute

@@ -1,0 +1,4 @@
+// Package report tells operators how a server is: its status, statistics, events, metrics, readiness and
+// diagnosis. It reads the other parts, and changes nothing. /readyz and gRPC's health service report the
+// same state.
+package report

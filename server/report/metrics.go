@@ -1,0 +1,124 @@
+package report
+
+import (
+	"context"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/internal/certs"
+	"github.com/perdure/perdure/internal/version"
+	"github.com/perdure/perdure/realm"
+	table "github.com/perdure/perdure/server/metrics"
+)
+
+// scrapeTime is how long a scrape waits for groups. A group that takes longer counts as not running.
+const scrapeTime = 2 * time.Second
+
+// ServeMetrics answers a scrape.
+func (rep *Reporter) ServeMetrics(w http.ResponseWriter, r *http.Request) {
+	rep.scrapes().ServeHTTP(w, r)
+}
+
+// collect reads the counters of all parts of the server.
+func (rep *Reporter) collect(out *table.Scrape) {
+	var err error
+	defer rep.Process.Recovered("metrics", &err)
+	ctx, cancel := context.WithTimeout(context.Background(), scrapeTime)
+	defer cancel()
+	rep.collectServer(out)
+	rep.collectPeers(out)
+	rep.collectEngines(out)
+	if v := rep.Realm.View(); v != nil {
+		rep.collectClusters(ctx, out, v)
+	}
+}
+
+func (rep *Reporter) collectServer(out *table.Scrape) {
+	name, revision := "", uint64(0)
+	if v := rep.Realm.View(); v != nil && v.Realm != nil {
+		name, revision = v.Realm.Name, v.Revision
+	}
+	out.Count(table.Info, 1, version.Build(), name, rep.Realm.Self.Region)
+	out.Count(table.Revision, revision)
+	out.Flag(table.Ready, len(rep.Unready()) == 0)
+	for use, keeper := range map[string]*certs.Keeper{"clients": rep.TLS.Own, "peers": rep.TLS.Peer} {
+		if keeper != nil {
+			_, end := keeper.Ends()
+			out.Value(table.Certificate, float64(end.Unix()), use)
+		}
+	}
+	connections, most := rep.Clients.Count()
+	out.Value(table.Connections, float64(connections))
+	out.Value(table.MostClients, float64(most))
+	out.Value(table.Streams, float64(rep.Streams.Count()))
+	out.Value(table.ClientMemory, float64(rep.Meter.Held()))
+	out.Value(table.ValueCache, float64(rep.Messaging.CachedBytes()))
+	for why, n := range rep.Messaging.Refusals.Counts() {
+		out.Count(table.Refusals, n, strings.TrimPrefix(why.String(), "REASON_"))
+	}
+	out.Count(table.Unconfirmed, rep.Messaging.Dropped.Load())
+	out.Count(table.Panics, rep.Process.Panics.Load())
+	if rep.Realm.IsCore() {
+		leads, runs, term := false, false, uint64(0)
+		if g := rep.Realm.Group(); g != nil && g.Err() == nil {
+			_, term = g.Leader()
+			leads, runs = g.Leads(), true
+		}
+		out.Flag(table.Leader, leads, table.Realm)
+		out.Count(table.Term, term, table.Realm)
+		out.Flag(table.Running, runs && rep.Realm.Failure() == nil, table.Realm)
+	}
+}
+
+// collectPeers reports the core servers, and those that share a cluster with this one. The realm
+// also knows servers that were drained and switched off, and these must not raise alerts.
+func (rep *Reporter) collectPeers(out *table.Scrape) {
+	needed := map[string]bool{}
+	if rep.Realm.IsCore() {
+		for _, c := range rep.Realm.Core() {
+			needed[c.Name] = true
+		}
+	}
+	if v := rep.Realm.View(); v != nil {
+		for _, h := range rep.Services.All() {
+			if c := v.ClusterByID(h.Cluster); c != nil {
+				for _, svc := range c.All() {
+					needed[svc.ServerName] = true
+				}
+			}
+		}
+	}
+	for _, p := range rep.Peers.Transport.Peers() {
+		if !needed[p.Name] {
+			continue
+		}
+		delete(needed, p.Name)
+		out.Flag(table.PeerUp, p.Up, p.Name)
+		out.Value(table.PeerRoundTrip, p.RoundTrip.Seconds(), p.Name)
+		out.Count(table.PeerSent, p.Sent, p.Name)
+		out.Count(table.PeerUnsent, p.Unsent, p.Name)
+	}
+}
+
+func (rep *Reporter) collectEngines(out *table.Scrape) {
+	for mode, engine := range rep.Engines.Opened() {
+		m, name := engine.Metrics(), mode.String()
+		out.Value(table.CacheBytes, float64(m.CacheBytes), name)
+		out.Count(table.CacheHits, m.CacheHits, name)
+		out.Count(table.CacheMisses, m.CacheMisses, name)
+		if mode == realm.Memory {
+			continue
+		}
+		out.Times(table.FsyncTime, m.SyncTimes, name)
+		out.Count(table.Written, m.Written, name)
+		out.Count(table.LogBytes, m.DiskBytes, name)
+		out.Flag(table.DiskFull, engine.Space() != cluster.SpaceEnough, name)
+		out.Count(table.Damage, m.Damage, name)
+		if m.TotalBytes > 0 {
+			out.Count(table.DiskFree, m.FreeBytes, name)
+			out.Count(table.DiskSize, m.TotalBytes, name)
+		}
+	}
+}

@@ -1,0 +1,53 @@
+package report
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/states"
+)
+
+// addOld adds the states of earlier epochs that this server keeps for a cluster.
+func (rep *Reporter) addOld(c *perdurepb.ClusterStatus, old []states.OldState) {
+	for _, f := range old {
+		c.OldStates = append(c.OldStates, rep.oldState(c.Name, f))
+		if f.SetAside {
+			c.Warnings = append(c.Warnings, fmt.Sprintf("server %s keeps %d old messages that the cluster may have lost, in %s of its state directory: %s", rep.Process.Name, f.Messages, f.File, rep.waysBack(c.Name, f.File)))
+		}
+	}
+}
+
+// addSetAside adds the files of clusters that the definition lacks to a status, and the copies that
+// are not in a file yet.
+func (rep *Reporter) addSetAside(r *perdurepb.StatusResponse, v *catalog.View, old map[string][]states.OldState) {
+	for _, name := range slices.Sorted(maps.Keys(old)) {
+		if v.Cluster(name) != nil {
+			continue
+		}
+		for _, f := range old[name] {
+			state := rep.oldState(name, f)
+			r.SetAside = append(r.SetAside, state)
+			if f.SetAside {
+				r.Warnings = append(r.Warnings, fmt.Sprintf("server %s keeps %d messages of cluster %s, which the definition lacks, in %s of its state directory: apply a definition with the stores %s; then %s",
+					rep.Process.Name, f.Messages, name, f.File, strings.Join(state.Stores, ", "), rep.waysBack(name, f.File)))
+			}
+		}
+	}
+	r.Warnings = append(r.Warnings, rep.Repair.KeptCopies()...)
+	slices.Sort(r.Warnings)
+}
+
+func (rep *Reporter) oldState(part string, f states.OldState) *perdurepb.OldState {
+	return &perdurepb.OldState{File: f.File, Bytes: f.Bytes, Messages: f.Messages, SetAside: f.SetAside, Cluster: part, Stores: rep.States.StoresOf(f.File)}
+}
+
+// waysBack says what an operator can do with a file that was set aside.
+func (rep *Reporter) waysBack(part, file string) string {
+	name, _, _ := strings.Cut(part, "/")
+	return fmt.Sprintf("perdure cluster load %s --from-server %s %s loads them in place of what their stores have, perdure state export shows them, perdure cluster discard %s deletes them",
+		name, rep.Process.Name, file, name)
+}

@@ -1,0 +1,68 @@
+package report
+
+import (
+	"net/http"
+	"sync"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/server/datadir"
+	"github.com/perdure/perdure/server/guard"
+	"github.com/perdure/perdure/server/hosted"
+	"github.com/perdure/perdure/server/listeners"
+	"github.com/perdure/perdure/server/messaging"
+	"github.com/perdure/perdure/server/meter"
+	table "github.com/perdure/perdure/server/metrics"
+	"github.com/perdure/perdure/server/peers"
+	"github.com/perdure/perdure/server/process"
+	"github.com/perdure/perdure/server/realmnode"
+	"github.com/perdure/perdure/server/repair"
+	"github.com/perdure/perdure/server/route"
+	"github.com/perdure/perdure/server/states"
+	"github.com/perdure/perdure/server/streaming"
+	"github.com/perdure/perdure/server/transfer"
+)
+
+// Options are what a Reporter needs.
+type Options struct {
+	Process    *process.Process
+	Engines    *datadir.Engines
+	TLS        *listeners.TLS
+	Streams    *streaming.Streams
+	Meter      *meter.Meter
+	Peers      *peers.Peers
+	Guard      *guard.Guard
+	Realm      *realmnode.Node
+	Services   *hosted.Table
+	Finder     *route.Finder
+	States     *states.States
+	StartLoads *states.StartLoads
+	Transfer   *transfer.Transfer
+	Repair     *repair.Repairer
+	Messaging  *messaging.Messaging
+	Data       string // the data directory
+
+	Clients *listeners.Bounded
+	// Describe returns what the configuration says, for a diagnosis.
+	Describe func() *perdurepb.DiagnoseResponse
+}
+
+// Reporter has the handlers. Its methods may be called concurrently.
+type Reporter struct {
+	Options
+	Health *Readiness
+
+	eventsOver chan struct{} // closed when calls must not wait for events any more
+	probe      diskProbe
+	scrapes    func() http.Handler
+}
+
+// New returns a Reporter.
+func New(o Options) *Reporter {
+	rep := &Reporter{Options: o, eventsOver: make(chan struct{}), probe: diskProbe{turn: make(chan struct{}, 1)}}
+	rep.Health = newReadiness(rep)
+	rep.scrapes = sync.OnceValue(func() http.Handler { return table.Handler(o.Process.Name, o.Process.Logger, rep.collect) })
+	return rep
+}
+
+// EndWaits answers the calls that wait for events. The server calls it once, when it stops.
+func (rep *Reporter) EndWaits() { close(rep.eventsOver) }

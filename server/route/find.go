@@ -1,0 +1,295 @@
+package route
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/realm"
+	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/access"
+	"github.com/perdure/perdure/server/datadir"
+	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/hosted"
+	"github.com/perdure/perdure/server/peers"
+	"github.com/perdure/perdure/server/process"
+	"github.com/perdure/perdure/server/realmnode"
+	"github.com/perdure/perdure/server/states"
+	"github.com/perdure/perdure/server/submit"
+)
+
+// Options are what a Finder needs.
+type Options struct {
+	Process    *process.Process
+	Engines    *datadir.Engines
+	Peers      *peers.Peers
+	Realm      *realmnode.Node
+	Services   *hosted.Table
+	StartLoads *states.StartLoads
+}
+
+// Finder finds targets. Its methods may be called concurrently.
+type Finder struct{ Options }
+
+// New returns a Finder.
+func New(o Options) *Finder { return &Finder{o} }
+
+// Resolve finds an endpoint and what it maps to. If the realm has permissions, its error suggests
+// no other endpoint.
+func (fd *Finder) Resolve(endpoint string) (*Target, error) {
+	return fd.ResolveFor(access.Principal{}, endpoint)
+}
+
+// ResolveFor is resolve with an error that suggests an endpoint which a client may use.
+func (fd *Finder) ResolveFor(who access.Principal, endpoint string) (*Target, error) {
+	if err := fd.Realm.Forming(); err != nil {
+		return nil, err
+	}
+	v := fd.Realm.View()
+	if v.Revision == 0 {
+		// Clients retry this error: newly formed servers have no endpoints until the
+		// operator applies a definition.
+		return nil, fault.Newf(perdurepb.Reason_REASON_REALM_FORMING, "there is no realm definition yet; apply one with perdure realm apply FILE")
+	}
+	e, ok := v.Endpoints[endpoint]
+	if !ok {
+		if err := message.ValidName(endpoint); err != nil {
+			return nil, fmt.Errorf("endpoint: %w", err)
+		}
+		return nil, fault.Newf(perdurepb.Reason_REASON_NO_SUCH_ENDPOINT, "no endpoint %q in realm %s revision %d%s", endpoint, v.Realm.Name, v.Revision, suggestEndpoint(v, who, endpoint))
+	}
+	c, st := v.Store(e.StoreID)
+	if st == nil {
+		return nil, fault.Newf(perdurepb.Reason_REASON_NO_SUCH_STORE, "endpoint %s maps to store %s, which does not exist", endpoint, e.Store)
+	}
+	return &Target{Endpoint: &e, Cluster: c, Store: st, finder: fd}, nil
+}
+
+// knowsEndpoint are the permissions of which each lets a user know the name of an endpoint.
+var knowsEndpoint = []realm.Permission{realm.MayPublish, realm.MaySubscribe, realm.MayCreateDurables, realm.MayBrowse, realm.MayReadRealm}
+
+func suggestEndpoint(v *catalog.View, who access.Principal, endpoint string) string {
+	var names []string
+	for _, e := range v.Realm.Endpoints {
+		on := realm.Object{Endpoint: e.Name, Store: e.Store}
+		if slices.ContainsFunc(knowsEndpoint, func(p realm.Permission) bool { return v.Realm.Security.Allows(who.Subject, p, on) }) {
+			names = append(names, e.Name)
+		}
+	}
+	return fault.Suggest(endpoint, names)
+}
+
+// StreamTarget resolves an endpoint for a stream. Only the leader of the store's cluster
+// serves it.
+func (fd *Finder) StreamTarget(endpoint string, store uint64) (*Target, error) {
+	if fd.Process.Stopping() {
+		return nil, fault.Newf(perdurepb.Reason_REASON_STOPPING, "server %s is stopping; reconnect to another", fd.Process.Name)
+	}
+	t, err := fd.Resolve(endpoint)
+	if err != nil {
+		return nil, err
+	}
+	// A store gets a higher id with each move. Its sessions tell whether it is the one that the client knew.
+	if moved := t.Store.MovedFrom != 0 && store < t.Store.ID; store != 0 && store != t.Store.ID && !moved {
+		return nil, fault.Newf(perdurepb.Reason_REASON_NO_SUCH_STORE, "endpoint %s maps to store %s (id %d), no more to id %d", endpoint, t.Store.Name, t.Store.ID, store)
+	}
+	if t.Service = fd.Services.LeaderHere(t.Cluster.ID); t.Service == nil {
+		return nil, t.NotLeader()
+	}
+	if f := fd.StartLoads.Refuses(t.Cluster); f != nil {
+		return nil, f
+	}
+	if !t.Service.Defined() {
+		return nil, fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "cluster %s has just begun, and server %s is giving it its stores; try again", t.Cluster.Name, fd.Process.Name)
+	}
+	if f := t.Arriving(context.Background()); f != nil {
+		return nil, f
+	}
+	return t, nil
+}
+
+// ReadTarget resolves an endpoint, and finds a service on this server that has the store's data.
+func (fd *Finder) ReadTarget(endpoint string) (*Target, error) {
+	if fd.Process.Stopping() {
+		return nil, fd.Process.StoppingFault()
+	}
+	t, err := fd.Resolve(endpoint)
+	if err != nil {
+		return nil, err
+	}
+	if t.Cluster.StateHash != "" {
+		return nil, fault.Newf(perdurepb.Reason_REASON_SUSPENDED, "cluster %s was formed again, and is loading its saved messages", t.Cluster.Name)
+	}
+	for _, h := range fd.Services.Of(t.Cluster.ID) {
+		// While the durability changes, the cluster has two replicas here.
+		if h.Running() && (t.Service == nil || h.Joined() && !t.Service.Joined()) {
+			t.Service = h
+		}
+	}
+	if t.Service == nil {
+		f := fault.Newf(perdurepb.Reason_REASON_NOT_LEADER, "no service of cluster %s runs on server %s; ask a server that has one", t.Cluster.Name, fd.Process.Name)
+		f.Leader = fd.Leader(t.Cluster)
+		return nil, f
+	}
+	if f := t.Arriving(context.Background()); f != nil {
+		return nil, f
+	}
+	if t.Service.Group.Leads() {
+		if f := fd.StartLoads.Refuses(t.Cluster); f != nil {
+			return nil, f
+		}
+	}
+	return t, nil
+}
+
+// FreshTarget finds the service that reads keys. Without staleness that is the leader. When this
+// returns, the service has everything that was confirmed before, or as much as stale allows.
+func (fd *Finder) FreshTarget(ctx context.Context, endpoint string, staleMillis uint64) (*Target, error) {
+	if staleMillis > 0 {
+		t, err := fd.ReadTarget(endpoint)
+		if err != nil {
+			return nil, err
+		}
+		return t, fd.AwaitFresh(ctx, t, time.Duration(min(staleMillis, MaxStaleMs))*time.Millisecond)
+	}
+	t, err := fd.StreamTarget(endpoint, 0)
+	if err != nil {
+		return nil, err
+	}
+	return t, t.Confirm(ctx)
+}
+
+// MaxStaleMs is a hundred years.
+const MaxStaleMs = 100 * 365 * 24 * 3600 * 1000
+
+// AwaitFresh waits until the service has every message that was confirmed before the call, or
+// at least those that were confirmed earlier than stale says.
+//
+// A majority must agree on the first, so no clock matters. Without a leader, the service counts
+// as stale since it last heard one.
+func (fd *Finder) AwaitFresh(ctx context.Context, t *Target, stale time.Duration) error {
+	g := t.Service.Group
+	if g.Confirmed(stale) {
+		return nil
+	}
+	if leader, _ := g.Leader(); leader != 0 || stale == 0 {
+		waiting, cancel := context.WithTimeout(ctx, submit.ConfirmTimeout)
+		defer cancel()
+		err := g.Confirm(waiting)
+		if err == nil || !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
+			return err
+		}
+	}
+	if stale == 0 {
+		return fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "service %s on server %s cannot tell whether it has all messages of cluster %s: the leader does not answer, or is ahead; ask another server, or allow staleness", t.Service.Name, fd.Process.Name, t.Cluster.Name)
+	}
+	age, known := g.Contact(ctx)
+	if err := g.Do(ctx, func(now cluster.Now) {
+		// Everything that was confirmed before the last applied entry is here.
+		if at, _ := t.Service.Machine.Time(); at != 0 && (!known || now.Wall-at < int64(age)) {
+			age, known = time.Duration(max(0, now.Wall-at)), true
+		}
+	}); err != nil {
+		return err
+	}
+	if known && age <= stale {
+		return nil
+	}
+	since := "since it has started"
+	if known {
+		since = fmt.Sprintf("for %v", age.Round(time.Millisecond))
+	}
+	return fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "service %s on server %s was not in touch with the leader of cluster %s %s, and at most %v is allowed; ask another server, or allow more staleness", t.Service.Name, fd.Process.Name, t.Cluster.Name, since, stale)
+}
+
+// ClusterTarget finds a cluster that this server leads. The target has neither endpoint
+// nor store.
+func (fd *Finder) ClusterTarget(name string) (*Target, error) {
+	c, err := fd.ClusterNamed(name)
+	if err != nil {
+		return nil, err
+	}
+	t := fd.TargetOf(c, fd.Services.LeaderHere(c.ID))
+	if t.Service != nil {
+		return t, nil
+	}
+	f := t.NotLeader()
+	if f.Leader == nil && len(fd.Services.Of(c.ID)) == 0 {
+		f = fd.Elsewhere(c)
+	}
+	return nil, f
+}
+
+// ClusterNamed finds a cluster in the realm.
+func (fd *Finder) ClusterNamed(name string) (*catalog.ClusterView, error) {
+	if fd.Process.Stopping() {
+		return nil, fd.Process.StoppingFault()
+	}
+	if err := fd.Realm.Forming(); err != nil {
+		return nil, err
+	}
+	v := fd.Realm.View()
+	c := v.ClusterOrPart(name)
+	if c == nil {
+		names := make([]string, len(v.Clusters))
+		for i := range v.Clusters {
+			names[i] = v.Clusters[i].Name
+		}
+		return nil, fault.Newf(perdurepb.Reason_REASON_NO_SUCH_CLUSTER, "no cluster %q in the realm's revision %d%s", name, v.Revision, fault.Suggest(name, names))
+	}
+	return c, nil
+}
+
+// StoreTarget finds a store whose cluster this server leads, as a majority has just confirmed. The
+// cluster may be empty.
+func (fd *Finder) StoreTarget(ctx context.Context, cluster, name string) (*Target, error) {
+	if err := fd.Realm.Forming(); err != nil {
+		return nil, err
+	}
+	v := fd.Realm.View()
+	c, _ := v.StoreNamed(name)
+	if c == nil || cluster != "" && cluster != c.Name {
+		return nil, noStore(v, cluster, name)
+	}
+	t, err := fd.ClusterTarget(c.Name)
+	if err != nil {
+		return nil, err
+	}
+	if t.Store = t.Cluster.StoreByName(name); t.Store == nil {
+		return nil, noStore(v, cluster, name) // it was deleted a moment ago
+	}
+	if err := t.Confirm(ctx); err != nil {
+		return nil, err
+	}
+	if t.Cluster.StateHash != "" {
+		return nil, fault.Newf(perdurepb.Reason_REASON_SUSPENDED, "cluster %s was formed again, and is loading its saved messages", t.Cluster.Name)
+	}
+	if f := t.Arriving(ctx); f != nil {
+		return nil, f
+	}
+	return t, nil
+}
+
+func noStore(v *catalog.View, cluster, name string) *fault.Fault {
+	if e, ok := v.Endpoints[name]; ok && cluster == "" {
+		return fault.Newf(perdurepb.Reason_REASON_NO_SUCH_STORE, "no store %q in the realm's revision %d; the endpoint %s leads to store %s", name, v.Revision, name, e.Store)
+	}
+	var names []string
+	for _, c := range v.Clusters {
+		for _, s := range c.Stores {
+			if cluster == "" || cluster == c.Name {
+				names = append(names, s.Name)
+			}
+		}
+	}
+	of := "the realm"
+	if cluster != "" {
+		of = "cluster " + cluster
+	}
+	return fault.Newf(perdurepb.Reason_REASON_NO_SUCH_STORE, "%s has no store %q in revision %d%s", of, name, v.Revision, fault.Suggest(name, names))
+}

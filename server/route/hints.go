@@ -1,0 +1,148 @@
+package route
+
+import (
+	"context"
+	"errors"
+	"io"
+	"time"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/submit"
+)
+
+// Leader returns the address at which the leader of a cluster accepts clients. It
+// returns nil if no replica on this server knows the leader.
+func (fd *Finder) Leader(c *catalog.ClusterView) *perdurepb.Leader {
+	v := fd.Realm.View()
+	for _, h := range fd.Services.Of(c.ID) {
+		if !h.Running() {
+			continue
+		}
+		if id, _ := h.Group.Leader(); id != 0 {
+			if srv, ok := v.ServerByID(id); ok && srv.Client != "" {
+				return &perdurepb.Leader{Server: srv.Name, Address: srv.Client, Region: srv.Region}
+			}
+		}
+	}
+	return nil
+}
+
+// NotLeader returns the error that names the leader of the cluster, if this server
+// knows it.
+func (t *Target) NotLeader() *fault.Fault {
+	leader := t.finder.Leader(t.Cluster)
+	if leader == nil {
+		for _, h := range t.finder.Services.Of(t.Cluster.ID) {
+			if errors.Is(h.Err, cluster.ErrMayHaveForgotten) {
+				return fault.Newf(perdurepb.Reason_REASON_MAY_HAVE_FORGOTTEN, "service %s of cluster %s takes no part, and server %s knows no leader: %v; ask another server", h.Name, t.Cluster.Name, t.finder.Process.Name, h.Err)
+			}
+		}
+		return fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "cluster %s has no leader that server %s knows of; try again, or another server", t.Cluster.Name, t.finder.Process.Name)
+	}
+	f := fault.Newf(perdurepb.Reason_REASON_NOT_LEADER, "server %s does not lead cluster %s; %s does", t.finder.Process.Name, t.Cluster.Name, leader.Server)
+	f.Leader = leader
+	return f
+}
+
+// Elsewhere returns the error that names a server with a service of a cluster, which
+// therefore knows the leader. It prefers a server that is up.
+func (fd *Finder) Elsewhere(c *catalog.ClusterView) *fault.Fault {
+	f := fault.Newf(perdurepb.Reason_REASON_NOT_LEADER, "server %s hosts no service of cluster %s", fd.Process.Name, c.Name)
+	up := map[uint64]bool{}
+	for _, p := range fd.Peers.Transport.Peers() {
+		up[p.Server] = p.Up
+	}
+	v := fd.Realm.View()
+	for _, svc := range c.Services {
+		srv, ok := v.ServerByID(svc.ServerID)
+		if ok && srv.Client != "" && (f.Leader == nil || up[svc.ServerID]) {
+			f.Leader = &perdurepb.Leader{Server: srv.Name, Address: srv.Client}
+		}
+	}
+	return f
+}
+
+// When a stream ends because this server does not lead, the server waits this long for
+// the next leader and names it: otherwise the client would have to ask every server.
+// After a handover there certainly is a next leader.
+const (
+	hintTimeout     = 250 * time.Millisecond
+	handOverTimeout = time.Second
+)
+
+// Fault gives an error its reason. It adds a leader hint if the client should go to the leader.
+func (t *Target) Fault(err error) *fault.Fault {
+	f := fault.Of(err)
+	switch f.Reason {
+	case perdurepb.Reason_REASON_NOT_LEADER, perdurepb.Reason_REASON_OUTCOME_UNKNOWN, perdurepb.Reason_REASON_STOPPING:
+		if f.Leader == nil {
+			copied := *f
+			copied.Leader = t.finder.NextLeader(t.Cluster)
+			return &copied
+		}
+	}
+	return f
+}
+
+// StreamFault is fault for the error of a stream. It logs an error that is the server's.
+func (t *Target) StreamFault(err error) error {
+	f := fault.Of(err)
+	switch f.Reason {
+	case perdurepb.Reason_REASON_INTERNAL, perdurepb.Reason_REASON_CORRUPT:
+		t.finder.Process.Logger.Error("stream failed", "cluster", t.Cluster.Name, "store", t.Store.Name, "err", err)
+	}
+	return t.Fault(f)
+}
+
+// StreamEnd returns what a stream that ended with err returns to gRPC. ctx is gRPC's.
+func (t *Target) StreamEnd(ctx context.Context, err error) error {
+	if errors.Is(err, io.EOF) {
+		return nil
+	}
+	if gone := fault.ClientGone(ctx, err); gone != nil {
+		return gone
+	}
+	return t.StreamFault(err)
+}
+
+// CallEnd returns what a call about a state returns to gRPC if it ended with err. ctx
+// is gRPC's.
+func (t *Target) CallEnd(ctx context.Context, err error, what string) error {
+	if err == nil {
+		return nil
+	}
+	if gone := fault.ClientGone(ctx, err); gone != nil {
+		return gone
+	}
+	f := fault.Of(err)
+	if f.Reason == perdurepb.Reason_REASON_INTERNAL || f.Reason == perdurepb.Reason_REASON_CORRUPT {
+		t.finder.Process.Logger.Error(what+" failed", "cluster", t.Cluster.Name, "err", err)
+	}
+	return t.Fault(f)
+}
+
+// NextLeader returns the leader of a cluster if another replica leads it, or soon will. While
+// the durability changes, that replica may be on this server, too.
+// The replica on this server learns of the new leader within a round trip of the
+// election. It sends no notification, so NextLeader polls it every few milliseconds.
+func (fd *Finder) NextLeader(c *catalog.ClusterView) *perdurepb.Leader {
+	if len(c.Services) < 2 {
+		return nil
+	}
+	patience := hintTimeout
+	if fd.Process.Stopping() {
+		patience = handOverTimeout
+	}
+	for end := time.Now().Add(patience); ; {
+		if l := fd.Leader(c); l != nil && (l.Server != fd.Process.Name || fd.Services.LeaderHere(c.ID) != nil) {
+			return l
+		}
+		if fd.Process.Hasty() || !time.Now().Before(end) {
+			return nil
+		}
+		time.Sleep(submit.PollEvery)
+	}
+}

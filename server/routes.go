@@ -1,0 +1,65 @@
+package server
+
+import (
+	"net/http"
+
+	"github.com/perdure/perdure/realm"
+	"github.com/perdure/perdure/server/ops"
+)
+
+// webRoutes returns everything that the operators' listener serves.
+func (s *Server) webRoutes(network Network) http.Handler {
+	mux, gateway := http.NewServeMux(), &Gateway{s}
+	for pattern, problems := range probes {
+		mux.HandleFunc(pattern, func(w http.ResponseWriter, _ *http.Request) { ops.Reply(w, problems(s)) })
+	}
+	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, r *http.Request) {
+		if err := gateway.mayScrape(r); err != nil {
+			ops.Refuse(w, err)
+			return
+		}
+		s.report.ServeMetrics(w, r)
+	})
+	if s.config.NoAdminAPI || network.API == nil {
+		return mux
+	}
+	mux.Handle("/api/", network.API(gateway))
+	if network.Console != nil {
+		mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
+			if err := gateway.CheckHost(r); err != nil {
+				ops.Refuse(w, err)
+				return
+			}
+			network.Console.ServeHTTP(w, r)
+		})
+	}
+	return mux
+}
+
+// probes are open to everyone who reaches the listener. /livez answers as long as the process works. /readyz
+// reports whether the server does everything that the realm requires of it, and if not, why.
+var probes = map[string]func(*Server) (problems []string){
+	"GET /livez":  func(*Server) []string { return nil },
+	"GET /readyz": func(s *Server) []string { return s.report.Unready() },
+}
+
+// mayScrape returns why a request may not read the metrics, or nil.
+func (g *Gateway) mayScrape(r *http.Request) error {
+	// Scrapers on other machines use names that the server cannot know.
+	if ops.FromThisMachine(r) {
+		if err := g.CheckHost(r); err != nil {
+			return err
+		}
+	}
+	if err := g.Closed(r, true); err != nil || !g.s.guard.Secured() {
+		return err
+	}
+	who, err := g.Identify(r, r.Header.Values("Authorization"))
+	if err == nil {
+		err = g.Permit(who, realm.MayReadRealm)
+	}
+	if err != nil {
+		g.Record(who, "HTTP", "GET /metrics", err)
+	}
+	return err
+}

@@ -1,0 +1,3 @@
+// Package traces turns the tracing of a server on, and records the spans of replication. Package messaging
+// records those of publishing and delivery, and package spans exports them all.
+package traces

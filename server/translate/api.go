@@ -1,0 +1,57 @@
+package translate
+
+import (
+	"time"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	statepb "github.com/perdure/perdure/api/state/v1"
+	"github.com/perdure/perdure/realm"
+	"github.com/perdure/perdure/server/service"
+)
+
+func Durability(d realm.Durability) perdurepb.Durability {
+	switch d {
+	case realm.Memory:
+		return perdurepb.Durability_DURABILITY_MEMORY
+	case realm.Async:
+		return perdurepb.Durability_DURABILITY_ASYNC
+	}
+	return perdurepb.Durability_DURABILITY_SYNC
+}
+
+func Problems(ps []realm.Problem) []*perdurepb.Problem {
+	out := make([]*perdurepb.Problem, len(ps))
+	for i, p := range ps {
+		out[i] = &perdurepb.Problem{Line: int32(p.Line), Column: int32(p.Column), Path: p.Path, Message: p.Message, Warning: p.Warning}
+	}
+	return out
+}
+
+func Start(from *perdurepb.From) *statepb.Start {
+	if from == nil {
+		return nil
+	}
+	return &statepb.Start{Id: from.GetId(), Time: from.GetTime()}
+}
+
+// Stuck returns nil if no key is stuck.
+func Stuck(x service.Stuck) *perdurepb.StuckKeys {
+	if x == (service.Stuck{}) {
+		return nil
+	}
+	return &perdurepb.StuckKeys{Count: x.Keys, Key: x.Key, MessageId: uint64(x.First), Waiting: x.Waiting, ForMs: uint64(x.For / 1e6), Full: x.Full}
+}
+
+func UntilText(at int64) string {
+	if at == 0 {
+		return ""
+	}
+	return time.Unix(0, at).UTC().Format(time.RFC3339)
+}
+
+// The states of a member in the answer to ForceQuorum.
+const (
+	MemberWhole   = "has its data"
+	MemberLost    = "may have forgotten"
+	MemberMissing = "missing"
+)

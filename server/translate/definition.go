@@ -1,0 +1,140 @@
+package translate
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	statepb "github.com/perdure/perdure/api/state/v1"
+	"github.com/perdure/perdure/durable"
+	"github.com/perdure/perdure/realm"
+	"github.com/perdure/perdure/realm/catalog"
+)
+
+// Deployment returns the definition of a cluster in a revision, as a command for its
+// state machine.
+func Deployment(revision uint64, c *catalog.ClusterView) *statepb.Deploy {
+	d := &statepb.Deploy{Revision: revision}
+	for _, s := range c.Stores {
+		p := &statepb.Store{
+			Id: s.ID, Name: s.Name, ByteLimit: uint64(s.ByteLimit), MessageLimit: uint64(s.MessageLimit), MaxMessageSize: uint64(s.MaxMessageSize),
+			Noconfirm: s.PublisherMode == realm.NoConfirm, DynamicDurableLimit: uint32(s.DynamicDurableLimit),
+		}
+		for _, du := range s.Durables {
+			p.Durables = append(p.Durables, &statepb.Durable{Id: du.ID, Name: du.Name, Kind: uint32(durableKind(du.Kind)), Matcher: du.Matcher, Prefetch: uint32(du.Prefetch)})
+		}
+		for _, t := range s.Templates {
+			p.Templates = append(p.Templates, &statepb.Template{Name: t.Name, Kind: uint32(durableKind(t.Kind)), Prefetch: uint32(t.Prefetch)})
+		}
+		d.Stores = append(d.Stores, p)
+	}
+	return d
+}
+
+// RuleSet returns what a definition says of a cluster beyond a Deploy. needed is false if it
+// says nothing that release 0.1.0 does not know.
+func RuleSet(v *catalog.View, c *catalog.ClusterView) (set *statepb.RuleSet, needed bool) {
+	set = &statepb.RuleSet{}
+	stores := slices.Clone(c.Stores)
+	slices.SortFunc(stores, func(a, b catalog.StoreView) int { return cmp.Compare(a.ID, b.ID) })
+	for i := range stores {
+		s := &stores[i]
+		p := &statepb.StoreRules{Store: s.ID}
+		if s.Retention.Any() || takesDeadLetters(c, s.Name) {
+			p.All = &statepb.Rules{
+				MessageTtl: int64(s.Retention.Time), ByteLimit: uint64(s.Retention.Bytes), MessageLimit: uint64(s.Retention.Messages),
+			}
+		}
+		for _, d := range s.Durables {
+			needed = needed || !durableKind(d.Kind).First()
+			if d.Any() {
+				r := rulesOf(c, &d.Rules)
+				r.Durable = d.ID
+				p.Durables = append(p.Durables, r)
+			}
+		}
+		slices.SortFunc(p.Durables, func(a, b *statepb.Rules) int { return cmp.Compare(a.Durable, b.Durable) })
+		needed = needed || p.All != nil || len(p.Durables) > 0
+		for _, t := range templatesOf(v, s) {
+			needed = needed || t.Any() || !durableKind(t.Kind).First()
+			r := rulesOf(c, &t.Rules)
+			r.Template = t.Name
+			p.Templates = append(p.Templates, r)
+		}
+		if p.All != nil || len(p.Durables)+len(p.Templates) > 0 {
+			set.Stores = append(set.Stores, p)
+		}
+	}
+	return set, needed
+}
+
+// takesDeadLetters reports whether a durable of the cluster moves failed messages to the store.
+func takesDeadLetters(c *catalog.ClusterView, store string) bool {
+	return slices.ContainsFunc(c.Stores, func(s catalog.StoreView) bool {
+		return slices.ContainsFunc(s.Durables, func(d catalog.DurableView) bool { return d.DeadLetter == store }) ||
+			slices.ContainsFunc(s.Templates, func(t realm.Template) bool { return t.DeadLetter == store })
+	})
+}
+
+// templatesOf returns the templates of a store, and the built-in ones that its endpoints
+// offer, by name.
+func templatesOf(v *catalog.View, s *catalog.StoreView) []realm.Template {
+	list := slices.Clone(s.Templates)
+	for _, e := range v.Endpoints {
+		if e.StoreID == s.ID {
+			list = append(list, e.Templates...)
+		}
+	}
+	slices.SortFunc(list, func(a, b realm.Template) int { return cmp.Compare(a.Name, b.Name) })
+	return slices.CompactFunc(list, func(a, b realm.Template) bool { return a.Name == b.Name })
+}
+
+func rulesOf(c *catalog.ClusterView, r *realm.Rules) *statepb.Rules {
+	p := &statepb.Rules{
+		MessageTtl: int64(r.MessageTTL), DurableTtl: int64(r.DurableTTL), MessageLimit: uint64(r.MessageLimit), ByteLimit: uint64(r.ByteLimit),
+		DiscardNewest: r.DiscardNewest, MaxDeliveries: uint32(r.MaxDeliveries), AckTimeout: int64(r.AckTimeout), Key: r.Key, KeyOrder: r.KeyOrder,
+	}
+	if p.ByGroup = r.Redelivery != realm.RedeliverToAny; r.Redelivery == realm.RedeliverAfterLease {
+		p.GroupLease = int64(cmp.Or(r.GroupLease, realm.DefaultGroupLease))
+	}
+	for _, d := range r.Backoff {
+		p.Backoff = append(p.Backoff, int64(d/time.Nanosecond))
+	}
+	for i := range c.Stores {
+		if c.Stores[i].Name == r.DeadLetter && r.DeadLetter != "" {
+			p.DeadLetter = c.Stores[i].ID
+		}
+	}
+	return p
+}
+
+func durableKind(k realm.Kind) durable.Kind {
+	switch k {
+	case realm.Shared:
+		return durable.KindShared
+	case realm.LastValue:
+		return durable.KindLastValue
+	case realm.Map:
+		return durable.KindMap
+	}
+	return durable.KindStandard
+}
+
+func RealmKind(k durable.Kind) realm.Kind {
+	switch k {
+	case durable.KindShared:
+		return realm.Shared
+	case durable.KindLastValue:
+		return realm.LastValue
+	case durable.KindMap:
+		return realm.Map
+	}
+	return realm.Standard
+}
+
+func OrAll(matcher string) string {
+	if matcher == "" {
+		return "{}"
+	}
+	return matcher
+}
