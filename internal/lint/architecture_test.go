@@ -75,7 +75,7 @@ func TestArchitectureNamesExist(t *testing.T) {
 // unknownSymbols returns the symbols of a page that are not among names.
 func unknownSymbols(p page, names map[string]bool) (unknown []string) {
 	for _, m := range symbol.FindAllStringSubmatch(p.text, -1) {
-		isFile := slices.Contains([]string{"go", "json", "md", "proto", "txt", "view", "yaml"}, m[2])
+		isFile := slices.Contains([]string{"go", "json", "log", "md", "proto", "txt", "view", "yaml"}, m[2])
 		if name := m[1] + "." + m[2]; !isFile && !names[name] {
 			unknown = append(unknown, name)
 		}
