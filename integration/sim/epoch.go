@@ -9,8 +9,8 @@ import (
 // If a majority of the cluster has forgotten something, the cluster begins its next epoch:
 // all seats get new replicas, and these load what the most advanced of the old ones had.
 // The servers do that by themselves (cold start) if the durability mode allows the loss,
-// and else an operator forces it. The decisions are those of server/formagain.go and
-// server/forcequorum.go. They are made at one moment. But the attempt may end when the old
+// and else an operator forces it. The decisions are those of server/repair/formagain.go and
+// server/repair/forcequorum.go. They are made at one moment. But the attempt may end when the old
 // replicas have ended, and another server must begin again.
 
 // amnesia makes most servers forget their data at the same time. Another one may be away

@@ -51,7 +51,7 @@ func (w *world) members(from *node) (answers []member, silent []*node) {
 	return answers, silent
 }
 
-// outlook is what can become of a cluster, as foresee in server/formagain.go decides it.
+// outlook is what can become of a cluster, as assessQuorum in server/repair/formagain.go decides it.
 type outlook struct {
 	dead    bool     // it can never have a leader again
 	allowed bool     // the durability mode allows the loss
@@ -81,7 +81,7 @@ func (w *world) foresee(members []member) outlook {
 }
 
 // onlyStranded reports whether a cluster has no majority without its stranded replicas, as
-// the function of that name in server/formagain.go does.
+// the function of that name in server/repair/formagain.go does.
 func (w *world) onlyStranded(members []member) bool {
 	without := slices.Clone(members)
 	for i, m := range members {
@@ -95,7 +95,7 @@ func (w *world) onlyStranded(members []member) bool {
 }
 
 // electable reports whether the replicas that have their data can elect a leader, as the
-// function of that name in server/forcequorum.go does.
+// function of that name in server/repair/forcequorum.go does.
 func electable(members []member) bool { return knowLeader(members) || intact(members) }
 
 func knowLeader(members []member) bool {
