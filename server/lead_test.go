@@ -225,3 +225,27 @@ func TestStatusOfMissingServices(t *testing.T) {
 		t.Errorf("the missing service has %d of %d entries: %v", svc.Matched, commit, svc)
 	}
 }
+
+// The server that spreads the leaders may hear of an election before it hears that an operator asked for it.
+func TestChosenLeaderRefusesToBeSpread(t *testing.T) {
+	t.Parallel()
+	nodes := three(t)
+	nodes[0].apply(steadyRealm(t))
+	old := leader(t, nodes)
+	c := old.realm.View().Cluster("main")
+	from := slices.Index(nodes, old)
+	to := (from + 1) % len(nodes)
+	old.until("the leadership has moved", func() bool {
+		return slices.ContainsFunc(nodes, func(n *node) bool {
+			_, err := n.lead(c.Services[to].Name)
+			return err == nil
+		})
+	})
+	chosen := nodes[to]
+	chosen.until("it leads", func() bool { return chosen.services.LeaderHere(c.ID) != nil })
+	_, term := chosen.services.Of(c.ID)[0].Group.Leader()
+	move := placement.Move{Cluster: c.ID, From: chosen.process.ServerID(), To: c.Services[from].ReplicaID, Term: term}
+	if _, err := peers.Call[placement.Move, peers.None](peers.CallMove).Ask(old.ctx(), old.peers, move.From, move); err == nil {
+		t.Error("the chosen leader has handed over")
+	}
+}

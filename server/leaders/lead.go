@@ -50,6 +50,10 @@ func New(o Options) *Mover {
 	moveCall.Serve(o.Peers, func(ctx context.Context, m placement.Move) (peers.None, error) {
 		return peers.None{}, mv.onMove(ctx, m)
 	})
+	chosenCall.Serve(o.Peers, func(_ context.Context, c choice) (peers.None, error) {
+		mv.chosen.note(c.Cluster, c.Term)
+		return peers.None{}, nil
+	})
 	return mv
 }
 
@@ -63,6 +67,7 @@ const (
 	catchUpEvery = 10 * time.Millisecond
 )
 
+// Lead moves the leadership of one cluster, or of one part, to the service that an operator has chosen.
 func (mv *Mover) Lead(ctx context.Context, m *perdurepb.LeadClusterRequest) (*perdurepb.LeadClusterResponse, error) {
 	t, err := mv.Finder.ClusterTarget(m.GetCluster())
 	if err != nil {
@@ -97,18 +102,39 @@ func (mv *Mover) Lead(ctx context.Context, m *perdurepb.LeadClusterRequest) (*pe
 	}
 	ctx, cancel := process.BeforeDeadline(ctx)
 	defer cancel()
+	// The next leader must know of the choice before it leads. Otherwise it would obey a request of the server that
+	// spreads the leaders, which may have heard of the election and not of the choice.
+	_, term := t.Service.Group.Leader()
+	mv.choose(ctx, to.ServerID, choice{t.Cluster.ID, term + 1})
 	if err := mv.moveLead(ctx, t.Cluster, t.Service, to); err != nil {
 		return nil, t.Fault(err)
 	}
 	next := mv.Finder.NextLeader(t.Cluster)
 	if next.GetServer() == to.ServerName {
 		_, term := t.Service.Group.Leader()
-		mv.chosen.note(t.Cluster.ID, term)
+		mv.chosen.note(t.Cluster.ID, term) // this server reports it, too: the other may run an earlier release
+		mv.choose(ctx, to.ServerID, choice{t.Cluster.ID, term})
 		return r, nil
 	}
 	f := fault.Newf(perdurepb.Reason_REASON_NOT_LEADER, "server %s has handed over the leadership of cluster %s, and does not know yet who leads", mv.Process.Name, t.Cluster.Name)
 	f.Leader = next
 	return nil, f
+}
+
+// choice says that an operator has chosen the leader of a cluster in a term.
+type choice struct {
+	Cluster uint64 `json:"cluster,string"`
+	Term    uint64 `json:"term,string"`
+}
+
+const chosenCall = peers.Call[choice, peers.None](peers.CallChosen)
+
+// choose tells a server that an operator has chosen its service. A server that does not answer cannot take over
+// either, and moveLead reports that.
+func (mv *Mover) choose(ctx context.Context, server uint64, c choice) {
+	ctx, cancel := context.WithTimeout(ctx, peers.StatusTimeout)
+	defer cancel()
+	_, _ = chosenCall.Ask(ctx, mv.Peers, server, c)
 }
 
 // moveLead hands the leadership of a cluster from the service h to another one. It does

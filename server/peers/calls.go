@@ -37,6 +37,7 @@ const (
 	CallMove       = 21
 	CallStoreMove  = 22
 	CallConfirm    = 23
+	CallChosen     = 24
 	CallHeld       = 30
 	CallRevision   = 31
 	CallHistory    = 32
