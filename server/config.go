@@ -175,7 +175,7 @@ func (c *Config) validate(source func(key string) string) []error {
 	} else if err := cmp.Or(c.checkNumber(core), c.checkOwn(core, source)); err != nil {
 		bad("core", "%w", err)
 	}
-	if err := ops.ValidOpsHosts(c.OpsHosts); err != nil {
+	if err := ops.ValidHosts(c.OpsHosts); err != nil {
 		bad("ops_hosts", "%w", err)
 	}
 	if err := validLogLevel(c.LogLevel); err != nil {

@@ -7,11 +7,6 @@ import (
 	"github.com/perdure/perdure/realm"
 )
 
-// A cluster whose stores have several storage classes consists of parts, each a group of its own:
-// see realm.Realm.Split. A request that names the cluster concerns all of them. The leader of the
-// first part asks the leaders of the others. A request can also name a part: main/async, and main/sync
-// for the first one.
-
 // WholeName returns the name of the cluster in the definition that a request names, in whole or in
 // part.
 func (v *View) WholeName(name string) string {
@@ -101,6 +96,7 @@ func (c *ClusterView) ReplicaServers() map[uint64]string {
 	return servers
 }
 
+// ServiceNames returns the names of the services of the newest definition.
 func (c *ClusterView) ServiceNames() []string {
 	services := c.Present()
 	names := make([]string, len(services))
@@ -127,6 +123,7 @@ func (c *ClusterView) Preferred() *ServiceView {
 	return nil
 }
 
+// Seats returns the seats of some services.
 func Seats(services []ServiceView) []uint64 {
 	seats := make([]uint64, len(services))
 	for i, svc := range services {

@@ -5,20 +5,12 @@ import (
 	"maps"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
-	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/guard"
 	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/store"
 )
-
-// Each group has a replicated level: see store.Level and catalog.Level. A leader raises it when a
-// command first needs it, or when an operator asks. Until then a server can return to the release
-// before.
-
-// This fails to compile if the directory formats do not cover the newest levels.
-const _, _ = uint(cluster.NewestLevel - store.NewestLevel), uint(cluster.NewestLevel - catalog.NewestLevel)
 
 // RaiseLevel implements perdurepb.AdminServer.
 func (adm *Admin) RaiseLevel(ctx context.Context, m *perdurepb.RaiseLevelRequest) (*perdurepb.RaiseLevelResponse, error) {

@@ -19,6 +19,11 @@ import (
 	"github.com/perdure/perdure/server/process"
 )
 
+// A cluster whose stores have several storage classes consists of parts, each a group of its own:
+// see realm.Realm.Split. A request that names the cluster concerns all of them. The leader of the
+// first part asks the leaders of the others. A request can also name a part: main/async, and main/sync
+// for the first one.
+
 // eachPart begins to call do for several parts at a time. wait returns the error of one that
 // failed, when all have ended.
 func (adm *Admin) eachPart(names []string, do func(i int, name string) error) (wait func() error) {

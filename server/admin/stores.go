@@ -18,8 +18,6 @@ import (
 	"github.com/perdure/perdure/store"
 )
 
-// What operators see of stores and durables, and do to them.
-
 // durablesAtOnce bounds the durables in one answer of ListDurables.
 const durablesAtOnce = 1000
 

@@ -52,6 +52,7 @@ func OpenEngines(dir string, networkFS bool, logger *slog.Logger) (*Engines, err
 // This list prevents an empty engine from taking its place.
 const copiesFile = "copies.json"
 
+// Modes has the mode of the engine for each durability.
 var Modes = map[realm.Durability]raftlog.Mode{
 	realm.Memory: raftlog.Memory, realm.Async: raftlog.Async, realm.Sync: raftlog.Sync,
 }

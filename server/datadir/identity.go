@@ -22,6 +22,7 @@ type RealmID [16]byte
 
 func (id RealmID) String() string { return hex.EncodeToString(id[:]) }
 
+// Zero reports whether the id stands for no realm.
 func (id RealmID) Zero() bool { return id == RealmID{} }
 
 // MarshalText implements [encoding.TextMarshaler].

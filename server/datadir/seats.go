@@ -12,11 +12,6 @@ import (
 	"sync"
 )
 
-// A service whose copy may have forgotten something returns with a new replica: see
-// package cluster, membership.go. This file has the servers' part. The server of the lost
-// replica asks the leader of the cluster for a new replica id, records it, makes an empty
-// copy under that id, and starts the replica.
-
 // seatsFile records the replicas of this directory that have taken over a seat. Without
 // an entry, the replica of a service has the id that the realm assigned. An entry is
 // written before its copy is made, so no copy is ever made twice under one id.
@@ -38,6 +33,7 @@ type Seats struct {
 
 }
 
+// OpenSeats reads the seats of a data directory.
 func OpenSeats(dir string) (*Seats, error) {
 	s := &Seats{dir: dir, taken: map[[2]uint64]uint64{}}
 	path := filepath.Join(dir, seatsFile)

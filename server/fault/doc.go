@@ -13,5 +13,5 @@
 //
 // # What it does not do
 //
-// It neither logs nor sends. Package server does, and it adds the leader.
+// It neither logs nor sends. The parts of the server do, and package route adds the leader.
 package fault

@@ -20,6 +20,7 @@ func OfReceive(err error) error {
 // relayed, or lost it. It has no reason, as if the client had lost its own connection.
 func Unrelayed(why error) error { return status.Error(codes.Unavailable, why.Error()) }
 
+// UnknownMethod is the error for a method that this server does not offer.
 func UnknownMethod(name string) error {
 	return status.Errorf(codes.Unimplemented, "this server has no method %.200s", name)
 }

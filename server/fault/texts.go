@@ -11,14 +11,17 @@ import (
 // cluster's.
 func Plain(err error) string { return strings.ReplaceAll(err.Error(), "cluster: ", "") }
 
+// ForceRefused is the refusal of a forced quorum.
 func ForceRefused(format string, args ...any) error {
 	return Newf(perdurepb.Reason_REASON_FORCE_REFUSED, format, args...)
 }
 
+// SuspendedText says that a cluster is suspended, and what ends that.
 func SuspendedText(name string) string {
 	return "cluster " + name + " is suspended; perdure cluster resume ends that"
 }
 
+// Damaged is the error for a batch that cannot be read from this server's log.
 func Damaged(f *store.Found, err error) error {
 	return Newf(perdurepb.Reason_REASON_CORRUPT, "the batch of message %v in log entry %d is damaged on this server: %v; ask another server", f.First, f.Index, err)
 }

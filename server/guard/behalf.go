@@ -10,8 +10,8 @@ import (
 	"github.com/perdure/perdure/server/access"
 )
 
-// This file has the receiving side of relayed calls, and what a relaying server says of the
-// client. Only other servers can say it: they have a gRPC server of their own here, behind
+// A relaying server says on whose behalf it calls, and so does the admin API.
+// Only they can say it: they have a gRPC server of their own here, behind
 // the peer listener. The one for clients does not read this metadata.
 
 const (

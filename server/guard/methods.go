@@ -83,7 +83,7 @@ var methods = map[string]method{
 	perdurepb.Messages_GetKeys_FullMethodName:   {ofKeys, onEndpoint(realm.MaySubscribe), unaudited},
 	perdurepb.Messages_WatchKeys_FullMethodName: {ofWatch, onEndpoint(realm.MaySubscribe), unaudited},
 
-	// To create a durable, package server asks for realm.MayCreateDurables too.
+	// To create a durable, the handler asks for realm.MayCreateDurables too.
 	perdurepb.Messages_Subscribe_FullMethodName:       {ofSettlements, onEndpoint(realm.MaySubscribe), unaudited | holding},
 	perdurepb.Messages_SubscribeInTurn_FullMethodName: {ofSettlements, onEndpoint(realm.MaySubscribe), unaudited | holding},
 

@@ -10,18 +10,6 @@ import (
 	"github.com/perdure/perdure/server/submit"
 )
 
-// A store that gets another storage class moves to another part of its cluster. The operator suspends
-// the cluster for that, so that subscribers settle what they hold. Safety rests on the seal alone:
-//
-//  1. The realm gives the store to its new part. From then on, no server accepts clients there before
-//     the data has arrived.
-//  2. An entry in the log of the old part seals the store. That part refuses all changes of the store
-//     from then on, also if its leader has not heard of the move.
-//  3. The leader of the new part asks the leader of the old part to save the sealed store into a file,
-//     copies that file, and loads it. If it fails or stops, it or the next leader begins again.
-//  4. The cluster can be resumed when all stores have arrived. Only then the old part deletes its
-//     store: a suspended cluster takes no definition that deletes something.
-
 // arrival is a store in an epoch of its new part. The next epoch may lack it.
 type arrival struct {
 	store uint64

@@ -14,7 +14,8 @@ type ReadOnlyStoresSince struct {
 	List  []store.ReadOnlyStore
 }
 
-func FindReadOnly(h *Service, id uint64) *store.ReadOnlyStore {
+// FindReadOnly returns why a store of a service is read-only, or nil.
+func (h *Service) FindReadOnly(id uint64) *store.ReadOnlyStore {
 	since := h.ReadOnly.Load()
 	if since == nil {
 		return nil
@@ -27,7 +28,7 @@ func FindReadOnly(h *Service, id uint64) *store.ReadOnlyStore {
 
 // ReadOnlyStore describes the state of a store for the status.
 func (h *Service) ReadOnlyStore(id uint64) *perdurepb.ReadOnly {
-	r := FindReadOnly(h, id)
+	r := h.FindReadOnly(id)
 	if r == nil {
 		return nil
 	}

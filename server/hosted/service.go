@@ -169,10 +169,5 @@ type Subscriber struct {
 	ID      uint64 // of the subscription
 }
 
-// A browser reads messages without settling them. Every service of a cluster can serve it,
-// because all have the data. The service first makes sure that it has what the browser may
-// expect. Then it looks for messages in short turns of the group, and reads and sends them
-// outside of these. It holds one batch in memory, however slowly the browser reads.
-
 // BrowseBatches is how many batches are looked for in one turn of the group.
 const BrowseBatches = 64

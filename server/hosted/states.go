@@ -26,15 +26,6 @@ type ClusterState struct {
 	Members []Member `json:"members,omitempty"`
 }
 
-// If a majority of a cluster may have forgotten something, it can have no leader any more,
-// and nobody can give its services new replicas. Then the cluster is formed again, in its
-// next epoch. Its services get new replica ids from the realm and begin as those of a new
-// cluster do. The cluster then loads what the most advanced of the old replicas had. Its stores
-// continue with higher ids: see fork.go.
-//
-// A cluster does this by itself if all its servers answer, and if its durability mode
-// allows the loss. Otherwise an operator decides: see forcequorum.go.
-
 // Member is what a server says of one of its services.
 type Member struct {
 	Seat    uint64 `json:"seat,string"`

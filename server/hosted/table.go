@@ -100,8 +100,10 @@ func (tb *Table) LeaderHere(cluster uint64) *Service {
 // PassEvery is how often a server retries what failed.
 const PassEvery = time.Second
 
+// Ticks returns how many ticks a time takes, rounded up.
 func Ticks(d, tick time.Duration) int { return int((d + tick - 1) / tick) }
 
+// Members returns the seats of a cluster with their servers, for its group.
 func Members(c *catalog.ClusterView) []cluster.Member {
 	all := c.All()
 	out := make([]cluster.Member, len(all))

@@ -54,6 +54,7 @@ type Bounded struct {
 	}
 }
 
+// NewBounded returns a listener that keeps at most so many connections of l.
 func NewBounded(l net.Listener, most int, logger *slog.Logger) *Bounded {
 	c := &Bounded{Listener: l, most: most, logger: logger}
 	c.mu.greeting, c.mu.from = map[*boundedConn]struct{}{}, map[string]map[*boundedConn]struct{}{}
@@ -226,6 +227,7 @@ func TLSOf(conn net.Conn) *tls.ConnectionState {
 	return &state
 }
 
+// Loopback reports whether a host can only be this machine.
 func Loopback(host string) bool {
 	if host == "localhost" {
 		return true

@@ -19,6 +19,11 @@ import (
 	"github.com/perdure/perdure/store"
 )
 
+// A browser reads messages without settling them. Every service of a cluster can serve it,
+// because all have the data. The service first makes sure that it has what the browser may
+// expect. Then it looks for messages in short turns of the group, and reads and sends them
+// outside of these. It holds one batch in memory, however slowly the browser reads.
+
 const (
 	// A log may have dropped a batch that its service still lists: while a snapshot is being
 	// installed, the log is ahead. So the service is asked again, this often.

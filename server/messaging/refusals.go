@@ -31,6 +31,7 @@ func (o *Refusals) refused(why perdurepb.Reason) {
 	o.refusals[why]++
 }
 
+// Counts returns the numbers of refused batches.
 func (o *Refusals) Counts() map[perdurepb.Reason]uint64 {
 	counts := map[perdurepb.Reason]uint64{}
 	for _, why := range usualRefusals {

@@ -6,7 +6,6 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/guard"
-	"github.com/perdure/perdure/server/hosted"
 	"github.com/perdure/perdure/server/route"
 	"github.com/perdure/perdure/server/translate"
 )
@@ -42,7 +41,7 @@ func (msg *Messaging) stateOf(t *route.Target) *perdurepb.StoreState {
 	}
 	_, term := h.Group.Leader()
 	state := &perdurepb.StoreState{Term: term, Epoch: uint32(t.Cluster.Epoch), Suspended: h.Suspended.Load()}
-	if r := hosted.FindReadOnly(h, t.Store.ID); r != nil {
+	if r := h.FindReadOnly(t.Store.ID); r != nil {
 		state.ReadOnly, state.ReadOnlyWhy = true, r.Why
 	}
 	return state

@@ -31,7 +31,8 @@ func GivenHosts(list string) (names []string) {
 	return names
 }
 
-func ValidOpsHosts(list string) error {
+// ValidHosts checks a list of names.
+func ValidHosts(list string) error {
 	for _, name := range GivenHosts(list) {
 		if _, err := netip.ParseAddr(name); err != nil && !hostName.MatchString(name) {
 			return fmt.Errorf("%q is not the name of a host; write names such as perdure.example.com or *.example.com, without scheme and port", name)
@@ -40,6 +41,7 @@ func ValidOpsHosts(list string) error {
 	return nil
 }
 
+// PlainHost returns the form in which names of hosts are compared.
 func PlainHost(name string) string { return strings.ToLower(strings.TrimSuffix(name, ".")) }
 
 // CheckHost returns an error if a request names a host that is not known as this server.

@@ -150,6 +150,7 @@ func (b *Listener) count(_ net.Conn, state http.ConnState) {
 	}
 }
 
+// Reply answers a probe.
 func Reply(w http.ResponseWriter, problems []string) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	if len(problems) == 0 {
@@ -166,6 +167,7 @@ func TLSOf(r *http.Request) *tls.ConnectionState {
 	return listeners.TLSOf(conn)
 }
 
+// FromThisMachine reports whether a request comes from a loopback address.
 func FromThisMachine(r *http.Request) bool {
 	host, _, _ := net.SplitHostPort(r.RemoteAddr) // without a host, it is not this machine
 	return listeners.Loopback(host)

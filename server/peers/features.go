@@ -15,9 +15,11 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/datadir"
 	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/store"
 )
 
 // A Feature is something that all members of a group must support before one of them
@@ -47,7 +49,9 @@ const (
 // KeyFeatures are the features that servers need to know realm.LaterKeys.
 var KeyFeatures = map[string]Feature{"prefer": featurePrefer, "security": FeatureSecurity, "voter": featureReaders, "read_write": FeatureReadOnly, "rules": FeatureDurables, "durability": featureClasses, "audiences": featureAudiences, "durables": featureReach}
 
-// FeatureLevel names a replicated level, of the clusters and of the catalog: see level.go.
+// FeatureLevel names a replicated level: see store.Level and catalog.Level. A leader raises the level of its
+// group when a command first needs it, or when an operator asks. Until then a server can return to the
+// release before.
 func FeatureLevel(level uint32) Feature { return Feature(fmt.Sprintf("level/%d", level)) }
 
 // features are the features of this version. A server reports them when another asks
@@ -286,3 +290,6 @@ func (ps *Peers) LackLevel(ctx context.Context, level uint32, servers map[uint64
 	return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "%s needs level %d, and these servers run an earlier release or have never answered: %s; start or upgrade them first",
 		what, level, strings.Join(names, ", "))
 }
+
+// This fails to compile if the directory formats do not cover the newest levels.
+const _, _ = uint(cluster.NewestLevel - store.NewestLevel), uint(cluster.NewestLevel - catalog.NewestLevel)

@@ -5,5 +5,5 @@
 //	leader of a cluster  ── Sight ──▶ Return.See ──▶ hand over now?
 //	leader of the realm  ── Report of every server ──▶ Spread ──▶ Move
 //
-// The server asks and acts: see server/leaders.go.
+// The server asks and acts: see server/leaders/spread.go.
 package placement

@@ -9,6 +9,7 @@ import (
 // Signal wakes a loop. It remembers one call of send while the loop works.
 type Signal chan struct{}
 
+// NewSignal returns a signal that has not been sent.
 func NewSignal() Signal { return make(Signal, 1) }
 
 // Send does not block.

@@ -16,7 +16,7 @@ import (
 
 // When an operator changes the core servers, every core server tells its replica of the realm
 // group which seats the group shall have. The new core servers ask the leader for replicas
-// (realmrejoin.go). When the group has exactly the new seats, and all new core servers have
+// (rejoin.go). When the group has exactly the new seats, and all new core servers have
 // applied that, the leader records it in the realm. Only then do the replicas of the old core
 // servers end.
 

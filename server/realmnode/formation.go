@@ -22,7 +22,7 @@ import (
 // servers do not take part before they hear that the coordinator has founded the realm:
 // until then each of them can be told again, even if it has lost its directory. An
 // empty server that hears of a founded realm joins it with a new replica: see
-// realmrejoin.go.
+// rejoin.go.
 
 // formationRetry is how long a server waits before it asks the others again.
 const formationRetry = 100 * time.Millisecond

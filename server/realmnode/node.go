@@ -109,6 +109,7 @@ func (n *Node) Start() {
 	n.Process.Run(n.takePart, n.cache, n.register)
 }
 
+// Group returns this server's replica of the realm group, or nil if none runs.
 func (n *Node) Group() *cluster.Group[catalog.Result] {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -132,6 +133,7 @@ func (n *Node) waitingFor() string {
 	return n.formation.waitingFor()
 }
 
+// ID returns the id of the realm, or zero.
 func (n *Node) ID() [16]byte {
 	if id := n.formation.realm(); !id.Zero() {
 		return id

@@ -192,7 +192,7 @@ func (r *Reconciler) replace(old *hosted.Service, c *catalog.ClusterView, s *cat
 
 // drop stops a service that the realm does not have any more, and retires its copy. Ids are
 // never reused, so no service can need the copy again. If the cluster has begun a later epoch,
-// the copy stays for now: see sweep.
+// the copy stays for now: package repair removes it.
 func (r *Reconciler) drop(v *catalog.View, h *hosted.Service) {
 	if h.Group != nil {
 		if err := h.Group.Close(); err != nil {
@@ -237,7 +237,7 @@ func (r *Reconciler) open(h *hosted.Service, c *catalog.ClusterView) error {
 	svc := service.New()
 	svc.OnLead = func() {
 		if h.Durability == realm.Async {
-			log.Sync() // so a power loss cannot hide this leader: see doubt.go
+			log.Sync() // so a power loss cannot hide this leader: see package repair, doubt.go
 		}
 		if svc.ExtendedDurables() {
 			r.Peers.Announced.Infer(c.Servers(), peers.FeatureDurables)

@@ -17,6 +17,15 @@ import (
 	"github.com/perdure/perdure/server/submit"
 )
 
+// If a majority of a cluster may have forgotten something, it can have no leader any more,
+// and nobody can give its services new replicas. Then the cluster is formed again, in its
+// next epoch. Its services get new replica ids from the realm and begin as those of a new
+// cluster do. The cluster then loads what the most advanced of the old replicas had. Its stores
+// continue with higher ids: see package reconcile, fork.go.
+//
+// A cluster does this by itself if all its servers answer, and if its durability mode
+// allows the loss. Otherwise an operator decides: see forcequorum.go.
+
 // settledMembers returns what the servers say of a cluster at one moment. A lost replica
 // stays lost, but while the servers are asked, its service may return with another replica.
 // So there are two rounds of questions. If both name the same replica as lost, it was lost

@@ -18,6 +18,11 @@ import (
 	"github.com/perdure/perdure/server/realmnode"
 )
 
+// A service whose copy may have forgotten something returns with a new replica: see
+// package cluster, membership.go. This file has the servers' part. The server of the lost
+// replica asks the leader of the cluster for a new replica id, records it, makes an empty
+// copy under that id, and starts the replica.
+
 // readmitAll asks for new replicas in place of those that may have forgotten something. If
 // no leader can admit them, it has the cluster formed again. This runs in the background,
 // because a cluster without a leader does not answer.

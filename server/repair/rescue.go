@@ -19,6 +19,10 @@ import (
 	"github.com/perdure/perdure/store"
 )
 
+// Before a dead cluster is formed again, the server of its most advanced replica saves the
+// state for the next epoch. The replica may know only of some of its entries that they were
+// committed, so it runs alone for that time and applies its whole log.
+
 // rescue asks for the state of a service.
 type rescue struct {
 	Cluster uint64 `json:"cluster,string"`

@@ -61,7 +61,7 @@ func (rp *Repairer) retireAll(ctx context.Context, v *catalog.View) {
 		defer rp.retiring.Store(false)
 		for _, l := range all {
 			if !rp.saving.Begin(l.cluster.ID) {
-				continue // sweep may work on the same copy
+				continue // removeOldCopies may work on the same copy
 			}
 			err := rp.saveIfLost(ctx, v, l)
 			if err == nil {

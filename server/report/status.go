@@ -187,6 +187,7 @@ func (rep *Reporter) serviceStatus(ctx context.Context, v *catalog.View, c *cata
 	return st, &status
 }
 
+// Stores describes the stores of a service that runs. It returns nil if the group does not answer.
 func Stores(ctx context.Context, h *hosted.Service) []*perdurepb.StoreStatus {
 	var out []*perdurepb.StoreStatus
 	err := h.Group.Do(ctx, func(cluster.Now) {

@@ -9,7 +9,6 @@ import (
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
-	"github.com/perdure/perdure/server/hosted"
 	"github.com/perdure/perdure/server/peers"
 )
 
@@ -39,7 +38,7 @@ func (t *Target) Suspended() *fault.Fault {
 // ReadOnly returns the error for a client whose request needs a store that is not read-only. It
 // returns nil if the store is not, as far as this server knows.
 func (t *Target) ReadOnly() *fault.Fault {
-	if r := hosted.FindReadOnly(t.Service, t.Store.ID); r != nil {
+	if r := t.Service.FindReadOnly(t.Store.ID); r != nil {
 		return fault.OfResult(r.Refuses("nothing is published"))
 	}
 	return nil

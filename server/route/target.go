@@ -158,6 +158,7 @@ func (t *Target) ReachLevel(ctx context.Context, level store.Level, what string)
 	return err
 }
 
+// Noconfirm reports whether publishers to the store get no confirmations.
 func (t *Target) Noconfirm() bool { return t.Store.PublisherMode == realm.NoConfirm }
 
 // Prefetch returns how many unacknowledged messages a subscriber of the durable may hold. A dynamic

@@ -22,8 +22,10 @@ type Outbox[T any] struct {
 	wake  process.Signal
 }
 
+// NewOutbox returns an empty outbox.
 func NewOutbox[T any]() *Outbox[T] { return &Outbox[T]{wake: process.NewSignal()} }
 
+// Put adds an item.
 func (o *Outbox[T]) Put(item T) {
 	o.mu.Lock()
 	o.items = append(o.items, item)
@@ -84,6 +86,7 @@ type Liveness struct {
 	sending            atomic.Int64 // start of the current send, in nanoseconds after began; 0 if none
 }
 
+// NewLiveness begins to measure the silence of a client.
 func NewLiveness(heartbeat, timeout time.Duration) *Liveness {
 	return &Liveness{Heartbeat: heartbeat, Timeout: timeout, Began: time.Now()}
 }

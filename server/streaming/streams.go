@@ -18,6 +18,7 @@ type Streams struct {
 	over error             // why no more may be opened
 }
 
+// NewStreams returns a table for at most so many streams.
 func NewStreams(most int) *Streams {
 	return &Streams{most: most, ends: map[uint64]func(error){}, uses: map[uint64]uint64{}}
 }

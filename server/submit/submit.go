@@ -64,10 +64,6 @@ func All[R any](ctx context.Context, g *cluster.Group[R], commands [][]byte) []O
 	return outcomes
 }
 
-// Before a dead cluster is formed again, the server of its most advanced replica saves the
-// state for the next epoch. The replica may know only of some of its entries that they were
-// committed, so it runs alone for that time and applies its whole log.
-
 // AloneEpoch is the epoch of a replica that runs alone. No replica sends messages with it,
 // so none reach this one.
 const AloneEpoch = math.MaxUint16

@@ -9,6 +9,7 @@ import (
 	"github.com/perdure/perdure/server/service"
 )
 
+// Durability returns a durability for the API.
 func Durability(d realm.Durability) perdurepb.Durability {
 	switch d {
 	case realm.Memory:
@@ -19,6 +20,7 @@ func Durability(d realm.Durability) perdurepb.Durability {
 	return perdurepb.Durability_DURABILITY_SYNC
 }
 
+// Problems returns the problems of a definition for the API.
 func Problems(ps []realm.Problem) []*perdurepb.Problem {
 	out := make([]*perdurepb.Problem, len(ps))
 	for i, p := range ps {
@@ -27,6 +29,7 @@ func Problems(ps []realm.Problem) []*perdurepb.Problem {
 	return out
 }
 
+// Start returns where a durable begins, as a part of a command. It returns nil for nil.
 func Start(from *perdurepb.From) *statepb.Start {
 	if from == nil {
 		return nil
@@ -42,6 +45,7 @@ func Stuck(x service.Stuck) *perdurepb.StuckKeys {
 	return &perdurepb.StuckKeys{Count: x.Keys, Key: x.Key, MessageId: uint64(x.First), Waiting: x.Waiting, ForMs: uint64(x.For / 1e6), Full: x.Full}
 }
 
+// UntilText returns the end of a read-only time for the API, or "" if it has none.
 func UntilText(at int64) string {
 	if at == 0 {
 		return ""

@@ -120,6 +120,7 @@ func durableKind(k realm.Kind) durable.Kind {
 	return durable.KindStandard
 }
 
+// RealmKind returns the kind of a durable as the definition names it.
 func RealmKind(k durable.Kind) realm.Kind {
 	switch k {
 	case durable.KindShared:
@@ -132,6 +133,7 @@ func RealmKind(k durable.Kind) realm.Kind {
 	return realm.Standard
 }
 
+// OrAll returns a matcher, or the one for all messages if it is empty.
 func OrAll(matcher string) string {
 	if matcher == "" {
 		return "{}"

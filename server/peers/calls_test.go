@@ -1,0 +1,141 @@
+package peers
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net"
+	"slices"
+	"testing"
+	"time"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/cluster/peer"
+	"github.com/perdure/perdure/server/process"
+)
+
+// Servers of earlier releases read these bytes.
+func TestCallsKeepTheirEncoding(t *testing.T) {
+	for _, tc := range []struct {
+		value any
+		want  string
+	}{
+		{None{}, ""},
+		{[]byte{0, 1}, "\x00\x01"},
+		{[][]byte{{1}}, `["AQ=="]`},
+		{uint64(7), "7"},
+		{true, "true"},
+		{Shortage{Server: 2}, `{"server":2,"short":null}`},
+		{&perdurepb.RealmHistoryRequest{Before: 3}, "\x08\x03"},
+		{(*perdurepb.GetRealmResponse)(nil), ""},
+	} {
+		if got, err := encode(tc.value); err != nil || string(got) != tc.want {
+			t.Errorf("%T: %q, %v, want %q", tc.value, got, err, tc.want)
+		}
+	}
+	if m, err := decode[*perdurepb.GetRealmResponse](nil); m != nil || err != nil {
+		t.Errorf("no answer arrives as %v, %v", m, err)
+	}
+	if m, err := decode[Shortage]([]byte(`{"server":2,"short":3}`)); m.Server != 0 || err == nil {
+		t.Errorf("a damaged question arrives as %v, %v", m, err)
+	}
+}
+
+// openPeers returns the peers of some servers, with ids from 1. All are connected.
+func openPeers(t *testing.T, count int, serve func(server uint64, ps *Peers)) (all []*Peers) {
+	t.Helper()
+	for id := range uint64(count) {
+		pr, err := process.New(t.Context(), fmt.Sprint("s", id+1), slog.New(slog.DiscardHandler), "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		pr.ID.Store(id + 1)
+		ps := New(pr, t.TempDir())
+		serve(id+1, ps)
+		if err := ps.Open(nil, func() {}, func(o peer.Options) peer.Options {
+			o.Listener, o.Receiving, o.Realm = l, ps.Host, func() [16]byte { return [16]byte{1} }
+			return o
+		}); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() {
+			if err := ps.Close(); err != nil {
+				t.Error(err)
+			}
+		})
+		all = append(all, ps)
+	}
+	for _, ps := range all {
+		others := map[uint64]peer.Peer{}
+		for _, other := range all {
+			if other != ps {
+				others[other.process.ServerID()] = peer.Peer{Name: other.process.Name, Address: other.Transport.Addr().String()}
+			}
+		}
+		ps.Transport.SetPeers(others)
+	}
+	for _, ps := range all {
+		for slices.Contains(slices.Collect(maps.Values(ps.Down())), true) {
+			process.Pause(t.Context(), time.Millisecond)
+		}
+	}
+	return all
+}
+
+func TestCallReachesThisServerAndOthers(t *testing.T) {
+	const greet = Call[string, string](200)
+	all := openPeers(t, 2, func(server uint64, ps *Peers) {
+		greet.Serve(ps, func(ctx context.Context, word string) (string, error) {
+			return fmt.Sprint(word, Asker(ctx), server), nil
+		})
+	})
+	for server, want := range map[uint64]string{1: "hello1 1", 2: "hello1 2"} {
+		if got, err := greet.Ask(t.Context(), all[0], server, "hello"); err != nil || got != want {
+			t.Errorf("server %d answers %q, %v", server, got, err)
+		}
+	}
+	if _, err := Call[None, None](201).Ask(t.Context(), all[0], 2, None{}); !IsRefusal(err) {
+		t.Errorf("a call that nobody serves: %v", err)
+	}
+}
+
+// The four ways of Lacking differ only in whom they ask.
+func TestLackingAsksAsTold(t *testing.T) {
+	const f = FeatureDurables
+	servers := map[uint64]string{1: "s1", 2: "s2", 3: "s3"}
+	for _, tc := range []struct {
+		how       Asking
+		announced []uint64 // before the question
+		lacks     Lack
+	}{
+		{AskNever, []uint64{3}, Lack{"s2"}},
+		{AskIfNeeded, []uint64{2, 3}, nil},
+		{AskIfNeeded, []uint64{3}, Lack{"s3"}},
+		{AskBriefly, []uint64{2, 3}, nil},
+		{AskBriefly, []uint64{2}, Lack{"s3"}},
+		{AskAlways, []uint64{2, 3}, Lack{"s3"}},
+	} {
+		// s3 has gone back to a release that does not know the question.
+		ps := openPeers(t, 3, func(server uint64, ps *Peers) {
+			if server == 3 {
+				delete(ps.handlers, CallFeatures)
+			}
+		})[0]
+		for _, server := range tc.announced {
+			ps.Announced.Record(server, []Feature{f})
+		}
+		got := ps.Lacking(t.Context(), f, servers, tc.how)
+		for tries := 0; tc.lacks != nil && !slices.Equal(got, tc.lacks) && tries < 30; tries++ { // an answer came too late
+			ps.Announced.Forget(2)
+			got = ps.Lacking(t.Context(), f, servers, tc.how)
+		}
+		if !slices.Equal(got, tc.lacks) {
+			t.Errorf("way %d after %v: %v lack it, want %v", tc.how, tc.announced, got, tc.lacks)
+		}
+	}
+}
