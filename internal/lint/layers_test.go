@@ -25,7 +25,7 @@ var layers = []layer{
 	{"internal/lint", nil},
 	{"internal/testtier", nil},
 	{"internal/usertext", nil},
-	{"internal/loglimit", nil},
+	{"server/loglimit", nil},
 	{"internal/certs", of("internal/usertext")},
 	{"internal/passwords", nil},
 	{"internal/records", nil},
@@ -70,7 +70,7 @@ var layers = []layer{
 	// The parts of a server. None imports package server.
 	{"server/translate", part("durable")},
 	{"server/submit", part()},
-	{"server/process", part("internal/loglimit")},
+	{"server/process", part("server/loglimit")},
 	{"server/datadir", part("cluster/raftlog", "internal/wholefile", "server/process")},
 	{"server/listeners", part("internal/certs", "server/process", "server/secure")},
 	{"server/streaming", part("server/process")},

@@ -13,8 +13,8 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/eventlog"
 	"github.com/perdure/perdure/internal/loglevel"
-	"github.com/perdure/perdure/internal/loglimit"
 	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/loglimit"
 )
 
 // Process is one run of a server. Its methods may be called concurrently.
