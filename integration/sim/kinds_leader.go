@@ -10,7 +10,7 @@ import (
 )
 
 // A leader's server reads messages outside the turns of the group: for dead letters, replays and
-// ordering by key. This file does that as package server does. Time passes between the turn and
+// ordering by key. This file does that as package server/upkeep does. Time passes between the turn and
 // the reading, so the state may change meanwhile.
 
 func (k *kinds) equip(n *node) {

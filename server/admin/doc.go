@@ -1,4 +1,4 @@
 // Package admin has the handlers with which operators manage stores, durables, dead letters, clusters,
 // saved states, clients and this server. It keeps no state of its own. A request about a cluster with
-// several parts goes to the leader of each: see parts.go.
+// several parts goes to the leader of each: see classes.go.
 package admin

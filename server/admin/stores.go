@@ -237,7 +237,7 @@ func (adm *Admin) Purge(ctx context.Context, m *perdurepb.PurgeRequest) (*perdur
 		err = onDurable(ctx, t, m.GetDurable(), func(_ *service.Service, d store.Durable) { purge.Store, purge.Durable = 0, d.ID() })
 	}
 	if err == nil {
-		err = adm.Finder.KnowsDurables(ctx, t.Cluster)
+		err = adm.Finder.RequireDurables(ctx, t.Cluster)
 	}
 	var r store.Result
 	if err == nil {
@@ -263,7 +263,7 @@ func (adm *Admin) PauseDurable(ctx context.Context, m *perdurepb.PauseDurableReq
 		err = fault.Newf(perdurepb.Reason_REASON_KIND_MISMATCH, "durable %s keeps the newest value of each key, and cannot be paused; make its store read-only to stop changes", m.GetDurable())
 	}
 	if err == nil && paused != m.GetPaused() {
-		if err = adm.Finder.KnowsDurables(ctx, t.Cluster); err == nil {
+		if err = adm.Finder.RequireDurables(ctx, t.Cluster); err == nil {
 			_, err = t.Propose(ctx, store.AppendPause(nil, id, m.GetPaused()))
 		}
 	}
@@ -295,7 +295,7 @@ func (adm *Admin) RewindDurable(ctx context.Context, m *perdurepb.RewindDurableR
 		err = fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "store %s has no message %v yet; its last one is %v", t.Store.Name, message.ID(from), message.ID(last))
 	}
 	if err == nil {
-		err = adm.Finder.KnowsDurables(ctx, t.Cluster)
+		err = adm.Finder.RequireDurables(ctx, t.Cluster)
 	}
 	if err == nil && needs != "" {
 		err = t.ReachLevel(ctx, store.LevelRewind, needs)

@@ -1,13 +1,10 @@
 package hosted
 
 import (
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/perdure/perdure/cluster"
-	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/datadir"
 	"github.com/perdure/perdure/server/peers"
 	"github.com/perdure/perdure/server/realmnode"
@@ -99,50 +96,3 @@ func (tb *Table) LeaderHere(cluster uint64) *Service {
 
 // PassEvery is how often a server retries what failed.
 const PassEvery = time.Second
-
-// Ticks returns how many ticks a time takes, rounded up.
-func Ticks(d, tick time.Duration) int { return int((d + tick - 1) / tick) }
-
-// Members returns the seats of a cluster with their servers, for its group.
-func Members(c *catalog.ClusterView) []cluster.Member {
-	all := c.All()
-	out := make([]cluster.Member, len(all))
-	for i, s := range all {
-		out[i] = cluster.Member{Replica: s.ReplicaID, Server: s.ServerID}
-	}
-	return out
-}
-
-// Occupations says which clusters clients are saving or loading on this server.
-type Occupations struct {
-	mu   sync.Mutex
-	what map[uint64][]string // by cluster
-}
-
-// Begin records that a cluster is being saved or loaded, until the caller calls end.
-func (o *Occupations) Begin(cluster uint64, what string) (end func()) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.what == nil {
-		o.what = map[uint64][]string{}
-	}
-	o.what[cluster] = append(o.what[cluster], what)
-	return func() {
-		o.mu.Lock()
-		defer o.mu.Unlock()
-		i := slices.Index(o.what[cluster], what)
-		if o.what[cluster] = slices.Delete(o.what[cluster], i, i+1); len(o.what[cluster]) == 0 {
-			delete(o.what, cluster)
-		}
-	}
-}
-
-// Of returns "saved", "loaded" or "".
-func (o *Occupations) Of(cluster uint64) string {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if list := o.what[cluster]; len(list) > 0 {
-		return list[0]
-	}
-	return ""
-}

@@ -1,4 +1,6 @@
 // Package leaders moves the leadership of groups between servers: when an operator asks, to a preferred
 // service, to spread the load, away from a full disk, and when this server stops. Package placement
 // decides about preference and load.
+//
+// The package also watches the disks of this server, and reports a full one to the others and as an event.
 package leaders

@@ -21,7 +21,7 @@ func (p *publishStream) mayControl(sequence uint64) *fault.Fault {
 	if c == nil {
 		return nil // the state machine refuses the batch
 	}
-	if p.messaging.Finder.Extends(c.ID) {
+	if p.messaging.Finder.KnowsDurables(c.ID) {
 		return nil
 	}
 	if missing := p.messaging.Peers.Lacking(p.stream.Context(), peers.FeatureDurables, c.Servers(), peers.AskAlways).Until(); missing != "" {

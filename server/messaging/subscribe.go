@@ -313,7 +313,7 @@ func (p *subscribeStream) answer(token uint64, owner, lost bool) {
 
 // rejected checks and translates the messages that a client rejects.
 func (p *subscribeStream) rejected(list []*perdurepb.Reject) (rejects []service.Reject, err error) {
-	if len(list) > 0 && !(p.rejects && p.messaging.Finder.Extends(p.target.Cluster.ID)) {
+	if len(list) > 0 && !(p.rejects && p.messaging.Finder.KnowsDurables(p.target.Cluster.ID)) {
 		return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "messages can be rejected when all servers of cluster %s run this version; until then, give them back", p.target.Cluster.Name)
 	}
 	for _, r := range list {

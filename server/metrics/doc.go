@@ -1,7 +1,7 @@
 // Package metrics has the table of all metrics of a server, and serves them in the formats of
 // Prometheus. The same table generates docs/metrics.md.
 //
-// The package counts nothing. Each part of a server keeps its own counters, and package server
+// The package counts nothing. Each part of a server keeps its own counters, and package report
 // reads them for each scrape. So metrics cost nothing more on the path of a message while a
 // monitoring system is attached.
 package metrics

@@ -246,7 +246,7 @@ func (r *Reconciler) open(h *hosted.Service, c *catalog.ClusterView) error {
 		r.WakeReadOnly.Send()
 	}
 	r.Upkeep.Attend(h, svc)
-	svc.MayHold = func() bool { return r.Finder.Extends(c.ID) }
+	svc.MayHold = func() bool { return r.Finder.KnowsDurables(c.ID) }
 	r.allowRaises(svc, c)
 	svc.Patience = func() int64 { return int64(cmp.Or(r.Realm.View().ClusterByID(c.ID), c).Tuning.ClientTimeout) }
 	svc.OnReadOnly = func(entry uint64, list []store.ReadOnlyStore) {

@@ -115,17 +115,17 @@ func judgeRoom(c *catalog.ClusterView, leader string, short []string, down map[u
 	return "cluster " + c.Name + " takes no messages now: " + why + "; " + advice, true
 }
 
-// KnowsDurables returns an error if a member of the cluster does not know the extended state.
-func (fd *Finder) KnowsDurables(ctx context.Context, c *catalog.ClusterView) error {
+// RequireDurables returns an error if a member of the cluster does not know the extended state.
+func (fd *Finder) RequireDurables(ctx context.Context, c *catalog.ClusterView) error {
 	if why := fd.Peers.Lacking(ctx, peers.FeatureDurables, c.Servers(), peers.AskAlways).Until(); why != "" {
 		return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "nothing was changed; cluster %s can do this when %s", c.Name, why)
 	}
 	return nil
 }
 
-// Extends reports whether the servers of a cluster have announced that they know the extended
+// KnowsDurables reports whether the servers of a cluster have announced that they know the extended
 // state of package store. It does not ask them, and does not block.
-func (fd *Finder) Extends(cluster uint64) bool {
+func (fd *Finder) KnowsDurables(cluster uint64) bool {
 	c := fd.Realm.View().ClusterByID(cluster)
 	return c != nil && len(fd.Peers.Lacking(context.Background(), peers.FeatureDurables, c.Servers(), peers.AskNever)) == 0
 }

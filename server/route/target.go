@@ -173,18 +173,3 @@ func (t *Target) Prefetch(d store.Durable) uint32 {
 	}
 	return d.Prefetch()
 }
-
-// Place returns where the target's service runs, for lineages.
-func (t *Target) Place() store.Place {
-	return store.Place{Realm: t.finder.Realm.ID(), Cluster: t.Cluster.ID, Epoch: t.Cluster.Epoch}
-}
-
-// StoreLineage returns the lineage of the target's store, in a turn of the group.
-func (t *Target) StoreLineage(svc *service.Service) uint64 {
-	return svc.Lineage(t.Place(), t.Store.ID)
-}
-
-// Lineage returns the lineage of a durable of the target's store, in a turn of the group.
-func (t *Target) Lineage(svc *service.Service, durable uint64) uint64 {
-	return svc.DurableLineage(t.Place(), t.Store.ID, durable)
-}

@@ -10,7 +10,7 @@ import (
 	"github.com/perdure/perdure/store"
 )
 
-// The dispatchers park failed messages. Package server takes them from here, and proposes
+// The dispatchers park failed messages. Package upkeep takes them from here, and proposes
 // transactions that move them to a dead-letter store or delete them. If that is not possible, they
 // stay parked and are tried again. The next leader finds those that have had too many deliveries
 // in the replicated record; a message that was rejected is delivered once more.

@@ -18,7 +18,7 @@ const (
 	// frame or entry. Every batch of several messages fits.
 	MaxInflated = message.MaxBatchSize
 	// bombBytes and bombTimes describe heads that are not decompressed at all: so large, and so many
-	// times larger than their batch. Package server validates such batches one at a time.
+	// times larger than their batch. Package messaging validates such batches one at a time.
 	bombBytes = 256 << 10
 	bombTimes = 16
 	// maxTracestate is the length up to which a tracestate is passed on. W3C asks for 512.

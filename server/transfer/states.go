@@ -70,7 +70,7 @@ func (tr *Transfer) StateTarget(c *catalog.ClusterView, h *hosted.Service) *stat
 		Propose: func(ctx context.Context, command []byte) (store.Result, error) {
 			return submit.One(ctx, h.Group, command)
 		},
-		Extended: func(ctx context.Context) error { return tr.Finder.KnowsDurables(ctx, c) },
+		Extended: func(ctx context.Context) error { return tr.Finder.RequireDurables(ctx, c) },
 		Reserve: func(ctx context.Context, file *statefile.Manifest, stores []*statepb.LoadTarget) error {
 			return tr.reserveEpochs(ctx, t, file, stores)
 		},

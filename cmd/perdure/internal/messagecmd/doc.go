@@ -1,3 +1,3 @@
-// Package messagecmd has the commands that move messages: pub, sub, and store with its import and
-// export.
+// Package messagecmd has the commands that move messages, and that manage what holds them: pub, sub,
+// browse, store, durable, map, deadletter and client.
 package messagecmd
