@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/perduretest"
 )
@@ -30,8 +31,14 @@ func stored(t *testing.T, c *client.Client, n, size int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i := range n {
-		p.PublishAsync(ctx, &message.Message{Body: fmt.Appendf(nil, "%d %s", i, strings.Repeat("x", size))})
+	sent := make([]client.Future, n)
+	for i := range sent {
+		sent[i] = p.PublishAsync(ctx, &message.Message{Body: fmt.Appendf(nil, "%d %s", i, strings.Repeat("x", size))})
+	}
+	for _, f := range sent {
+		if _, err := f.Wait(ctx); err != nil {
+			t.Fatal(err)
+		}
 	}
 	if err := p.Close(ctx); err != nil {
 		t.Fatal(err)
@@ -41,6 +48,7 @@ func stored(t *testing.T, c *client.Client, n, size int) {
 // The iteration continues at another server without gaps or repetitions, also when its server is
 // killed again and again.
 func TestBrowseContinuesAtAnotherServer(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	servers := perduretest.StartCluster(t, 3)
 	c := servers.Connect(t)

@@ -2,6 +2,7 @@ package client_test
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -15,7 +16,8 @@ import (
 func TestNonPersistent(t *testing.T) {
 	t.Parallel()
 	ctx := txContext(t)
-	servers := perduretest.StartCluster(t, 3, perduretest.Realm(txRealm))
+	// Such messages may be lost with a leader, so a busy machine must not cause an election.
+	servers := perduretest.StartCluster(t, 3, perduretest.Realm(strings.Replace(txRealm, "profile: fast", "election_timeout: 5s", 1)))
 	c := servers.Connect(t)
 	p := must[*client.Publisher](t)(c.Publisher(ctx, "orders", client.NonPersistent()))
 	if r, err := p.Publish(ctx, body("nobody listens")); err != nil || r.Interested || r.Confirmed || r.ID != 0 {
