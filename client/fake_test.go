@@ -271,7 +271,6 @@ type fakeStore struct {
 	next     uint64
 	bodies   []string // of every message stored, in order
 	full     bool
-	room     int // if not 0, the store is full for a batch with more messages
 }
 
 type fakeSession struct {
@@ -325,7 +324,7 @@ func (st *fakeStore) apply(session uint64, r *perdurepb.PublishRequest, v verdic
 		return fail(v.reason)
 	}
 	x.attempt, x.closed = r.Attempt, false
-	if v.reason == 0 && (st.full || st.room > 0 && b.Count() > st.room) {
+	if v.reason == 0 && st.full {
 		v.reason = perdurepb.Reason_REASON_STORE_FULL
 	}
 	if v.reason != 0 {

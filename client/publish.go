@@ -145,7 +145,7 @@ func (p *Publisher) PublishAsync(ctx context.Context, m *message.Message) Future
 	}
 	if p.mu.opening == nil {
 		p.mu.opening = newBatch()
-		p.mu.opening.born, p.mu.opening.collected = time.Now(), true
+		p.mu.opening.born = time.Now()
 		p.armExpiry()
 	}
 	f := Future{b: p.mu.opening, i: p.mu.open.Len() - 1}

@@ -79,10 +79,6 @@ type batch struct {
 	complete bool
 	refused  bool // never taken: nothing of it was or will be sent
 
-	collected bool   // from single messages, which need not be stored together
-	front     *batch // the messages that split has cut off last; it is complete before this batch
-	first     int    // how many messages split has cut off in all
-
 	delays []delays // until they are delivery times
 	asked  bool     // the publisher has asked for the time since the batch came into the window
 
@@ -149,16 +145,12 @@ func (f Future) Wait(ctx context.Context) (Receipt, error) {
 			return Receipt{}, errors.Join(ErrOutcomeUnknown, context.Cause(ctx))
 		}
 	}
-	b := f.b
-	for f.i < b.first {
-		b = b.front
+	if f.b.err != nil {
+		return Receipt{}, f.b.err
 	}
-	if b.err != nil {
-		return Receipt{}, b.err
-	}
-	r := b.receipt
+	r := f.b.receipt
 	if r.ID != 0 {
-		r.ID += message.ID(f.i - b.first)
+		r.ID += message.ID(f.i)
 	}
 	return r, nil
 }

@@ -232,9 +232,6 @@ func (p *Publisher) outcome(l *publishLink, o *perdurepb.PublishOutcome) error {
 	case perdurepb.Reason_REASON_STORE_FULL, perdurepb.Reason_REASON_OVERLOADED, perdurepb.Reason_REASON_SUSPENDED:
 		w.reject()
 		if p.retryLater(l, err) {
-			if o.Error.Reason == perdurepb.Reason_REASON_STORE_FULL {
-				w.split()
-			}
 			return nil
 		}
 	case perdurepb.Reason_REASON_ABORTED:

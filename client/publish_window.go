@@ -5,7 +5,6 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
-	"github.com/perdure/perdure/message"
 )
 
 // window holds the unconfirmed batches, oldest first, and their numbers in the
@@ -62,9 +61,8 @@ func (w *window) push(b *batch) {
 	w.bytes += len(b.data)
 }
 
-// waiting reports whether a batch is to be handed to the present stream. After split, the window
-// may have more batches than a store remembers outcomes.
-func (w *window) waiting() bool { return w.handed < min(len(w.batches), w.maxBatches) }
+// waiting reports whether some batch was not handed to the present stream.
+func (w *window) waiting() bool { return w.handed < len(w.batches) }
 
 // take returns the next batch for the present stream, and its numbers.
 func (w *window) take() (b *batch, sequence uint64, attempt uint32) {
@@ -99,32 +97,6 @@ func (w *window) reject() {
 	for _, b := range w.batches {
 		b.sent = false
 	}
-}
-
-// split cuts the oldest batch in two after reject, if the publisher has collected it. A store takes a batch
-// whole or not at all, so it would never take one that is larger than its limit.
-func (w *window) split() {
-	b := w.batches[0]
-	if !b.collected || b.count == 1 {
-		return
-	}
-	positions := make([]int, b.count)
-	for i := range positions {
-		positions[i] = i
-	}
-	half := b.count / 2
-	head, headErr := message.AppendSelection(nil, b.data, positions[:half])
-	tail, tailErr := message.AppendSelection(nil, b.data, positions[half:])
-	if headErr != nil || tailErr != nil {
-		return // the server refuses a damaged batch
-	}
-	front := newBatch()
-	front.data, front.count, front.born, front.collected = head, half, b.born, true
-	front.front, front.first = b.front, b.first
-	w.bytes += len(head) + len(tail) - len(b.data)
-	b.data, b.memory, b.count = tail, nil, b.count-half
-	b.front, b.first = front, b.first+half
-	w.batches = slices.Insert(w.batches, 0, front)
 }
 
 // lost records that the stream has ended.
