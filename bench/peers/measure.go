@@ -46,6 +46,12 @@ func (m *meter) measure(ctx context.Context, l load, servers []int) (ratio.Figur
 	if err := wait(ctx, l.time); err != nil {
 		return nil, err
 	}
+	// On a busy machine, a short measurement may end before the first message has passed.
+	for m.messages.Load() == first && time.Since(began) < time.Minute {
+		if err := wait(ctx, l.time); err != nil {
+			return nil, err
+		}
+	}
 	m.timed.Store(false)
 	n, took := m.messages.Load()-first, time.Since(began)
 	after, err := bench.ProcessUsage(servers...)
