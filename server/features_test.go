@@ -50,7 +50,7 @@ endpoints: [{name: kept, store: kept}]
 	}
 	old.stop()
 	n := next(old)
-	if err := n.finder.KnowsDurables(n.ctx(), n.realm.View().ClusterByID(id)); err != nil {
+	if err := n.finder.RequireDurables(n.ctx(), n.realm.View().ClusterByID(id)); err != nil {
 		t.Error(err)
 	}
 }
