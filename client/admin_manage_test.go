@@ -155,6 +155,9 @@ func TestManaging(t *testing.T) {
 			t.Fatal(err)
 		}
 		list, err := a.Clients(ctx)
+		for err == nil && len(list) > 1 { // the server ends the stream of a closed publisher a moment later
+			list, err = a.Clients(ctx)
+		}
 		if err != nil || len(list) != 1 || list[0].Name != "worker" || list[0].Unacked != 1 || len(list[0].Streams) != 1 || list[0].Streams[0].Durable != "gone" {
 			t.Fatalf("clients %+v, %v", list, err)
 		}
