@@ -19,22 +19,27 @@ var clockStep = fault{name: "clock", kind: crash, inside: true, do: func(u *turn
 	}
 	u.say("%v by %v", names(servers), by)
 	u.unsettles(timeStood)
-	if len(servers) > 1 {
-		u.hazards.mu.Lock()
-		u.hazards.ahead = max(u.hazards.ahead, by)
-		u.hazards.mu.Unlock()
+	leap := func(d time.Duration) {
+		if len(servers) > 1 {
+			u.hazards.mu.Lock()
+			defer u.hazards.mu.Unlock()
+			u.hazards.ahead = max(u.hazards.ahead, d)
+		}
 	}
+	leap(by)
+	began := time.Now()
 	for _, n := range servers {
 		n.SetClock(by)
 	}
 	u.lasts(5 * time.Second)
+	leap(min(-by, time.Since(began))) // the time of the cluster has stood still, and now catches up
 	for _, n := range servers {
 		n.SetClock(0)
 	}
 	return nil
 }}
 
-// clocksAhead returns the most that the time of the cluster has been ahead.
+// clocksAhead returns the most that the time of the cluster has been ahead, or has leapt forward.
 func (h *hazards) clocksAhead() time.Duration {
 	h.mu.Lock()
 	defer h.mu.Unlock()
