@@ -1,7 +1,7 @@
 // Package access finds out who a client is: by its certificate, by a user and password, or by a
 // bearer token.
 //
-// What the client may do is decided by realm.Security, and checked by package guard for each
+// realm.Security decides what the client may do. Package guard checks that for each
 // call.
 //
 // An attempt to log in costs the server some 20 ms, and must not let others wait. So few passwords
