@@ -6,11 +6,10 @@ import "fmt"
 // the machine has the stores and durables that the cluster will have when it adopts that definition.
 // Call it at most once, and only after [Machine.LoadedToSave]: the machine is not a replica any more.
 func (m *Machine) Assume(definition []byte) error {
-	var entries []uint64 // deleting needs the counts that LoadedToSave omits
 	for _, s := range m.stores {
-		s.index.each(func(b *batch) { entries = append(entries, b.entry) })
+		s.index.each(m.entries.load) // deleting needs the counts that LoadedToSave omits
 	}
-	m.entries.addAll(entries)
+	m.entries.loaded()
 	suspended := m.suspended
 	m.suspended = false
 	m.extended = m.extended || extends(definition)

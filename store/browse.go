@@ -154,5 +154,9 @@ func (x *index) since(t int64) message.ID {
 
 // place returns where the batch is, as the machine's users see it.
 func (b *batch) place() Batch {
-	return Batch{First: b.first, Count: b.count, Index: b.entry, Offset: b.offset, Bytes: b.bytes, Stamp: b.stamp}
+	at := Batch{First: b.first, Count: b.count, Index: b.entry, Offset: b.offset, Bytes: b.size(), Stamp: b.stamp}
+	if b.kept > 0 {
+		at.Published = b.bytes
+	}
+	return at
 }

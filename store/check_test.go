@@ -33,7 +33,33 @@ func (m *Machine) check() error {
 	if err := m.entries.check(entryLives); err != nil {
 		return err
 	}
+	if err := m.checkPinned(); err != nil {
+		return err
+	}
 	return m.checkSessions()
+}
+
+// checkPinned compares the bytes that the entries count with the batches.
+func (m *Machine) checkPinned() error {
+	stores, needs := m.stores, map[uint64]uint32{}
+	if g := m.loads.staged; g != nil {
+		stores = slices.Concat(stores, g.state.stores)
+	}
+	for _, s := range stores {
+		s.index.each(func(b *batch) { needs[b.entry] += b.needed() })
+	}
+	var pinned, needed uint64
+	for entry, n := range needs {
+		u := m.entries.use(entry)
+		if u.needed != n {
+			return fmt.Errorf("entry %d needs %d bytes, its batches need %d", entry, u.needed, n)
+		}
+		pinned, needed = pinned+u.pinned(), needed+uint64(n)
+	}
+	if p, n := m.Pinned(); p != pinned || n != needed {
+		return fmt.Errorf("%d bytes are pinned and %d needed, the entries have %d and %d", p, n, pinned, needed)
+	}
+	return nil
 }
 
 // check compares what e counts with the truth.
@@ -41,7 +67,8 @@ func (e *entries) check(lives map[uint64]uint32) error {
 	live := 0
 	for i, c := range e.chunks {
 		some := 0
-		for k, n := range c.live {
+		for k, u := range c.use {
+			n := u.live
 			if index := c.number*chunkEntries + uint64(k); n != lives[index] {
 				return fmt.Errorf("entry %d: live is %d, has %d batches", index, n, lives[index])
 			}

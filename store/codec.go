@@ -239,7 +239,9 @@ func (x *session) decode(b []byte) error {
 	return d.end()
 }
 
-// appendTo stores ids, entries and stamps as differences: they ascend.
+// appendTo stores ids, entries and stamps as differences: they ascend. Compaction moves a batch to a
+// later entry, so an entry may lie before the previous one. That difference and a compacted batch
+// need level 1. They are in a longer record, which has 0 in the place of the count.
 func (p *indexPage) appendTo(dst []byte) []byte {
 	if p.batches == nil {
 		return append(dst, p.closed...)
@@ -247,7 +249,11 @@ func (p *indexPage) appendTo(dst []byte) []byte {
 	var next, entry, stamp uint64
 	for i := range p.batches {
 		b := &p.batches[i]
-		dst = putInts(dst, uint64(b.first)-next, b.entry-entry, uint64(b.count), uint64(b.offset), uint64(b.bytes), uint64(b.stamp)-stamp, b.live)
+		dst = putInts(dst, uint64(b.first)-next, b.entry-min(b.entry, entry))
+		if b.kept > 0 || b.entry < entry {
+			dst = putInts(dst, 0, entry-min(b.entry, entry), uint64(b.kept), uint64(b.stored))
+		}
+		dst = putInts(dst, uint64(b.count), uint64(b.offset), uint64(b.bytes), uint64(b.stamp)-stamp, b.live)
 		next, entry, stamp = uint64(b.last())+1, b.entry, uint64(b.stamp)
 	}
 	return dst
@@ -262,9 +268,13 @@ func decodeBatches(b []byte, dst []batch) []batch {
 		return v
 	}
 	for len(b) > 0 {
-		first := next + more()
+		n := batch{first: message.ID(next + more())}
 		entry += more()
-		n := batch{first: message.ID(first), entry: entry, count: uint32(more()), offset: uint32(more()), bytes: uint32(more())}
+		if n.count = uint32(more()); n.count == 0 {
+			entry -= more()
+			n.kept, n.stored, n.count = uint32(more()), uint32(more()), uint32(more())
+		}
+		n.entry, n.offset, n.bytes = entry, uint32(more()), uint32(more())
 		stamp += more()
 		n.stamp, n.live = int64(stamp), more()
 		next = uint64(n.last()) + 1
@@ -286,7 +296,13 @@ func loadPage(number uint64, b []byte) (*indexPage, error) {
 	var next, entry, stamp uint64
 	for len(d.b) > 0 {
 		gap, more := d.uint64(), d.uint64()
-		count := uint64(d.uint32())
+		count, less := uint64(d.uint32()), uint64(0)
+		if count == 0 {
+			less = d.int(entry)
+			kept, stored := uint64(d.uint32()), d.uint32()
+			count = uint64(d.uint32())
+			d.failed = d.failed || less > 0 && more > 0 || less == 0 && kept == 0 || kept >= count || (kept == 0) != (stored == 0)
+		}
 		d.uint32()
 		d.uint32()
 		later, live := d.uint64(), d.uint64()
@@ -295,7 +311,7 @@ func loadPage(number uint64, b []byte) (*indexPage, error) {
 			entry+more < entry || later > math.MaxInt64-stamp {
 			return nil, errDecode
 		}
-		next, entry, stamp = first+count, entry+more, stamp+later
+		next, entry, stamp = first+count, entry+more-less, stamp+later
 		p.count++
 		p.last = message.ID(next - 1)
 	}

@@ -88,6 +88,12 @@
 // A command never changes its effect within a [Level]. A correction of its effect takes the
 // next level, which [AppendRaise] puts in force.
 //
+// # Compaction
+//
+// A Compact moves batches to its own entry, without the content of their dead messages, so that
+// the log can free the old entries. [Machine.Sparse] finds such batches, and [AppendCompact] copies
+// them. Ids, stamps, accounted sizes and the state hash stay as they are.
+//
 // # Sealed
 //
 // [AppendSeal] ends all changes of a store that moves to another group. The machine then
@@ -128,9 +134,9 @@
 // # What a backlog costs
 //
 // A backlog takes memory for its runs of pending ids and for its batches, however
-// many messages they contain. A record of the index takes 48 bytes in the few pages
+// many messages they contain. A record of the index takes 56 bytes in the few pages
 // that are in use, and about 12 in the others, which are kept in their saved form. Its
-// log entry takes 4 more. A checkpoint writes only the pages that changed, so it does
+// log entry takes 14 more. A checkpoint writes only the pages that changed, so it does
 // not grow with the backlog.
 //
 // # What this package does not do

@@ -5,37 +5,66 @@ import (
 	"slices"
 )
 
-// entries counts, for each log entry, the batches that some durable needs. It is
+// entries counts, for each log entry, the batches that some durable needs, and their bytes. It is
 // rebuilt from the indexes of the stores, so it is not saved.
 type entries struct {
 	chunks []*entryChunk // ascending, none empty, but perhaps the last while an entry is applied
 	newest uint64        // the latest entry with a batch
 	dead   []uint64      // dead entries that Dead has not yielded yet
 	free   []*entryChunk
+
+	needed, pinned uint64                 // sums over the live entries
+	loading        map[uint64]*entryChunk // between load and loaded; for look-ups only
 }
 
 // chunkEntries is how many entries one chunk counts for. Neighbouring entries are
-// usually needed for equally long, and 64 of them take less than 5 bytes each.
+// usually needed for equally long, and 64 of them take 14 bytes each.
 const chunkEntries = 64
 
 type entryChunk struct {
 	number uint64 // of its first entry, divided by chunkEntries
-	live   [chunkEntries]uint32
-	some   int // how many of live are not 0
+	use    [chunkEntries]entryUse
+	some   int // how many entries are live
 }
 
-// add counts another needed batch in the entry at index, which is the newest entry.
-func (e *entries) add(index uint64) {
-	number := index / chunkEntries
+// entryUse says how much of an entry is needed.
+type entryUse struct {
+	live   uint32 // batches
+	needed uint32 // bytes, of these batches
+	size   uint32 // bytes; after a load, only up to the end of the last batch that was live then
+}
+
+// pinned returns how many bytes the entry keeps beyond those that are needed.
+func (u entryUse) pinned() uint64 {
+	if u.live == 0 || u.size < u.needed {
+		return 0
+	}
+	return uint64(u.size - u.needed)
+}
+
+// set changes the use of an entry of c, and the sums with it.
+func (e *entries) set(c *entryChunk, index uint64, to entryUse) {
+	u := &c.use[index%chunkEntries]
+	e.needed += uint64(to.needed) - uint64(u.needed)
+	e.pinned += to.pinned() - u.pinned()
+	c.some += int(min(to.live, 1)) - int(min(u.live, 1))
+	*u = to
+}
+
+// count counts a batch of an entry of c.
+func (e *entries) count(c *entryChunk, b *batch) {
+	u := c.use[b.entry%chunkEntries]
+	e.set(c, b.entry, entryUse{live: u.live + 1, needed: u.needed + b.needed(), size: max(u.size, b.offset+b.size())})
+	e.newest = max(e.newest, b.entry)
+}
+
+// add counts another needed batch in the newest entry.
+func (e *entries) add(b *batch) {
+	number := b.entry / chunkEntries
 	if n := len(e.chunks); n == 0 || e.chunks[n-1].number != number {
 		e.chunks = append(e.chunks, e.chunk(number))
 	}
-	c := e.chunks[len(e.chunks)-1]
-	if c.live[index%chunkEntries] == 0 {
-		c.some++
-	}
-	c.live[index%chunkEntries]++
-	e.newest = index
+	e.count(e.chunks[len(e.chunks)-1], b)
 }
 
 // chunk returns an empty chunk.
@@ -49,12 +78,31 @@ func (e *entries) chunk(number uint64) *entryChunk {
 	return &entryChunk{number: number}
 }
 
-// addAll counts the batches of a loaded state. indexes has the entry of each, in any order.
-func (e *entries) addAll(indexes []uint64) {
-	slices.Sort(indexes)
-	for _, index := range indexes {
-		e.add(index)
+// load counts a batch of a loaded state. Batches come in any order. Call loaded after the last.
+func (e *entries) load(b *batch) {
+	number := b.entry / chunkEntries
+	c := e.loading[number]
+	if c == nil {
+		if e.loading == nil {
+			e.loading = map[uint64]*entryChunk{}
+		}
+		c = e.chunk(number)
+		e.loading[number], e.chunks = c, append(e.chunks, c)
 	}
+	e.count(c, b)
+}
+
+func (e *entries) loaded() {
+	slices.SortFunc(e.chunks, func(a, b *entryChunk) int { return cmp.Compare(a.number, b.number) })
+	e.loading = nil
+}
+
+// use returns the use of the entry at index.
+func (e *entries) use(index uint64) entryUse {
+	if i, ok := e.find(index); ok {
+		return e.chunks[i].use[index%chunkEntries]
+	}
+	return entryUse{}
 }
 
 // find returns the chunk of the entry at index, or the position at which to insert it.
@@ -73,32 +121,40 @@ func (e *entries) find(index uint64) (int, bool) {
 	return slices.BinarySearchFunc(e.chunks, number, func(c *entryChunk, number uint64) int { return cmp.Compare(c.number, number) })
 }
 
-// drop records that a batch of the entry at index is dead. now is the entry that is
-// being applied: until its end it is not known whether that entry is dead.
-func (e *entries) drop(index, now uint64) bool {
-	i, ok := e.find(index)
-	if !ok || e.chunks[i].live[index%chunkEntries] == 0 {
+// drop records that a batch leaves its entry. now is as for change.
+func (e *entries) drop(b *batch, now uint64) bool {
+	return e.change(&batch{entry: b.entry}, b.needed(), now)
+}
+
+// change records that b has gained or lost pending messages. It needed so many bytes before. now is
+// the entry that is being applied: until its end it is not known whether that entry is dead. The
+// result is false if the entry is not live.
+func (e *entries) change(b *batch, needed uint32, now uint64) bool {
+	i, ok := e.find(b.entry)
+	if !ok || e.chunks[i].use[b.entry%chunkEntries].live == 0 {
 		return false
 	}
-	c := e.chunks[i]
-	if c.live[index%chunkEntries]--; c.live[index%chunkEntries] > 0 {
-		return true
+	u := e.chunks[i].use[b.entry%chunkEntries]
+	if u.needed += b.needed() - needed; b.live == 0 {
+		u.live--
 	}
-	c.some--
-	if index != now {
-		e.dead = append(e.dead, index)
+	e.set(e.chunks[i], b.entry, u)
+	if u.live == 0 && b.entry != now {
+		e.dead = append(e.dead, b.entry)
 		e.trim(i)
 	}
 	return true
 }
 
-// close ends the entry at index. If none of its batches is needed, the entry is dead.
-func (e *entries) close(index uint64) {
+// close ends the entry at index, which has size bytes. If none of its batches is needed, the entry is dead.
+func (e *entries) close(index uint64, size uint32) {
 	if e.newest != index {
 		return
 	}
 	i, ok := e.find(index)
-	if ok && e.chunks[i].live[index%chunkEntries] > 0 {
+	if u := e.use(index); u.live > 0 {
+		u.size = max(u.size, size)
+		e.set(e.chunks[i], index, u)
 		return
 	}
 	e.dead = append(e.dead, index)
@@ -140,8 +196,8 @@ func (m *Machine) Dead(yield func(index uint64)) {
 func (m *Machine) Live(lo, hi uint64, yield func(index uint64)) {
 	i, _ := m.entries.find(lo)
 	for _, c := range m.entries.chunks[i:] {
-		for k, live := range c.live {
-			if index := c.number*chunkEntries + uint64(k); live > 0 && index >= lo {
+		for k := range c.use {
+			if index := c.number*chunkEntries + uint64(k); c.use[k].live > 0 && index >= lo {
 				if index >= hi {
 					return
 				}

@@ -860,6 +860,9 @@ func (h *historian) move() {
 		rules.All = &statepb.Rules{}
 	}
 	l.want(OK, AppendDefine(nil, &statepb.Deploy{Revision: 9, Stores: []*statepb.Store{s}}, &statepb.RuleSet{Stores: []*statepb.StoreRules{rules}}))
+	if manifest.Level > 0 {
+		l.want(OK, AppendRaise(nil, Level(manifest.Level)))
+	}
 	_, list := parts(h.t, file, 20)
 	l.load(begin(1, manifest, 7), list)
 	if _, again := l.save(); again.StateHash != manifest.StateHash {

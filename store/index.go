@@ -3,6 +3,7 @@ package store
 import (
 	"bytes"
 	"cmp"
+	"iter"
 	"slices"
 
 	"github.com/perdure/perdure/durable"
@@ -20,7 +21,31 @@ type batch struct {
 	stamp  int64  // T of the entry
 	count  uint32
 	offset uint32 // of the batch's bytes in the entry's data
-	bytes  uint32
+	bytes  uint32 // as it was published
+
+	// Of a compacted batch; otherwise 0.
+	kept   uint32 // messages that still have their content
+	stored uint32 // its bytes in the entry
+}
+
+// size returns how many bytes b has in its entry.
+func (b *batch) size() uint32 { return cmp.Or(b.stored, b.bytes) }
+
+// filled returns how many messages of b have their content.
+func (b *batch) filled() uint32 { return cmp.Or(b.kept, b.count) }
+
+// batchOverhead is about what a command adds to a batch. A copy of the batch would need it too.
+const batchOverhead = 64
+
+// needed estimates how many bytes of its entry the pending messages of b need.
+func (b *batch) needed() uint32 {
+	switch filled := uint64(b.filled()); {
+	case b.live == 0:
+		return 0
+	case b.live < filled:
+		return batchOverhead + uint32(uint64(b.size())*b.live/filled)
+	}
+	return batchOverhead + b.size()
 }
 
 // last returns the id of the last message.
@@ -57,8 +82,8 @@ type index struct {
 
 const (
 	// hotPages is how many pages of an index may be open. They take 6 MB, and hold all
-	// of 50 million small messages that came in batches of 64 KiB.
-	hotPages = 1024
+	// of 40 million small messages that came in batches of 64 KiB.
+	hotPages = 768
 	// maxFree bounds the memory that is kept for reuse, so that opening and closing
 	// pages does not allocate.
 	maxFree = 4
@@ -169,9 +194,9 @@ func (x *index) find(id message.ID) (page, at int, found bool) {
 }
 
 // release removes one pending pair from each of the n messages from first on. It
-// returns by how much the accounted messages and bytes fell, and calls died for each
-// batch that is no longer needed. ok is false if one of the messages does not exist.
-func (x *index) release(first message.ID, n uint64, died func(entry uint64)) (messages, bytes uint64, ok bool) {
+// returns by how much the accounted messages and bytes fell, and calls changed with each
+// batch and the bytes that it needed before. ok is false if one of the messages does not exist.
+func (x *index) release(first message.ID, n uint64, changed func(b *batch, needed uint32)) (messages, bytes uint64, ok bool) {
 	end := first + message.ID(n) // exclusive
 	page, at, ok := x.find(first)
 	for ok && first < end {
@@ -186,12 +211,13 @@ func (x *index) release(first message.ID, n uint64, died func(entry uint64)) (me
 				return messages, bytes, false
 			}
 			m0, b0 := b.usage()
+			needed := b.needed()
 			b.live -= k
+			changed(b, needed)
 			m1, b1 := b.usage()
 			messages, bytes = messages+m0-m1, bytes+b0-b1
 			first += message.ID(k)
 			if b.live == 0 {
-				died(b.entry)
 				continue
 			}
 			p.batches[keep] = *b
@@ -245,17 +271,39 @@ func (x *index) get(id message.ID) (*batch, bool) {
 	return &x.pages[page].batches[at], true
 }
 
+// touch notes that the batch that holds id is about to change.
+func (x *index) touch(id message.ID) {
+	p := x.pages[x.pageOf(id)]
+	x.track.Touch(&p.mark, p.number)
+}
+
 // each yields every batch in ascending order. The caller must not change them.
 func (x *index) each(yield func(*batch)) {
-	var scratch []batch
-	for _, p := range x.pages {
-		list := p.batches
-		if list == nil {
-			scratch = decodeBatches(p.closed, scratch[:0])
-			list = scratch
-		}
-		for i := range list {
-			yield(&list[i])
+	for b := range x.from(0) {
+		yield(b)
+	}
+}
+
+// from yields the batches that end at or after id, as each does. It opens no page.
+func (x *index) from(id message.ID) iter.Seq[*batch] {
+	return func(yield func(*batch) bool) {
+		var scratch []batch
+		for _, p := range x.pages[x.pageOf(id):] {
+			list := p.read(&scratch)
+			for i := range list {
+				if list[i].last() >= id && !yield(&list[i]) {
+					return
+				}
+			}
 		}
 	}
+}
+
+// read returns the batches of p. It decodes those of a closed page into scratch.
+func (p *indexPage) read(scratch *[]batch) []batch {
+	if p.batches != nil {
+		return p.batches
+	}
+	*scratch = decodeBatches(p.closed, (*scratch)[:0])
+	return *scratch
 }

@@ -45,8 +45,9 @@ func indexSteps(t *testing.T, rnd *rand.Rand) {
 			messages, entry = append(messages, live), append(entry, now)
 		}
 		s.counter = uint64(len(messages) - 1)
-		s.index.add(batch{first: first, live: uint64(live) * uint64(count), entry: now, count: count, bytes: 100})
-		m.entries.add(now)
+		b := batch{first: first, live: uint64(live) * uint64(count), entry: now, count: count, bytes: 100}
+		s.index.add(b)
+		m.entries.add(&b)
 		// Settling keeps up in the end: a front that moves, and holes.
 		lo := rnd.IntN(len(messages))
 		if rnd.IntN(2) == 0 {
@@ -56,7 +57,7 @@ func indexSteps(t *testing.T, rnd *rand.Rand) {
 			lo = front
 		}
 		releaseRuns(t, m, s, messages, lo, min(len(messages), lo+rnd.IntN(12)))
-		m.entries.close(now)
+		m.entries.close(now, 100)
 	}
 	needed := map[uint64]bool{}
 	for id := 1; id < len(messages); id++ {
@@ -101,7 +102,7 @@ func indexSteps(t *testing.T, rnd *rand.Rand) {
 	if len(s.index.pages) != 0 {
 		t.Fatalf("%d pages are left", len(s.index.pages))
 	}
-	if _, _, ok := s.index.release(5, 1, func(uint64) {}); ok {
+	if _, _, ok := s.index.release(5, 1, func(*batch, uint32) {}); ok {
 		t.Fatal("released what is not there")
 	}
 }
@@ -113,9 +114,10 @@ func TestIndexSmall(t *testing.T) {
 	const batches = 400_000
 	for i := range message.ID(batches) {
 		at := uint64(i) + 1_000_000
-		x.add(batch{first: 1_000_000 + i, live: 1, entry: at, stamp: 1_700_000_000_000_000_000 + int64(i)*50_000, count: 1, offset: 60, bytes: 200})
-		e.add(at)
-		e.close(at)
+		b := batch{first: 1_000_000 + i, live: 1, entry: at, stamp: 1_700_000_000_000_000_000 + int64(i)*50_000, count: 1, offset: 60, bytes: 200}
+		x.add(b)
+		e.add(&b)
+		e.close(at, 260)
 	}
 	closed, open := 0, 0
 	for _, p := range x.pages {
@@ -151,7 +153,7 @@ func releaseRuns(t *testing.T, m *Machine, s *storeState, messages []int, lo, hi
 		if n == 0 {
 			continue
 		}
-		if _, _, ok := s.index.release(message.ID(lo), uint64(n), func(entry uint64) { m.entries.drop(entry, m.applied) }); !ok {
+		if _, _, ok := s.index.release(message.ID(lo), uint64(n), func(b *batch, needed uint32) { m.entries.change(b, needed, m.applied) }); !ok {
 			t.Fatalf("releasing %d from %d on", n, lo)
 		}
 		lo += n

@@ -20,6 +20,7 @@ const (
 	kindRaise          = 9  // level u32; see Level
 	kindHolder         = 10 // durable u64, holder u64, holds u8; see holders.go
 	kindMark           = 11 // durable u64, id u64
+	kindCompact        = 12 // see AppendCompact
 
 	// Protobuf commands, of api/state/v1.
 	kindOpenSession       = 16
@@ -97,6 +98,7 @@ func init() {
 		kindRaise:          {feature: extendedState},
 		kindHolder:         {feature: extendedState, subject: aDurable, level: LevelHolders, what: "a holder"},
 		kindMark:           {feature: extendedState, subject: aDurable, level: LevelHolders, what: "a mark"},
+		kindCompact:        {feature: extendedState, level: LevelCompact, what: "a compaction"},
 
 		kindOpenSession:       {feature: firstRelease, proto: applying((*Machine).openSession)},
 		kindCloseSession:      {feature: firstRelease, proto: applying((*Machine).closeSession)},

@@ -275,7 +275,7 @@ func (m *Machine) unstage(entries bool) {
 	g.state.keys(func(kind byte, owner, page uint64) { m.forgetPage(kind|pageStaged, owner)(page) })
 	if entries {
 		for _, s := range g.state.stores {
-			s.index.each(func(b *batch) { m.entries.drop(b.entry, m.applied) })
+			s.index.each(func(b *batch) { m.entries.drop(b, m.applied) })
 		}
 	}
 	m.touchLoads()
@@ -356,7 +356,7 @@ func (m *Machine) stage(r statefile.Record, index uint64, end uint32) error {
 	g := m.loads.staged
 	switch r := r.(type) {
 	case *statefile.Batch:
-		return m.stageBatch(r, index, end-r.Len)
+		return m.stageBatch(r, index, end-uint32(len(r.Bytes)))
 	case *statefile.Session:
 		if err := m.unopened(r.ID, m.store(g.targets[r.Store].store)); err != nil {
 			return err
@@ -382,6 +382,12 @@ func (m *Machine) stageBatch(r *statefile.Batch, index uint64, offset uint32) er
 	g := m.loads.staged
 	state, s := g.state, g.state.stores[r.Store]
 	b := batch{first: r.First, entry: index, stamp: r.Stamp, count: r.Count, offset: offset, bytes: r.Len}
+	if r.Kept > 0 {
+		if m.level < LevelCompact {
+			return fmt.Errorf("batch %v is compacted, which needs level %d", r.First, LevelCompact)
+		}
+		b.kept, b.stored = r.Kept, uint32(len(r.Bytes))
+	}
 	p, err := message.OpenBatch(r.Bytes)
 	if err != nil {
 		return fmt.Errorf("batch %v: %w", r.First, err)
@@ -401,7 +407,7 @@ func (m *Machine) stageBatch(r *statefile.Batch, index uint64, offset uint32) er
 	s.messages += messages
 	s.bytes += size
 	g.live[r.Store] += b.live
-	m.entries.add(index)
+	m.entries.add(&b)
 	return nil
 }
 

@@ -115,7 +115,9 @@ func (m *Machine) Apply(index, term uint64, stamp int64, commands [][]byte, offs
 	}
 	m.applied = index
 	m.advance(term, stamp)
+	var size uint32
 	for i, c := range commands {
+		size = max(size, offsets[i]+uint32(len(c)))
 		m.extended = m.extended || extends(c)
 		r, err := m.apply(c, index, offsets[i])
 		if len(m.scratch.limited) > 0 || m.scratch.err != nil {
@@ -129,7 +131,7 @@ func (m *Machine) Apply(index, term uint64, stamp int64, commands [][]byte, offs
 		}
 		out = append(out, r)
 	}
-	m.entries.close(index)
+	m.entries.close(index, size)
 	m.touchMeta()
 	return out, nil
 }
@@ -190,6 +192,8 @@ func (m *Machine) apply(c []byte, index uint64, offset uint32) (Result, error) {
 		return m.applyHolder(c), nil
 	case kindMark:
 		return m.applyMark(c), nil
+	case kindCompact:
+		return m.compact(c, index, offset), nil
 	case kindHold:
 		return m.applyHold(c), nil
 	}

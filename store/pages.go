@@ -191,7 +191,7 @@ func (m *Machine) dropPages(d *durableState) {
 
 // dropContent deletes the batches, the sessions and the extensions of s, with their pages.
 func (m *Machine) dropContent(s *storeState) {
-	s.index.each(func(b *batch) { m.entries.drop(b.entry, m.applied) })
+	s.index.each(func(b *batch) { m.entries.drop(b, m.applied) })
 	m.endSessions(s.id)
 	forget := m.forgetPage(pageIndex, s.id)
 	for _, p := range s.index.pages {

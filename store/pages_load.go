@@ -66,12 +66,8 @@ func (x *index) load(number uint64, value []byte) error {
 // Loaded ends loading. It checks that the pages fit together, and rebuilds what is not
 // saved. applied is the entry at which the pages were taken.
 func (m *Machine) Loaded(applied uint64) error {
-	lives := []uint64{}
-	if err := m.loadedState(applied, &lives); err != nil {
-		return err
-	}
-	m.entries.addAll(lives)
-	return nil
+	defer m.entries.loaded()
+	return m.loadedState(applied, &m.entries)
 }
 
 // LoadedToSave is Loaded for a machine that is only read. It does not compute which
@@ -79,8 +75,8 @@ func (m *Machine) Loaded(applied uint64) error {
 func (m *Machine) LoadedToSave(applied uint64) error { return m.loadedState(applied, nil) }
 
 // loadedState is Loaded without the count of needed entries. If lives is not nil, it
-// appends the needed entries to lives.
-func (m *Machine) loadedState(applied uint64, lives *[]uint64) error {
+// counts the needed entries there.
+func (m *Machine) loadedState(applied uint64, lives *entries) error {
 	m.applied = applied
 	if err := m.loaded(applied, lives, true); err != nil {
 		return err
@@ -100,9 +96,9 @@ func (m *Machine) loadedState(applied uint64, lives *[]uint64) error {
 }
 
 // loaded checks the loaded pages of m, but not those of a staged load. If lives is not
-// nil, it appends the needed entries to lives. whole is false if m is a saved state of
+// nil, it counts the needed entries there. whole is false if m is a saved state of
 // which only a part has arrived.
-func (m *Machine) loaded(applied uint64, lives *[]uint64, whole bool) error {
+func (m *Machine) loaded(applied uint64, lives *entries, whole bool) error {
 	live := make([]uint64, len(m.stores))
 	for i, s := range m.stores {
 		if s.spec.name == "" {
@@ -174,18 +170,13 @@ func (m *Machine) loadedDurables() error {
 
 // loaded puts the pages in order and adds up what they say. It returns how many
 // pairs of a durable and a message are pending.
-func (x *index) loaded(s *storeState, applied uint64, lives *[]uint64) (live uint64, err error) {
+func (x *index) loaded(s *storeState, applied uint64, lives *entries) (live uint64, err error) {
 	slices.SortFunc(x.pages, func(a, b *indexPage) int { return cmp.Compare(a.number, b.number) })
-	count := 0
 	for i, p := range x.pages {
-		count += p.len()
 		if i > 0 && (x.pages[i-1].number == p.number || x.pages[i-1].last >= p.head()) ||
 			p.number > x.next/pageBatches || p.last > s.last() {
 			return 0, fmt.Errorf("%w: store %q: index page %d does not fit the others", ErrState, s.spec.name, p.number)
 		}
-	}
-	if lives != nil {
-		*lives = slices.Grow(*lives, count) // there may be millions
 	}
 	var newest uint64
 	x.each(func(b *batch) {
@@ -195,7 +186,7 @@ func (x *index) loaded(s *storeState, applied uint64, lives *[]uint64) (live uin
 		live += b.live
 		newest = max(newest, b.entry)
 		if lives != nil {
-			*lives = append(*lives, b.entry)
+			lives.load(b)
 		}
 	})
 	if newest > applied {

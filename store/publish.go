@@ -140,8 +140,9 @@ func (m *Machine) accept(s *storeState, data []byte, entry uint64, offset uint32
 		m.gain(d, ids[len(ids)-1], func() uint64 { return d.pending.AddIDs(ids) })
 		d.scratch = ids[:0]
 	}
-	s.index.add(batch{first: first, live: pairs, entry: entry, stamp: m.time,
-		count: uint32(n), offset: offset, bytes: uint32(len(data))})
+	added := batch{first: first, live: pairs, entry: entry, stamp: m.time, count: uint32(n), offset: offset, bytes: uint32(len(data))}
+	s.index.add(added)
+	m.entries.add(&added)
 	s.crammed = false // perhaps the store only retains them
 	if s.ext != nil {
 		m.date(s, first)
@@ -159,7 +160,6 @@ func (m *Machine) accept(s *storeState, data []byte, entry uint64, offset uint32
 	m.scratch.hits = m.scratch.hits[:0]
 	s.messages += stored
 	s.bytes += stored * size
-	m.entries.add(entry)
 	return acceptance{result: r, sum: b.Sum()}
 }
 

@@ -126,7 +126,7 @@ func (m *Machine) refill(d *durableState, first, last message.ID) {
 				next, there = id, min(k, uint64(end-id))
 			}
 			if k := uint64(next - from); k > 0 {
-				messages, bytes := s.index.want(from, k)
+				messages, bytes := s.index.want(from, k, func(b *batch, needed uint32) { m.entries.change(b, needed, m.applied) })
 				s.messages += messages
 				s.bytes += bytes
 				d.burden(from, k)
@@ -140,8 +140,8 @@ func (m *Machine) refill(d *durableState, first, last message.ID) {
 }
 
 // want adds one pending pair to each of the n messages from first on, all of which are in x. It
-// returns by how much the accounted messages and bytes grow.
-func (x *index) want(first message.ID, n uint64) (messages, bytes uint64) {
+// returns by how much the accounted messages and bytes grow. changed is as for release.
+func (x *index) want(first message.ID, n uint64, changed func(b *batch, needed uint32)) (messages, bytes uint64) {
 	end := first + message.ID(n) // exclusive
 	page, at, ok := x.find(first)
 	for ok && first < end {
@@ -152,7 +152,9 @@ func (x *index) want(first message.ID, n uint64) (messages, bytes uint64) {
 			b := &p.batches[at]
 			k := uint64(min(b.last()+1, end) - first)
 			m0, b0 := b.usage()
+			needed := b.needed()
 			b.live += k
+			changed(b, needed)
 			m1, b1 := b.usage()
 			messages, bytes = messages+m1-m0, bytes+b1-b0
 			first += message.ID(k)

@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 
+	"github.com/perdure/perdure/durable"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/store/statefile"
 )
@@ -16,7 +17,7 @@ type Bodies func(entry uint64) ([]byte, error)
 
 // Summary returns the summary that a saved state of these stores has in its manifest;
 // without names, of all stores. Its hash is the state hash. Unlike [Machine.Hash], the
-// state hash does not depend on log positions or on ids that the realm assigned.
+// state hash does not depend on log positions, on compaction, or on ids that the realm assigned.
 // Summary reads the whole state, but not the bodies of messages.
 func (m *Machine) Summary(stores ...string) (statefile.Summary, error) {
 	t := statefile.NewTally(m.session)
@@ -51,6 +52,9 @@ func (m *Machine) Save(out io.Writer, about statefile.Manifest, bodies Bodies, s
 	}
 	var entry uint64 // the entry that data belongs to
 	var data []byte
+	var of *storeState // the store that wants belongs to
+	var wants []*durable.Pending
+	sorted, _, _ := m.chosen(stores) // Summary has reported an error
 	_, messages, _, _ := about.Totals()
 	err = m.walk(stores, m.breathing(messages, func(r statefile.Record, at *batch) error {
 		if b, ok := r.(*statefile.Batch); ok {
@@ -60,11 +64,12 @@ func (m *Machine) Save(out io.Writer, about statefile.Manifest, bodies Bodies, s
 				}
 				entry = at.entry
 			}
-			from, to := uint64(at.offset), uint64(at.offset)+uint64(at.bytes)
-			if to > uint64(len(data)) {
-				return fmt.Errorf("%w: batch %v is at %d to %d of entry %d, which has %d bytes", ErrState, at.first, from, to, entry, len(data))
+			if s := sorted[b.Store]; s != of {
+				of, wants = s, m.wanting(Reading{Store: s.id})
 			}
-			b.Bytes = data[from:to]
+			if err := m.fill(b, at, wants, data); err != nil {
+				return fmt.Errorf("store: saving batch %v of entry %d: %w", at.first, at.entry, err)
+			}
 		}
 		return w.Put(settled(r))
 	}))
@@ -73,6 +78,22 @@ func (m *Machine) Save(out io.Writer, about statefile.Manifest, bodies Bodies, s
 	}
 	totals, err = w.Close()
 	return &about, totals, err
+}
+
+// fill gives the record of b its bytes, without the content of messages that no durable wants. Below
+// LevelCompact the batch must keep its length. Zeros then fill it, which the file compresses.
+func (m *Machine) fill(r *statefile.Batch, b *batch, wants []*durable.Pending, entry []byte) (err error) {
+	f := Found{Batch: b.place(), Runs: b.wanted(wants)}
+	if r.Bytes, err = f.in(entry); err != nil || slices.Equal(f.Runs, []Range{{b.first, b.last()}}) {
+		return err
+	}
+	kept := f.positions()
+	if m.level < LevelCompact {
+		r.Bytes, err = message.AppendBlanked(nil, r.Bytes, kept)
+	} else if r.Kept = uint32(len(kept)); r.Kept != b.kept {
+		r.Bytes, err = message.AppendHollow(nil, r.Bytes, kept)
+	}
+	return err
 }
 
 // settled returns a record in the form in which it is saved. It resets the attempts of

@@ -80,16 +80,16 @@ func (m *Machine) discharge(d *durableState, first, last message.ID) (uint64, er
 func (m *Machine) remove(d *durableState, first, last message.ID) (uint64, error) {
 	s := d.store
 	var err error
-	dead := func(entry uint64) {
-		if !m.entries.drop(entry, m.applied) {
-			err = fmt.Errorf("%w: entry %d has a batch of store %d but is not live", ErrState, entry, s.id)
+	changed := func(b *batch, needed uint32) {
+		if !m.entries.change(b, needed, m.applied) {
+			err = fmt.Errorf("%w: entry %d has a batch of store %d but is not live", ErrState, b.entry, s.id)
 		}
 	}
 	s.crammed = false
 	d.pending.Runs(first, last, func(id message.ID, n uint64) bool {
 		d.relieve(id, n)
 		s.spare.leave(d, id, n)
-		messages, bytes, ok := s.index.release(id, n, dead)
+		messages, bytes, ok := s.index.release(id, n, changed)
 		s.messages -= messages
 		s.bytes -= bytes
 		if !ok && err == nil {

@@ -195,7 +195,8 @@ func (m *Machine) Session(id uint64) (Session, bool) {
 // Sessions returns how many publisher sessions there are.
 func (m *Machine) Sessions() int { return len(m.sessions.byID) }
 
-// Batch is the place of a stored batch.
+// Batch is the place of a stored batch. Compaction may move the batch, and the log then frees this
+// place. At a later place, only the messages that are pending at that time have their content.
 type Batch struct {
 	First  message.ID
 	Count  uint32
@@ -203,6 +204,8 @@ type Batch struct {
 	Offset uint32 // of the batch's bytes in the entry's data
 	Bytes  uint32
 	Stamp  int64 // T of publishing, nanoseconds since 1970
+
+	Published uint32 // the bytes that a compacted batch had at first; 0 for all others
 }
 
 // Last returns the id of the last message.

@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -33,19 +34,21 @@ type Batch struct {
 	Offset uint32     // of the publish command in the entry's data
 	Bytes  uint32     // its size in the log
 	Stamp  int64      // cluster time of publishing, ns since 1970
+
+	Published uint32 // the bytes that a compacted batch had at first; 0 for all others
 }
 
 // Last is the id of the last message of b.
 func (b Batch) Last() message.ID { return b.First + message.ID(b.Count) - 1 }
 
 // MessageBytes is what one message of b costs in credit: its share of the
-// stored bytes, rounded up, at least 1.
+// published bytes, rounded up, at least 1.
 func (b Batch) MessageBytes() uint64 {
 	if b.Count == 0 {
 		return max(1, uint64(b.Bytes))
 	}
 	n := uint64(b.Count)
-	return max(1, (uint64(b.Bytes)+n-1)/n)
+	return max(1, (uint64(cmp.Or(b.Published, b.Bytes))+n-1)/n)
 }
 
 // Source is the durable's replicated record, as of the last applied entry. It does not

@@ -334,6 +334,9 @@ func (c *comparison) batches() error {
 			s = c.a
 		}
 		x := either(a, b)
+		if a != nil && b != nil && a.Count == b.Count && !bytes.Equal(a.Bytes, b.Bytes) {
+			a, b = c.common(*a, *b)
+		}
 		if err := c.differ(s.stores[x.Store].Name, "", fmt.Sprintf("batch %v", x.First), describe(a), describe(b)); err != nil {
 			return err
 		}
@@ -349,6 +352,33 @@ func (c *comparison) batches() error {
 		}
 	}
 	return nil
+}
+
+// common reduces two batches to the messages that both states want. A file may lack the content of the others.
+func (c *comparison) common(a, b Batch) (_, _ *Batch) {
+	var both []int
+	for i := range int(a.Count) {
+		if id := a.First + message.ID(i); c.a.wanted(a.Store, id) && c.b.wanted(b.Store, id) {
+			both = append(both, i)
+		}
+	}
+	for _, x := range []*Batch{&a, &b} {
+		if cut, err := message.AppendSelection(nil, x.Bytes, both); err == nil || len(both) == 0 {
+			x.Bytes = cut
+		}
+	}
+	return &a, &b
+}
+
+// wanted reports whether a message is pending in some durable of a store.
+func (s *side) wanted(store uint32, id message.ID) bool {
+	at, _ := slices.BinarySearchFunc(s.durables, store, func(d Durable, store uint32) int { return cmp.Compare(d.Store, store) })
+	for ; at < len(s.wants) && s.wants[at].store == store; at++ {
+		if s.wants[at].pending.Contains(id) {
+			return true
+		}
+	}
+	return false
 }
 
 // order tells which side's next batch comes first. It is negative if that is a's.

@@ -79,8 +79,12 @@
 //	session   id, store, last sequence, attempt (1), closed (0), idle nanoseconds;
 //	          of the last min(sequence, 64) outcomes: first id, count,
 //	          interested, sum
-//	batch     store, first id, count, stamp, length, and the batch as published
+//	batch     store, first id, count, stamp, length, and the batch
 //	page      of a durable (1) or store (0), its position, kind, number, content
+//
+// In a batch, a message that no durable wants may be empty, or have only zeros. From level 1
+// on, such a batch is shorter than it was published. Then 0, 0, the number of messages with
+// content, and the stored length precede its record. The state hash omits these four.
 //
 // A reader refuses a section, a member of the manifest or a flag that it does not know,
 // and names it in the error. To skip it could lose data that was saved on purpose.

@@ -1,6 +1,7 @@
 package statefile
 
 import (
+	"cmp"
 	"math"
 
 	"github.com/perdure/perdure/durable"
@@ -19,7 +20,7 @@ const maxOutcomes = 64
 type Record interface {
 	// Section returns the section that the record belongs to.
 	Section() Section
-	// appendTo appends the encoded record; of a batch, everything but its bytes.
+	// appendTo appends the encoded record; of a batch, only what the state hash covers.
 	appendTo(dst []byte) []byte
 	// parse decodes the record, which may keep parts of the input.
 	parse(c *cursor)
@@ -106,11 +107,14 @@ type Batch struct {
 	Store uint32
 	First message.ID
 	Count uint32
-	Stamp int64 // cluster time of publishing, nanoseconds since 1970
-	Len   uint32
-	// Bytes is the batch as it was published, and Len its length. The state hash does
-	// not cover Bytes, because batches have their own checksums.
+	Stamp int64  // cluster time of publishing, nanoseconds since 1970
+	Len   uint32 // as it was published
+	// Bytes is the batch. Only messages that some durable wants are sure to have their content.
+	// The state hash covers neither Bytes, which have their own checksums, nor Kept.
 	Bytes []byte
+	// Kept is how many messages of a compacted batch have their content. It is 0 for all other
+	// batches, whose Bytes have the length Len.
+	Kept uint32
 }
 
 // Section implements [Record].
@@ -237,12 +241,23 @@ func (b *Batch) appendTo(dst []byte) []byte {
 	return putInts(dst, uint64(b.Store), uint64(b.First), uint64(b.Count), uint64(b.Stamp), uint64(b.Len))
 }
 
+// appendCompacted appends what precedes the record of a compacted batch. No batch begins with the id 0.
+func (b *Batch) appendCompacted(dst []byte) []byte {
+	return putInts(dst, 0, 0, uint64(b.Kept), uint64(len(b.Bytes)))
+}
+
 func (b *Batch) parse(c *cursor) {
-	*b = Batch{
-		Store: c.uint32(), First: message.ID(c.uint64()), Count: uint32(c.int(message.MaxBatchMessages)),
-		Stamp: int64(c.int(math.MaxInt64)), Len: uint32(c.int(message.MaxEncodedSize)),
+	*b = Batch{Store: c.uint32(), First: message.ID(c.uint64())}
+	var stored uint64
+	if b.Store == 0 && b.First == 0 {
+		b.Kept, stored = c.uint32(), c.int(message.MaxEncodedSize)
+		b.Store, b.First = c.uint32(), message.ID(c.uint64())
 	}
-	b.Bytes = c.bytes(uint64(b.Len))
+	b.Count, b.Stamp, b.Len = uint32(c.int(message.MaxBatchMessages)), int64(c.int(math.MaxInt64)), uint32(c.int(message.MaxEncodedSize))
+	if (b.Kept == 0) != (stored == 0) || b.Kept > 0 && b.Kept >= b.Count {
+		c.fail()
+	}
+	b.Bytes = c.bytes(cmp.Or(stored, uint64(b.Len)))
 }
 
 // last returns the id of the last message.

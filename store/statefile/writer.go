@@ -92,9 +92,13 @@ func (w *Writer) Put(r Record) error {
 		w.flush()
 		w.section = section
 	}
+	b, isBatch := r.(*Batch)
+	if isBatch && b.Kept > 0 {
+		w.content = b.appendCompacted(w.content)
+	}
 	w.content = r.appendTo(w.content)
-	if b, ok := r.(*Batch); ok {
-		if len(b.Bytes) != int(b.Len) {
+	if isBatch {
+		if b.Kept == 0 && len(b.Bytes) != int(b.Len) {
 			w.fail(fmt.Errorf("statefile: batch %v has %d bytes, not the %d it is said to have", b.First, len(b.Bytes), b.Len))
 		}
 		w.content = append(w.content, b.Bytes...)
