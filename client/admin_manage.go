@@ -20,6 +20,9 @@ type StoreInfo struct {
 	Bytes        uint64 `json:"bytes"`
 	MessageLimit uint64 `json:"message_limit,omitempty"`
 	ByteLimit    uint64 `json:"byte_limit,omitempty"`
+	// PinnedBytes estimates the bytes of settled messages that stay on disk beside pending ones, until
+	// compaction frees them. They count for no limit. Only [Admin.Store] reports them.
+	PinnedBytes uint64 `json:"pinned_bytes,omitempty"`
 	// Retained is how many messages the store keeps whether or not a durable wants them.
 	Retained uint64     `json:"retained,omitempty"`
 	FirstID  message.ID `json:"first_id"`
@@ -130,7 +133,7 @@ func (a *Admin) listStores(ctx context.Context, m *perdurepb.ListStoresRequest) 
 func storeInfoOf(s *perdurepb.StoreInfo) StoreInfo {
 	return StoreInfo{
 		Cluster: s.Cluster, Name: s.Name, Messages: s.Messages, Bytes: s.Bytes, MessageLimit: s.MessageLimit, ByteLimit: s.ByteLimit,
-		Retained: s.Retained, FirstID: message.ID(s.FirstId), LastID: message.ID(s.LastId), Durables: s.Durables, Dynamic: s.Dynamic,
+		PinnedBytes: s.PinnedBytes, Retained: s.Retained, FirstID: message.ID(s.FirstId), LastID: message.ID(s.LastId), Durables: s.Durables, Dynamic: s.Dynamic,
 		Pending: s.Pending, Unacked: s.Unacked, Delayed: s.Delayed, Subscribers: s.Subscribers, ReadOnly: readOnlyOf(s.ReadOnly), Endpoints: s.Endpoints,
 	}
 }

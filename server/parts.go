@@ -141,7 +141,7 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 	s.reconciler = reconcile.New(reconcile.Options{
 		Process: pr, Engines: s.engines, Seats: s.seats, Identity: s.id, Peers: s.peers, Realm: s.realm, Services: s.services,
 		Finder: s.finder, StartLoads: loads, Tracing: s.tracing, Transfer: s.transfer, Repair: s.repair,
-		Upkeep: upkeep.New(upkeep.Options{Process: pr, Realm: s.realm}), WakeReconciler: wake, WakeReadOnly: wakeReadOnly,
+		Upkeep: upkeep.New(upkeep.Options{Process: pr, Realm: s.realm, Finder: s.finder}), WakeReconciler: wake, WakeReadOnly: wakeReadOnly,
 		AfterPass: func() { s.report.Health.Refresh() },
 	})
 	s.relay = relay.New(relay.Options{Process: pr, Streams: s.streams, Peers: s.peers, Guard: s.guard, Realm: s.realm})

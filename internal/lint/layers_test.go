@@ -83,7 +83,7 @@ var layers = []layer{
 	{"server/leaders", part("server/datadir", "server/hosted", "server/peers", "server/placement", "server/process", "server/realmnode", "server/route", "server/states")},
 	{"server/transfer", part("server/hosted", "server/peers", "server/process", "server/realmnode", "server/route", "server/states", "server/streaming", "server/submit", "store/statefile")},
 	{"server/repair", part("cluster/raftlog", "server/datadir", "server/guard", "server/hosted", "server/peers", "server/process", "server/realmnode", "server/route", "server/states", "server/streaming", "server/submit", "server/transfer", "server/translate")},
-	{"server/upkeep", part("server/hosted", "server/process", "server/realmnode", "server/stored", "server/submit", "server/translate")},
+	{"server/upkeep", part("server/hosted", "server/process", "server/realmnode", "server/route", "server/stored", "server/submit", "server/translate")},
 	{"server/readonly", part("realm/schedule", "server/guard", "server/hosted", "server/peers", "server/process", "server/realmnode", "server/route", "server/submit", "server/translate")},
 	{"server/reconcile", part("internal/histogram", "server/datadir", "server/hosted", "server/peers", "server/process", "server/readonly", "server/realmnode", "server/repair", "server/route", "server/states", "server/submit", "server/traces", "server/transfer", "server/translate", "server/upkeep")},
 	{"server/relay", part("server/access", "server/guard", "server/meter", "server/peers", "server/process", "server/realmnode", "server/streaming")},

@@ -115,7 +115,8 @@ func (b *letterBox) page(ctx context.Context, most int) error {
 				x, ok, err := b.letter(&r, f, id)
 				switch {
 				case errors.Is(err, cluster.ErrCollected):
-					continue // it was purged meanwhile
+					b.next = id // it was purged meanwhile, or compaction has moved it
+					return nil
 				case err != nil:
 					return fault.Damaged(f, err)
 				case !ok:

@@ -64,6 +64,9 @@ func (adm *Admin) ListStores(ctx context.Context, m *perdurepb.ListStoresRequest
 				FirstId: uint64(st.FirstID), LastId: uint64(st.LastID), Durables: st.Durables, Dynamic: st.Dynamic, Pending: st.Pending,
 				ReadOnly: t.Service.ReadOnlyStore(st.ID), Endpoints: endpoints[st.Name],
 			}
+			if is, _ := svc.Store(st.ID); t.Store != nil {
+				p.PinnedBytes = svc.PinnedBy(is)
+			}
 			if d := t.Cluster.Store(st.ID); d != nil {
 				p.MessageLimit, p.ByteLimit = uint64(d.MessageLimit), uint64(d.ByteLimit)
 			}

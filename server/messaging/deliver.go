@@ -6,7 +6,6 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
-	"github.com/perdure/perdure/durable/dispatch"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/meter"
@@ -50,11 +49,7 @@ func (p *subscribeStream) deliver(d *service.Delivery) error {
 	}
 	data, err := p.target.Service.Group.Log().Command(d.Batch.Index)
 	if errors.Is(err, cluster.ErrCollected) {
-		// It was settled meanwhile, so the credit is returned.
-		p.target.Service.Group.Go(func(cluster.Now) {
-			p.target.Service.Machine.Grant(p.sub.ID, dispatch.Credit{Messages: d.Messages(), Bytes: d.Bytes})
-		})
-		return nil
+		return p.deliverMoved(d)
 	}
 	if err != nil {
 		return err

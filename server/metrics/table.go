@@ -57,6 +57,7 @@ var (
 	Suspended   = clusters.gauge("cluster_suspended", "1 if the cluster is suspended.", "cluster")
 	Commit      = clusters.gauge("cluster_commit_index", "Last entry that the service knows to be committed.", "cluster")
 	Applied     = clusters.gauge("cluster_applied_index", "Last entry that the service has applied.", "cluster")
+	Pinned      = clusters.gauge("cluster_pinned_bytes", "Estimated size of the settled messages that the log keeps beside pending ones, until compaction frees them.", "cluster")
 	LagEntries  = clusters.gauge("cluster_lag_entries", "Committed entries that a service lacks, as the leader reports. If the service has not answered this leader, only those since the election.", "cluster", "member")
 	LagBytes    = clusters.gauge("cluster_lag_bytes", "Estimated size of these entries.", "cluster", "member")
 	Proposals   = clusters.counter("cluster_proposals_total", "Batches and other commands that were proposed.", "cluster")

@@ -98,6 +98,7 @@ func (c *clusterScrape) service(view *catalog.ClusterView, h *hosted.Service, fo
 	}
 	out.Count(table.Commit, found.Commit, name)
 	out.Count(table.Applied, found.Applied, name)
+	out.Count(table.Pinned, found.pinned, name)
 	if found.leads {
 		for _, svc := range view.Present() {
 			lag := found.lag(svc.ReplicaID)

@@ -31,6 +31,7 @@ type survey struct {
 	term   uint64
 	load   uint64 // the last one; a load replaces stores and durables
 	mono   int64
+	pinned uint64
 	stores []service.StoreFlow
 }
 
@@ -44,6 +45,7 @@ func surveyAll(ctx context.Context, services []*hosted.Service, choice service.C
 			_ = h.Group.Do(ctx, func(now cluster.Now) { // on an error, the entry stays nil
 				v := &survey{Position: h.Group.Position(), load: h.Machine.LastLoad(), mono: now.Mono, stores: h.Machine.Flows(choice, now)}
 				v.term, v.leads = h.Machine.Leads()
+				v.pinned, _ = h.Machine.Pinned()
 				found[i] = v
 			})
 		})

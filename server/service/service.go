@@ -55,6 +55,9 @@ type Service struct {
 	// NextFailures. It must not block.
 	OnFailed func()
 
+	// OnPinned, if set, runs in a turn of the group when there is work for NextSparse. It must not block.
+	OnPinned func()
+
 	// OnApplied, if set, runs in a turn of the group after the machine has applied an entry. It gets
 	// the result of each command. It must not block, and must keep neither argument.
 	OnApplied func(e cluster.Entry, results []store.Result)
@@ -85,6 +88,7 @@ type Service struct {
 	suspension suspension
 	advancing  advancing
 	raising    raising
+	compacting compacting
 	told       bool   // the last argument of OnSuspend
 	switched   uint64 // the last entry that OnReadOnly got
 
@@ -242,6 +246,7 @@ func (s *Service) Apply(e cluster.Entry, out []store.Result) ([]store.Result, er
 		s.revised(name)
 	}
 	s.deliverAssigned()
+	s.notePinned()
 	return out, nil
 }
 
@@ -361,7 +366,8 @@ func (s *Service) Lead(term uint64, now cluster.Now) {
 	s.led, s.term = true, term
 	s.Machine.Count(true)
 	s.upkeep.lead(now)
-	s.advancing, s.raising = advancing{}, raising{}
+	s.advancing, s.raising, s.compacting = advancing{}, raising{}, compacting{}
+	s.notePinned()
 	if s.OnLead != nil {
 		s.OnLead()
 	}

@@ -1,10 +1,7 @@
 package stored
 
 import (
-	"errors"
-
 	statepb "github.com/perdure/perdure/api/state/v1"
-	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/store"
 )
@@ -29,9 +26,6 @@ func Backfill(log Log, r store.Replay, matcher *message.Matcher, found []store.F
 			break
 		}
 		b, err := read.Batch(f.Batch)
-		if errors.Is(err, cluster.ErrCollected) {
-			continue
-		}
 		if err != nil {
 			return nil, err
 		}

@@ -1,11 +1,8 @@
 package stored
 
 import (
-	"errors"
-
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/durable/dispatch"
 	"github.com/perdure/perdure/server/service"
 )
@@ -16,9 +13,6 @@ func Keys(log Log, u service.Unread) (keyed []dispatch.Keyed, err error) {
 	var key, names []byte
 	for _, f := range u.Found {
 		b, err := read.Batch(f.Batch)
-		if errors.Is(err, cluster.ErrCollected) {
-			continue
-		}
 		if err != nil {
 			return nil, err
 		}

@@ -27,7 +27,7 @@ func Letters(log Log, f *service.Failures) (t *statepb.Transact, batches [][]byt
 		if f.To != 0 {
 			m, err := r.Message(x.Batch, x.ID)
 			if errors.Is(err, cluster.ErrCollected) {
-				continue // it was acknowledged meanwhile
+				continue // it was acknowledged meanwhile, or it has moved, and the service names it again
 			}
 			if err == nil {
 				err = address(&b, m, f, x)

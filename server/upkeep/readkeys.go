@@ -2,6 +2,7 @@ package upkeep
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/perdure/perdure/cluster"
@@ -22,9 +23,11 @@ func (up *Upkeep) readKeys(ctx context.Context, h *hosted.Service) time.Duration
 	}
 	keyed, err := stored.Keys(h.Group.Log(), u)
 	if err != nil {
-		up.Process.Logger.Error("the keys of messages cannot be read, so they are not delivered", "cluster", h.Cluster, "durable", u.Durable, "err", err)
 		h.Group.Go(func(cluster.Now) { h.Machine.Unreadable(u) })
-		process.Pause(ctx, replayPause)
+		if !errors.Is(err, cluster.ErrCollected) {
+			up.Process.Logger.Error("the keys of messages cannot be read, so they are not delivered", "cluster", h.Cluster, "durable", u.Durable, "err", err)
+			process.Pause(ctx, replayPause)
+		}
 		return stepAgain
 	}
 	h.Group.Go(func(cluster.Now) { h.Machine.Learn(u, keyed) })

@@ -40,7 +40,7 @@ func (up *Upkeep) replay(running context.Context, h *hosted.Service) time.Durati
 		return stepIdle
 	}
 	for _, r := range list {
-		if err := up.backfill(ctx, h, r); err != nil {
+		if err := up.backfill(ctx, h, r); err != nil && !errors.Is(err, cluster.ErrCollected) {
 			up.Process.Logger.Warn("a replay waits", "cluster", h.Cluster, "durable", r.Durable, "at", r.Next.String(), "err", err)
 			process.Pause(running, replayPause)
 		}

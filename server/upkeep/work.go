@@ -8,6 +8,7 @@ import (
 	"github.com/perdure/perdure/server/hosted"
 	"github.com/perdure/perdure/server/process"
 	"github.com/perdure/perdure/server/realmnode"
+	"github.com/perdure/perdure/server/route"
 	"github.com/perdure/perdure/server/service"
 )
 
@@ -15,6 +16,7 @@ import (
 type Options struct {
 	Process *process.Process
 	Realm   *realmnode.Node
+	Finder  *route.Finder
 }
 
 // Upkeep works for the services of one server.
@@ -26,6 +28,7 @@ func New(o Options) *Upkeep { return &Upkeep{o} }
 // Attend has a service's requests for background work carried out. The service has not started yet.
 func (up *Upkeep) Attend(h *hosted.Service, svc *service.Service) {
 	svc.OnReplay, svc.OnUnread, svc.OnFailed = up.whenAsked(h, up.replay), up.whenAsked(h, up.readKeys), up.whenAsked(h, up.moveNextFailed)
+	svc.OnPinned = up.whenAsked(h, up.compact)
 }
 
 // The results of a step, besides a time to wait.

@@ -7806,8 +7806,9 @@ type StoreInfo struct {
 	Unacked       uint64                 `protobuf:"varint,13,opt,name=unacked,proto3" json:"unacked,omitempty"` // delivered and not settled
 	Subscribers   uint64                 `protobuf:"varint,14,opt,name=subscribers,proto3" json:"subscribers,omitempty"`
 	ReadOnly      *ReadOnly              `protobuf:"bytes,15,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
-	Endpoints     []string               `protobuf:"bytes,16,rep,name=endpoints,proto3" json:"endpoints,omitempty"` // that lead to the store
-	Delayed       uint64                 `protobuf:"varint,50,opt,name=delayed,proto3" json:"delayed,omitempty"`    // of pending, as in Flow
+	Endpoints     []string               `protobuf:"bytes,16,rep,name=endpoints,proto3" json:"endpoints,omitempty"`                         // that lead to the store
+	PinnedBytes   uint64                 `protobuf:"varint,17,opt,name=pinned_bytes,json=pinnedBytes,proto3" json:"pinned_bytes,omitempty"` // of settled messages that the log still keeps; only if the request names the store
+	Delayed       uint64                 `protobuf:"varint,50,opt,name=delayed,proto3" json:"delayed,omitempty"`                            // of pending, as in Flow
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7952,6 +7953,13 @@ func (x *StoreInfo) GetEndpoints() []string {
 		return x.Endpoints
 	}
 	return nil
+}
+
+func (x *StoreInfo) GetPinnedBytes() uint64 {
+	if x != nil {
+		return x.PinnedBytes
+	}
+	return 0
 }
 
 func (x *StoreInfo) GetDelayed() uint64 {
@@ -14703,7 +14711,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x05store\x18\x02 \x01(\tR\x05store\"_\n" +
 	"\x12ListStoresResponse\x12\x1a\n" +
 	"\bclusters\x18\x01 \x03(\tR\bclusters\x12-\n" +
-	"\x06stores\x18\x02 \x03(\v2\x15.perdure.v1.StoreInfoR\x06stores\"\xf6\x03\n" +
+	"\x06stores\x18\x02 \x03(\v2\x15.perdure.v1.StoreInfoR\x06stores\"\x99\x04\n" +
 	"\tStoreInfo\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1a\n" +
@@ -14722,7 +14730,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\aunacked\x18\r \x01(\x04R\aunacked\x12 \n" +
 	"\vsubscribers\x18\x0e \x01(\x04R\vsubscribers\x121\n" +
 	"\tread_only\x18\x0f \x01(\v2\x14.perdure.v1.ReadOnlyR\breadOnly\x12\x1c\n" +
-	"\tendpoints\x18\x10 \x03(\tR\tendpoints\x12\x18\n" +
+	"\tendpoints\x18\x10 \x03(\tR\tendpoints\x12!\n" +
+	"\fpinned_bytes\x18\x11 \x01(\x04R\vpinnedBytes\x12\x18\n" +
 	"\adelayed\x182 \x01(\x04R\adelayed\"\x9d\x01\n" +
 	"\x13ListDurablesRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x14\n" +

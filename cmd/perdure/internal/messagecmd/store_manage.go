@@ -69,10 +69,15 @@ func storeShowCommand(p *cli.Program) *cobra.Command {
 			}
 			return ", at most " + text
 		}
+		var pinned string
+		if s.PinnedBytes > 0 {
+			pinned = cli.BytesText(s.PinnedBytes)
+		}
 		fields := []field{
 			{"store", cli.Cell(s.Name)}, {"cluster", cli.Cell(s.Cluster)},
 			{"messages", cli.Grouped(s.Messages) + limit(s.MessageLimit, cli.Grouped(s.MessageLimit))},
 			{"size", cli.BytesText(s.Bytes) + limit(s.ByteLimit, cli.BytesText(s.ByteLimit))},
+			{"pinned", pinned},
 			{"retained", some(s.Retained)},
 			{"last id", s.LastID},
 			{"durables", fmt.Sprintf("%s, %s of them dynamic", cli.Grouped(s.Durables), cli.Grouped(s.Dynamic))},
