@@ -102,6 +102,9 @@ func (r *run) awaitStatus(every time.Duration, reached func(*client.Status) bool
 // count asks the servers for their counts. It does not fail if a server does not
 // answer in time.
 func (r *run) count(ctx context.Context) (Counts, bool, error) {
+	if r.load.Broker != nil {
+		return Counts{}, false, nil
+	}
 	admin, err := r.admin()
 	if err != nil {
 		return Counts{}, false, err

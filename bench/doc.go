@@ -12,6 +12,9 @@
 // The figures are those that a Go program would see: they include the cost of the
 // client and of the load itself.
 //
+// The scenario everyday also runs on other systems, which implement Broker. So both
+// sides of a comparison have the same code for the load and for its measurement.
+//
 // # What is measured from when
 //
 // All scenarios but latency are closed loops. The time of a message begins when it

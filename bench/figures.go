@@ -79,10 +79,12 @@ type Figures struct {
 	Durables   int    `json:"durables,omitempty"`
 	Matchers   int    `json:"matchers,omitempty"`
 	Clusters   int    `json:"clusters,omitempty"`
+	Queues     int    `json:"queues,omitempty"`
 	Backlog    int    `json:"backlog,omitempty"`
 	Prefetch   int    `json:"prefetch,omitempty"`
 	Fast       bool   `json:"fast,omitempty"`
 	TLS        bool   `json:"tls,omitempty"`
+	RoundTrip  int64  `json:"round_trip_us,omitempty"` // added between the servers
 
 	Count    int     `json:"count,omitempty"`      // if the load has a number of messages
 	Duration float64 `json:"duration_s,omitempty"` // if the load has a duration
@@ -118,6 +120,9 @@ type moment struct {
 	counts   Counts
 	counted  bool  // whether counts is known
 	when     int64 // messages that were done when the servers had answered
+
+	clientAllocs   uint64
+	clientSwitches int64
 }
 
 // rates computes the figures that follow from the difference of two moments.

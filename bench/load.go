@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/perdure/perdure/bench/internal/delay"
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/message"
 )
@@ -23,6 +24,7 @@ const (
 	DefaultDuration = 5 * time.Second
 	DefaultCount    = 1_000_000 // of publish on the command line
 	DefaultRate     = 20_000
+	DefaultKeys     = 100_000 // of map
 
 	DefaultBackupRate = 100_000 // of backup
 	DefaultSteadyRate = 50_000  // of rejoin and resize
@@ -36,7 +38,8 @@ const (
 )
 
 // Load describes a run. Zero values become the defaults that the comments name. A
-// scenario ignores fields that it does not need.
+// scenario ignores fields that it does not need. The scenario everyday has defaults of its
+// own: see EverydayClients.
 type Load struct {
 	Scenario string // one of Scenarios
 	Endpoint string // "bench", or "shared" where Workers share a durable
@@ -47,13 +50,15 @@ type Load struct {
 	Batch      int // bytes at which a batch is sent; default: the client's
 	Together   int // messages published by one atomic call, which waits for their confirmation; 0: single messages
 	Sync       bool
-	Rate       int // messages a second of an open loop, or the maximum in backup; 20,000 unless the scenario has another default
+	Rate       int // messages a second of an open loop, or the maximum in backup; 20,000 unless the scenario has another default; everyday has no limit
 
 	Workers  int // subscribers that share a durable; 0: one subscriber of a standard durable
 	Durables int // durables that consume; 1
 	Prefetch int // unacknowledged messages that a subscriber holds; default: the durable's limit
 	Matchers int // durables with matchers; each wants one value of a field
 	Clusters int // each with a publisher of its own; 1
+	Keys     int // of the map, in the scenario map; 100,000
+	Queues   int // stores of one cluster, among which everyday divides its publishers and workers; 1
 
 	Warmup, Duration time.Duration // 2 s and 5 s; a negative Warmup is none
 	Count            int           // instead of Duration: number of messages, besides a twentieth for the warm-up
@@ -62,12 +67,16 @@ type Load struct {
 	Kills int  // of leaders, in failover; 3
 	Fast  bool // the realm has the profile with short election timeouts
 
-	TLS bool // the servers and Connect use it
+	TLS       bool          // the servers and Connect use it
+	RoundTrip time.Duration // the servers were started with it
 
 	KillLeader bool // in rejoin, when half of the backlog is copied
 
 	// Connect makes a client; Run closes it.
 	Connect func(ctx context.Context, name string) (*client.Client, error)
+	// Broker takes the load of everyday instead of Perdure, and Connect is not used. It may
+	// be nil.
+	Broker Broker
 	// Usage returns the resources that the servers have used so far. An error ends the
 	// run. It may be nil.
 	Usage func() (Usage, error)
@@ -111,11 +120,15 @@ func NeedsServers(name string) bool { return scenarios()[name].own }
 // Endpoints returns the names of the endpoints to which the load publishes.
 func (l Load) Endpoints() []string {
 	l = l.withDefaults()
-	if l.Scenario != "clusters" {
-		return []string{l.Endpoint}
+	n := 1
+	switch l.Scenario {
+	case "clusters":
+		n = l.Clusters
+	case "everyday":
+		n = l.Queues
 	}
 	var names []string
-	for i := range l.Clusters {
+	for i := range n {
 		names = append(names, numbered(l.Endpoint, i))
 	}
 	return names
@@ -183,16 +196,32 @@ func (l Load) Validate() error {
 	check("window", l.Window, 1, client.MaxWindowBatches)
 	check("batch", l.Batch, 1, message.MaxBatchSize)
 	check("together", l.Together, 0, message.MaxBatchMessages)
-	check("rate", l.Rate, 1, 10_000_000)
+	if l.Rate != 0 { // everyday needs none
+		check("rate", l.Rate, 1, 10_000_000)
+	}
 	check("workers", l.Workers, 0, 1024)
 	check("durables", l.Durables, 1, 1024)
 	check("matchers", l.Matchers, 0, 10_000)
 	check("clusters", l.Clusters, 1, 1024)
+	check("queues", l.Queues, 1, 1024)
+	check("keys", l.Keys, 0, 1_000_000)
 	check("prefetch", l.Prefetch, 0, 1<<20)
 	check("kills", l.Kills, 1, 1000)
 	check("backlog", l.Backlog, 0, maxBacklog)
 	if l.Workers > 1 && l.Durables > 1 {
 		errs = append(errs, fmt.Errorf("workers %d: workers share one durable, and there are %d", l.Workers, l.Durables))
+	}
+	if l.Scenario == "everyday" && l.Queues > 1 && l.Queues > min(l.Publishers, l.Workers) {
+		errs = append(errs, fmt.Errorf("queues %d: each needs a publisher and a worker, and there are %d and %d", l.Queues, l.Publishers, l.Workers))
+	}
+	if l.Keys > 0 && l.Together > l.Keys {
+		errs = append(errs, fmt.Errorf("together %d: the map has only %d keys", l.Together, l.Keys))
+	}
+	if l.Broker != nil && l.Scenario != "everyday" {
+		errs = append(errs, fmt.Errorf("broker: only everyday runs on other systems, and %s does not", l.Scenario))
+	}
+	if l.RoundTrip < 0 || l.RoundTrip > delay.Longest {
+		errs = append(errs, fmt.Errorf("round-trip %v: it must be 0 to %v", l.RoundTrip, delay.Longest))
 	}
 	if l.Together > 0 && l.Sync {
 		errs = append(errs, fmt.Errorf("together %d: with sync there is one message at a time; give one of them", l.Together))
@@ -211,21 +240,30 @@ func (l Load) Validate() error {
 
 func (l Load) withDefaults() Load {
 	set := func(value *int, unless int) { *value = cmp.Or(*value, unless) }
-	set(&l.Publishers, 1)
-	set(&l.Window, client.DefaultWindowBatches)
-	set(&l.Batch, client.DefaultBatchTarget)
 	switch l.Scenario {
+	case "everyday":
+		l.Sync = true
+		set(&l.Publishers, EverydayClients)
+		set(&l.Workers, EverydayClients)
+		set(&l.Prefetch, EverydayPrefetch)
+		set(&l.Backlog, EverydayBound)
 	case "backup":
 		set(&l.Rate, DefaultBackupRate)
 	case "rejoin", "resize":
 		set(&l.Rate, DefaultSteadyRate)
+	default:
+		set(&l.Rate, DefaultRate)
 	}
-	set(&l.Rate, DefaultRate)
+	set(&l.Publishers, 1)
+	set(&l.Window, client.DefaultWindowBatches)
+	set(&l.Batch, client.DefaultBatchTarget)
+	set(&l.Queues, 1)
 	set(&l.Durables, 1)
 	set(&l.Clusters, 1)
 	set(&l.Kills, 3)
 	if l.Scenario == "map" {
 		set(&l.Workers, mapCallers)
+		set(&l.Keys, DefaultKeys)
 		l.Endpoint = cmp.Or(l.Endpoint, MapEndpoint)
 	}
 	if l.Endpoint == "" {
@@ -242,6 +280,8 @@ func (l Load) withDefaults() Load {
 func (l Load) Realm(durability string, servers int) Realm {
 	r := Realm{Durability: durability, Servers: servers, Clusters: l.Clusters, Durables: l.Durables, Fast: l.Fast}
 	switch l.Scenario {
+	case "everyday":
+		r.Queues = l.Queues
 	case "match":
 		r.Matchers = max(1, l.Matchers)
 	case "map":

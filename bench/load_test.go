@@ -24,6 +24,10 @@ func TestValidate(t *testing.T) {
 		{"negative", Load{Scenario: "publish", Publishers: -1}, "publishers -1"},
 		{"both", Load{Scenario: "stream", Size: 8, Workers: 2, Durables: 2}, "workers share one durable"},
 		{"one by one, together", Load{Scenario: "publish", Sync: true, Together: 5}, "together 5: with sync"},
+		{"everyday needs no rate", Load{Scenario: "everyday", Size: 8}, ""},
+		{"a queue without a worker", Load{Scenario: "everyday", Size: 8, Queues: 3, Workers: 2}, "queues 3: each needs a publisher and a worker"},
+		{"bulk on a broker", Load{Scenario: "publish", Broker: &channels{}}, "only everyday runs on other systems"},
+		{"too far", Load{Scenario: "publish", RoundTrip: time.Second}, "round-trip 1s: it must be 0 to 100ms"},
 		{"too long", Load{Scenario: "publish", Duration: 25 * time.Hour}, "24 hours"},
 	} {
 		err := tc.load.Validate()
@@ -62,7 +66,7 @@ func TestRealms(t *testing.T) {
 		}
 		for _, r := range []Realm{
 			Load{Scenario: name}.Realm("async", 3),
-			Load{Scenario: name, Clusters: 4, Durables: 3, Matchers: 5}.Realm("sync", 1),
+			Load{Scenario: name, Clusters: 4, Durables: 3, Matchers: 5, Queues: 3}.Realm("sync", 1),
 			{Durability: "memory", Servers: 5, Fast: true},
 		} {
 			document := r.Document()

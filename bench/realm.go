@@ -30,6 +30,7 @@ type Realm struct {
 	Clusters   int      // at least one
 	Durables   int      // standard ones of store bench: keep, keep-2 and so on; at least one
 	Matchers   int      // if not 0, the store has this many durables with matchers instead: match-0 wants the messages with key 0, and so on
+	Queues     int      // stores of the first cluster with a shared durable: shared, shared-2 and so on; at least one
 	Map        bool     // the first cluster has a store with a map
 	Fast       bool     // the profile with short election timeouts
 }
@@ -50,7 +51,10 @@ func (r Realm) Document() []byte {
 		}
 		fmt.Fprintf(&b, "  - {name: %s, store: %s, default_durable: %s}\n", name, name, standardDurable)
 	}
-	fmt.Fprintf(&b, "  - {name: %s, store: %s, default_durable: %s}\n", SharedEndpoint, SharedEndpoint, sharedDurable)
+	for i := range max(1, r.Queues) {
+		name := numbered(SharedEndpoint, i)
+		fmt.Fprintf(&b, "  - {name: %s, store: %s, default_durable: %s}\n", name, name, sharedDurable)
+	}
 	if r.Map {
 		fmt.Fprintf(&b, "  - {name: %s, store: %s, default_durable: %s}\n", MapEndpoint, MapEndpoint, mapDurable)
 	}
@@ -84,8 +88,10 @@ func (r Realm) cluster(b *strings.Builder, i int) {
 			fmt.Fprintf(b, "          - {name: %s, type: standard, prefetch: %d}\n", numbered(standardDurable, k), prefetch)
 		}
 	}
-	fmt.Fprintf(b, "      - name: %s\n        durables:\n          - {name: %s, type: shared, prefetch: %d}\n",
-		SharedEndpoint, sharedDurable, prefetch)
+	for k := range max(1, r.Queues) {
+		fmt.Fprintf(b, "      - name: %s\n        durables:\n          - {name: %s, type: shared, prefetch: %d}\n",
+			numbered(SharedEndpoint, k), sharedDurable, prefetch)
+	}
 	if r.Map {
 		fmt.Fprintf(b, "      - name: %s\n        durables:\n          - {name: %s, type: map}\n", MapEndpoint, mapDurable)
 	}

@@ -244,7 +244,7 @@ func without(list, unwanted []string) []string {
 }
 
 // peerNames has the names under which a report shows peers.
-var peerNames = map[string]string{"nats": "NATS", "limit": "the naked pipeline"}
+var peerNames = map[string]string{"nats": "NATS", "rabbitmq": "RabbitMQ", "limit": "the naked pipeline"}
 
 // peerSubjects returns a section for each scenario, durability and peer, with a set for
 // each size.
@@ -253,6 +253,9 @@ func peerSubjects(rows []PeerRow) []*subject {
 	for _, r := range rows {
 		peer := cmp.Or(peerNames[r.PeerName], r.PeerName)
 		title := fmt.Sprintf("%s, %s, beside %s", r.Scenario, r.Durability, peer)
+		if r.RoundTrip > 0 {
+			title += ", " + roundTripText(r.RoundTrip)
+		}
 		i := slices.IndexFunc(all, func(s *subject) bool { return s.title == title })
 		if i < 0 {
 			i, all = len(all), append(all, &subject{scenario: r.Scenario, title: title, lead: "Perdure", about: r.about()})
@@ -263,7 +266,8 @@ func peerSubjects(rows []PeerRow) []*subject {
 			k, s.sets = len(s.sets), append(s.sets, set{label: size, versus: true, entries: []*entry{{label: s.lead}, {label: peer, series: 1}}})
 		}
 		prefix := ""
-		if r.Scenario == "latency" && strings.HasSuffix(r.Unit, "_us") { // which times the messages until they are received
+		received := r.Scenario == "latency" || strings.HasPrefix(r.Scenario, "everyday/") // these time the messages until then
+		if received && strings.HasSuffix(r.Unit, "_us") {
 			prefix = "receive_"
 		}
 		s.sets[k].entries[0].add(r, prefix, chart.Spread{Median: r.Ours, Low: r.OursMin, High: r.OursMax}, r.OursPercentiles)

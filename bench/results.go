@@ -23,6 +23,7 @@ type PeerRow struct {
 	Scenario   string  `json:"scenario"`
 	Size       int     `json:"size"`
 	Durability string  `json:"durability"`
+	RoundTrip  int64   `json:"round_trip_us"` // added between the servers
 	Unit       string  `json:"unit"`
 	PeerName   string  `json:"peer_name"`
 	Runs       int     `json:"runs"` // of each side

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"runtime/metrics"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -175,6 +176,8 @@ func (m *moment) look(count func() int64) {
 // use records what the processes have used.
 func (r *run) use(m *moment) (err error) {
 	m.clients, _ = ProcessCPU(os.Getpid()) // 0 on systems where it is unknown
+	own, _ := ProcessUsage(os.Getpid())    // the same
+	m.clientSwitches, m.clientAllocs = own.Switches, allocated()
 	if r.load.Usage == nil {
 		return nil
 	}
@@ -184,43 +187,60 @@ func (r *run) use(m *moment) (err error) {
 	return err
 }
 
+// allocated returns how many objects this process has allocated, tiny ones included.
+func allocated() uint64 {
+	samples := []metrics.Sample{{Name: "/gc/heap/allocs:objects"}, {Name: "/gc/heap/tiny/allocs:objects"}}
+	metrics.Read(samples)
+	return samples[0].Value.Uint64() + samples[1].Value.Uint64()
+}
+
 // overtime is how long a measurement goes on if nothing was done in its duration.
 const overtime = 5 * time.Second
 
 // window waits for the warm-up and then for the duration of the running load, and
 // returns the figures of the duration. count returns how many messages are done.
 func (r *run) window(count func() int64) (*Figures, error) {
-	r.enter("warm-up", count)
-	if err := r.sleep(r.load.Warmup); err != nil {
-		return nil, err
-	}
-	from, err := r.begin(count)
+	from, to, err := r.span(count, len(r.groups) > 0 && len(r.feeds) > 0 && r.feeds[0].stamped)
 	if err != nil {
 		return nil, err
 	}
-	r.enter(PhaseMeasure, func() int64 { return count() - from.messages })
+	return r.windowFigures(from, to), nil
+}
+
+// span waits as window does, and returns the moments before and after the duration. timed
+// says that the load records times to receive.
+func (r *run) span(count func() int64, timed bool) (from, to moment, err error) {
+	r.enter("warm-up", count)
+	if err := r.sleep(r.load.Warmup); err != nil {
+		return from, to, err
+	}
+	if from, err = r.begin(count); err != nil {
+		return from, to, err
+	}
+	before := from.messages
+	r.enter(PhaseMeasure, func() int64 { return count() - before })
 	r.measuring.Store(true)
 	if err := r.sleep(r.load.Duration); err != nil {
-		return nil, err
+		return from, to, err
 	}
 	// On a busy machine, a short measurement may pass before the first message does.
-	timed := len(r.groups) > 0 && len(r.feeds) > 0 && r.feeds[0].stamped
-	for end := time.Now().Add(overtime); (count() == from.messages || timed && !r.received.Load()) && time.Now().Before(end); {
+	for end := time.Now().Add(overtime); (count() == before || timed && !r.received.Load()) && time.Now().Before(end); {
 		if err := r.sleep(readyPoll); err != nil {
-			return nil, err
+			return from, to, err
 		}
 	}
 	r.measuring.Store(false)
-	to, err := r.end(count)
-	if err != nil {
-		return nil, err
+	if to, err = r.end(count); err == nil && to.messages == before {
+		err = fmt.Errorf("nothing was done within %v; measure for longer", r.load.Duration)
 	}
-	if to.messages == from.messages {
-		return nil, fmt.Errorf("nothing was done within %v; measure for longer", r.load.Duration)
-	}
+	return from, to, err
+}
+
+// windowFigures returns the figures of a span.
+func (r *run) windowFigures(from, to moment) *Figures {
 	f := r.figures(from, to)
 	f.Warmup, f.Duration = r.load.Warmup.Seconds(), r.load.Duration.Seconds()
-	return f, nil
+	return f
 }
 
 // figures returns the figures for the time between two moments, without percentiles.
@@ -236,6 +256,7 @@ func (r *run) figures(from, to moment) *Figures {
 	if l.Servers != nil {
 		f.Servers = len(l.Servers.Names())
 	}
+	f.RoundTrip = l.RoundTrip.Microseconds()
 	f.rates(from, to)
 	return f
 }
@@ -290,12 +311,15 @@ func (r *run) collect(f *Figures) {
 }
 
 // sleep waits for d, or until the run ends.
-func (r *run) sleep(d time.Duration) error {
+func (r *run) sleep(d time.Duration) error { return sleep(r.ctx, d) }
+
+// sleep waits for d, or until ctx ends.
+func sleep(ctx context.Context, d time.Duration) error {
 	select {
 	case <-time.After(d):
 		return nil
-	case <-r.ctx.Done():
-		return context.Cause(r.ctx)
+	case <-ctx.Done():
+		return context.Cause(ctx)
 	}
 }
 

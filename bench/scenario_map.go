@@ -14,10 +14,9 @@ const (
 	mapDurable  = "table"
 	// mapCallers is how many goroutines use the map at once, unless Load.Workers says so.
 	mapCallers = 64
-	mapKeys    = 100_000
 )
 
-// mapCalls reads and writes a map with 100,000 keys. Each caller waits for its call: it gets one key
+// mapCalls reads and writes a map with Load.Keys keys. Each caller waits for its call: it gets one key
 // or, with Together, puts so many values at once.
 func mapCalls(r *run) (*Figures, error) {
 	var maps []*client.Map
@@ -35,8 +34,8 @@ func mapCalls(r *run) (*Figures, error) {
 	value := make([]byte, r.load.Size)
 	r.enter("fill", uncounted)
 	each := min(1000, max(1, 1_024_000/max(1, len(value)))) // that fit into a batch
-	for first := 0; first < mapKeys; first += each {
-		if err := maps[0].PutMany(r.ctx, someValues(value, min(each, mapKeys-first), func(i int) int { return first + i })); err != nil {
+	for first := 0; first < r.load.Keys; first += each {
+		if err := maps[0].PutMany(r.ctx, someValues(value, min(each, r.load.Keys-first), func(i int) int { return first + i })); err != nil {
 			return nil, err
 		}
 	}
@@ -47,10 +46,10 @@ func mapCalls(r *run) (*Figures, error) {
 			for !r.over.Load() && r.ctx.Err() == nil {
 				n, err := int64(r.load.Together), error(nil)
 				if n > 0 {
-					err = m.PutMany(r.ctx, someValues(value, r.load.Together, func(int) int { return rand.IntN(mapKeys) }))
+					err = m.PutMany(r.ctx, someValues(value, r.load.Together, func(int) int { return rand.IntN(r.load.Keys) }))
 				} else {
 					n = 1
-					_, err = m.Get(r.ctx, mapKey(rand.IntN(mapKeys)))
+					_, err = m.Get(r.ctx, mapKey(rand.IntN(r.load.Keys)))
 				}
 				if err != nil {
 					r.fail(err)

@@ -4,6 +4,7 @@ package bench
 // each other.
 func scenarios() map[string]scenario {
 	return map[string]scenario{
+		"everyday":  {about: "Publish single messages on many connections, and handle each", times: true, takes: true, run: everyday},
 		"publish":   {about: "Publish equal messages as fast as they are confirmed", run: publish},
 		"stream":    {about: "Publish and consume together, closed loop", times: true, takes: true, run: stream},
 		"latency":   {about: "Publish and consume at a fixed rate, open loop", times: true, takes: true, run: latency},

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/perdure/perdure/bench/internal/delay"
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/internal/fleet"
 )
@@ -33,6 +34,9 @@ type ServerOptions struct {
 	Realm   []byte   // the definition; Realm{Durability, Servers}.Document() unless set
 	TLS     bool     // all connections use it
 	Environ []string // of the servers, but for PERDURE_ variables; that of this process unless set
+
+	// RoundTrip is added between the servers, as between zones. Clients have no delay.
+	RoundTrip time.Duration
 }
 
 // Servers are core servers on this machine, each a process: s1, s2 and so on.
@@ -40,7 +44,8 @@ type ServerOptions struct {
 type Servers struct {
 	fleet *fleet.Fleet
 	dir   workDir
-	tls   *tls.Config // of clients; nil: none
+	tls   *tls.Config    // of clients; nil: none
+	apart *delay.Proxies // nil without a round trip
 
 	mu   sync.Mutex
 	past Usage // of the processes that were killed
@@ -75,6 +80,11 @@ func StartServers(ctx context.Context, binary string, servers int, durability st
 			return nil, errors.Join(err, s.Stop())
 		}
 	}
+	if o.RoundTrip > 0 {
+		if err := s.separate(o.RoundTrip); err != nil {
+			return nil, errors.Join(err, s.Stop())
+		}
+	}
 	if err := s.start(ctx, o.Realm); err != nil {
 		return nil, errors.Join(err, s.Stop())
 	}
@@ -95,6 +105,20 @@ func newServers(binary string, environ []string, dir workDir, ports []int) *Serv
 		}
 	}
 	return s
+}
+
+// separate lets the servers reach each other only through proxies that add a round trip.
+func (s *Servers) separate(roundTrip time.Duration) error {
+	s.apart = delay.New(roundTrip)
+	for _, n := range s.fleet.Nodes {
+		proxy, err := s.apart.Before(n.Peer)
+		if err != nil {
+			return fmt.Errorf("bench: %w", err)
+		}
+		n.More = append(n.More, "--listen-peer", n.Peer, "--advertise-peer", proxy) // the last flag counts
+		n.Peer = proxy
+	}
+	return nil
 }
 
 // start starts all servers and applies their realm definition.
@@ -211,6 +235,9 @@ func (s *Servers) Ready(ctx context.Context) error {
 // nothing.
 func (s *Servers) Stop() error {
 	s.fleet.Kill()
+	if s.apart != nil {
+		s.apart.Close()
+	}
 	return s.dir.remove()
 }
 

@@ -139,6 +139,9 @@ func (f *Figures) parts() []string {
 		parts = append(parts, fmt.Sprintf("%d/s", f.Rate))
 	}
 	add(f.Workers, "worker", "workers")
+	if f.Queues > 1 {
+		add(f.Queues, "queue", "queues")
+	}
 	add(f.Durables, "durable", "durables")
 	add(f.Matchers, "matcher", "matchers")
 	add(f.Clusters, "cluster", "clusters")
@@ -153,6 +156,9 @@ func (f *Figures) parts() []string {
 	}
 	if f.TLS {
 		parts = append(parts, "TLS")
+	}
+	if f.RoundTrip > 0 {
+		parts = append(parts, roundTripText(f.RoundTrip))
 	}
 	add(int(f.More["kills"]), "kill", "kills")
 	if voters := int(f.More["voters"]); voters > 0 {
@@ -170,6 +176,10 @@ func (f *Figures) parts() []string {
 		parts = append(parts, "warm-up "+secondsText(f.Warmup))
 	}
 	return parts
+}
+
+func roundTripText(micros int64) string {
+	return "round trip " + (time.Duration(micros) * time.Microsecond).String()
 }
 
 func secondsText(s float64) string { return time.Duration(s * float64(time.Second)).String() }
@@ -235,6 +245,7 @@ func WriteCSV(w io.Writer, list []*Summary) error {
 			header = append(header, name+"_min", name+"_max")
 		}
 	}
+	header = append(header, "queues", "round_trip_us") // last, so that the columns of earlier versions keep their places
 	out := csv.NewWriter(w)
 	_ = out.Write(header) // Flush returns its error
 	for _, s := range list {
@@ -252,7 +263,7 @@ func WriteCSV(w io.Writer, list []*Summary) error {
 				line = append(line, cell(s.Min, name), cell(s.Max, name))
 			}
 		}
-		_ = out.Write(line)
+		_ = out.Write(append(line, strconv.Itoa(s.Queues), strconv.FormatInt(s.RoundTrip, 10)))
 	}
 	out.Flush()
 	return out.Error()

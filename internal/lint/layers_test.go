@@ -107,7 +107,8 @@ var layers = []layer{
 	{"internal/outcome", of("client")},
 	{"client/importer", of("internal/wholefile", "client", "message", "message/portable", "realm", "internal/outcome", "internal/usertext")},
 	{"bench/internal/chart", nil},
-	{"bench", of("client", "message", "bench/internal/chart", "internal/fleet", "internal/certs")},
+	{"bench/internal/delay", nil},
+	{"bench", of("client", "message", "bench/internal/chart", "bench/internal/delay", "internal/fleet", "internal/certs")},
 	{"perduretest", of("server", "client", "api/perdure/v1")},
 
 	// The API over HTTP is a client of its own server. The program gives it to package server.

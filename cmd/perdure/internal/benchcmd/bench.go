@@ -12,7 +12,8 @@ func Command(p *cli.Program) *cobra.Command {
 	cmd := p.Group(&cobra.Command{
 		Use:   "bench",
 		Short: "Measure how fast a cluster is",
-		Example: "  perdure bench publish\n" +
+		Example: "  perdure bench everyday\n" +
+			"  perdure bench publish\n" +
 			"  perdure bench stream --runs 3 --report stream.html",
 	})
 	for _, v := range benchVerbs {

@@ -77,7 +77,11 @@ func flagErrors(err error) string {
 // checkZeros returns an error if the user has given 0 for a flag that needs a positive number. In
 // a bench.Load such a 0 would mean the default.
 func (o *benchOptions) checkZeros(cmd *cobra.Command, v benchVerb) error {
-	for _, name := range []string{"count", "publishers", "window", "batch", "rate", "durables", "matchers", "clusters", "backlog", "kills"} {
+	positive := []string{"count", "publishers", "window", "batch", "rate", "durables", "matchers", "clusters", "backlog", "kills"}
+	if v.name == "everyday" {
+		positive = []string{"publishers", "workers", "queues", "prefetch", "backlog"}
+	}
+	for _, name := range positive {
 		f := cmd.Flags().Lookup(name)
 		if f == nil || !f.Changed || name == "backlog" && v.name == "backlog" {
 			continue
@@ -140,7 +144,7 @@ func (o *benchOptions) checkConnect(cmd *cobra.Command) error {
 	if bench.NeedsServers(o.scenario) {
 		return cli.Usagef(cmd, "--connect: %s needs servers of its own; omit --connect", o.scenario)
 	}
-	for _, flag := range []string{"servers", "fast", "tls"} {
+	for _, flag := range []string{"servers", "fast", "tls", "round-trip"} {
 		if cmd.Flags().Changed(flag) {
 			return cli.Usagef(cmd, "--%s cannot be combined with --connect: the cluster runs already", flag)
 		}

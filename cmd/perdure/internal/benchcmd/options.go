@@ -1,6 +1,7 @@
 package benchcmd
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -21,7 +22,9 @@ type benchOptions struct {
 	servers    numbers
 	durability []string
 	tls        []string // off, on
+	roundTrips []time.Duration
 	workers    numbers
+	queues     numbers
 	durables   numbers
 	matchers   numbers
 	clusters   numbers
@@ -52,6 +55,7 @@ func (o *benchOptions) flags(cmd *cobra.Command, v benchVerb) {
 	o.ownFlags(cmd, v)
 	f.IntVar(&o.runs, "runs", 1, "how often each load is run; the medians are printed; 3 with --report unless given")
 	numbersFlag(f, &o.servers, "servers", max(3, v.servers), "servers to start: 1, 3, 5 or 7")
+	f.DurationSliceVar(&o.roundTrips, "round-trip", []time.Duration{0}, "time that is added to a round trip between servers, such as 1ms between zones")
 	f.StringVar(&o.connect, "connect", "", "addresses of servers of a running cluster")
 	cli.ProxyFlag(cmd, &o.proxy)
 	f.StringVar(&o.load.Endpoint, "endpoint", "", "endpoint of the running cluster; bench unless given")
@@ -70,8 +74,8 @@ func (o *benchOptions) flags(cmd *cobra.Command, v benchVerb) {
 func (o *benchOptions) loadFlags(v benchVerb) *pflag.FlagSet {
 	f := pflag.NewFlagSet(v.name, pflag.ContinueOnError)
 	f.SortFlags = false
-	numbersFlag(f, &o.sizes, "size", 128, "bytes of a body")
-	numbersFlag(f, &o.publishers, "publishers", 1, "publishers, each with a connection")
+	numbersFlag(f, &o.sizes, "size", cmp.Or(v.size, 128), "bytes of a body")
+	numbersFlag(f, &o.publishers, "publishers", max(1, v.clients), "publishers, each with a connection")
 	f.IntVar(&o.load.Window, "window", client.DefaultWindowBatches, "batches of a publisher in its window")
 	f.IntVar(&o.load.Batch, "batch", client.DefaultBatchTarget, "bytes at which a batch is sent")
 	f.StringSliceVar(&o.durability, "durability", []string{"async"}, "durability of the store: memory, async or sync")
@@ -98,20 +102,32 @@ func (o *benchOptions) ownFlags(cmd *cobra.Command, v benchVerb) {
 			f.IntVar(&o.load.Together, name, 0, "messages that one call publishes as a unit and waits for; 0 for single messages")
 			cli.Alias(cmd, name, "together")
 		case "rate":
-			rate := bench.DefaultRate
+			rate, usage := bench.DefaultRate, "messages a second, of all publishers"
 			switch v.name {
+			case "everyday":
+				rate, usage = 0, usage+"; 0 for as many as are confirmed"
 			case "backup":
 				rate = bench.DefaultBackupRate
 			case "rejoin", "resize":
 				rate = bench.DefaultSteadyRate
 			}
-			f.IntVar(&o.load.Rate, name, rate, "messages a second, of all publishers")
+			f.IntVar(&o.load.Rate, name, rate, usage)
 		case "workers":
-			numbersFlag(f, &o.workers, name, 0, "subscribers that share a durable; 0 for one of a standard durable")
+			usage := "subscribers that share a durable"
+			if v.clients == 0 {
+				usage += "; 0 for one of a standard durable"
+			}
+			numbersFlag(f, &o.workers, name, v.clients, usage)
+		case "queues":
+			numbersFlag(f, &o.queues, name, 1, "stores of one cluster, among which the publishers and workers are divided")
 		case "durables":
 			numbersFlag(f, &o.durables, name, 1, "durables that consume, each with a subscriber")
 		case "prefetch":
-			f.IntVar(&o.load.Prefetch, name, 0, "messages that a subscriber holds unacknowledged; 0 for the durable's limit")
+			prefetch, usage := bench.EverydayPrefetch, "messages that a subscriber holds unacknowledged"
+			if v.name != "everyday" {
+				prefetch, usage = 0, usage+"; 0 for the durable's limit"
+			}
+			f.IntVar(&o.load.Prefetch, name, prefetch, usage)
 		case "matchers":
 			numbersFlag(f, &o.matchers, name, 100, "durables that each want a part of the messages")
 		case "clusters":

@@ -30,9 +30,11 @@ func (o *benchOptions) points() []benchPoint {
 	points = spread(points, o.servers, func(p *benchPoint, n int) { p.servers = n })
 	points = spread(points, o.durability, func(p *benchPoint, d string) { p.durability = d })
 	points = spread(points, o.tls, func(p *benchPoint, s string) { p.load.TLS = s == "on" })
+	points = spread(points, o.roundTrips, func(p *benchPoint, d time.Duration) { p.load.RoundTrip = d })
 	points = spread(points, o.sizes, func(p *benchPoint, n int) { p.load.Size = n })
 	points = spread(points, o.publishers, func(p *benchPoint, n int) { p.load.Publishers = n })
 	points = spread(points, o.workers, func(p *benchPoint, n int) { p.load.Workers = n })
+	points = spread(points, o.queues, func(p *benchPoint, n int) { p.load.Queues = n })
 	points = spread(points, o.durables, func(p *benchPoint, n int) { p.load.Durables = n })
 	points = spread(points, o.matchers, func(p *benchPoint, n int) { p.load.Matchers = n })
 	points = spread(points, o.clusters, func(p *benchPoint, n int) { p.load.Clusters = n })
@@ -101,7 +103,7 @@ func benchOnce(ctx context.Context, p *cli.Program, o *benchOptions, pt benchPoi
 		}
 		realm := pt.load.Realm(pt.durability, pt.servers)
 		servers, err := bench.StartServers(ctx, self, pt.servers, pt.durability, bench.ServerOptions{
-			Dir: o.dir, Realm: realm.Document(), Environ: p.Environ, TLS: pt.load.TLS,
+			Dir: o.dir, Realm: realm.Document(), Environ: p.Environ, TLS: pt.load.TLS, RoundTrip: pt.load.RoundTrip,
 		})
 		if err != nil {
 			return nil, err

@@ -9,6 +9,8 @@ type benchVerb struct {
 	flags    []string // flags that only some scenarios have
 	lacks    []string // common flags that would do nothing here
 	timeless bool     // the scenario measures no times of messages
+	size     int      // the default of --size if it is not 128
+	clients  int      // the default of --publishers and --workers if it is not 1 and 0
 	servers  int      // the default of --servers if it is not 3
 	counts   bool     // the load ends after --count messages, unless a duration is given
 	long     string
@@ -17,6 +19,17 @@ type benchVerb struct {
 
 // benchVerbs are all scenarios that have a command.
 var benchVerbs = []benchVerb{{
+	name: "everyday", flags: []string{"workers", "queues", "rate", "prefetch", "backlog"}, lacks: []string{"window", "batch"},
+	size: bench.EverydaySize, clients: bench.EverydayClients,
+	long: "Each publisher and each worker has a connection. A publisher sends one message at a time, and\n" +
+		"waits for its confirmation. The workers share a durable, and handle and acknowledge each message.\n" +
+		"The rate counts handled messages, and the times to receive end in the handler. Publishers wait\n" +
+		"while more than --backlog messages, 5,000 unless given, are not handled.",
+	example: "  perdure bench everyday --durability async,sync\n" +
+		"  perdure bench everyday --publishers 256 --workers 64 --rate 2000\n" +
+		"  perdure bench everyday --queues 100 --publishers 100 --workers 100\n" +
+		"  perdure bench everyday --round-trip 0,1ms --runs 3",
+}, {
 	name: "publish", flags: []string{"count", "atomic-batch", "wait-each"}, counts: true,
 	long: "Before the measurement the command publishes 5 % of --count, at least one message, to warm up. A\n" +
 		"running cluster stores these messages, too. With --duration the load runs for that time, and not\n" +
