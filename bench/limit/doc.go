@@ -4,6 +4,9 @@
 // A confirms a batch when two of the three have appended it. There is no Raft, no gRPC
 // and no Pebble, so no replicated store can be much faster.
 //
+// In an everyday load, A gathers single messages of many connections into batches. It also
+// delivers the confirmed messages to workers, and logs their acknowledgements.
+//
 // It also measures perdure with the same bodies, batches and windows, in turns, and
 // prints the figures of both.
 //

@@ -71,6 +71,12 @@ func writeFrame(w net.Conn, number uint64, batch []byte) error {
 	return err
 }
 
+// appendFrame appends a frame to b, so that one write can send several.
+func appendFrame(b []byte, number uint64, batch []byte) []byte {
+	b = binary.LittleEndian.AppendUint32(b, uint32(len(batch)))
+	return append(binary.LittleEndian.AppendUint64(b, number), batch...)
+}
+
 func readAck(r *bufio.Reader) (uint64, error) {
 	var b [8]byte
 	_, err := io.ReadFull(r, b[:])

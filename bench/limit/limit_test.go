@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/perdure/perdure/bench/limit/everyday"
 	"github.com/perdure/perdure/bench/limit/ours"
 	"github.com/perdure/perdure/bench/limit/program"
 	"github.com/perdure/perdure/bench/limit/ratio"
@@ -139,7 +140,7 @@ func TestFlags(t *testing.T) {
 	if o, err = parse([]string{"--quick", "--warmup", "6"}, io.Discard); err != nil || o.Time != 2*time.Second || o.Warm != 6*time.Second {
 		t.Errorf("--quick --warmup 6: %+v, %v", o, err)
 	}
-	if n := len(o.loads("async")); n != len(scenarios)*len(sizes) {
+	if n := len(o.loads("async")); n != len(everyday.Shapes)+len(scenarios)*len(sizes) {
 		t.Errorf("%d loads unless told otherwise", n)
 	}
 	for flag, want := range map[string][]string{
@@ -167,7 +168,7 @@ func TestBothSides(t *testing.T) {
 	}
 	defer binary.Close()
 	o := options{
-		Options:    program.Options{Runs: 1, Warm: 20 * time.Millisecond, Time: 200 * time.Millisecond, Progress: io.Discard},
+		Options:    program.Options{Runs: 1, Warm: 20 * time.Millisecond, Time: 20 * time.Millisecond, Progress: io.Discard},
 		publishers: 2, batch: 4096, window: 4, segment: 1 << 20, files: []string{filesCache, filesSame}, trials: 1,
 	}
 	if o.Only, err = ratio.ParseSelection("128", []string{"128"}); err != nil {
@@ -181,6 +182,14 @@ func TestBothSides(t *testing.T) {
 			t.Fatal(err)
 		}
 		rows = append(rows, more...)
+	}
+	l := load{
+		Load: ratio.Load{Size: 8, Durability: durabilitySync, RoundTrip: 1000}, time: o.Time,
+		everyday: &everyday.Shape{Queues: 1, Publishers: 2, Workers: 1},
+	}
+	// No message can be handled before it has been to a follower and back.
+	if f, err := runPipeline(ctx, o.setups(l)[0], l); err != nil || f[ratio.P50] < float64(l.RoundTrip) {
+		t.Errorf("an everyday load with a round trip: %v, %v", f, err)
 	}
 	if left, err := os.ReadDir(os.TempDir()); err != nil || len(left) != 0 {
 		t.Errorf("%v left, %v", left, err)

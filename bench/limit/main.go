@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/perdure/perdure/bench/limit/everyday"
 	"github.com/perdure/perdure/bench/limit/program"
 )
 
@@ -40,10 +41,13 @@ func parse(args []string, progress io.Writer) (options, error) {
 	o := options{segment: segmentSize}
 	table := program.Table{
 		Name: peerName, About: "Our figures beside those of the naked pipeline.",
-		Only: "publish, publish/128/sync or publish_sync,1024", Quick: "three pairs of 2 s instead of five of 5 s",
+		Only: "everyday, 16x16/sync, publish/128/sync or publish_sync,1024", Quick: "three pairs of 2 s instead of five of 5 s",
 		Known: slices.Concat(scenarios, durabilities, []string{peerName}),
 	}
-	for _, s := range sizes {
+	for _, s := range everyday.Shapes {
+		table.Known = append(table.Known, s.Name)
+	}
+	for _, s := range append([]int{everyday.Size}, sizes...) {
 		table.Known = append(table.Known, strconv.Itoa(s))
 	}
 	var err error
@@ -53,7 +57,7 @@ func parse(args []string, progress io.Writer) (options, error) {
 		f.IntVar(&o.batch, "batch", 64<<10, "bytes of a batch")
 		f.IntVar(&o.window, "window", 8, "batches of a publisher that are not confirmed")
 		f.Float64Var(&warmup, "warmup", 0, "seconds before the clock runs; two fifths of -seconds, 2 s at most, unless given")
-		f.StringVar(&files, "files", filesNew, "files of the pipeline: new (cache or direct, the faster one), cache, direct or same")
+		f.StringVar(&files, "files", filesNew, "files of the pipeline, except in everyday loads: new (cache or direct, the faster one), cache, direct or same")
 	})
 	if err == nil && warmup < 0 {
 		err = &program.UsageError{Err: fmt.Errorf("-warmup %v: it cannot be negative", warmup)}

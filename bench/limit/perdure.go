@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/perdure/perdure/bench"
+	"github.com/perdure/perdure/bench/limit/everyday"
 	"github.com/perdure/perdure/bench/limit/ours"
 	"github.com/perdure/perdure/bench/limit/ratio"
 )
@@ -13,7 +14,10 @@ type perdure struct{ binary *ours.Binary }
 
 // run does the same as runPipeline, on three servers of perdure.
 func (p perdure) run(ctx context.Context, l load) (ratio.Figures, error) {
-	f, err := p.binary.Run(ctx, l.Durability, bench.Load{
+	if l.everyday != nil {
+		return everyday.Figures(p.binary.Run(ctx, l.Load, l.everydayLoad()))
+	}
+	f, err := p.binary.Run(ctx, l.Load, bench.Load{
 		Scenario: publish, Size: l.Size, Publishers: l.publishers, Window: l.window, Batch: l.batch,
 		Sync: l.oneByOne(), Warmup: l.warm, Duration: l.time,
 	})

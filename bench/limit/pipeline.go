@@ -6,24 +6,41 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
+	"github.com/perdure/perdure/bench/internal/delay"
 	"github.com/perdure/perdure/bench/limit/child"
+	"github.com/perdure/perdure/bench/limit/everyday"
 	"github.com/perdure/perdure/bench/limit/ratio"
 )
 
-// pipeline is three running servers of this program, A first.
+// setup is one way to run the pipeline.
+type setup struct {
+	files  string
+	size   int64 // of a file that is overwritten, in bytes
+	rounds int   // of an everyday load that may be on their way; 0 for other loads
+}
+
+func (s setup) String() string {
+	if s.rounds > 0 {
+		return fmt.Sprintf("%s, rounds %d", s.files, s.rounds)
+	}
+	return s.files
+}
+
+// pipeline is three running servers of this program.
 type pipeline struct {
-	servers []*child.Child
+	servers []*child.Child // A is the last
+	apart   *delay.Proxies
 	address string // of A
 	dir     string
 }
 
-// startPipeline starts the servers with a kind of files, and waits until they are
-// ready. size is the size of files that are overwritten.
-func startPipeline(ctx context.Context, files string, size int64, sync bool) (_ *pipeline, err error) {
-	p := &pipeline{}
+// startPipeline starts the servers for a load, and waits until they are ready.
+func startPipeline(ctx context.Context, s setup, l load) (_ *pipeline, err error) {
+	p := &pipeline{apart: delay.New(l.Distance())}
 	defer func() {
 		if err != nil {
 			p.stop()
@@ -32,24 +49,28 @@ func startPipeline(ctx context.Context, files string, size int64, sync bool) (_ 
 	if p.dir, err = os.MkdirTemp("", "perdure-limit-"); err != nil {
 		return nil, err
 	}
-	start := func(name, followers string) (string, error) {
-		c, out, err := child.Start(os.Stderr, serveWord, "-file", filepath.Join(p.dir, name),
-			"-files", files, fmt.Sprintf("-size=%d", size), fmt.Sprintf("-sync=%v", sync), "-followers", followers)
+	start := func(name string, more ...string) (string, error) {
+		args := []string{serveWord, "-file", filepath.Join(p.dir, name),
+			"-files", s.files, fmt.Sprintf("-size=%d", s.size), fmt.Sprintf("-sync=%v", l.Durability == durabilitySync)}
+		c, out, err := child.Start(os.Stderr, append(args, more...)...)
 		if err != nil {
 			return "", err
 		}
 		p.servers = append(p.servers, c)
 		return child.Line(ctx, out)
 	}
-	b, err := start("b", "")
-	if err != nil {
-		return nil, err
+	var followers []string
+	for _, name := range []string{"b", "c"} {
+		address, err := start(name)
+		if err == nil {
+			address, err = p.apart.Before(address)
+		}
+		if err != nil {
+			return nil, err
+		}
+		followers = append(followers, address)
 	}
-	c, err := start("c", "")
-	if err != nil {
-		return nil, err
-	}
-	p.address, err = start("a", b+","+c)
+	p.address, err = start("a", "-followers", strings.Join(followers, ","), fmt.Sprintf("-rounds=%d", s.rounds))
 	return p, err
 }
 
@@ -59,16 +80,20 @@ func (p *pipeline) stop() {
 	for _, s := range p.servers {
 		s.Stop()
 	}
+	p.apart.Close()
 	_ = os.RemoveAll(p.dir)
 }
 
 // runPipeline starts a pipeline, puts the load on it, and removes its files.
-func runPipeline(ctx context.Context, files string, size int64, l load) (ratio.Figures, error) {
-	p, err := startPipeline(ctx, files, size, l.Durability == durabilitySync)
+func runPipeline(ctx context.Context, s setup, l load) (ratio.Figures, error) {
+	p, err := startPipeline(ctx, s, l)
 	if err != nil {
 		return nil, err
 	}
 	defer p.stop()
+	if l.everyday != nil {
+		return everyday.Run(ctx, l.everydayLoad(), broker(p.address), child.PIDs(p.servers))
+	}
 	return p.run(ctx, l)
 }
 
@@ -101,12 +126,15 @@ func (p *pipeline) run(ctx context.Context, l load) (ratio.Figures, error) {
 	if err := wait(ctx, l.warm); err != nil {
 		return nil, err
 	}
-	before, began := confirmed(publishers), time.Now()
 	for _, pub := range publishers {
 		pub.timed.Store(true)
 	}
-	if err := wait(ctx, l.time); err != nil {
-		return nil, err
+	before, began := confirmed(publishers), time.Now()
+	// On a busy machine, a short measurement may end before a message has passed.
+	for more := true; more; more = confirmed(publishers) == before && time.Since(began) < time.Minute {
+		if err := wait(ctx, l.time); err != nil {
+			return nil, err
+		}
 	}
 	rate := float64(confirmed(publishers)-before) / time.Since(began).Seconds()
 	f := ratio.Figures{ratio.MsgsPerSecond: rate, ratio.MBPerSecond: rate * float64(l.Size) / 1e6}

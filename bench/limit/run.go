@@ -40,12 +40,12 @@ func run(ctx context.Context, args []string, out, progress io.Writer) (err error
 }
 
 // compare measures one load on perdure and on the pipeline, in turns. Short trials
-// choose the kind of file with which the pipeline is faster.
+// choose the setup with which the pipeline is fastest.
 func (o options) compare(ctx context.Context, us perdure, l load) ([]ratio.Row, error) {
 	var paths []ratio.Path
-	for _, files := range o.files {
-		paths = append(paths, ratio.Path{Name: files, Run: o.tell(peerName+", files "+files, l, func(ctx context.Context, l load) (ratio.Figures, error) {
-			return runPipeline(ctx, files, o.segment, l)
+	for _, s := range o.setups(l) {
+		paths = append(paths, ratio.Path{Name: s.String(), Run: o.tell(peerName+", files "+s.String(), l, func(ctx context.Context, l load) (ratio.Figures, error) {
+			return runPipeline(ctx, s, l)
 		})})
 	}
 	fastest, err := ratio.Best(ctx, o.trials, ratio.MsgsPerSecond, paths)
@@ -61,6 +61,24 @@ func (o options) compare(ctx context.Context, us perdure, l load) ([]ratio.Row, 
 		rows[i].PeerPath = fastest.Name
 	}
 	return rows, err
+}
+
+// setups returns the setups to try. An everyday load keeps no message for long, so its servers may
+// overwrite a small file. With one round on its way it gathers most, and with several it waits least.
+func (o options) setups(l load) []setup {
+	if l.everyday != nil {
+		size := min(o.segment, queueSegmentSize)
+		several := setup{filesSame, size, queueRounds}
+		if l.everyday.Rate > 0 { // trials cannot tell, because both reach the rate
+			return []setup{several}
+		}
+		return []setup{{filesSame, size, 1}, several}
+	}
+	var all []setup
+	for _, files := range o.files {
+		all = append(all, setup{files: files, size: o.segment})
+	}
+	return all
 }
 
 // tell runs one side, and prints its result as progress.

@@ -41,10 +41,20 @@ type server struct {
 	}
 }
 
-// origin is the connection that a frame came from, and its number there.
+// origin is the sender of a frame, and its number there.
 type origin struct {
-	conn   net.Conn
+	from   sender
 	number uint64
+}
+
+// A sender learns up to which number a majority has its frames. One goroutine tells it.
+type sender interface{ confirmed(number uint64) }
+
+// remote is a sender at the other end of a connection.
+type remote struct{ conn net.Conn }
+
+func (r remote) confirmed(number uint64) {
+	_ = writeAck(r.conn, number) // a client that has disconnected needs none
 }
 
 // progress says that one of the three has appended everything up to a number.
@@ -62,6 +72,7 @@ func serve(args []string) error {
 	size := flags.Int64("size", segmentSize, "bytes of a file that is written over")
 	sync := flags.Bool("sync", false, "fdatasync before a batch counts as appended")
 	peers := flags.String("followers", "", "addresses of the followers")
+	rounds := flags.Int("rounds", 0, "serve queues, with at most so many rounds on their way")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -79,6 +90,10 @@ func serve(args []string) error {
 	}
 	go s.writeDisk(log)
 	go s.confirm()
+	receive := s.receive
+	if *rounds > 0 {
+		receive = newQueues(s, *rounds).receive
+	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return err
@@ -89,7 +104,7 @@ func serve(args []string) error {
 		if err != nil {
 			return err
 		}
-		go s.receive(conn)
+		go receive(conn)
 	}
 }
 
@@ -136,18 +151,23 @@ func (s *server) receive(conn net.Conn) {
 			_ = conn.Close()
 			return
 		}
-		s.order.Lock()
-		s.order.last++
-		i := newItem(s.order.last, batch, 1+len(s.followers))
-		s.waiting.Lock()
-		s.waiting.origins = append(s.waiting.origins, origin{conn, number})
-		s.waiting.Unlock()
-		for _, f := range s.followers {
-			f <- i
-		}
-		s.disk <- i
-		s.order.Unlock()
+		s.enter(origin{remote{conn}, number}, batch)
 	}
+}
+
+// enter puts a frame into the queues of the disk and of the followers.
+func (s *server) enter(o origin, batch []byte) {
+	s.order.Lock()
+	defer s.order.Unlock()
+	s.order.last++
+	i := newItem(s.order.last, batch, 1+len(s.followers))
+	s.waiting.Lock()
+	s.waiting.origins = append(s.waiting.origins, o)
+	s.waiting.Unlock()
+	for _, f := range s.followers {
+		f <- i
+	}
+	s.disk <- i
 }
 
 // writeDisk appends all waiting frames at once, with one sync.
@@ -203,16 +223,16 @@ func majority(has []uint64) uint64 {
 }
 
 // answer acknowledges the n oldest waiting frames, with one acknowledgement for each
-// connection.
+// sender.
 func (s *server) answer(n int) {
-	last := make(map[net.Conn]uint64, 4)
+	last := make(map[sender]uint64, 4)
 	s.waiting.Lock()
 	for _, o := range s.waiting.origins[:n] {
-		last[o.conn] = o.number
+		last[o.from] = o.number
 	}
 	s.waiting.origins = append(s.waiting.origins[:0], s.waiting.origins[n:]...)
 	s.waiting.Unlock()
-	for conn, number := range last {
-		_ = writeAck(conn, number) // a client that has disconnected needs none
+	for from, number := range last {
+		from.confirmed(number)
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"go.etcd.io/etcd/server/v3/embed"
 	"go.uber.org/zap"
 
+	"github.com/perdure/perdure/bench/internal/delay"
 	"github.com/perdure/perdure/bench/limit/child"
 	"github.com/perdure/perdure/bench/limit/ratio"
 	"github.com/perdure/perdure/internal/fleet"
@@ -49,7 +50,7 @@ func (p *etcdPeer) paths(l load) []ratio.Path {
 	path := func(name string, conns, clients int) ratio.Path {
 		return ratio.Path{Name: name, Run: func(ctx context.Context) (ratio.Figures, error) { return p.run(ctx, l, conns, clients) }}
 	}
-	if l.table {
+	if l.keys > 0 {
 		return []ratio.Path{path("64 clients on 8 connections", 8, mapCallers)}
 	}
 	if l.oneByOne {
@@ -63,14 +64,14 @@ func (p *etcdPeer) paths(l load) []ratio.Path {
 
 func (p *etcdPeer) run(ctx context.Context, l load, conns, clients int) (ratio.Figures, error) {
 	if p.current == nil {
-		c, err := startEtcd(ctx)
+		c, err := startEtcd(ctx, l.Distance())
 		if err != nil {
 			return nil, err
 		}
 		p.current = c
 	}
 	use := p.current.put
-	if l.table {
+	if l.keys > 0 {
 		use = p.current.useTable
 	}
 	f, err := use(ctx, l, conns, clients)
@@ -82,11 +83,11 @@ func (p *etcdPeer) run(ctx context.Context, l load, conns, clients int) (ratio.F
 }
 
 // serveEtcd runs this program as a server of etcd. Arguments: name, directory, client
-// URL, peer URL, and all peers as NAME=URL,...
+// URL, peer URL, the URL that peers dial, and all peers as NAME=URL,...
 func serveEtcd(args []string) error {
 	child.Follow()
-	if len(args) != 5 {
-		return fmt.Errorf("%d arguments: five are needed", len(args))
+	if len(args) != 6 {
+		return fmt.Errorf("%d arguments: six are needed", len(args))
 	}
 	client, err := url.Parse(args[2])
 	if err != nil {
@@ -96,10 +97,14 @@ func serveEtcd(args []string) error {
 	if err != nil {
 		return err
 	}
+	dialled, err := url.Parse(args[4])
+	if err != nil {
+		return err
+	}
 	c := embed.NewConfig()
-	c.Name, c.Dir, c.InitialCluster, c.LogLevel = args[0], args[1], args[4], "error"
+	c.Name, c.Dir, c.InitialCluster, c.LogLevel = args[0], args[1], args[5], "error"
 	c.ListenClientUrls, c.AdvertiseClientUrls = []url.URL{*client}, []url.URL{*client}
-	c.ListenPeerUrls, c.AdvertisePeerUrls = []url.URL{*peer}, []url.URL{*peer}
+	c.ListenPeerUrls, c.AdvertisePeerUrls = []url.URL{*peer}, []url.URL{*dialled}
 	c.QuotaBackendBytes = 8 << 30
 	s, err := embed.StartEtcd(c)
 	if err != nil {
@@ -113,12 +118,13 @@ type etcdCluster struct {
 	dir     string
 	urls    []string // for clients
 	servers []*child.Child
+	apart   *delay.Proxies
 	leader  string // its URL; publishers connect to it directly
 }
 
 // startEtcd starts three servers and waits until they have a leader.
-func startEtcd(ctx context.Context) (c *etcdCluster, err error) {
-	c = &etcdCluster{}
+func startEtcd(ctx context.Context, roundTrip time.Duration) (c *etcdCluster, err error) {
+	c = &etcdCluster{apart: delay.New(roundTrip)}
 	defer func() {
 		if err != nil {
 			err = fmt.Errorf("start etcd: %w", err)
@@ -133,14 +139,19 @@ func startEtcd(ctx context.Context) (c *etcdCluster, err error) {
 		return c, err
 	}
 	address := func(port int) string { return fmt.Sprintf("http://127.0.0.1:%d", port) }
-	var all []string
+	var dialled, all []string
 	for i := range 3 {
 		c.urls = append(c.urls, address(ports[i]))
-		all = append(all, fmt.Sprintf("e%d=%s", i+1, address(ports[3+i])))
+		proxy, err := c.apart.Before(fmt.Sprint("127.0.0.1:", ports[3+i]))
+		if err != nil {
+			return c, err
+		}
+		dialled = append(dialled, "http://"+proxy)
+		all = append(all, fmt.Sprintf("e%d=%s", i+1, dialled[i]))
 	}
 	for i := range 3 {
 		name := fmt.Sprint("e", i+1)
-		s, _, err := child.Start(os.Stderr, etcdWord, name, filepath.Join(c.dir, name), c.urls[i], address(ports[3+i]), strings.Join(all, ","))
+		s, _, err := child.Start(os.Stderr, etcdWord, name, filepath.Join(c.dir, name), c.urls[i], address(ports[3+i]), dialled[i], strings.Join(all, ","))
 		if err != nil {
 			return c, err
 		}
@@ -200,17 +211,10 @@ func (c *etcdCluster) stop() {
 	for _, s := range c.servers {
 		s.Stop()
 	}
+	c.apart.Close()
 	if c.dir != "" {
 		_ = os.RemoveAll(c.dir)
 	}
-}
-
-func (c *etcdCluster) pids() []int {
-	var pids []int
-	for _, s := range c.servers {
-		pids = append(pids, s.PID())
-	}
-	return pids
 }
 
 // put lets clients put values. Each waits until its previous put is confirmed.
@@ -247,12 +251,12 @@ func (c *etcdCluster) put(ctx context.Context, l load, conns, clients int) (rati
 					fail(fmt.Errorf("put: %w", err))
 					return
 				}
-				m.messages.Add(1)
 				if l.oneByOne {
 					m.time(time.Since(began))
 				}
+				m.messages.Add(1)
 			}
 		})
 	}
-	return m.measure(ctx, l, c.pids())
+	return m.measure(ctx, l, child.PIDs(c.servers))
 }

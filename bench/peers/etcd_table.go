@@ -9,11 +9,9 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/perdure/perdure/bench/limit/child"
 	"github.com/perdure/perdure/bench/limit/ratio"
 )
-
-// tableKeys is how many keys the table has, as in the scenario map of package bench.
-const tableKeys = 100_000
 
 func tableKey(i int) string {
 	return string(binary.BigEndian.AppendUint64(nil, uint64(i)))
@@ -47,7 +45,7 @@ func (c *etcdCluster) useTable(ctx context.Context, l load, conns, clients int) 
 		_, err := s.Txn(ctx).Then(ops...).Commit()
 		return err
 	}
-	for first := 0; first < tableKeys; first += mapTogether {
+	for first := 0; first < l.keys; first += mapTogether {
 		if err := put(ctx, shared[0], func(i int) int { return first + i }); err != nil {
 			return nil, fmt.Errorf("fill the table: %w", err)
 		}
@@ -62,9 +60,9 @@ func (c *etcdCluster) useTable(ctx context.Context, l load, conns, clients int) 
 			for ctx.Err() == nil {
 				n, err := int64(1), error(nil)
 				if l.together > 0 {
-					n, err = mapTogether, put(ctx, shared[i%conns], func(int) int { return rand.IntN(tableKeys) })
+					n, err = mapTogether, put(ctx, shared[i%conns], func(int) int { return rand.IntN(l.keys) })
 				} else {
-					_, err = shared[i%conns].Get(ctx, tableKey(rand.IntN(tableKeys)))
+					_, err = shared[i%conns].Get(ctx, tableKey(rand.IntN(l.keys)))
 				}
 				if err != nil {
 					fail(fmt.Errorf("table: %w", err))
@@ -74,5 +72,5 @@ func (c *etcdCluster) useTable(ctx context.Context, l load, conns, clients int) 
 			}
 		})
 	}
-	return m.measure(ctx, l, c.pids())
+	return m.measure(ctx, l, child.PIDs(c.servers))
 }

@@ -3,27 +3,33 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
+	"github.com/perdure/perdure/bench"
+	"github.com/perdure/perdure/bench/limit/everyday"
 	"github.com/perdure/perdure/bench/limit/ratio"
 )
 
 // load describes the load of one run, for both sides of a comparison.
 type load struct {
 	ratio.Load
-	publishers int           // each with a connection
-	oneByOne   bool          // a publisher waits for each message
-	rate       int           // messages a second of an open loop; 0: as fast as they are confirmed
-	consumed   bool          // the messages are received and acknowledged while they are published
-	backlog    int           // number of messages to drain; if consumed: limit of unconsumed messages
-	table      bool          // a table of keys is read, or written if together is set
-	together   int           // values that one transaction puts
-	workers    int           // consumers that share a durable; 0: one consumer of a durable of its own
-	warm, time time.Duration // before the measurement, and of the measurement
+	everyday   *everyday.Shape // if it is set, only warm and time apply besides
+	publishers int             // each with a connection
+	oneByOne   bool            // a publisher waits for each message
+	rate       int             // messages a second of an open loop; 0: as fast as they are confirmed
+	consumed   bool            // the messages are received and acknowledged while they are published
+	backlog    int             // number of messages to drain; if consumed: limit of unconsumed messages
+	keys       int             // of a table that is read, or written if together is set; 0: no table
+	together   int             // values that one transaction puts
+	workers    int             // consumers that share a durable; 0: one consumer of a durable of its own
+	warm, time time.Duration   // before the measurement, and of the measurement
 }
 
 // drains reports whether the load consumes a backlog.
 func (l load) drains() bool { return l.backlog > 0 && !l.consumed }
+
+func (l load) everydayLoad() bench.Load { return l.everyday.Load(l.Size, l.warm, l.time) }
 
 // A system runs loads on three servers. One goroutine uses it.
 type system interface {
@@ -40,6 +46,7 @@ type scenario struct {
 	name  string
 	units []string
 	peers map[string][]string // by peer: the durabilities that it can be compared in
+	size  int                 // the only size; 0: all of sizes
 	most  int                 // the greatest size; 0: any
 	// set fills in the load for a size. quick runs have less time.
 	set func(l *load, quick bool)
@@ -49,20 +56,28 @@ type scenario struct {
 const (
 	memory, async, synced = "memory", "async", "sync"
 
-	perdureName, natsName, etcdName = "perdure", "nats", "etcd"
+	perdureName, natsName, etcdName, rabbitName = "perdure", "nats", "etcd", "rabbitmq"
 )
 
 var (
 	sizes        = []int{128, 1024, 16384}
 	durabilities = []string{async, synced, memory}
-	peerNames    = []string{natsName, etcdName}
+	peerNames    = []string{natsName, etcdName, rabbitName}
 
 	rates = []string{ratio.MsgsPerSecond, ratio.MBPerSecond, ratio.CPU}
 )
 
 // scenarios returns all scenarios, in the order of the table.
 func scenarios() []scenario {
-	return []scenario{publish(), publishSync(), stream(), latency(), drain(), drainShared(), mapGet(), mapPut()}
+	return append(everydayLoads(), publish(), publishSync(), stream(), latency(), drain(), drainShared(), mapGet(), mapPut())
+}
+
+// sizes returns the sizes of the scenario's loads.
+func (s scenario) sizes() []int {
+	if s.size > 0 {
+		return []int{s.size}
+	}
+	return slices.DeleteFunc(slices.Clone(sizes), func(size int) bool { return s.most > 0 && size > s.most })
 }
 
 // wait waits for d and returns nil, or returns the reason why ctx ended.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"flag"
 	"fmt"
 	"io"
 	"os"
@@ -8,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/perdure/perdure/bench/limit/everyday"
 	"github.com/perdure/perdure/bench/limit/program"
 )
 
@@ -41,23 +43,27 @@ type options struct {
 	program.Options
 	trial  time.Duration // of a run that tries a path
 	trials int           // of each path
+	rabbit string        // the program that starts a node of RabbitMQ
 }
 
 func parse(args []string, progress io.Writer) (options, error) {
 	table := program.Table{
-		Name: "peers", About: "Our figures beside those of NATS JetStream and etcd.",
-		Only:  "publish, nats/publish/128/async or drain,drain_shared4",
+		Name: "peers", About: "Our figures beside those of NATS JetStream, etcd and RabbitMQ.",
+		Only:  "nats/everyday, 16x16/sync, nats/publish/128/async or drain,drain_shared4",
 		Quick: "three pairs of 2 s instead of five of 5 s, a warm-up of a fourth, and smaller backlogs",
 		Known: slices.Concat(peerNames, durabilities),
 	}
 	for _, s := range scenarios() {
 		table.Known = append(table.Known, s.name)
 	}
-	for _, s := range sizes {
+	for _, s := range append([]int{everyday.Size}, sizes...) {
 		table.Known = append(table.Known, strconv.Itoa(s))
 	}
-	common, err := table.Parse(args, progress, nil)
-	o := options{Options: common, trials: 2}
+	o := options{trials: 2}
+	var err error
+	o.Options, err = table.Parse(args, progress, func(f *flag.FlagSet) {
+		f.StringVar(&o.rabbit, rabbitName, rabbitProgram, "the script of RabbitMQ that starts a node; without it the peer is skipped")
+	})
 	if o.Quick {
 		o.trials, o.Warm = 1, o.Time/4
 	}

@@ -31,6 +31,13 @@ func (m *meter) time(d time.Duration) {
 	m.mu.Unlock()
 }
 
+// untimed reports whether no time has been recorded.
+func (m *meter) untimed() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return len(m.times) == 0
+}
+
 // measure waits for the warm-up and then for the measured time of a running load, and
 // returns the figures. servers has the process ids of the servers.
 func (m *meter) measure(ctx context.Context, l load, servers []int) (ratio.Figures, error) {
@@ -47,7 +54,7 @@ func (m *meter) measure(ctx context.Context, l load, servers []int) (ratio.Figur
 		return nil, err
 	}
 	// On a busy machine, a short measurement may end before the first message has passed.
-	for m.messages.Load() == first && time.Since(began) < time.Minute {
+	for (m.messages.Load() == first || (l.oneByOne || l.rate > 0) && m.untimed()) && time.Since(began) < time.Minute {
 		if err := wait(ctx, l.time); err != nil {
 			return nil, err
 		}

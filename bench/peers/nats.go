@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/perdure/perdure/bench/internal/delay"
 	"github.com/perdure/perdure/bench/limit/child"
 	"github.com/perdure/perdure/bench/limit/ratio"
 	"github.com/perdure/perdure/internal/fleet"
@@ -39,15 +40,15 @@ func (p *natsPeer) close() {
 	}
 }
 
-// cluster returns a running cluster of that durability.
-func (p *natsPeer) cluster(ctx context.Context, durability string) (*natsCluster, error) {
-	if p.current != nil && p.current.durability == durability {
+// cluster returns a running cluster for a load.
+func (p *natsPeer) cluster(ctx context.Context, l load) (*natsCluster, error) {
+	if p.current != nil && p.current.durability == l.Durability && p.current.roundTrip == l.Distance() {
 		return p.current, nil
 	}
 	p.close()
 	var failed error
 	for range formTries {
-		c, err := startNATS(ctx, durability)
+		c, err := startNATS(ctx, l.Durability, l.Distance())
 		if err == nil {
 			p.current = c
 			return c, nil
@@ -59,15 +60,15 @@ func (p *natsPeer) cluster(ctx context.Context, durability string) (*natsCluster
 	return nil, failed
 }
 
-// run gives do a stream of its own. After an error, and in memory, the next run starts
+// run gives do a cluster. After an error, and in memory, the next run starts
 // with a new cluster. Servers that once kept many messages in memory still have that
 // memory, and perdure's servers are new for each run.
-func (p *natsPeer) run(ctx context.Context, l load, o streamOptions, do natsLoad) (ratio.Figures, error) {
-	c, err := p.cluster(ctx, l.Durability)
+func (p *natsPeer) run(ctx context.Context, l load, do func(*natsCluster, context.Context) (ratio.Figures, error)) (ratio.Figures, error) {
+	c, err := p.cluster(ctx, l)
 	if err != nil {
 		return nil, err
 	}
-	f, err := c.run(ctx, l, o, do)
+	f, err := do(c, ctx)
 	if err != nil || l.Durability == memory {
 		p.close()
 	}
@@ -101,6 +102,8 @@ func serveNATS(args []string) error {
 // natsCluster is three running servers.
 type natsCluster struct {
 	durability string
+	roundTrip  time.Duration
+	apart      *delay.Proxies
 	dir        string
 	urls       []string
 	servers    []*child.Child
@@ -120,16 +123,17 @@ jetstream {
 cluster {
   name: peers
   listen: 127.0.0.1:%d
+  advertise: %q
   routes: [%s]
 }
 `
 
 // startNATS starts three servers, and waits until a stream can be created.
-func startNATS(ctx context.Context, durability string) (c *natsCluster, err error) {
-	c = &natsCluster{durability: durability}
+func startNATS(ctx context.Context, durability string, roundTrip time.Duration) (c *natsCluster, err error) {
+	c = &natsCluster{durability: durability, roundTrip: roundTrip, apart: delay.New(roundTrip)}
 	defer func() {
 		if err != nil {
-			err = fmt.Errorf("start NATS: %w; its log ends with: %s", err, c.lastWords())
+			err = fmt.Errorf("start NATS: %w; its log ends with: %s", err, lastWords(c.log(0)))
 			c.stop()
 		}
 	}()
@@ -140,9 +144,13 @@ func startNATS(ctx context.Context, durability string) (c *natsCluster, err erro
 	if c.dir, err = os.MkdirTemp("", "perdure-peers-nats-"); err != nil {
 		return c, err
 	}
-	var routes []string
+	var dialled, routes []string
 	for _, port := range ports[3:] {
-		routes = append(routes, fmt.Sprintf("\"nats://127.0.0.1:%d\"", port))
+		proxy, err := c.apart.Before(fmt.Sprint("127.0.0.1:", port))
+		if err != nil {
+			return c, err
+		}
+		dialled, routes = append(dialled, proxy), append(routes, fmt.Sprintf("%q", "nats://"+proxy))
 	}
 	always := ""
 	if durability == synced {
@@ -150,7 +158,8 @@ func startNATS(ctx context.Context, durability string) (c *natsCluster, err erro
 	}
 	for i := range 3 {
 		c.urls = append(c.urls, fmt.Sprintf("nats://127.0.0.1:%d", ports[i]))
-		config := fmt.Sprintf(natsConfig, i+1, ports[i], filepath.Join(c.dir, fmt.Sprint("n", i+1)), always, ports[3+i], strings.Join(routes, ", "))
+		config := fmt.Sprintf(natsConfig, i+1, ports[i], filepath.Join(c.dir, fmt.Sprint("n", i+1)), always,
+			ports[3+i], dialled[i], strings.Join(routes, ", "))
 		if err := c.start(i, config); err != nil {
 			return c, err
 		}
@@ -178,9 +187,9 @@ func (c *natsCluster) start(i int, config string) error {
 
 func (c *natsCluster) log(i int) string { return filepath.Join(c.dir, fmt.Sprintf("n%d.log", i+1)) }
 
-// lastWords returns the last lines of the first server's log.
-func (c *natsCluster) lastWords() string {
-	text, err := os.ReadFile(c.log(0))
+// lastWords returns the last lines of a server's log.
+func lastWords(log string) string {
+	text, err := os.ReadFile(log)
 	if err != nil {
 		return err.Error()
 	}
@@ -193,7 +202,7 @@ func (c *natsCluster) ready(ctx context.Context) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, natsPatience, fmt.Errorf("waited %v", natsPatience))
 	defer cancel()
 	for {
-		s, err := c.newStream(ctx, streamOptions{})
+		s, err := c.newStream(ctx, streamName, streamOptions{})
 		if err == nil {
 			return s.remove()
 		}
@@ -208,18 +217,13 @@ func (c *natsCluster) stop() {
 	for _, s := range c.servers {
 		s.Stop()
 	}
+	c.apart.Close()
 	if c.dir != "" {
 		_ = os.RemoveAll(c.dir)
 	}
 }
 
-func (c *natsCluster) pids() []int {
-	var pids []int
-	for _, s := range c.servers {
-		pids = append(pids, s.PID())
-	}
-	return pids
-}
+func (c *natsCluster) pids() []int { return child.PIDs(c.servers) }
 
 // streamOptions are the features of a stream that a path needs. Others stay off,
 // because they cost time.
@@ -230,6 +234,7 @@ type streamOptions struct {
 
 // natsStream is a stream with three replicas, and the server that leads it.
 type natsStream struct {
+	name    string
 	cluster *natsCluster
 	admin   *nats.Conn
 	js      jetstream.JetStream
@@ -238,8 +243,8 @@ type natsStream struct {
 
 const streamName = "S"
 
-// newStream creates the stream, and waits until both followers have caught up.
-func (c *natsCluster) newStream(ctx context.Context, o streamOptions) (_ *natsStream, err error) {
+// newStream creates a stream, and waits until both followers have caught up.
+func (c *natsCluster) newStream(ctx context.Context, name string, o streamOptions) (_ *natsStream, err error) {
 	admin, err := nats.Connect(c.urls[0])
 	if err != nil {
 		return nil, err
@@ -254,7 +259,7 @@ func (c *natsCluster) newStream(ctx context.Context, o streamOptions) (_ *natsSt
 		return nil, err
 	}
 	config := jetstream.StreamConfig{
-		Name: streamName, Subjects: []string{streamName + ".>"}, Replicas: 3, Storage: jetstream.FileStorage,
+		Name: name, Subjects: []string{name + ".>"}, Replicas: 3, Storage: jetstream.FileStorage,
 		AllowBatchPublish: o.fast, AllowAtomicPublish: o.atomic,
 	}
 	if c.durability == memory {
@@ -273,7 +278,7 @@ func (c *natsCluster) newStream(ctx context.Context, o streamOptions) (_ *natsSt
 		info, err := made.Info(brief)
 		if err == nil && settled(info.Cluster) {
 			url, err := c.url(info.Cluster.Leader)
-			return &natsStream{cluster: c, admin: admin, js: js, url: url}, err
+			return &natsStream{name: name, cluster: c, admin: admin, js: js, url: url}, err
 		}
 		if why := wait(brief, 20*time.Millisecond); why != nil {
 			return nil, errors.Join(fmt.Errorf("the stream's replicas are not current: %w", why), err)
@@ -301,7 +306,7 @@ func (s *natsStream) remove() error {
 	defer s.admin.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), natsPatience)
 	defer cancel()
-	if err := s.js.DeleteStream(ctx, streamName); err != nil {
+	if err := s.js.DeleteStream(ctx, s.name); err != nil {
 		return fmt.Errorf("delete the stream: %w", err)
 	}
 	return nil

@@ -31,10 +31,17 @@ type natsLoad func(r *natsRun, ctx context.Context) (ratio.Figures, error)
 // paths returns the ways to put a load on NATS. A window is the number of unconfirmed
 // messages of a publisher.
 func (p *natsPeer) paths(l load) []ratio.Path {
+	onCluster := func(name string, do func(*natsCluster, context.Context) (ratio.Figures, error)) ratio.Path {
+		return ratio.Path{Name: name, Run: func(ctx context.Context) (ratio.Figures, error) {
+			return p.run(ctx, l, do)
+		}}
+	}
 	path := func(name string, o streamOptions, do natsLoad) ratio.Path {
-		return ratio.Path{Name: name, Run: func(ctx context.Context) (ratio.Figures, error) { return p.run(ctx, l, o, do) }}
+		return onCluster(name, func(c *natsCluster, ctx context.Context) (ratio.Figures, error) { return c.run(ctx, l, o, do) })
 	}
 	switch {
+	case l.everyday != nil:
+		return []ratio.Path{onCluster("work queue", func(c *natsCluster, ctx context.Context) (ratio.Figures, error) { return c.everyday(ctx, l) })}
 	case l.drains():
 		return []ratio.Path{path("pull", streamOptions{queue: l.workers > 0}, (*natsRun).drain)}
 	case l.rate > 0:
@@ -70,7 +77,7 @@ type natsRun struct {
 
 // run puts a load on a new stream.
 func (c *natsCluster) run(ctx context.Context, l load, o streamOptions, do natsLoad) (f ratio.Figures, err error) {
-	s, err := c.newStream(ctx, o)
+	s, err := c.newStream(ctx, streamName, o)
 	if err != nil {
 		return nil, err
 	}
@@ -133,7 +140,7 @@ func publishing(publish func(*natsPublisher, context.Context) error) natsLoad {
 
 // consumeAll creates the durable, and starts its consumers.
 func (r *natsRun) consumeAll(ctx context.Context) error {
-	_, url, err := r.durable(ctx)
+	_, url, err := r.stream.durable(ctx)
 	if err != nil {
 		return err
 	}
@@ -143,10 +150,10 @@ func (r *natsRun) consumeAll(ctx context.Context) error {
 // durable creates the durable consumer, and waits until its replicas are current. It
 // also returns the address of its leader, which may be another server than the
 // stream's.
-func (r *natsRun) durable(ctx context.Context) (c jetstream.Consumer, url string, err error) {
+func (s *natsStream) durable(ctx context.Context) (c jetstream.Consumer, url string, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, natsPatience, fmt.Errorf("waited %v", natsPatience))
 	defer cancel()
-	c, err = r.stream.js.CreateConsumer(ctx, streamName, jetstream.ConsumerConfig{
+	c, err = s.js.CreateConsumer(ctx, s.name, jetstream.ConsumerConfig{
 		Durable: durableName, AckPolicy: jetstream.AckExplicitPolicy, MaxAckPending: held, AckWait: time.Minute,
 	})
 	if err != nil {
@@ -155,7 +162,7 @@ func (r *natsRun) durable(ctx context.Context) (c jetstream.Consumer, url string
 	for {
 		info, err := c.Info(ctx)
 		if err == nil && settled(info.Cluster) {
-			url, err := r.stream.cluster.url(info.Cluster.Leader)
+			url, err := s.cluster.url(info.Cluster.Leader)
 			return c, url, err
 		}
 		if why := wait(ctx, 20*time.Millisecond); why != nil {
@@ -208,7 +215,7 @@ func (r *natsRun) drain(ctx context.Context) (ratio.Figures, error) {
 	if err := r.fill(ctx); err != nil {
 		return nil, err
 	}
-	durable, url, err := r.durable(ctx)
+	durable, url, err := r.stream.durable(ctx)
 	if err != nil {
 		return nil, err
 	}

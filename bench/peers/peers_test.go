@@ -61,7 +61,11 @@ func TestComparisons(t *testing.T) {
 		only, peer string
 		want       int
 	}{
-		{"", natsName, 33},
+		{"", natsName, 45},
+		{"", rabbitName, 6},
+		{"everyday", natsName, 12},
+		{"16x16,everyday/256x64/sync", natsName, 3},
+		{"everyday", etcdName, 0},
 		{"", etcdName, 10},
 		{"publish", natsName, 9},
 		{"publish/async", natsName, 3},

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/perdure/perdure/bench"
+	"github.com/perdure/perdure/bench/limit/everyday"
 	"github.com/perdure/perdure/bench/limit/ours"
 	"github.com/perdure/perdure/bench/limit/ratio"
 )
@@ -19,8 +20,13 @@ func (perdure) close() {} // runs leave nothing behind
 // paths returns the windows to try: 8 batches of 64 KiB or of 256 KiB. There is only
 // one if the window does not limit the load.
 func (p perdure) paths(l load) []ratio.Path {
+	if l.everyday != nil {
+		return []ratio.Path{{Name: "Consume", Run: func(ctx context.Context) (ratio.Figures, error) {
+			return everyday.Figures(p.binary.Run(ctx, l.Load, l.everydayLoad()))
+		}}}
+	}
 	batches := []int{64 << 10, 256 << 10}
-	if l.oneByOne || l.rate > 0 || l.drains() || l.table {
+	if l.oneByOne || l.rate > 0 || l.drains() || l.keys > 0 {
 		batches = batches[:1]
 	}
 	var paths []ratio.Path
@@ -39,8 +45,8 @@ func (p perdure) run(ctx context.Context, l load, batch int) (ratio.Figures, err
 		Rate: l.rate, Workers: l.workers, Backlog: l.backlog, Warmup: l.warm, Duration: l.time,
 	}
 	switch {
-	case l.table:
-		b.Scenario, b.Workers, b.Together = "map", mapCallers, l.together
+	case l.keys > 0:
+		b.Scenario, b.Workers, b.Together, b.Keys = "map", mapCallers, l.together, l.keys
 	case l.drains():
 		b.Scenario = "drain"
 	case l.rate > 0:
@@ -48,7 +54,7 @@ func (p perdure) run(ctx context.Context, l load, batch int) (ratio.Figures, err
 	case l.consumed:
 		b.Scenario = "stream"
 	}
-	f, err := p.binary.Run(ctx, l.Durability, b)
+	f, err := p.binary.Run(ctx, l.Load, b)
 	if err != nil {
 		return nil, err
 	}

@@ -19,6 +19,10 @@ func run(ctx context.Context, args []string, out, progress io.Writer) (err error
 	if err != nil {
 		return err
 	}
+	peers, err := o.peers()
+	if err != nil {
+		return err
+	}
 	binary, err := ours.Open(ctx, o.Perdure)
 	if err != nil {
 		return err
@@ -26,12 +30,29 @@ func run(ctx context.Context, args []string, out, progress io.Writer) (err error
 	defer func() { err = errors.Join(err, binary.Close()) }()
 	var rows []ratio.Row
 	var failed []error
-	for _, peer := range []system{&natsPeer{}, &etcdPeer{}} {
+	for _, peer := range peers {
 		more, err := o.compare(ctx, perdure{binary}, peer)
 		rows = append(rows, more...)
 		failed = append(failed, err)
 	}
 	return o.Print(ctx, out, rows, failed)
+}
+
+// peers returns the peers that are installed. A missing one is an error only if --only names it.
+func (o options) peers() ([]system, error) {
+	peers := []system{&natsPeer{}, &etcdPeer{}}
+	if len(o.comparisons(rabbitName)) == 0 {
+		return peers, nil
+	}
+	rabbit, err := findRabbit(o.rabbit)
+	switch {
+	case err == nil:
+		return append(peers, rabbit), nil
+	case o.Only.Names(rabbitName):
+		return nil, err
+	}
+	fmt.Fprintf(o.Progress, "skipping %s: %v\n", rabbitName, err)
+	return peers, nil
 }
 
 // comparison is one load of a scenario, against one peer.
@@ -49,14 +70,8 @@ func (o options) comparisons(peer string) []comparison {
 			if !slices.Contains(s.peers[peer], durability) {
 				continue
 			}
-			for _, size := range sizes {
-				if s.most > 0 && size > s.most {
-					continue
-				}
-				l := load{
-					Load: ratio.Load{Scenario: s.name, Size: size, Durability: durability},
-					warm: o.Warm, time: o.Time,
-				}
+			for _, size := range s.sizes() {
+				l := load{Load: o.Load(s.name, size, durability), warm: o.Warm, time: o.Time}
 				if s.set(&l, o.Quick); o.Only.Wants(l.Load, peer) {
 					all = append(all, comparison{s, l})
 				}

@@ -1,6 +1,9 @@
 package main
 
-import "github.com/perdure/perdure/bench/limit/ratio"
+import (
+	"github.com/perdure/perdure/bench"
+	"github.com/perdure/perdure/bench/limit/ratio"
+)
 
 const (
 	// mapCallers is how many goroutines use a table at once. Each waits for its call.
@@ -15,7 +18,7 @@ func mapGet() scenario {
 	return scenario{
 		name: "map_get", units: []string{ratio.MsgsPerSecond, ratio.CPU},
 		peers: map[string][]string{etcdName: {synced}}, most: 1024, // etcd refuses larger transactions
-		set: func(l *load, _ bool) { l.publishers, l.table = 1, true },
+		set: func(l *load, _ bool) { l.publishers, l.keys = 1, bench.DefaultKeys },
 	}
 }
 
@@ -24,6 +27,6 @@ func mapPut() scenario {
 	return scenario{
 		name: "map_put100", units: []string{ratio.MsgsPerSecond, ratio.CPU},
 		peers: map[string][]string{etcdName: {synced}}, most: 1024, // etcd refuses larger transactions
-		set: func(l *load, _ bool) { l.publishers, l.table, l.together = 1, true, mapTogether },
+		set: func(l *load, _ bool) { l.publishers, l.keys, l.together = 1, bench.DefaultKeys, mapTogether },
 	}
 }

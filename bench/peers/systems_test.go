@@ -6,18 +6,26 @@ import (
 	"testing"
 	"time"
 
+	"github.com/perdure/perdure/bench/limit/everyday"
 	"github.com/perdure/perdure/bench/limit/ours"
 	"github.com/perdure/perdure/bench/limit/program"
 	"github.com/perdure/perdure/bench/limit/ratio"
 )
 
+// tested returns all scenarios, but only one of the everyday loads, which differ only in numbers.
+func tested() []scenario { return scenarios()[len(everyday.Shapes)-1:] }
+
 // small is a load of a scenario for a moment.
 func small(s scenario, durability string) comparison {
 	l := load{
-		Load: ratio.Load{Scenario: s.name, Size: 128, Durability: durability},
-		warm: 50 * time.Millisecond, time: 400 * time.Millisecond,
+		Load: ratio.Load{Scenario: s.name, Size: 128, Durability: durability, RoundTrip: 2000},
+		warm: 10 * time.Millisecond, time: 20 * time.Millisecond,
 	}
 	s.set(&l, true)
+	if l.everyday != nil {
+		l.everyday = &everyday.Shape{Queues: 2, Publishers: 3, Workers: 2, Prefetch: 1}
+	}
+	l.keys = min(l.keys, 2*mapTogether)
 	if l.drains() {
 		l.backlog = 500
 	}
@@ -36,6 +44,10 @@ func check(t *testing.T, s system, c comparison, p ratio.Path) {
 		t.Errorf("%s, %s: %v: %v", s.name(), p.Name, c.load.Load, err)
 		return
 	}
+	// No message can be confirmed before it has been to a follower and back.
+	if p50, ok := f[ratio.P50]; ok && c.load.everyday != nil && p50 < float64(c.load.RoundTrip) {
+		t.Errorf("%s, %s: %v is faster than its round trip: %v", s.name(), p.Name, c.load.Load, f)
+	}
 	if rate, ok := f[ratio.MsgsPerSecond]; ok && rate <= 0 {
 		t.Errorf("%s, %s: %v: %v", s.name(), p.Name, c.load.Load, f)
 	}
@@ -46,7 +58,7 @@ func TestPeers(t *testing.T) {
 	for _, s := range []system{&natsPeer{}, &etcdPeer{}} {
 		t.Run(s.name(), func(t *testing.T) {
 			defer s.close()
-			for _, scenario := range scenarios() {
+			for _, scenario := range tested() {
 				durabilities := scenario.peers[s.name()]
 				if len(durabilities) == 0 {
 					continue
@@ -70,7 +82,7 @@ func TestOurs(t *testing.T) {
 	}
 	defer binary.Close()
 	us := perdure{binary}
-	for _, scenario := range scenarios() {
+	for _, scenario := range tested() {
 		c := small(scenario, memory)
 		check(t, us, c, us.paths(c.load)[0])
 	}

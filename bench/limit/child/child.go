@@ -3,7 +3,6 @@ package child
 import (
 	"bufio"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -32,19 +31,26 @@ func Start(log io.Writer, args ...string) (*Child, *bufio.Reader, error) {
 	}
 	cmd := exec.Command(self, args...)
 	cmd.Stderr = log
-	cmd.SysProcAttr = attributes()
-	stdin, err := cmd.StdinPipe()
-	if err != nil {
-		return nil, nil, fmt.Errorf("start %s: %w", args[0], err)
-	}
 	stdout, err := cmd.StdoutPipe()
 	if err != nil {
-		return nil, nil, errors.Join(fmt.Errorf("start %s: %w", args[0], err), stdin.Close())
-	}
-	if err := cmd.Start(); err != nil {
 		return nil, nil, fmt.Errorf("start %s: %w", args[0], err)
 	}
-	return &Child{cmd: cmd, stdin: stdin}, bufio.NewReader(stdout), nil
+	c, err := StartCommand(cmd)
+	return c, bufio.NewReader(stdout), err
+}
+
+// StartCommand starts any program. One that does not call Follow ends with this process
+// only on Linux.
+func StartCommand(cmd *exec.Cmd) (*Child, error) {
+	cmd.SysProcAttr = attributes()
+	stdin, err := cmd.StdinPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		return nil, fmt.Errorf("start %v: %w", cmd, err)
+	}
+	return &Child{cmd: cmd, stdin: stdin}, nil
 }
 
 // Line reads the first line that a child prints: that it is ready, or its address. It
@@ -74,6 +80,15 @@ func Line(ctx context.Context, out *bufio.Reader) (string, error) {
 
 // PID returns the process id.
 func (c *Child) PID() int { return c.cmd.Process.Pid }
+
+// PIDs returns the process ids of several children.
+func PIDs(children []*Child) []int {
+	var pids []int
+	for _, c := range children {
+		pids = append(pids, c.PID())
+	}
+	return pids
+}
 
 // Stop kills the child and waits until it is gone. A second call does nothing.
 func (c *Child) Stop() {

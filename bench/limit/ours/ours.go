@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 
 	"github.com/perdure/perdure/bench"
+	"github.com/perdure/perdure/bench/limit/ratio"
 )
 
 // servers is the number of servers on every side of a comparison.
@@ -74,10 +75,13 @@ func (b *Binary) Close() error {
 }
 
 // Run starts three servers with empty directories, puts the load l on them, and stops
-// them. It sets l.Connect, l.Usage and l.Servers. It returns an error if no durable
-// kept the messages, because that cannot be compared with systems that store them.
-func (b *Binary) Run(ctx context.Context, durability string, l bench.Load) (f *bench.Figures, err error) {
-	s, err := bench.StartServers(ctx, b.path, servers, durability, bench.ServerOptions{Realm: l.Realm(durability, servers).Document()})
+// them. The servers have the durability and the round trip of row. Run returns an error if
+// no durable kept the messages, because that cannot be compared with systems that store them.
+func (b *Binary) Run(ctx context.Context, row ratio.Load, l bench.Load) (f *bench.Figures, err error) {
+	l.RoundTrip = row.Distance()
+	s, err := bench.StartServers(ctx, b.path, servers, row.Durability, bench.ServerOptions{
+		Realm: l.Realm(row.Durability, servers).Document(), RoundTrip: l.RoundTrip,
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/bench"
+	"github.com/perdure/perdure/bench/internal/delay"
 	"github.com/perdure/perdure/bench/limit/child"
 	"github.com/perdure/perdure/bench/limit/ratio"
 )
@@ -67,6 +68,7 @@ type Options struct {
 	Quick      bool
 	Runs       int           // alternating pairs
 	Warm, Time time.Duration // of a run: before the measurement, and of the measurement
+	RoundTrip  time.Duration // added between the servers of both sides
 	Perdure    string        // path of a binary; empty to build one
 	Report     string        // path of a page with charts; empty for none
 	Progress   io.Writer
@@ -95,6 +97,7 @@ func (t Table) parse(args []string, progress io.Writer, more func(*flag.FlagSet)
 	flags.BoolVar(&o.Quick, "quick", false, t.Quick)
 	flags.IntVar(&o.Runs, "runs", 5, "alternating pairs of runs")
 	seconds := flags.Float64("seconds", 5, "seconds of a run, after a warm-up of two fifths of that, 2 s at most")
+	flags.DurationVar(&o.RoundTrip, "round-trip", 0, "time that is added to a round trip between servers, such as 1ms between zones")
 	flags.StringVar(&o.Perdure, "perdure", "", "binary of perdure; built from this repository unless given")
 	flags.StringVar(&o.Report, "report", "", "file for a page with charts")
 	if more != nil {
@@ -122,12 +125,19 @@ func (t Table) parse(args []string, progress io.Writer, more func(*flag.FlagSet)
 		return o, fmt.Errorf("-o %s: it must be table or json", *format)
 	case o.Runs < 1 || *seconds <= 0:
 		return o, errors.New("runs and seconds must be positive")
+	case o.RoundTrip < 0 || o.RoundTrip > delay.Longest:
+		return o, fmt.Errorf("-round-trip %v: it must be 0 to %v", o.RoundTrip, delay.Longest)
 	}
 	o.Time = time.Duration(*seconds * float64(time.Second))
 	o.Warm = min(o.Time*2/5, 2*time.Second)
 	var err error
 	o.Only, err = ratio.ParseSelection(*only, t.Known)
 	return o, err
+}
+
+// Load names a load of this run of the program.
+func (o Options) Load(scenario string, size int, durability string) ratio.Load {
+	return ratio.Load{Scenario: scenario, Size: size, Durability: durability, RoundTrip: o.RoundTrip.Microseconds()}
 }
 
 // variable returns the name of the environment variable for a flag.

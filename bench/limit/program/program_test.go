@@ -40,7 +40,7 @@ func TestParse(t *testing.T) {
 	if o := parse("--only", "publish/128"); o.Only.Wants(ratio.Load{Scenario: "publish", Size: 1024}, "limit") {
 		t.Error("--only publish/128 wants 1 KiB")
 	}
-	for _, bad := range [][]string{{"-o", "csv"}, {"--only", "rabbit"}, {"--runs", "0"}, {"--seconds", "-1"}, {"word"}} {
+	for _, bad := range [][]string{{"-o", "csv"}, {"--only", "rabbit"}, {"--runs", "0"}, {"--seconds", "-1"}, {"--round-trip", "1s"}, {"word"}} {
 		if _, err := table.Parse(bad, io.Discard, nil); code(err) != 2 {
 			t.Errorf("%v: %v, ends with %d", bad, err, code(err))
 		}

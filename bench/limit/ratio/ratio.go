@@ -20,13 +20,16 @@ const (
 	P99           = "p99_us"            // microseconds
 	CPU           = "cpu_s_per_million" // of all servers, for a million messages
 
+	// ClientsCPU is the same of the process that makes the load.
+	ClientsCPU = "clients_cpu_s_per_million"
+
 	// Written has no row of its own. It is the number of bytes that each server wrote
 	// to its disk for each byte of body.
 	Written = "written_per_byte"
 )
 
 // units has the units in the order of the table.
-var units = []string{MsgsPerSecond, MBPerSecond, P50, P99, CPU}
+var units = []string{MsgsPerSecond, MBPerSecond, P50, P99, CPU, ClientsCPU}
 
 // Figures are the results of one run of one system, by unit.
 type Figures map[string]float64
@@ -36,7 +39,11 @@ type Load struct {
 	Scenario   string `json:"scenario"`
 	Size       int    `json:"size"` // bytes of a body
 	Durability string `json:"durability"`
+	RoundTrip  int64  `json:"round_trip_us,omitempty"` // added between the servers
 }
+
+// Distance returns the round trip that is added between the servers.
+func (l Load) Distance() time.Duration { return time.Duration(l.RoundTrip) * time.Microsecond }
 
 // String returns the load as scenario/size/durability.
 func (l Load) String() string { return fmt.Sprintf("%s/%d/%s", l.Scenario, l.Size, l.Durability) }

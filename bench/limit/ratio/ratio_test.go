@@ -48,7 +48,7 @@ func TestQuantile(t *testing.T) {
 	}
 }
 
-var load = Load{"publish", 128, "async"}
+var load = Load{Scenario: "publish", Size: 128, Durability: "async"}
 
 func TestRowsAreRatiosOfMedians(t *testing.T) {
 	ours := []Figures{{MsgsPerSecond: 100, P50: 5, Written: 1}, {MsgsPerSecond: 400, P50: 7, Written: 3}, {MsgsPerSecond: 300, P50: 6, Written: 2}}
@@ -181,7 +181,7 @@ func TestWriteTable(t *testing.T) {
 }
 
 func TestSelection(t *testing.T) {
-	known := []string{"publish", "publish_sync", "sync", "async", "128", "nats"}
+	known := []string{"publish", "publish_sync", "sync", "async", "128", "nats", "everyday/16x16", "everyday/256x64"}
 	for _, tc := range []struct {
 		only string
 		load Load
@@ -189,13 +189,16 @@ func TestSelection(t *testing.T) {
 	}{
 		{"", load, true},
 		{"publish", load, true},
-		{"publish", Load{"publish_sync", 128, "async"}, false},
-		{"sync", Load{"publish_sync", 128, "async"}, false},
-		{"sync", Load{"publish", 128, "sync"}, true},
+		{"publish", Load{Scenario: "publish_sync", Size: 128, Durability: "async"}, false},
+		{"sync", Load{Scenario: "publish_sync", Size: 128, Durability: "async"}, false},
+		{"sync", Load{Scenario: "publish", Size: 128, Durability: "sync"}, true},
 		{"publish/128/async/nats", load, true},
 		{"nats/publish", load, true},
 		{"publish/sync", load, false},
 		{"publish/sync,128", load, true},
+		{"everyday", Load{Scenario: "everyday/16x16"}, true},
+		{"16x16/nats", Load{Scenario: "everyday/16x16"}, true},
+		{"everyday/256x64", Load{Scenario: "everyday/16x16"}, false},
 	} {
 		s, err := ParseSelection(tc.only, known)
 		if err != nil {

@@ -48,6 +48,9 @@ func WriteTable(w io.Writer, rows []Row) error {
 			short(r.Ours), short(r.OursMin), short(r.OursMax), short(r.Peer), short(r.PeerMin), short(r.PeerMax),
 			r.PeerName, short(r.Ratio))
 	}
+	if len(rows) > 0 && rows[0].RoundTrip > 0 { // one run of a program has one round trip
+		fmt.Fprintf(t, "A round trip of %v is added between the servers of both sides.\n", rows[0].Distance())
+	}
 	return t.Flush()
 }
 
