@@ -142,7 +142,8 @@ func (p *plannedStore) planDurables(m *Machine, s *statepb.Store, seen map[uint6
 		}
 		p.durables = append(p.durables, plannedDurable{id: d.Id, name: d.Name, options: options, matcher: matcher})
 	}
-	if i := slices.IndexFunc(rules.GetStores(), func(r *statepb.StoreRules) bool { return r.Store == s.Id }); i >= 0 && rules.Stores[i].All != nil {
+	i, ruled := slices.BinarySearchFunc(rules.GetStores(), s.Id, func(r *statepb.StoreRules, id uint64) int { return cmp.Compare(r.Store, id) })
+	if ruled && rules.Stores[i].All != nil {
 		all, _, _ := durable.Options{Kind: durable.KindStandard}.Canonical()
 		p.durables = append(p.durables, plannedDurable{id: allBit | s.Id, name: AllName, options: all})
 	}

@@ -23,6 +23,7 @@ type storeState struct {
 	index     index
 	messages  uint64          // accounted
 	bytes     uint64          // accounted
+	durables  []*durableState // all, ascending by id
 	unmatched []*durableState // without matcher, ascending by id
 	matchers  message.Index   // the others, by slot
 	slots     []*durableState // the others, where their slot says; nil if none
@@ -159,7 +160,7 @@ func removeDurable(list []*durableState, d *durableState) []*durableState {
 func (m *Machine) link(d *durableState) {
 	s := d.store
 	m.byID[d.id] = d
-	m.durables = insertDurable(m.durables, d)
+	m.durables, s.durables = insertDurable(m.durables, d), insertDurable(s.durables, d)
 	s.names[d.name] = d
 	if d.dynamic {
 		s.dynamic++
@@ -193,7 +194,7 @@ func (s *storeState) assignSlot(d *durableState) {
 func (m *Machine) unlink(d *durableState) {
 	s := d.store
 	delete(m.byID, d.id)
-	m.durables = removeDurable(m.durables, d)
+	m.durables, s.durables = removeDurable(m.durables, d), removeDurable(s.durables, d)
 	if s.names[d.name] == d {
 		delete(s.names, d.name)
 	}
@@ -215,14 +216,7 @@ func (m *Machine) unlink(d *durableState) {
 }
 
 // durablesOf returns the durables of s, ascending by id, in a slice of their own.
-func (m *Machine) durablesOf(s *storeState) (list []*durableState) {
-	for _, d := range m.durables {
-		if d.store == s {
-			list = append(list, d)
-		}
-	}
-	return list
-}
+func (m *Machine) durablesOf(s *storeState) []*durableState { return slices.Clone(s.durables) }
 
 // ensureStore returns the store with an id. It adds an empty one if there is none.
 func (m *Machine) ensureStore(id uint64) *storeState {

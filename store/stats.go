@@ -1,6 +1,8 @@
 package store
 
 import (
+	"math"
+
 	"github.com/perdure/perdure/durable"
 	"github.com/perdure/perdure/message"
 )
@@ -107,13 +109,38 @@ type DurableStats struct {
 
 // Stats describes every store, ascending by id.
 func (m *Machine) Stats() []StoreStats {
-	out := make([]StoreStats, 0, len(m.stores))
-	for _, s := range m.stores {
-		st := StoreStats{ID: s.id, Name: s.spec.name, Messages: s.messages, Bytes: s.bytes, LastID: s.newest()}
-		for _, p := range s.index.pages {
-			st.Batches += p.len()
+	var v Survey
+	m.Survey(&v, math.MaxInt, func(*DurableStats) {})
+	return v.Stores
+}
+
+// Survey is the result of [Machine.Stats] while it is collected in pieces. Commands may be applied
+// between them. The zero value begins with the first store.
+type Survey struct {
+	Stores  []StoreStats
+	store   uint64 // the lowest id of a store that is not complete
+	durable uint64 // the lowest id of its durables that are not described
+}
+
+// Survey describes up to most further stores and durables, and reports whether v is complete. It calls
+// each with every durable that it adds.
+func (m *Machine) Survey(v *Survey, most int, each func(*DurableStats)) (complete bool) {
+	from, _ := findStore(m.stores, v.store)
+	for _, s := range m.stores[from:] {
+		if n := len(v.Stores); n == 0 || v.Stores[n-1].ID != s.id {
+			if most--; most < 0 {
+				return false
+			}
+			v.Stores, v.store, v.durable = append(v.Stores, s.stats()), s.id, 0
 		}
-		for _, d := range m.durablesOf(s) {
+		st := &v.Stores[len(v.Stores)-1]
+		st.LastID = s.newest() // FirstID must not pass it
+		next, _ := findDurable(s.durables, v.durable)
+		for _, d := range s.durables[next:] {
+			if most--; most < 0 {
+				return false
+			}
+			v.durable = d.id + 1
 			if id := d.pending.Floor(); id != 0 && (st.FirstID == 0 || id < st.FirstID) {
 				st.FirstID = id
 			}
@@ -121,21 +148,34 @@ func (m *Machine) Stats() []StoreStats {
 				st.Retained = d.pending.Len()
 				continue
 			}
-			ds := DurableStats{
-				ID: d.id, Name: d.name, Kind: d.options.Kind, Matcher: d.options.Matcher, Dynamic: d.dynamic, Template: d.template,
-				Pending: d.pending.Len(), Matched: d.matched, Acked: d.acked, FirstID: d.pending.Floor(), Watermark: d.watermark,
-			}
-			for why := range Why(whys) {
-				if n := (Durable{d}).Dropped(why); n > 0 {
-					if ds.Dropped == nil {
-						ds.Dropped = make(map[Why]uint64)
-					}
-					ds.Dropped[why] = n
-				}
-			}
-			st.Durables = append(st.Durables, ds)
+			st.Durables = append(st.Durables, d.stats())
+			each(&st.Durables[len(st.Durables)-1])
 		}
-		out = append(out, st)
 	}
-	return out
+	return true
+}
+
+// stats describes the store without its durables and ids.
+func (s *storeState) stats() StoreStats {
+	st := StoreStats{ID: s.id, Name: s.spec.name, Messages: s.messages, Bytes: s.bytes}
+	for _, p := range s.index.pages {
+		st.Batches += p.len()
+	}
+	return st
+}
+
+func (d *durableState) stats() DurableStats {
+	ds := DurableStats{
+		ID: d.id, Name: d.name, Kind: d.options.Kind, Matcher: d.options.Matcher, Dynamic: d.dynamic, Template: d.template,
+		Pending: d.pending.Len(), Matched: d.matched, Acked: d.acked, FirstID: d.pending.Floor(), Watermark: d.watermark,
+	}
+	for why := range Why(whys) {
+		if n := (Durable{d}).Dropped(why); n > 0 {
+			if ds.Dropped == nil {
+				ds.Dropped = make(map[Why]uint64)
+			}
+			ds.Dropped[why] = n
+		}
+	}
+	return ds
 }

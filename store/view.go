@@ -115,11 +115,23 @@ func (m *Machine) DurableByName(store uint64, name string) (Durable, bool) {
 // Durables yields the durables of a store, all stores if it is 0, ascending by
 // id, until yield returns false.
 func (m *Machine) Durables(store uint64, yield func(Durable) bool) {
-	for _, d := range m.durables {
-		if (store == 0 || d.store.id == store) && !yield(Durable{d}) {
+	list := m.durables
+	if store != 0 {
+		list = m.durablesIn(store)
+	}
+	for _, d := range list {
+		if !yield(Durable{d}) {
 			return
 		}
 	}
+}
+
+// durablesIn returns the durables of the store with an id. They are not to be changed.
+func (m *Machine) durablesIn(store uint64) []*durableState {
+	if s := m.store(store); s != nil {
+		return s.durables
+	}
+	return nil
 }
 
 // ID returns the durable's id; that of a dynamic one has its highest bit set.

@@ -21,9 +21,9 @@ import (
 // next pass tries those again.
 func (r *Reconciler) adopt(ctx context.Context, h *hosted.Service, v *catalog.View, c *catalog.ClusterView) {
 	var list []store.Unplaced
-	suspended := false
+	suspended, definition := false, translate.Deployment(v.Revision, c)
 	if err := h.Group.Do(ctx, func(cluster.Now) {
-		list, suspended = h.Machine.Unplaced(translate.Deployment(v.Revision, c)), h.Machine.Suspended()
+		list, suspended = h.Machine.Unplaced(definition), h.Machine.Suspended()
 	}); err != nil {
 		return
 	}

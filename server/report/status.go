@@ -14,6 +14,7 @@ import (
 	"github.com/perdure/perdure/server/datadir"
 	"github.com/perdure/perdure/server/hosted"
 	"github.com/perdure/perdure/server/peers"
+	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/server/translate"
 	"github.com/perdure/perdure/store"
 )
@@ -187,30 +188,41 @@ func (rep *Reporter) serviceStatus(ctx context.Context, v *catalog.View, c *cata
 	return st, &status
 }
 
+// describedAtOnce bounds the stores and durables that one turn of a group describes. They take about a
+// millisecond.
+const describedAtOnce = 2000
+
 // Stores describes the stores of a service that runs. It returns nil if the group does not answer.
 func Stores(ctx context.Context, h *hosted.Service) []*perdurepb.StoreStatus {
-	var out []*perdurepb.StoreStatus
-	err := h.Group.Do(ctx, func(cluster.Now) {
-		for _, st := range h.Machine.Stats() {
-			p := &perdurepb.StoreStatus{Name: st.Name, ReadOnly: h.ReadOnlyStore(st.ID), Messages: st.Messages, Bytes: st.Bytes, FirstId: uint64(st.FirstID), LastId: uint64(st.LastID), Retained: st.Retained}
-			for _, d := range st.Durables {
-				unacked, subscribers := h.Machine.Unacked(d.ID)
-				failed, why := h.Machine.Failed(d.ID)
-				view, _ := h.Machine.Durable(d.ID)
-				p.Durables = append(p.Durables, &perdurepb.DurableStatus{
-					Name: d.Name, Type: d.Kind.String(), Pending: d.Pending, Unacked: unacked, Subscribers: subscribers, Matcher: d.Matcher, Dynamic: d.Dynamic, Template: d.Template, Paused: h.Machine.Paused(d.ID),
-					Dropped: droppedProto(d.Dropped), Delayed: view.Backlog().Delayed,
-					Failed: failed, FailedWhy: why,
-					NonpersistentMissed: h.Machine.Missed(d.ID), StuckKeys: translate.Stuck(h.Machine.Stuck(d.ID)),
-				})
-			}
-			out = append(out, p)
+	var found store.Survey
+	var durables []*perdurepb.DurableStatus // of all stores, in their order
+	describe := func(d *store.DurableStats) { durables = append(durables, durableStatus(h.Machine, d)) }
+	for complete := false; !complete; {
+		if h.Group.Do(ctx, func(cluster.Now) { complete = h.Machine.Survey(&found, describedAtOnce, describe) }) != nil {
+			return nil
 		}
-	})
-	if err != nil {
-		return nil
+	}
+	var out []*perdurepb.StoreStatus
+	for _, st := range found.Stores {
+		p := &perdurepb.StoreStatus{Name: st.Name, ReadOnly: h.ReadOnlyStore(st.ID), Messages: st.Messages, Bytes: st.Bytes, FirstId: uint64(st.FirstID), LastId: uint64(st.LastID), Retained: st.Retained}
+		n := len(st.Durables)
+		p.Durables, durables = durables[:n:n], durables[n:]
+		out = append(out, p)
 	}
 	return out
+}
+
+// durableStatus describes a durable. It runs in a turn of the group.
+func durableStatus(svc *service.Service, d *store.DurableStats) *perdurepb.DurableStatus {
+	unacked, subscribers := svc.Unacked(d.ID)
+	failed, why := svc.Failed(d.ID)
+	view, _ := svc.Durable(d.ID)
+	return &perdurepb.DurableStatus{
+		Name: d.Name, Type: d.Kind.String(), Pending: d.Pending, Unacked: unacked, Subscribers: subscribers, Matcher: d.Matcher, Dynamic: d.Dynamic, Template: d.Template, Paused: svc.Paused(d.ID),
+		Dropped: droppedProto(d.Dropped), Delayed: view.Backlog().Delayed,
+		Failed: failed, FailedWhy: why,
+		NonpersistentMissed: svc.Missed(d.ID), StuckKeys: translate.Stuck(svc.Stuck(d.ID)),
+	}
 }
 
 // addMatched adds how far the leader knows the services of its cluster to be. A service
@@ -332,10 +344,14 @@ func (rep *Reporter) unplaced(ctx context.Context, v *catalog.View, c *catalog.C
 		if h.Group.Leads() {
 			return h.Unplaced()
 		}
-		var list []store.Unplaced
-		err := h.Group.Do(ctx, func(cluster.Now) { list = h.Machine.Unplaced(translate.Deployment(v.Revision, c)) })
 		leader, _ := h.Group.Leader()
-		if err != nil || len(list) == 0 || leader == 0 || len(rep.Peers.Lacking(ctx, peers.FeatureAdoptDurable, map[uint64]string{leader: ""}, peers.AskAlways)) == 0 {
+		if leader == 0 {
+			continue
+		}
+		var list []store.Unplaced
+		definition := translate.Deployment(v.Revision, c)
+		err := h.Group.Do(ctx, func(cluster.Now) { list = h.Machine.Unplaced(definition) })
+		if err != nil || len(list) == 0 || len(rep.Peers.Lacking(ctx, peers.FeatureAdoptDurable, map[uint64]string{leader: ""}, peers.AskAlways)) == 0 {
 			continue
 		}
 		for _, u := range list {
