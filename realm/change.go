@@ -17,12 +17,12 @@ func checkChange(old, new *Realm, services bool) []Problem {
 	if old == nil {
 		return nil
 	}
-	c, before := newCollector(new.source), indexStores(old)
+	c, before, clusters := newCollector(new.source), indexStores(old), positions(old.Clusters)
 	for i := range new.Clusters {
 		n := &new.Clusters[i]
-		o := old.Cluster(n.Name)
 		path := fmt.Sprintf("clusters[%d]", i)
-		if o != nil && !services {
+		if at, ok := clusters[n.Name]; ok && !services {
+			o := &old.Clusters[at]
 			if o.Durability != n.Durability {
 				c.errorf(join(path, "durability"), "cannot change from %s to %s, the replicas keep their logs in other ways; make a new cluster", o.Durability, n.Durability)
 			}
@@ -127,7 +127,7 @@ func Uses(r *Realm, key string) (paths []string) {
 		return usesClasses(r)
 	}
 	u := usage{later: key, source: &r.source}
-	writtenRealmKeys.uses(&u, "", r)
+	writtenRealmKeys.uses(&u, r)
 	if key == "rules" {
 		return append(u.paths, usesLaterTemplates(r)...)
 	}
@@ -151,11 +151,14 @@ func usesClasses(r *Realm) (paths []string) {
 
 // usesLaterTemplates returns where an endpoint names a built-in template that came with the rules.
 func usesLaterTemplates(r *Realm) (paths []string) {
-	stores := indexStores(r)
+	var stores map[string]*indexedStore // most realms do not need it
 	for i, e := range r.Endpoints {
 		for j, name := range e.Templates {
 			if !laterTemplate(name) {
 				continue
+			}
+			if stores == nil {
+				stores = indexStores(r)
 			}
 			if _, own := stores[e.Store].templates[name]; !own {
 				paths = append(paths, fmt.Sprintf("endpoints[%d].templates[%d]", i, j))
@@ -186,31 +189,30 @@ type Made struct {
 // CheckMade returns a problem for each durable of r that cannot adopt the durable that
 // a subscriber created under its name, because their types, matchers or keys differ.
 func CheckMade(r *Realm, made []Made) []Problem {
-	c := newCollector(r.source)
+	c, byName := newCollector(r.source), make(map[[3]string]Made, len(made))
 	for _, m := range made {
-		i := indexOf(r.Clusters, m.Cluster)
-		if i < 0 {
-			continue
-		}
-		j := indexOf(r.Clusters[i].Stores, m.Store)
-		if j < 0 {
-			continue
-		}
-		durables := r.Clusters[i].Stores[j].Durables
-		k := indexOf(durables, m.Name)
-		if k < 0 {
-			continue
-		}
-		const advice = "define it as it is, or under another name"
-		at := fmt.Sprintf("clusters[%d].stores[%d].durables[%d]", i, j, k)
-		switch d := durables[k]; {
-		case d.Kind != m.Kind:
-			c.errorf(join(at, "type"), "a subscriber made durable %q, and it is %s, not %s; %s", d.Name, m.Kind, d.Kind, advice)
-		case d.Matcher != m.Matcher:
-			c.errorf(join(at, "matcher"), "a subscriber made durable %q, and it keeps %s; %s", d.Name, matching(m.Matcher), advice)
-		case d.Key != m.Key && d.Kind.Current():
-			c.errorf(join(at, "key"), "a subscriber made durable %q, and it keeps the newest message for each %s; %s", d.Name, keyed(m.Key), advice)
+		byName[[3]string{m.Cluster, m.Store, m.Name}] = m
+	}
+	for i, cluster := range r.Clusters {
+		for j, s := range cluster.Stores {
+			for k, d := range s.Durables {
+				if m, ok := byName[[3]string{cluster.Name, s.Name, d.Name}]; ok {
+					checkAdoption(c, fmt.Sprintf("clusters[%d].stores[%d].durables[%d]", i, j, k), d, m)
+				}
+			}
 		}
 	}
 	return c.sorted()
+}
+
+func checkAdoption(c *collector, path string, d Durable, m Made) {
+	const advice = "define it as it is, or under another name"
+	switch {
+	case d.Kind != m.Kind:
+		c.errorf(join(path, "type"), "a subscriber made durable %q, and it is %s, not %s; %s", d.Name, m.Kind, d.Kind, advice)
+	case d.Matcher != m.Matcher:
+		c.errorf(join(path, "matcher"), "a subscriber made durable %q, and it keeps %s; %s", d.Name, matching(m.Matcher), advice)
+	case d.Key != m.Key && d.Kind.Current():
+		c.errorf(join(path, "key"), "a subscriber made durable %q, and it keeps the newest message for each %s; %s", d.Name, keyed(m.Key), advice)
+	}
 }

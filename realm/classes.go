@@ -148,12 +148,13 @@ func (r *Realm) joined() *Realm {
 	}) {
 		return r
 	}
+	parts := map[string][]Cluster{}
+	for _, c := range r.Clusters {
+		parts[c.PartOf] = append(parts[c.PartOf], c)
+	}
 	out := *r
 	out.Clusters = nil
-	for _, c := range r.Clusters {
-		if c.PartOf != "" {
-			continue
-		}
+	for _, c := range parts[""] {
 		stores := c.Stores
 		c.Stores = nil
 		for _, s := range stores {
@@ -162,10 +163,7 @@ func (r *Realm) joined() *Realm {
 			}
 			c.Stores = append(c.Stores, s)
 		}
-		for _, part := range r.Clusters {
-			if part.PartOf != c.Name {
-				continue
-			}
+		for _, part := range parts[c.Name] {
 			for _, s := range part.Stores {
 				s.Durability = part.Durability
 				c.Stores = append(c.Stores, s)
@@ -204,9 +202,9 @@ func (c checker) classes(path string, cluster *Cluster, clusters *names) {
 	}
 }
 
-// part checks a cluster that Split has made.
-func (c checker) part(path string, r *Realm, cluster *Cluster) {
-	if of := r.Cluster(cluster.PartOf); of == nil || of.PartOf != "" || !slices.Equal(of.Services, cluster.Services) {
+// part checks a cluster that Split has made. at has the positions of the clusters.
+func (c checker) part(path string, r *Realm, at map[string]int, cluster *Cluster) {
+	if i, ok := at[cluster.PartOf]; !ok || r.Clusters[i].PartOf != "" || !slices.Equal(r.Clusters[i].Services, cluster.Services) {
 		c.errorf(path, "is a part of cluster %q, which does not have the same services", cluster.PartOf)
 	}
 }

@@ -44,10 +44,10 @@ func Resizes(old, new *Realm) (clusters []string) {
 // CheckDurability returns a warning for each existing cluster that gets another durability. It
 // says what that means for clients meanwhile.
 func CheckDurability(old, new *Realm) []Problem {
-	c := newCollector(new.source)
+	c, at := newCollector(new.source), positions(new.Clusters)
 	replaced(old, new, func(o, n *Cluster) {
 		if o.Durability != n.Durability {
-			c.warnf(fmt.Sprintf("clusters[%d].durability", indexOf(new.Clusters, n.Name)),
+			c.warnf(fmt.Sprintf("clusters[%d].durability", at[n.Name]),
 				"changes from %v to %v while clients work: every service copies the data of cluster %q into a log of the new mode; until the last has done so, receipts name %v",
 				o.Durability, n.Durability, n.Name, min(o.Durability, n.Durability))
 		}
@@ -60,9 +60,9 @@ func replaced(old, new *Realm, f func(old, new *Cluster)) {
 	if old == nil {
 		return
 	}
-	for i := range new.Clusters {
-		if o := old.Cluster(new.Clusters[i].Name); o != nil {
-			f(o, &new.Clusters[i])
+	pairs(old.Clusters, new.Clusters, func(o, n *Cluster) {
+		if o != nil && n != nil {
+			f(o, n)
 		}
-	}
+	})
 }

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 )
 
 // decoder reads nodes into values. If a node is invalid, it reports the problem, and
@@ -29,7 +30,7 @@ func (d decoder) mapping(n *node, path string, fields ...field) {
 			d.errorAt(e.at, at, "unknown key; %s", d.adviceFor(e.key, path, fields))
 			return
 		}
-		d.source.at[at] = e.value.at
+		d.source.at[at], d.source.keys[f.key] = e.value.at, true
 		f.read(e.value, at)
 	})
 }
@@ -276,12 +277,20 @@ func choice[E ~uint8](d decoder, value *E, words []string) reader {
 	}
 }
 
-var plainKey = regexp.MustCompile(`^[\p{L}_][\p{L}\p{N}_-]*$`)
+// plainKey reports whether a key begins with a letter or _, and continues with these, numbers and -.
+func plainKey(key string) bool {
+	for i, r := range key {
+		if r != '_' && !unicode.IsLetter(r) && (i == 0 || r != '-' && !unicode.IsNumber(r)) {
+			return false
+		}
+	}
+	return key != ""
+}
 
 // join appends a key to a path. Keys that would make the path ambiguous are
 // quoted.
 func join(path, key string) string {
-	if !plainKey.MatchString(key) {
+	if !plainKey(key) {
 		return fmt.Sprintf("%s[%q]", path, key)
 	}
 	if path == "" {

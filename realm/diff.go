@@ -68,13 +68,14 @@ func Diff(old, new *Realm) []Change {
 // created: those that subscribers have created and for which CheckMade found no
 // problem.
 func Adopting(changes []Change, made []Made) []Change {
-	changes = slices.Clone(changes)
+	byPath := make(map[string]Made, len(made))
 	for _, m := range made {
-		path := clusterPath(m.Cluster) + "." + byName("stores", m.Store) + "." + byName("durables", m.Name)
-		for i := range changes {
-			if c := &changes[i]; c.Path == path && c.Action == Create {
-				c.Detail = oneLine(fmt.Sprintf("%s, %s: adopts the durable that a subscriber made, with what is pending", m.Kind, matching(m.Matcher)))
-			}
+		byPath[clusterPath(m.Cluster)+"."+byName("stores", m.Store)+"."+byName("durables", m.Name)] = m
+	}
+	changes = slices.Clone(changes)
+	for i := range changes {
+		if m, ok := byPath[changes[i].Path]; ok && changes[i].Action == Create {
+			changes[i].Detail = oneLine(fmt.Sprintf("%s, %s: adopts the durable that a subscriber made, with what is pending", m.Kind, matching(m.Matcher)))
 		}
 	}
 	return changes

@@ -11,7 +11,7 @@
 // [Diff] returns the changes between two definitions, and [CheckChange] those that are
 // not possible. [Marshal] writes the canonical document: equal definitions give equal
 // bytes. [Format] rewrites a document of a user, and keeps its comments. [Schema] describes
-// definitions to editors. [Extend] and [MoveServices] edit a document and keep the rest of
+// definitions to editors. [Extend], [Draft] and [MoveServices] edit a document and keep the rest of
 // its text. [Realm.Split] gives each storage class of a cluster a part of its own.
 //
 // Each key is one row of a table in keys.go. The row reads, writes and compares the key,

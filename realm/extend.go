@@ -1,13 +1,10 @@
 package realm
 
 import (
-	"encoding/json"
+	"bytes"
 	"fmt"
 	"slices"
 	"strings"
-
-	"github.com/goccy/go-yaml/lexer"
-	"github.com/goccy/go-yaml/token"
 )
 
 // Addition is an endpoint that a realm is to have.
@@ -81,18 +78,84 @@ func (r *Realm) Lacks(a *Addition) (bool, error) {
 // Extend returns a document with further endpoints, which the realm must lack, and their stores. The
 // rest of the text stays as it is. If the result is not valid, the error is a *Problems.
 func Extend(file string, document []byte, list []*Addition) ([]byte, error) {
-	r, err := Parse(file, document)
+	d := &Draft{Document: document}
+	var err error
+	if d.Realm, err = Parse(file, document); err != nil {
+		return nil, err
+	}
+	text, want, err := d.extended(list)
 	if err != nil {
 		return nil, err
 	}
-	want := r.Clone()
+	if again, err := Parse(file, text); err != nil || !again.equal(want) {
+		return nil, unusualForm(list)
+	}
+	return text, nil
+}
+
+// Draft is a document that grows by one [Addition] after the other. It remembers what it has read, so
+// each step reads the text only once. A draft does not change.
+type Draft struct {
+	Realm    *Realm // as [Read] returns it
+	Document []byte // the same
+
+	root *node // of Document; nil if that must be read again
+}
+
+// NewDraft returns the draft of a stored document. It has the form that [Portable] gives.
+func NewDraft(file string, stored []byte) (*Draft, error) {
+	if !doubtful.Match(stored) {
+		if d, err := readDraft(file, stored); err == nil {
+			return d, nil
+		}
+	}
+	return readDraft(file, Portable(stored))
+}
+
+func readDraft(file string, data []byte) (*Draft, error) {
+	c := newCollector(source{file: file})
+	r, document, err := read(data, c)
+	if err != nil {
+		return nil, err
+	}
+	d := &Draft{Realm: r, Document: document}
+	if bytes.Equal(document, data) && !bytes.ContainsAny(data, "\t\r\ufeff") { // Read has changed nothing before it read the tree
+		d.root = c.root
+	}
+	return d, nil
+}
+
+// Extend is like the function [Extend], and also observes the limits of [Read].
+func (d *Draft) Extend(list []*Addition) (*Draft, error) {
+	text, want, err := d.extended(list)
+	if err != nil {
+		return nil, err
+	}
+	next, err := readDraft(d.Realm.source.file, text)
+	if err == nil && next.Realm.equal(want) {
+		return next, nil
+	}
+	if stored, wrong := Parse("", text); err != nil && (len(text) > MaxDocument || wrong == nil && stored.equal(want)) {
+		return nil, err // the text is right, but beyond a limit
+	}
+	return nil, unusualForm(list)
+}
+
+func unusualForm(list []*Addition) error {
+	return fmt.Errorf("the text of the realm definition has an unusual form, in which nothing can be added; add endpoint %s with perdure realm edit", list[0].Name)
+}
+
+// extended returns the document with the additions, and the realm that it should describe. The caller
+// checks that, because a text can have any form.
+func (d *Draft) extended(list []*Addition) ([]byte, *Realm, error) {
+	want := d.Realm.Clone()
 	stores := make([][]item, len(want.Clusters)) // by cluster
 	var endpoints []item
 	for _, a := range list {
 		if _, s := want.Store(a.Store); s == nil {
 			s, it, err := a.newStore()
 			if err != nil {
-				return nil, err
+				return nil, nil, err
 			}
 			i := indexOf(want.Clusters, a.Cluster)
 			want.Clusters[i].Stores = append(want.Clusters[i].Stores, s)
@@ -106,266 +169,33 @@ func Extend(file string, document []byte, list []*Addition) ([]byte, error) {
 		endpoints = append(endpoints, it)
 	}
 	if err := want.Validate(); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	text, mark := strings.CutPrefix(string(document), "\ufeff")
+	text, mark := strings.CutPrefix(string(d.Document), "\ufeff")
 	windows := strings.Contains(text, "\r\n") && strings.Count(text, "\r\n") == strings.Count(text, "\n")
 	if windows { // the YAML library counts other lines there
 		text = strings.ReplaceAll(text, "\r\n", "\n")
 	}
+	root := d.root
+	if root == nil {
+		root = readTree([]byte(text), newCollector(source{}))
+	}
+	if root == nil {
+		return nil, nil, unusualForm(list)
+	}
+	e := &edit{text: text, lines: strings.SplitAfter(text, "\n"), root: root}
 	for i := range stores {
-		if len(stores[i]) > 0 {
-			text = addItems(text, stores[i], "clusters", i, "stores")
+		if clusters := root.child("clusters"); len(stores[i]) > 0 && clusters != nil && i < len(clusters.items) {
+			e.addItems(clusters.items[i], "stores", stores[i])
 		}
 	}
-	text = addItems(text, endpoints, "", 0, "endpoints")
+	e.addItems(root, "endpoints", endpoints)
+	text = e.result()
 	if windows {
 		text = strings.ReplaceAll(text, "\n", "\r\n")
 	}
 	if mark {
 		text = "\ufeff" + text
 	}
-	if again, err := Parse(file, []byte(text)); err != nil || !again.equal(want) {
-		return nil, fmt.Errorf("the text of the realm definition has an unusual form, in which nothing can be added; add endpoint %s with perdure realm edit", list[0].Name)
-	}
-	return []byte(text), nil
-}
-
-// item is an element of a list that is added.
-type item []pair
-
-type pair struct {
-	key    string
-	values []string
-	list   bool
-	node   *node // instead of values
-}
-
-// text returns the item in brackets, as YAML or as JSON. YAML permits both there.
-func (it item) text(asJSON bool) string {
-	scalar := quote
-	if asJSON {
-		scalar = func(s string) string {
-			b, _ := json.Marshal(s) // a string can always be encoded
-			return string(b)
-		}
-	}
-	parts := make([]string, len(it))
-	for i, p := range it {
-		values := make([]string, len(p.values))
-		for j, v := range p.values {
-			values[j] = scalar(v)
-		}
-		value := strings.Join(values, ", ")
-		if p.list {
-			value = "[" + value + "]"
-		}
-		if p.node != nil {
-			value = p.node.inBrackets(scalar)
-		}
-		key := p.key
-		if asJSON {
-			key = scalar(key)
-		}
-		parts[i] = key + ": " + value
-	}
-	return "{" + strings.Join(parts, ", ") + "}"
-}
-
-// inBrackets returns the text of a node, which YAML permits everywhere.
-func (n *node) inBrackets(quoted func(string) string) string {
-	var parts []string
-	switch n.shape {
-	case text:
-		return quoted(n.text)
-	case sequence:
-		for _, it := range n.items {
-			parts = append(parts, it.inBrackets(quoted))
-		}
-		return "[" + strings.Join(parts, ", ") + "]"
-	case mapping:
-		for _, e := range n.entries {
-			parts = append(parts, quoted(e.key)+": "+e.value.inBrackets(quoted))
-		}
-		return "{" + strings.Join(parts, ", ") + "}"
-	case null:
-		return "null"
-	}
-	return n.text // a number, true or false
-}
-
-// addItems adds items to the list with a key: of the whole document or, if in is not empty, of an
-// element of another list. The caller checks the result, because a text can have any form.
-func addItems(text string, items []item, in string, at int, key string) string {
-	root := readTree([]byte(text), newCollector(source{}))
-	if root == nil {
-		return text
-	}
-	parent := root
-	if in != "" {
-		list := root.child(in)
-		if list == nil || at >= len(list.items) {
-			return text
-		}
-		parent = list.items[at]
-	}
-	list := parent.child(key)
-	switch {
-	case list != nil && list.flow:
-		return addInBrackets(text, list, items, "")
-	case parent.flow && list == nil:
-		return addInBrackets(text, parent, items, key)
-	case parent.flow:
-		return text
-	}
-	lines := strings.SplitAfter(text, "\n")
-	indent := strings.Repeat(" ", parent.at.column-1)
-	var added strings.Builder
-	line := 0 // after which the new lines follow
-	switch {
-	case list == nil:
-		line = endOf(lines, root, parent, parent.at.column)
-		added.WriteString(indent + key + ":\n")
-		indent += "  "
-	case len(list.items) == 0:
-		line = list.at.line
-		indent += "  "
-	default:
-		dash := dashOf(lines, list.items[0].at.line)
-		if dash < 0 {
-			return text
-		}
-		line, indent = endOf(lines, root, list, dash+1), strings.Repeat(" ", dash)
-	}
-	for _, it := range items {
-		added.WriteString(indent + "- " + it.text(false) + "\n")
-	}
-	if line > 0 && !strings.HasSuffix(lines[line-1], "\n") {
-		lines[line-1] += "\n"
-	}
-	return strings.Join(slices.Insert(lines, line, added.String()), "")
-}
-
-// dashOf returns how far the dash of an item is from the left, or -1. The dash may be on a line before the
-// item.
-func dashOf(lines []string, line int) int {
-	for ; line > 0; line-- {
-		text := strings.TrimSpace(lines[line-1])
-		if strings.HasPrefix(text, "-") {
-			return strings.IndexByte(lines[line-1], '-')
-		}
-	}
-	return -1
-}
-
-// child returns the value of a key, or nil.
-func (n *node) child(key string) *node {
-	for _, e := range n.entries {
-		if e.key == key {
-			return e.value
-		}
-	}
-	return nil
-}
-
-// endOf returns the last line of n. Comments behind it belong to n if they are further right than
-// column.
-func endOf(lines []string, root, n *node, column int) int {
-	last := len(lines)
-	if next := root.after(n, position{}); next.line > 0 {
-		last = next.line - 1
-	}
-	for ; last > 0; last-- {
-		line := strings.TrimSpace(lines[last-1])
-		comment := strings.HasPrefix(line, "#") && strings.IndexByte(lines[last-1], '#') < column
-		if line != "" && line != "-" && line != "..." && !comment {
-			break
-		}
-	}
-	return last
-}
-
-// after returns where the element behind target begins. next is the one behind n. The result is zero
-// if there is none, or if target is not in n.
-func (n *node) after(target *node, next position) position {
-	children := make([]*node, 0, len(n.entries)+len(n.items))
-	begins := make([]position, 0, cap(children)+1)
-	for _, e := range n.entries {
-		children, begins = append(children, e.value), append(begins, e.at)
-	}
-	for _, it := range n.items {
-		children, begins = append(children, it), append(begins, it.at)
-	}
-	begins = append(begins, next)
-	for i, c := range children {
-		if c == target {
-			return begins[i+1]
-		}
-		if found := c.after(target, begins[i+1]); found.line > 0 {
-			return found
-		}
-	}
-	return position{}
-}
-
-// addInBrackets adds items at the end of a list in brackets or, with a key, a new list at the end of
-// a mapping in brackets.
-func addInBrackets(text string, n *node, items []item, key string) string {
-	var last *token.Token // before the closing bracket
-	depth, inside := 0, false
-	for _, t := range lexer.Tokenize(text) {
-		switch t.Type {
-		case token.MappingStartType, token.SequenceStartType:
-			inside = inside || tokenPosition(t) == n.at
-			if inside {
-				depth++
-			}
-		case token.MappingEndType, token.SequenceEndType:
-			if inside {
-				depth--
-			}
-		}
-		if inside && depth == 0 {
-			return insertAfter(text, last, tokenPosition(t), items, key)
-		}
-		if inside && t.Type != token.CommentType {
-			last = t
-		}
-	}
-	return text
-}
-
-func insertAfter(text string, last *token.Token, closing position, items []item, key string) string {
-	lines := strings.SplitAfter(text, "\n")
-	at := closing
-	before := []rune(lines[at.line-1])[:at.column-1]
-	// The new text follows the last element directly, so that its comma does.
-	for strings.TrimSpace(string(before)) == "" && at.line > tokenPosition(last).line {
-		at.line--
-		before = []rune(strings.TrimRight(lines[at.line-1], "\n"))
-	}
-	kept := strings.TrimRight(string(before), " \t")
-	rest := string([]rune(lines[at.line-1])[len([]rune(kept)):])
-	between := " "
-	if at.line != closing.line {
-		first := lines[at.line-1]
-		between = "\n" + first[:len(first)-len(strings.TrimLeft(first, " \t"))]
-	}
-	begin := "," + between
-	switch last.Type {
-	case token.SequenceStartType, token.MappingStartType:
-		begin = strings.TrimPrefix(between, " ")
-	case token.CollectEntryType:
-		begin = between
-	}
-	parts := make([]string, len(items))
-	for i, it := range items {
-		parts[i] = it.text(true)
-	}
-	added := strings.Join(parts, ","+between)
-	if key != "" {
-		added = `"` + key + `": [` + strings.Join(parts, ", ") + "]"
-	}
-	lines[at.line-1] = kept + begin + added + rest
-	return strings.Join(lines, "")
+	return []byte(text), want, nil
 }

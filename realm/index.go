@@ -22,6 +22,16 @@ func indexOf[T element](list []T, name string) int {
 	return slices.IndexFunc(list, func(x T) bool { return x.name() == name })
 }
 
+// positions returns the position of each name in a list. Of several elements with one name, the first
+// counts.
+func positions[T element](list []T) map[string]int {
+	at := make(map[string]int, len(list))
+	for i := len(list) - 1; i >= 0; i-- {
+		at[list[i].name()] = i
+	}
+	return at
+}
+
 // indexedStore finds the cluster, the durables and the templates of a store without a search.
 type indexedStore struct {
 	*Store

@@ -85,9 +85,9 @@ func (f form[V]) destroying(what string, deletes func(old, new V) bool) form[V] 
 // listOf returns the form of a list of mappings. write writes one of them.
 func listOf[T any](keys keyTable[T], write func(*T) string) form[[]T] {
 	f := scalar(itemsOf(keys.read), asItems(func(x T) string { return write(&x) }), nil)
-	f.uses = func(u *usage, path, key string, list *[]T) {
+	f.uses = func(u *usage, key string, list *[]T) {
 		for i := range *list {
-			keys.uses(u, fmt.Sprintf("%s[%d]", join(path, key), i), &(*list)[i])
+			keys.usesBelow(u, step{key, i}, &(*list)[i])
 		}
 	}
 	return f
@@ -213,9 +213,9 @@ var securityForm = form[*Security]{
 		}
 		return "\n" + securityKeys.inLines(*s)
 	},
-	uses: func(u *usage, path, key string, s **Security) {
+	uses: func(u *usage, key string, s **Security) {
 		if *s != nil {
-			securityKeys.uses(u, join(path, key), *s)
+			securityKeys.usesBelow(u, step{key, -1}, *s)
 		}
 	},
 }

@@ -1,6 +1,8 @@
 package realm
 
 import (
+	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 )
@@ -20,7 +22,7 @@ type form[V any] struct {
 	// compare records a difference. It is nil if Diff compares the values itself.
 	compare func(d *differ, key string, old, new *V)
 	// uses notes where the value needs one of LaterKeys. It is nil if every release reads all values.
-	uses func(u *usage, path, key string, v *V)
+	uses func(u *usage, key string, v *V)
 }
 
 // keyRow is a key of the mapping that describes a T.
@@ -38,7 +40,7 @@ func keyOf[T, V any](name string, f form[V], field func(*T) *V) keyRow[T] {
 		k.compare = func(d *differ, key string, old, new *T) { f.compare(d, key, field(old), field(new)) }
 	}
 	if f.uses != nil {
-		k.uses = func(u *usage, path, key string, x *T) { f.uses(u, path, key, field(x)) }
+		k.uses = func(u *usage, key string, x *T) { f.uses(u, key, field(x)) }
 	}
 	return k
 }
@@ -103,6 +105,9 @@ func (t keyTable[T]) inBraces(x *T) string { return "{" + strings.Join(t.entries
 
 // compare records the keys that differ.
 func (t keyTable[T]) compare(d *differ, old, new *T) {
+	if reflect.DeepEqual(old, new) {
+		return // most elements stay, and showing their values is costly
+	}
 	for _, k := range t {
 		if k.compare != nil {
 			k.compare(d, k.name, old, new)
@@ -111,10 +116,10 @@ func (t keyTable[T]) compare(d *differ, old, new *T) {
 }
 
 // uses notes where x needs one of LaterKeys.
-func (t keyTable[T]) uses(u *usage, path string, x *T) {
+func (t keyTable[T]) uses(u *usage, x *T) {
 	for _, k := range t {
 		if k.uses != nil {
-			k.uses(u, path, k.name, x)
+			k.uses(u, k.name, x)
 		}
 	}
 }
@@ -124,11 +129,37 @@ type usage struct {
 	later  string
 	source *source
 	paths  []string
+	within []step // the way to the present mapping. Few places need their path, and building one is costly
+}
+
+// step is a key, and an index if its value is a list. Otherwise index is -1.
+type step struct {
+	key   string
+	index int
+}
+
+// usesBelow notes where x, which a step leads to, needs one of LaterKeys.
+func (t keyTable[T]) usesBelow(u *usage, s step, x *T) {
+	u.within = append(u.within, s)
+	t.uses(u, x)
+	u.within = u.within[:len(u.within)-1]
+}
+
+// path returns the path of a key of the present mapping.
+func (u *usage) path(key string) (path string) {
+	for _, s := range u.within {
+		if path = join(path, s.key); s.index >= 0 {
+			path = fmt.Sprintf("%s[%d]", path, s.index)
+		}
+	}
+	return join(path, key)
 }
 
 // since returns f for a key that earlier releases do not know. later is one of LaterKeys.
 func (f form[V]) since(later string) form[V] {
-	return f.needs(later, func(u *usage, at string, v *V) bool { return u.source.has(at) || f.write(v) != "" })
+	return f.needs(later, func(u *usage, key string, v *V) bool {
+		return f.write(v) != "" || u.source.keys[key] && u.source.has(u.path(key))
+	})
 }
 
 // sinceIf is since for a key of which earlier releases do not know some values.
@@ -136,14 +167,14 @@ func (f form[V]) sinceIf(later string, unknown func(V) bool) form[V] {
 	return f.needs(later, func(_ *usage, _ string, v *V) bool { return unknown(*v) })
 }
 
-func (f form[V]) needs(later string, used func(u *usage, at string, v *V) bool) form[V] {
+func (f form[V]) needs(later string, used func(u *usage, key string, v *V) bool) form[V] {
 	inner := f.uses
-	f.uses = func(u *usage, path, key string, v *V) {
-		if u.later == later && used(u, join(path, key), v) {
-			u.paths = append(u.paths, join(path, key))
+	f.uses = func(u *usage, key string, v *V) {
+		if u.later == later && used(u, key, v) {
+			u.paths = append(u.paths, u.path(key))
 		}
 		if inner != nil {
-			inner(u, path, key, v)
+			inner(u, key, v)
 		}
 	}
 	return f

@@ -28,7 +28,7 @@ func parse(data []byte, c *collector) (*Realm, error) {
 	defer turn.Unlock()
 	r := &Realm{}
 	if root := readTree(data, c); root != nil {
-		c.source.at[""] = root.at
+		c.source.at[""], c.root = root.at, root
 		c.bound(func() {
 			realmKeys.read(decoder{c}, r)(root, "")
 			r.fill()

@@ -68,6 +68,7 @@ type position struct{ line, column int }
 type source struct {
 	file string
 	at   map[string]position // by path; of the value
+	keys map[string]bool     // that the document has anywhere
 	// moved has the original paths of clusters and stores, if Split has moved them.
 	moved map[string]string
 }
@@ -110,11 +111,12 @@ type collector struct {
 	typed     bool // the document comes from a user, and not from a store: see Read
 	tabs      bool // there are tabs within texts, which Parse reads differently
 	respelled []respelling
+	root      *node // of the document
 }
 
 func newCollector(s source) *collector {
 	if s.at == nil {
-		s.at = map[string]position{}
+		s.at, s.keys = map[string]position{}, map[string]bool{}
 	}
 	return &collector{source: s, reported: map[string]bool{}, broken: map[string]bool{}}
 }

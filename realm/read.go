@@ -17,7 +17,10 @@ import (
 // same realm from it. Otherwise Read rewrites the document, because servers and tools
 // of every version read stored documents with Parse.
 func Read(file string, data []byte) (*Realm, []byte, error) {
-	c := newCollector(source{file: file})
+	return read(data, newCollector(source{file: file}))
+}
+
+func read(data []byte, c *collector) (*Realm, []byte, error) {
 	r, text, err := readTyped(data, c)
 	if err != nil {
 		return nil, nil, err
@@ -34,7 +37,7 @@ func Read(file string, data []byte) (*Realm, []byte, error) {
 		documents = append(documents, c.respell(text))
 	}
 	for _, document := range documents {
-		if stored, err := Parse(file, document); err == nil && stored.equal(r) {
+		if stored, err := Parse(c.source.file, document); err == nil && stored.equal(r) {
 			return r, document, nil
 		}
 	}

@@ -200,17 +200,18 @@ func covers(patterns []string, name string) bool {
 // writers reports whether someone may change the realm.
 func (s *Security) writers() bool {
 	writes := func(g Grant) bool { return g.allows(MayWriteRealm, Object{}) }
+	writing := map[string]bool{}
 	for _, r := range s.Roles {
-		if !slices.ContainsFunc(r.Allow, writes) {
-			continue
-		}
-		// Tokens may name the role.
-		if slices.ContainsFunc(s.Issuers, func(i Issuer) bool { return i.RolesClaim != "" }) ||
-			slices.ContainsFunc(s.Users, func(u User) bool { return slices.Contains(u.Roles, r.Name) }) {
-			return true
+		if slices.ContainsFunc(r.Allow, writes) {
+			writing[r.Name] = true
 		}
 	}
-	return slices.ContainsFunc(s.Users, func(u User) bool { return slices.ContainsFunc(u.Allow, writes) })
+	if len(writing) > 0 && slices.ContainsFunc(s.Issuers, func(i Issuer) bool { return i.RolesClaim != "" }) {
+		return true // tokens may name the role
+	}
+	return slices.ContainsFunc(s.Users, func(u User) bool {
+		return slices.ContainsFunc(u.Allow, writes) || slices.ContainsFunc(u.Roles, func(role string) bool { return writing[role] })
+	})
 }
 
 // clone returns a copy that shares nothing that Validate changes.

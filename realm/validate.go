@@ -13,7 +13,7 @@ type checker struct{ *collector }
 func (c checker) realm(r *Realm) {
 	c.name("realm", r.Name, "realm")
 	clusters := newNames("cluster", "the realm")
-	stores := newNames("store", "the realm")
+	stores, at := newNames("store", "the realm"), positions(r.Clusters)
 	for i := range r.Clusters {
 		path := fmt.Sprintf("clusters[%d]", i)
 		cluster := &r.Clusters[i]
@@ -21,7 +21,7 @@ func (c checker) realm(r *Realm) {
 		c.cluster(path, cluster, stores)
 		c.classes(path, cluster, clusters)
 		if cluster.PartOf != "" {
-			c.part(path, r, cluster)
+			c.part(path, r, at, cluster)
 		}
 	}
 	for i := range r.Clusters {
