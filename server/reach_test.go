@@ -12,6 +12,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/passwords"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm/catalog"
 )
@@ -212,6 +213,19 @@ func TestPlanWarnsOfSharedDurables(t *testing.T) {
 		if strings.Contains(plan.String(), "reaches all durables") != want {
 			t.Errorf("%v; want a warning: %v", plan.GetWarnings(), want)
 		}
+	}
+}
+
+func TestApplyWarnsOfSharedDurables(t *testing.T) {
+	t.Parallel()
+	n := start(t, regions)
+	const password = "correct horse"
+	const users = "security:\n  users: [{name: admin, allow: [{may: [write-realm]}]}, {name: shop, allow: [{may: [subscribe], endpoints: [eu]}]}]\n"
+	ctx := n.as("admin", password)
+	must(n.admin.PutUser(ctx, &perdurepb.PutUserRequest{Name: "admin", Hash: passwords.Hash([]byte(password))}))
+	applied := must(n.admin.ApplyRealm(ctx, &perdurepb.ApplyRealmRequest{Document: []byte(replace(t, regions, " durables: ['eu.*'],", "") + users)}))
+	if !strings.Contains(fmt.Sprint(applied.GetWarnings()), "reaches all durables") {
+		t.Errorf("the warnings are %v", applied.GetWarnings())
 	}
 }
 

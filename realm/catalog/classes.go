@@ -11,19 +11,14 @@ import (
 // movedStores returns what the pages of the present stores that move to another part are to say, by the
 // name of the store. It is called before the stores get their new ids.
 func (m *Machine) movedStores(before *realm.Realm) map[string]*statepb.CatalogStore {
-	var moved map[string]*statepb.CatalogStore
+	moved := map[string]*statepb.CatalogStore{}
 	for _, move := range realm.ClassMoves(before, m.current) {
-		for _, c := range m.clusters {
-			if c.GetName() != move.From {
-				continue
-			}
-			for _, s := range c.GetStores() {
-				if s.GetName() == move.Store {
-					if moved == nil {
-						moved = map[string]*statepb.CatalogStore{}
-					}
-					moved[move.Store] = &statepb.CatalogStore{MovedFrom: c.GetId(), MovedId: s.GetId(), MovedEpochs: s.GetMovedEpochs() + int64(c.GetEpoch())}
-				}
+		moved[move.Store] = nil
+	}
+	for _, c := range m.clusters {
+		for _, s := range c.GetStores() {
+			if _, moves := moved[s.GetName()]; moves {
+				moved[s.GetName()] = &statepb.CatalogStore{MovedFrom: c.GetId(), MovedId: s.GetId(), MovedEpochs: s.GetMovedEpochs() + int64(c.GetEpoch())}
 			}
 		}
 	}

@@ -89,18 +89,25 @@ func (c Apply) Encode() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.Document = document
+	return c.EncodeRead(r), nil
+}
+
+// EncodeRead is Encode for a caller that has read the document. r and c.Document are the results
+// of [realm.Read].
+func (c Apply) EncodeRead(r *realm.Realm) []byte {
 	r = r.Split()
 	apply := &statepb.CatalogApply{
-		Document: document, File: strings.ToValidUTF8(c.File, "?"), ExpectedRevision: c.Expected, Check: c.Check,
+		Document: c.Document, File: strings.ToValidUTF8(c.File, "?"), ExpectedRevision: c.Expected, Check: c.Check,
 		Definition: definitionPage(r),
 	}
 	if needsExtended(r) {
-		return encode(&statepb.CatalogCommand{Command: &statepb.CatalogCommand_Extended{Extended: apply}}), nil
+		return encode(&statepb.CatalogCommand{Command: &statepb.CatalogCommand_Extended{Extended: apply}})
 	}
 	if c.Resize {
-		return encode(&statepb.CatalogCommand{Command: &statepb.CatalogCommand_Resize{Resize: apply}}), nil
+		return encode(&statepb.CatalogCommand{Command: &statepb.CatalogCommand_Resize{Resize: apply}})
 	}
-	return encode(&statepb.CatalogCommand{Command: &statepb.CatalogCommand_Apply{Apply: apply}}), nil
+	return encode(&statepb.CatalogCommand{Command: &statepb.CatalogCommand_Apply{Apply: apply}})
 }
 
 // Encode returns the command for the log.

@@ -9,16 +9,6 @@ import (
 	"github.com/perdure/perdure/realm"
 )
 
-// Revision is a definition that was applied.
-type Revision struct {
-	Number   uint64 // from 1 on
-	Stamp    int64  // cluster time, ns since 1970
-	File     string
-	Document []byte // as applied; not to be changed
-
-	page []byte // as Changed yields it
-}
-
 // define applies a definition. resize allows it to change the services of clusters.
 func (m *Machine) define(c *statepb.CatalogApply, stamp int64, resize bool) Result {
 	if n := len(m.revisions); n > 0 && bytes.Equal(m.revisions[n-1].Document, c.GetDocument()) {
@@ -55,9 +45,8 @@ func (m *Machine) define(c *statepb.CatalogApply, stamp int64, resize bool) Resu
 		m.moveServices(before)
 	}
 	moved := m.movedStores(before)
-	m.addRevision(Revision{
-		Number: m.meta.GetRevision(), Stamp: stamp, File: c.GetFile(), Document: bytes.Clone(c.GetDocument()),
-	})
+	m.addRevision(Revision{Number: m.meta.GetRevision(), Stamp: stamp, File: c.GetFile(), Document: c.GetDocument()})
+	m.pack()
 	m.number()
 	m.recordMoves(moved)
 	if needsExtended(m.current) {
@@ -66,14 +55,6 @@ func (m *Machine) define(c *statepb.CatalogApply, stamp int64, resize bool) Resu
 	m.putMeta()
 	r.Revision = m.meta.GetRevision()
 	return r
-}
-
-func (m *Machine) addRevision(r Revision) {
-	m.put(revisionKey(r.Number), &statepb.CatalogRevision{
-		Number: r.Number, Stamp: r.Stamp, File: r.File, Document: r.Document, Definition: definitionPage(m.current),
-	})
-	r.page = m.pages[revisionKey(r.Number)]
-	m.revisions = append(m.revisions, r)
 }
 
 // evaluate returns the result of replacing current by next.
@@ -147,9 +128,13 @@ func (m *Machine) numberCluster(c *realm.Cluster, page *statepb.CatalogCluster) 
 		}
 		m.clusters = append(m.clusters, page)
 	}
+	known := make(map[string]*statepb.CatalogStore, len(page.GetStores()))
+	for _, was := range page.GetStores() {
+		known[was.GetName()] = was
+	}
 	stores := make([]*statepb.CatalogStore, 0, len(c.Stores))
 	for i := range c.Stores {
-		stores = append(stores, m.numberStore(page.GetStores(), &c.Stores[i]))
+		stores = append(stores, m.numberStore(&c.Stores[i], known[c.Stores[i].Name]))
 	}
 	page.Stores = stores
 	m.put(clusterKey(page.GetId()), page)
@@ -163,13 +148,8 @@ func claimReader(page *statepb.CatalogCluster, s *realm.Service) {
 	}
 }
 
-func (m *Machine) numberStore(old []*statepb.CatalogStore, s *realm.Store) *statepb.CatalogStore {
-	var page *statepb.CatalogStore
-	for _, was := range old {
-		if was.GetName() == s.Name {
-			page = was
-		}
-	}
+// numberStore is numberCluster for a store.
+func (m *Machine) numberStore(s *realm.Store, page *statepb.CatalogStore) *statepb.CatalogStore {
 	if page == nil {
 		m.meta.LastStore++
 		page = &statepb.CatalogStore{Id: m.meta.GetLastStore(), Name: s.Name, Created: m.meta.GetRevision()}

@@ -81,7 +81,10 @@ func definition(p *statepb.CatalogDefinition) *realm.Realm {
 	for _, e := range p.GetEndpoints() {
 		out := realm.Endpoint{
 			Name: e.GetName(), Store: e.GetStore(), Templates: e.GetTemplates(), DefaultDurable: e.GetDefaultDurable(),
-			Subscribers: make(map[string]string, len(e.GetSubscribers())), Confined: e.GetConfined(), Durables: e.GetDurables(),
+			Confined: e.GetConfined(), Durables: e.GetDurables(),
+		}
+		if n := len(e.GetSubscribers()); n > 0 { // otherwise nil, as in a parsed definition
+			out.Subscribers = make(map[string]string, n)
 		}
 		for _, s := range e.GetSubscribers() {
 			out.Subscribers[s.GetName()] = s.GetDurable()

@@ -26,7 +26,8 @@
 //
 // The state is a set of pages: one for each revision, cluster, endpoint and server, and
 // one for everything else. Changed yields the pages to write to a disk, and LoadPage
-// reads them back. The hash of the state is the sum of the hashes of its pages.
+// reads them back. The hash of the state is the sum of the hashes of its pages. From
+// [LevelPack] on, the page of an older revision has only its difference from the next one.
 //
 // # Views
 //

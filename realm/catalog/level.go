@@ -14,6 +14,8 @@ const (
 	// LevelConfine changes no command. It keeps release 0.2.0 from the data of a realm with confined
 	// endpoints, because that release would ignore their limits.
 	LevelConfine Level = 1
+	// LevelPack keeps older revisions as their differences from later ones.
+	LevelPack Level = 1
 
 	// NewestLevel is the highest level that this version knows.
 	NewestLevel Level = 1
@@ -32,6 +34,7 @@ func (m *Machine) raise(to Level) Result {
 	if to > m.level() {
 		m.extended = &statepb.CatalogExtended{Changes: m.extended.GetChanges(), Level: uint32(to)}
 		m.extend()
+		m.pack()
 	}
 	return m.result(OK, "")
 }

@@ -16,9 +16,6 @@ func (m *Machine) Loaded(applied uint64) error {
 	slices.SortFunc(m.clusters, func(a, b *statepb.CatalogCluster) int { return cmp.Compare(a.GetId(), b.GetId()) })
 	slices.SortFunc(m.endpoints, func(a, b *statepb.CatalogEndpoint) int { return cmp.Compare(a.GetId(), b.GetId()) })
 	slices.SortFunc(m.servers, func(a, b *statepb.CatalogServer) int { return cmp.Compare(a.GetId(), b.GetId()) })
-	for i := range m.revisions {
-		m.revisions[i].page = m.pages[revisionKey(m.revisions[i].Number)]
-	}
 	m.current, m.defined, m.view = nil, nil, nil
 	if m.newest != nil {
 		m.current = definition(m.newest.GetDefinition())
@@ -41,6 +38,9 @@ func (m *Machine) check() error {
 	}
 	if newest != m.meta.GetRevision() {
 		return fmt.Errorf("the newest revision is %d, not %d", newest, m.meta.GetRevision())
+	}
+	if n := len(m.revisions); n > 0 && m.revisions[n-1].page == nil {
+		return fmt.Errorf("the newest revision is packed")
 	}
 	if n := len(m.meta.GetRealmId()); n != 0 && n != 16 {
 		return fmt.Errorf("the realm id has %d bytes", n)

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/realm"
 )
@@ -133,25 +131,4 @@ func lockOf(p *statepb.CatalogLocked) *Lock {
 		return nil
 	}
 	return &Lock{Owner: p.GetOwner(), Since: p.GetSince(), Expires: p.GetExpires()}
-}
-
-// Changes returns how many changes led from the revision before to this one. before is nil for the
-// first revision.
-func (r *Revision) Changes(before *Revision) (int, error) {
-	next, err := r.definition()
-	if err != nil || before == nil {
-		return len(realm.Diff(nil, next)), err
-	}
-	old, err := before.definition()
-	return len(realm.Diff(old, next)), err
-}
-
-// definition returns the definition as it was applied. It does not read the document, whose rules
-// may have changed.
-func (r *Revision) definition() (*realm.Realm, error) {
-	var p statepb.CatalogRevision
-	if err := proto.Unmarshal(r.page, &p); err != nil {
-		return &realm.Realm{}, fmt.Errorf("catalog: revision %d: %w", r.Number, err)
-	}
-	return definition(p.GetDefinition()), nil
 }

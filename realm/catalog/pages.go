@@ -100,6 +100,7 @@ func (m *Machine) Reset() {
 
 // LoadPage loads a page that Changed yielded. It copies the data that it keeps.
 func (m *Machine) LoadPage(key, value []byte) error {
+	value = bytes.Clone(value)
 	if err := m.load(key, value); err != nil {
 		return fmt.Errorf("catalog: page %x: %w; the state is damaged; the realm goes on with the other core servers", key, err)
 	}
@@ -107,7 +108,7 @@ func (m *Machine) LoadPage(key, value []byte) error {
 	if _, twice := m.pages[k]; twice {
 		return fmt.Errorf("catalog: page %x is there twice; the state is damaged; the realm goes on with the other core servers", key)
 	}
-	m.pages[k] = bytes.Clone(value)
+	m.pages[k] = value
 	m.hash += pageHash(k, value)
 	return nil
 }
@@ -147,9 +148,7 @@ func (m *Machine) load(key, value []byte) error {
 	case 'r':
 		var p statepb.CatalogRevision
 		err, id = proto.Unmarshal(value, &p), p.GetNumber()
-		m.revisions = append(m.revisions, Revision{
-			Number: p.GetNumber(), Stamp: p.GetStamp(), File: p.GetFile(), Document: p.GetDocument(),
-		})
+		m.revisions = append(m.revisions, revisionOf(&p, value))
 		if m.newest.GetNumber() < id {
 			m.newest = &p
 		}

@@ -53,11 +53,8 @@ func (v *View) OtherParts(cluster string) (names []string) {
 // StoreNamed finds a store. Names of stores are unique in the realm.
 func (v *View) StoreNamed(name string) (*ClusterView, *StoreView) {
 	for i := range v.Clusters {
-		c := &v.Clusters[i]
-		for j := range c.Stores {
-			if c.Stores[j].Name == name {
-				return c, &c.Stores[j]
-			}
+		if s := v.Clusters[i].StoreByName(name); s != nil {
+			return &v.Clusters[i], s
 		}
 	}
 	return nil, nil

@@ -87,7 +87,9 @@ func sameView(a, b *catalog.View) bool {
 }
 
 func drawCommand(t *rapid.T) []byte {
-	switch rapid.IntRange(0, 9).Draw(t, "command") {
+	switch rapid.IntRange(0, 10).Draw(t, "command") {
+	case 10:
+		return catalog.Raise{To: catalog.NewestLevel}.Encode()
 	case 6:
 		return catalog.SetLock{Owner: pick(t, "ann", "bob"), Lease: time.Duration(rapid.IntRange(0, 2).Draw(t, "lease")) * time.Second, Steal: rapid.Bool().Draw(t, "steal")}.Encode()
 	case 7:

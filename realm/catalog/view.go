@@ -31,7 +31,7 @@ type View struct {
 	// Endpoints are by name.
 	Endpoints map[string]EndpointView
 	Servers   []Server          // ascending ids
-	History   []Revision        // ascending; a decoded view has only the newest
+	History   []Revision        // ascending; a decoded view has only the newest. See Revisions
 	Claims    []ClaimView       // of the realm group
 	Users     map[string]string // that have a password: name to its hash, see PutUser
 	// Changes counts the changes that are no part of the definition, such as those of Users.
@@ -44,6 +44,7 @@ type View struct {
 	// Positions in Clusters, so that finding one among a thousand clusters is cheap.
 	byID   map[uint64]int
 	byName map[string]int
+	parts  map[string][]int // by PartOf
 }
 
 // ClusterView is a cluster, which is also a group.
@@ -54,6 +55,7 @@ type ClusterView struct {
 	Durability      realm.Durability // while it changes, the weaker of the two
 	Tuning          realm.Tuning
 	Backup          realm.Backup
+	ReadWrite       []realm.Window
 	Services        []ServiceView // those with a vote, in the order of the definition
 	Readers         []ServiceView // the read replicas, in the order of the definition
 	Stores          []StoreView   // in the order of the definition
@@ -68,6 +70,10 @@ type ClusterView struct {
 	Leaving  []ServiceView
 
 	replicas []uint64
+
+	// Positions in Stores. A copy of the cluster may have further stores behind these.
+	storeByID   map[uint64]int
+	storeByName map[string]int
 }
 
 // Present returns the services with and without a vote.
@@ -125,13 +131,20 @@ type StoreView struct {
 	Retention           realm.Retention
 	Durables            []DurableView
 	Templates           []realm.Template // without the built-in ones
+	ReadWrite           []realm.Window
+	Endpoints           []string // that lead to it, ascending by id
 	CreatedRevision     uint64
 	// MovedFrom is the part of the cluster that had the store under the id MovedID, before the
 	// storage class of the store changed. It is 0 if that never happened.
 	MovedFrom, MovedID uint64
 	// Epochs is how many more epochs of the cluster the store has had than its present part.
 	Epochs int64
+
+	durables map[string]int // positions in Durables, if there are more than fewDurables
 }
+
+// fewDurables are found faster without an index.
+const fewDurables = 16
 
 // DurableView is a static durable.
 type DurableView struct {
@@ -178,19 +191,22 @@ func (e EndpointView) Template(k realm.Kind) (realm.Template, bool) {
 
 // Durable returns the static durable of that name, or nil.
 func (s *StoreView) Durable(name string) *DurableView {
-	for i := range s.Durables {
-		if s.Durables[i].Name == name {
-			return &s.Durables[i]
-		}
-	}
-	return nil
+	return find(s.Durables, s.durables, name, func(d *DurableView) string { return d.Name })
 }
 
 // Store returns the store of that id, or nil.
 func (c *ClusterView) Store(id uint64) *StoreView {
-	for i := range c.Stores {
-		if c.Stores[i].ID == id {
-			return &c.Stores[i]
+	return find(c.Stores, c.storeByID, id, func(s *StoreView) uint64 { return s.ID })
+}
+
+// find returns the element with a key, or nil. index has the positions of the first elements.
+func find[T any, K comparable](list []T, index map[K]int, key K, keyOf func(*T) K) *T {
+	if i, ok := index[key]; ok {
+		return &list[i]
+	}
+	for i := len(index); i < len(list); i++ {
+		if keyOf(&list[i]) == key {
+			return &list[i]
 		}
 	}
 	return nil
@@ -217,12 +233,7 @@ func (c *ClusterView) Defined() string { return cmp.Or(c.PartOf, c.Name) }
 
 // StoreByName returns the store of that name, or nil.
 func (c *ClusterView) StoreByName(name string) *StoreView {
-	for i := range c.Stores {
-		if c.Stores[i].Name == name {
-			return &c.Stores[i]
-		}
-	}
-	return nil
+	return find(c.Stores, c.storeByName, name, func(s *StoreView) string { return s.Name })
 }
 
 // Parts returns the clusters that are parts of the named one, the first one first.
@@ -230,10 +241,8 @@ func (v *View) Parts(cluster string) (parts []*ClusterView) {
 	if c := v.Cluster(cluster); c != nil && c.PartOf == "" {
 		parts = append(parts, c)
 	}
-	for i := range v.Clusters {
-		if c := &v.Clusters[i]; c.PartOf == cluster && cluster != "" {
-			parts = append(parts, c)
-		}
+	for _, i := range v.parts[cluster] {
+		parts = append(parts, &v.Clusters[i])
 	}
 	return parts
 }
@@ -268,19 +277,6 @@ func (v *View) ServerByID(id uint64) (Server, bool) {
 	return Server{}, false
 }
 
-// At returns a revision. 0 stands for the newest.
-func (v *View) At(revision uint64) (Revision, bool) {
-	if revision == 0 {
-		revision = v.Revision
-	}
-	for i := len(v.History) - 1; i >= 0; i-- {
-		if v.History[i].Number == revision {
-			return v.History[i], true
-		}
-	}
-	return Revision{}, false
-}
-
 // Plan returns the result that an Apply of the document would have, and changes
 // nothing. Its problems have lines, while those of Apply have only paths. Plan may take
 // long: see [Apply.Encode].
@@ -296,6 +292,11 @@ func (v *View) Foresee(file string, document []byte) (Result, *realm.Realm) {
 	if err != nil {
 		return invalid(v.Revision, err), nil
 	}
+	return v.Judge(next)
+}
+
+// Judge is Foresee for a definition that [realm.Read] has returned.
+func (v *View) Judge(next *realm.Realm) (Result, *realm.Realm) {
 	next = realm.Keeping(v.Realm, next.Split())
 	r := evaluate(v.Realm, next, true)
 	r.Revision = v.Revision
@@ -338,12 +339,16 @@ func (m *Machine) View() *View {
 	defined := m.names()
 	v.Clusters = make([]ClusterView, 0, len(m.clusters))
 	v.byID, v.byName = make(map[uint64]int, len(m.clusters)), make(map[string]int, len(m.clusters))
+	v.parts = map[string][]int{}
 	for i, c := range m.clusters {
 		v.Clusters = append(v.Clusters, m.viewCluster(c, defined.clusters[c.GetName()]))
 		v.byID[c.GetId()], v.byName[c.GetName()] = i, i
+		if of := v.Clusters[i].PartOf; of != "" {
+			v.parts[of] = append(v.parts[of], i)
+		}
 	}
 	for _, e := range m.endpoints {
-		v.Endpoints[e.GetName()] = v.viewEndpoint(e, defined)
+		v.addEndpoint(e, defined)
 	}
 	m.view = v
 	return v
@@ -384,7 +389,7 @@ func newNames(r *realm.Realm) names {
 
 func (m *Machine) viewCluster(page *statepb.CatalogCluster, c *realm.Cluster) ClusterView {
 	out := ClusterView{
-		ID: page.GetId(), Name: c.Name, PartOf: c.PartOf, Durability: c.Durability, Tuning: c.Tuning, Backup: c.Backup,
+		ID: page.GetId(), Name: c.Name, PartOf: c.PartOf, Durability: c.Durability, Tuning: c.Tuning, Backup: c.Backup, ReadWrite: c.ReadWrite,
 		CreatedRevision: page.GetCreated(), Epoch: uint16(page.GetEpoch()), EpochBase: uint16(page.GetEpochBase()), StateHash: page.GetStateHash(), Suspended: page.GetSuspended(), Resizing: page.GetResizing(),
 	}
 	for _, l := range page.GetLeaving() {
@@ -407,8 +412,11 @@ func (m *Machine) viewCluster(page *statepb.CatalogCluster, c *realm.Cluster) Cl
 	for _, r := range page.GetReplicas() {
 		out.replicas = append(out.replicas, r.GetId())
 	}
-	for i := range c.Stores {
-		out.Stores = append(out.Stores, viewStore(page.GetStores()[i], &c.Stores[i]))
+	out.Stores = slices.Grow(out.Stores, len(c.Stores))
+	out.storeByID, out.storeByName = make(map[uint64]int, len(c.Stores)), make(map[string]int, len(c.Stores))
+	for i, s := range page.GetStores() {
+		out.Stores = append(out.Stores, viewStore(s, &c.Stores[i]))
+		out.storeByID[s.GetId()], out.storeByName[s.GetName()] = i, i
 	}
 	return out
 }
@@ -436,7 +444,7 @@ func viewStore(page *statepb.CatalogStore, s *realm.Store) StoreView {
 		ID: page.GetId(), Name: s.Name, PublisherMode: s.PublisherMode,
 		ByteLimit: s.ByteLimit, MessageLimit: s.MessageLimit,
 		MaxMessageSize: s.MaxMessageSize, DynamicDurableLimit: s.DynamicDurableLimit, Retention: s.Retention,
-		Templates: s.Templates, CreatedRevision: page.GetCreated(), MovedFrom: page.GetMovedFrom(), MovedID: page.GetMovedId(), Epochs: page.GetMovedEpochs(),
+		Templates: s.Templates, ReadWrite: s.ReadWrite, CreatedRevision: page.GetCreated(), MovedFrom: page.GetMovedFrom(), MovedID: page.GetMovedId(), Epochs: page.GetMovedEpochs(),
 	}
 	for i, d := range s.Durables {
 		p := page.GetDurables()[i]
@@ -445,10 +453,16 @@ func viewStore(page *statepb.CatalogStore, s *realm.Store) StoreView {
 			Prefetch: d.Prefetch, CreatedRevision: p.GetCreated(), Rules: d.Rules,
 		})
 	}
+	if len(s.Durables) > fewDurables {
+		out.durables = make(map[string]int, len(s.Durables))
+		for i := range s.Durables {
+			out.durables[s.Durables[i].Name] = i
+		}
+	}
 	return out
 }
 
-func (v *View) viewEndpoint(page *statepb.CatalogEndpoint, defined *names) EndpointView {
+func (v *View) addEndpoint(page *statepb.CatalogEndpoint, defined *names) {
 	e := defined.endpoints[page.GetName()]
 	out := EndpointView{
 		ID: page.GetId(), Name: e.Name, Store: e.Store, DefaultDurable: e.DefaultDurable,
@@ -461,11 +475,7 @@ func (v *View) viewEndpoint(page *statepb.CatalogEndpoint, defined *names) Endpo
 		}
 	}
 	cluster := v.Cluster(at.cluster.Name)
-	out.Cluster, out.ClusterID = cluster.Name, cluster.ID
-	for i := range cluster.Stores {
-		if cluster.Stores[i].Name == e.Store {
-			out.StoreID = cluster.Stores[i].ID
-		}
-	}
-	return out
+	store := cluster.StoreByName(e.Store)
+	out.Cluster, out.ClusterID, out.StoreID = cluster.Name, cluster.ID, store.ID
+	v.Endpoints[e.Name], store.Endpoints = out, append(store.Endpoints, e.Name)
 }

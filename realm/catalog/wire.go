@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"maps"
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -34,11 +34,12 @@ type page struct {
 func (m *Machine) viewPages() []page {
 	newest := revisionKey(m.meta.GetRevision())
 	var out []page
-	for _, key := range slices.Sorted(maps.Keys(m.pages)) {
+	for key, value := range m.pages {
 		if key[0] != 'r' || key == newest {
-			out = append(out, page{key, m.pages[key]})
+			out = append(out, page{key, value})
 		}
 	}
+	slices.SortFunc(out, func(a, b page) int { return strings.Compare(a.key, b.key) })
 	return out
 }
 

@@ -68,7 +68,7 @@ func (c *caller) lost(v *catalog.View, n need) *fault.Fault {
 	was := n.on
 	n.on = v.EndpointObject(was.Endpoint)
 	if n.on != was && n.durable != "" && was.Store != "" {
-		if _, st := v.Realm.Store(was.Store); st == nil {
+		if _, st := v.StoreNamed(was.Store); st == nil {
 			n.on = was // the stream ends by itself, and tells the client that its durable is deleted
 			return granted(v.Realm.Security, c.who, n)
 		}

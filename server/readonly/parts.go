@@ -28,10 +28,10 @@ func schedulePart(v *catalog.View, c *catalog.ClusterView, st *catalog.StoreView
 		}
 	case st == nil:
 		id.Cluster = c.ID
-		p = schedule.Part{Name: "cluster " + c.Name, Opens: "perdure cluster read-write " + c.Name, Windows: defined.Cluster(c.Name).ReadWrite}
+		p = schedule.Part{Name: "cluster " + c.Name, Opens: "perdure cluster read-write " + c.Name, Windows: c.ReadWrite}
 	default:
 		id.Cluster, id.Store = c.ID, st.ID
-		p = schedule.Part{Name: "store " + st.Name, Opens: "perdure cluster read-write " + c.Name + " --store " + st.Name, Windows: defined.Cluster(c.Name).Store(st.Name).ReadWrite}
+		p = schedule.Part{Name: "store " + st.Name, Opens: "perdure cluster read-write " + c.Name + " --store " + st.Name, Windows: st.ReadWrite}
 	}
 	if h, ok := v.Access.Hands[id]; ok {
 		p.Hand = &schedule.Hand{ReadOnly: h.ReadOnly, At: time.Unix(0, h.At)}
@@ -47,13 +47,12 @@ func Limited(v *catalog.View, c *catalog.ClusterView) bool {
 	if len(v.Access.Hands) > 0 || len(v.Realm.ReadWrite) > 0 {
 		return true
 	}
-	defined := v.Realm.Cluster(c.Name)
-	for i := range defined.Stores {
-		if len(defined.Stores[i].ReadWrite) > 0 {
+	for i := range c.Stores {
+		if len(c.Stores[i].ReadWrite) > 0 {
 			return true
 		}
 	}
-	return len(defined.ReadWrite) > 0
+	return len(c.ReadWrite) > 0
 }
 
 // readOnlyStores returns the stores of a cluster that are read-only at a time, and when that

@@ -86,14 +86,14 @@ func (ed *Editor) dynamicDurables(ctx context.Context, v *catalog.View, next *re
 // newlyListed returns a query for each store of a cluster in which next lists durables
 // that the present definition does not.
 func newlyListed(c *catalog.ClusterView, next *realm.Cluster) (queries []madeQuery) {
-	for i := range c.Stores {
-		st := next.Store(c.Stores[i].Name)
-		if st == nil {
+	for _, st := range next.Stores {
+		was := c.StoreByName(st.Name)
+		if was == nil {
 			continue
 		}
-		q := madeQuery{Cluster: c.ID, Store: c.Stores[i].ID}
+		q := madeQuery{Cluster: c.ID, Store: was.ID}
 		for _, d := range st.Durables {
-			if c.Stores[i].Durable(d.Name) == nil {
+			if was.Durable(d.Name) == nil {
 				q.Names = append(q.Names, d.Name)
 			}
 		}

@@ -22,21 +22,22 @@ import (
 // ApplyRealm implements perdurepb.AdminServer. It returns when every cluster of
 // the new definition has applied it, unless no_wait is set.
 func (ed *Editor) ApplyRealm(ctx context.Context, m *perdurepb.ApplyRealmRequest) (*perdurepb.ApplyRealmResponse, error) {
-	return ed.applyExamined(ctx, m, nil)
+	return ed.applyExamined(ctx, m, false)
 }
 
 // ApplyRealmKeeping implements perdurepb.AdminServer.
 func (ed *Editor) ApplyRealmKeeping(ctx context.Context, m *perdurepb.ApplyRealmRequest) (*perdurepb.ApplyRealmResponse, error) {
-	return ed.applyExamined(ctx, m, ed.wouldDelete)
+	return ed.applyExamined(ctx, m, true)
 }
 
 // applyExamined applies a definition on condition that the realm still has the revision against which
-// this server has checked it. So an old view lets nothing through. last is a further check, or nil.
-func (ed *Editor) applyExamined(ctx context.Context, m *perdurepb.ApplyRealmRequest, last func(context.Context, *perdurepb.ApplyRealmRequest) *fault.Fault) (*perdurepb.ApplyRealmResponse, error) {
+// this server has checked it. So an old view lets nothing through. With keep, it deletes no messages.
+func (ed *Editor) applyExamined(ctx context.Context, m *perdurepb.ApplyRealmRequest, keep bool) (*perdurepb.ApplyRealmResponse, error) {
+	if err := ed.Realm.Forming(); err != nil {
+		return nil, err
+	}
+	c := readCandidate(m.GetFile(), m.GetDocument())
 	for {
-		if err := ed.Realm.Forming(); err != nil {
-			return nil, err
-		}
 		doubt := ed.Realm.Confirm(ctx)
 		v, changed := ed.Realm.Watch()
 		examined := proto.CloneOf(m)
@@ -46,7 +47,7 @@ func (ed *Editor) applyExamined(ctx context.Context, m *perdurepb.ApplyRealmRequ
 		if doubt != nil && examined.GetExpectedRevision() > v.Revision {
 			return nil, doubt
 		}
-		r, err := ed.apply(ctx, examined, last)
+		r, err := ed.apply(ctx, examined, c, keep)
 		if f := (*fault.Fault)(nil); m.GetCheck() || !errors.As(err, &f) || f.Reason != perdurepb.Reason_REASON_REVISION_CONFLICT {
 			return r, err
 		}
@@ -59,9 +60,8 @@ func (ed *Editor) applyExamined(ctx context.Context, m *perdurepb.ApplyRealmRequ
 	}
 }
 
-// apply applies a definition if the realm has the revision that m expects. last is a last check,
-// right before the realm changes. It may be nil.
-func (ed *Editor) apply(ctx context.Context, m *perdurepb.ApplyRealmRequest, last func(context.Context, *perdurepb.ApplyRealmRequest) *fault.Fault) (*perdurepb.ApplyRealmResponse, error) {
+// apply applies c if the realm has the revision that m expects. It ignores the document of m.
+func (ed *Editor) apply(ctx context.Context, m *perdurepb.ApplyRealmRequest, c candidate, keep bool) (*perdurepb.ApplyRealmResponse, error) {
 	if err := ed.Realm.Forming(); err != nil {
 		return nil, err
 	}
@@ -72,43 +72,38 @@ func (ed *Editor) apply(ctx context.Context, m *perdurepb.ApplyRealmRequest, las
 	if err := guard.StillMay(ctx); err != nil { // under the revision that the definition replaces
 		return nil, err
 	}
+	if f := c.invalid(); f != nil {
+		return nil, f
+	}
 	if v.Revision > m.GetExpectedRevision() {
 		// The checks below would judge another change than the client means. The newest document may be
 		// applied again, because its answer may have been lost.
-		newest, _ := v.At(0)
-		if _, document, err := realm.Read(m.GetFile(), m.GetDocument()); err == nil && !bytes.Equal(newest.Document, document) {
+		if newest, _ := v.At(0); !bytes.Equal(newest.Document, c.document) {
 			return nil, fault.Newf(perdurepb.Reason_REASON_REVISION_CONFLICT, "the realm is at revision %d, not %d; look at what changed and apply again", v.Revision, m.GetExpectedRevision())
 		}
 	}
-	if f := wouldOpen(v, m); f != nil {
+	if f := wouldOpen(v, m, c.read); f != nil {
 		return nil, f
 	}
-	resizes, f := ed.resizes(ctx, m.GetFile(), m.GetDocument())
-	if f != nil {
-		return nil, f
-	}
-	command, err := catalog.Apply{
-		Document: m.GetDocument(), File: m.GetFile(), Expected: m.GetExpectedRevision(), Check: m.GetCheck(), Resize: resizes,
-	}.Encode()
-	var wrong *realm.Problems
-	if errors.As(err, &wrong) {
-		return nil, realmnode.Fault(catalog.Result{Code: catalog.Invalid, Problems: *wrong})
-	}
-	if err != nil {
-		return nil, fault.Newf(perdurepb.Reason_REASON_REALM_INVALID, "%v", err)
-	}
-	made, warnings, f := ed.checkDefinition(ctx, m.GetFile(), m.GetDocument())
-	if f != nil {
-		return nil, f
-	}
-	if last != nil {
-		if f := last(ctx, m); f != nil {
+	var found findings
+	if planned, next := v.Judge(c.read); planned.Code == catalog.OK { // otherwise the state machine reports what is wrong
+		if found, f = ed.checkDefinition(ctx, v, next); f != nil {
 			return nil, f
 		}
+		if keep && v.Revision == m.GetExpectedRevision() { // otherwise the realm has the definition already
+			if f := ed.wouldDelete(ctx, v, m.GetFile(), planned.Changes, next); f != nil {
+				return nil, f
+			}
+		}
+		if next.Confines() {
+			if err := ed.Realm.ReachRealmLevel(ctx, catalog.LevelConfine, "a confined endpoint"); err != nil {
+				return nil, fault.Of(err)
+			}
+		}
 	}
-	if err := ed.prepareFor(ctx, m.GetFile(), m.GetDocument()); err != nil {
-		return nil, fault.Of(err)
-	}
+	command := catalog.Apply{
+		Document: c.document, File: m.GetFile(), Expected: m.GetExpectedRevision(), Check: m.GetCheck(), Resize: found.resizes,
+	}.EncodeRead(c.read)
 	r, err := ed.Realm.SubmitAs(ctx, m, command, false)
 	if f := realmnode.ChangeFault(ctx, r, err, "the realm was not changed, or it is not known whether it was"); f != nil {
 		return nil, f
@@ -119,9 +114,9 @@ func (ed *Editor) apply(ctx context.Context, m *perdurepb.ApplyRealmRequest, las
 	}
 	if open := unsecuring(m.GetFile(), r.Changes); open != nil {
 		ed.Process.Events.Add(eventlog.RealmUnsecured, "", "revision %d removes all permissions: everyone who can connect may do everything%s", r.Revision, guard.By(ctx))
-		warnings = append(warnings, open...)
+		found.warnings = append(found.warnings, open...)
 	}
-	r.Problems = append(r.Problems, warnings...)
+	r.Problems = append(r.Problems, found.warnings...)
 	if !m.GetNoWait() {
 		waits, err := ed.awaitDeployed(ctx, r.Revision)
 		if err != nil {
@@ -129,7 +124,7 @@ func (ed *Editor) apply(ctx context.Context, m *perdurepb.ApplyRealmRequest, las
 		}
 		r.Problems = append(r.Problems, waits...)
 	}
-	return &perdurepb.ApplyRealmResponse{Revision: r.Revision, Changes: changesProto(realm.Adopting(r.Changes, made)), Warnings: translate.Problems(r.Problems)}, nil
+	return &perdurepb.ApplyRealmResponse{Revision: r.Revision, Changes: changesProto(realm.Adopting(r.Changes, found.made)), Warnings: translate.Problems(r.Problems)}, nil
 }
 
 // viewTimeout is how long a server waits to see a revision that the client knows.

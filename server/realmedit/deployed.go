@@ -31,6 +31,7 @@ func (ed *Editor) awaitDeployed(ctx context.Context, revision uint64) (warnings 
 	defer cancel()
 	done := map[uint64]hosted.ClusterState{} // final: an applied revision stays applied
 	suspended := map[uint64]bool{}           // as last heard
+	pause := realmnode.Retry / 8             // a small definition arrives sooner than Retry
 	for {
 		v, changed := ed.Realm.Watch()
 		if v.Revision < revision {
@@ -53,13 +54,14 @@ func (ed *Editor) awaitDeployed(ctx context.Context, revision uint64) (warnings 
 		if missing == nil {
 			return warnings, nil
 		}
-		if !process.Pause(ctx, realmnode.Retry) { // poll, because the state of another server causes no event here
+		if !process.Pause(ctx, pause) { // poll, because the state of another server causes no event here
 			warnings, missing = judgeDeployed(v, done, func(c *catalog.ClusterView) bool { return !suspended[c.ID] })
 			if missing == nil {
 				return warnings, nil
 			}
 			return nil, fault.Newf(perdurepb.Reason_REASON_SUSPENDED, "revision %d is applied to the realm, but %s, and takes no definition that deletes something before", revision, fault.SuspendedText(missing.Name))
 		}
+		pause = min(2*pause, realmnode.Retry)
 	}
 }
 

@@ -1,6 +1,7 @@
 package realmedit
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -27,6 +28,7 @@ type ensuring struct {
 	mu      sync.Mutex
 	waiting []*ensured
 	turn    chan struct{} // capacity 1: held by the request that carries out all of them
+	draft   *realm.Draft  // that was applied last, or nil; the holder of turn owns it
 }
 
 // ensured is a request for an endpoint.
@@ -141,24 +143,29 @@ func (ed *Editor) ensure(ctx context.Context, own *ensured) {
 			return
 		default:
 		}
-		present := realm.Portable(current.Document)
-		document, err := realm.Extend("the realm definition", present, additions)
+		present, err := ed.ensuring.draftOf(current.Document)
+		if err != nil {
+			own.end(nil, notExtended(err))
+			return
+		}
+		next, err := present.Extend(additions)
 		if err != nil && len(list) > 1 {
 			// One of them is wrong. Each gets its own answer.
 			list, additions = list[:1], additions[:1]
-			document, err = realm.Extend("the realm definition", present, additions)
+			next, err = present.Extend(additions)
 		}
 		if err != nil {
 			list[0].end(nil, notExtended(err))
 			continue
 		}
 		r, err := ed.apply(ctx, &perdurepb.ApplyRealmRequest{
-			Document: document, File: endpointFile, ExpectedRevision: v.Revision, Check: true,
+			File: endpointFile, ExpectedRevision: v.Revision, Check: true,
 			NoWait: own.request.GetNoWait(), Owner: own.request.GetOwner(), IgnoreLock: own.request.GetIgnoreLock(),
-		}, nil)
+		}, candidate{read: next.Realm, document: next.Document}, false)
 		f := (*fault.Fault)(nil)
 		switch {
 		case err == nil:
+			ed.ensuring.draft = next
 			for _, e := range list {
 				e.end(&perdurepb.EnsureEndpointResponse{Revision: r.GetRevision(), Created: true, Warnings: r.GetWarnings()}, nil)
 			}
@@ -173,6 +180,15 @@ func (ed *Editor) ensure(ctx context.Context, own *ensured) {
 			return
 		}
 	}
+}
+
+// draftOf returns the draft of a stored document. After an endpoint was added here, it reads nothing.
+func (q *ensuring) draftOf(document []byte) (*realm.Draft, error) {
+	if q.draft != nil && bytes.Equal(q.draft.Document, document) {
+		return q.draft, nil
+	}
+	q.draft = nil
+	return realm.NewDraft(endpointFile, document)
 }
 
 // notExtended returns the fault for a definition that cannot have an endpoint.

@@ -87,7 +87,7 @@ func (ed *Editor) losses(ctx context.Context, v *catalog.View, next *realm.Realm
 		}
 		found := make(map[string]*perdurepb.Held, len(deletions))
 		for _, d := range deletions {
-			held := heldIn(v.Realm, d, stores[d.Cluster], unknown[d.Cluster])
+			held := heldIn(v.Cluster(d.Cluster), d, stores[d.Cluster], unknown[d.Cluster])
 			held.Outdated = outdated[d.Cluster]
 			if other := found[d.Path]; other != nil { // another part of the cluster
 				held.Messages, held.Bytes, held.Pending = held.Messages+other.Messages, held.Bytes+other.Bytes, held.Pending+other.Pending
@@ -102,7 +102,7 @@ func (ed *Editor) losses(ctx context.Context, v *catalog.View, next *realm.Realm
 // heldStores asks the leaders of the clusters from which something is deleted. It returns their
 // stores, or why they are not known, by the name of the cluster. outdated has the clusters of which a
 // server runs a version that cannot answer, and may lead.
-func (ed *Editor) heldStores(ctx context.Context, v *catalog.View, deletions []realm.Deletion) (stores map[string][]*perdurepb.StoreStatus, unknown map[string]string, outdated map[string]bool) {
+func (ed *Editor) heldStores(ctx context.Context, v *catalog.View, deletions []realm.Deletion) (stores map[string]map[string]*heldStore, unknown map[string]string, outdated map[string]bool) {
 	asked := map[uint64][]uint64{} // by server
 	unknown = map[string]string{}
 	for _, d := range deletions {
@@ -117,7 +117,7 @@ func (ed *Editor) heldStores(ctx context.Context, v *catalog.View, deletions []r
 			}
 		}
 	}
-	stores = map[string][]*perdurepb.StoreStatus{}
+	stores = map[string]map[string]*heldStore{}
 	terms := map[uint64]uint64{}
 	outdated = map[string]bool{}
 	var mu sync.Mutex
@@ -131,7 +131,7 @@ func (ed *Editor) heldStores(ctx context.Context, v *catalog.View, deletions []r
 				// A leader that lost its place does not know it at once, so the latest counts.
 				if h.Term >= terms[h.Cluster] {
 					terms[h.Cluster] = h.Term
-					stores[v.ClusterByID(h.Cluster).Name] = h.Stores
+					stores[v.ClusterByID(h.Cluster).Name] = byName(h.Stores)
 				}
 			}
 			for _, id := range clusters {
@@ -151,27 +151,49 @@ func (ed *Editor) heldStores(ctx context.Context, v *catalog.View, deletions []r
 	return stores, unknown, outdated
 }
 
+// heldStore is a store with its durables by name.
+type heldStore struct {
+	*perdurepb.StoreStatus
+	durables map[string]*perdurepb.DurableStatus
+}
+
+func byName(list []*perdurepb.StoreStatus) map[string]*heldStore {
+	stores := make(map[string]*heldStore, len(list))
+	for _, s := range list {
+		held := &heldStore{s, map[string]*perdurepb.DurableStatus{}}
+		for _, d := range s.GetDurables() {
+			held.durables[d.GetName()] = d
+		}
+		stores[s.GetName()] = held
+	}
+	return stores
+}
+
 // heldIn returns the messages of a deletion. stores are those of its cluster; why is the reason if
 // they are not known.
-func heldIn(old *realm.Realm, d realm.Deletion, stores []*perdurepb.StoreStatus, why string) *perdurepb.Held {
+func heldIn(c *catalog.ClusterView, d realm.Deletion, stores map[string]*heldStore, why string) *perdurepb.Held {
 	sum := &perdurepb.Held{Unknown: why}
 	if why != "" {
 		return sum
 	}
-	for _, defined := range old.Cluster(d.Cluster).Stores {
-		if d.Store != "" && d.Store != defined.Name {
-			continue
+	concerned := c.Stores
+	if d.Store != "" {
+		concerned = nil
+		if defined := c.StoreByName(d.Store); defined != nil {
+			concerned = append(concerned, *defined)
 		}
-		i := slices.IndexFunc(stores, func(s *perdurepb.StoreStatus) bool { return s.GetName() == defined.Name })
-		if i < 0 {
+	}
+	for _, defined := range concerned {
+		held := stores[defined.Name]
+		if held == nil {
 			// The cluster may not have adopted the store's definition yet.
 			return &perdurepb.Held{Unknown: "the leader of cluster " + d.Cluster + " does not list store " + defined.Name}
 		}
 		if d.Durable != "" {
-			return heldByDurable(d, stores[i])
+			return heldByDurable(d, held)
 		}
-		sum.Messages, sum.Bytes = sum.Messages+stores[i].GetMessages(), sum.Bytes+stores[i].GetBytes()
-		for _, s := range stores[i].GetDurables() {
+		sum.Messages, sum.Bytes = sum.Messages+held.GetMessages(), sum.Bytes+held.GetBytes()
+		for _, s := range held.GetDurables() {
 			sum.Pending += s.GetPending()
 			if d.Store != "" && (s.GetDynamic() || defined.Durable(s.GetName()) == nil) {
 				sum.Dynamic = append(sum.Dynamic, &perdurepb.HeldDurable{Name: s.GetName(), Pending: s.GetPending()})
@@ -181,7 +203,7 @@ func heldIn(old *realm.Realm, d realm.Deletion, stores []*perdurepb.StoreStatus,
 	return sum
 }
 
-func heldByDurable(d realm.Deletion, store *perdurepb.StoreStatus) *perdurepb.Held {
+func heldByDurable(d realm.Deletion, store *heldStore) *perdurepb.Held {
 	beyond := func(pending uint64) uint64 { return pending - min(pending, uint64(d.Keeps)) }
 	switch {
 	case d.Durable == realm.RetentionDurable:
@@ -196,27 +218,20 @@ func heldByDurable(d realm.Deletion, store *perdurepb.StoreStatus) *perdurepb.He
 		}
 		return sum
 	}
-	for _, s := range store.GetDurables() {
-		switch {
-		case s.GetName() != d.Durable:
-		case s.GetDynamic():
-			return &perdurepb.Held{Stays: true}
-		default:
-			return &perdurepb.Held{Pending: beyond(s.GetPending())}
-		}
+	switch s := store.durables[d.Durable]; {
+	case s == nil:
+		return &perdurepb.Held{Unknown: "the leader of cluster " + d.Cluster + " does not list durable " + d.Durable}
+	case s.GetDynamic():
+		return &perdurepb.Held{Stays: true}
+	default:
+		return &perdurepb.Held{Pending: beyond(s.GetPending())}
 	}
-	return &perdurepb.Held{Unknown: "the leader of cluster " + d.Cluster + " does not list durable " + d.Durable}
 }
 
 // addHeldMessages adds to the changes of a plan what each deletion would delete.
-func (ed *Editor) addHeldMessages(ctx context.Context, m *perdurepb.PlanRealmRequest, changes []*perdurepb.Change) []*perdurepb.Change {
+func (ed *Editor) addHeldMessages(ctx context.Context, v *catalog.View, next *realm.Realm, changes []*perdurepb.Change) []*perdurepb.Change {
 	if !slices.ContainsFunc(changes, (*perdurepb.Change).GetDestroys) {
 		return changes
-	}
-	v := ed.Realm.View()
-	r, next := v.Foresee(m.GetFile(), m.GetDocument())
-	if r.Code != catalog.OK {
-		return changes // the realm has changed since the plan was made
 	}
 	found := ed.losses(ctx, v, next)
 	for _, c := range changes {
@@ -226,18 +241,10 @@ func (ed *Editor) addHeldMessages(ctx context.Context, m *perdurepb.PlanRealmReq
 }
 
 // wouldDelete returns a fault if a definition deletes messages, or may delete some.
-func (ed *Editor) wouldDelete(ctx context.Context, m *perdurepb.ApplyRealmRequest) *fault.Fault {
-	v := ed.Realm.View()
-	if v.Revision > m.GetExpectedRevision() {
-		return nil // the realm refuses the definition, or has it already
-	}
-	r, next := v.Foresee(m.GetFile(), m.GetDocument())
-	if r.Code != catalog.OK {
-		return nil // the realm refuses it, and says why
-	}
+func (ed *Editor) wouldDelete(ctx context.Context, v *catalog.View, file string, changes []realm.Change, next *realm.Realm) *fault.Fault {
 	found := ed.losses(ctx, v, next)
-	f := fault.Newf(perdurepb.Reason_REASON_WOULD_DELETE, "%s would delete messages, so nothing was applied; add the missing parts to the definition, or allow the deletion", cmp.Or(m.GetFile(), "the definition"))
-	for _, c := range changesProto(r.Changes) {
+	f := fault.Newf(perdurepb.Reason_REASON_WOULD_DELETE, "%s would delete messages, so nothing was applied; add the missing parts to the definition, or allow the deletion", cmp.Or(file, "the definition"))
+	for _, c := range changesProto(changes) {
 		if c.Holds = found[c.GetPath()]; holdsAny(c.GetHolds()) {
 			f.Deletes = append(f.Deletes, c)
 		}
@@ -257,9 +264,10 @@ func holdsAny(h *perdurepb.Held) bool {
 // delete data that the operator wants to keep. It is called once, before the realm
 // changes.
 func (ed *Editor) losesSuspended(ctx context.Context, v *catalog.View, next *realm.Realm) *fault.Fault {
-	goes := func(c *catalog.ClusterView) bool { return next.Cluster(c.Name) == nil && !c.Emptied() }
+	stays := clustersOf(next)
+	goes := func(c *catalog.ClusterView) bool { return stays[c.Name] == nil && !c.Emptied() }
 	for i := range v.Clusters {
-		if c := &v.Clusters[i]; c.Emptied() && next.Cluster(c.Name) == nil {
+		if c := &v.Clusters[i]; c.Emptied() && stays[c.Name] == nil {
 			if st, _ := ed.Transfer.LateStore(ctx, c.PartOf); st != nil {
 				return stillCopied(st.Name)
 			}

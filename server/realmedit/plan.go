@@ -20,22 +20,20 @@ func (ed *Editor) PlanRealm(ctx context.Context, m *perdurepb.PlanRealmRequest) 
 	if err := ed.Realm.Forming(); err != nil {
 		return nil, err
 	}
-	r := ed.plan(ctx, m.GetFile(), m.GetDocument())
+	v := ed.Realm.View()
+	r, next := v.Foresee(m.GetFile(), m.GetDocument())
+	if r.Code == catalog.OK {
+		r = ed.plan(ctx, v, r, next)
+	}
 	if r.Code != catalog.OK {
 		return nil, realmnode.Fault(r)
 	}
-	return &perdurepb.PlanRealmResponse{Revision: r.Revision, Changes: ed.addHeldMessages(ctx, m, changesProto(r.Changes)), Warnings: translate.Problems(append(r.Problems, unsecuring(m.GetFile(), r.Changes)...))}, nil
+	return &perdurepb.PlanRealmResponse{Revision: r.Revision, Changes: ed.addHeldMessages(ctx, v, next, changesProto(r.Changes)), Warnings: translate.Problems(append(r.Problems, unsecuring(m.GetFile(), r.Changes)...))}, nil
 }
 
-// plan returns what applying a document would do. The realm's state machine judges the
-// document itself. In addition, plan asks the clusters which durables subscribers
-// created, and checks that the servers exist.
-func (ed *Editor) plan(ctx context.Context, file string, document []byte) catalog.Result {
-	v := ed.Realm.View()
-	r, next := v.Foresee(file, document)
-	if r.Code != catalog.OK {
-		return r
-	}
+// plan completes r, which the realm's state machine would answer to a definition. It asks the
+// clusters which durables subscribers created, and checks that the servers exist.
+func (ed *Editor) plan(ctx context.Context, v *catalog.View, r catalog.Result, next *realm.Realm) catalog.Result {
 	made, silent := ed.dynamicDurables(ctx, v, next)
 	if problems := append(ed.unknownKeys(ctx, v, next), realm.CheckMade(next, made)...); len(problems) > 0 {
 		return catalog.Result{Code: catalog.Invalid, Revision: v.Revision, Problems: problems, Detail: "the change is not possible; see the problems"}
@@ -47,8 +45,9 @@ func (ed *Editor) plan(ctx context.Context, file string, document []byte) catalo
 
 // moves reports whether a service of both definitions gets another server.
 func moves(old, next *realm.Realm) bool {
+	clusters := clustersOf(old)
 	for _, c := range next.Clusters {
-		before := old.Cluster(c.Name)
+		before := clusters[c.Name]
 		if before == nil {
 			continue
 		}
@@ -90,40 +89,33 @@ func unheard(clusters []string) (warnings []realm.Problem) {
 	return warnings
 }
 
+// findings are what checkDefinition has learnt about a definition.
+type findings struct {
+	resizes  bool         // it changes the services of a cluster
+	made     []realm.Made // the durables that it is to adopt
+	warnings []realm.Problem
+}
+
 // checkDefinition returns why a definition must not be applied although the realm's state
 // machine would accept it, or nil if it may be applied. It is called once, before the
-// realm changes. It also returns the durables that the definition is to adopt, and
-// warnings.
-func (ed *Editor) checkDefinition(ctx context.Context, file string, document []byte) ([]realm.Made, []realm.Problem, *fault.Fault) {
-	v := ed.Realm.View()
-	r, next := v.Foresee(file, document)
-	if r.Code != catalog.OK {
-		return nil, nil, nil // the state machine reports what is wrong with it
+// realm changes.
+func (ed *Editor) checkDefinition(ctx context.Context, v *catalog.View, next *realm.Realm) (findings, *fault.Fault) {
+	resizes, f := ed.resizes(ctx, v, next)
+	if f != nil {
+		return findings{}, f
 	}
 	if f := ed.losesSuspended(ctx, v, next); f != nil {
-		return nil, nil, f
+		return findings{}, f
 	}
 	if f := ed.refusesMoves(ctx, v, next); f != nil {
 		f.Text = "nothing was changed: " + f.Text
-		return nil, nil, f
+		return findings{}, f
 	}
 	made, silent := ed.dynamicDurables(ctx, v, next)
 	if problems := slices.Concat(ed.unknownKeys(ctx, v, next), ed.lockedOut(ctx, v, next), realm.CheckMade(next, made)); len(problems) > 0 {
-		return nil, nil, realmnode.Fault(catalog.Result{Code: catalog.Invalid, Problems: problems})
+		return findings{}, realmnode.Fault(catalog.Result{Code: catalog.Invalid, Problems: problems})
 	}
-	return made, unheard(silent), nil
-}
-
-// prepareFor raises the level of the realm if a definition needs that.
-func (ed *Editor) prepareFor(ctx context.Context, file string, document []byte) error {
-	v := ed.Realm.View()
-	if v.Level >= catalog.LevelConfine {
-		return nil
-	}
-	if r, next := v.Foresee(file, document); r.Code != catalog.OK || !next.Confines() {
-		return nil
-	}
-	return ed.Realm.ReachRealmLevel(ctx, catalog.LevelConfine, "a confined endpoint")
+	return findings{resizes, made, slices.Concat(realm.CheckReach(next), unheard(silent))}, nil
 }
 
 // unknownKeys returns a problem for each key of a definition that some server of the

@@ -2,7 +2,6 @@ package realmedit
 
 import (
 	"context"
-	"slices"
 	"strings"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
@@ -13,23 +12,22 @@ import (
 	"github.com/perdure/perdure/server/peers"
 )
 
-// resizes reports whether a document changes the services of a cluster. It returns a fault
+// resizes reports whether a definition changes the services of a cluster. It returns a fault
 // if it does, and a server does not support that yet.
-func (ed *Editor) resizes(ctx context.Context, file string, document []byte) (bool, *fault.Fault) {
-	v := ed.Realm.View()
-	r, next := v.Foresee(file, document)
-	if r.Code != catalog.OK {
-		return false, nil // the state machine reports what is wrong with it
-	}
+func (ed *Editor) resizes(ctx context.Context, v *catalog.View, next *realm.Realm) (bool, *fault.Fault) {
 	clusters := realm.Resizes(v.Realm, next)
 	if len(clusters) == 0 {
 		return false, nil
 	}
+	defined, hosts := clustersOf(next), map[string]bool{}
+	for _, name := range clusters {
+		for _, svc := range defined[name].Services {
+			hosts[svc.Server] = true
+		}
+	}
 	servers := map[uint64]string{}
 	for _, srv := range v.Servers {
-		if srv.Core || slices.ContainsFunc(clusters, func(name string) bool {
-			return slices.ContainsFunc(next.Cluster(name).Services, func(svc realm.Service) bool { return svc.Server == srv.Name })
-		}) {
+		if srv.Core || hosts[srv.Name] {
 			servers[srv.ID] = srv.Name
 		}
 	}
@@ -38,7 +36,7 @@ func (ed *Editor) resizes(ctx context.Context, file string, document []byte) (bo
 			strings.Join(clusters, ", "), strings.Join(names, ", "))
 	}
 	for _, name := range clusters {
-		if f := ed.refusesMembers(ctx, v, v.Cluster(name), next.Cluster(name)); f != nil {
+		if f := ed.refusesMembers(ctx, v, v.Cluster(name), defined[name]); f != nil {
 			return false, f
 		}
 	}

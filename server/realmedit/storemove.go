@@ -16,8 +16,12 @@ import (
 // refusesMoves returns why stores cannot get another storage class now, or nil if they can, or if none
 // does.
 func (ed *Editor) refusesMoves(ctx context.Context, v *catalog.View, next *realm.Realm) *fault.Fault {
-	moves := realm.ClassMoves(v.Realm, next)
-	if f := ed.disturbsMove(ctx, v, next, moves); f != nil || len(moves) == 0 {
+	moves, stores := realm.ClassMoves(v.Realm, next), storesOf(next)
+	moved, left := map[string]bool{}, map[string]bool{} // stores, and the parts that they leave
+	for _, m := range moves {
+		moved[m.Store], left[m.From] = true, true
+	}
+	if f := ed.disturbsMove(ctx, v, stores, moved); f != nil || len(moves) == 0 {
 		return f
 	}
 	refuse := func(format string, args ...any) *fault.Fault {
@@ -27,12 +31,10 @@ func (ed *Editor) refusesMoves(ctx context.Context, v *catalog.View, next *realm
 	}
 	var parts []*catalog.ClusterView
 	for _, m := range moves {
-		_, was := v.Realm.Store(m.Store)
-		_, is := next.Store(m.Store)
-		if !slices.EqualFunc(was.Durables, is.Durables, func(a, b realm.Durable) bool { return a.Name == b.Name }) {
+		if !sameDurables(v.Cluster(m.From).StoreByName(m.Store), stores[m.Store]) {
 			return refuse("store %s also gets or loses durables; change these before or after that", m.Store)
 		}
-		if slices.ContainsFunc(moves, func(other realm.ClassMove) bool { return other.From == m.To }) {
+		if left[m.To] {
 			return refuse("another store leaves %s at the same time; change one after the other", m.To)
 		}
 		for _, name := range []string{m.From, m.To} {
@@ -71,16 +73,12 @@ func (ed *Editor) refusesMoves(ctx context.Context, v *catalog.View, next *realm
 
 // disturbsMove refuses a definition that changes the class or the durables of a store whose last move is
 // not complete. The old part would delete data that has arrived nowhere, or the copy would not fit.
-func (ed *Editor) disturbsMove(ctx context.Context, v *catalog.View, next *realm.Realm, moves []realm.ClassMove) *fault.Fault {
+func (ed *Editor) disturbsMove(ctx context.Context, v *catalog.View, next map[string]*realm.Store, moved map[string]bool) *fault.Fault {
 	for i := range v.Clusters {
 		c := &v.Clusters[i]
 		for _, st := range c.Stores {
-			_, is := next.Store(st.Name)
-			if is == nil || v.ClusterByID(st.MovedFrom) == nil {
-				continue
-			}
-			same := slices.EqualFunc(st.Durables, is.Durables, func(a catalog.DurableView, b realm.Durable) bool { return a.Name == b.Name })
-			if same && !slices.ContainsFunc(moves, func(m realm.ClassMove) bool { return m.Store == st.Name }) {
+			is := next[st.Name]
+			if is == nil || v.ClusterByID(st.MovedFrom) == nil || sameDurables(&st, is) && !moved[st.Name] {
 				continue
 			}
 			if a, _ := ed.Transfer.AskMover(ctx, c, transfer.MoveQuestion{What: transfer.MoveArrived, Store: st.ID}); a.Arrived {
@@ -92,6 +90,10 @@ func (ed *Editor) disturbsMove(ctx context.Context, v *catalog.View, next *realm
 		}
 	}
 	return nil
+}
+
+func sameDurables(was *catalog.StoreView, is *realm.Store) bool {
+	return slices.EqualFunc(was.Durables, is.Durables, func(a catalog.DurableView, b realm.Durable) bool { return a.Name == b.Name })
 }
 
 func stillCopied(store string) *fault.Fault {

@@ -15,12 +15,9 @@ import (
 
 // wouldOpen returns a fault if a request removes the section security of v without saying so. The
 // realm accepts the definition only as the successor of the revision in v.
-func wouldOpen(v *catalog.View, m *perdurepb.ApplyRealmRequest) *fault.Fault {
-	if m.GetAllowOpen() || v.Realm == nil || v.Realm.Security == nil {
+func wouldOpen(v *catalog.View, m *perdurepb.ApplyRealmRequest, next *realm.Realm) *fault.Fault {
+	if m.GetAllowOpen() || v.Realm == nil || v.Realm.Security == nil || next.Security != nil {
 		return nil
-	}
-	if next, _, err := realm.Read(m.GetFile(), m.GetDocument()); err != nil || next.Security != nil {
-		return nil // a later step reports the problems
 	}
 	return fault.Newf(perdurepb.Reason_REASON_WOULD_OPEN, "%s lacks the section security of revision %d and would let everyone who can connect do everything, so nothing was applied; "+
 		"add the section, or say that you mean to open the realm: allow_open in the request, client.AllowOpen, or --allow-open", cmp.Or(m.GetFile(), "the definition"), v.Revision)

@@ -12,6 +12,7 @@ import (
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/peers"
+	"github.com/perdure/perdure/server/submit"
 )
 
 // GetRealm implements perdurepb.AdminServer.
@@ -67,24 +68,48 @@ func history(v *catalog.View, m *perdurepb.RealmHistoryRequest) *perdurepb.Realm
 	if limit == 0 {
 		limit = historyPage
 	}
-	for i, rev := range slices.Backward(v.History) {
-		if m.GetBefore() != 0 && rev.Number >= m.GetBefore() {
-			continue
+	upTo := v.Revision
+	if m.GetBefore() != 0 {
+		upTo = m.GetBefore() - 1
+	}
+	var last *catalog.Revision // it waits for the revision before it
+	add := func(before *catalog.Revision) {
+		changes, _ := last.Changes(before) // Revisions has read the pages
+		r.Revisions = append(r.Revisions, &perdurepb.RealmRevision{
+			Revision: last.Number, AppliedAt: timeText(last.Stamp), File: last.File, Changes: uint64(changes), Bytes: uint64(len(last.Document)),
+		})
+	}
+	for rev := range v.Revisions(upTo) {
+		if last != nil {
+			add(&rev)
 		}
 		if len(r.Revisions) == limit {
 			r.Next = rev.Number + 1
-			break
+			return r
 		}
-		var before *catalog.Revision
-		if i > 0 {
-			before = &v.History[i-1]
-		}
-		changes, _ := rev.Changes(before) // the page was read when it was loaded
-		r.Revisions = append(r.Revisions, &perdurepb.RealmRevision{
-			Revision: rev.Number, AppliedAt: timeText(rev.Stamp), File: rev.File, Changes: uint64(changes), Bytes: uint64(len(rev.Document)),
-		})
+		last = &rev
+	}
+	if last != nil {
+		add(nil)
 	}
 	return r
+}
+
+// packFrom is how many bytes of whole revisions make the leader raise the level, so that the realm packs
+// them. Smaller histories leave the way back to release 0.2.0 open.
+const packFrom = 16 << 20
+
+// packHistory raises the level of a realm with a large history, if this server leads it and all core servers
+// know that level.
+func (n *Node) packHistory(ctx context.Context, v *catalog.View) {
+	if g := n.Group(); g == nil || !g.Leads() || v == nil || v.Level >= catalog.LevelPack || v.WholeBytes() < packFrom {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, submit.Timeout)
+	defer cancel()
+	if err := n.ReachRealmLevel(ctx, catalog.LevelPack, "packing the history of the realm"); err != nil {
+		n.logger.Debug("the history of the realm is not packed yet", "err", err)
+	}
 }
 
 // portable is the newest revision in its portable form. Clients ask for it often, and computing it

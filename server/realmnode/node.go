@@ -225,6 +225,7 @@ func (n *Node) runReplica(ctx context.Context) error {
 			n.stop() // it may have returned with another replica meanwhile
 			return nil
 		case <-look.C:
+			n.packHistory(ctx, v)
 			answers := n.askOthers(ctx)
 			if err := n.superseded(answers); err != nil {
 				return err

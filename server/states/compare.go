@@ -10,7 +10,6 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	statepb "github.com/perdure/perdure/api/state/v1"
-	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/store"
 	"github.com/perdure/perdure/store/statefile"
@@ -21,11 +20,11 @@ import (
 func (l *StartLoads) loadOf(t *Target, f *savedFile) uint64 {
 	x := &loading{s: l.s, t: t, open: &perdurepb.LoadOpen{Cluster: t.Cluster.Name}, file: f.mark, manifest: f.manifest}
 	for _, from := range f.manifest.Stores {
-		i := slices.IndexFunc(t.Cluster.Stores, func(s catalog.StoreView) bool { return s.Name == from.Name })
-		if i < 0 {
+		to := t.Cluster.StoreByName(from.Name)
+		if to == nil {
 			return 0
 		}
-		x.targets = append(x.targets, &statepb.LoadTarget{Name: from.Name, Store: t.Cluster.Stores[i].ID})
+		x.targets = append(x.targets, &statepb.LoadTarget{Name: from.Name, Store: to.ID})
 	}
 	return x.derive(0)
 }

@@ -175,9 +175,13 @@ func (l *loading) prepare(ctx context.Context) error {
 	if err := l.t.Do(ctx, func(svc *service.Service) {
 		suspended, empty = svc.Suspended(), true
 		fits = l.look(svc.Machine)
+		loaded := make(map[string]bool, len(l.names))
+		for _, name := range l.names {
+			loaded[name] = true
+		}
 		svc.Stores(func(st store.Store) bool {
 			empty = empty && st.Untouched()
-			others = !st.Untouched() && !slices.Contains(l.names, st.Name())
+			others = !st.Untouched() && !loaded[st.Name()]
 			return !others
 		})
 	}); err != nil || fits != nil || l.before {
@@ -307,16 +311,19 @@ func (l *loading) assign(m *store.Machine) error {
 // must not replace content that is added later, because the operator has not seen it. A
 // caller that resumes the load gets the same result.
 func (l *loading) fit(m *store.Machine) error {
+	durables := map[uint32][]*statefile.Durable{} // by store
+	for i := range l.durables {
+		d := &l.durables[i]
+		durables[d.Store] = append(durables[d.Store], d)
+	}
 	for i, name := range l.names {
 		to, _ := m.StoreByName(name) // assign has checked that it exists
 		if l.replace = l.replace || !to.Untouched(); l.replace && !l.open.GetReplace() {
 			return fault.Newf(perdurepb.Reason_REASON_NOT_EMPTY, "store %q of cluster %s has been used; --replace puts the saved one in its place", name, l.t.Cluster.Name)
 		}
-		for d := range l.durables {
-			if saved := &l.durables[d]; saved.Store == uint32(i) {
-				if why := to.Misfit(saved); why != "" {
-					return fault.Newf(perdurepb.Reason_REASON_LOAD_REFUSED, "%s: the definition of cluster %s must be as it was when the state was saved", why, l.t.Cluster.Name)
-				}
+		for _, saved := range durables[uint32(i)] {
+			if why := to.Misfit(saved); why != "" {
+				return fault.Newf(perdurepb.Reason_REASON_LOAD_REFUSED, "%s: the definition of cluster %s must be as it was when the state was saved", why, l.t.Cluster.Name)
 			}
 		}
 	}

@@ -130,8 +130,12 @@ func (f *savedFile) missing() (names []string) {
 	if c == nil {
 		return nil
 	}
+	has := make(map[string]bool, len(f.manifest.Stores))
+	for _, s := range f.manifest.Stores {
+		has[s.Name] = true
+	}
 	for _, s := range c.Stores {
-		if !slices.ContainsFunc(f.manifest.Stores, func(has statefile.StoreSummary) bool { return has.Name == s.Name }) {
+		if !has[s.Name] {
 			names = append(names, s.Name)
 		}
 	}

@@ -37,10 +37,11 @@ func RuleSet(v *catalog.View, c *catalog.ClusterView) (set *statepb.RuleSet, nee
 	set = &statepb.RuleSet{}
 	stores := slices.Clone(c.Stores)
 	slices.SortFunc(stores, func(a, b catalog.StoreView) int { return cmp.Compare(a.ID, b.ID) })
+	letters := letterStores(c)
 	for i := range stores {
 		s := &stores[i]
 		p := &statepb.StoreRules{Store: s.ID}
-		if s.Retention.Any() || takesDeadLetters(c, s.Name) {
+		if s.Retention.Any() || letters[s.Name] {
 			p.All = &statepb.Rules{
 				MessageTtl: int64(s.Retention.Time), ByteLimit: uint64(s.Retention.Bytes), MessageLimit: uint64(s.Retention.Messages),
 			}
@@ -68,22 +69,26 @@ func RuleSet(v *catalog.View, c *catalog.ClusterView) (set *statepb.RuleSet, nee
 	return set, needed
 }
 
-// takesDeadLetters reports whether a durable of the cluster moves failed messages to the store.
-func takesDeadLetters(c *catalog.ClusterView, store string) bool {
-	return slices.ContainsFunc(c.Stores, func(s catalog.StoreView) bool {
-		return slices.ContainsFunc(s.Durables, func(d catalog.DurableView) bool { return d.DeadLetter == store }) ||
-			slices.ContainsFunc(s.Templates, func(t realm.Template) bool { return t.DeadLetter == store })
-	})
+// letterStores returns the stores to which durables of the cluster move failed messages.
+func letterStores(c *catalog.ClusterView) map[string]bool {
+	stores := map[string]bool{}
+	for i := range c.Stores {
+		for _, d := range c.Stores[i].Durables {
+			stores[d.DeadLetter] = true
+		}
+		for _, t := range c.Stores[i].Templates {
+			stores[t.DeadLetter] = true
+		}
+	}
+	return stores
 }
 
 // templatesOf returns the templates of a store, and the built-in ones that its endpoints
 // offer, by name.
 func templatesOf(v *catalog.View, s *catalog.StoreView) []realm.Template {
 	list := slices.Clone(s.Templates)
-	for _, e := range v.Endpoints {
-		if e.StoreID == s.ID {
-			list = append(list, e.Templates...)
-		}
+	for _, name := range s.Endpoints {
+		list = append(list, v.Endpoints[name].Templates...)
 	}
 	slices.SortFunc(list, func(a, b realm.Template) int { return cmp.Compare(a.Name, b.Name) })
 	return slices.CompactFunc(list, func(a, b realm.Template) bool { return a.Name == b.Name })
@@ -100,10 +105,8 @@ func rulesOf(c *catalog.ClusterView, r *realm.Rules) *statepb.Rules {
 	for _, d := range r.Backoff {
 		p.Backoff = append(p.Backoff, int64(d/time.Nanosecond))
 	}
-	for i := range c.Stores {
-		if c.Stores[i].Name == r.DeadLetter && r.DeadLetter != "" {
-			p.DeadLetter = c.Stores[i].ID
-		}
+	if s := c.StoreByName(r.DeadLetter); s != nil {
+		p.DeadLetter = s.ID
 	}
 	return p
 }

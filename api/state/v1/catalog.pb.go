@@ -3276,6 +3276,7 @@ type CatalogRevision struct {
 	File          string                 `protobuf:"bytes,3,opt,name=file,proto3" json:"file,omitempty"`
 	Document      []byte                 `protobuf:"bytes,4,opt,name=document,proto3" json:"document,omitempty"`     // as applied
 	Definition    *CatalogDefinition     `protobuf:"bytes,5,opt,name=definition,proto3" json:"definition,omitempty"` // complete: later defaults do not change it
+	Delta         []byte                 `protobuf:"bytes,6,opt,name=delta,proto3" json:"delta,omitempty"`           // level 1: instead of these two; builds the whole page from that of the next revision
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3341,6 +3342,13 @@ func (x *CatalogRevision) GetDocument() []byte {
 func (x *CatalogRevision) GetDefinition() *CatalogDefinition {
 	if x != nil {
 		return x.Definition
+	}
+	return nil
+}
+
+func (x *CatalogRevision) GetDelta() []byte {
+	if x != nil {
+		return x.Delta
 	}
 	return nil
 }
@@ -4244,7 +4252,7 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\fcore_leaving\x18\r \x03(\v2\x1d.perdure.state.v1.CatalogCoreR\vcoreLeaving\x12\x1b\n" +
 	"\tlast_seat\x18\x0e \x01(\x04R\blastSeat\x123\n" +
 	"\x04lock\x18\x14 \x01(\v2\x1f.perdure.state.v1.CatalogLockedR\x04lock\x12#\n" +
-	"\rlock_revision\x18\x15 \x01(\x04R\flockRevision\"\xb4\x01\n" +
+	"\rlock_revision\x18\x15 \x01(\x04R\flockRevision\"\xca\x01\n" +
 	"\x0fCatalogRevision\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x14\n" +
 	"\x05stamp\x18\x02 \x01(\x03R\x05stamp\x12\x12\n" +
@@ -4252,7 +4260,8 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\bdocument\x18\x04 \x01(\fR\bdocument\x12C\n" +
 	"\n" +
 	"definition\x18\x05 \x01(\v2#.perdure.state.v1.CatalogDefinitionR\n" +
-	"definition\"\xeb\x03\n" +
+	"definition\x12\x14\n" +
+	"\x05delta\x18\x06 \x01(\fR\x05delta\"\xeb\x03\n" +
 	"\x0eCatalogCluster\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
