@@ -249,3 +249,31 @@ func TestChosenLeaderRefusesToBeSpread(t *testing.T) {
 		t.Error("the chosen leader has handed over")
 	}
 }
+
+// A service that an operator asked for in vain may lead the next term for another reason. Nobody has chosen it then.
+func TestRefusedChoiceDoesNotCount(t *testing.T) {
+	t.Parallel()
+	nodes := three(t)
+	nodes[0].apply(steadyRealm(t))
+	old := leader(t, nodes)
+	c := old.realm.View().Cluster("main")
+	from := slices.Index(nodes, old)
+	to := (from + 1) % len(nodes)
+	end := old.services.Occupied.Begin(c.ID, "saved")
+	if _, err := old.lead(c.Services[to].Name); err == nil {
+		t.Fatal("the leader has handed over while the cluster is saved")
+	}
+	end()
+	for _, heir := range []int{to, from} {
+		old.until("the leadership is spread to "+c.Services[heir].Name, func() bool {
+			for _, n := range nodes {
+				if h := n.services.LeaderHere(c.ID); h != nil && n != nodes[heir] {
+					_, term := h.Group.Leader()
+					move := placement.Move{Cluster: c.ID, From: n.process.ServerID(), To: c.Services[heir].ReplicaID, Term: term}
+					_, _ = peers.Call[placement.Move, peers.None](peers.CallMove).Ask(n.ctx(), n.peers, move.From, move) // tried again
+				}
+			}
+			return nodes[heir].services.LeaderHere(c.ID) != nil
+		})
+	}
+}

@@ -102,11 +102,16 @@ func (mv *Mover) Lead(ctx context.Context, m *perdurepb.LeadClusterRequest) (*pe
 	}
 	ctx, cancel := process.BeforeDeadline(ctx)
 	defer cancel()
+	if err := mv.awaitHeir(ctx, t.Cluster, t.Service, to); err != nil {
+		return nil, t.Fault(err)
+	}
 	// The next leader must know of the choice before it leads. Otherwise it would obey a request of the server that
 	// spreads the leaders, which may have heard of the election and not of the choice.
 	_, term := t.Service.Group.Leader()
 	mv.choose(ctx, to.ServerID, choice{t.Cluster.ID, term + 1})
-	if err := mv.moveLead(ctx, t.Cluster, t.Service, to); err != nil {
+	withdraw := func() { mv.choose(context.WithoutCancel(ctx), to.ServerID, choice{Cluster: t.Cluster.ID}) }
+	if err := mv.handTo(ctx, t.Cluster, t.Service, to); err != nil {
+		withdraw()
 		return nil, t.Fault(err)
 	}
 	next := mv.Finder.NextLeader(t.Cluster)
@@ -116,12 +121,15 @@ func (mv *Mover) Lead(ctx context.Context, m *perdurepb.LeadClusterRequest) (*pe
 		mv.choose(ctx, to.ServerID, choice{t.Cluster.ID, term})
 		return r, nil
 	}
+	if next != nil { // another service has won the election
+		withdraw()
+	}
 	f := fault.Newf(perdurepb.Reason_REASON_NOT_LEADER, "server %s has handed over the leadership of cluster %s, and does not know yet who leads", mv.Process.Name, t.Cluster.Name)
 	f.Leader = next
 	return nil, f
 }
 
-// choice says that an operator has chosen the leader of a cluster in a term.
+// choice says that an operator has chosen the leader of a cluster in a term. Term 0 withdraws that.
 type choice struct {
 	Cluster uint64 `json:"cluster,string"`
 	Term    uint64 `json:"term,string"`
@@ -130,7 +138,7 @@ type choice struct {
 const chosenCall = peers.Call[choice, peers.None](peers.CallChosen)
 
 // choose tells a server that an operator has chosen its service. A server that does not answer cannot take over
-// either, and moveLead reports that.
+// either, and handTo reports that.
 func (mv *Mover) choose(ctx context.Context, server uint64, c choice) {
 	ctx, cancel := context.WithTimeout(ctx, peers.StatusTimeout)
 	defer cancel()
@@ -141,11 +149,22 @@ func (mv *Mover) choose(ctx context.Context, server uint64, c choice) {
 // so only when that service keeps up, so publishers wait no longer than they do when a
 // server stops. The error is a fault that says why leadership stays.
 func (mv *Mover) moveLead(ctx context.Context, c *catalog.ClusterView, h *hosted.Service, to *catalog.ServiceView) error {
-	stays := func(format string, args ...any) error {
-		f := fault.Newf(perdurepb.Reason_REASON_CANNOT_LEAD, format, args...)
-		f.Text = "service " + h.Name + " still leads cluster " + c.Name + ": " + f.Text
-		return f
+	if err := mv.awaitHeir(ctx, c, h, to); err != nil {
+		return err
 	}
+	return mv.handTo(ctx, c, h, to)
+}
+
+// stillLeads returns the fault that says why the leadership stays with h.
+func stillLeads(c *catalog.ClusterView, h *hosted.Service, format string, args ...any) error {
+	f := fault.Newf(perdurepb.Reason_REASON_CANNOT_LEAD, format, args...)
+	f.Text = "service " + h.Name + " still leads cluster " + c.Name + ": " + f.Text
+	return f
+}
+
+// awaitHeir waits until a service keeps up with h, and may take over.
+func (mv *Mover) awaitHeir(ctx context.Context, c *catalog.ClusterView, h *hosted.Service, to *catalog.ServiceView) error {
+	stays := func(format string, args ...any) error { return stillLeads(c, h, format, args...) }
 	if what := mv.Services.Occupied.Of(c.ID); what != "" {
 		return stays("the cluster is being %s; try again after that", what)
 	}
@@ -177,7 +196,7 @@ func (mv *Mover) moveLead(ctx context.Context, c *catalog.ClusterView, h *hosted
 			case !st.Heard[st.Seats[i].Replica] || mv.Peers.Down()[to.ServerID]:
 				return stays("service %s on server %s does not run, or does not answer; see perdure status", to.Name, to.ServerName)
 			case st.Match[st.Seats[i].Replica] >= all:
-				return mv.handTo(ctx, h, to, stays)
+				return nil
 			}
 			err = stays("service %s on server %s is %d entries behind; try again later", to.Name, to.ServerName, all-st.Match[st.Seats[i].Replica])
 		} else {
@@ -190,11 +209,11 @@ func (mv *Mover) moveLead(ctx context.Context, c *catalog.ClusterView, h *hosted
 }
 
 // handTo transfers leadership to a service that keeps up.
-func (mv *Mover) handTo(ctx context.Context, h *hosted.Service, to *catalog.ServiceView, stays func(string, ...any) error) error {
+func (mv *Mover) handTo(ctx context.Context, c *catalog.ClusterView, h *hosted.Service, to *catalog.ServiceView) error {
 	ctx, cancel := context.WithTimeout(ctx, handOverTime)
 	defer cancel()
 	if err := h.Group.HandOver(ctx, map[uint64]int{to.ReplicaID: 1}); err != nil || h.Group.Leads() {
-		return stays("service %s on server %s did not take over in time; try again", to.Name, to.ServerName)
+		return stillLeads(c, h, "service %s on server %s did not take over in time; try again", to.Name, to.ServerName)
 	}
 	mv.Process.Logger.Info("leadership handed over", "cluster", h.Cluster, "service", h.Name, "to", to.Name, "on", to.ServerName)
 	return nil
