@@ -90,8 +90,8 @@ func (f *Found) count(d Durable) (looked int) {
 
 // wanting returns the pending messages of the durables that a reader asks about.
 func (m *Machine) wanting(r Reading) (wants []*durable.Pending) {
-	for _, d := range m.durables {
-		if d.store.id == r.Store && (r.Durable == 0 || r.Durable == d.id) && d.pending.Len() > 0 {
+	for _, d := range m.durablesIn(r.Store) {
+		if (r.Durable == 0 || r.Durable == d.id) && d.pending.Len() > 0 {
 			wants = append(wants, &d.pending)
 		}
 	}

@@ -226,6 +226,6 @@ func (m *Machine) dropStore(s *storeState) {
 	}
 	m.storeTrack.Drop(&s.mark, s.id)
 	if i, ok := findStore(m.stores, s.id); ok {
-		m.stores = slices.Delete(m.stores, i, i+1)
+		m.stores, m.named = slices.Delete(m.stores, i, i+1), nil
 	}
 }

@@ -22,6 +22,7 @@ type Machine struct {
 	applied uint64
 
 	stores   []*storeState            // ascending by id
+	named    map[string]*storeState   // for look-ups only; nil if it must be computed again
 	durables []*durableState          // ascending by id
 	byID     map[uint64]*durableState // for look-ups only
 	sessions sessions

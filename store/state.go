@@ -218,8 +218,10 @@ func (m *Machine) unlink(d *durableState) {
 // durablesOf returns the durables of s, ascending by id, in a slice of their own.
 func (m *Machine) durablesOf(s *storeState) []*durableState { return slices.Clone(s.durables) }
 
-// ensureStore returns the store with an id. It adds an empty one if there is none.
+// ensureStore returns the store with an id. It adds an empty one if there is none. The caller may
+// give the store another name.
 func (m *Machine) ensureStore(id uint64) *storeState {
+	m.named = nil
 	i, ok := findStore(m.stores, id)
 	if !ok {
 		m.stores = slices.Insert(m.stores, i, &storeState{id: id, names: make(map[string]*durableState)})

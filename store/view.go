@@ -35,12 +35,14 @@ func (m *Machine) Store(id uint64) (Store, bool) {
 
 // StoreByName returns the store with a name.
 func (m *Machine) StoreByName(name string) (Store, bool) {
-	for _, s := range m.stores {
-		if s.spec.name == name {
-			return Store{s}, true
+	if m.named == nil {
+		m.named = make(map[string]*storeState, len(m.stores))
+		for _, s := range m.stores {
+			m.named[s.spec.name] = s
 		}
 	}
-	return Store{}, false
+	s := m.named[name]
+	return Store{s}, s != nil
 }
 
 // Stores yields every store, ascending by id, until yield returns false.
