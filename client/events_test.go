@@ -203,6 +203,9 @@ func TestReconnectLoss(t *testing.T) {
 				t.Errorf("reported again: %+v", e)
 			}
 		}
+		if err := p.Close(t.Context()); !errors.Is(err, client.ErrOutcomeUnknown) {
+			t.Errorf("closed with %v, although the last messages may be lost", err)
+		}
 	})
 }
 

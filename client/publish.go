@@ -46,6 +46,7 @@ type Publisher struct {
 		receipt    Receipt       // the part that all receipts of the session have in common
 		clock      clusterClock  // of the cluster
 		down       error         // why there is no link
+		cut        error         // why the last batch may not have arrived, if the endpoint confirms nothing
 		doubted    time.Time     // when a server first did not know the session; zero if they know it
 		expiry     *time.Timer   // set while there is no link and retrying ends some day
 		hold       time.Time     // after a rejection: nothing is sent before this time
@@ -283,6 +284,9 @@ func (p *Publisher) last() *batch {
 // session. If ctx ends first, Close gives up the remaining messages and returns the
 // reason; those that were sent end with ErrOutcomeUnknown. They always get at least
 // one second, even if ctx has already ended. Further calls wait for the first.
+//
+// If the endpoint confirms nothing, Close returns ErrOutcomeUnknown if the connection
+// broke before the server had reported the last message.
 func (p *Publisher) Close(ctx context.Context) error {
 	ctx, cancel := atLeast(ctx, closeGrace)
 	defer cancel()

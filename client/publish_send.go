@@ -79,6 +79,7 @@ func (p *Publisher) sendNext(l *publishLink) {
 	// A failed Send has cancelled the stream; receive finds out why.
 	if err == nil && l.opened.Noconfirm && len(p.mu.win.batches) > 0 {
 		l.inFlight--
+		l.handed, p.mu.cut = sequence, nil
 		p.settle(p.mu.win.confirm(), p.mu.receipt, nil)
 	} else if p.mu.link == l {
 		p.mu.unheard.undo(sequence)
@@ -166,6 +167,7 @@ func (p *Publisher) receive(l *publishLink) error {
 			p.hearTime(l, l.received.AskedTime)
 		}
 		if l.opened.Noconfirm {
+			l.done = max(l.done, l.received.Done)
 			p.tells(&l.received)
 			continue
 		}

@@ -28,7 +28,9 @@ type publishLink struct {
 	asking   bool          // a request for the time is unanswered
 	inFlight int           // batches and requests that the server has not answered
 	progress time.Time     // when it answered last, or began to owe an answer
-	drained  chan error    // Close waits here for the server to have taken everything
+	drained  chan struct{} // Close waits here until the stream has ended
+	handed   uint64        // the last batch that was sent to an endpoint that confirms nothing
+	done     uint64        // the last of these that the server has reported; used by the receiver
 	over     bool          // the server ended the stream without an error
 	request  perdurepb.PublishRequest
 	received perdurepb.PublishResponse
@@ -67,8 +69,10 @@ func (p *Publisher) serve(l *publishLink) error {
 		l.end()
 	} else {
 		err = l.converse(func() { p.sendLoop(l) }, func() error { return p.receive(l) })
-		p.awaitClose(l, err)
-		p.detach(l, err)
+		if drained := p.detach(l, err); drained != nil {
+			close(drained)
+			<-p.ctx.Done() // Close ends the publisher, so it needs no other stream
+		}
 	}
 	return cmp.Or(context.Cause(p.ctx), err)
 }
@@ -120,53 +124,27 @@ func (p *Publisher) openLink(ctx context.Context, to *link) (*publishLink, error
 // this, cutting the stream could lose batches that were not sent yet.
 func (p *Publisher) drain(ctx context.Context) error {
 	p.mu.Lock()
-	l := p.mu.link
-	if l == nil || !l.opened.Noconfirm {
+	defer p.mu.Unlock()
+	for l := p.mu.link; l != nil && l.opened.Noconfirm; l = p.mu.link {
+		changed, last := make(chan struct{}), !l.sending
+		if last {
+			l.sending, l.drained = true, changed // no one else sends from here on
+		} else {
+			l.idle = changed
+		}
 		p.mu.Unlock()
-		return nil
-	}
-	for l.sending {
-		idle := make(chan struct{})
-		l.idle = idle
-		p.mu.Unlock()
+		if last {
+			_ = l.stream.CloseSend() // receive finds out why it failed
+		}
 		select {
-		case <-idle:
-		case <-l.ctx.Done():
-			return unknown(context.Cause(l.ctx))
+		case <-changed:
 		case <-ctx.Done():
+			p.mu.Lock()
 			return errors.Join(ErrOutcomeUnknown, context.Cause(ctx))
 		}
 		p.mu.Lock()
 	}
-	l.sending = true // no one else sends from here on
-	l.drained = make(chan error, 1)
-	p.mu.Unlock()
-	err := l.stream.CloseSend()
-	if err == nil {
-		select {
-		case err = <-l.drained:
-		case <-ctx.Done():
-			return errors.Join(ErrOutcomeUnknown, context.Cause(ctx))
-		}
-	}
-	if err != nil {
-		return unknown(err)
-	}
-	return nil
-}
-
-// awaitClose tells drain how the stream ended, and waits until Close continues.
-func (p *Publisher) awaitClose(l *publishLink, err error) {
-	p.mu.Lock()
-	drained := l.drained
-	p.mu.Unlock()
-	if drained != nil {
-		if l.over {
-			err = nil
-		}
-		drained <- err
-		<-p.ctx.Done()
-	}
+	return p.mu.cut
 }
 
 // forgetSession gives up the session and the batches that were sent under it.
@@ -212,8 +190,8 @@ func (p *Publisher) attach(l *publishLink) error {
 	return nil
 }
 
-// detach records why the stream ended.
-func (p *Publisher) detach(l *publishLink, err error) {
+// detach records why the stream ended. It returns the channel on which Close waits for that, or nil.
+func (p *Publisher) detach(l *publishLink, err error) (drained chan struct{}) {
 	if p.ctx.Err() == nil {
 		p.c.cfg.log.Info("publisher's stream ended", "endpoint", p.endpoint, "err", err)
 	}
@@ -223,9 +201,13 @@ func (p *Publisher) detach(l *publishLink, err error) {
 	if lost := p.mu.unheard.rest(); !l.over {
 		p.c.events.dropped(p, lost, ReasonReconnect, err)
 	}
+	if !l.over && l.handed > l.done {
+		p.mu.cut = unknown(err)
+	}
 	p.mu.win.lost()
 	p.expire()
 	p.c.observer.look()
+	return l.drained
 }
 
 // end ends the publisher and all messages that have no outcome yet. The lock is held.

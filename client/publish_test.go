@@ -450,21 +450,29 @@ func TestCloseDrainsWhereNothingIsConfirmed(t *testing.T) {
 }
 
 func TestCloseSaysThatTheServerMayNotHaveTakenAll(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
-		w.noconfirm = true
-		w.onBatch = func(*perdurepb.PublishRequest) verdict { return verdict{drop: true} }
-		c := w.connect()
-		defer closeAll(t, c)
-		p := publisher(t, c)
-		if _, err := p.PublishAsync(t.Context(), text("0")).Wait(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		if err := p.Close(t.Context()); err != nil && !errors.Is(err, client.ErrOutcomeUnknown) {
-			t.Errorf("closed with %v", err)
-		} else if err == nil && len(w.stored()) == 0 {
-			t.Error("Close said that all was taken")
-		}
-	})
+	for name, c := range map[string]struct{ breaks, closes time.Duration }{
+		"the stream breaks during Close":  {breaks: time.Second},
+		"both happen at once":             {},
+		"the stream broke just before":    {closes: time.Nanosecond},
+		"another stream has opened since": {closes: time.Minute},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				w.noconfirm = true
+				w.onBatch = func(*perdurepb.PublishRequest) verdict { return verdict{pause: c.breaks, drop: true} }
+				conn := w.connect()
+				defer closeAll(t, conn)
+				p := publisher(t, conn)
+				if _, err := p.PublishAsync(t.Context(), text("0")).Wait(t.Context()); err != nil {
+					t.Fatal(err)
+				}
+				time.Sleep(c.closes)
+				if err := p.Close(t.Context()); !errors.Is(err, client.ErrOutcomeUnknown) {
+					t.Errorf("closed with %v, but the server has dropped the message", err)
+				}
+			})
+		})
+	}
 }
 
 func TestFlush(t *testing.T) {
