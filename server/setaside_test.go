@@ -48,10 +48,10 @@ func (n *node) follows(core *node) {
 			services += len(c.All())
 		}
 		all := n.services.All()
-		left := must(n.engines.Find(func(id uint64) bool {
+		left, nowhere, err := n.engines.Find(func(id uint64) bool {
 			return id>>16 != catalog.RealmGroup && id != catalog.RealmGroup && !slices.ContainsFunc(all, func(h *hosted.Service) bool { return h.Copy == id })
-		}))
-		return len(left) == 0 && len(all) == services && !slices.ContainsFunc(all, func(h *hosted.Service) bool { return h.Revision.Load() != v.Revision })
+		})
+		return err == nil && len(left)+len(nowhere) == 0 && len(all) == services && !slices.ContainsFunc(all, func(h *hosted.Service) bool { return h.Revision.Load() != v.Revision })
 	})
 }
 
@@ -177,4 +177,21 @@ func TestTidyCopiesOfUnknownClusters(t *testing.T) {
 	if old, newer := n.engines.Of(realm.Async, deleted), n.engines.Of(realm.Async, later); len(old) != 0 || len(newer) != 1 {
 		t.Errorf("the deleted cluster has the copies %v, and the later one %v", old, newer)
 	}
+}
+
+// A server removes a copy from its engine, and then from the list of its directory. It may end in between.
+func TestRemovalOfACopyIsCompletedAfterACrash(t *testing.T) {
+	t.Parallel()
+	core, s2 := coreAndAuxiliary(t)
+	core.define(onS2("main async orders"))
+	s2.follows(core)
+	old := s2.services.All()[0].Copy
+	core.define(onS2("main sync orders"))
+	core.until("the durability has changed", func() bool { return core.realm.View().Cluster("main").Resizing == 0 })
+	s2.follows(core)
+	if err := s2.engines.Record(true, old); err != nil {
+		t.Fatal(err)
+	}
+	s2.stop()
+	open(t, s2.config).follows(core)
 }

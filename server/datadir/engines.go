@@ -285,26 +285,33 @@ func (e *Engines) Of(d realm.Durability, cluster uint64) (ids []uint64) {
 }
 
 // Find returns the listed copies for which wanted returns true, by the mode of their engine. It
-// opens only the engines that this directory already has.
-func (e *Engines) Find(wanted func(id uint64) bool) (map[realm.Durability][]uint64, error) {
+// opens only the engines that this directory already has. No engine knows the copies in nowhere:
+// their disk is lost, or the process ended while it removed them.
+func (e *Engines) Find(wanted func(id uint64) bool) (found map[realm.Durability][]uint64, nowhere []uint64, err error) {
 	e.mu.Lock()
 	noted, err := e.readNotes()
 	e.mu.Unlock()
-	found := map[realm.Durability][]uint64{}
+	found = map[realm.Durability][]uint64{}
 	for id := range noted {
 		if !wanted(id) {
 			continue
 		}
+		unknown := true
 		for d := range Modes {
 			if _, err := os.Stat(filepath.Join(e.dir, d.String())); err != nil {
 				continue
 			}
-			if there, err := e.Exists(d, id); err == nil && there { // an error says that it is not in this one
+			there, err := e.Exists(d, id)
+			if there {
 				found[d] = append(found[d], id)
 			}
+			unknown = unknown && errors.Is(err, cluster.ErrMayHaveForgotten)
+		}
+		if unknown {
+			nowhere = append(nowhere, id)
 		}
 	}
-	return found, err
+	return found, nowhere, err
 }
 
 // Hurry gives engines that wait for disk space a time limit. After that, a write

@@ -22,12 +22,15 @@ func (rp *Repairer) retireLeftCopies(v *catalog.View, list []*hosted.Service) {
 	for _, h := range list {
 		used[h.Copy] = true
 	}
-	found, err := rp.Engines.Find(func(id uint64) bool {
+	found, nowhere, err := rp.Engines.Find(func(id uint64) bool {
 		_, retired := rp.leftovers.Load(id)
 		return !retired && !used[id] && v.Passed(id>>16)
 	})
 	if err != nil {
 		rp.Process.Logger.Error("copies of services that have left their clusters are still here", "err", err)
+	}
+	if !v.Forced() { // otherwise their messages must be set aside when their disk returns
+		found[datadir.RealmMode] = append(found[datadir.RealmMode], nowhere...) // any engine can remove them from the list
 	}
 	for d, ids := range found {
 		for _, id := range ids {
