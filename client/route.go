@@ -150,7 +150,7 @@ func (r *router) dialOptions() []grpc.DialOption {
 		grpc.WithIdleTimeout(0),
 		grpc.WithStaticStreamWindowSize(streamWindow),
 		grpc.WithStaticConnWindowSize(connWindow),
-		grpc.WithReadBufferSize(64 << 10),
+		grpc.WithReadBufferSize(0),          // socket.Conn reads ahead
 		grpc.WithWriteBufferSize(128 << 10), // a batch of usual size in one system call
 		experimental.WithBufferPool(perdurepb.Pool()),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/perdure/perdure/internal/records"
+	"github.com/perdure/perdure/internal/socket"
 )
 
 // WithTLSFiles is [WithTLS] with PEM files, which the client reads again for each connection. So a
@@ -67,10 +68,23 @@ func WithTLSSource(next func() (*tls.Config, error)) Option {
 // connection calls it with the expiry of its certificate.
 func (c *clientConfig) credentials(shown func(expires time.Time)) credentials.TransportCredentials {
 	if c.tls == nil {
-		return insecure.NewCredentials()
+		return plain{insecure.NewCredentials()}
 	}
 	return &batched{credentials.NewTLS(c.tls), c, shown}
 }
+
+// plain makes connections without TLS.
+type plain struct {
+	credentials.TransportCredentials
+}
+
+// ClientHandshake implements [credentials.TransportCredentials].
+func (p plain) ClientHandshake(ctx context.Context, authority string, c net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	return p.TransportCredentials.ClientHandshake(ctx, authority, socket.New(c))
+}
+
+// Clone implements [credentials.TransportCredentials].
+func (p plain) Clone() credentials.TransportCredentials { return p }
 
 // batched sends the records of a batch together.
 type batched struct {
@@ -91,7 +105,7 @@ func (b *batched) ClientHandshake(ctx context.Context, authority string, c net.C
 	if b.shown != nil {
 		config = reporting(config, b.shown)
 	}
-	raw := records.NewRaw(c, readAhead)
+	raw := records.NewRaw(socket.New(c), 0)
 	secured, info, err := credentials.NewTLS(config).ClientHandshake(ctx, authority, raw)
 	if err != nil {
 		return nil, nil, err
@@ -105,8 +119,7 @@ func (b *batched) Clone() credentials.TransportCredentials {
 }
 
 const (
-	// readAhead is how much is read at once from a connection with TLS.
-	readAhead = 64 << 10
+
 	// explainAfter is how long a client waits for servers before it looks for a reason.
 	explainAfter = 500 * time.Millisecond
 	// explainTimeout bounds the search for the reason.

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"google.golang.org/protobuf/proto"
+
+	"github.com/perdure/perdure/internal/socket"
 )
 
 // identity is what a server says about itself in the handshake.
@@ -20,6 +22,7 @@ type identity struct {
 // conn is one connection. One goroutine reads and one writes.
 type conn struct {
 	net.Conn
+	socket *socket.Conn
 	in     frameReader
 	remote identity  // set by the handshake
 	speaks uint32    // the version of the protocol, set by the handshake
@@ -35,7 +38,16 @@ func newConn(nc net.Conn) *conn {
 		_ = tcp.SetNoDelay(true)
 		_ = tcp.SetKeepAliveConfig(keepAlive)
 	}
-	return &conn{Conn: nc, in: frameReader{r: bufio.NewReaderSize(nc, 16<<10)}}
+	s := socket.New(nc)
+	return &conn{Conn: nc, socket: s, in: frameReader{r: bufio.NewReaderSize(s, socket.OwnBuffer)}}
+}
+
+// quickWriter returns nil if bytes must not go straight to a socket, as with TLS.
+func (c *conn) quickWriter() quickWriter {
+	if !c.socket.Direct() {
+		return nil
+	}
+	return c.socket.TryWrite
 }
 
 // soleAfter is how long a connection must have carried appends of only one group before

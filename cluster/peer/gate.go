@@ -14,6 +14,9 @@ const quickBytes = 4 << 10
 // writer is better: it collects waiting messages into one frame.
 const quickPause = 50 * time.Microsecond
 
+// quickWriter writes as much as a socket takes without waiting.
+type quickWriter func([]byte) int
+
 // gate decides who may write to a connection: its writer, or a sender that finds the
 // connection idle and has a small message. A sender that writes saves waking the
 // writer. It writes only what the connection takes at once; the writer sends the rest
@@ -26,7 +29,7 @@ type gate struct {
 	open  bool
 	busy  bool // the writer or a sender is writing
 	wrote time.Time
-	quick *quickWriter
+	quick quickWriter
 	rest  []byte // of a frame that went out in part
 }
 
@@ -64,7 +67,7 @@ func (g *gate) leave(err error) {
 // whether it wrote anything. The caller has found the gate idle and made it busy.
 // more reports whether messages wait for the writer.
 func (g *gate) try(frame []byte, more func() bool) bool {
-	n := g.quick.write(frame)
+	n := g.quick(frame)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if n < len(frame) {

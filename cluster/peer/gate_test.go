@@ -10,11 +10,11 @@ import (
 // opened returns a queue whose connection takes at most n bytes of each write.
 func opened(n int) (*controlQueue, *bytes.Buffer) {
 	q, wire := newControlQueue(), &bytes.Buffer{}
-	q.setOpen(true, &quickWriter{write: func(b []byte) int {
+	q.setOpen(true, func(b []byte) int {
 		b = b[:min(n, len(b))]
 		wire.Write(b)
 		return len(b)
-	}})
+	})
 	return q, wire
 }
 

@@ -87,7 +87,7 @@ func (q *controlQueue) swap() ([]byte, int) {
 
 // setOpen opens the queue for a connection, or closes it, and drops what is in
 // it. Only the writer may call it.
-func (q *controlQueue) setOpen(open bool, quick *quickWriter) {
+func (q *controlQueue) setOpen(open bool, quick quickWriter) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.enter()
@@ -178,7 +178,7 @@ func (q *appendQueue) written(items []appendItem) {
 
 // setOpen opens the queue for a connection, or closes it, and drops what is in
 // it. Only the writer may call it.
-func (q *appendQueue) setOpen(open bool, quick *quickWriter) {
+func (q *appendQueue) setOpen(open bool, quick quickWriter) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.enter()

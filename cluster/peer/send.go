@@ -24,7 +24,7 @@ const gatherSize = 128 << 10
 // and the clock, until the connection ends.
 func (p *peer) serveControl(c *conn) error {
 	// Open the queue before PeerUp is called, and close it before PeerDown.
-	p.control.setOpen(true, newQuickWriter(c.Conn))
+	p.control.setOpen(true, c.quickWriter())
 	l, err := p.attach(c, &p.out)
 	if err != nil {
 		p.control.setOpen(false, nil)
@@ -207,7 +207,7 @@ func writeAll(c *conn, b []byte, timeout time.Duration) error {
 	if err := c.SetWriteDeadline(time.Now().Add(timeout)); err != nil {
 		return err
 	}
-	_, err := c.Conn.Write(b)
+	_, err := c.socket.Write(b)
 	return stalled(err)
 }
 
@@ -221,7 +221,7 @@ func stalled(err error) error {
 
 // serveAppend is the dialing side of an append connection.
 func (p *peer) serveAppend(c *conn) error {
-	p.appends.setOpen(true, newQuickWriter(c.Conn))
+	p.appends.setOpen(true, c.quickWriter())
 	l, err := p.attach(c, &p.outAppend)
 	if err != nil {
 		p.appends.setOpen(false, nil)

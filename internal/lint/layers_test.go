@@ -29,6 +29,7 @@ var layers = []layer{
 	{"internal/certs", of("internal/usertext")},
 	{"internal/passwords", nil},
 	{"internal/records", nil},
+	{"internal/socket", nil},
 	{"internal/histogram", nil},
 	{"internal/eventlog", nil},
 	{"internal/loglevel", nil},
@@ -48,7 +49,7 @@ var layers = []layer{
 	{"cluster", of("internal/histogram")},
 	{"cluster/journal", nil},
 	{"cluster/raftlog", of("cluster", "cluster/journal", "internal/heap", "internal/histogram")},
-	{"cluster/peer", of("cluster", "api/peer/v1", "internal/recycle")},
+	{"cluster/peer", of("cluster", "api/peer/v1", "internal/recycle", "internal/socket")},
 	{"cluster/clustertest", of("cluster")},
 
 	// One persistence service as a deterministic object: the glue between the
@@ -60,7 +61,7 @@ var layers = []layer{
 	{"server/secure", of("internal/certs", "internal/records")},
 	{"server/audit", nil},
 	{"server/access", of("internal/certs", "internal/passwords", "internal/usertext", "realm", "server/fault", "api/perdure/v1")},
-	{"server/meter", of("api/perdure/v1")},
+	{"server/meter", of("api/perdure/v1", "internal/socket")},
 	{"server/metrics", of("internal/histogram")},
 	{"server/spans", of("message", "internal/spannames")},
 	{"server/console", nil},
@@ -100,7 +101,7 @@ var layers = []layer{
 		"server/traces", "server/transfer", "server/upkeep",
 	)},
 
-	{"client", of("api/perdure/v1", "api/table/v1", "message", "internal/passwords", "internal/records", "internal/tablelog", "internal/eventlog")},
+	{"client", of("api/perdure/v1", "api/table/v1", "message", "internal/passwords", "internal/records", "internal/socket", "internal/tablelog", "internal/eventlog")},
 	{"client/tracing", of("client", "message", "internal/spannames")},
 	{"client/health", of("client", "internal/usertext")},
 	{"client/backup", of("client", "realm", "store/statefile", "internal/wholefile", "internal/usertext")},

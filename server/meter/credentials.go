@@ -6,6 +6,8 @@ import (
 	"net"
 
 	"google.golang.org/grpc/credentials"
+
+	"github.com/perdure/perdure/internal/socket"
 )
 
 // Credentials are the credentials of a gRPC server whose connections are metered. The server
@@ -24,7 +26,7 @@ func (m *Meter) Credentials(inner credentials.TransportCredentials) *Credentials
 // ServerHandshake implements [credentials.TransportCredentials].
 func (c *Credentials) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	var info credentials.AuthInfo
-	conn := net.Conn(newReady(raw))
+	conn := net.Conn(socket.New(raw))
 	if c.inner != nil {
 		var err error
 		if conn, info, err = c.inner.ServerHandshake(conn); err != nil {

@@ -19,6 +19,5 @@
 // and not acknowledged are delivered again.
 //
 // The meter sees the frames of HTTP/2 as they pass, because gRPC reports none of this. It also
-// slows down connections that begin calls at an excessive rate, and reads from sockets without
-// a buffer that waits for data, so that idle connections cost little.
+// slows down connections that begin calls at an excessive rate.
 package meter

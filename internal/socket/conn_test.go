@@ -1,4 +1,4 @@
-package meter
+package socket
 
 import (
 	"bytes"
@@ -7,6 +7,8 @@ import (
 	"math/rand/v2"
 	"net"
 	"os"
+	"slices"
+
 	"testing"
 	"time"
 )
@@ -39,17 +41,21 @@ func (w withSocket) Socket() *net.TCPConn { return w.Conn.(*net.TCPConn) }
 // The reader returns what was sent, with and without its socket, and has no buffer while it waits.
 func TestReady(t *testing.T) {
 	for name, wrap := range map[string]func(net.Conn) net.Conn{
-		"socket": func(c net.Conn) net.Conn { return withSocket{c} }, "other": func(c net.Conn) net.Conn { return c },
+		"socket": func(c net.Conn) net.Conn { return withSocket{c} }, "other": func(c net.Conn) net.Conn { return struct{ net.Conn }{c} },
 	} {
 		t.Run(name, func(t *testing.T) {
 			client, server := pair(t)
-			r := newReady(wrap(server))
+			r := New(wrap(server))
 			want := make([]byte, 3*readAhead+17)
 			for i := range want {
 				want[i] = byte(rand.Uint32())
 			}
 			go func() {
-				_, _ = client.Write(want)
+				for part := range slices.Chunk(want, 100_000) {
+					if _, err := New(wrap(client)).Write(part); err != nil {
+						t.Error(err)
+					}
+				}
 			}()
 			var got []byte
 			for n := 1; len(got) < len(want); n = n*3%200_000 + 1 {
