@@ -50,6 +50,10 @@ func (codec) Marshal(v any) (mem.BufferSlice, error) {
 		return m.marshal()
 	case *RawFrame:
 		return m.take(), nil
+	case *PublishResponse:
+		if b, ok := m.appendPlain(make([]byte, 0, 32)); ok {
+			return mem.BufferSlice{mem.SliceBuffer(b)}, nil
+		}
 	}
 	m, ok := v.(proto.Message)
 	if !ok {
@@ -100,6 +104,9 @@ func (codec) Unmarshal(data mem.BufferSlice, v any) error {
 	}
 	b := data.MaterializeToBuffer(pool)
 	defer b.Free()
+	if r, ok := m.(*PublishResponse); ok && r.decodePlain(b.ReadOnlyData()) {
+		return nil
+	}
 	return unmarshal(b.ReadOnlyData(), m)
 }
 

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 )
@@ -24,6 +25,9 @@ func frames() []proto.Message {
 		&perdurepb.PublishRequest{Sequence: 1, Attempt: 1, Batch: []byte("batch")},
 		&perdurepb.PublishRequest{Sequence: 1<<64 - 1, Attempt: 1<<32 - 1, Heartbeat: true, Open: &perdurepb.PublishOpen{}, Batch: bytes.Repeat([]byte{7}, 70_000)},
 		unknown,
+		&perdurepb.PublishResponse{},
+		&perdurepb.PublishResponse{Time: -1, Outcomes: []*perdurepb.PublishOutcome{{Sequence: 1<<64 - 1, Attempt: 1<<32 - 1, FirstId: 1<<64 - 1, Count: 1<<32 - 1, Duplicate: true, Interested: true}}},
+		&perdurepb.PublishResponse{Outcomes: []*perdurepb.PublishOutcome{{Sequence: 1}, {}, {Sequence: 3}}},
 		&perdurepb.SubscribeResponse{},
 		&perdurepb.SubscribeResponse{Opened: &perdurepb.SubscribeOpened{Subscription: 9, Durable: "audit", Kind: perdurepb.Kind_KIND_SHARED, Created: true}},
 		&perdurepb.SubscribeResponse{Heartbeat: true},
@@ -41,10 +45,39 @@ func frames() []proto.Message {
 	}
 }
 
+// responsesWithOneField sets each field in turn, so that the codec cannot forget a new one.
+func responsesWithOneField() (all []proto.Message) {
+	set := func(m protoreflect.Message, f protoreflect.FieldDescriptor) {
+		one := map[protoreflect.Kind]any{
+			protoreflect.BoolKind: true, protoreflect.Uint32Kind: uint32(1), protoreflect.Uint64Kind: uint64(1), protoreflect.Int64Kind: int64(1),
+		}[f.Kind()]
+		switch {
+		case f.IsList():
+			list := m.Mutable(f).List()
+			list.Append(list.NewElement())
+		case f.Message() != nil:
+			m.Mutable(f)
+		default:
+			m.Set(f, protoreflect.ValueOf(one))
+		}
+	}
+	for fields, i := new(perdurepb.PublishResponse).ProtoReflect().Descriptor().Fields(), 0; i < fields.Len(); i++ {
+		r := new(perdurepb.PublishResponse)
+		set(r.ProtoReflect(), fields.Get(i))
+		all = append(all, r)
+	}
+	for fields, i := new(perdurepb.PublishOutcome).ProtoReflect().Descriptor().Fields(), 0; i < fields.Len(); i++ {
+		o := new(perdurepb.PublishOutcome)
+		set(o.ProtoReflect(), fields.Get(i))
+		all = append(all, &perdurepb.PublishResponse{Outcomes: []*perdurepb.PublishOutcome{o}})
+	}
+	return all
+}
+
 // TestCodecSpeaksProtobuf checks both directions against gRPC's own encoding.
 func TestCodecSpeaksProtobuf(t *testing.T) {
 	codec := perdurepb.Codec()
-	for _, m := range frames() {
+	for _, m := range append(frames(), responsesWithOneField()...) {
 		encoded, err := codec.Marshal(m)
 		if err != nil {
 			t.Fatalf("marshal %v: %v", m, err)
@@ -139,7 +172,7 @@ func FuzzCodec(f *testing.F) {
 		f.Add(append(bytes.Clone(wire), wire...))
 	}
 	f.Fuzz(func(t *testing.T, wire []byte) {
-		for _, m := range []proto.Message{new(perdurepb.PublishRequest), new(perdurepb.SubscribeResponse), new(perdurepb.BrowseResponse)} {
+		for _, m := range []proto.Message{new(perdurepb.PublishRequest), new(perdurepb.PublishResponse), new(perdurepb.SubscribeResponse), new(perdurepb.BrowseResponse)} {
 			want := m.ProtoReflect().New().Interface()
 			wantErr := proto.Unmarshal(wire, want)
 			err := perdurepb.Codec().Unmarshal(mem.BufferSlice{mem.SliceBuffer(wire)}, m)
