@@ -32,7 +32,7 @@ func (r *Replica[R]) Advance(now Now, eff *Effects) error {
 			return err
 		}
 	}
-	eff.Messages = r.notices.flush(now, eff.Messages)
+	eff.Messages = r.followers.flush(now, eff.Messages)
 	r.answerReaders()
 	r.dropIncoming()
 	r.maybeTrim(now)
@@ -46,9 +46,8 @@ func (r *Replica[R]) ready(now Now, eff *Effects) error {
 	r.confirmReads(rd.ReadStates)
 	leads := r.role == raft.StateLeader
 	if !leads {
-		// A former leader, which may have been removed, sends the commit notices that
-		// it still holds.
-		eff.Messages = r.notices.release(eff.Messages)
+		// A former leader, which may have been removed, sends the appends that it still keeps.
+		eff.Messages = r.followers.release(eff.Messages)
 	}
 	r.toApply, r.toStep = r.toApply[:0], r.toStep[:0]
 	for _, m := range rd.Messages {
@@ -70,7 +69,9 @@ func (r *Replica[R]) ready(now Now, eff *Effects) error {
 				return err
 			}
 			eff.Snapshots = append(eff.Snapshots, s)
-		case !leads || r.notices.pass(m, now):
+		case leads && m.GetType() == pb.MsgApp:
+			eff.Messages = r.followers.pass(m, r.maySpare(), now, eff.Messages)
+		default:
 			r.addQuietNote(now, m)
 			r.addClock(now, m)
 			eff.Messages = append(eff.Messages, m)
@@ -87,6 +88,14 @@ func (r *Replica[R]) ready(now Now, eff *Effects) error {
 	return nil
 }
 
+// maySpare returns the voters, if some of them may get their entries later.
+func (r *Replica[R]) maySpare() []uint64 {
+	if r.opts.Gather == 0 {
+		return nil
+	}
+	return r.voters()
+}
+
 // Settle lets the leader's machine deliver messages. The shell calls it after a round
 // of inputs, when nothing is left to advance.
 func (r *Replica[R]) Settle(now Now) {
@@ -98,13 +107,17 @@ func (r *Replica[R]) Settle(now Now) {
 // Deadline returns when, in Now.Mono, Advance should run even if nothing else
 // happens; 0 is never.
 func (r *Replica[R]) Deadline() int64 {
-	d := earliest(earliest(r.election.due, r.notices.due), r.quiescence.until)
+	d := earliest(earliest(r.election.due, r.followers.due()), r.quiescence.until)
 	// While Raft refuses an entry, the machine is not asked for more commands. The
 	// next tick tries again.
-	if r.led && len(r.held.entries) == 0 {
-		d = earliest(d, r.leading.Deadline())
+	if !r.led || len(r.held.entries) > 0 {
+		return d
 	}
-	return d
+	due, until := r.leading.Deadline(), r.gathering(r.now)
+	if until != 0 && (r.unsealed > 0 || due != 0 && due < until) {
+		due = until
+	}
+	return earliest(d, due)
 }
 
 func earliest(a, b int64) int64 {

@@ -49,6 +49,7 @@ func (r *Replica[R]) successor(weights map[uint64]int, now Now) (best uint64) {
 		if !ok || pr.IsLearner || !r.hears(id, now) {
 			return
 		}
+		pr.Match += r.followers.withheld(id)
 		if best == 0 || pr.Match > match || pr.Match == match && (w > weight || w == weight && id < best) {
 			best, match, weight = id, pr.Match, w
 		}

@@ -244,8 +244,8 @@ func TestAFollowerKeepsNoNews(t *testing.T) {
 	if p.role == raft.StateLeader {
 		t.Fatal("it still leads")
 	}
-	if len(p.notices.kept) > 0 || p.notices.due != 0 {
-		t.Errorf("it keeps %d appends of the term in which it led", len(p.notices.kept))
+	if p.followers.due() != 0 {
+		t.Error("it keeps appends of the term in which it led")
 	}
 }
 

@@ -247,7 +247,7 @@ func (c *trio) startAs(i int, id uint64, log cluster.Log) {
 	c.machines[i] = &tally{}
 	g, err := cluster.StartGroup(c.hosts[i], cluster.GroupConfig{
 		Options: cluster.Options{
-			Group: 7, ID: id, Rank: i, Tick: 50 * time.Millisecond, HeartbeatTicks: c.heartbeat, ElectionTicks: 10, Beat: c.beat, Seed: uint64(i),
+			Group: 7, ID: id, Rank: i, Tick: 50 * time.Millisecond, HeartbeatTicks: c.heartbeat, ElectionTicks: 10, Beat: c.beat, Gather: cluster.Gather, Seed: uint64(i),
 		},
 		Name: "test", Members: []cluster.Member{{Replica: 1, Server: 1}, {Replica: 2, Server: 2}, {Replica: 3, Server: 3}},
 		OnFail: func(err error) { c.fails <- err },

@@ -63,6 +63,9 @@ type Options struct {
 	// Beat is the interval of the keepalives between servers, 0 if there are none. A
 	// replica whose election timeout is too short for it is never quiet.
 	Beat time.Duration
+	// Gather is the longest time for which small proposals wait while an entry is being replicated,
+	// so that they share the next one. With 0 they never wait, and no follower is a spare.
+	Gather time.Duration
 	// Seed draws the jitter of campaigns.
 	Seed uint64
 	// Space reports how much room the replica's disk has; nil means enough. Any

@@ -98,6 +98,7 @@ type Replica[R any] struct {
 
 	queue       fifo[Proposal[R]] // not answered yet
 	inEntries   int               // of queue's first: those in sealed and held
+	unsealed    int               // bytes of the others, with their headers
 	sealed      fifo[sealed]      // sealed in sealedTerm
 	sealedTerm  uint64
 	held        held
@@ -135,7 +136,7 @@ type Replica[R any] struct {
 	election   election
 	formed     bool // the log is not empty
 	born       int64
-	notices    commitNotices
+	followers  followers
 	quiescence quiescence
 	stall      stall
 	loans      loans
@@ -303,6 +304,9 @@ func (r *Replica[R]) Step(now Now, m *pb.Message) {
 		if m.GetFrom() == r.leader {
 			r.hearLeader(now, m)
 		}
+		if m.GetType() == pb.MsgAppResp && r.role == raft.StateLeader {
+			r.followers.answered(m)
+		}
 	}
 	if r.members.retired(m.GetFrom()) {
 		return
@@ -355,6 +359,7 @@ func (r *Replica[R]) Unreachable(to uint64) {
 // Transfer asks for leadership to move to a replica.
 func (r *Replica[R]) Transfer(to uint64) {
 	r.wake()
+	r.followers.hurry(to)
 	r.rn.TransferLeader(to)
 }
 
@@ -369,6 +374,7 @@ func (r *Replica[R]) Propose(p Proposal[R]) {
 	default:
 		r.wake()
 		r.queue.push(p)
+		r.unsealed += commandHeader + p.size()
 	}
 }
 
@@ -467,7 +473,7 @@ func (r *Replica[R]) unlead() {
 	}
 	queue := r.queue.all()
 	r.queue, r.inEntries, r.sealed, r.held = fifo[Proposal[R]]{}, 0, fifo[sealed]{}, held{}
-	r.uncommitted, r.sealMono = 0, 0
+	r.uncommitted, r.unsealed, r.sealMono = 0, 0, 0
 	for i, p := range queue {
 		if i < given {
 			p.finish(ErrUnknownOutcome)
@@ -481,7 +487,7 @@ func (r *Replica[R]) unlead() {
 // happened; the outcome of sealed ones is unknown.
 func (r *Replica[R]) Stop() {
 	r.unlead()
-	r.notices.release(nil)
+	r.followers.release(nil)
 	r.dropIncoming()
 	r.role = raft.StateFollower
 }

@@ -2,7 +2,9 @@ package cluster
 
 import (
 	"encoding/binary"
+
 	"slices"
+	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 )
@@ -14,7 +16,7 @@ const sealBytes = maxMessage
 // mergeTarget bytes. It gives Raft many entries in one call, because Raft makes
 // messages for every call, whatever the number of entries.
 func (r *Replica[R]) seal(now Now) {
-	if !r.led {
+	if !r.led || r.gathering(now) != 0 {
 		return
 	}
 	for {
@@ -26,6 +28,23 @@ func (r *Replica[R]) seal(now Now) {
 			return
 		}
 	}
+}
+
+// Gather is the Options.Gather of clusters.
+const Gather = time.Millisecond
+
+// gatherBytes is the size of an entry whose bytes cost more than its messages and writes.
+const gatherBytes = 32 << 10
+
+// gathering returns until when the next entry waits for more proposals, or 0. An entry costs each
+// replica a write and a round trip, whatever it holds. So small proposals wait for the entry before
+// them. An idle group has no such entry, and seals at once.
+func (r *Replica[R]) gathering(now Now) (until int64) {
+	until = r.sealMono + int64(r.opts.Gather)
+	if r.inEntries == 0 || r.unsealed >= gatherBytes || now.Mono >= until || r.opts.Gather == 0 {
+		return 0
+	}
+	return until
 }
 
 // held has the entries that are sealed but not yet given to Raft.
@@ -102,6 +121,7 @@ func (r *Replica[R]) sealNext(now Now) bool {
 		return false
 	}
 	r.inEntries += n
+	r.unsealed -= size - entryHeaderSize
 	if n == 1 && len(r.commands) == 0 && len(proposals[0].Memory) >= size {
 		r.sealInPlace(&proposals[0], size, now)
 		return true

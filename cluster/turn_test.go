@@ -75,7 +75,7 @@ func TestTheLoopWakesForWhatOthersTurnsLeft(t *testing.T) {
 			if a := <-propose(t, c.groups[at], "x"); a.err != nil {
 				t.Fatal(a.err)
 			}
-			time.Sleep(6 * time.Millisecond) // longer than noticeDelay
+			time.Sleep(6 * time.Millisecond) // longer than keepFor
 			synctest.Wait()
 			for i := range c.groups {
 				if len(c.machines[i].commands) != len(c.machines[at].commands) {

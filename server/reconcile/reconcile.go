@@ -263,7 +263,7 @@ func (r *Reconciler) open(h *hosted.Service, c *catalog.ClusterView) error {
 		Options: cluster.Options{
 			Group: c.ID, Epoch: c.Epoch, ID: h.Replica, Rank: rank(c, h.Seat), Seed: r.Process.Incarnation, Tick: c.Tuning.Tick,
 			HeartbeatTicks: hosted.Ticks(c.Tuning.Heartbeat, c.Tuning.Tick), ElectionTicks: hosted.Ticks(c.Tuning.ElectionTimeout, c.Tuning.Tick), Beat: cluster.Beat,
-			Space: log.Space,
+			Gather: cluster.Gather, Space: log.Space,
 		},
 		Name: c.Name, Members: hosted.Members(c),
 		OnVoters: r.WakeReconciler.Send,

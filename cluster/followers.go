@@ -1,0 +1,146 @@
+package cluster
+
+import (
+	"slices"
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+)
+
+// keepFor is how long a leader keeps an append for which no commit waits, so that it can travel
+// with the next ones. Each append costs its follower a write and an answer. There are two kinds:
+//
+//   - The notice that entries are committed. Raft would tell followers at once, which doubles the
+//     messages of a lone publisher. Confirmations come from the leader, a new leader applies the
+//     committed entries that it finds, and every heartbeat repeats the commit index.
+//   - Small entries for a spare: a follower that a majority does not need, because others answer
+//     sooner. A spare that has got no entries for keepFor gets the next ones at once. So the followers
+//     race again and again, and an idle group keeps nothing.
+//
+// Raft cannot tell a kept append from a slow network. If a needed follower fails, commits wait for
+// keepFor once.
+const keepFor = 5 * time.Millisecond
+
+// followers holds the appends that a leader keeps.
+//
+// Invariant: a kept append belongs to the term in which this replica leads, and no later append has
+// left for the same follower.
+type followers struct {
+	all     []follower
+	answers uint64
+}
+
+// follower is what a leader knows of one follower.
+type follower struct {
+	id   uint64
+	kept *pb.Message
+	due  int64 // Mono; of kept
+	size int   // of the entries in kept
+	rest int64 // Mono until which a spare gets no entries
+
+	match uint64 // the last index that it has confirmed
+	place uint64 // of that answer, among all answers
+}
+
+func (fs *followers) of(id uint64) *follower {
+	for i := range fs.all {
+		if fs.all[i].id == id {
+			return &fs.all[i]
+		}
+	}
+	fs.all = append(fs.all, follower{id: id})
+	return &fs.all[len(fs.all)-1]
+}
+
+// answered records the answer of a follower to an append.
+func (fs *followers) answered(m *pb.Message) {
+	if f := fs.of(m.GetFrom()); !m.GetReject() && m.GetIndex() > f.match {
+		fs.answers++
+		f.match, f.place = m.GetIndex(), fs.answers
+	}
+}
+
+// spare reports whether a voter is behind enough others to make a majority with the leader.
+func (fs *followers) spare(f *follower, voters []uint64) bool {
+	ahead := 0
+	for _, other := range fs.all {
+		if (other.match > f.match || other.match == f.match && other.place < f.place) && slices.Contains(voters, other.id) {
+			ahead++
+		}
+	}
+	return slices.Contains(voters, f.id) && ahead >= len(voters)/2
+}
+
+// pass appends to out what must leave now that Raft wants an append sent. Without voters, no follower is a spare.
+func (fs *followers) pass(m *pb.Message, voters []uint64, now Now, out []*pb.Message) []*pb.Message {
+	f := fs.of(m.GetTo())
+	switch k := f.kept; {
+	case k == nil:
+		f.kept, f.due = m, now.Mono+int64(keepFor)
+	case len(k.Entries) == 0:
+		f.kept = m // it has the commit index too
+	case m.GetIndex() == k.Entries[len(k.Entries)-1].GetIndex() && f.size+weight(m) <= gatherBytes:
+		k.Entries, k.Commit = append(k.Entries, m.Entries...), m.Commit
+	default:
+		out = f.send(now, out)
+		f.kept, f.due = m, now.Mono+int64(keepFor)
+	}
+	if len(m.Entries) == 0 {
+		return out
+	}
+	m.Entries = slices.Clip(m.Entries) // Raft may share the slice
+	if f.size += weight(m); f.size >= gatherBytes || now.Mono >= f.rest || !fs.spare(f, voters) {
+		return f.send(now, out)
+	}
+	return out
+}
+
+// send appends the kept append to out.
+func (f *follower) send(now Now, out []*pb.Message) []*pb.Message {
+	if len(f.kept.Entries) > 0 {
+		f.rest = now.Mono + int64(keepFor)
+	}
+	out = append(out, f.kept)
+	f.kept, f.due, f.size = nil, 0, 0
+	return out
+}
+
+// flush appends the kept messages to out that have waited long enough.
+func (fs *followers) flush(now Now, out []*pb.Message) []*pb.Message {
+	for i := range fs.all {
+		if f := &fs.all[i]; f.kept != nil && now.Mono >= f.due {
+			out = f.send(now, out)
+		}
+	}
+	return out
+}
+
+// release appends all kept messages to out, and forgets the followers.
+func (fs *followers) release(out []*pb.Message) []*pb.Message {
+	for _, f := range fs.all {
+		if f.kept != nil {
+			out = append(out, f.kept)
+		}
+	}
+	clear(fs.all)
+	fs.all = fs.all[:0]
+	return out
+}
+
+// due returns when flush has something to send, or 0.
+func (fs *followers) due() (mono int64) {
+	for i := range fs.all {
+		mono = earliest(mono, fs.all[i].due)
+	}
+	return mono
+}
+
+// withheld returns how many entries a follower lacks only because they are kept.
+func (fs *followers) withheld(id uint64) uint64 { return uint64(len(fs.of(id).kept.GetEntries())) }
+
+// hurry lets the next flush send what is kept for a follower.
+func (fs *followers) hurry(id uint64) {
+	if f := fs.of(id); f.kept != nil {
+		f.due = 1
+	}
+}
