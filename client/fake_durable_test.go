@@ -288,6 +288,7 @@ func (s *fakeServer) Subscribe(stream perdurepb.Messages_SubscribeServer) error 
 // takeSettlements reads what the subscriber sends, until it closes.
 func (s *fakeServer) takeSettlements(stream perdurepb.Messages_SubscribeServer, sub *fakeSubscriber, out chan<- *perdurepb.SubscribeResponse) error {
 	d := s.w.durable
+	var answers []*perdurepb.SubscribeResponse
 	for {
 		r, err := stream.Recv()
 		if err != nil {
@@ -303,11 +304,7 @@ func (s *fakeServer) takeSettlements(stream perdurepb.Messages_SubscribeServer, 
 				s.w.frames = append(s.w.frames, "settle")
 			})
 			if answer := d.settle(sub, r.Settle); answer != nil {
-				select {
-				case out <- answer:
-				case <-stream.Context().Done():
-					return stream.Context().Err()
-				}
+				answers = append(answers, answer)
 			}
 		case r.Credit != nil:
 			s.w.with(func() {
@@ -321,6 +318,18 @@ func (s *fakeServer) takeSettlements(stream perdurepb.Messages_SubscribeServer, 
 			})
 		case r.Close:
 			s.w.with(func() { s.w.frames = append(s.w.frames, "close") })
+		}
+		if r.Close || r.Settle != nil && !r.Settle.Later { // a real server also answers with a delivery
+			for _, answer := range answers {
+				select {
+				case out <- answer:
+				case <-stream.Context().Done():
+					return stream.Context().Err()
+				}
+			}
+			answers = nil
+		}
+		if r.Close {
 			return io.EOF
 		}
 	}

@@ -50,6 +50,7 @@ type Subscription struct {
 		streams uint64 // that were opened
 		token   uint64 // of the group, under which the program got its messages
 		echoes  echoes
+		tempo   tempo
 		timer   *time.Timer // flushes settlements
 
 		window, windowBytes uint64 // credit that the server started with
@@ -95,6 +96,7 @@ func (c *Client) Subscribe(ctx context.Context, endpoint string, opts ...Subscri
 		return nil, err
 	}
 	s.ctx, s.stop = context.WithCancelCause(c.ctx)
+	s.mu.tempo = newTempo()
 	s.mu.timer = time.AfterFunc(time.Hour, s.nudge)
 	s.mu.timer.Stop()
 	if err := c.adopt(s); err != nil {
@@ -323,6 +325,7 @@ func (s *Subscription) pop() (Delivery, bool) {
 			}
 			if d.event() == nil { // else nobody settles it
 				s.mu.handed++
+				s.mu.tempo.take()
 			}
 			if d.c.timeout > 0 {
 				s.begin(d)
@@ -337,6 +340,9 @@ func (s *Subscription) pop() (Delivery, bool) {
 
 // wait waits, without the lock, until something may have arrived.
 func (s *Subscription) wait(ctx context.Context) error {
+	if s.mu.handed == 0 {
+		s.mu.tempo.rest()
+	}
 	s.resumeCredit()
 	// Without credit the server waits for us.
 	if s.mu.ledger.messages > 0 && (s.mu.out >= s.mu.window || s.mu.outBytes >= s.mu.windowBytes) {

@@ -265,7 +265,7 @@ func (s *Subscription) flush(l *subscribeLink, tick bool) (frames []*perdurepb.S
 	if s.mu.link != l {
 		return nil, false
 	}
-	if tick && !l.owed.IsZero() {
+	if tick && !l.owed.IsZero() && s.mu.ledger.owes() {
 		l.late(l.owed)
 	}
 	// The subscriber closes this stream, so it must hold nothing.
@@ -274,6 +274,10 @@ func (s *Subscription) flush(l *subscribeLink, tick bool) (frames []*perdurepb.S
 		l.moving.Store(true)
 	}
 	frames, messages, bytes := s.mu.ledger.flush(!s.mu.draining && !s.mu.closing && !l.prefetch.stalled)
+	if messages > 0 {
+		s.mu.tempo.announce(frames)
+	}
+	frames = s.mu.ledger.deferAnswers(frames, tick || s.needsAnswers(l))
 	s.mu.out -= min(messages, s.mu.out)
 	s.mu.outBytes -= min(bytes, s.mu.outBytes)
 	s.mu.echoes.flushed(s.mu.ledger.token)
@@ -281,6 +285,12 @@ func (s *Subscription) flush(l *subscribeLink, tick bool) (frames []*perdurepb.S
 		l.owed = time.Now()
 	}
 	return frames, s.mu.closing || l.moving.Load()
+}
+
+// needsAnswers reports whether something waits until the server has answered all settlements. A
+// relayed stream waits for that to move to the direct path. The caller holds the lock.
+func (s *Subscription) needsAnswers(l *subscribeLink) bool {
+	return s.mu.settled != nil || s.mu.draining || !s.mu.echoes.empty() || l.path.Load().relayed()
 }
 
 // receive reads frames until the stream ends, and returns why it did.

@@ -56,7 +56,7 @@ func TestHalfClosedStreamsAreAnswered(t *testing.T) {
 	}
 	s := n.mustSubscriber(&perdurepb.SubscribeOpen{Endpoint: "flights", Process: 1, CreditMessages: 10})
 	s.receive(10)
-	s.say(&perdurepb.SubscribeRequest{Settle: &perdurepb.Settle{Acks: []uint64{1, 5}, Token: 3}})
+	s.say(&perdurepb.SubscribeRequest{Settle: &perdurepb.Settle{Acks: []uint64{1, 5}, Token: 3, Later: true}})
 	s.say(&perdurepb.SubscribeRequest{Close: true})
 	if f := s.frame(); f.GetSettled().GetToken() != 3 || f.GetSettled().GetError() != nil {
 		t.Fatalf("frame %v", f)

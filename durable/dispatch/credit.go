@@ -28,6 +28,7 @@ type subscriber struct {
 	messages int64 // of credit
 	bytes    int64 // of credit; below 0 after a message larger than all of it
 	window   int64 // the most messages of credit it ever had: its prefetch
+	burst    int64 // see SetBurst
 	held     uint64
 	low      message.ID // no id below it is held
 	served   uint64     // when it was served last, counted in portions

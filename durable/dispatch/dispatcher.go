@@ -145,6 +145,7 @@ type Dispatcher struct {
 	room   int64            // the most bytes of credit that a tight one has
 	serves uint64           // portions handed out: the order of service
 	credit uint64           // messages of credit of all subscribers
+	burst  burst
 
 	rules Rules
 	late  []Run  // see Overdue

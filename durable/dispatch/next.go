@@ -160,7 +160,7 @@ func (d *Dispatcher) fitting() int64 {
 // openDelivery begins a delivery to the next subscriber in turn. It returns false if no
 // subscriber has room for even one message of the batch.
 func (d *Dispatcher) openDelivery(dst []Delivery) ([]Delivery, bool) {
-	slot, ok := d.pick(d.pass.size)
+	slot, ok := d.inTurn(d.pass.size)
 	if !ok {
 		return dst, false
 	}
@@ -200,6 +200,7 @@ func (d *Dispatcher) handOut(to *Delivery, last message.ID) {
 
 	n := int64(c.size())
 	p.left -= n
+	d.burst.left -= n
 	s := &d.subs[p.slot]
 	if s.group != nowhere {
 		d.own(c, s.group)

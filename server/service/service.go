@@ -581,6 +581,13 @@ func (s *Service) Grant(id uint64, credit dispatch.Credit) {
 	}
 }
 
+// SetBurst takes the number of messages that a subscriber handles in a millisecond, unless it is 0.
+func (s *Service) SetBurst(id uint64, messages uint32) {
+	if sub := s.subs[id]; sub != nil && messages > 0 {
+		s.durables[sub.Durable].d.SetBurst(id, messages)
+	}
+}
+
 // Settle applies a subscriber's acknowledgements and nacks. A subscription that has
 // ended owns no messages.
 func (s *Service) Settle(id uint64, m Settlement, now cluster.Now) {

@@ -33,6 +33,28 @@ func (o *Outbox[T]) Put(item T) {
 	o.wake.Send()
 }
 
+// mostDeferred bounds the items that wait for another one.
+const mostDeferred = 64
+
+// Defer adds an item that may wait for the next one, for Flush, or for the time of a heartbeat. So
+// it costs no packet of its own.
+func (o *Outbox[T]) Defer(item T) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.items = append(o.items, item); len(o.items) >= mostDeferred {
+		o.wake.Send()
+	}
+}
+
+// Flush sends the deferred items.
+func (o *Outbox[T]) Flush() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if len(o.items) > 0 {
+		o.wake.Send()
+	}
+}
+
 // End makes the stream end with err, after the waiting items were sent. Only the first
 // call counts.
 func (o *Outbox[T]) End(err error) {
@@ -187,25 +209,22 @@ func Converse[T any](ctx context.Context, spawn func(func()), o *Outbox[T], p *L
 	}
 }
 
-// transmit is the sending half of converse.
+// transmit is the sending half of Converse. It waits for a single channel: a select with a timer
+// would put that timer into the runtime's heap, and take it out again, for each message.
 func transmit[T any](ctx context.Context, o *Outbox[T], p *Liveness, send func([]T) error, idle func() error) error {
-	beat := time.NewTicker(p.Heartbeat)
+	defer context.AfterFunc(ctx, o.wake.Send)()
+	var due atomic.Bool
+	beat := time.AfterFunc(p.Heartbeat, func() {
+		due.Store(true)
+		o.wake.Send()
+	})
 	defer beat.Stop()
 	var items []T
 	quiet := true
 	for {
-		select {
-		case <-ctx.Done():
+		<-o.wake
+		if ctx.Err() != nil {
 			return context.Cause(ctx)
-		case <-beat.C:
-			if quiet {
-				if err := p.send(idle); err != nil {
-					return err
-				}
-			}
-			quiet = true
-			continue
-		case <-o.wake:
 		}
 		var end error
 		if items, end = o.Take(items); len(items) > 0 {
@@ -217,5 +236,15 @@ func transmit[T any](ctx context.Context, o *Outbox[T], p *Liveness, send func([
 		if end != nil {
 			return end
 		}
+		if !due.Swap(false) {
+			continue
+		}
+		beat.Reset(p.Heartbeat)
+		if quiet {
+			if err := p.send(idle); err != nil {
+				return err
+			}
+		}
+		quiet = true
 	}
 }

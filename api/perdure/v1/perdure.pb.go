@@ -3932,6 +3932,7 @@ type Settle struct {
 	Extensions    []*Extension           `protobuf:"bytes,5,rep,name=extensions,proto3" json:"extensions,omitempty"`
 	Token         uint64                 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`     // not 0: answer when all of it was applied
 	Now           bool                   `protobuf:"varint,4,opt,name=now,proto3" json:"now,omitempty"`         // replicate at once; do not wait for the next entry
+	Later         bool                   `protobuf:"varint,6,opt,name=later,proto3" json:"later,omitempty"`     // the answer may wait for the next frame to the client, or for a Settle without later
 	Rejects       []*Reject              `protobuf:"bytes,30,rep,name=rejects,proto3" json:"rejects,omitempty"` // only if SubscribeOpened.rejects is set
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3998,6 +3999,13 @@ func (x *Settle) GetToken() uint64 {
 func (x *Settle) GetNow() bool {
 	if x != nil {
 		return x.Now
+	}
+	return false
+}
+
+func (x *Settle) GetLater() bool {
+	if x != nil {
+		return x.Later
 	}
 	return false
 }
@@ -4220,6 +4228,7 @@ type Credit struct {
 	state              protoimpl.MessageState `protogen:"open.v1"`
 	Messages           uint64                 `protobuf:"varint,1,opt,name=messages,proto3" json:"messages,omitempty"` // added to what is left
 	Bytes              uint64                 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	Burst              uint32                 `protobuf:"varint,3,opt,name=burst,proto3" json:"burst,omitempty"` // messages that the program handles in a millisecond; 0: as before
 	NonpersistentBytes uint64                 `protobuf:"varint,40,opt,name=nonpersistent_bytes,json=nonpersistentBytes,proto3" json:"nonpersistent_bytes,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
@@ -4265,6 +4274,13 @@ func (x *Credit) GetMessages() uint64 {
 func (x *Credit) GetBytes() uint64 {
 	if x != nil {
 		return x.Bytes
+	}
+	return 0
+}
+
+func (x *Credit) GetBurst() uint32 {
+	if x != nil {
+		return x.Burst
 	}
 	return 0
 }
@@ -14417,7 +14433,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\bmessages\x18\x01 \x01(\x04R\bmessages\"*\n" +
 	"\x04From\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
-	"\x04time\x18\x02 \x01(\x03R\x04time\"\xd1\x01\n" +
+	"\x04time\x18\x02 \x01(\x03R\x04time\"\xe7\x01\n" +
 	"\x06Settle\x12\x12\n" +
 	"\x04acks\x18\x01 \x03(\x04R\x04acks\x12&\n" +
 	"\x05nacks\x18\x02 \x03(\v2\x10.perdure.v1.NackR\x05nacks\x125\n" +
@@ -14425,7 +14441,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"extensions\x18\x05 \x03(\v2\x15.perdure.v1.ExtensionR\n" +
 	"extensions\x12\x14\n" +
 	"\x05token\x18\x03 \x01(\x04R\x05token\x12\x10\n" +
-	"\x03now\x18\x04 \x01(\bR\x03now\x12,\n" +
+	"\x03now\x18\x04 \x01(\bR\x03now\x12\x14\n" +
+	"\x05later\x18\x06 \x01(\bR\x05later\x12,\n" +
 	"\arejects\x18\x1e \x03(\v2\x12.perdure.v1.RejectR\arejects\"J\n" +
 	"\x06Reject\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x12\n" +
@@ -14441,10 +14458,11 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\tExtension\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\x04R\x04last\x12\x15\n" +
-	"\x06for_ms\x18\x03 \x01(\x04R\x05forMs\"k\n" +
+	"\x06for_ms\x18\x03 \x01(\x04R\x05forMs\"\x81\x01\n" +
 	"\x06Credit\x12\x1a\n" +
 	"\bmessages\x18\x01 \x01(\x04R\bmessages\x12\x14\n" +
-	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12/\n" +
+	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12\x14\n" +
+	"\x05burst\x18\x03 \x01(\rR\x05burst\x12/\n" +
 	"\x13nonpersistent_bytes\x18( \x01(\x04R\x12nonpersistentBytes\"\x86\x02\n" +
 	"\x11SubscribeResponse\x123\n" +
 	"\x06opened\x18\x01 \x01(\v2\x1b.perdure.v1.SubscribeOpenedR\x06opened\x12-\n" +

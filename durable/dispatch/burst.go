@@ -1,0 +1,38 @@
+package dispatch
+
+// A shared durable gives each message to the subscriber that holds the fewest. If messages come one
+// by one, each then costs a packet to its subscriber and a packet back. That is more work than many
+// handlers do. So a quick subscriber keeps its turn for a burst: as many messages as it handles in
+// burstTime, and only those that come within that time. No message waits for a burst to fill.
+
+// burstTime is the longest time of a burst, in nanoseconds.
+const burstTime = 1e6
+
+// burst is the turn of the subscriber that was served last.
+type burst struct {
+	sub   uint64
+	left  int64 // messages
+	until int64
+}
+
+// SetBurst records how many messages a subscriber handles in a millisecond.
+func (d *Dispatcher) SetBurst(sub uint64, messages uint32) {
+	if slot, ok := d.slots[sub]; ok {
+		d.subs[slot].burst = int64(messages)
+	}
+}
+
+// inTurn returns the subscriber that gets the next message, of size bytes.
+func (d *Dispatcher) inTurn(size int64) (slot int32, ok bool) {
+	b := &d.burst
+	if b.left > 0 && d.pass.now < b.until {
+		if slot, ok = d.slots[b.sub]; ok && d.subs[slot].fits(size) > 0 {
+			return slot, true
+		}
+	}
+	if slot, ok = d.pick(size); ok {
+		s := &d.subs[slot]
+		*b = burst{sub: s.id, left: min(s.burst, s.window/2), until: d.pass.now + burstTime}
+	}
+	return slot, ok
+}
