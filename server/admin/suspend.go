@@ -2,11 +2,13 @@ package admin
 
 import (
 	"context"
+	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/eventlog"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/guard"
+	"github.com/perdure/perdure/server/hosted"
 	"github.com/perdure/perdure/server/process"
 	"github.com/perdure/perdure/server/realmnode"
 	"github.com/perdure/perdure/server/route"
@@ -24,6 +26,7 @@ func (adm *Admin) SuspendCluster(ctx context.Context, m *perdurepb.SuspendCluste
 	if err := adm.knowsParts(ctx, t); err != nil {
 		return nil, t.Fault(err)
 	}
+	adm.awaitDefinition(ctx, t.Service)
 	if _, err := t.Propose(ctx, store.AppendSuspend(nil, int64(t.Cluster.Tuning.SuspendGrace))); err != nil {
 		return nil, t.Fault(err)
 	}
@@ -47,6 +50,19 @@ func (adm *Admin) SuspendCluster(ctx context.Context, m *perdurepb.SuspendCluste
 	adm.Process.Logger.Info("cluster suspended", "cluster", t.Cluster.Name, "recalled", recalled)
 	adm.Process.Events.Add(eventlog.Suspended, t.Cluster.Name, "cluster %s is suspended%s", t.Cluster.Name, guard.By(ctx))
 	return &perdurepb.SuspendClusterResponse{Recalled: recalled}, nil
+}
+
+// adoptionTime is how long a suspension waits for a definition that is on its way.
+const adoptionTime = 2 * time.Second
+
+// awaitDefinition lets a cluster adopt the present definition before it is suspended. Afterwards it would
+// adopt none that deletes something, and a change of a storage class would be refused. A cluster that was
+// just formed again needs a moment for that.
+func (adm *Admin) awaitDefinition(ctx context.Context, h *hosted.Service) {
+	ctx, cancel := context.WithTimeout(ctx, adoptionTime)
+	defer cancel()
+	for h.Leads() && !h.Suspended.Load() && h.Revision.Load() < adm.Realm.View().Revision && process.Pause(ctx, realmnode.Retry) {
+	}
 }
 
 // ResumeCluster implements perdurepb.AdminServer.
