@@ -47,8 +47,8 @@ func (e *edges) behind(bytes uint64) uint64 {
 	return e.marks[i].index
 }
 
-// due reports whether it is time for a checkpoint. The group does nothing else while
-// it writes one, so a checkpoint with many pages is followed by a longer pause.
+// due reports whether it is time for a checkpoint. Pages cost the disk as much as
+// messages do, so a checkpoint with many pages is followed by a longer pause.
 func (e *edges) due(mono int64) bool {
 	pause := int64(checkpointEvery) * int64(1+e.checkpointSize/checkpointPace)
 	return e.since >= checkpointBytes || mono-e.checkpointMono >= pause

@@ -57,7 +57,8 @@ type Log interface {
 	Work() bool
 
 	// Checkpoint writes c as one atomic step without waiting for the disk. It
-	// survives a crash only if every Append before it survives.
+	// survives a crash only if every Append before it survives. The log may write it
+	// later, and return its dead entries until then. A Capture sees it in any case.
 	Checkpoint(c Checkpoint) error
 
 	// Trim says that no replica will soon ask for the data of entries below an index,

@@ -22,7 +22,7 @@ var (
 // send streams a snapshot to another replica.
 func (g *Group[R]) send(s SnapshotSend) {
 	to := s.Message.GetTo()
-	g.logger.Info("sending snapshot", "to", to, "index", s.Capture.Applied())
+	g.logger.Info("sending snapshot", "to", to, "index", s.Message.GetSnapshot().GetMetadata().GetIndex())
 	p := &pacer[R]{g: g, applied: g.replica.edges.total, rested: time.Now()}
 	o := &outgoing{capture: s.Capture, live: s.Live, pace: p.wait, stale: func() error { return g.stale(s.Capture.Applied()) }}
 	g.host.sendSnapshot(g.places.of(to), g.envelope(s.Message), s.Message, o.stream, func(err error) {

@@ -36,6 +36,8 @@ func (s *journalShelf) countCold() (all bool) {
 
 // countSome counts positions of one generation. It reports whether none were left.
 func (s *journalShelf) countSome() bool {
+	s.keeping.Lock()
+	defer s.keeping.Unlock()
 	w := &s.mu
 	w.Lock()
 	defer w.Unlock()

@@ -24,6 +24,7 @@ func (l *Log) Append(w cluster.Write, done func(here bool)) (waits bool) {
 			panic(fmt.Sprintf("raftlog: group %d: install of a receiver that is not open", l.group))
 		}
 		r.flush()
+		l.engine.beside.wait() // the install must not overtake a checkpoint or a capture
 	}
 	c := l.take(w)
 	if c == nil {

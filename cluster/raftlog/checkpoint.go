@@ -15,10 +15,17 @@ func (l *Log) Checkpoint(p cluster.Checkpoint) error {
 	if p.Later {
 		l.engine.raise(extendedFormat + int(p.Level))
 	}
-	c, err := l.takeCheckpoint(p)
+	c, work, err := l.takeCheckpoint(p)
 	if err != nil {
 		return err
 	}
+	if l.engine.journal != nil && (work >= besideBytes || l.engine.beside.busy()) {
+		l.checkpointBeside(c, work)
+		return nil
+	}
+	l.mu.Lock()
+	l.writeHard(c)
+	l.mu.Unlock()
 	l.engine.shelf.prepare(c)
 	if q := l.engine.queue; q != nil && l.pending.Load() > 0 {
 		// Queue it behind the pending appends. Otherwise it could survive a crash that they do not.
@@ -33,30 +40,36 @@ func (l *Log) Checkpoint(p cluster.Checkpoint) error {
 	return nil
 }
 
-func (l *Log) takeCheckpoint(p cluster.Checkpoint) (*change, error) {
+// takeCheckpoint brings p into the view. It returns the change that writes it, and about how many
+// bytes that has to read and write.
+func (l *Log) takeCheckpoint(p cluster.Checkpoint) (c *change, work uint64, err error) {
+	for _, page := range p.Pages {
+		work += uint64(pageOverhead + len(page.Key) + len(page.Value))
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err := l.checkCheckpoint(p); err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	if p.ConfState != nil {
 		l.mu.conf = proto.CloneOf(p.ConfState)
 	}
 	l.mu.applied = p.Applied
-	c := &change{log: l, group: l.group, generation: l.mu.generation, pages: p.Pages, dead: p.Dead}
+	work += (p.First - l.mu.first) * positionSize
+	c = &change{log: l, group: l.group, generation: l.mu.generation, pages: p.Pages, dead: p.Dead}
 	if p.First > l.mu.first {
 		l.mu.terms.rise(p.First - 1)
 		l.mu.first = p.First
 		l.mu.version++
 	}
 	for _, r := range p.Dead {
+		work += (r.Hi - min(r.Lo, r.Hi)) * positionSize
 		l.mu.cache.drop(r, nil)
 		l.mu.version++
 	}
 	l.mu.cache.tidy()
 	c.edge = &edge{applied: l.mu.applied, first: l.mu.first, termBefore: l.mu.terms.at(l.mu.first - 1), conf: l.mu.conf}
-	l.writeHard(c)
-	return c, nil
+	return c, work, nil
 }
 
 func (l *Log) checkCheckpoint(p cluster.Checkpoint) error {
@@ -87,9 +100,16 @@ func (l *Log) Pages(yield func(key, value []byte) error) (uint64, error) {
 	return c.Applied(), errors.Join(c.Pages(yield), c.Close())
 }
 
-// Capture implements cluster.Log. In mode sync it waits for a checkpoint that is
-// still queued.
+// Capture implements cluster.Log. In mode sync it waits for a small checkpoint that is
+// still queued. It does not wait for a large one: the methods of the capture do.
 func (l *Log) Capture() (cluster.Capture, error) {
+	if l.engine.beside.busy() {
+		return l.captureBeside(), nil
+	}
+	return l.capture()
+}
+
+func (l *Log) capture() (cluster.Capture, error) {
 	l.settleEdges()
 	l.mu.RLock()
 	closed := l.mu.closed

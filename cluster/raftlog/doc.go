@@ -9,6 +9,7 @@
 //	├── reserve         room on the disk for when it is full      (empty files)
 //	├── watermark       what each copy promised, every 100 ms     (two slots)
 //	├── append worker   mode sync: one batch and one sync for all groups
+//	├── beside          writes large checkpoints while their groups continue
 //	├── shelf           where the bytes are: a journal and Pebble, or memory
 //	│   ├── journal     entries and hard states, for all groups one stream
 //	│   └── Pebble      copies, edges, pages, where entries below the first index are
@@ -56,9 +57,10 @@
 //
 // # What it guarantees
 //
-//   - For one group, writes take effect in the order of the calls. After a crash,
-//     the log holds a prefix of the appends, with a prefix of the checkpoints among
-//     them. A lost checkpoint is made again from the log.
+//   - For one group, appends take effect in the order of the calls, and so do
+//     checkpoints. A checkpoint never overtakes an append. After a crash, the log holds
+//     a prefix of the appends, with a prefix of the checkpoints among them. A lost
+//     checkpoint is made again from the log.
 //   - Mode sync: done runs when the write is on disk. Mode async: when the
 //     operating system has it; it reaches the disk within SyncInterval. Mode
 //     memory: when it is in memory.

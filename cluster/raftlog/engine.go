@@ -40,6 +40,7 @@ type Engine struct {
 	journal   *journalShelf // the shelf; nil in mode memory
 	watermark *watermark    // nil in mode memory
 	queue     *queue        // nil unless mode sync
+	beside    beside
 	cache     cache
 	appends   atomic.Uint64
 	entries   atomic.Uint64
@@ -248,6 +249,7 @@ func (e *Engine) Remove(group uint64) error {
 func (e *Engine) detach(group uint64) {
 	if l := e.mu.logs[group]; l != nil {
 		l.close()
+		e.beside.wait()
 		delete(e.mu.logs, group)
 	}
 }
@@ -270,6 +272,7 @@ func (e *Engine) Close() error {
 			last = append(last, c)
 		}
 	}
+	e.beside.wait()
 	if e.queue != nil {
 		e.queue.close()
 	}
@@ -310,7 +313,8 @@ func (e *Engine) note() error {
 			return err
 		}
 	}
-	if e.journal != nil {
+	// tidy would wait for a large checkpoint, and so would the next sync.
+	if e.journal != nil && !e.beside.writing.Load() {
 		if err := e.journal.tidy(); errors.Is(err, journal.ErrNoRoom) {
 			e.disk.gives(err) // and retry at the next interval: tidy frees room
 		} else if err != nil {

@@ -181,7 +181,9 @@ type journalCapture struct {
 func (s *journalShelf) capture(group uint64) (cluster.Capture, error) {
 	s.life.RLock()
 	defer s.life.RUnlock()
-	s.mu.Lock() // so that no change is half carried out
+	s.keeping.Lock() // so that no change is half carried out
+	defer s.keeping.Unlock()
+	s.mu.Lock()
 	defer s.mu.Unlock()
 	c, err := s.pin(group)
 	if err != nil {

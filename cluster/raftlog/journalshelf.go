@@ -47,6 +47,11 @@ type journalShelf struct {
 	thrift  thrift
 	writes  sync.Pool // of *journalWrite
 
+	// keeping is held while Pebble and the account change together, and by those who rely on their
+	// agreement. It comes before mu. A large checkpoint holds it for long, so appends and reads do
+	// without it.
+	keeping sync.Mutex
+
 	mu struct {
 		sync.RWMutex
 		hot  map[uint32]*hotEnd          // by generation
@@ -310,34 +315,19 @@ func (w *journalWrite) add(c *change) {
 	}
 }
 
-// move carries out a change in memory and in Pebble, so that a reader finds each
-// entry in exactly one of them. at has the positions of the change's records and of
-// those of the following changes; move returns the latter.
+// move carries out a change in memory and in Pebble, so that a reader always finds each
+// entry in one of them. at has the positions of the change's records and of those of the
+// following changes; move returns the latter.
 func (s *journalShelf) move(c *change, at []journal.Position) ([]journal.Position, error) {
-	w := &s.mu
-	w.Lock()
-	defer w.Unlock()
-	if c.drop != 0 {
-		s.dropGeneration(c.drop)
-	}
-	if w.dropped[c.generation] {
-		if c.hard != nil {
-			at = at[1:]
-		}
-		return at[len(c.entries):], nil // the generation is gone, and so are its readers
-	}
-	if c.hard != nil {
-		w.hard[c.generation] = hardPlace{hardState: *c.hard, segment: at[0].Segment}
-		at = at[1:]
-	}
-	if !c.cold {
-		for i, e := range c.entries {
-			s.place(c.generation, e.GetIndex(), placed{at: at[i], term: e.GetTerm(), kind: e.GetType()})
-		}
-	}
 	rest := *c
 	rest.entries, rest.hard, rest.cut = nil, nil, cluster.Range{}
-	if c.cold || !rest.empty() {
+	keeps := c.cold || !rest.empty()
+	if keeps {
+		s.keeping.Lock()
+		defer s.keeping.Unlock()
+	}
+	at, there := s.moveHot(c, at)
+	if keeps && there {
 		rest.dead = nil
 		byLo := func(a, b cluster.Range) int { return cmp.Compare(a.Lo, b.Lo) }
 		if !slices.IsSortedFunc(c.dead, byLo) {
@@ -350,20 +340,44 @@ func (s *journalShelf) move(c *change, at []journal.Position) ([]journal.Positio
 	return at[len(c.entries):], nil
 }
 
-// keep writes the part of a change that belongs to Pebble. The caller holds mu.
+// moveHot carries out the part of a change that belongs to memory. It returns the positions from
+// the change's entries on. there is false if the generation is gone, and so are its readers.
+func (s *journalShelf) moveHot(c *change, at []journal.Position) (_ []journal.Position, there bool) {
+	w := &s.mu
+	w.Lock()
+	defer w.Unlock()
+	if c.drop != 0 {
+		s.dropGeneration(c.drop)
+	}
+	there = !w.dropped[c.generation]
+	if c.hard != nil {
+		if there {
+			w.hard[c.generation] = hardPlace{hardState: *c.hard, segment: at[0].Segment}
+		}
+		at = at[1:]
+	}
+	if there && !c.cold {
+		for i, e := range c.entries {
+			s.place(c.generation, e.GetIndex(), placed{at: at[i], term: e.GetTerm(), kind: e.GetType()})
+		}
+	}
+	return at, there
+}
+
+// keep writes the part of a change that belongs to Pebble. The caller holds keeping.
 func (s *journalShelf) keep(c, rest *change, at []journal.Position) (err error) {
 	b := s.newBatchFor(c.pages)
 	defer func() { err = errors.Join(err, b.Close()) }()
 	if c.cold {
 		for i, e := range c.entries {
 			p := placed{at: at[i], term: e.GetTerm(), kind: e.GetType()}
-			s.coldComes(c.generation, e.GetIndex(), &p)
-			if err := putPosition(b, c.generation, e.GetIndex(), &p); err != nil {
+			if err := s.putCold(b, c.generation, e.GetIndex(), &p); err != nil {
 				return err
 			}
 		}
 	}
-	if err := s.takeEdge(b, c); err != nil {
+	cooled, err := s.takeEdge(b, c)
+	if err != nil {
 		return err
 	}
 	if err := s.takeDead(b, c); err != nil {
@@ -372,7 +386,21 @@ func (s *journalShelf) keep(c, rest *change, at []journal.Position) (err error) 
 	if err := encode(b, rest); err != nil {
 		return err
 	}
-	return s.db.Apply(b, pebble.NoSync)
+	if err := s.db.Apply(b, pebble.NoSync); err != nil {
+		return err
+	}
+	if cooled != nil {
+		s.trimHot(cooled, c.edge.first) // only now: until here, readers find the entries nowhere else
+	}
+	return nil
+}
+
+// putCold writes the position of an entry below the first index, and enters it in the account.
+func (s *journalShelf) putCold(b *pebble.Batch, generation uint32, index uint64, p *placed) error {
+	s.mu.Lock()
+	s.coldComes(generation, index, p)
+	s.mu.Unlock()
+	return putPosition(b, generation, index, p)
 }
 
 // dropGeneration removes a generation from the account. The caller holds mu.
@@ -392,34 +420,48 @@ func (s *journalShelf) dropGeneration(generation uint32) {
 	w.dropped[generation] = true
 }
 
-// takeEdge moves the positions of entries that a checkpoint leaves below the first
-// index to Pebble, except those of dead entries.
-func (s *journalShelf) takeEdge(b *pebble.Batch, c *change) error {
+// takeEdge writes the positions of entries that a checkpoint leaves below the first
+// index, except those of dead entries. It returns their hot end, or nil if there are none.
+func (s *journalShelf) takeEdge(b *pebble.Batch, c *change) (*hotEnd, error) {
+	s.mu.RLock()
 	h := s.mu.hot[c.generation]
 	if c.edge == nil || h == nil || c.edge.first <= h.base {
-		return nil
+		s.mu.RUnlock()
+		return nil, nil
 	}
-	n := min(c.edge.first-h.base, uint64(len(h.entries)))
+	base, entries := h.base, h.below(c.edge.first) // they are applied, so no append changes them
+	s.mu.RUnlock()
 	dead := c.dead // ascending
-	s.forget(h.entries[:n])
-	for i := range h.entries[:n] {
-		index := h.base + uint64(i)
+	for i := range entries {
+		index := base + uint64(i)
 		for len(dead) > 0 && dead[0].Hi <= index {
 			dead = dead[1:]
 		}
 		if len(dead) > 0 && dead[0].Lo <= index {
 			continue
 		}
-		s.coldComes(c.generation, index, &h.entries[i])
-		if err := putPosition(b, c.generation, index, &h.entries[i]); err != nil {
-			return err
+		if err := s.putCold(b, c.generation, index, &entries[i]); err != nil {
+			return nil, err
 		}
 	}
-	h.entries, h.base = h.entries[n:], c.edge.first
+	return h, nil
+}
+
+// below returns the entries below an index that is above the base.
+func (h *hotEnd) below(index uint64) []placed {
+	return h.entries[:min(index-h.base, uint64(len(h.entries)))]
+}
+
+// trimHot removes the entries below the first index from a hot end.
+func (s *journalShelf) trimHot(h *hotEnd, first uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	gone := h.below(first)
+	s.forget(gone)
+	h.entries, h.base = h.entries[len(gone):], first
 	if cap(h.entries) > 1024 && len(h.entries) < cap(h.entries)/4 {
 		h.entries = slices.Clone(h.entries)
 	}
-	return nil
 }
 
 // takeDead removes positions of entries that died below the first index.
@@ -448,7 +490,9 @@ func (s *journalShelf) takeDead(b *pebble.Batch, c *change) error {
 			if err := b.DeleteRange(positionKey(c.generation, r.Lo), positionKey(c.generation, r.Hi), nil); err != nil {
 				return errors.Join(err, it.Close())
 			}
+			s.mu.Lock()
 			s.mu.blind = false
+			s.mu.Unlock()
 		}
 	}
 	if err := it.Close(); err != nil && !pebble.IsCorruptionError(err) {
@@ -470,7 +514,9 @@ func (s *journalShelf) deadIn(b *pebble.Batch, it *pebble.Iterator, generation u
 			s.report(err)
 			err = nil
 		default:
+			s.mu.Lock()
 			s.coldGoes(generation, index, &p)
+			s.mu.Unlock()
 		}
 		if n++; n < rangeDelete {
 			err = b.Delete(it.Key(), nil)

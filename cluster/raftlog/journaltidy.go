@@ -83,6 +83,7 @@ func (s *journalShelf) tidy() error {
 func (s *journalShelf) release(full []uint64) error {
 	var gone []uint64
 	w := &s.mu
+	s.keeping.Lock()
 	w.Lock()
 	settled := s.settled(full[len(full)-1] + 1)
 	s.kept = 0
@@ -99,6 +100,7 @@ func (s *journalShelf) release(full []uint64) error {
 		}
 	}
 	w.Unlock()
+	s.keeping.Unlock()
 	if len(gone) == 0 {
 		return nil
 	}
@@ -189,6 +191,8 @@ func (s *journalShelf) raise(full []uint64) error {
 // lowest returns the first segment that an opening has to read, but no later one than
 // most.
 func (s *journalShelf) lowest(most uint64) uint64 {
+	s.keeping.Lock()
+	defer s.keeping.Unlock()
 	w := &s.mu
 	w.RLock()
 	defer w.RUnlock()
@@ -339,6 +343,8 @@ func (s *journalShelf) moveTo(moves []moving) (err error) {
 	}
 	b := s.newBatch()
 	defer func() { err = errors.Join(err, b.Close()) }()
+	s.keeping.Lock()
+	defer s.keeping.Unlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i := range moves {
