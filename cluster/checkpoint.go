@@ -27,7 +27,7 @@ func (r *Replica[R]) Checkpoint(now Now) error {
 	if len(r.members.seats) > 0 {
 		c.Pages = append(c.Pages, Page{memberPage, r.members.encode()})
 	}
-	r.machine.Changed(func(key, value []byte) { c.Pages = append(c.Pages, Page{bytes.Clone(key), bytes.Clone(value)}) })
+	r.machine.Changed(func(key, value []byte) { c.Pages = append(c.Pages, Page{bytes.Clone(key), value}) })
 	if m, ok := r.machine.(Extended); ok {
 		c.Later, c.Level = m.Extended(), m.StateLevel()
 	}

@@ -33,8 +33,8 @@ type Machine[R any] interface {
 	Apply(e Entry, out []R) ([]R, error)
 
 	// Changed yields the pages that changed since the last call, in any order, with a
-	// nil value for a removed page. The slices are valid during the call of yield
-	// only. No key is empty or begins with a zero byte.
+	// nil value for a removed page. The key is valid during the call of yield only. The
+	// log keeps the value, so nobody may change it. No key is empty or begins with a zero byte.
 	Changed(yield func(key, value []byte))
 	// Dead yields, once each, the indexes of entries that have become unneeded since
 	// the last call. It yields only entries that Live has yielded, or would have.

@@ -1,6 +1,7 @@
 package durable
 
 import (
+	"bytes"
 	"encoding/binary"
 	"slices"
 
@@ -40,6 +41,12 @@ type Source interface {
 	// AppendPage appends the canonical content of a page to dst, and returns
 	// the page's mark. If there is no such page, the mark is nil and the content means nothing.
 	AppendPage(dst []byte, page uint64) ([]byte, *Mark)
+}
+
+// Sharer is a [Source] that keeps its pages in their saved form.
+type Sharer interface {
+	// SharePage is AppendPage without a copy. The source never changes these bytes again.
+	SharePage(page uint64) ([]byte, *Mark)
 }
 
 // Tracker knows which pages of one owner changed since they were last saved, and which
@@ -99,29 +106,40 @@ func (t *Tracker) Loaded(m *Mark, page uint64) {
 // Unsaved reports whether [Tracker.Changed] has anything to yield.
 func (t *Tracker) Unsaved() bool { return len(t.unsaved)+len(t.gone) > 0 }
 
+// Unhashed returns how many pages [Tracker.Hash] would read at most.
+func (t *Tracker) Unhashed() int { return len(t.unhashed) }
+
 // Changed yields key and content of every page of src that changed since the last call,
-// in ascending order. The content of a deleted page is nil. The slices are in buf and
-// are valid during the call of yield. Changed returns buf, which may have grown, for
-// the next use.
+// in ascending order. The content of a deleted page is nil. The key is in buf and is
+// valid during the call of yield. The caller may keep the content, but must not change
+// it. Changed returns buf, which may have grown, for the next use.
 func (t *Tracker) Changed(kind byte, owner uint64, src Source, buf []byte, yield func(key, value []byte)) []byte {
+	sharer, shares := src.(Sharer)
 	slices.Sort(t.gone)
 	t.unsaved = append(t.unsaved, t.gone...)
 	slices.Sort(t.unsaved)
 	t.unsaved = slices.Compact(t.unsaved)
 	for _, page := range t.unsaved {
 		var m *Mark
-		buf, m = t.encode(kind, owner, page, src, buf)
+		var content []byte
+		if shares {
+			buf = AppendKey(buf[:0], kind, owner, page)
+			content, m = sharer.SharePage(page)
+		} else {
+			buf, m = t.encode(kind, owner, page, src, buf)
+			content = bytes.Clone(buf[KeyLen:])
+		}
 		if m == nil {
 			if _, saved := slices.BinarySearch(t.gone, page); saved {
 				yield(buf[:KeyLen], nil)
 			}
 		} else if m.unsaved {
 			m.unsaved, m.saved = false, true
-			yield(buf[:KeyLen], buf[KeyLen:])
+			yield(buf[:KeyLen], content)
 		}
 	}
 	t.unsaved, t.gone = t.unsaved[:0], t.gone[:0]
-	// The pages just yielded were hashed on the way, so this costs little.
+	// The pages that were encoded were hashed on the way, so this costs little.
 	_, buf = t.Hash(kind, owner, src, buf)
 	return buf
 }

@@ -4,8 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-
-	"github.com/cespare/xxhash/v2"
+	"strings"
 
 	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/message"
@@ -24,7 +23,7 @@ type renewal struct {
 	key     string
 	id      message.ID // of the newest message
 	updates uint64     // messages with the key
-	at      place      // of the key, if it was there
+	old     place      // of the key before the batch
 }
 
 // keyed reports whether only the newest message of each key is pending in d.
@@ -51,12 +50,8 @@ func (m *Machine) latest(s *storeState, b message.Batch, first message.ID) (pair
 				next[at].updates++
 				continue
 			}
-			c := renewal{id: first + message.ID(i), updates: 1}
-			if c.at = d.ext.table.find(xxhash.Sum64(m.scratch.text), m.scratch.text); c.at.entry != nil {
-				c.key = c.at.key // shares the memory
-			} else {
-				c.key = string(m.scratch.text)
-			}
+			c := renewal{key: string(m.scratch.text), id: first + message.ID(i), updates: 1}
+			c.old = d.ext.table.find(c.key)
 			if b.Count() > 1 {
 				if m.scratch.latest == nil {
 					m.scratch.latest = map[string]int{}
@@ -95,6 +90,7 @@ func (m *Machine) supersede(d *durableState) error {
 		d.acked += c.updates - 1
 		r.dropped[Superseded] += c.updates - 1
 	}
+	m.hashKeys(d)
 	slices.Sort(old)
 	for len(old) > 0 {
 		n := 1
@@ -115,21 +111,22 @@ func (m *Machine) supersede(d *durableState) error {
 // deleteKeys deletes the keys of d whose messages had ids in [first, last].
 func (m *Machine) deleteKeys(d *durableState, first, last message.ID) {
 	s, t := d.store, &d.extend().table
-	var gone []*entry
-	t.byID.Ascend(first, func(id message.ID, e *entry) bool {
-		if id <= last {
-			gone = append(gone, e)
+	var gone []keyRef
+	t.from(first, func(r keyRef) bool {
+		if r.id <= last {
+			gone = append(gone, r)
 		}
-		return id <= last
+		return r.id <= last
 	})
 	if len(gone) == 0 {
 		return
 	}
 	m.storeTrack.Touch(&s.mark, s.id)
-	for _, e := range gone {
+	for _, r := range gone {
 		s.counter++
-		t.markDeleted(e, s.last())
+		t.markDeleted(r, s.last())
 	}
+	m.hashKeys(d)
 	m.events.touch(d)
 }
 
@@ -145,8 +142,8 @@ func (m *Machine) relieved(s *storeState) (messages, bytes uint64) {
 			continue
 		}
 		for _, c := range d.ext.table.next {
-			if e := c.at.entry; e != nil && !e.deleted {
-				old = append(old, e.id)
+			if c.old.present() {
+				old = append(old, c.old.id)
 			}
 		}
 	}
@@ -190,7 +187,7 @@ func (m *Machine) heldKey(c *statepb.Condition) Result {
 		return notKeyed(d)
 	}
 	have := message.ID(0)
-	if e := d.extend().table.get([]byte(c.Key)); e != nil && !e.deleted {
+	if e := d.extend().table.get(c.Key); e.present() {
 		have = e.id
 	}
 	if uint64(have) == c.Revision {
@@ -235,8 +232,8 @@ func (m *Machine) removeKeys(c *statepb.RemoveKeys) (had uint32, err error) {
 			continue
 		}
 		for _, key := range c.Keys {
-			e := d.extend().table.get([]byte(key))
-			if e == nil || e.deleted {
+			e := d.extend().table.get(key)
+			if !e.present() {
 				continue
 			}
 			if d == target {
@@ -262,8 +259,8 @@ type Value struct {
 	Batch   Batch // with the message, unless the key is deleted
 }
 
-func (v Durable) value(e *entry) Value {
-	out := Value{Key: e.key, ID: e.id, Updates: e.updates, Deleted: e.deleted}
+func (v Durable) value(key string, e entry) Value {
+	out := Value{Key: key, ID: e.id, Updates: e.updates, Deleted: e.deleted}
 	if !e.deleted {
 		if b, ok := v.d.store.index.get(e.id); ok {
 			out.Batch = b.place()
@@ -281,21 +278,23 @@ func (v Durable) table() *keyTable {
 
 // Value returns the newest message of a key.
 func (v Durable) Value(key []byte) (Value, bool) {
-	e := v.table().get(key)
-	if e == nil || e.deleted {
+	e := v.table().get(string(key))
+	if !e.present() {
 		return Value{}, false
 	}
-	return v.value(e), true
+	return v.value(string(key), e), true
 }
 
 // Values appends the keys from one on that begin with a prefix, in order, at most so many.
 func (v Durable) Values(dst []Value, prefix, from string, most int) []Value {
-	v.table().byKey.Ascend(max(prefix, from), func(key string, e *entry) bool {
-		if most == 0 || len(key) < len(prefix) || key[:len(prefix)] != prefix {
+	t := v.table()
+	t.byKey.ascend(max(prefix, from), func(member []byte) bool {
+		key := string(member)
+		if most == 0 || !strings.HasPrefix(key, prefix) {
 			return false
 		}
 		most--
-		dst = append(dst, v.value(e))
+		dst = append(dst, v.value(key, t.get(key)))
 		return true
 	})
 	return dst
@@ -304,11 +303,13 @@ func (v Durable) Values(dst []Value, prefix, from string, most int) []Value {
 // Changes appends what has changed after an id, in the order of ids, at most so many keys. Each
 // key is there once, with its newest message. Deletions up to the id known are left out.
 func (v Durable) Changes(dst []Value, after, known message.ID, most int) []Value {
-	v.table().after(after, known, func(e *entry) bool {
+	t := v.table()
+	t.after(after, known, func(r keyRef) bool {
 		if most--; most < 0 {
 			return false
 		}
-		dst = append(dst, v.value(e))
+		key, p := t.follow(r)
+		dst = append(dst, v.value(key, p.entry))
 		return true
 	})
 	return dst

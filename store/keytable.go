@@ -1,7 +1,9 @@
 package store
 
 import (
+	"bytes"
 	"cmp"
+	"encoding/binary"
 	"errors"
 	"math"
 	"slices"
@@ -18,24 +20,44 @@ import (
 //
 // Its pages are the leaves of a tree over the hashes of the keys. A node is a leaf exactly if
 // there are at most tableMost keys below it. So the pages depend only on the content.
+//
+// A leaf keeps its keys in the form of its page. So a checkpoint has nothing to encode or copy, and a
+// key takes no object of its own.
 type keyTable struct {
 	root    *tableNode
-	byKey   btree.Map[string, *entry]     // the present ones
-	byID    btree.Map[message.ID, *entry] // the present ones
-	deleted btree.Map[message.ID, *entry] // the deleted ones, by the id of the deletion
+	byKey   packedSet                     // the present keys
+	byID    packedSet                     // the same, each as a keyRef
+	deleted btree.Map[message.ID, uint64] // the hashes of the deleted keys, by the id of the deletion
 	floor   message.ID                    // deletions up to this id may be forgotten
 	top     durable.Mark                  // of page 0, which has the floor
 	track   durable.Tracker
-	state   uint64    // counts the keys that were added or removed
+	shifts  uint64    // counts the changes that have moved records or deleted keys
 	next    []renewal // of the batch being applied
 }
 
-// entry is a key. A deleted one stays for some time, so that subscribers learn of it.
+// entry is what the table knows of a key. A deleted key stays for some time, so that subscribers
+// learn of it. The zero value stands for a key that is not there.
 type entry struct {
-	key     string
 	id      message.ID // of the newest message, or of the deletion
 	updates uint64     // how often the key was set or deleted
 	deleted bool
+}
+
+// present reports whether the key has a message.
+func (e entry) present() bool { return e.id != 0 && !e.deleted }
+
+// keyRef leads from an id to its key.
+type keyRef struct {
+	id   message.ID
+	hash uint64 // of the key
+}
+
+// packed returns r as a string. These strings have the order of the ids.
+func (r keyRef) packed() string {
+	var b [16]byte
+	binary.BigEndian.PutUint64(b[:], uint64(r.id))
+	binary.BigEndian.PutUint64(b[8:], r.hash)
+	return string(b[:])
 }
 
 const (
@@ -46,23 +68,50 @@ const (
 	tableDepth = 15
 	// maxDeletions is how many deletions a durable remembers.
 	maxDeletions = 10_000
+	// maxUnhashed is how many changed pages may wait for their hash. Without it, a Checksum or a
+	// checkpoint would read the whole table in one turn.
+	maxUnhashed = 1024
 )
 
 // tableNode is a leaf, or has children.
 type tableNode struct {
-	kids  *[16]*tableNode
-	count int    // keys below it
-	list  []slot // of a leaf, in order
-	mark  durable.Mark
+	kids   *[16]*tableNode
+	page   []byte // of a leaf: a record for each key, in the order of hash and key
+	count  int    // keys below it
+	shared bool   // a checkpoint has page, so nobody may change its bytes
+	mark   durable.Mark
 }
 
-type slot struct {
-	hash uint64
-	*entry
+func appendRecord(dst []byte, key string, e entry) []byte {
+	return putInts(putText(dst, key), uint64(e.id), e.updates, flags(e.deleted))
 }
 
-func (s slot) compare(o slot) int {
-	return cmp.Or(cmp.Compare(s.hash, o.hash), cmp.Compare(s.key, o.key))
+// cutRecord returns the key of the first record of a sound page, and the length of the record.
+func cutRecord(page []byte) (key []byte, n int) {
+	key, rest := cutText(page)
+	for ends := 0; ends < 2; n++ { // of the id and of the updates
+		if rest[n] < 0x80 {
+			ends++
+		}
+	}
+	return key, len(page) - len(rest) + n + 1
+}
+
+// entryOf decodes a sound record.
+func entryOf(record []byte) entry {
+	_, rest := cutText(record)
+	id, a := binary.Uvarint(rest)
+	updates, b := binary.Uvarint(rest[a:])
+	return entry{message.ID(id), updates, rest[a+b] == 1}
+}
+
+// replace replaces bytes of a leaf's page.
+func (n *tableNode) replace(at, end int, with []byte) {
+	if !n.shared && len(with) == end-at {
+		copy(n.page[at:], with)
+		return
+	}
+	n.page, n.shared = slices.Concat(n.page[:at], with, n.page[end:]), false
 }
 
 // tablePage returns the number of the page of the node that a hash leads to at a depth. The
@@ -84,161 +133,186 @@ func (t *keyTable) leaf(hash uint64) (n *tableNode, depth int) {
 	return n, depth
 }
 
-// get returns the entry of a key, or nil.
-func (t *keyTable) get(key []byte) *entry { return t.find(xxhash.Sum64(key), key).entry }
+// get returns the entry of a key.
+func (t *keyTable) get(key string) entry { return t.find(key).entry }
 
-// place is where a key is in the tree. It is valid until a key is added or removed.
+// place is where a key is in the tree. It is valid until the key changes, or records move.
 type place struct {
-	*entry
-	leaf  *tableNode
-	page  uint64
-	state uint64 // of the tree
+	entry
+	hash    uint64
+	leaf    *tableNode
+	depth   int
+	at, end int    // of the record in the leaf's page
+	shifts  uint64 // of the table
 }
 
-// find returns the place of a key. Its entry is nil if there is no such key.
-func (t *keyTable) find(hash uint64, key []byte) place {
+// find returns the place of a key. If there is no such key, the place has only the hash.
+func (t *keyTable) find(key string) place {
+	hash := xxhash.Sum64String(key)
 	n, depth := t.leaf(hash)
-	if n == nil {
-		return place{}
-	}
-	i, _ := slices.BinarySearchFunc(n.list, hash, func(s slot, hash uint64) int { return cmp.Compare(s.hash, hash) })
-	for ; i < len(n.list) && n.list[i].hash == hash; i++ {
-		if n.list[i].key == string(key) {
-			return place{n.list[i].entry, n, tablePage(hash, depth), t.state}
+	for at := 0; n != nil && at < len(n.page); {
+		k, size := cutRecord(n.page[at:])
+		if len(k) == len(key) && k[len(k)-1] == key[len(k)-1] && string(k) == key { // neighbours often differ only at the end
+			return place{entryOf(n.page[at:]), hash, n, depth, at, at + size, t.shifts}
 		}
+		at += size
 	}
-	return place{}
+	return place{hash: hash}
 }
 
-// insert adds the entry of a new key to the pages.
-func (t *keyTable) insert(e *entry) {
-	t.state++
-	s := slot{xxhash.Sum64String(e.key), e}
-	at, depth := &t.root, 0
-	for ; *at != nil && (*at).kids != nil; depth++ {
-		(*at).count++
-		at = &(*at).kids[step(s.hash, depth)]
+// follow returns the key that r leads to, and its place. r must be in the table.
+func (t *keyTable) follow(r keyRef) (string, place) {
+	n, depth := t.leaf(r.hash)
+	for at := 0; ; {
+		key, size := cutRecord(n.page[at:])
+		if e := entryOf(n.page[at:]); e.id == r.id && xxhash.Sum64(key) == r.hash {
+			return string(key), place{e, r.hash, n, depth, at, at + size, t.shifts}
+		}
+		at += size
 	}
-	if *at == nil {
-		*at = new(tableNode)
+}
+
+// write gives the key at a place another entry, or adds the key to the pages.
+func (t *keyTable) write(p place, key string, e entry) {
+	var room [96]byte
+	record := appendRecord(room[:0], key, e)
+	if len(record) != p.end-p.at {
+		t.shifts++
 	}
-	n := *at
-	t.track.Touch(&n.mark, tablePage(s.hash, depth))
-	i, _ := slices.BinarySearchFunc(n.list, s, slot.compare)
-	n.list = slices.Insert(n.list, i, s)
+	if p.leaf != nil {
+		t.track.Touch(&p.leaf.mark, tablePage(p.hash, p.depth))
+		p.leaf.replace(p.at, p.end, record)
+		return
+	}
+	link, depth := &t.root, 0
+	for ; *link != nil && (*link).kids != nil; depth++ {
+		(*link).count++
+		link = &(*link).kids[step(p.hash, depth)]
+	}
+	if *link == nil {
+		*link = new(tableNode)
+	}
+	n := *link
+	t.track.Touch(&n.mark, tablePage(p.hash, depth))
+	at := 0
+	for at < len(n.page) {
+		k, size := cutRecord(n.page[at:])
+		if hash := xxhash.Sum64(k); hash > p.hash || hash == p.hash && string(k) > key {
+			break
+		}
+		at += size
+	}
+	n.replace(at, at, record)
 	n.count++
-	t.split(n, depth)
+	t.split(n, tablePage(p.hash, depth), depth)
 }
 
 // split gives a leaf children if it has too many keys.
-func (t *keyTable) split(n *tableNode, depth int) {
+func (t *keyTable) split(n *tableNode, page uint64, depth int) {
 	if n.count <= tableMost || depth == tableDepth {
 		return
 	}
-	t.track.Drop(&n.mark, tablePage(n.list[0].hash, depth))
+	t.track.Drop(&n.mark, page)
 	n.kids = new([16]*tableNode)
-	for _, s := range n.list {
-		kid := &n.kids[step(s.hash, depth)]
+	for rest := n.page; len(rest) > 0; {
+		key, size := cutRecord(rest)
+		hash := xxhash.Sum64(key)
+		kid := &n.kids[step(hash, depth)]
 		if *kid == nil {
 			*kid = new(tableNode)
-			t.track.Touch(&(*kid).mark, tablePage(s.hash, depth+1))
+			t.track.Touch(&(*kid).mark, tablePage(hash, depth+1))
 		}
-		(*kid).list = append((*kid).list, s)
+		(*kid).page = append((*kid).page, rest[:size]...)
 		(*kid).count++
+		rest = rest[size:]
 	}
-	n.list = nil
-	for _, kid := range n.kids {
+	n.page, n.shared = nil, false
+	for i, kid := range n.kids {
 		if kid != nil {
-			t.split(kid, depth+1)
+			t.split(kid, page<<4|uint64(i), depth+1)
 		}
 	}
 }
 
-// remove removes the entry of a key from the pages.
-func (t *keyTable) remove(e *entry) {
-	t.state++
-	s := slot{xxhash.Sum64String(e.key), e}
-	at, depth := &t.root, 0
+// remove removes the key at a place from the pages.
+func (t *keyTable) remove(p place) {
+	t.shifts++
+	link, depth := &t.root, 0
 	var join *tableNode // the highest node that becomes a leaf
-	joined := 0
-	for ; (*at).kids != nil; depth++ {
-		if (*at).count--; (*at).count <= tableMost && join == nil {
-			join, joined = *at, depth
+	var joined uint64   // its page
+	for ; (*link).kids != nil; depth++ {
+		if (*link).count--; (*link).count <= tableMost && join == nil {
+			join, joined = *link, tablePage(p.hash, depth)
 		}
-		at = &(*at).kids[step(s.hash, depth)]
+		link = &(*link).kids[step(p.hash, depth)]
 	}
-	n := *at
-	i, _ := slices.BinarySearchFunc(n.list, s, slot.compare)
-	n.list = slices.Delete(n.list, i, i+1)
+	n := p.leaf
+	n.replace(p.at, p.end, nil)
 	if n.count--; n.count == 0 {
-		t.track.Drop(&n.mark, tablePage(s.hash, depth))
-		*at = nil
+		t.track.Drop(&n.mark, tablePage(p.hash, depth))
+		*link = nil
 	} else {
-		t.track.Touch(&n.mark, tablePage(s.hash, depth))
+		t.track.Touch(&n.mark, tablePage(p.hash, depth))
 	}
 	if join != nil {
-		join.list = t.gather(join, joined, make([]slot, 0, tableMost))
-		join.kids = nil
-		t.track.Touch(&join.mark, tablePage(s.hash, joined))
+		var all []byte
+		join.leaves(joined, func(n *tableNode, page uint64) {
+			t.track.Drop(&n.mark, page)
+			all = append(all, n.page...)
+		})
+		join.page, join.kids = all, nil
+		t.track.Touch(&join.mark, joined)
 	}
-}
-
-// gather appends the keys below a node, and drops the pages there.
-func (t *keyTable) gather(n *tableNode, depth int, list []slot) []slot {
-	if n.kids == nil {
-		t.track.Drop(&n.mark, tablePage(n.list[0].hash, depth))
-		return append(list, n.list...)
-	}
-	for _, kid := range n.kids {
-		if kid != nil {
-			list = t.gather(kid, depth+1, list)
-		}
-	}
-	return list
 }
 
 // set makes a message the newest one of a key. It returns the id of the message before, or 0.
 func (t *keyTable) set(c renewal) (old message.ID) {
-	e := c.at.entry
-	if e != nil {
-		if c.at.state != t.state {
-			c.at = t.find(xxhash.Sum64String(c.key), []byte(c.key))
-		}
-		t.track.Touch(&c.at.leaf.mark, c.at.page)
+	p := c.old
+	if p.leaf != nil && p.shifts != t.shifts {
+		p = t.find(c.key)
 	}
-	switch {
-	case e == nil:
-		e = &entry{key: c.key}
-		t.insert(e)
-		t.byKey.Set(c.key, e)
-	case e.deleted:
-		t.deleted.Delete(e.id)
-		t.byKey.Set(c.key, e)
-	default:
-		old = e.id
-		t.byID.Delete(old)
+	if p.present() {
+		old = p.id
+		t.byID.remove(keyRef{old, p.hash}.packed())
+	} else {
+		t.deleted.Delete(p.id)
+		t.byKey.add(c.key)
 	}
-	e.id, e.deleted = c.id, false
-	e.updates += c.updates
-	t.byID.Set(c.id, e)
+	t.write(p, c.key, entry{id: c.id, updates: p.updates + c.updates})
+	t.byID.add(keyRef{c.id, p.hash}.packed())
 	return old
 }
 
 // markDeleted marks a present key as deleted. id is that of the deletion.
-func (t *keyTable) markDeleted(e *entry, id message.ID) {
-	hash := xxhash.Sum64String(e.key)
-	n, depth := t.leaf(hash)
-	t.track.Touch(&n.mark, tablePage(hash, depth))
-	t.byID.Delete(e.id)
-	t.byKey.Delete(e.key)
-	e.id, e.deleted = id, true
-	e.updates++
-	t.deleted.Set(id, e)
+func (t *keyTable) markDeleted(r keyRef, id message.ID) {
+	key, p := t.follow(r)
+	t.byID.remove(r.packed())
+	t.byKey.remove(key)
+	t.write(p, key, entry{id, p.updates + 1, true})
+	t.shifts++
+	t.deleted.Set(id, r.hash)
 	for t.deleted.Len() > maxDeletions {
-		_, old, _ := t.deleted.PopMin()
-		t.remove(old)
+		old, hash, _ := t.deleted.PopMin()
+		_, p := t.follow(keyRef{old, hash})
+		t.remove(p)
 		t.track.Touch(&t.top, 0)
-		t.floor = old.id
+		t.floor = old
+	}
+}
+
+// from yields the present keys whose messages have an id or a higher one, ascending, until yield
+// returns false. The table must not change meanwhile.
+func (t *keyTable) from(id message.ID, yield func(keyRef) bool) {
+	t.byID.ascend(keyRef{id: id}.packed(), func(b []byte) bool {
+		return yield(keyRef{message.ID(binary.BigEndian.Uint64(b)), binary.BigEndian.Uint64(b[8:])})
+	})
+}
+
+// hashKeys hashes the changed pages of d's table, if there are many. They are still in the
+// processor's cache then.
+func (m *Machine) hashKeys(d *durableState) {
+	if t := &d.ext.table; t.track.Unhashed() > maxUnhashed {
+		_, m.buf = t.track.Hash(pageTable, d.id, t, m.buf)
 	}
 }
 
@@ -254,10 +328,20 @@ func (t *keyTable) AppendPage(dst []byte, page uint64) ([]byte, *durable.Mark) {
 	if n == nil || n.kids != nil {
 		return dst, nil
 	}
-	for _, s := range n.list {
-		dst = putInts(putText(dst, s.key), uint64(s.id), s.updates, flags(s.deleted))
+	return append(dst, n.page...), &n.mark
+}
+
+// SharePage implements [durable.Sharer].
+func (t *keyTable) SharePage(page uint64) ([]byte, *durable.Mark) {
+	if page == 0 {
+		return t.AppendPage(nil, 0)
 	}
-	return dst, &n.mark
+	n := t.node(page)
+	if n == nil || n.kids != nil {
+		return nil, nil
+	}
+	n.shared = true
+	return n.page, &n.mark
 }
 
 // node returns the node of a page, or nil.
@@ -302,22 +386,21 @@ func (t *keyTable) LoadPage(page uint64, value []byte) error {
 	if depth > tableDepth || tablePage(hash, depth) != page {
 		return errTable
 	}
-	n := new(tableNode)
-	for len(d.b) > 0 {
-		e := &entry{key: d.text(), id: message.ID(d.uint64()), updates: d.uint64(), deleted: d.int(1) == 1}
-		s := slot{xxhash.Sum64String(e.key), e}
-		if d.failed || e.key == "" || tablePage(s.hash, depth) != page || len(n.list) > 0 && n.list[len(n.list)-1].compare(s) >= 0 {
+	n := &tableNode{page: bytes.Clone(value)}
+	for last, lastHash := "", uint64(0); len(d.b) > 0; n.count++ {
+		key, e := d.text(), entry{message.ID(d.uint64()), d.uint64(), d.int(1) == 1}
+		r := keyRef{e.id, xxhash.Sum64String(key)}
+		if d.failed || key == "" || e.id == 0 || tablePage(r.hash, depth) != page || cmp.Or(cmp.Compare(lastHash, r.hash), cmp.Compare(last, key)) >= 0 {
 			return errTable
 		}
-		n.list = append(n.list, s)
+		last, lastHash = key, r.hash
 		if e.deleted {
-			t.deleted.Set(e.id, e)
+			t.deleted.Set(r.id, r.hash)
 		} else {
-			t.byID.Set(e.id, e)
-			t.byKey.Set(e.key, e)
+			t.byID.add(r.packed())
+			t.byKey.add(key)
 		}
 	}
-	n.count = len(n.list)
 	at := &t.root
 	for k := range depth {
 		if *at == nil {
@@ -346,20 +429,16 @@ func (d *durableState) agreesOnKeys() bool {
 		return d.ext == nil || d.ext.table.root == nil && d.ext.table.floor == 0
 	}
 	t := Durable{d}.table()
-	if uint64(t.byID.Len()) != d.pending.Len() || t.byKey.Len() != t.byID.Len() || t.root != nil && t.root.count != t.byID.Len()+t.deleted.Len() {
+	if uint64(t.byID.len) != d.pending.Len() || t.byKey.len != t.byID.len || t.root != nil && t.root.count != t.byID.len+t.deleted.Len() {
 		return false
 	}
-	last, _, _ := t.byID.Max()
+	last, sound := message.ID(0), true
+	t.from(0, func(r keyRef) bool {
+		last, sound = r.id, r.id > last && d.pending.Contains(r.id)
+		return sound
+	})
 	deleted, _, _ := t.deleted.Max()
-	if max(last, deleted, t.floor) > d.store.last() || !t.root.canonical(0) {
-		return false
-	}
-	for id := range t.byID.Scan {
-		if !d.pending.Contains(id) {
-			return false
-		}
-	}
-	return true
+	return sound && max(last, deleted, t.floor) <= d.store.last() && t.root.canonical(0)
 }
 
 // canonical reports whether each node is a leaf exactly if it has few enough keys.
@@ -381,24 +460,20 @@ func (t *keyTable) Pages(yield func(page uint64)) {
 	if t.floor != 0 {
 		yield(0)
 	}
-	t.leaves(func(_ *tableNode, page uint64) { yield(page) })
+	t.root.leaves(1, func(_ *tableNode, page uint64) { yield(page) })
 }
 
-func (t *keyTable) leaves(yield func(n *tableNode, page uint64)) {
-	var visit func(n *tableNode, depth int, prefix uint64)
-	visit = func(n *tableNode, depth int, prefix uint64) {
-		if n == nil {
-			return
-		}
-		if n.kids == nil {
-			yield(n, 1<<(4*depth)|prefix)
-			return
-		}
+// leaves yields the leaves below a node that has a page, in the order of hashes.
+func (n *tableNode) leaves(page uint64, yield func(n *tableNode, page uint64)) {
+	switch {
+	case n == nil:
+	case n.kids == nil:
+		yield(n, page)
+	default:
 		for i, kid := range n.kids {
-			visit(kid, depth+1, prefix<<4|uint64(i))
+			kid.leaves(page<<4|uint64(i), yield)
 		}
 	}
-	visit(t.root, 0, 0)
 }
 
 // Move implements [extension].
@@ -407,31 +482,29 @@ func (t *keyTable) Move() {
 	if t.top = (durable.Mark{}); t.floor != 0 {
 		t.track.Touch(&t.top, 0)
 	}
-	t.leaves(func(n *tableNode, page uint64) {
+	t.root.leaves(1, func(n *tableNode, page uint64) {
 		n.mark = durable.Mark{}
 		t.track.Touch(&n.mark, page)
 	})
 }
 
-// after calls yield with the entries whose ids are above an id, ascending, until yield returns
-// false. It leaves out the deletions up to without.
-func (t *keyTable) after(id, without message.ID, yield func(*entry) bool) {
+// after yields the keys whose ids are above an id, ascending, until yield returns false. It leaves
+// out the deletions up to without.
+func (t *keyTable) after(id, without message.ID, yield func(keyRef) bool) {
 	if id == math.MaxUint64 {
 		return
 	}
-	live, gone := t.byID.Iter(), t.deleted.Iter()
-	more, deletions := live.Seek(id+1), gone.Seek(max(id, without)+1)
-	for more || deletions {
-		if deletions && (!more || gone.Key() < live.Key()) {
-			if !yield(gone.Value()) {
-				return
-			}
-			deletions = gone.Next()
-			continue
+	gone := t.deleted.Iter()
+	more, deletions := true, gone.Seek(max(id, without)+1)
+	upTo := func(id message.ID) {
+		for ; more && deletions && gone.Key() <= id; deletions = gone.Next() {
+			more = yield(keyRef{gone.Key(), gone.Value()})
 		}
-		if !yield(live.Value()) {
-			return
-		}
-		more = live.Next()
 	}
+	t.from(id+1, func(r keyRef) bool {
+		upTo(r.id)
+		more = more && yield(r)
+		return more
+	})
+	upTo(math.MaxUint64)
 }

@@ -67,17 +67,17 @@ func (p *roomPlan) post(count, bytes int, pairs uint64) {
 			continue
 		}
 		for _, c := range d.ext.table.next {
-			p.replace(plannedKey{d, c.key}, c.at.entry, len(p.fresh)-1)
+			p.replace(plannedKey{d, c.key}, c.old.entry, len(p.fresh)-1)
 		}
 	}
 }
 
-// replace frees the newest message of a key. stored is the key's entry before the command, or nil.
-func (p *roomPlan) replace(k plannedKey, stored *entry, by int) {
+// replace frees the newest message of a key. stored is the key's entry before the command.
+func (p *roomPlan) replace(k plannedKey, stored entry, by int) {
 	switch at, planned := p.keys[k]; {
 	case planned && at >= 0:
 		p.fresh[at].live--
-	case !planned && stored != nil && !stored.deleted:
+	case !planned && stored.present():
 		p.leaves = append(p.leaves, departure{k.d, Range{stored.id, stored.id}})
 	}
 	if p.keys == nil {
@@ -93,7 +93,7 @@ func (p *roomPlan) remove(target *durableState, keys []string) {
 			continue
 		}
 		for _, key := range keys {
-			p.replace(plannedKey{d, key}, Durable{d}.table().get([]byte(key)), -1)
+			p.replace(plannedKey{d, key}, Durable{d}.table().get(key), -1)
 		}
 	}
 }
