@@ -20,7 +20,8 @@ const minCrowd = 4096
 // their time has come. An id may have several times. The zero value is empty.
 //
 // Each time is a page, whose number is the time in steps. Page 0 has the number of runs at which
-// the calendar is swept next.
+// the calendar is swept next. That suits few times. [Calendar.Append] puts ids on sheets instead,
+// whose number does not depend on how many times there are.
 type Calendar struct {
 	days  map[uint64]*day // by number, for look-ups only
 	heap  []uint64        // the numbers, the least first
@@ -28,6 +29,8 @@ type Calendar struct {
 	crowd uint64          // see Crowded; 0 until the first sweep
 	mark  Mark            // of page 0
 	track Tracker
+
+	sheets sheets
 }
 
 // day has the ids of one time: runs that ascend and do not touch.
@@ -42,10 +45,7 @@ type Run struct{ First, Last message.ID }
 // Add notes the ids from first to last for a time, in nanoseconds. It is rounded up to a multiple
 // of [CalendarStep]; Add returns the result.
 func (c *Calendar) Add(at int64, first, last message.ID) int64 {
-	number := uint64(1)
-	if at > 0 {
-		number = max(1, (uint64(at)+CalendarStep-1)/CalendarStep)
-	}
+	number := stepOf(at)
 	d := c.days[number]
 	if d == nil {
 		d = new(day)
@@ -61,6 +61,9 @@ func (c *Calendar) Add(at int64, first, last message.ID) int64 {
 	c.runs += len(d.runs)
 	return timeOf(number)
 }
+
+// stepOf rounds a time up to steps.
+func stepOf(at int64) uint64 { return (uint64(max(1, at)) + CalendarStep - 1) / CalendarStep }
 
 // timeOf is the time of a day.
 func timeOf(number uint64) int64 { return int64(min(number, 1<<63/CalendarStep-1) * CalendarStep) }
@@ -82,38 +85,51 @@ func (d *day) add(r Run) {
 
 // Next returns the earliest time; ok is false if the calendar is empty.
 func (c *Calendar) Next() (at int64, ok bool) {
-	if len(c.heap) == 0 {
-		return 0, false
+	switch {
+	case c.sheetIsNext():
+		return timeOf(c.sheets.heap[0].notes[0].step), true
+	case len(c.heap) > 0:
+		return timeOf(c.heap[0]), true
 	}
-	return timeOf(c.heap[0]), true
+	return 0, false
 }
 
-// Take removes up to most runs whose time has come at now, and appends them to dst.
+// Take removes up to most runs whose time has come at now, and appends them to dst, the earliest first.
 func (c *Calendar) Take(now int64, most int, dst []Run) []Run {
-	for most > 0 && len(c.heap) > 0 && timeOf(c.heap[0]) <= now {
-		number := c.heap[0]
-		d := c.days[number]
-		n := min(most, len(d.runs))
-		dst = append(dst, d.runs[:n]...)
-		most -= n
-		c.runs -= n
-		if n < len(d.runs) {
-			c.track.Touch(&d.mark, number)
-			d.runs = slices.Delete(d.runs, 0, n)
+	for ; most > 0; most-- {
+		switch at, ok := c.Next(); {
+		case !ok || at > now:
 			return dst
+		case c.sheetIsNext():
+			dst = append(dst, c.takeFromSheet())
+		default:
+			dst = append(dst, c.takeFromDay())
 		}
-		c.track.Drop(&d.mark, number)
-		delete(c.days, number)
-		c.pop()
 	}
 	return dst
 }
 
-// Crowded reports whether the calendar has twice as many runs as after the last sweep. Its owner
+// takeFromDay removes the first run of the earliest day.
+func (c *Calendar) takeFromDay() Run {
+	number := c.heap[0]
+	d := c.days[number]
+	r := d.runs[0]
+	c.runs--
+	if d.runs = d.runs[1:]; len(d.runs) > 0 {
+		c.track.Touch(&d.mark, number)
+		return r
+	}
+	c.track.Drop(&d.mark, number)
+	delete(c.days, number)
+	c.pop()
+	return r
+}
+
+// Crowded reports whether the days have twice as many runs as after the last sweep. Its owner
 // then calls Sweep, so that messages which were settled long before their time take no room.
 func (c *Calendar) Crowded() bool { return uint64(c.runs) >= max(c.crowd, minCrowd) }
 
-// Sweep removes the runs for which needed returns false.
+// Sweep removes the runs of days for which needed returns false.
 func (c *Calendar) Sweep(needed func(Run) bool) {
 	c.filter(func(runs []Run) []Run {
 		return slices.DeleteFunc(slices.Clone(runs), func(r Run) bool { return !needed(r) })
@@ -122,7 +138,7 @@ func (c *Calendar) Sweep(needed func(Run) bool) {
 	c.crowd = max(minCrowd, 2*uint64(c.runs))
 }
 
-// Keep removes the ids that are not in p.
+// Keep removes the ids that are not in p from the days.
 func (c *Calendar) Keep(p *Pending) {
 	c.filter(func(runs []Run) []Run {
 		var left day
@@ -164,10 +180,15 @@ func (c *Calendar) Each(yield func(Run)) {
 			yield(r)
 		}
 	}
+	for _, s := range c.sheets.list {
+		for _, n := range s.notes {
+			yield(n.Run)
+		}
+	}
 }
 
 // Len returns the number of runs.
-func (c *Calendar) Len() int { return c.runs }
+func (c *Calendar) Len() int { return c.runs + c.sheets.runs }
 
 func (c *Calendar) push(number uint64) {
 	c.heap = append(c.heap, number)
@@ -213,6 +234,9 @@ func (c *Calendar) AppendPage(dst []byte, page uint64) ([]byte, *Mark) {
 		}
 		return binary.AppendUvarint(dst, c.crowd), &c.mark
 	}
+	if page >= firstSheet {
+		return c.appendSheet(dst, page)
+	}
 	d := c.days[page]
 	if d == nil {
 		return dst, nil
@@ -236,6 +260,9 @@ func (c *Calendar) LoadPage(page uint64, value []byte) error {
 		c.crowd = crowd
 		c.track.Loaded(&c.mark, 0)
 		return nil
+	}
+	if page >= firstSheet {
+		return c.loadSheet(page, value)
 	}
 	d := new(day)
 	for next := message.ID(0); len(value) > 0; {
@@ -273,6 +300,9 @@ func (c *Calendar) Pages(yield func(page uint64)) {
 	for _, number := range c.heap {
 		yield(number)
 	}
+	for _, s := range c.sheets.list {
+		yield(s.number)
+	}
 }
 
 // Move gives c to another owner, for which all its pages are new.
@@ -285,5 +315,9 @@ func (c *Calendar) Move() {
 		d := c.days[number]
 		d.mark = Mark{}
 		c.track.Touch(&d.mark, number)
+	}
+	for _, s := range c.sheets.list {
+		s.mark = Mark{}
+		c.track.Touch(&s.mark, s.number)
 	}
 }

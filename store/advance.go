@@ -9,17 +9,40 @@ import (
 )
 
 const (
-	// expireWork bounds the batches that one Advance looks at. It always looks at the first batch
-	// of each durable.
+	// expireWork bounds the work of one Advance, in steps; see budget. It always looks at the
+	// first batch of each durable.
 	expireWork = 16384
 	// alarmStep is the grain of alarms, in nanoseconds, so that many durables with
 	// different times need few commands.
 	alarmStep = 100e6
 )
 
+// budget counts the work of an Advance. A step is a run of a calendar or a batch. From [LevelCalendar]
+// on, each key that may be deleted is a step too, and so are four durables that get a run.
+type budget struct {
+	runs, others int
+	whole        bool // others count
+}
+
+// steps returns how many steps are left.
+func (b *budget) steps() int {
+	if b.whole {
+		return max(0, expireWork-b.runs-b.others)
+	}
+	return max(0, expireWork-b.runs)
+}
+
+func (b *budget) left() bool { return b.steps() > 0 }
+
+// spend counts a run or a batch, and the other steps that it causes.
+func (b *budget) spend(others int) { b.runs, b.others = b.runs+1, b.others+others }
+
 // alarms are the times at which the leader must propose an Advance, in R and in T. They are 0 if nothing is
 // due. They are not part of the state: after a start an Advance finds the next ones.
-type alarms struct{ running, time int64 }
+type alarms struct {
+	running, time int64
+	strained      bool // there was work that only LevelCalendar bounds; Forecast tells the leader
+}
 
 // alarm notes that something is due in s at a time of the store.
 func (m *Machine) alarm(s *storeState, at int64) { m.alarmIn(at - s.ext.clock.shift) }
@@ -36,7 +59,7 @@ func (m *Machine) alarmIn(at int64) {
 // of the last entry. ok is false if nothing will be. The leader then proposes an Advance.
 func (m *Machine) Due() (wait int64, ok bool) {
 	a := m.alarms
-	if m.suspended || a == (alarms{}) {
+	if m.suspended || a.running == 0 && a.time == 0 {
 		return 0, false
 	}
 	wait = math.MaxInt64
@@ -61,9 +84,9 @@ func (m *Machine) advanceTo(c *statepb.Advance) (Result, error) {
 			r.used = m.now(d.store)
 		}
 	}
-	m.alarms = alarms{}
+	m.alarms.running, m.alarms.time = 0, 0
 	m.endLeases()
-	work := expireWork
+	work := budget{whole: m.level >= LevelCalendar}
 	for _, s := range m.stores {
 		if s.ext == nil || s.sealed != 0 {
 			continue
@@ -86,12 +109,13 @@ func (m *Machine) advanceTo(c *statepb.Advance) (Result, error) {
 			return Result{}, err
 		}
 	}
+	m.alarms.strained = m.alarms.strained || work.others > 4*expireWork
 	return Result{}, nil
 }
 
 // expire deletes the expired messages of d. It deletes d itself if that was unused for too long.
 // It sets the next alarm.
-func (m *Machine) expire(d *durableState, work *int) error {
+func (m *Machine) expire(d *durableState, work *budget) error {
 	s := d.store
 	if ttl := d.rules.DurableTtl; ttl > 0 && d.dynamic {
 		// Half of the time is early enough to note that the durable still has subscribers.
@@ -115,10 +139,14 @@ func (m *Machine) expire(d *durableState, work *int) error {
 		if !ok {
 			return nil // release reports such damage
 		}
-		if next = d.born(b) + ttl; next > m.now(s) || *work <= 0 {
+		if next = d.born(b) + ttl; next > m.now(s) || !work.left() {
 			break
 		}
-		*work--
+		keys := 0
+		if d.keyed() {
+			keys = int(d.pending.Count(id, b.last()))
+		}
+		work.spend(keys)
 		over = b.last()
 		if id, _, ok = d.pending.NextRun(over + 1); !ok {
 			next = 0

@@ -1,8 +1,11 @@
 package store
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
+	"slices"
+	"sort"
 
 	"github.com/perdure/perdure/durable"
 	"github.com/perdure/perdure/message"
@@ -11,6 +14,13 @@ import (
 // A message can have a time to live, and a time before which it is not delivered. The store has a
 // calendar of each. Messages that wait for their time are pending like others; only the
 // dispatchers skip them. A durable has one more calendar, of messages whose delivery failed.
+
+// LevelCalendar keeps the calendars of stores on sheets, and lets an Advance count durables and keys
+// as work.
+const LevelCalendar Level = 1
+
+// maxDayRuns is how many runs a calendar of a store may have before it needs [LevelCalendar].
+const maxDayRuns = 32768
 
 // waits are messages that may not be delivered before a time.
 type waits struct {
@@ -115,15 +125,48 @@ func (m *Machine) control(s *storeState, b message.Batch, first message.ID) {
 func (m *Machine) schedule(s *storeState, ttl, at int64, first, last message.ID) {
 	x := s.ext
 	if ttl > 0 && ttl < maxTTL {
-		m.alarm(s, x.expiry.Add(m.now(s)+ttl, first, last))
-		if x.expiry.Crowded() {
+		m.alarm(s, m.note(&x.expiry, m.now(s)+ttl, first, last))
+		if m.level < LevelCalendar && x.expiry.Crowded() {
 			x.expiry.Sweep(s.index.mayHave)
 		}
 	}
 	if at > m.time {
-		m.alarmAt(x.delayed.add(at, first, last))
-		x.delayed.sweep(s.index.mayHave)
+		x.delayed.set.Add(first, last)
+		m.alarmAt(m.note(&x.delayed.Calendar, at, first, last))
+		if m.level < LevelCalendar {
+			x.delayed.sweep(s.index.mayHave)
+		}
 	}
+}
+
+// note puts the newest messages of a store into one of its calendars, and returns their time there.
+func (m *Machine) note(c *durable.Calendar, at int64, first, last message.ID) int64 {
+	if m.level >= LevelCalendar {
+		return c.Append(at, first, last)
+	}
+	m.alarms.strained = m.alarms.strained || c.Len() >= maxDayRuns
+	return c.Add(at, first, last)
+}
+
+// sweep removes the sheets of calendars whose last messages were in dead batches with the ids of r.
+func (s *storeState) sweep(r Range) {
+	if s.ext == nil {
+		return
+	}
+	s.ext.expiry.Discard(durable.Run(r), s.index.has)
+	s.ext.delayed.Discard(durable.Run(r), func(sheet durable.Run) bool {
+		if s.index.has(sheet) {
+			return true
+		}
+		s.ext.delayed.set.Delete(sheet.First, sheet.Last)
+		return false
+	})
+}
+
+// has reports whether a batch of the index has one of these ids.
+func (x *index) has(r durable.Run) bool {
+	page, at, _ := x.find(r.First)
+	return page < len(x.pages) && x.pages[page].batches[at].first <= r.Last
 }
 
 // maxTTL is 100 years. A longer time to live is none.
@@ -146,50 +189,84 @@ func (p *indexPage) begin() message.ID {
 
 // applyCalendars deletes the expired messages of s, and releases the delayed ones that are due. It
 // sets the next alarms.
-func (m *Machine) applyCalendars(s *storeState, work *int) error {
+func (m *Machine) applyCalendars(s *storeState, work *budget) error {
 	x := s.ext
-	runs := x.expiry.Take(m.now(s), max(0, *work), nil)
-	*work -= len(runs)
-	for _, d := range m.concerned(s, runs) {
-		for _, r := range runs {
-			if _, err := m.drop(d, r.First, r.Last, Expired); err != nil {
-				return err
-			}
-		}
+	err := m.share(s, m.takeDue(s, &x.expiry, m.now(s), work), func(d *durableState, r Range) error {
+		_, err := m.drop(d, r.First, r.Last, Expired)
+		return err
+	})
+	if err != nil {
+		return err
 	}
-	runs = x.delayed.Take(m.time, max(0, *work), runs[:0])
-	*work -= len(runs)
+	runs := m.takeDue(s, &x.delayed.Calendar, m.time, work)
 	for _, r := range runs {
 		x.delayed.set.Delete(r.First, r.Last)
 	}
-	for _, d := range m.concerned(s, runs) {
-		for _, r := range runs {
-			d.sortOut(Range(r), m.time)
-			m.events.ripe(d, Range(r))
-		}
-	}
+	err = m.share(s, runs, func(d *durableState, r Range) error {
+		d.sortOut(r, m.time)
+		m.events.ripe(d, r)
+		return nil
+	})
 	if at, ok := x.expiry.Next(); ok {
 		m.alarm(s, at)
 	}
 	if at, ok := x.delayed.Next(); ok {
 		m.alarmAt(at)
 	}
-	return nil
+	return err
 }
 
-// concerned returns the durables of s, if there are runs.
-func (m *Machine) concerned(s *storeState, runs []durable.Run) []*durableState {
+// takeDue removes the runs whose time has come from a calendar of s, as far as the work allows.
+func (m *Machine) takeDue(s *storeState, c *durable.Calendar, now int64, work *budget) (runs []durable.Run) {
+	for n := 0; work.left(); n++ {
+		if runs = c.Take(now, 1, runs); len(runs) == n {
+			break
+		}
+		work.spend(len(s.unmatched)/4 + len(s.keyed)*int(min(runs[n].Last-runs[n].First+1, expireWork)))
+	}
+	return runs
+}
+
+// share calls do for each durable of s with each of the runs in which it has a pending message, in the
+// order of durables and runs. A durable without such messages costs little, however many runs there are.
+func (m *Machine) share(s *storeState, runs []durable.Run, do func(*durableState, Range) error) error {
 	if len(runs) == 0 {
 		return nil
 	}
-	return m.durablesOf(s)
+	byID := make([]int, len(runs)) // positions in runs, which are disjoint
+	for i := range byID {
+		byID[i] = i
+	}
+	slices.SortFunc(byID, func(a, b int) int { return cmp.Compare(runs[a].First, runs[b].First) })
+	var hits []int
+	for _, d := range m.durablesOf(s) {
+		hits = hits[:0]
+		for rest := byID; len(rest) > 0; {
+			id, _, ok := d.pending.NextRun(runs[rest[0]].First)
+			if !ok {
+				break
+			}
+			if id <= runs[rest[0]].Last {
+				hits, rest = append(hits, rest[0]), rest[1:]
+			} else {
+				rest = rest[max(1, sort.Search(len(rest), func(i int) bool { return runs[rest[i]].Last >= id })):]
+			}
+		}
+		slices.Sort(hits)
+		for _, i := range hits {
+			if err := do(d, Range(runs[i])); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // endHolds releases the held messages of d whose time has come, and sets the next alarm.
-func (m *Machine) endHolds(d *durableState, work *int) {
+func (m *Machine) endHolds(d *durableState, work *budget) {
 	w := &d.ext.held
-	runs := w.Take(m.now(d.store), max(0, *work), nil)
-	*work -= len(runs)
+	runs := w.Take(m.now(d.store), work.steps(), nil)
+	work.runs += len(runs)
 	for _, r := range runs {
 		w.set.Delete(r.First, r.Last)
 		d.sortOut(Range(r), m.time)

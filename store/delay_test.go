@@ -134,6 +134,9 @@ func TestTimesAgreeWithModel(t *testing.T) {
 		r := &timedRig{rig: newRig(t), rng: rand.New(rand.NewPCG(seed, 1)), disk: disk{}, messages: map[message.ID]*timedMessage{}, backoff: []int64{1e9, 3e9, 7e9}}
 		r.session = r.define(&statepb.Store{}, &statepb.StoreRules{Durables: []*statepb.Rules{{Durable: 10, Backoff: r.backoff}, {Durable: 11, Backoff: r.backoff}}}, standard(10, "a"), standard(11, "b"))
 		for step := range 150 {
+			if seed%2 == 1 && step == 30 {
+				r.want(OK, AppendRaise(nil, LevelCalendar))
+			}
 			switch r.rng.IntN(8) {
 			case 0, 1:
 				r.publish()

@@ -139,6 +139,9 @@
 // log entry takes 14 more. A checkpoint writes only the pages that changed, so it does
 // not grow with the backlog.
 //
+// A key takes its own bytes twice at most, and about 35 more. A time to live or a delay that
+// differs from that of the message before takes about 30 bytes from [LevelCalendar] on.
+//
 // # What this package does not do
 //
 // It knows which subscribers may hold messages, but not which messages; package

@@ -94,7 +94,7 @@ func (f *Forecast) define(command []byte) {
 }
 
 // Applied notes the result of a command. If it refuses a transaction for which the level would find
-// room, Applied returns what needs the level. Otherwise it returns "".
+// room, or if the calendars need the level, Applied returns what needs it. Otherwise it returns "".
 func (f *Forecast) Applied(m *Machine, command []byte, r Result) (needs string) {
 	if f.defines > 0 && len(command) > 0 && command[0] == kindDefine {
 		if f.defines--; f.defines == 0 {
@@ -115,6 +115,10 @@ func (f *Forecast) Applied(m *Machine, command []byte, r Result) (needs string) 
 			delete(f.coming, store)
 		}
 	})
+	if m.alarms.strained {
+		m.alarms.strained = false
+		return "a large number of messages with a time to live or a delay"
+	}
 	if r.Code != StoreFull || command[0] != kindTransact {
 		return ""
 	}

@@ -1,6 +1,10 @@
 package store
 
 import (
+	"cmp"
+	"math"
+	"slices"
+
 	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/message"
 )
@@ -8,6 +12,53 @@ import (
 // AppendPurge appends a Purge. The result's Last is the number of messages that it deleted from
 // the durable, or by how many the messages of the store became fewer, as its limits count them.
 func AppendPurge(dst []byte, c *statepb.Purge) []byte { return appendProto(dst, kindPurge, c) }
+
+// A piece of a purge takes about purgeWork steps. A batch is one step. A run of pending messages
+// and a key are more.
+const (
+	purgeWork = 1 << 17
+	runWork   = 8
+	keyWork   = 16
+)
+
+// PurgePiece returns the id up to which a Purge takes only a short turn. If that holds for the whole
+// of c, ok is false. So the proposer purges a large backlog in pieces, and ends with c itself.
+func (m *Machine) PurgePiece(c *statepb.Purge) (last uint64, ok bool) {
+	var list []*durableState
+	if s := m.store(c.Store); s != nil {
+		list = slices.DeleteFunc(m.durablesOf(s), func(d *durableState) bool { return d.pending.Len() == 0 })
+	} else if d := m.byID[c.Durable]; d != nil {
+		list = append(list, d)
+	}
+	end := message.ID(cmp.Or(c.Last, math.MaxUint64))
+	for _, d := range list {
+		if id := d.reach(max(purgeWork/len(list), 2*pageBatches), end); id < end {
+			end, ok = id, true
+		}
+	}
+	return uint64(end), ok
+}
+
+// reach returns the id up to which so many steps remove the pending messages of d, but at most end.
+func (d *durableState) reach(work int, end message.ID) message.ID {
+	if keys := uint64(work / keyWork); d.keyed() && d.pending.Len() > keys {
+		end = min(end, d.pending.At(keys-1))
+	}
+	x := &d.store.index
+	for last := message.ID(0); last < end; {
+		first, n, ok := d.pending.NextRun(last + 1)
+		page := x.pageOf(first)
+		switch {
+		case !ok || page == len(x.pages):
+			return end
+		case work <= 0:
+			return last
+		}
+		last = min(first+message.ID(n-1), x.pages[page].last)
+		work -= runWork + int(min(last-first, message.ID(x.pages[page].len())))
+	}
+	return end
+}
 
 // purge applies a Purge.
 func (m *Machine) purge(c *statepb.Purge) (Result, error) {

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 
@@ -80,7 +81,11 @@ func (m *Machine) discharge(d *durableState, first, last message.ID) (uint64, er
 func (m *Machine) remove(d *durableState, first, last message.ID) (uint64, error) {
 	s := d.store
 	var err error
+	var dead Range // from the first to the last batch of a run that died
 	changed := func(b *batch, needed uint32) {
+		if b.live == 0 {
+			dead = Range{cmp.Or(dead.First, b.first), b.last()}
+		}
 		if !m.entries.change(b, needed, m.applied) {
 			err = fmt.Errorf("%w: entry %d has a batch of store %d but is not live", ErrState, b.entry, s.id)
 		}
@@ -92,6 +97,10 @@ func (m *Machine) remove(d *durableState, first, last message.ID) (uint64, error
 		messages, bytes, ok := s.index.release(id, n, changed)
 		s.messages -= messages
 		s.bytes -= bytes
+		if ok && dead.First != 0 {
+			s.sweep(dead)
+			dead = Range{}
+		}
 		if !ok && err == nil {
 			err = fmt.Errorf("%w: %d messages from %v on are pending in durable %d but not in the index of store %d", ErrState, n, id, d.id, s.id)
 		}

@@ -242,16 +242,45 @@ func (adm *Admin) Purge(ctx context.Context, m *perdurepb.PurgeRequest) (*perdur
 	if err == nil {
 		err = adm.Finder.RequireDurables(ctx, t.Cluster)
 	}
-	var r store.Result
+	var n uint64
 	if err == nil {
-		r, err = t.Propose(ctx, store.AppendPurge(nil, purge))
+		n, err = purgeInPieces(ctx, t, purge)
+	}
+	if err == nil || n > 0 {
+		adm.Process.Logger.Info("messages purged", "cluster", t.Cluster.Name, "store", t.Store.Name, "durable", m.GetDurable(), "last", m.GetLastId(), "messages", n)
+		adm.notePurge(ctx, t, m.GetDurable(), n)
 	}
 	if err != nil {
 		return nil, t.Fault(err)
 	}
-	adm.Process.Logger.Info("messages purged", "cluster", t.Cluster.Name, "store", t.Store.Name, "durable", m.GetDurable(), "last", m.GetLastId(), "messages", r.Last)
-	adm.notePurge(ctx, t, m.GetDurable(), r.Last)
-	return &perdurepb.PurgeResponse{Messages: r.Last}, nil
+	return &perdurepb.PurgeResponse{Messages: n}, nil
+}
+
+// purgeInPieces proposes a purge, the oldest messages first, so that none of its turns takes long. It
+// returns how many messages were deleted, also with an error.
+func purgeInPieces(ctx context.Context, t *route.Target, whole *statepb.Purge) (n uint64, err error) {
+	newest := uint64(0) // the store's last id at the beginning: publishers must not prolong the purge
+	for more := true; more; {
+		piece := &statepb.Purge{Store: whole.Store, Durable: whole.Durable}
+		err := t.Do(ctx, func(svc *service.Service) {
+			if s, ok := svc.Store(t.Store.ID); ok && newest == 0 {
+				newest = uint64(s.LastID())
+			}
+			piece.Last, more = svc.PurgePiece(whole)
+		})
+		if err != nil {
+			return n, err
+		}
+		if more = more && piece.Last < newest; !more {
+			piece = whole
+		}
+		r, err := t.Propose(ctx, store.AppendPurge(nil, piece))
+		if err != nil {
+			return n, err
+		}
+		n += r.Last
+	}
+	return n, nil
 }
 
 // PauseDurable implements perdurepb.AdminServer.

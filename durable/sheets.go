@@ -1,0 +1,228 @@
+package durable
+
+import (
+	"cmp"
+	"container/heap"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"sort"
+
+	"github.com/perdure/perdure/message"
+)
+
+const (
+	// firstSheet is the least number of a sheet's page. No time has so many steps.
+	firstSheet = 1 << 63
+	// sheetRuns is how many runs a sheet has at most.
+	sheetRuns = 128
+)
+
+// sheets is the part of a [Calendar] that keeps runs in the order in which they came, whatever their
+// times are. New runs change only the last page. Messages usually leave in about that order, and their
+// pages leave with them.
+type sheets struct {
+	list []*sheet // ascending by number, and so by ids
+	heap sheetHeap
+	runs int
+}
+
+// sheet is a page with runs of neighbouring ids.
+type sheet struct {
+	number uint64
+	notes  []note // ascending, at least one
+	at     int    // position in the heap
+	mark   Mark
+}
+
+// note is a run with its time, in steps.
+type note struct {
+	step uint64
+	Run
+}
+
+func (n note) compare(o note) int {
+	if n.step != o.step {
+		return cmp.Compare(n.step, o.step)
+	}
+	return cmp.Compare(n.First, o.First)
+}
+
+// span returns the lowest and the highest id of a sheet.
+func (s *sheet) span() Run {
+	r := s.notes[0].Run
+	for _, n := range s.notes[1:] {
+		r.First, r.Last = min(r.First, n.First), max(r.Last, n.Last)
+	}
+	return r
+}
+
+// Append is [Calendar.Add] for ids above all that it was given before. It puts them on a sheet.
+func (c *Calendar) Append(at int64, first, last message.ID) int64 {
+	x, n := &c.sheets, note{stepOf(at), Run{first, last}}
+	number := uint64(firstSheet)
+	if len(x.list) > 0 {
+		s := x.list[len(x.list)-1]
+		i, twice := slices.BinarySearchFunc(s.notes, n, note.compare)
+		switch {
+		case i > 0 && s.notes[i-1].step == n.step && s.notes[i-1].Last+1 == first:
+			c.track.Touch(&s.mark, s.number)
+			s.notes[i-1].Last = last
+			return timeOf(n.step)
+		case len(s.notes) < sheetRuns && !twice:
+			c.track.Touch(&s.mark, s.number)
+			s.notes = slices.Insert(s.notes, i, n)
+			x.runs++
+			if i == 0 {
+				heap.Fix(&x.heap, s.at)
+			}
+			return timeOf(n.step)
+		}
+		number = s.number + 1
+	}
+	s := &sheet{number: number, notes: []note{n}}
+	c.track.Touch(&s.mark, number)
+	x.insert(len(x.list), s)
+	return timeOf(n.step)
+}
+
+func (x *sheets) insert(i int, s *sheet) {
+	x.list = slices.Insert(x.list, i, s)
+	x.runs += len(s.notes)
+	heap.Push(&x.heap, s)
+}
+
+func (x *sheets) find(number uint64) (int, bool) {
+	return slices.BinarySearchFunc(x.list, number, func(s *sheet, number uint64) int { return cmp.Compare(s.number, number) })
+}
+
+// sheetIsNext reports whether a sheet has an earlier time than all days.
+func (c *Calendar) sheetIsNext() bool {
+	return len(c.sheets.heap) > 0 && (len(c.heap) == 0 || c.sheets.heap[0].notes[0].step < c.heap[0])
+}
+
+// takeFromSheet removes the earliest run of the sheets.
+func (c *Calendar) takeFromSheet() Run {
+	x := &c.sheets
+	s := x.heap[0]
+	r := s.notes[0].Run
+	if len(s.notes) == 1 {
+		i, _ := x.find(s.number)
+		c.dropSheet(s)
+		x.cut(i, i+1)
+		return r
+	}
+	c.track.Touch(&s.mark, s.number)
+	s.notes = s.notes[1:]
+	x.runs--
+	heap.Fix(&x.heap, 0)
+	return r
+}
+
+// dropSheet removes s from everything but the list.
+func (c *Calendar) dropSheet(s *sheet) {
+	c.track.Drop(&s.mark, s.number)
+	c.sheets.runs -= len(s.notes)
+	heap.Remove(&c.sheets.heap, s.at)
+}
+
+// cut removes sheets from the list.
+func (x *sheets) cut(from, to int) {
+	if from == 0 { // the usual case: nothing is moved
+		clear(x.list[:to])
+		x.list = x.list[to:]
+	} else {
+		x.list = slices.Delete(x.list, from, to)
+	}
+}
+
+// Discard looks at the sheets whose ids reach into r. It removes those for whose span of ids needed
+// returns false.
+func (c *Calendar) Discard(r Run, needed func(Run) bool) {
+	x := &c.sheets
+	i := max(0, sort.Search(len(x.list), func(i int) bool { return x.list[i].notes[0].First >= r.First })-1)
+	keep := i
+	for ; i < len(x.list); i++ {
+		s := x.list[i]
+		span := s.span()
+		if span.First > r.Last {
+			break
+		}
+		if span.Last >= r.First && !needed(span) {
+			c.dropSheet(s)
+		} else {
+			x.list[keep] = s
+			keep++
+		}
+	}
+	x.cut(keep, i)
+}
+
+func (c *Calendar) appendSheet(dst []byte, page uint64) ([]byte, *Mark) {
+	i, ok := c.sheets.find(page)
+	if !ok {
+		return dst, nil
+	}
+	s, step := c.sheets.list[i], uint64(0)
+	for _, n := range s.notes {
+		dst = binary.AppendUvarint(dst, n.step-step)
+		dst = binary.AppendUvarint(dst, uint64(n.First))
+		dst = binary.AppendUvarint(dst, uint64(n.Last-n.First))
+		step = n.step
+	}
+	return dst, &s.mark
+}
+
+func (c *Calendar) loadSheet(page uint64, value []byte) error {
+	s := &sheet{number: page}
+	for last := (note{}); len(value) > 0; {
+		var v [3]uint64
+		for k := range v {
+			var used int
+			if v[k], used = Uvarint(value); used <= 0 {
+				return fmt.Errorf("%w: calendar page %d does not decode", ErrPage, page)
+			}
+			value = value[used:]
+		}
+		n := note{last.step + v[0], Run{message.ID(v[1]), message.ID(v[1] + v[2])}}
+		if n.compare(last) <= 0 || n.step == 0 || n.First == 0 || n.Last+1 <= n.First {
+			return fmt.Errorf("%w: the runs of calendar page %d are not in order", ErrPage, page)
+		}
+		s.notes, last = append(s.notes, n), n
+	}
+	i, twice := c.sheets.find(page)
+	if twice || len(s.notes) == 0 || len(s.notes) > sheetRuns || page >= firstSheet+firstSheet/2 { // later sheets need numbers, too
+		return fmt.Errorf("%w: calendar page %d is there twice, or its size or number cannot be", ErrPage, page)
+	}
+	c.sheets.insert(i, s)
+	c.track.Loaded(&s.mark, page)
+	return nil
+}
+
+// sheetHeap has the sheet with the earliest run first. It implements [heap.Interface].
+type sheetHeap []*sheet
+
+func (h sheetHeap) Len() int { return len(h) }
+
+func (h sheetHeap) Less(i, j int) bool {
+	a, b := h[i].notes[0].step, h[j].notes[0].step
+	return a < b || a == b && h[i].number < h[j].number
+}
+
+func (h sheetHeap) Swap(i, j int) {
+	h[i], h[j] = h[j], h[i]
+	h[i].at, h[j].at = i, j
+}
+
+func (h *sheetHeap) Push(x any) {
+	s := x.(*sheet)
+	s.at = len(*h)
+	*h = append(*h, s)
+}
+
+func (h *sheetHeap) Pop() any {
+	last := len(*h) - 1
+	(*h)[last] = nil
+	*h = (*h)[:last]
+	return nil
+}
