@@ -6,6 +6,8 @@ import (
 	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/perdure/perdure/cluster"
 )
 
 // count returns how many messages of a type were sent so far.
@@ -62,6 +64,35 @@ func TestFollowersLearnOfACommitBeforeTheNextHeartbeat(t *testing.T) {
 				}
 			}
 			time.Sleep(time.Duration(i) * time.Millisecond) // so that heartbeats fall anywhere
+		}
+	})
+}
+
+// Proposals that do not wake the loop must not be left in the inbox.
+func TestGatheredProposalsAreAllAnswered(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTrio(t)
+		at := c.leader()
+		c.settle(0, 1, 2)
+		c.net.mu.Lock()
+		c.net.later = true
+		c.net.mu.Unlock()
+		const rounds, each = 20, 10
+		appends, began := c.net.count(pb.MsgApp), time.Now()
+		for range rounds {
+			var answers []<-chan answer
+			for range each {
+				answers = append(answers, propose(t, c.groups[at], "x"))
+				synctest.Wait()
+			}
+			for _, answered := range answers {
+				if a := <-answered; a.err != nil {
+					t.Fatal(a.err)
+				}
+			}
+		}
+		if got, took := c.net.count(pb.MsgApp)-appends, time.Since(began); got > 3*rounds || took >= cluster.Gather { // by the fake clock
+			t.Errorf("%d appends for %d rounds of %d proposals, after %v", got, rounds, each, took)
 		}
 	})
 }

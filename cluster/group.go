@@ -94,6 +94,10 @@ type Group[R any] struct {
 	confirmed  atomic.Int64  // Mono at which the latest successful Confirm began; 0 if there was none
 	confirming confirming    // see ConfirmTogether
 
+	// gathers says that proposals wait in the replica, whose deadline brings another turn. Further small
+	// ones then need not wake the loop. Whoever clears it looks into the inbox afterwards.
+	gathers atomic.Bool
+
 	quiet   atomic.Bool // the replica needs no ticks
 	ticking atomic.Bool // the host's ticker has this group on its list
 }

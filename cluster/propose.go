@@ -27,10 +27,11 @@ func (g *Group[R]) Propose(ctx context.Context, p Proposal[R]) error {
 	if g.mu.admission.free(n) {
 		g.accept(p)
 		lone := g.mu.count == 1 && n <= inlineBytes
+		waits := g.gathers.Load() && g.mu.bytes < gatherBytes
 		g.mu.Unlock()
 		if lone {
 			g.runInline(false)
-		} else {
+		} else if !waits {
 			g.signal() // and leave the turn to the loop, so that simultaneous proposals share a write
 		}
 		return nil
