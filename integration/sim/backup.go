@@ -159,13 +159,32 @@ func (c *contents) take(r statefile.Record) error {
 		}
 	case *statefile.Batch:
 		b := c.w.batches[xxhash.Sum64(r.Bytes)]
-		if b == nil || len(b.Messages) != int(r.Count) {
+		if b == nil {
+			return c.takeHollow(r)
+		}
+		if len(b.Messages) != int(r.Count) {
 			return fmt.Errorf("nobody made batch %v", r.First)
 		}
 		for i, m := range b.Messages {
 			if id := uint64(r.First) + uint64(i); c.w.judge.NumberOf(c.stores[r.Store], id) != m.Number {
 				return fmt.Errorf("message %d is not the one that the log gave this id", id)
 			}
+		}
+	}
+	return nil
+}
+
+// takeHollow checks that a batch has the content of exactly those messages that some durable wants.
+func (c *contents) takeHollow(r *statefile.Batch) error {
+	c.w.seen.hit(HollowSaved)
+	for id := r.First; id < r.First+message.ID(r.Count); id++ {
+		wanted := false
+		for i, d := range c.list {
+			_, pending := slices.BinarySearch(c.pending[uint32(i)], id)
+			wanted = wanted || pending && d.Store == r.Store
+		}
+		if err := c.w.intact(c.stores[r.Store], r.First, r.Bytes, id, id); wanted != (err == nil) {
+			return fmt.Errorf("message %v is wanted: %v; its content: %v", id, wanted, err)
 		}
 	}
 	return nil

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/store"
@@ -113,22 +115,26 @@ func (n *node) checkReadable() {
 		store uint64
 		first message.ID
 	}
-	checked := map[key]bool{} // several durables want most batches
+	published := map[key]bool{} // batches that are as they were published; several durables want most batches
 	n.svc.Durables(0, func(d store.Durable) bool {
 		var batch store.Batch
 		d.Pending().Runs(0, ^message.ID(0), func(first message.ID, count uint64) bool {
-			for id := first; id < first+message.ID(count); id = batch.First + message.ID(batch.Count) {
+			last := first + message.ID(count) - 1
+			for id := first; id <= last; id = batch.Last() + 1 {
 				var ok bool
 				if batch, ok = n.svc.Batch(d.Store(), id); !ok {
 					n.w.judge.Failf("replica %d: %d is pending in durable %q and in no batch", n.id, id, d.Name())
 					return false
 				}
-				if checked[key{d.Store(), batch.First}] {
+				if published[key{d.Store(), batch.First}] {
 					continue
 				}
-				checked[key{d.Store(), batch.First}] = true
-				if err := n.readable(batch); err != nil {
-					n.w.judge.Failf("dead entry: replica %d: %d is pending in durable %q: %w", n.id, id, d.Name(), err)
+				data, err := n.log.Command(batch.Index)
+				if err == nil {
+					published[key{d.Store(), batch.First}], err = n.w.readable(d.Store(), batch, data, id, min(last, batch.Last()))
+				}
+				if err != nil {
+					n.w.judge.Failf("dead entry: replica %d: %d is pending in durable %q: entry %d: %w", n.id, id, d.Name(), batch.Index, err)
 					return false
 				}
 			}
@@ -138,15 +144,18 @@ func (n *node) checkReadable() {
 	})
 }
 
-func (n *node) readable(b store.Batch) error {
-	data, err := n.log.Command(b.Index)
-	if err != nil {
-		return fmt.Errorf("entry %d: %w", b.Index, err)
+// readable checks that the data of an entry has the messages from first to last of a batch. It reports
+// whether that batch is as it was published.
+func (w *world) readable(of uint64, b store.Batch, data []byte, first, last message.ID) (published bool, err error) {
+	if uint64(b.Offset)+uint64(b.Bytes) > uint64(len(data)) {
+		return false, fmt.Errorf("it ends before the batch at %d", b.Offset)
 	}
-	if got := n.w.batchAt(data, b.Offset, b.Bytes); got == nil || len(got.Messages) != int(b.Count) {
-		return fmt.Errorf("entry %d holds another batch at %d", b.Index, b.Offset)
+	data = data[b.Offset : b.Offset+b.Bytes]
+	if got := w.batches[xxhash.Sum64(data)]; got != nil && len(got.Messages) == int(b.Count) {
+		return true, nil
 	}
-	return nil
+	w.seen.hit(HollowRead)
+	return false, w.intact(of, b.First, data, first, last)
 }
 
 // compareWithModel compares the state with the one that follows from the log.

@@ -44,6 +44,7 @@ type clients struct {
 // openClients creates the publishers and subscribers of a run. They start to act in its
 // first steps.
 func (w *world) openClients() {
+	w.firsts = map[uint64]*model.Batch{}
 	w.batches, w.poisoned, w.adopted = map[uint64]*model.Batch{}, map[string]bool{}, map[uint64]uint64{}
 	w.stamps = map[*model.Batch]int64{}
 	w.define()
@@ -382,7 +383,7 @@ func (w *world) makeBatch(to uint64) *outgoing {
 		b.Corrupt = true
 	}
 	b.Bytes, b.Sum = uint64(len(data)), xxhash.Sum64(data)
-	w.batches[b.Sum] = b
+	w.batches[b.Sum], w.firsts[b.Messages[0].Number] = b, b
 	o := &outgoing{Batch: b, data: data, to: to}
 	w.made = append(w.made, o)
 	return o
@@ -407,6 +408,9 @@ func contentSum(m *message.Message) uint64 {
 	if v, ok := m.Get("g"); ok {
 		g, _ := v.AsInt()
 		sum = sum*31 + uint64(g)
+	}
+	if m.Key != "" || !m.DeliverAt.IsZero() || len(m.Headers) > 0 {
+		sum = sum*31 + xxhash.Sum64(fmt.Append(nil, m.Key, m.DeliverAt.UnixNano(), m.Headers))
 	}
 	return sum
 }

@@ -90,6 +90,11 @@ const (
 	MessageExpired
 	MessageHeld
 	MessageDiscarded
+	BatchMoved
+	CompactionStale
+	DeliveryMoved
+	HollowRead
+	HollowSaved
 	MessagePurged
 	MessageReplayed
 	TransactionRepeated
@@ -141,6 +146,7 @@ var eventNames = [events]string{
 	"read confirmed by a follower", "read replica joined", "read replica went quiet",
 	"stores became read-only or read-write", "batch refused by a read-only store",
 	"message expired", "message held back after a failure", "message discarded",
+	"batch moved by compaction", "compaction came too late", "delivery followed its batch", "compacted batch read", "batch saved without its dead messages",
 	"message purged", "message replayed", "transaction recognised as repeated", "transaction refused",
 	"dead letter stored", "dead-letter store full", "dead letter redriven", "delivery timed out", "message waited for its key",
 	"deletion of a key watched", "values conflated", "map read", "epoch began with pending jobs",

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"cmp"
+	"errors"
 
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/message"
@@ -55,6 +56,11 @@ func (n *node) readKeys(_ cluster.Now, done func(bool)) {
 	}
 	n.aside(func() {
 		keyed, err := stored.Keys(n.log, u)
+		if errors.Is(err, cluster.ErrCollected) {
+			n.call(func(cluster.Now) { n.svc.Unreadable(u) })
+			done(true)
+			return
+		}
 		n.w.judge.Check(err)
 		if n.w.opts.Mutant == ForgetKey && len(keyed) > 0 {
 			keyed = keyed[1:]
@@ -79,6 +85,10 @@ func (n *node) backfill(_ cluster.Now, done func(bool)) {
 			found = found[1:]
 		}
 		c, err := stored.Backfill(n.log, r, matcher, found, next)
+		if errors.Is(err, cluster.ErrCollected) {
+			done(true)
+			return
+		}
 		w.judge.Check(err)
 		n.propose(store.AppendBackfill(nil, c), func(store.Result, error) { done(true) })
 	})

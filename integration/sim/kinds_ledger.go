@@ -69,7 +69,7 @@ func (a *account) wants(m *item) bool {
 }
 
 func (k *kinds) openLedger() {
-	k.w.batches = map[uint64]*model.Batch{}
+	k.w.batches, k.w.ledger = map[uint64]*model.Batch{}, &k.ledger
 	k.ledger = ledger{
 		messages: map[place]*item{}, last: map[uint64]message.ID{}, assigned: map[uint64]message.ID{}, durables: map[uint64]*account{},
 		decided: map[[2]uint64]store.Result{}, results: map[uint64]int{},

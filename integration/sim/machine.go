@@ -331,7 +331,7 @@ func (w *world) learnRare(c []byte, r model.Result) {
 		}
 		w.seen.hit(StoresSwitched)
 		err = m.SetReadOnly(p.Revision, p.Changes, stores, r)
-	case kindRaise:
+	case kindRaise, kindCompact:
 	case kindFork:
 		w.learnFork(c, r)
 	case kindSuspend:

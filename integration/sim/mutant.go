@@ -44,6 +44,7 @@ const (
 	OldMessages    Mutant = "old-messages"    // a replica accepts messages for the one before it
 	OldAck         Mutant = "old-ack"         // a subscriber acknowledges messages of an earlier epoch
 	ReadLocally    Mutant = "read-locally"    // a replica confirms reads without asking the leader
+	HollowPending  Mutant = "hollow-pending"  // compaction empties a message that is pending
 )
 
 // The bugs that can be planted in the workload Kinds.
@@ -82,7 +83,7 @@ func Mutants() []Mutant {
 	return append([]Mutant{
 		AckUnstored, ForgetHard, ApplyTwice, DropPending, DropSessions, MapOrder, KeepSuffix, CollectPending, LocalClock,
 		CompactFar, ConfirmEarly, SecondSession, LoseRelease, RejoinOld, UnknownRefused, DeafQuiet, EchoHears, AdoptUnasked, VoteEarly, PromoteEarly, ReuseReplica,
-		LeastSource, OldMessages, OldAck, ReadLocally, NoFence, AnyGroup,
+		LeastSource, OldMessages, OldAck, ReadLocally, HollowPending, NoFence, AnyGroup,
 	}, kindsMutants...)
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/perdure/perdure/integration/model"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/service"
+	"github.com/perdure/perdure/store"
 )
 
 // deliver is Subscription.Deliver. It runs in a turn of the leader's group.
@@ -18,6 +19,9 @@ func (l *link) deliver(d service.Delivery) {
 	w.note(l.node.id, "deliver", l.sub.Durable, uint64(d.Batch.First), d.Messages())
 	if l.node.svc.Suspended() {
 		w.judge.Failf("suspended: replica %d hands out messages of durable %d", l.node.id, l.sub.Durable)
+	}
+	if v, ok := l.node.svc.Durable(l.sub.Durable); ok {
+		l.store = v.Store()
 	}
 	counts := d.Counts
 	current := w.judge.AppliedBy(l.node.replicaID) == w.judge.Last()
@@ -73,59 +77,64 @@ func eachID(d *service.Delivery, yield func(message.ID)) {
 // pump reads the bodies of waiting deliveries and sends them, as the goroutine of a
 // stream would.
 func (l *link) pump() {
-	l.busy = false
-	out := l.out
-	l.out = nil
-	for i := range out {
-		if l.serverDone {
+	for len(l.out) > 0 && !l.serverDone {
+		d := l.out[0]
+		data, err := l.node.log.Command(d.Batch.Index)
+		if errors.Is(err, cluster.ErrCollected) {
+			l.node.call(l.relocate)
 			return
 		}
-		l.send(&out[i])
+		if err != nil {
+			l.w.judge.Failf("replica %d: entry %d of durable %d: %w", l.node.id, d.Batch.Index, l.sub.Durable, err)
+			return
+		}
+		l.out = l.out[1:]
+		l.send(&d, data)
 	}
+	l.busy, l.out = false, nil
 }
 
-func (l *link) send(d *service.Delivery) {
+// relocate looks for the messages of the first waiting delivery, whose entry the log has freed.
+func (l *link) relocate(cluster.Now) {
+	was := l.out[0]
+	if d, ok := l.node.svc.Relocate(l.sub.ID, was); !ok {
+		l.w.seen.hit(SettledMeanwhile)
+		l.credit.Messages, l.out = l.credit.Messages+was.Messages(), l.out[1:]
+	} else if d.Batch.Index == was.Batch.Index {
+		l.w.judge.Failf("dead entry: %v of durable %d is pending on replica %d, entry %d was collected", d.Ranges, l.sub.Durable, l.node.id, d.Batch.Index)
+	} else {
+		l.w.seen.hit(DeliveryMoved)
+		l.credit.Messages, l.out[0] = l.credit.Messages+was.Messages()-d.Messages(), d
+	}
+	l.node.after(0, l.pump)
+}
+
+// send sends a delivery. data is that of its entry.
+func (l *link) send(d *service.Delivery, data []byte) {
 	w := l.w
-	data, err := l.node.log.Command(d.Batch.Index)
-	if errors.Is(err, cluster.ErrCollected) {
-		if v, ok := l.node.svc.Durable(l.sub.Durable); ok {
-			eachID(d, func(id message.ID) {
-				if v.Pending().Contains(id) {
-					w.judge.Failf("dead entry: %d of durable %d is pending on replica %d, entry %d was collected", id, l.sub.Durable, l.node.id, d.Batch.Index)
-				}
-			})
+	var published bool
+	var err error
+	eachID(d, func(id message.ID) {
+		if !published && err == nil {
+			published, err = w.readable(l.store, store.Batch(d.Batch), data, id, id)
 		}
-		w.seen.hit(SettledMeanwhile)
-		l.node.call(func(cluster.Now) {
-			l.credit.Messages += d.Messages()
-			l.node.svc.Grant(l.sub.ID, dispatch.Credit{Messages: d.Messages(), Bytes: d.Bytes})
-		})
-		return
+	})
+	data = data[min(len(data), int(d.Batch.Offset)):min(len(data), int(d.Batch.Offset+d.Batch.Bytes))]
+	b := w.batches[xxhash.Sum64(data)]
+	if !published {
+		b = w.firsts[w.judge.NumberOf(l.store, uint64(d.Batch.First))]
 	}
-	if err != nil {
-		w.judge.Failf("replica %d: entry %d of durable %d: %w", l.node.id, d.Batch.Index, l.sub.Durable, err)
-		return
-	}
-	b := w.batchAt(data, d.Batch.Offset, d.Batch.Bytes)
-	if b == nil || len(b.Messages) != int(d.Batch.Count) {
-		w.judge.Failf("phantom: replica %d: entry %d holds no batch that anybody made at %d", l.node.id, d.Batch.Index, d.Batch.Offset)
+	if err != nil || b == nil {
+		w.judge.Failf("phantom: replica %d: entry %d holds no batch that anybody made at %d: %v", l.node.id, d.Batch.Index, d.Batch.Offset, err)
 		return
 	}
 	if stamp := w.stamps[b]; stamp != d.Batch.Stamp {
 		w.judge.Failf("a batch in entry %d is delivered with stamp %d; it was stored with %d", d.Batch.Index, d.Batch.Stamp, stamp)
 	}
 	if d.Ranges != nil && w.chance(0.1) {
-		w.cutOut(data[d.Batch.Offset:d.Batch.Offset+d.Batch.Bytes], d, b)
+		w.cutOut(data, d, b)
 	}
 	l.toClient(func() { l.s.received(l, d, b) })
-}
-
-// batchAt returns the batch that was published with exactly these bytes.
-func (w *world) batchAt(data []byte, offset, size uint32) *model.Batch {
-	if uint64(offset)+uint64(size) > uint64(len(data)) {
-		return nil
-	}
-	return w.batches[xxhash.Sum64(data[offset:offset+size])]
 }
 
 // cutOut selects messages of a batch, as a server does, and compares them with the

@@ -47,6 +47,7 @@ type link struct {
 	*conn
 	s       *subscriber
 	sub     *service.Subscription
+	store   uint64 // of its durable
 	lineage int
 	term    uint64
 	out     []service.Delivery // not sent yet

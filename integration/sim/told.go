@@ -36,15 +36,16 @@ type history struct {
 	again bool   // a new judge is being told the past
 	lag   int64  // running time R of the present epoch, less that of the judge
 
-	earliest int64                  // no clock shows an earlier time
-	token    uint64                 // the highest one that a client got
-	time     int64                  // cluster time T of the last entry
-	made     []*outgoing            // all batches
-	sums     []uint64               // of the messages, by number
-	stamps   map[*model.Batch]int64 // of stored batches
-	gone     uint64                 // durables that no longer exist have ids of their own
-	heirs    map[uint64]uint64      // the ids of durables in the next epoch, by present id
-	next     map[durableName]uint64 // the same by name
+	earliest int64                   // no clock shows an earlier time
+	token    uint64                  // the highest one that a client got
+	time     int64                   // cluster time T of the last entry
+	made     []*outgoing             // all batches
+	sums     []uint64                // of the messages, by number
+	firsts   map[uint64]*model.Batch // by the number of the first message
+	stamps   map[*model.Batch]int64  // of stored batches
+	gone     uint64                  // durables that no longer exist have ids of their own
+	heirs    map[uint64]uint64       // the ids of durables in the next epoch, by present id
+	next     map[durableName]uint64  // the same by name
 }
 
 type durableName struct {

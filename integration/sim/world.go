@@ -47,6 +47,9 @@ type world struct {
 
 	work  workload
 	keeps bool // workers keep their messages from one stream to the next
+	// compacts says that leaders raise the level, and compact.
+	compacts bool
+	ledger   *ledger // of the workloads that have one
 	history
 	clients
 	proposed map[uint64]*tally // by hash of the command
@@ -99,6 +102,7 @@ func newWorld(o Options) *world {
 	if _, follows := w.work.(streams); !follows { // the other models do not follow adoptions
 		w.setup.adopt, w.keeps = 0, o.Seed%3 != 0
 	}
+	w.compacts = slices.Contains([]uint64{2, 5, 9}, o.Seed%10)
 	for range w.setup.replicas {
 		w.nodes = append(w.nodes, newNode(w))
 	}
@@ -158,6 +162,9 @@ func (w *world) run() {
 		}
 		if w.now >= w.lull {
 			w.work.act()
+		}
+		if w.compacts && w.fault(0.1) {
+			w.compact()
 		}
 		w.readSomewhere()
 		w.break_()
