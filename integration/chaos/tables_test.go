@@ -1,7 +1,7 @@
 package chaos
 
 var workloads = []workload{
-	plain, pipeline, bank, registers, keyed, jobs, fenced, timed, history, values, requests, rows, steps, steady,
+	plain, pipeline, bank, registers, keyed, jobs, fenced, timed, history, values, requests, rows, steps, steady, sparse,
 }
 
 var faults = []fault{
