@@ -100,7 +100,8 @@ type ClassMove struct{ Store, From, To string } // From and To are parts
 
 // ClassMoves returns the stores that move when next replaces old. Both are from Split.
 func ClassMoves(old, next *Realm) (moves []ClassMove) {
-	if old == nil {
+	part := func(c Cluster) bool { return c.PartOf != "" }
+	if old == nil || !slices.ContainsFunc(old.Clusters, part) && !slices.ContainsFunc(next.Clusters, part) {
 		return nil
 	}
 	before := indexStores(old)

@@ -1,7 +1,6 @@
 package realm
 
 import (
-	"bytes"
 	"fmt"
 	"slices"
 	"strings"
@@ -78,77 +77,37 @@ func (r *Realm) Lacks(a *Addition) (bool, error) {
 // Extend returns a document with further endpoints, which the realm must lack, and their stores. The
 // rest of the text stays as it is. If the result is not valid, the error is a *Problems.
 func Extend(file string, document []byte, list []*Addition) ([]byte, error) {
-	d := &Draft{Document: document}
-	var err error
-	if d.Realm, err = Parse(file, document); err != nil {
-		return nil, err
-	}
-	text, want, err := d.extended(list)
+	r, err := Parse(file, document)
 	if err != nil {
 		return nil, err
 	}
+	want, groups, err := r.with(list)
+	if err != nil {
+		return nil, err
+	}
+	text, _ := addGroups(document, nil, groups)
 	if again, err := Parse(file, text); err != nil || !again.equal(want) {
 		return nil, unusualForm(list)
 	}
 	return text, nil
 }
 
-// Draft is a document that grows by one [Addition] after the other. It remembers what it has read, so
-// each step reads the text only once. A draft does not change.
-type Draft struct {
-	Realm    *Realm // as [Read] returns it
-	Document []byte // the same
-
-	root *node // of Document; nil if that must be read again
-}
-
-// NewDraft returns the draft of a stored document. It has the form that [Portable] gives.
-func NewDraft(file string, stored []byte) (*Draft, error) {
-	if !doubtful.Match(stored) {
-		if d, err := readDraft(file, stored); err == nil {
-			return d, nil
-		}
-	}
-	return readDraft(file, Portable(stored))
-}
-
-func readDraft(file string, data []byte) (*Draft, error) {
-	c := newCollector(source{file: file})
-	r, document, err := read(data, c)
-	if err != nil {
-		return nil, err
-	}
-	d := &Draft{Realm: r, Document: document}
-	if bytes.Equal(document, data) && !bytes.ContainsAny(data, "\t\r\ufeff") { // Read has changed nothing before it read the tree
-		d.root = c.root
-	}
-	return d, nil
-}
-
-// Extend is like the function [Extend], and also observes the limits of [Read].
-func (d *Draft) Extend(list []*Addition) (*Draft, error) {
-	text, want, err := d.extended(list)
-	if err != nil {
-		return nil, err
-	}
-	next, err := readDraft(d.Realm.source.file, text)
-	if err == nil && next.Realm.equal(want) {
-		return next, nil
-	}
-	if stored, wrong := Parse("", text); err != nil && (len(text) > MaxDocument || wrong == nil && stored.equal(want)) {
-		return nil, err // the text is right, but beyond a limit
-	}
-	return nil, unusualForm(list)
-}
-
 func unusualForm(list []*Addition) error {
 	return fmt.Errorf("the text of the realm definition has an unusual form, in which nothing can be added; add endpoint %s with perdure realm edit", list[0].Name)
 }
 
-// extended returns the document with the additions, and the realm that it should describe. The caller
-// checks that, because a text can have any form.
-func (d *Draft) extended(list []*Addition) ([]byte, *Realm, error) {
-	want := d.Realm.Clone()
+// endpointList stands for the list of endpoints, where the index of a cluster stands for its list of stores.
+const endpointList = -1
+
+// group has the items that one list gets.
+type group struct {
+	list  int
+	items []item
+}
+
+// with returns the realm with the additions, and the items that its document needs for that.
+func (r *Realm) with(list []*Addition) (want *Realm, groups []group, err error) {
+	want = r.Clone()
 	stores := make([][]item, len(want.Clusters)) // by cluster
 	var endpoints []item
 	for _, a := range list {
@@ -168,34 +127,42 @@ func (d *Draft) extended(list []*Addition) ([]byte, *Realm, error) {
 		}
 		endpoints = append(endpoints, it)
 	}
-	if err := want.Validate(); err != nil {
-		return nil, nil, err
+	for i, items := range stores {
+		if len(items) > 0 {
+			groups = append(groups, group{i, items})
+		}
 	}
-	text, mark := strings.CutPrefix(string(d.Document), "\ufeff")
+	return want, append(groups, group{endpointList, endpoints}), want.Validate()
+}
+
+// addGroups returns a document with further items, and the ends of the lists that have got lines. root is
+// the tree of the document, or nil. The caller checks the result, because a text can have any form.
+func addGroups(document []byte, root *node, groups []group) ([]byte, map[int]listEnd) {
+	text, mark := strings.CutPrefix(string(document), "\ufeff")
 	windows := strings.Contains(text, "\r\n") && strings.Count(text, "\r\n") == strings.Count(text, "\n")
 	if windows { // the YAML library counts other lines there
 		text = strings.ReplaceAll(text, "\r\n", "\n")
 	}
-	root := d.root
 	if root == nil {
 		root = readTree([]byte(text), newCollector(source{}))
 	}
 	if root == nil {
-		return nil, nil, unusualForm(list)
+		return document, nil
 	}
 	e := &edit{text: text, lines: strings.SplitAfter(text, "\n"), root: root}
-	for i := range stores {
-		if clusters := root.child("clusters"); len(stores[i]) > 0 && clusters != nil && i < len(clusters.items) {
-			e.addItems(clusters.items[i], "stores", stores[i])
+	for _, g := range groups {
+		if g.list == endpointList {
+			e.addItems(root, "endpoints", g)
+		} else if clusters := root.child("clusters"); clusters != nil && g.list < len(clusters.items) {
+			e.addItems(clusters.items[g.list], "stores", g)
 		}
 	}
-	e.addItems(root, "endpoints", endpoints)
-	text = e.result()
+	text, ends := e.result()
 	if windows {
 		text = strings.ReplaceAll(text, "\n", "\r\n")
 	}
 	if mark {
 		text = "\ufeff" + text
 	}
-	return []byte(text), want, nil
+	return []byte(text), ends
 }

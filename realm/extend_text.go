@@ -84,7 +84,15 @@ type edit struct {
 type insertion struct {
 	offset int
 	text   string
-	lines  bool // it must begin a line
+	list   int      // as in a group
+	end    *listEnd // nil unless the text consists of lines
+}
+
+// listEnd is the place behind the lines that a list has got.
+type listEnd struct {
+	offset int
+	indent string // of their dashes
+	last   item
 }
 
 // offset returns where a line begins. Lines count from 0 here.
@@ -95,47 +103,49 @@ func (e *edit) offset(line int) (n int) {
 	return n
 }
 
-// result returns the text with the insertions. Those at one place keep their order.
-func (e *edit) result() string {
+// result returns the text with the insertions, and the ends of lists in it. Insertions at one place keep
+// their order.
+func (e *edit) result() (string, map[int]listEnd) {
 	slices.SortStableFunc(e.insertions, func(a, b insertion) int { return cmp.Compare(a.offset, b.offset) })
 	var out strings.Builder
-	done := 0
+	done, ends := 0, map[int]listEnd{}
 	for _, in := range e.insertions {
 		out.WriteString(e.text[done:in.offset])
-		if in.lines && out.Len() > 0 && !strings.HasSuffix(out.String(), "\n") {
+		if in.end != nil && out.Len() > 0 && !strings.HasSuffix(out.String(), "\n") {
 			out.WriteByte('\n')
 		}
 		out.WriteString(in.text)
-		done = in.offset
+		if done = in.offset; in.end != nil {
+			ends[in.list] = listEnd{out.Len(), in.end.indent, in.end.last}
+		}
 	}
 	out.WriteString(e.text[done:])
-	return out.String()
+	return out.String(), ends
 }
 
 // addItems adds items to the list that a mapping has under a key. It adds nothing if the text has an
 // unusual form.
-func (e *edit) addItems(parent *node, key string, items []item) {
+func (e *edit) addItems(parent *node, key string, g group) {
 	list := parent.child(key)
 	switch {
 	case list != nil && list.flow:
-		e.addInBrackets(list, items, "")
+		e.addInBrackets(list, g.items, "")
 	case parent.flow && list == nil:
-		e.addInBrackets(parent, items, key)
+		e.addInBrackets(parent, g.items, key)
 	case !parent.flow:
-		e.addLines(parent, key, items)
+		e.addLines(parent, key, g)
 	}
 }
 
 // addLines is addItems for a list without brackets.
-func (e *edit) addLines(parent *node, key string, items []item) {
+func (e *edit) addLines(parent *node, key string, g group) {
 	lines, root, list := e.lines, e.root, parent.child(key)
 	indent := strings.Repeat(" ", parent.at.column-1)
-	var added strings.Builder
-	line := 0 // after which the new lines follow
+	head, line := "", 0 // the new lines follow after line
 	switch {
 	case list == nil:
 		line = endOf(lines, root, parent, parent.at.column)
-		added.WriteString(indent + key + ":\n")
+		head = indent + key + ":\n"
 		indent += "  "
 	case len(list.items) == 0:
 		line = list.at.line
@@ -147,10 +157,16 @@ func (e *edit) addLines(parent *node, key string, items []item) {
 		}
 		line, indent = endOf(lines, root, list, dash+1), strings.Repeat(" ", dash)
 	}
-	for _, it := range items {
-		added.WriteString(indent + "- " + it.text(false) + "\n")
+	e.insertLines(e.offset(line), head, indent, g)
+}
+
+// insertLines inserts head, and then a line for each item.
+func (e *edit) insertLines(offset int, head, indent string, g group) {
+	added, end := []byte(head), &listEnd{indent: indent}
+	for _, it := range g.items {
+		added, end.last = append(added, indent+"- "+it.text(false)+"\n"...), it
 	}
-	e.insertions = append(e.insertions, insertion{e.offset(line), added.String(), true})
+	e.insertions = append(e.insertions, insertion{offset, string(added), g.list, end})
 }
 
 // dashOf returns how far the dash of an item is from the left, or -1. The dash may be on a line before the
@@ -271,5 +287,5 @@ func (e *edit) insertAfter(last *token.Token, closing position, items []item, ke
 	if key != "" {
 		added = `"` + key + `": [` + strings.Join(parts, ", ") + "]"
 	}
-	e.insertions = append(e.insertions, insertion{e.offset(at.line-1) + len(kept), begin + added, false})
+	e.insertions = append(e.insertions, insertion{offset: e.offset(at.line-1) + len(kept), text: begin + added})
 }

@@ -45,7 +45,10 @@ func indexStores(r *Realm) map[string]*indexedStore {
 	stores := map[string]*indexedStore{}
 	for i, cluster := range slices.Backward(r.Clusters) {
 		for j, s := range slices.Backward(cluster.Stores) {
-			indexed := &indexedStore{&cluster.Stores[j], &r.Clusters[i], map[string]*Durable{}, map[string]Template{}}
+			indexed := &indexedStore{Store: &cluster.Stores[j], home: &r.Clusters[i]}
+			if len(s.Durables)+len(s.Templates) > 0 {
+				indexed.durables, indexed.templates = map[string]*Durable{}, map[string]Template{}
+			}
 			for k, d := range slices.Backward(s.Durables) {
 				indexed.durables[d.Name] = &s.Durables[k]
 			}

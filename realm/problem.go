@@ -112,6 +112,7 @@ type collector struct {
 	tabs      bool // there are tabs within texts, which Parse reads differently
 	respelled []respelling
 	root      *node // of the document
+	tokens    int   // that a typed document has
 }
 
 func newCollector(s source) *collector {

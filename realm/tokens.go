@@ -185,7 +185,7 @@ type level struct {
 
 // checkShape refuses a document for which the library would need much time or memory.
 func (s stream) checkShape(c *collector) bool {
-	if len(s) > maxTokens {
+	if c.tokens = len(s); len(s) > maxTokens {
 		c.errorAt(s.at(maxTokens), "", "has more than %s keys, values and signs between them; split the realm", usertext.Grouped(maxTokens))
 		return false
 	}

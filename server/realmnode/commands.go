@@ -242,13 +242,13 @@ type change interface {
 // SubmitAs is submit for a change that a client asked for. It tells the realm who that is, if there
 // is an edit lock.
 func (n *Node) SubmitAs(ctx context.Context, m change, command []byte, repeatable bool) (catalog.Result, error) {
-	guarded := catalog.Guarded(command, m.GetOwner(), m.GetIgnoreLock())
+	guarded := func() []byte { return catalog.Guarded(command, m.GetOwner(), m.GetIgnoreLock()) } // it decodes the command
 	if v := n.View(); v != nil && v.Lock != nil {
-		return n.Submit(ctx, guarded, repeatable)
+		return n.Submit(ctx, guarded(), repeatable)
 	}
 	r, err := n.Submit(ctx, command, repeatable)
 	if err == nil && r.Code == catalog.Locked && (m.GetIgnoreLock() || r.Owner == m.GetOwner()) {
-		return n.Submit(ctx, guarded, repeatable) // this server has not seen the lock yet
+		return n.Submit(ctx, guarded(), repeatable) // this server has not seen the lock yet
 	}
 	return r, err
 }
