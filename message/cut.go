@@ -21,10 +21,19 @@ func AppendSelection(dst, data []byte, sel []int) ([]byte, error) {
 	if err != nil {
 		return dst, err
 	}
+	return b.AppendSelection(dst, sel)
+}
+
+// AppendSelection is the function AppendSelection for a batch that ParseBatch has checked before. Its cost does
+// not depend on the messages that sel leaves out.
+func (b Batch) AppendSelection(dst []byte, sel []int) ([]byte, error) {
 	if err := b.selects(sel); err != nil {
 		return dst, err
 	}
-	return b.appendCut(dst, sel)
+	if len(sel) == b.count {
+		return append(dst, b.raw...), nil
+	}
+	return b.appendCut(dst, sel, b.HasControl())
 }
 
 // selects checks a selection.
@@ -59,17 +68,14 @@ func (s *selection) run() (i, j int, ok bool) {
 	return i, i + n, true
 }
 
-// appendCut cuts a batch whose checksums were just verified.
-func (b *Batch) appendCut(dst []byte, sel selection) ([]byte, error) {
-	if len(sel) == b.count {
-		return append(dst, b.raw...), nil
-	}
+// appendCut cuts a batch whose checksums were verified. control is false if no message has a control.
+func (b *Batch) appendCut(dst []byte, sel selection, control bool) ([]byte, error) {
 	bodies, err := b.bodies()
 	if err != nil {
 		return dst, err
 	}
 	at := len(dst)
-	out := b.cutHeader(sel)
+	out := b.cutHeader(sel, control)
 	dst = slices.Grow(dst, out.Len())[:at+HeaderSize]
 	if out.Flags&FlagParts != 0 {
 		dst = b.appendPartDirectory(dst, sel)
@@ -99,10 +105,9 @@ func (b *Batch) appendRuns(dst []byte, sel selection, section []byte, offset int
 
 // cutHeader computes the header of the new batch, without the checksums. If none of its
 // messages has a part, it needs no dictionary either.
-func (b *Batch) cutHeader(sel selection) BatchHeader {
+func (b *Batch) cutHeader(sel selection, control bool) BatchHeader {
 	h := BatchHeader{Count: len(sel)}
 	parts := 0
-	control := b.HasControl()
 	for i, j, ok := sel.run(); ok; i, j, ok = sel.run() {
 		start, _ := b.bounds(i, b.stride-4)
 		_, end := b.bounds(j-1, b.stride-4)

@@ -54,7 +54,7 @@ func hollowOut(data []byte, sel []int) (x hollow, err error) {
 	if err := x.of.selects(sel); err != nil {
 		return x, err
 	}
-	x.sel, x.header = sel, x.of.cutHeader(sel)
+	x.sel, x.header = sel, x.of.cutHeader(sel, x.of.HasControl())
 	x.header.HeadLen += (x.of.count - len(sel)) * stride(x.header.Flags)
 	x.header.Count = x.of.count
 	x.bodies, err = x.of.bodies()

@@ -45,10 +45,46 @@ func (o *Outline) Value(i int, read func(from, to int) ([]byte, error)) (Batch, 
 	if uint(i) >= uint(o.count) {
 		return Batch{}, fmt.Errorf("%w: %d of %d", ErrRange, i, o.count)
 	}
+	part, body, err := o.message(i, !o.bare, read)
+	if err != nil {
+		return Batch{}, err
+	}
+	n := stride(FlagParts)
+	head := make([]byte, n, n+len(part))
+	binary.LittleEndian.PutUint32(head, uint32(len(part)))
+	binary.LittleEndian.PutUint32(head[4:], uint32(len(body)))
+	return Batch{head: append(head, part...), body: body, count: 1, dict: o.dict, partsAt: n, stride: n, hasParts: len(part) > 0}, nil
+}
+
+// AppendSelection is the function AppendSelection for the outlined batch. It reads only the selected messages.
+// read and the errors are as in Value.
+func (o *Outline) AppendSelection(dst []byte, sel []int, read func(from, to int) ([]byte, error)) ([]byte, error) {
+	if err := (&Batch{count: o.count}).selects(sel); err != nil {
+		return dst, err
+	}
+	le := binary.LittleEndian
+	b := Batch{count: len(sel), dict: o.dict, stride: stride(FlagParts), hasParts: true}
+	var parts []byte
+	all := make([]int, len(sel))
+	for k, i := range sel {
+		part, body, err := o.message(i, o.stride == b.stride, read)
+		if err != nil {
+			return dst, err
+		}
+		parts, b.body, all[k] = append(parts, part...), append(b.body, body...), k
+		b.head = le.AppendUint32(le.AppendUint32(b.head, uint32(len(parts))), uint32(len(b.body)))
+	}
+	b.head = append(le.AppendUint16(b.head, uint16(o.dict.names)), o.dict.b...)
+	b.partsAt, b.head = len(b.head), append(b.head, parts...)
+	return b.appendCut(dst, all, true)
+}
+
+// message reads the body of message i, and its part if withPart is set.
+func (o *Outline) message(i int, withPart bool, read func(from, to int) ([]byte, error)) (part, body []byte, err error) {
 	first := max(i-1, 0) // a message begins where the previous one ends
 	ends, err := read(HeaderSize+first*o.stride, HeaderSize+(i+1)*o.stride)
 	if err != nil {
-		return Batch{}, err
+		return nil, nil, err
 	}
 	directory := Batch{head: ends, stride: o.stride}
 	piece := func(column, sectionAt, sectionEnd int) ([]byte, error) {
@@ -61,19 +97,11 @@ func (o *Outline) Value(i int, read func(from, to int) ([]byte, error)) (Batch, 
 		}
 		return read(sectionAt+from, sectionAt+to)
 	}
-	var part []byte
-	if !o.bare {
+	if withPart {
 		if part, err = piece(0, o.partsAt, o.bodiesAt); err != nil {
-			return Batch{}, err
+			return nil, nil, err
 		}
 	}
-	body, err := piece(o.stride-4, o.bodiesAt, o.end)
-	if err != nil {
-		return Batch{}, err
-	}
-	n := stride(FlagParts)
-	head := make([]byte, n, n+len(part))
-	binary.LittleEndian.PutUint32(head, uint32(len(part)))
-	binary.LittleEndian.PutUint32(head[4:], uint32(len(body)))
-	return Batch{head: append(head, part...), body: body, count: 1, dict: o.dict, partsAt: n, stride: n, hasParts: len(part) > 0}, nil
+	body, err = piece(o.stride-4, o.bodiesAt, o.end)
+	return part, body, err
 }

@@ -39,6 +39,32 @@ func TestOutlineFindsEveryMessage(t *testing.T) {
 	}
 }
 
+func TestOutlineCutsAsTheBatchDoes(t *testing.T) {
+	for seed := range uint64(200) {
+		g := newGen(seed)
+		b, _ := g.batch(t, Options{})
+		if seed == 0 {
+			b = encode(t, Options{}, &Message{Body: []byte("only")}, &Message{}, &Message{Body: []byte("bodies")})
+		}
+		sel := []int{0}
+		for i := 2; i < b.Count(); i++ {
+			if g.IntN(2) == 0 {
+				sel = append(sel, i)
+			}
+		}
+		want, err := AppendSelection([]byte("x"), b.Bytes(), sel)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := b.Outline().AppendSelection([]byte("x"), sel, readerOf(b.Bytes())); err != nil || !bytes.Equal(got, want) {
+			t.Fatalf("seed %d, messages %v: %v\n got %x\nwant %x", seed, sel, err, got, want)
+		}
+		if _, err := b.Outline().AppendSelection(nil, []int{b.Count()}, readerOf(b.Bytes())); !errors.Is(err, ErrRange) {
+			t.Fatalf("a message after the last: %v", err)
+		}
+	}
+}
+
 // Bytes that do not belong to the outline cause no panic, and no read outside the batch.
 func FuzzOutline(f *testing.F) {
 	b := encode(f, Options{}, new(Message).SetInt("n", 1), &Message{Key: "k", Body: []byte("body")})
@@ -51,6 +77,7 @@ func FuzzOutline(f *testing.F) {
 			if one, err := b.Outline().Value(i, readerOf(raw)); err == nil {
 				_, _ = one.Message(0)
 			}
+			_, _ = b.Outline().AppendSelection(nil, []int{i}, readerOf(raw))
 		}
 	})
 }
