@@ -14,6 +14,7 @@ type events struct {
 	rewound  []uint64
 	due      []Lost
 	revised  []RosterName
+	cursors  []*Cursor // the open ones
 	replaced bool
 	out      []uint64
 }

@@ -126,6 +126,7 @@ func (m *Machine) accept(s *storeState, data []byte, entry uint64, offset uint32
 	s.counter += n
 	m.tallyPublished(s, n, len(data))
 	for _, d := range s.keyed {
+		m.beforeSupersede(d, b, first)
 		m.scratch.err = cmp.Or(m.scratch.err, m.supersede(d))
 	}
 	r := Result{First: first, Count: uint32(n), Interested: pairs > 0}

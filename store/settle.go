@@ -70,6 +70,7 @@ func (m *Machine) release(d *durableState, first, last message.ID) (uint64, erro
 // discharge removes the pending ids in [first, last] from d and from the index. In a keyed
 // durable, it deletes their keys.
 func (m *Machine) discharge(d *durableState, first, last message.ID) (uint64, error) {
+	m.beforeDelete(d, first, last)
 	n, err := m.remove(d, first, last)
 	if n > 0 && d.keyed() {
 		m.deleteKeys(d, first, last)
