@@ -74,7 +74,8 @@ var (
 	ErrAlreadySubscribed = newSentinel("ALREADY_SUBSCRIBED", "this client already subscribes to the durable")
 	ErrFenced            = newSentinel("FENCED", "the token is outdated: another client has the lock, or is the active member of the group")
 	ErrNoRetention       = newSentinel("NO_RETENTION", "the store has no earlier messages, because it keeps only what durables want")
-	// ErrCompacted means that the cluster no longer knows every deletion after a revision.
+	// ErrCompacted means that the cluster no longer knows every deletion after a revision, or the keys
+	// as they were when a Range began.
 	ErrCompacted = newSentinel("COMPACTED", "deletions after that revision are forgotten")
 
 	ErrNotLeader        = newSentinel("NOT_LEADER", "not the leader")

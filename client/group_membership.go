@@ -67,7 +67,7 @@ func (c *Client) join(ctx context.Context, r *perdurepb.JoinRequest) (*membershi
 	if !utf8.ValidString(r.About) {
 		return nil, refusal(ErrInvalidArgument, nil, "the descriptor is not UTF-8")
 	}
-	r.Member, r.Client, r.Process = rand.Uint64()|1, c.cfg.name, c.process
+	r.Member, r.Client, r.Process, r.UnderstandsKept = rand.Uint64()|1, c.cfg.name, c.process, !r.Lock
 	m := &membership{c: c, request: r, leaving: make(chan struct{}), done: make(chan struct{})}
 	m.leave = sync.OnceFunc(func() { close(m.leaving) })
 	m.ctx, m.stop = context.WithCancelCause(c.ctx)
@@ -158,7 +158,7 @@ func (m *membership) sendLoop(l *joinLink) {
 
 // receive reads frames until the stream ends, and returns why it did.
 func (m *membership) receive(l *joinLink) error {
-	for {
+	for known := l.first.Members; ; {
 		r, err := l.stream.Recv()
 		if errors.Is(err, io.EOF) {
 			return ErrClosed
@@ -166,9 +166,28 @@ func (m *membership) receive(l *joinLink) error {
 		if err != nil {
 			return l.reason(err)
 		}
-		l.heard()
+		if l.heard(); r.Place != nil {
+			if !addKept(r.Place, known) {
+				return refusal(ErrInternal, nil, "server %s has named members that it did not send before", l.address)
+			}
+			known = r.Place.Members
+		}
 		m.heard(r.Place)
 	}
+}
+
+// addKept completes the members of a place from those of the previous one. It reports whether they fit.
+func addKept(place *perdurepb.Place, known []*perdurepb.RosterMember) bool {
+	all, sent := make([]*perdurepb.RosterMember, 0, len(known)+len(place.Members)), place.Members
+	for kept := place.Kept; len(kept) >= 3; kept = kept[3:] {
+		gap, from, to := int64(kept[0])-int64(len(all)), int64(kept[1]), int64(kept[1])+int64(kept[2])
+		if gap < 0 || gap > int64(len(sent)) || to > int64(len(known)) {
+			return false
+		}
+		all, sent = append(append(all, sent[:gap]...), known[from:to]...), sent[gap:]
+	}
+	place.Members, place.Kept = append(all, sent...), nil
+	return true
 }
 
 // heard takes a frame of the leader. place is nil in a heartbeat.

@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"io"
 	"iter"
-	"maps"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -138,13 +136,16 @@ func (m *Map) transact(ctx context.Context, head *perdurepb.Transaction, batches
 	return r, err
 }
 
-// ReadOption configures the reads of a Map. Stale is the only one: with it, any server with a
-// service of the map's cluster can answer.
+// ReadOption configures the reads of a Map. With Stale, any server with a service of the map's cluster can
+// answer. FromKey, MaxKeys and Buffered concern only Range.
 type ReadOption interface{ applyRead(*readConfig) }
 
 type readConfig struct {
-	stale uint64
-	err   error
+	stale    uint64
+	from     string
+	limit    int
+	buffered bool
+	err      error
 }
 
 func readOptions(opts []ReadOption) (cfg readConfig, err error) {
@@ -249,80 +250,6 @@ func (m *Map) Len(ctx context.Context, opts ...ReadOption) (int, error) {
 		return 0, during(err, "count the keys of map %s", m.opened.GetDurable())
 	}
 	return int(r.GetCount()), nil
-}
-
-// Range returns the keys that begin with a prefix, all of them if it is empty, in order and as they
-// were at one moment. It holds all of them in memory.
-func (m *Map) Range(ctx context.Context, prefix string, opts ...ReadOption) iter.Seq2[Entry, error] {
-	return func(yield func(Entry, error) bool) {
-		cfg, err := readOptions(opts)
-		var found map[string]*perdurepb.KeyedValue
-		var lineage uint64
-		if err == nil {
-			found, lineage, err = m.collect(ctx, prefix, cfg)
-		}
-		if err != nil {
-			yield(Entry{}, during(err, "read map %s", m.opened.GetDurable()))
-			return
-		}
-		for _, key := range slices.Sorted(maps.Keys(found)) {
-			if !yield(m.entry(key, found[key], lineage), nil) {
-				return
-			}
-		}
-	}
-}
-
-// collect reads the keys. They come while they change, and the changes follow: at the end they are
-// as they were at one moment. So a stream that is cut off begins again.
-func (m *Map) collect(ctx context.Context, prefix string, cfg readConfig) (found map[string]*perdurepb.KeyedValue, lineage uint64, err error) {
-	ctx, cancel := until(ctx, m.c.ctx)
-	defer cancel()
-	request := &perdurepb.WatchKeysRequest{Durable: m.opened.GetDurable(), Prefix: prefix, Once: true, StaleMs: cfg.stale}
-	stream := resumable[*keysLink]{target: m.c.router.leaderOf(m.endpoint), life: ctx}
-	stream.member = cfg.stale > 0
-	again := func(err error) error {
-		if errors.Is(err, ErrCompacted) || errors.Is(err, ErrEpochChanged) || m.recreates(ctx, err) {
-			return reopening{err}
-		}
-		return err
-	}
-	stream.open = func(ctx context.Context, to *link) (*keysLink, error) {
-		l, err := watchKeys(ctx, to, request)
-		return l, again(err)
-	}
-	stream.serve = func(l *keysLink) (err error) {
-		lineage = l.opened.GetLineage()
-		found, err = l.snapshot()
-		return again(err)
-	}
-	err = stream.read()
-	return found, lineage, err
-}
-
-// snapshot reads a stream that ends when it has sent all values. It ends the link.
-func (l *keysLink) snapshot() (map[string]*perdurepb.KeyedValue, error) {
-	defer l.end()
-	found := map[string]*perdurepb.KeyedValue{}
-	for whole := false; ; {
-		r, err := awaitFrame(l.link, l.stream)
-		switch {
-		case errors.Is(err, io.EOF) && whole:
-			return found, nil
-		case errors.Is(err, io.EOF):
-			return nil, &Error{Reason: "UNAVAILABLE", Retryable: true, Message: "the server ended the stream early"}
-		case err != nil:
-			return nil, l.reason(err)
-		}
-		for _, v := range r.GetValues() {
-			if v.GetDeleted() {
-				delete(found, v.GetKey())
-			} else if found[v.GetKey()].GetId() < v.GetId() {
-				found[v.GetKey()] = v
-			}
-		}
-		whole = whole || r.GetPresent()
-	}
 }
 
 // WatchOption configures Watch.

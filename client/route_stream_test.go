@@ -128,6 +128,7 @@ type script struct {
 	refusal error    // of the other servers
 	serving []string // the servers that have a stream open
 	cut     chan error
+	serve   func(grpc.ServerStream) error // if set, it serves the whole stream
 }
 
 func (s *fakeServer) intercept(server any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
@@ -147,6 +148,9 @@ func (s *fakeServer) intercept(server any, stream grpc.ServerStream, info *grpc.
 	}
 	if err != nil {
 		return err
+	}
+	if x.serve != nil {
+		return x.serve(stream)
 	}
 	if err := stream.SendMsg(x.opened); err != nil {
 		return err

@@ -1,13 +1,22 @@
 package server
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io"
+	"slices"
 	"testing"
 
 	"google.golang.org/grpc"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/server/stored"
+	"github.com/perdure/perdure/server/submit"
+	"github.com/perdure/perdure/store"
 )
 
 // heldWatch is a watcher's stream. The server stands still in each Send until the test asks for the
@@ -80,4 +89,191 @@ func TestWatchWhileKeysChange(t *testing.T) {
 		_, err = w.next()
 	}
 	wantReason(t, err, perdurepb.Reason_REASON_DURABLE_DELETED)
+}
+
+// heldMap is a server with a map of 1,000 keys, "000" to "999".
+type heldMap struct {
+	*node
+	t        *testing.T
+	p        *publishing
+	sequence uint64
+	keys     []string
+}
+
+func startMap(t *testing.T) *heldMap {
+	n := start(t, replace(t, replace(t, testRealm, "endpoints:\n", "endpoints:\n  - {name: seats, store: seats, default_durable: table}\n"),
+		"    stores:\n", "    stores:\n      - {name: seats, durables: [{name: table, type: map}]}\n"))
+	m := &heldMap{node: n, t: t, p: n.mustPublisher("seats")}
+	for i := range 1000 {
+		m.keys = append(m.keys, fmt.Sprintf("%03d", i))
+	}
+	m.put(m.keys...)
+	return m
+}
+
+func (m *heldMap) put(keys ...string) {
+	m.sequence++
+	putKeys(m.t, m.p, m.sequence, keys...)
+}
+
+// watch opens a stream, and holds it after its first frame.
+func (m *heldMap) watch(r *perdurepb.WatchKeysRequest) (*heldWatch, *perdurepb.KeysOpened, error) {
+	r.Endpoint, r.Durable = "seats", "table"
+	w := &heldWatch{ctx: m.ctx(), frames: make(chan *perdurepb.WatchKeysResponse), ended: make(chan error, 1)}
+	go func() { w.ended <- cmp.Or(m.WatchKeys(r, w), io.EOF) }()
+	first, err := w.next()
+	return w, first.GetOpened(), err
+}
+
+// present returns the values up to the frame with present.
+func (m *heldMap) present(w *heldWatch) (values []*perdurepb.KeyedValue) {
+	m.t.Helper()
+	for {
+		r, err := w.next()
+		if err != nil {
+			m.t.Fatal(err)
+		}
+		if values = append(values, r.GetValues()...); r.GetPresent() {
+			return values
+		}
+	}
+}
+
+// free lets the log free the entries that are dead.
+func (m *heldMap) free() {
+	for _, h := range m.services.All() {
+		c, err := h.Group.Capture(m.ctx())
+		if err != nil {
+			m.t.Fatal(err)
+		}
+		_ = c.Close()
+	}
+}
+
+func TestRangeOutlivesItsEntries(t *testing.T) {
+	t.Parallel()
+	m := startMap(t)
+	w, opened, err := m.watch(&perdurepb.WatchKeysRequest{Once: true, Ordered: true, From: "100", Limit: 800})
+	if err != nil {
+		t.Fatal(err)
+	}
+	m.put(append(m.keys, "5555")...)
+	m.free()
+	before := m.services.All()[0].Log.RescuedBytes()
+	values := m.present(w)
+	for i, v := range values {
+		if v.Key != m.keys[100+i] || v.Id != uint64(101+i) || string(v.Body) != "x" {
+			t.Fatalf("value %d is %v", i, v)
+		}
+	}
+	if len(values) != 800 || before == 0 {
+		t.Fatalf("%d values; %d bytes were kept for them", len(values), before)
+	}
+	resume := &perdurepb.WatchKeysRequest{Once: true, Ordered: true, From: "900", DurableId: opened.DurableId, Lineage: opened.Lineage, UntilId: opened.LastId}
+	_, _, err = m.watch(resume)
+	wantReason(t, err, perdurepb.Reason_REASON_COMPACTED)
+	m.put("899")
+	resume.UntilId = 2001
+	if w, _, err = m.watch(resume); err != nil || len(m.present(w)) != 100 {
+		t.Fatalf("the range does not continue before unchanged keys: %v", err)
+	}
+	_, _, err = m.watch(&perdurepb.WatchKeysRequest{Ordered: true})
+	wantReason(t, err, perdurepb.Reason_REASON_INVALID_ARGUMENT)
+}
+
+// The present values of a prefix come in the order of their ids, also those that change meanwhile.
+func TestWatchOfAPrefix(t *testing.T) {
+	t.Parallel()
+	m := startMap(t)
+	m.put("421")
+	w, _, err := m.watch(&perdurepb.WatchKeysRequest{Prefix: "42"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	m.put("420", "500")
+	got := ""
+	for _, v := range m.present(w) {
+		got += v.Key[2:]
+	}
+	if got != "2345678910" {
+		t.Fatalf("the keys end with %s", got)
+	}
+	m.put(m.keys[500:]...)
+	m.put("000", "42x", "001")
+	r, err := w.next()
+	for err == nil && len(r.GetValues()) == 0 { // a heartbeat
+		r, err = w.next()
+	}
+	if err != nil || len(r.Values) != 1 || r.Values[0].Key != "42x" || r.NextId != 1506 || !r.Complete {
+		t.Fatalf("%v, %v", r, err)
+	}
+}
+
+// compact moves the batches of all sparse entries.
+func (m *heldMap) compact() {
+	h := m.services.All()[0]
+	var list []store.Sparse
+	err := h.Group.Do(m.ctx(), func(cluster.Now) { list, _ = h.Machine.Sparse(&store.Sweep{Before: h.Machine.Applied() + 1, Gain: 1}) })
+	commands, unread := stored.Compacts(h.Log, list)
+	if err != nil || unread != nil || len(commands) == 0 {
+		m.t.Fatalf("%d commands: %v, %v", len(commands), err, unread)
+	}
+	for _, command := range append([][]byte{store.AppendRaise(nil, store.LevelCompact)}, commands...) {
+		if r, err := submit.One(m.ctx(), h.Group, command); err != nil || r.Code != store.OK {
+			m.t.Fatalf("%+v, %v", r, err)
+		}
+	}
+}
+
+func (m *heldMap) wantAllValues(w *heldWatch) {
+	m.t.Helper()
+	values := m.present(w)
+	if len(values) != len(m.keys) || slices.ContainsFunc(values, func(v *perdurepb.KeyedValue) bool { return string(v.Body) != "x" }) {
+		m.t.Fatalf("%d values, or empty ones", len(values))
+	}
+}
+
+// Compaction empties the messages that only the range still needs, and moves the others.
+func TestRangeOutlivesCompaction(t *testing.T) {
+	t.Parallel()
+	m := startMap(t)
+	w, _, err := m.watch(&perdurepb.WatchKeysRequest{Once: true, Ordered: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	m.put(m.keys[100:]...)
+	m.compact()
+	m.free()
+	m.wantAllValues(w)
+	if _, err := w.next(); !errors.Is(err, io.EOF) {
+		t.Fatalf("the range ends with %v", err)
+	}
+	m.until("the log has released the old entry", func() bool { return m.services.All()[0].Log.RescuedBytes() == 0 })
+}
+
+// Compaction moves messages after a watcher has looked them up.
+func TestWatcherFollowsMovedMessages(t *testing.T) {
+	t.Parallel()
+	m := startMap(t)
+	var b message.Builder
+	if err := b.Add(&message.Message{Key: "large", Body: make([]byte, 256<<10)}); err != nil { // it fills a frame
+		t.Fatal(err)
+	}
+	posts := []*perdurepb.Transaction_Post{{Endpoint: "seats", Durable: "table"}}
+	m.sequence++
+	if o := m.p.transact(m.sequence, 1, transactionOf(t, &perdurepb.Transaction{Posts: posts}, b.AppendTo(nil, message.Options{}))); o.Error != nil {
+		t.Fatal(o.Error)
+	}
+	m.put(m.keys...)
+	m.put(m.keys[:900]...)
+	w, _, err := m.watch(&perdurepb.WatchKeysRequest{})
+	if err == nil {
+		_, err = w.next()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	m.compact()
+	m.free()
+	m.wantAllValues(w)
 }

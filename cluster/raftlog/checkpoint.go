@@ -12,6 +12,7 @@ import (
 // Checkpoint implements cluster.Log. It refuses an applied or first index that
 // falls, and dead entries that Raft could still ask for.
 func (l *Log) Checkpoint(p cluster.Checkpoint) error {
+	l.rescue(p.Dead)
 	if p.Later {
 		l.engine.raise(extendedFormat + int(p.Level))
 	}

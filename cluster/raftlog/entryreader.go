@@ -3,13 +3,21 @@ package raftlog
 import (
 	"errors"
 	"fmt"
+	"sync/atomic"
 
 	"github.com/perdure/perdure/cluster/journal"
 )
 
 // Sums are the checksums that an EntryReader needs to verify parts of an entry. They depend
-// only on its data, so they stay valid when the entry moves.
-type Sums = journal.Sums
+// only on its data, so they stay valid when the entry moves. Many goroutines may share them.
+type Sums struct {
+	blocks journal.Sums
+	// place is where a reader has found the entry. It saves a look-up, and the checksums tell if it is outdated.
+	place atomic.Pointer[placed]
+}
+
+// Bytes returns how much memory the sums need beyond their fixed size.
+func (s *Sums) Bytes() int { return 4 * len(s.blocks) }
 
 // summedLeast is the size from which an entry gets Sums. Reading all of a smaller entry
 // costs about as much as reading a part.
@@ -23,14 +31,13 @@ var ErrOutside = errors.New("raftlog: the bytes are outside the entry")
 type EntryReader struct {
 	log   *Log
 	index uint64
-	sums  Sums
-	place *placed // once it was looked up
-	whole []byte  // once all of the entry was read
+	sums  *Sums
+	whole []byte // once all of the entry was read
 }
 
 // EntryReader returns a reader of the entry at index. sums come from an earlier reader of
 // that entry. If they are nil, the reader reads the whole entry, once.
-func (l *Log) EntryReader(index uint64, sums Sums) EntryReader {
+func (l *Log) EntryReader(index uint64, sums *Sums) EntryReader {
 	return EntryReader{log: l, index: index, sums: sums}
 }
 
@@ -58,11 +65,17 @@ func (r *EntryReader) Read(from, to int) ([]byte, error) {
 
 // NewSums returns the sums for later readers after a Read, once. It returns nil if the
 // reader was given sums, or if they would save nothing.
-func (r *EntryReader) NewSums() Sums {
+func (r *EntryReader) NewSums() *Sums {
 	if r.sums != nil || len(r.whole) < summedLeast || r.log.engine.journal == nil {
 		return nil
 	}
-	r.sums = journal.NewSums(r.whole)
+	r.sums = &Sums{blocks: journal.NewSums(r.whole)}
+	return r.sums
+}
+
+// Sums is NewSums, but it also returns the sums that the reader has already.
+func (r *EntryReader) Sums() *Sums {
+	r.NewSums()
 	return r.sums
 }
 
@@ -80,14 +93,18 @@ func (r *EntryReader) readPart(from, to int) ([]byte, bool) {
 	if closed || s.life.closed {
 		return nil, false
 	}
-	if r.place == nil {
-		p, err := s.lookUpUnlocked(generation, r.index)
-		if err != nil || p == nil {
+	p := r.sums.place.Load()
+	if p == nil {
+		var err error
+		if p, err = s.lookUpUnlocked(generation, r.index); err != nil || p == nil {
 			return nil, false
 		}
-		r.place = p
+		r.sums.place.Store(p)
 	}
-	part, err := s.journal.ReadPart(r.place.at, r.sums, from, to)
+	part, err := s.journal.ReadPart(p.at, r.sums.blocks, from, to)
+	if err != nil {
+		r.sums.place.Store(nil)
+	}
 	return part, err == nil
 }
 

@@ -115,12 +115,12 @@ func TestEntryReaderNoticesDamage(t *testing.T) {
 	l := partedLog(t)
 	r := summedReader(t, l, 3)
 	o := l.engine.opts
-	name := o.FS.PathJoin(o.Dir, dataDir, journalDir, fmt.Sprintf("%016x.seg", r.place.at.Segment))
+	name := o.FS.PathJoin(o.Dir, dataDir, journalDir, fmt.Sprintf("%016x.seg", r.sums.place.Load().at.Segment))
 	f, err := o.FS.OpenReadWrite(name, vfs.WriteCategoryUnspecified)
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = f.WriteAt([]byte("damage"), int64(r.place.at.Offset)+5000)
+	_, err = f.WriteAt([]byte("damage"), int64(r.sums.place.Load().at.Offset)+5000)
 	if err = errors.Join(err, f.Close()); err != nil {
 		t.Fatal(err)
 	}
@@ -128,5 +128,15 @@ func TestEntryReaderNoticesDamage(t *testing.T) {
 	var corrupt *CorruptError
 	if _, err := r.Read(3000, 5100); !errors.As(err, &corrupt) {
 		t.Errorf("damaged bytes: %v", err)
+	}
+}
+
+func TestLaterReadersKnowThePlaceOfAnEntry(t *testing.T) {
+	l := partedLog(t)
+	sums := summedReader(t, l, 3).sums
+	place := sums.place.Load()
+	wantPart(t, new(l.EntryReader(3, sums)), 5, 9, false)
+	if place == nil || sums.place.Load() != place {
+		t.Error("the second reader has looked the entry up again")
 	}
 }

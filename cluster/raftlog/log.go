@@ -60,6 +60,7 @@ type Log struct {
 		forgot    string // why the replica must not run
 	}
 	readers readers
+	holds   holds
 	// ops are the changes that wait for the append worker; queue.mu guards them.
 	ops []*change
 }
@@ -245,6 +246,9 @@ func (l *Log) Command(index uint64) ([]byte, error) {
 			return s.entries[0].GetData(), nil
 		}
 		if index < s.first && err == errHole {
+			if data := l.holds.dead(index); data != nil {
+				return data, nil
+			}
 			err = cluster.ErrCollected
 		}
 		if err := l.settle(s, err); err != nil {

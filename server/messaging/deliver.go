@@ -2,7 +2,6 @@ package messaging
 
 import (
 	"errors"
-	"fmt"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
@@ -13,6 +12,7 @@ import (
 )
 
 func (p *subscribeStream) send(items []delivered) error {
+	read := cutter{log: p.target.Service.Log, cache: &p.messaging.cuts}
 	for i := range items {
 		if items[i].settled != nil {
 			if err := p.stream.Send(&perdurepb.SubscribeResponse{Settled: items[i].settled}); err != nil {
@@ -30,7 +30,7 @@ func (p *subscribeStream) send(items []delivered) error {
 		if p.over.Load() {
 			continue // the message was released, and may be with another subscriber
 		}
-		if err := p.deliver(&items[i].delivery); err != nil && !p.over.Load() {
+		if err := p.deliver(&read, &items[i].delivery); err != nil && !p.over.Load() {
 			return err
 		}
 	}
@@ -39,7 +39,7 @@ func (p *subscribeStream) send(items []delivered) error {
 
 // deliver reads the bodies from the log and sends them: the whole stored batch, or only
 // the messages of it that were handed out.
-func (p *subscribeStream) deliver(d *service.Delivery) error {
+func (p *subscribeStream) deliver(read *cutter, d *service.Delivery) error {
 	ctx := p.stream.Context()
 	if err := meter.Of(ctx).Room(ctx); err != nil {
 		return err
@@ -47,23 +47,14 @@ func (p *subscribeStream) deliver(d *service.Delivery) error {
 	if d.Passed != nil {
 		return p.deliverPassed(d)
 	}
-	data, err := p.target.Service.Group.Log().Command(d.Batch.Index)
+	batch, ids, err := p.load(read, d)
 	if errors.Is(err, cluster.ErrCollected) {
-		return p.deliverMoved(d)
+		return p.deliverMoved(read, d)
 	}
 	if err != nil {
 		return err
 	}
-	from, to := uint64(d.Batch.Offset), uint64(d.Batch.Offset)+uint64(d.Batch.Bytes)
-	if to > uint64(len(data)) {
-		return corrupt(d, fmt.Errorf("the entry has %d bytes, the batch ends at %d", len(data), to))
-	}
-	r := &perdurepb.SubscribeResponse{Delivery: &perdurepb.Delivery{Stamp: d.Batch.Stamp, Bytes: d.Bytes, AckTimeoutMs: uint64(d.Timeout / 1e6)}, Batch: data[from:to:to]}
-	if d.Ranges == nil {
-		r.Delivery.Ids = []uint64{uint64(d.Batch.First), uint64(d.Batch.Last())}
-	} else if err := p.cut(d, r); err != nil {
-		return corrupt(d, err)
-	}
+	r := &perdurepb.SubscribeResponse{Delivery: &perdurepb.Delivery{Ids: ids, Stamp: d.Batch.Stamp, Bytes: d.Bytes, AckTimeoutMs: uint64(d.Timeout / 1e6)}, Batch: batch}
 	if l := d.Lifetime; l.Mortal && (l.TTL != 0 || hasControl(r.Batch)) {
 		r.Delivery.Lifetime = &perdurepb.Lifetime{Age: p.target.Service.Group.Mono() - l.Born, MessageTtl: l.TTL}
 	}
@@ -84,19 +75,25 @@ func corrupt(d *service.Delivery, err error) *fault.Fault {
 	return fault.Newf(perdurepb.Reason_REASON_CORRUPT, "the batch of message %v in log entry %d is damaged on this server: %v; stop this server, and another one takes over", d.Batch.First, d.Batch.Index, err)
 }
 
-func (p *subscribeStream) cut(d *service.Delivery, r *perdurepb.SubscribeResponse) error {
-	p.at = p.at[:0]
-	for _, run := range d.Ranges {
-		r.Delivery.Ids = append(r.Delivery.Ids, uint64(run.First), uint64(run.Last))
-		for id := run.First; id <= run.Last; id++ {
-			p.at = append(p.at, int(id-d.Batch.First))
+// load returns the batch that a delivery sends, and the first and last id of each run in it.
+func (p *subscribeStream) load(read *cutter, d *service.Delivery) (batch []byte, ids []uint64, err error) {
+	if d.Ranges == nil {
+		ids = []uint64{uint64(d.Batch.First), uint64(d.Batch.Last())}
+		batch, err = read.whole(d.Batch)
+	} else {
+		p.at, ids = p.at[:0], make([]uint64, 0, 2*len(d.Ranges))
+		for _, run := range d.Ranges {
+			ids = append(ids, uint64(run.First), uint64(run.Last))
+			for id := run.First; id <= run.Last; id++ {
+				p.at = append(p.at, int(id-d.Batch.First))
+			}
 		}
+		batch, err = read.some(d.Batch, p.at)
 	}
-	// The stream may still hold the bytes that were sent last, so each delivery
-	// has its own.
-	var err error
-	r.Batch, err = message.AppendSelection(nil, r.Batch, p.at)
-	return err
+	if bad, ok := errors.AsType[damage](err); ok {
+		return nil, nil, corrupt(d, bad.error)
+	}
+	return batch, ids, err
 }
 
 // position returns the position of a message among those that are sent.

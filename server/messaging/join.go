@@ -35,6 +35,8 @@ type joinStream struct {
 	unsent    atomic.Pointer[store.Roster] // a slow client gets only the newest
 	answered  atomic.Bool                  // the client has sent a frame after the first
 	unseat    context.CancelFunc           // ends the wait of beat
+	sent      *store.Roster                // the last one, if the client understands kept members; send owns it
+	keeps     bool                         // it does
 
 	// Turns of the group own these fields.
 	resumes bool        // the client was a member before this stream
@@ -53,7 +55,7 @@ func (msg *Messaging) Join(stream perdurepb.Messages_JoinServer) error {
 		return fault.Of(err)
 	}
 	ctx := stream.Context()
-	p := &joinStream{messaging: msg, stream: stream, target: t, out: streaming.NewOutbox[struct{}]()}
+	p := &joinStream{messaging: msg, stream: stream, target: t, out: streaming.NewOutbox[struct{}](), keeps: open.GetUnderstandsKept()}
 	seated, unseat := context.WithCancel(ctx)
 	defer unseat()
 	p.unseat = unseat
@@ -205,25 +207,19 @@ func (p *joinStream) vacate() { p.target.Service.Group.Go(func(cluster.Now) { p.
 func (p *joinStream) leave() { p.target.Service.Machine.Vacate(&p.seat, func() { p.out.End(io.EOF) }) }
 
 func (p *joinStream) send([]struct{}) error {
-	r := p.unsent.Swap(nil)
-	place := &perdurepb.Place{
-		Ordinal: uint32(r.Ordinal(p.seat.Join.Member)), HeartbeatMs: uint64((2 * p.liveness.Heartbeat).Milliseconds()),
-		LeaseMs: uint64(p.seat.Join.Lease / 1e6),
+	r, member := p.unsent.Swap(nil), p.seat.Join.Member
+	place := &perdurepb.Place{HeartbeatMs: uint64((2 * p.liveness.Heartbeat).Milliseconds()), LeaseMs: uint64(p.seat.Join.Lease / 1e6)}
+	if r.Lock {
+		place.Ordinal = uint32(r.Ordinal(member))
+	} else {
+		l := p.messaging.lineups.of(p.sent, r)
+		place.Ordinal, place.Members, place.Kept = l.ordinals[member], l.members, l.kept
+		if p.keeps {
+			p.sent = r
+		}
 	}
 	if place.Ordinal == 1 {
 		place.Token = r.Token
 	}
-	if !r.Lock {
-		place.Members = membersProto(r.Members)
-	}
 	return p.stream.Send(&perdurepb.JoinResponse{Place: place})
-}
-
-func membersProto(members []store.Member) (list []*perdurepb.RosterMember) {
-	for _, m := range members {
-		list = append(list, &perdurepb.RosterMember{
-			Client: m.Client, About: m.Descriptor, Weight: m.Weight, Since: m.Since, LeaseMs: uint64(m.Lease / 1e6), Absent: m.Absent,
-		})
-	}
-	return list
 }

@@ -164,7 +164,6 @@ func (msg *Messaging) getKeys(ctx context.Context, t *route.Target, m *perdurepb
 // message that they want. A keyReader belongs to one goroutine.
 type keyReader struct {
 	log    *raftlog.Log
-	copy   uint64 // of the replica whose log it is
 	values *valueCache
 	// alive returns which of the messages of a batch are the newest of their keys. It returns none
 	// if the durable has more than most keys.
@@ -191,7 +190,7 @@ func (msg *Messaging) keyReader(ctx context.Context, t *route.Target, name strin
 		})
 		return runs
 	}
-	return keyReader{log: t.Service.Log, copy: t.Service.Copy, values: &msg.values, alive: alive}
+	return keyReader{log: t.Service.Log, values: &msg.values, alive: alive}
 }
 
 // all reads the messages of keys for one answer. Those without a message get an empty value.
@@ -214,9 +213,10 @@ func (k *keyReader) all(found []store.Value) ([]*perdurepb.KeyedValue, error) {
 	return out, nil
 }
 
-// has reports whether the message of a key is among the present ones.
+// has reports whether the message of a key is among the present ones. The place counts too, because a batch
+// that has moved lacks the messages that were dead by then.
 func (k *keyReader) has(v *store.Value) bool {
-	return v.ID >= k.first && v.ID-k.first < message.ID(k.batch.Count())
+	return k.last == placeOf(k.log, v).ofBatch() && v.ID >= k.first && v.ID-k.first < message.ID(k.batch.Count())
 }
 
 // open makes the message of a key present. It reads the message alone if it can. When the caller
@@ -225,13 +225,13 @@ func (k *keyReader) open(v *store.Value) error {
 	if k.has(v) {
 		return nil
 	}
-	at := placeOf(k.copy, v).ofBatch()
+	at := placeOf(k.log, v).ofBatch()
 	if k.entry.Index() != at.entry {
 		sums, _ := k.values.sums.get(at.ofEntry())
 		k.entry = k.log.EntryReader(at.entry, sums)
 	}
 	if k.last != at {
-		k.last, k.streak = at, 0
+		k.last, k.streak, k.batch = at, 0, message.Batch{}
 	}
 	k.streak++
 	outline, ok := k.values.outlines.get(at)
@@ -289,7 +289,7 @@ func (k *keyReader) bytes(v *store.Value, from, to int) ([]byte, error) {
 		return nil, damagedKey(v, err)
 	}
 	if sums := k.entry.NewSums(); sums != nil {
-		k.values.sums.put(k.last.ofEntry(), sums, 4*len(sums), sumsMost)
+		k.values.sums.put(k.last.ofEntry(), sums, sums.Bytes(), sumsMost)
 	}
 	return data, err
 }
@@ -299,10 +299,11 @@ func (k *keyReader) matches(m *message.Matcher, v *store.Value) bool {
 	return m.Match(k.batch, int(v.ID-k.first))
 }
 
-// read reads the message of a key. The error is cluster.ErrCollected if the key has changed since.
+// read reads the message of a key. The error is cluster.ErrCollected if the key has changed since, or
+// if its message has moved.
 func (k *keyReader) read(v *store.Value, out *perdurepb.KeyedValue) error {
 	out.Id, out.Stamp, out.Updates = uint64(v.ID), v.Batch.Stamp, v.Updates
-	at := placeOf(k.copy, v)
+	at := placeOf(k.log, v)
 	if k.values.get(at, out) {
 		return nil
 	}
@@ -335,7 +336,7 @@ func (k *keyReader) keepAll(v *store.Value) {
 		for id := r.First; id <= r.Last; id++ {
 			other, out := *v, perdurepb.KeyedValue{}
 			if other.ID = id; id != v.ID && k.take(&other, &out) == nil {
-				k.values.put(placeOf(k.copy, &other), &out)
+				k.values.put(placeOf(k.log, &other), &out)
 			}
 		}
 	}

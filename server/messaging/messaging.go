@@ -34,6 +34,8 @@ type Messaging struct {
 	Dropped  atomic.Uint64 // noconfirm publishes that were not stored
 
 	values    valueCache // of keys
+	cuts      cutCache
+	lineups   lineups
 	inboxes   inboxes
 	inflating turns
 }

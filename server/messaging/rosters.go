@@ -42,9 +42,10 @@ func listRosters(svc *service.Service, from store.RosterName) *perdurepb.ListRos
 			return false
 		}
 		members += len(r.Members)
-		found[r.Name] = &perdurepb.Roster{Name: r.Name, Token: r.Token, Sticky: r.Sticky, Members: membersProto(r.Members)}
-		for i, m := range found[r.Name].Members {
-			m.Process = r.Members[i].Process
+		found[r.Name] = &perdurepb.Roster{Name: r.Name, Token: r.Token, Sticky: r.Sticky}
+		for i := range r.Members {
+			m := memberProto(&r.Members[i])
+			m.Process, found[r.Name].Members = r.Members[i].Process, append(found[r.Name].Members, m)
 		}
 		return true
 	})

@@ -21,20 +21,20 @@ const (
 	sumsMost = 64 << 20
 	// outlinesMost is enough for about as many batches of these sizes.
 	outlinesMost = sumsMost / 2
-	// directoriesMost is enough for a million messages. The others take one more read.
-	directoriesMost = 8 << 20
+	// directoriesMost is enough for more than a million messages. The others take one more read.
+	directoriesMost = 16 << 20
 	// itemBytes is about what an item takes beside its content.
 	itemBytes = 240
 )
 
 // valueCache has values of keys that were read last, and the means to read other values without
-// their whole log entries. An item is found by a place in the log of a replica, where nothing ever
+// their whole log entries. An item is found by a place in an open log, where nothing ever
 // changes. So the cache cannot be outdated: the caller knows from the state machine which message
 // is the newest.
 type valueCache struct {
 	values      placeCache[keptValue]
 	outlines    placeCache[*message.Outline] // of batches
-	sums        placeCache[raftlog.Sums]     // of entries
+	sums        placeCache[*raftlog.Sums]    // of entries
 	directories placeCache[[]byte]           // of batches, with the header before them
 	alone       atomic.Uint64                // counts the values that were read alone
 }
@@ -51,17 +51,18 @@ const admitEvery = 8
 type keptValue struct{ body, message []byte }
 
 type valueAt struct {
-	copy, entry uint64 // of the replica, and in its log
-	offset, at  uint32 // of the batch in the entry, and of the message in the batch
+	log        *raftlog.Log
+	entry      uint64
+	offset, at uint32 // of the batch in the entry, and of the message in the batch
 }
 
-func placeOf(replica uint64, v *store.Value) valueAt {
-	return valueAt{replica, v.Batch.Index, v.Batch.Offset, uint32(v.ID - v.Batch.First)}
+func placeOf(log *raftlog.Log, v *store.Value) valueAt {
+	return valueAt{log, v.Batch.Index, v.Batch.Offset, uint32(v.ID - v.Batch.First)}
 }
 
-func (p valueAt) ofBatch() valueAt { return valueAt{copy: p.copy, entry: p.entry, offset: p.offset} }
+func (p valueAt) ofBatch() valueAt { return valueAt{log: p.log, entry: p.entry, offset: p.offset} }
 
-func (p valueAt) ofEntry() valueAt { return valueAt{copy: p.copy, entry: p.entry} }
+func (p valueAt) ofEntry() valueAt { return valueAt{log: p.log, entry: p.entry} }
 
 // get fills in the message of a value, if the cache has it.
 func (c *valueCache) get(at valueAt, out *perdurepb.KeyedValue) bool {
@@ -129,8 +130,14 @@ func (c *placeCache[V]) put(at valueAt, v V, size, most int) {
 	}
 }
 
-// CachedBytes returns the size of the cache of values.
+// CachedBytes returns the memory that keeps parts of logs for readers of keys and for partial deliveries.
 func (msg *Messaging) CachedBytes() int {
 	c := &msg.values
-	return c.values.size() + c.outlines.size() + c.sums.size() + c.directories.size()
+	n := c.values.size() + c.outlines.size() + c.sums.size() + c.directories.size() + msg.cuts.batches.size() + msg.cuts.outlines.size()
+	for _, h := range msg.Services.All() {
+		if h.Log != nil {
+			n += h.Log.RescuedBytes()
+		}
+	}
+	return n
 }

@@ -160,7 +160,7 @@ func TestValuesInARowTakeFewReads(t *testing.T) {
 func TestValueSumsAreComputedAgain(t *testing.T) {
 	r := newValueRig(t, raftlog.Async, 500, false, message.Options{})
 	r.get(r.reader(), 0)
-	r.cache.sums = placeCache[raftlog.Sums]{}
+	r.cache.sums = placeCache[*raftlog.Sums]{}
 	if first, second := r.get(r.reader(), 1), r.get(r.reader(), 2); first < 500<<10 || second > 4<<10 {
 		t.Errorf("the values took %d and %d bytes", first, second)
 	}
@@ -205,4 +205,15 @@ func TestValueThatIsReadOftenEntersAFullCache(t *testing.T) {
 		}
 		r.cache.directories = placeCache[[]byte]{}
 	}
+}
+
+// A batch keeps its ids when it moves, and loses its dead messages. A range may still need one of these.
+func TestValueIsReadAtItsOwnPlace(t *testing.T) {
+	r := newValueRig(t, raftlog.Async, 250, false, message.Options{})
+	for i := 250; i < 500; i++ {
+		r.found[i].ID, r.found[i].Batch.First = r.found[i].ID-250, 1
+	}
+	k := r.reader()
+	r.get(k, 3)
+	r.get(k, 254)
 }

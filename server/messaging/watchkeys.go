@@ -1,9 +1,11 @@
 package messaging
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -27,24 +29,33 @@ const (
 	watchKeys = 256
 	// watchBytes is about how much is sent in one frame.
 	watchBytes = 256 << 10
+	// narrowKeys is the most keys of a prefix that a new watcher takes from the tree of keys, in one turn. For
+	// a wider prefix it goes through all keys in the order of their ids.
+	narrowKeys = 8192
 )
 
-// keyWatch is one watcher's stream.
-type keyWatch struct {
+// keyStream is what the streams of WatchKeys have in common.
+type keyStream struct {
 	messaging *Messaging
 	target    *route.Target
 	stream    perdurepb.Messages_WatchKeysServer
 	request   *perdurepb.WatchKeysRequest
 	opened    *perdurepb.KeysOpened
-	matcher   *message.Matcher
-	durable   uint64 // its id
 	read      keyReader
 	held      *meter.Call
+}
+
+// keyWatch is one watcher's stream.
+type keyWatch struct {
+	*keyStream
+	matcher *message.Matcher
+	watcher service.Watcher
 
 	at      message.ID      // the watcher has everything up to it
 	until   message.ID      // up to here it gets present values only
 	key     string          // where to continue while the keys are read in order
 	scans   bool            // they are
+	narrow  bool            // the present values may be few, and are not looked up yet
 	present bool            // the watcher knows that it has all values
 	owed    map[string]bool // keys whose messages were gone from the log: they have changed
 	missing int             // how often the watcher waited for them
@@ -57,11 +68,19 @@ func (msg *Messaging) WatchKeys(m *perdurepb.WatchKeysRequest, stream perdurepb.
 	defer cancel(nil)
 	var err error
 	w := &keyWatch{
-		messaging: msg, stream: stream, request: m, held: meter.Of(stream.Context()), at: message.ID(m.GetAfterId()), until: message.ID(m.GetUntilId()),
-		scans: m.GetOnce(), owed: map[string]bool{}, wake: process.NewSignal(),
+		keyStream: &keyStream{messaging: msg, stream: stream, request: m, held: meter.Of(stream.Context())},
+		at:        message.ID(m.GetAfterId()), until: message.ID(m.GetUntilId()),
+		scans: m.GetOnce(), narrow: !m.GetOnce() && m.GetPrefix() != "", owed: map[string]bool{}, wake: process.NewSignal(),
 	}
 	if w.matcher, err = message.ParseMatcher(translate.OrAll(m.GetMatcher())); err != nil {
 		return fault.Of(err)
+	}
+	run := w.run
+	if m.GetOrdered() {
+		if !m.GetOnce() || !w.matcher.All() {
+			return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "keys come in order only with once, and without a matcher")
+		}
+		run = (&keyRange{keyStream: w.keyStream}).run
 	}
 	stale := uint64(0)
 	if m.GetOnce() {
@@ -79,10 +98,17 @@ func (msg *Messaging) WatchKeys(m *perdurepb.WatchKeysRequest, stream perdurepb.
 		return msg.keysFault(err, w.target)
 	}
 	w.read = msg.keyReader(ctx, w.target, w.opened.GetDurable())
-	if err = msg.Process.SendUntil(ctx, w.run); err == nil {
+	if err = msg.Process.SendUntil(ctx, run); err == nil {
 		return nil
 	}
 	return w.target.StreamEnd(stream.Context(), err)
+}
+
+// sendOpened sends the first frame.
+func (s *keyStream) sendOpened() error {
+	o, tuning := s.opened, s.target.Cluster.Tuning
+	o.HeartbeatMs, o.TimeoutMs = uint64(tuning.ClientHeartbeat.Milliseconds()), uint64(tuning.ClientTimeout.Milliseconds())
+	return s.stream.Send(&perdurepb.WatchKeysResponse{Opened: o})
 }
 
 // run sends values until the watcher has enough.
@@ -94,7 +120,7 @@ func (w *keyWatch) run(ctx context.Context) error {
 	var behind error
 	if err := t.Do(ctx, func(svc *service.Service) {
 		if d, ok := svc.DurableByName(t.Store.ID, o.GetDurable()); ok {
-			w.durable = d.ID()
+			w.watcher.Durable = d.ID()
 		}
 		if st, ok := svc.Store(t.Store.ID); ok {
 			behind = w.begin(st)
@@ -102,14 +128,13 @@ func (w *keyWatch) run(ctx context.Context) error {
 	}); err != nil {
 		return err
 	}
-	watcher := &service.Watcher{Durable: w.durable, Wake: w.wake.Send}
-	if err := t.Do(ctx, func(svc *service.Service) { svc.Watch(watcher) }); err != nil {
+	w.watcher.Prefix, w.watcher.Wake = w.request.GetPrefix(), w.wake.Send
+	defer t.Service.Group.Go(func(cluster.Now) { t.Service.Machine.Unwatch(&w.watcher) })
+	if err := t.Do(ctx, func(svc *service.Service) { svc.Watch(&w.watcher) }); err != nil {
 		return err
 	}
-	defer t.Service.Group.Go(func(cluster.Now) { t.Service.Machine.Unwatch(watcher) })
 	o.LastId = uint64(w.until)
-	o.HeartbeatMs, o.TimeoutMs = uint64(t.Cluster.Tuning.ClientHeartbeat.Milliseconds()), uint64(t.Cluster.Tuning.ClientTimeout.Milliseconds())
-	if err := w.stream.Send(&perdurepb.WatchKeysResponse{Opened: o}); err != nil {
+	if err := w.sendOpened(); err != nil {
 		return err
 	}
 	if behind != nil {
@@ -190,11 +215,26 @@ func (w *keyWatch) wait(ctx context.Context, beat <-chan time.Time) error {
 			if !w.held.Left() {
 				continue // the client has something to read
 			}
-			if err := w.stream.Send(&perdurepb.WatchKeysResponse{NextId: uint64(w.at)}); err != nil {
+			if err := w.heartbeat(ctx); err != nil {
 				return err
 			}
 		}
 	}
+}
+
+// heartbeat sends the position of an idle watcher. That is behind the changes of other prefixes, so that the
+// client can continue there after the durable has forgotten their deletions.
+func (w *keyWatch) heartbeat(ctx context.Context) error {
+	if w.watcher.Prefix != "" {
+		var after, last message.ID
+		if err := w.target.Do(ctx, func(*service.Service) { after, last = w.watcher.Unseen() }); err != nil {
+			return err
+		}
+		if last == 0 {
+			w.at = max(w.at, after)
+		}
+	}
+	return w.stream.Send(&perdurepb.WatchKeysResponse{NextId: uint64(w.at)})
 }
 
 // look finds the next changes in a turn of the group. more is false if there are no others yet.
@@ -207,12 +247,14 @@ func (w *keyWatch) look(ctx context.Context) (values []store.Value, more bool, e
 		}
 		st, _ := svc.Store(t.Store.ID)
 		_, leads := svc.Leads()
+		after, last := w.watcher.Unseen()
+		w.at = max(w.at, after)
 		switch {
 		case t.StoreLineage(svc) != w.opened.GetLineage():
 			err = w.replaced()
-		case !found || !d.Kind().Keyed() || d.ID() != w.durable && d.Dynamic():
+		case !found || !d.Kind().Keyed() || d.ID() != w.watcher.Durable && d.Dynamic():
 			err = keyedDeleted(w.opened.GetDurable())
-		case d.ID() != w.durable:
+		case d.ID() != w.watcher.Durable:
 			err = fault.Newf(perdurepb.Reason_REASON_COMPACTED, "the definition has adopted or replaced durable %s; begin with the present values", d.Name())
 		case !leads && w.request.GetStaleMs() == 0:
 			err = t.NotLeader()
@@ -234,19 +276,37 @@ func (w *keyWatch) look(ctx context.Context) (values []store.Value, more bool, e
 			more = true // the changes since until follow
 			return
 		}
-		values = d.Changes(nil, w.at, w.until, watchKeys)
-		more = len(values) == watchKeys
-		if more && !w.present && !w.request.GetOnce() && w.until != 0 && values[watchKeys-1].ID >= w.until {
-			// Keys that have changed since the watcher began belong to the present values, too.
-			values, more = d.Changes(values, values[watchKeys-1].ID, w.until, math.MaxInt), false
-		}
-		if more {
+		if values, more = w.changes(d, last); more {
 			w.at = values[len(values)-1].ID
 		} else {
 			w.at = st.LastID()
+			w.watcher.Rest(w.at)
 		}
 	})
 	return values, more, errors.Join(turn, err)
+}
+
+// changes returns the next changes, in a turn of the group. None after the id last has the watcher's prefix.
+func (w *keyWatch) changes(d store.Durable, last message.ID) (values []store.Value, more bool) {
+	// Keys that have changed since the watcher began belong to the present values, too.
+	if w.narrow && w.at < w.until {
+		w.narrow = false
+		if values = d.Values(nil, w.request.GetPrefix(), "", narrowKeys+1); len(values) <= narrowKeys {
+			values = slices.DeleteFunc(values, func(v store.Value) bool { return v.ID <= w.at || v.ID > w.until })
+			slices.SortFunc(values, func(a, b store.Value) int { return cmp.Compare(a.ID, b.ID) })
+			return d.Changes(values, w.until, w.until, math.MaxInt), false
+		}
+	}
+	if last <= w.at {
+		return nil, false
+	}
+	most := int(min(last-w.at, watchKeys))
+	values = d.Changes(nil, w.at, w.until, most)
+	more = len(values) == most && values[most-1].ID < last
+	if more && !w.present && !w.request.GetOnce() && w.until != 0 && values[most-1].ID >= w.until {
+		return d.Changes(values, values[most-1].ID, w.until, math.MaxInt), false
+	}
+	return values, more
 }
 
 // send sends what the watcher wants of the values. all says that there were no others.
@@ -257,7 +317,7 @@ func (w *keyWatch) send(ctx context.Context, found []store.Value, all bool) erro
 	r := &perdurepb.WatchKeysResponse{}
 	size := 0
 	for i := range found {
-		v, err := w.value(&found[i])
+		v, err := w.value(ctx, &found[i])
 		if err != nil {
 			return err
 		}
@@ -290,28 +350,48 @@ func (w *keyWatch) send(ctx context.Context, found []store.Value, all bool) erro
 }
 
 // value returns what the watcher gets of a change, or nil.
-func (w *keyWatch) value(f *store.Value) (*perdurepb.KeyedValue, error) {
+func (w *keyWatch) value(ctx context.Context, f *store.Value) (*perdurepb.KeyedValue, error) {
 	if !strings.HasPrefix(f.Key, w.request.GetPrefix()) {
 		return nil, nil
 	}
 	delete(w.owed, f.Key)
+	for {
+		v, err := w.load(f)
+		if !errors.Is(err, cluster.ErrCollected) {
+			return v, err
+		}
+		var now store.Value
+		if err := w.target.Do(ctx, func(svc *service.Service) {
+			if d, ok := svc.Durable(w.watcher.Durable); ok && w.target.StoreLineage(svc) == w.opened.GetLineage() {
+				now, _ = d.Value([]byte(f.Key))
+			}
+		}); err != nil {
+			return nil, err
+		}
+		if now.ID != f.ID || now.Batch == f.Batch {
+			w.owed[f.Key] = true // it has changed, so it comes again
+			return nil, nil
+		}
+		f.Batch = now.Batch // its message has moved
+	}
+}
+
+// load is value for a change that has the prefix. Its error may be cluster.ErrCollected.
+func (w *keyWatch) load(f *store.Value) (*perdurepb.KeyedValue, error) {
 	v := &perdurepb.KeyedValue{Key: f.Key, Id: uint64(f.ID), Updates: f.Updates, Deleted: f.Deleted}
 	if f.Deleted {
 		return v, nil
 	}
 	if !w.matcher.All() {
-		err := w.read.open(f)
-		if err == nil && !w.read.matches(w.matcher, f) {
+		if err := w.read.open(f); err != nil {
+			return nil, err
+		}
+		if !w.read.matches(w.matcher, f) {
 			if v.Deleted = true; f.ID <= w.until {
 				return nil, nil
 			}
 			return v, nil
 		}
 	}
-	err := w.read.read(f, v)
-	if errors.Is(err, cluster.ErrCollected) {
-		w.owed[f.Key] = true // it has changed, so it comes again
-		return nil, nil
-	}
-	return v, err
+	return v, w.read.read(f, v)
 }

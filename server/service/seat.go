@@ -15,8 +15,8 @@ type Seat struct {
 	Join     *statepb.Join
 	Observer bool // it watches the roster that Join names, and does not enter it
 
-	// Changed gets the roster when the client has joined, and after each change. It is a copy, which
-	// the receiver may keep and must not change.
+	// Changed gets the roster when the client has joined. Then it gets a group after each change, and a lock
+	// when the client holds it. The roster is a copy, which the receiver may keep and must not change.
 	Changed func(*store.Roster)
 	// Refused gets the result if the roster does not take the client.
 	Refused func(store.Result)
@@ -25,6 +25,21 @@ type Seat struct {
 	Ended func(perdurepb.Reason)
 
 	joined bool
+	told   bool   // Changed was called
+	token  uint64 // with which the client was told that it is the first member
+}
+
+// hasNews reports whether a change of r concerns the client, which is a member or an observer.
+func (x *Seat) hasNews(r *store.Roster) bool {
+	return !x.told || !x.Join.Lock || r.Members[0].ID == x.Join.Member && r.Token != x.token
+}
+
+// tell gives the client a copy of its roster.
+func (x *Seat) tell(r *store.Roster) {
+	if x.told = true; len(r.Members) > 0 && r.Members[0].ID == x.Join.Member {
+		x.token = r.Token
+	}
+	x.Changed(r)
 }
 
 func (x *Seat) name() store.RosterName { return store.RosterName{Lock: x.Join.Lock, Name: x.Join.Name} }
@@ -38,7 +53,7 @@ func (s *Service) Sit(x *Seat) error {
 	s.seats[key] = append(s.seats[key], x)
 	if x.Observer {
 		x.joined = true
-		x.Changed(s.copyRoster(x.name()))
+		x.tell(s.copyRoster(x.name()))
 		return nil
 	}
 	s.enqueue(store.AppendJoin(nil, x.Join), issued{then: func(r store.Result) {
@@ -94,7 +109,7 @@ func (s *Service) copyRoster(name store.RosterName) *store.Roster {
 // revised tells the seats and the subscribers of a roster that it has changed.
 func (s *Service) revised(name store.RosterName) {
 	r := s.copyRoster(name)
-	streams := map[uint64]uint64{} // by member
+	streams := make(map[uint64]uint64, len(r.Members)) // by member
 	for _, m := range r.Members {
 		streams[m.ID] = m.Stream
 	}
@@ -102,7 +117,9 @@ func (s *Service) revised(name store.RosterName) {
 		switch stream, there := streams[x.Join.Member]; {
 		case !x.joined:
 		case x.Observer || there && stream == x.Join.Stream:
-			x.Changed(r)
+			if x.hasNews(r) {
+				x.tell(r)
+			}
 		case !there && name.Lock:
 			s.unseat(x)
 			x.Ended(perdurepb.Reason_REASON_FORCE_CLOSED)

@@ -43,3 +43,28 @@ func TestGroupSubscriberEndsWithItsToken(t *testing.T) {
 		s.wantEnded(t, perdurepb.Reason_REASON_FENCED)
 	}
 }
+
+func TestOnlyTheNextHolderHearsOfALock(t *testing.T) {
+	r := newRig(t)
+	seats, told := make([]*Seat, 50), 0
+	holder := uint64(0)
+	for i := range seats {
+		member := uint64(i + 1)
+		seats[i] = &Seat{Join: &statepb.Join{Lock: true, Name: "one", Member: member, Lease: 3600e9}, Changed: func(roster *store.Roster) {
+			if told++; roster.Ordinal(member) == 1 {
+				holder = member
+			}
+		}}
+		if err := r.s.Sit(seats[i]); err != nil {
+			t.Fatal(err)
+		}
+		r.settle()
+	}
+	for i, x := range seats {
+		if holder != x.Join.Member || told != len(seats)+i {
+			t.Fatalf("after %d returns, member %d holds the lock, and clients were told %d times", i, holder, told)
+		}
+		r.s.Vacate(x, func() {})
+		r.settle()
+	}
+}

@@ -198,7 +198,7 @@ func (s *Service) Apply(e cluster.Entry, out []store.Result) ([]store.Result, er
 		// The next leader starts from the replicated record and does not need these
 		// events.
 		for _, id := range s.Machine.Touched() {
-			s.watchers.wake(id)
+			s.keysChanged(id)
 		}
 		for _, id := range s.Machine.Removed() {
 			s.watchers.wake(id)
@@ -222,7 +222,7 @@ func (s *Service) Apply(e cluster.Entry, out []store.Result) ([]store.Result, er
 	s.Machine.Attached() // not needed: subscribers attach themselves after their attachment is applied
 	s.lost()
 	for _, id := range s.Machine.Touched() {
-		s.watchers.wake(id)
+		s.keysChanged(id)
 		if t := s.durables[id]; t != nil {
 			t.d.Added()
 			s.markReady(t)

@@ -2197,6 +2197,7 @@ type KeysOpened struct {
 	HeartbeatMs   uint64                 `protobuf:"varint,9,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"`
 	TimeoutMs     uint64                 `protobuf:"varint,10,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
 	NewSnapshot   bool                   `protobuf:"varint,11,opt,name=new_snapshot,json=newSnapshot,proto3" json:"new_snapshot,omitempty"` // after_id says nothing about the present keys, so all of them come first
+	DurableId     uint64                 `protobuf:"varint,12,opt,name=durable_id,json=durableId,proto3" json:"durable_id,omitempty"`       // only if the server obeys ordered; the values are then those at last_id
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2306,6 +2307,13 @@ func (x *KeysOpened) GetNewSnapshot() bool {
 		return x.NewSnapshot
 	}
 	return false
+}
+
+func (x *KeysOpened) GetDurableId() uint64 {
+	if x != nil {
+		return x.DurableId
+	}
+	return 0
 }
 
 type GetKeysRequest struct {
@@ -2478,20 +2486,26 @@ func (x *GetKeysResponse) GetLineage() uint64 {
 }
 
 type WatchKeysRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Endpoint      string                 `protobuf:"bytes,1,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
-	Durable       string                 `protobuf:"bytes,2,opt,name=durable,proto3" json:"durable,omitempty"`
-	Kind          Kind                   `protobuf:"varint,3,opt,name=kind,proto3,enum=perdure.v1.Kind" json:"kind,omitempty"` // as in GetKeysRequest
-	Name          string                 `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`                       // of the client
-	Prefix        string                 `protobuf:"bytes,5,opt,name=prefix,proto3" json:"prefix,omitempty"`                   // of the keys
-	Matcher       string                 `protobuf:"bytes,6,opt,name=matcher,proto3" json:"matcher,omitempty"`
-	AfterId       uint64                 `protobuf:"varint,7,opt,name=after_id,json=afterId,proto3" json:"after_id,omitempty"`  // only changes after it; 0: all present values first
-	UntilId       uint64                 `protobuf:"varint,8,opt,name=until_id,json=untilId,proto3" json:"until_id,omitempty"`  // last_id of the stream that this one continues, if it had not sent all present values
-	Lineage       uint64                 `protobuf:"varint,9,opt,name=lineage,proto3" json:"lineage,omitempty"`                 // of the stream that this one continues
-	Once          bool                   `protobuf:"varint,10,opt,name=once,proto3" json:"once,omitempty"`                      // end when the client has everything; values come in any order
-	StaleMs       uint64                 `protobuf:"varint,11,opt,name=stale_ms,json=staleMs,proto3" json:"stale_ms,omitempty"` // with once, as in BrowseRequest
-	Start         WatchKeysRequest_Start `protobuf:"varint,12,opt,name=start,proto3,enum=perdure.v1.WatchKeysRequest_Start" json:"start,omitempty"`
-	Complete      bool                   `protobuf:"varint,13,opt,name=complete,proto3" json:"complete,omitempty"` // the last frame was complete, or a heartbeat: the stream may continue after a fork
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Endpoint string                 `protobuf:"bytes,1,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
+	Durable  string                 `protobuf:"bytes,2,opt,name=durable,proto3" json:"durable,omitempty"`
+	Kind     Kind                   `protobuf:"varint,3,opt,name=kind,proto3,enum=perdure.v1.Kind" json:"kind,omitempty"` // as in GetKeysRequest
+	Name     string                 `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`                       // of the client
+	Prefix   string                 `protobuf:"bytes,5,opt,name=prefix,proto3" json:"prefix,omitempty"`                   // of the keys
+	Matcher  string                 `protobuf:"bytes,6,opt,name=matcher,proto3" json:"matcher,omitempty"`
+	AfterId  uint64                 `protobuf:"varint,7,opt,name=after_id,json=afterId,proto3" json:"after_id,omitempty"`  // only changes after it; 0: all present values first
+	UntilId  uint64                 `protobuf:"varint,8,opt,name=until_id,json=untilId,proto3" json:"until_id,omitempty"`  // last_id of the stream that this one continues, if it had not sent all present values
+	Lineage  uint64                 `protobuf:"varint,9,opt,name=lineage,proto3" json:"lineage,omitempty"`                 // of the stream that this one continues
+	Once     bool                   `protobuf:"varint,10,opt,name=once,proto3" json:"once,omitempty"`                      // end when the client has everything; values come in any order
+	StaleMs  uint64                 `protobuf:"varint,11,opt,name=stale_ms,json=staleMs,proto3" json:"stale_ms,omitempty"` // with once, as in BrowseRequest
+	Start    WatchKeysRequest_Start `protobuf:"varint,12,opt,name=start,proto3,enum=perdure.v1.WatchKeysRequest_Start" json:"start,omitempty"`
+	Complete bool                   `protobuf:"varint,13,opt,name=complete,proto3" json:"complete,omitempty"` // the last frame was complete, or a heartbeat: the stream may continue after a fork
+	// With once and without a matcher: send each key once, in order, as it was at one moment. Earlier servers ignore
+	// this field and the next three.
+	Ordered       bool   `protobuf:"varint,14,opt,name=ordered,proto3" json:"ordered,omitempty"`
+	From          string `protobuf:"bytes,15,opt,name=from,proto3" json:"from,omitempty"`                             // with ordered: only keys that are not less
+	Limit         uint64 `protobuf:"varint,16,opt,name=limit,proto3" json:"limit,omitempty"`                          // with ordered: at most so many keys; 0: all
+	DurableId     uint64 `protobuf:"varint,17,opt,name=durable_id,json=durableId,proto3" json:"durable_id,omitempty"` // with ordered: of the stream that this one continues, at the moment until_id
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2615,6 +2629,34 @@ func (x *WatchKeysRequest) GetComplete() bool {
 		return x.Complete
 	}
 	return false
+}
+
+func (x *WatchKeysRequest) GetOrdered() bool {
+	if x != nil {
+		return x.Ordered
+	}
+	return false
+}
+
+func (x *WatchKeysRequest) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *WatchKeysRequest) GetLimit() uint64 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+func (x *WatchKeysRequest) GetDurableId() uint64 {
+	if x != nil {
+		return x.DurableId
+	}
+	return 0
 }
 
 type WatchKeysResponse struct {
@@ -3087,25 +3129,26 @@ func (x *Turn) GetMember() uint64 {
 
 // JoinRequest: the first frame has everything but leave. Later ones have at most that.
 type JoinRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Endpoint      string                 `protobuf:"bytes,1,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
-	Lock          bool                   `protobuf:"varint,2,opt,name=lock,proto3" json:"lock,omitempty"` // else a group
-	Name          string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
-	Member        uint64                 `protobuf:"fixed64,4,opt,name=member,proto3" json:"member,omitempty"`                 // random, not 0, and the same on each stream
-	Stream        uint64                 `protobuf:"varint,5,opt,name=stream,proto3" json:"stream,omitempty"`                  // rises with each stream of the member
-	Client        string                 `protobuf:"bytes,6,opt,name=client,proto3" json:"client,omitempty"`                   // its name
-	LeaseMs       uint64                 `protobuf:"varint,7,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"` // 0: the client timeout of the cluster
-	About         string                 `protobuf:"bytes,8,opt,name=about,proto3" json:"about,omitempty"`                     // groups: the member's descriptor
-	Weight        uint32                 `protobuf:"varint,9,opt,name=weight,proto3" json:"weight,omitempty"`                  // groups
-	Sticky        bool                   `protobuf:"varint,10,opt,name=sticky,proto3" json:"sticky,omitempty"`                 // groups
-	Observer      bool                   `protobuf:"varint,11,opt,name=observer,proto3" json:"observer,omitempty"`             // groups
-	Steal         bool                   `protobuf:"varint,12,opt,name=steal,proto3" json:"steal,omitempty"`                   // locks
-	NoWait        bool                   `protobuf:"varint,13,opt,name=no_wait,json=noWait,proto3" json:"no_wait,omitempty"`   // locks: CONFLICT if it has a holder
-	Resume        bool                   `protobuf:"varint,14,opt,name=resume,proto3" json:"resume,omitempty"`                 // FENCED if the client is not a member any more
-	Process       uint64                 `protobuf:"varint,16,opt,name=process,proto3" json:"process,omitempty"`               // random, of the client process
-	Leave         bool                   `protobuf:"varint,15,opt,name=leave,proto3" json:"leave,omitempty"`                   // the server ends the stream with OK when that is stored
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Endpoint        string                 `protobuf:"bytes,1,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
+	Lock            bool                   `protobuf:"varint,2,opt,name=lock,proto3" json:"lock,omitempty"` // else a group
+	Name            string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
+	Member          uint64                 `protobuf:"fixed64,4,opt,name=member,proto3" json:"member,omitempty"`                                          // random, not 0, and the same on each stream
+	Stream          uint64                 `protobuf:"varint,5,opt,name=stream,proto3" json:"stream,omitempty"`                                           // rises with each stream of the member
+	Client          string                 `protobuf:"bytes,6,opt,name=client,proto3" json:"client,omitempty"`                                            // its name
+	LeaseMs         uint64                 `protobuf:"varint,7,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`                          // 0: the client timeout of the cluster
+	About           string                 `protobuf:"bytes,8,opt,name=about,proto3" json:"about,omitempty"`                                              // groups: the member's descriptor
+	Weight          uint32                 `protobuf:"varint,9,opt,name=weight,proto3" json:"weight,omitempty"`                                           // groups
+	Sticky          bool                   `protobuf:"varint,10,opt,name=sticky,proto3" json:"sticky,omitempty"`                                          // groups
+	Observer        bool                   `protobuf:"varint,11,opt,name=observer,proto3" json:"observer,omitempty"`                                      // groups
+	Steal           bool                   `protobuf:"varint,12,opt,name=steal,proto3" json:"steal,omitempty"`                                            // locks
+	NoWait          bool                   `protobuf:"varint,13,opt,name=no_wait,json=noWait,proto3" json:"no_wait,omitempty"`                            // locks: CONFLICT if it has a holder
+	Resume          bool                   `protobuf:"varint,14,opt,name=resume,proto3" json:"resume,omitempty"`                                          // FENCED if the client is not a member any more
+	Process         uint64                 `protobuf:"varint,16,opt,name=process,proto3" json:"process,omitempty"`                                        // random, of the client process
+	UnderstandsKept bool                   `protobuf:"varint,17,opt,name=understands_kept,json=understandsKept,proto3" json:"understands_kept,omitempty"` // groups: the server may use Place.kept
+	Leave           bool                   `protobuf:"varint,15,opt,name=leave,proto3" json:"leave,omitempty"`                                            // the server ends the stream with OK when that is stored
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *JoinRequest) Reset() {
@@ -3243,6 +3286,13 @@ func (x *JoinRequest) GetProcess() uint64 {
 	return 0
 }
 
+func (x *JoinRequest) GetUnderstandsKept() bool {
+	if x != nil {
+		return x.UnderstandsKept
+	}
+	return false
+}
+
 func (x *JoinRequest) GetLeave() bool {
 	if x != nil {
 		return x.Leave
@@ -3296,12 +3346,15 @@ func (x *JoinResponse) GetPlace() *Place {
 
 // Place is what a client knows of its group or lock.
 type Place struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Ordinal       uint32                 `protobuf:"varint,1,opt,name=ordinal,proto3" json:"ordinal,omitempty"` // 1: it is active, or holds the lock; 0: it observes
-	Token         uint64                 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`     // with ordinal 1
-	Members       []*RosterMember        `protobuf:"bytes,3,rep,name=members,proto3" json:"members,omitempty"`  // of a group, by ordinal
-	HeartbeatMs   uint64                 `protobuf:"varint,4,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"`
-	LeaseMs       uint64                 `protobuf:"varint,5,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Ordinal     uint32                 `protobuf:"varint,1,opt,name=ordinal,proto3" json:"ordinal,omitempty"` // 1: it is active, or holds the lock; 0: it observes
+	Token       uint64                 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`     // with ordinal 1
+	Members     []*RosterMember        `protobuf:"bytes,3,rep,name=members,proto3" json:"members,omitempty"`  // of a group, by ordinal; without those that kept names
+	HeartbeatMs uint64                 `protobuf:"varint,4,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"`
+	LeaseMs     uint64                 `protobuf:"varint,5,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
+	// The members that the previous place of this stream had too. Three numbers describe a run of them: its
+	// position now, its position then, and its length. Positions count from 0, and the first numbers ascend.
+	Kept          []uint32 `protobuf:"varint,6,rep,packed,name=kept,proto3" json:"kept,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3369,6 +3422,13 @@ func (x *Place) GetLeaseMs() uint64 {
 		return x.LeaseMs
 	}
 	return 0
+}
+
+func (x *Place) GetKept() []uint32 {
+	if x != nil {
+		return x.Kept
+	}
+	return nil
 }
 
 type RosterMember struct {
@@ -14279,7 +14339,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\aupdates\x18\x04 \x01(\x04R\aupdates\x12\x18\n" +
 	"\adeleted\x18\x05 \x01(\bR\adeleted\x12\x12\n" +
 	"\x04body\x18\x06 \x01(\fR\x04body\x12\x18\n" +
-	"\amessage\x18\a \x01(\fR\amessage\"\xc9\x02\n" +
+	"\amessage\x18\a \x01(\fR\amessage\"\xe8\x02\n" +
 	"\n" +
 	"KeysOpened\x12\x16\n" +
 	"\x06server\x18\x01 \x01(\tR\x06server\x12\x14\n" +
@@ -14294,7 +14354,9 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\n" +
 	"timeout_ms\x18\n" +
 	" \x01(\x04R\ttimeoutMs\x12!\n" +
-	"\fnew_snapshot\x18\v \x01(\bR\vnewSnapshot\"\xe2\x01\n" +
+	"\fnew_snapshot\x18\v \x01(\bR\vnewSnapshot\x12\x1d\n" +
+	"\n" +
+	"durable_id\x18\f \x01(\x04R\tdurableId\"\xe2\x01\n" +
 	"\x0eGetKeysRequest\x12\x1a\n" +
 	"\bendpoint\x18\x01 \x01(\tR\bendpoint\x12\x18\n" +
 	"\adurable\x18\x02 \x01(\tR\adurable\x12\x12\n" +
@@ -14308,7 +14370,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x06values\x18\x01 \x03(\v2\x16.perdure.v1.KeyedValueR\x06values\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x04R\x05count\x12.\n" +
 	"\x06opened\x18\x03 \x01(\v2\x16.perdure.v1.KeysOpenedR\x06opened\x12\x18\n" +
-	"\alineage\x18\x04 \x01(\x06R\alineage\"\xd0\x03\n" +
+	"\alineage\x18\x04 \x01(\x06R\alineage\"\xb3\x04\n" +
 	"\x10WatchKeysRequest\x12\x1a\n" +
 	"\bendpoint\x18\x01 \x01(\tR\bendpoint\x12\x18\n" +
 	"\adurable\x18\x02 \x01(\tR\adurable\x12$\n" +
@@ -14323,7 +14385,12 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	" \x01(\bR\x04once\x12\x19\n" +
 	"\bstale_ms\x18\v \x01(\x04R\astaleMs\x128\n" +
 	"\x05start\x18\f \x01(\x0e2\".perdure.v1.WatchKeysRequest.StartR\x05start\x12\x1a\n" +
-	"\bcomplete\x18\r \x01(\bR\bcomplete\"E\n" +
+	"\bcomplete\x18\r \x01(\bR\bcomplete\x12\x18\n" +
+	"\aordered\x18\x0e \x01(\bR\aordered\x12\x12\n" +
+	"\x04from\x18\x0f \x01(\tR\x04from\x12\x14\n" +
+	"\x05limit\x18\x10 \x01(\x04R\x05limit\x12\x1d\n" +
+	"\n" +
+	"durable_id\x18\x11 \x01(\x04R\tdurableId\"E\n" +
 	"\x05Start\x12\x15\n" +
 	"\x11START_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eSTART_REVISION\x10\x01\x12\x11\n" +
@@ -14370,7 +14437,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x06weight\x18\x01 \x01(\rR\x06weight\x12\x14\n" +
 	"\x05since\x18\x02 \x01(\x03R\x05since\x12\x14\n" +
 	"\x05group\x18\x03 \x01(\tR\x05group\x12\x16\n" +
-	"\x06member\x18\x04 \x01(\x06R\x06member\"\x8d\x03\n" +
+	"\x06member\x18\x04 \x01(\x06R\x06member\"\xb8\x03\n" +
 	"\vJoinRequest\x12\x1a\n" +
 	"\bendpoint\x18\x01 \x01(\tR\bendpoint\x12\x12\n" +
 	"\x04lock\x18\x02 \x01(\bR\x04lock\x12\x12\n" +
@@ -14387,16 +14454,18 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x05steal\x18\f \x01(\bR\x05steal\x12\x17\n" +
 	"\ano_wait\x18\r \x01(\bR\x06noWait\x12\x16\n" +
 	"\x06resume\x18\x0e \x01(\bR\x06resume\x12\x18\n" +
-	"\aprocess\x18\x10 \x01(\x04R\aprocess\x12\x14\n" +
+	"\aprocess\x18\x10 \x01(\x04R\aprocess\x12)\n" +
+	"\x10understands_kept\x18\x11 \x01(\bR\x0funderstandsKept\x12\x14\n" +
 	"\x05leave\x18\x0f \x01(\bR\x05leave\"7\n" +
 	"\fJoinResponse\x12'\n" +
-	"\x05place\x18\x01 \x01(\v2\x11.perdure.v1.PlaceR\x05place\"\xa9\x01\n" +
+	"\x05place\x18\x01 \x01(\v2\x11.perdure.v1.PlaceR\x05place\"\xbd\x01\n" +
 	"\x05Place\x12\x18\n" +
 	"\aordinal\x18\x01 \x01(\rR\aordinal\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\x122\n" +
 	"\amembers\x18\x03 \x03(\v2\x18.perdure.v1.RosterMemberR\amembers\x12!\n" +
 	"\fheartbeat_ms\x18\x04 \x01(\x04R\vheartbeatMs\x12\x19\n" +
-	"\blease_ms\x18\x05 \x01(\x04R\aleaseMs\"\xb7\x01\n" +
+	"\blease_ms\x18\x05 \x01(\x04R\aleaseMs\x12\x12\n" +
+	"\x04kept\x18\x06 \x03(\rR\x04kept\"\xb7\x01\n" +
 	"\fRosterMember\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x14\n" +
 	"\x05about\x18\x02 \x01(\tR\x05about\x12\x16\n" +

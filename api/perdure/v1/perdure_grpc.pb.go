@@ -54,8 +54,8 @@ type MessagesClient interface {
 	// servers would ignore the field, and let the subscriber take over.
 	SubscribeInTurn(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[SubscribeRequest, SubscribeResponse], error)
 	// Join keeps a client in a group, or at a lock. The server sends its place, and again after each
-	// change. Empty frames are heartbeats. If the stream breaks while the server leads, the client
-	// has left. A new leader keeps its place for the lease.
+	// change of a group, or when the client gets the lock. Empty frames are heartbeats. If the stream
+	// breaks while the server leads, the client has left. A new leader keeps its place for the lease.
 	Join(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[JoinRequest, JoinResponse], error)
 	// Inbox receives the replies to a client's requests, and Reply sends replies. Both need the
 	// leader, which passes replies on and does not store them. See RepliesRequest.
@@ -236,8 +236,8 @@ type MessagesServer interface {
 	// servers would ignore the field, and let the subscriber take over.
 	SubscribeInTurn(grpc.BidiStreamingServer[SubscribeRequest, SubscribeResponse]) error
 	// Join keeps a client in a group, or at a lock. The server sends its place, and again after each
-	// change. Empty frames are heartbeats. If the stream breaks while the server leads, the client
-	// has left. A new leader keeps its place for the lease.
+	// change of a group, or when the client gets the lock. Empty frames are heartbeats. If the stream
+	// breaks while the server leads, the client has left. A new leader keeps its place for the lease.
 	Join(grpc.BidiStreamingServer[JoinRequest, JoinResponse]) error
 	// Inbox receives the replies to a client's requests, and Reply sends replies. Both need the
 	// leader, which passes replies on and does not store them. See RepliesRequest.

@@ -1,6 +1,7 @@
 package messagecmd
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"errors"
@@ -93,22 +94,24 @@ func mapListCommand(p *cli.Program) *cobra.Command {
 		Short: "Print keys with their messages, in order",
 		Long: "Prints the keys as they were at one moment. Each line has the key, the id of its message, and the message.\n" +
 			"With -o json it prints JSON Lines, as perdure sub does.",
-		Example: "  perdure map ls orders seats\n  perdure map ls orders seats --prefix 12 -o json",
+		Example: "  perdure map ls orders seats\n  perdure map ls orders seats --prefix 12 -o json\n  perdure map ls orders seats --from 12B --count 10",
 		Args:    mapArgs,
 	}
 	prefix := cmd.Flags().String("prefix", "", "only keys that begin so")
+	from := cmd.Flags().String("from", "", "begin with this key, or with the next one")
+	count := cmd.Flags().Int("count", 0, "end after this many keys; 0 is never")
 	return mapping(p, cmd, true, existing, func(ctx context.Context, m *client.Map, _ []string, output cli.Format) error {
-		var text bytes.Buffer
-		for e, err := range m.Range(ctx, *prefix) {
+		text := bufio.NewWriter(p.Stdout)
+		for e, err := range m.Range(ctx, *prefix, client.FromKey(*from), client.MaxKeys(*count)) {
 			if err == nil {
-				err = printEntry(&text, e, output)
+				err = printEntry(text, e, output)
 			}
 			if err != nil {
+				_ = text.Flush() // so that the last line is whole
 				return err
 			}
 		}
-		_, err := p.Stdout.Write(text.Bytes())
-		return err
+		return text.Flush()
 	})
 }
 

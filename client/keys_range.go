@@ -1,0 +1,170 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"io"
+	"iter"
+	"maps"
+	"slices"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+)
+
+type readOption func(*readConfig)
+
+func (f readOption) applyRead(c *readConfig) { f(c) }
+
+// FromKey makes Range begin with a key, or with the next one if there is no such key. To begin behind a key,
+// append "\x00" to it.
+func FromKey(key string) ReadOption { return readOption(func(c *readConfig) { c.from = key }) }
+
+// MaxKeys ends Range after some keys. 0 means no limit.
+func MaxKeys(n int) ReadOption { return readOption(func(c *readConfig) { c.limit = n }) }
+
+// Buffered makes Range hold all keys with the prefix in memory before it yields the first. So it never fails
+// after that.
+func Buffered() ReadOption { return readOption(func(c *readConfig) { c.buffered = true }) }
+
+// Range yields the keys that begin with a prefix, all of them if it is empty, in order and as they were at one
+// moment. It reads them page by page, and the loop may change the map meanwhile.
+//
+// Range continues when the leader changes, and at another server when its stream breaks. It never mixes two
+// moments. If no server has the keys of one moment any more, the error is ErrCompacted: read the range again, or
+// use Buffered.
+func (m *Map) Range(ctx context.Context, prefix string, opts ...ReadOption) iter.Seq2[Entry, error] {
+	return func(yield func(Entry, error) bool) {
+		r := ranging{m: m, prefix: prefix, yield: yield}
+		var err error
+		if r.readConfig, err = readOptions(opts); err == nil {
+			err = r.run(ctx)
+		}
+		if err != nil && !errors.Is(err, errEnough) {
+			yield(Entry{}, during(err, "read map %s", m.opened.GetDurable()))
+		}
+	}
+}
+
+// ranging is one call of Range. After a stream has broken, it can keep to one moment in two ways. If none of the
+// remaining keys has changed, a server continues at the old moment. Otherwise the call begins again at a new moment,
+// and skips the keys that it has yielded. That fails if one of these has changed.
+type ranging struct {
+	readConfig
+	m      *Map
+	prefix string
+	yield  func(Entry, error) bool
+
+	yielded   keyTally
+	moment    *perdurepb.KeysOpened // at which the yielded keys were so
+	continues bool                  // the next stream asks for that moment
+	passed    keyTally              // by the present stream, or before it if it continues
+}
+
+// keyTally identifies the first keys of a range. Within one lineage, an id stands for a key and its value.
+type keyTally struct {
+	count int
+	last  string
+	hash  uint64 // of the ids
+}
+
+func (t *keyTally) add(v *perdurepb.KeyedValue) {
+	h := (t.hash ^ v.GetId()) * 0x9e3779b97f4a7c15
+	t.count, t.last, t.hash = t.count+1, v.GetKey(), h^h>>32
+}
+
+func (r *ranging) run(ctx context.Context) error {
+	if r.limit < 0 {
+		return refusal(ErrInvalidArgument, nil, "a limit of %d keys: it cannot be negative", r.limit)
+	}
+	if err := checkKeys(r.prefix, r.from); err != nil {
+		return err
+	}
+	ctx, cancel := until(ctx, r.m.c.ctx)
+	defer cancel()
+	stream := resumable[*keysLink]{target: r.m.c.router.leaderOf(r.m.endpoint), life: ctx, open: r.openLink, serve: r.serve}
+	stream.member = r.stale > 0
+	return stream.read()
+}
+
+// openLink opens a stream at one server.
+func (r *ranging) openLink(ctx context.Context, to *link) (*keysLink, error) {
+	ask := &perdurepb.WatchKeysRequest{
+		Durable: r.m.opened.GetDurable(), Prefix: r.prefix, Once: true, StaleMs: r.stale, Ordered: !r.buffered, From: r.from, Limit: uint64(r.limit),
+	}
+	if r.passed = (keyTally{}); r.continues {
+		r.passed, ask.From, ask.Limit = r.yielded, r.yielded.last+"\x00", uint64(max(0, r.limit-r.yielded.count))
+		ask.DurableId, ask.Lineage, ask.UntilId = r.moment.GetDurableId(), r.moment.GetLineage(), r.moment.GetLastId()
+	}
+	l, err := watchKeys(ctx, to, ask)
+	if err == nil && r.continues && l.opened.GetDurableId() == 0 {
+		l.end()
+		err = refusal(ErrCompacted, nil, "server %s runs an earlier version, which cannot continue a range", l.address)
+	}
+	return l, r.again(ctx, err)
+}
+
+// again marks the errors after which the call begins at a new moment.
+func (r *ranging) again(ctx context.Context, err error) error {
+	if errors.Is(err, ErrCompacted) || errors.Is(err, ErrEpochChanged) || r.m.recreates(ctx, err) {
+		r.continues = false
+		return reopening{err}
+	}
+	return err
+}
+
+// serve yields the keys of one stream.
+func (r *ranging) serve(l *keysLink) error {
+	defer l.end()
+	// Earlier servers send the keys in any order while they change, and then the changes.
+	ordered, found := l.opened.GetDurableId() != 0, map[string]*perdurepb.KeyedValue{}
+	for whole := false; !whole; {
+		frame, err := awaitFrame(l.link, l.stream)
+		if errors.Is(err, io.EOF) {
+			return &Error{Reason: "UNAVAILABLE", Retryable: true, Message: "the server ended the stream early"}
+		}
+		if err != nil {
+			return r.again(l.ctx, l.reason(err))
+		}
+		for _, v := range frame.GetValues() {
+			switch {
+			case ordered:
+				if err := r.pass(l, v); err != nil {
+					return err
+				}
+			case v.GetDeleted():
+				delete(found, v.GetKey())
+			case v.GetKey() >= r.from && found[v.GetKey()].GetId() < v.GetId():
+				found[v.GetKey()] = v
+			}
+		}
+		whole = frame.GetPresent()
+	}
+	for _, key := range slices.Sorted(maps.Keys(found)) {
+		if err := r.pass(l, found[key]); err != nil {
+			return err
+		}
+	}
+	if r.passed.count < r.yielded.count {
+		return r.changed()
+	}
+	return nil
+}
+
+// pass yields the next key of a stream, unless an earlier stream has brought it.
+func (r *ranging) pass(l *keysLink, v *perdurepb.KeyedValue) error {
+	if r.passed.add(v); r.passed.count <= r.yielded.count {
+		if r.passed.count == r.yielded.count && (r.passed != r.yielded || l.opened.GetLineage() != r.moment.GetLineage()) {
+			return r.changed()
+		}
+		return nil
+	}
+	r.yielded, r.moment, r.continues = r.passed, l.opened, l.opened.GetDurableId() != 0
+	if !r.yield(r.m.entry(v.GetKey(), v, l.opened.GetLineage()), nil) || r.yielded.count == r.limit {
+		return errEnough
+	}
+	return nil
+}
+
+func (r *ranging) changed() error {
+	return refusal(ErrCompacted, nil, "no server can continue after key %q, because too much has changed since the range began; read it again", r.yielded.last)
+}

@@ -1,0 +1,125 @@
+package messaging
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+
+	"github.com/perdure/perdure/cluster/raftlog"
+	"github.com/perdure/perdure/durable/dispatch"
+	"github.com/perdure/perdure/message"
+)
+
+// The limits of a cutCache, in bytes.
+const (
+	// cutBatchesMost is enough for 200,000 messages of 128 bytes.
+	cutBatchesMost = 32 << 20
+	// cutOutlinesMost is enough for 2 GiB of batches of 64 KiB.
+	cutOutlinesMost = 16 << 20
+)
+
+// cutCache serves deliveries that have only some messages of a batch. Its items are found by their place in
+// a log, as those of a valueCache are.
+type cutCache struct {
+	batches  placeCache[message.Batch] // verified; those that were read last
+	outlines placeCache[outlined]      // of many more batches
+}
+
+// outlined has the means to read single messages of a batch.
+type outlined struct {
+	outline *message.Outline
+	sums    *raftlog.Sums // of the entry
+}
+
+// damage is an error in the bytes of a batch.
+type damage struct{ error }
+
+// cutter reads the bytes of deliveries. It keeps the entry that it has read last, because neighbouring
+// deliveries often share one. It belongs to one goroutine.
+type cutter struct {
+	log   *raftlog.Log
+	cache *cutCache
+	entry raftlog.EntryReader
+}
+
+// whole returns a stored batch as it is.
+func (c *cutter) whole(b dispatch.Batch) ([]byte, error) {
+	if c.entry.Index() != b.Index {
+		c.entry = c.log.EntryReader(b.Index, nil)
+	}
+	return readBatch(&c.entry, b, 0, int(b.Bytes))
+}
+
+// readBatch returns the bytes [from, to) of a batch.
+func readBatch(entry *raftlog.EntryReader, b dispatch.Batch, from, to int) ([]byte, error) {
+	data, err := entry.Read(int(b.Offset)+from, int(b.Offset)+to)
+	if errors.Is(err, raftlog.ErrOutside) {
+		return nil, damage{err}
+	}
+	return data, err
+}
+
+// some returns a new batch with the messages of b at the positions sel.
+func (c *cutter) some(b dispatch.Batch, sel []int) ([]byte, error) {
+	at := valueAt{log: c.log, entry: b.Index, offset: b.Offset}
+	few := len(sel)*aloneCost < int(b.Bytes)
+	batch, ok := c.cache.batches.get(at)
+	if !ok {
+		if o, ok := c.cache.outlines.get(at); ok && few {
+			entry := c.log.EntryReader(b.Index, o.sums)
+			return damaged(o.outline.AppendSelection(nil, sel, func(from, to int) ([]byte, error) { return readBatch(&entry, b, from, to) }))
+		}
+		var err error
+		if batch, err = c.verify(b, at); err != nil {
+			return nil, err
+		}
+		if few {
+			c.outline(batch, at)
+		}
+	}
+	return damaged(batch.AppendSelection(nil, sel))
+}
+
+// damaged marks the errors that package message has found.
+func damaged(batch []byte, err error) ([]byte, error) {
+	if errors.Is(err, message.ErrCorrupt) || errors.Is(err, message.ErrRange) {
+		return nil, damage{err}
+	}
+	return batch, err
+}
+
+// verify reads and checks a whole batch, and keeps it.
+func (c *cutter) verify(b dispatch.Batch, at valueAt) (message.Batch, error) {
+	data, err := c.whole(b)
+	if err != nil {
+		return message.Batch{}, err
+	}
+	data = bytes.Clone(data) // else the cache may keep a whole entry for each batch
+	batch, err := message.ParseBatch(data)
+	if err == nil && batch.Count() != int(b.Count) {
+		err = fmt.Errorf("it has %d messages, not %d", batch.Count(), b.Count)
+	}
+	if err != nil {
+		return batch, damage{err}
+	}
+	size, h := cap(data), batch.Header()
+	if h.HeadCompression != message.CompressNone {
+		size += h.HeadRawLen
+	}
+	if h.BodyCompression != message.CompressNone {
+		size += h.BodyRawLen
+	}
+	if size <= cutBatchesMost/4 {
+		c.cache.batches.put(at, batch, size, cutBatchesMost)
+	}
+	return batch, nil
+}
+
+// outline keeps the outline of a batch that verify has just read.
+func (c *cutter) outline(batch message.Batch, at valueAt) {
+	if o := batch.Outline(); o != nil {
+		if sums := c.entry.Sums(); sums != nil {
+			c.cache.outlines.put(at, outlined{o, sums}, o.NameBytes()+sums.Bytes(), cutOutlinesMost)
+		}
+	}
+}

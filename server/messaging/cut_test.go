@@ -1,0 +1,94 @@
+package messaging
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/perdure/perdure/cluster/raftlog"
+	"github.com/perdure/perdure/durable/dispatch"
+	"github.com/perdure/perdure/message"
+)
+
+// cut checks a delivery of two messages, and returns how many bytes a new cutter has read for it.
+func (r *valueRig) cut(cache *cutCache, i int) int64 {
+	r.t.Helper()
+	before, b := r.fs.bytes.Load(), r.found[i].Batch
+	at := i + 1 - int(b.First)
+	data, err := (&cutter{log: r.log, cache: cache}).some(dispatch.Batch(b), []int{at, at + 2})
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	got, err := message.ParseBatch(data)
+	for k := 0; k < 2 && err == nil; k++ {
+		var m message.Message
+		if m, err = got.Message(k); !m.Equal(r.want[i+2*k]) {
+			r.t.Fatalf("message %d is %+v", i+2*k, m)
+		}
+	}
+	if err != nil || got.Count() != 2 {
+		r.t.Fatalf("%d messages: %v", got.Count(), err)
+	}
+	return r.fs.bytes.Load() - before
+}
+
+func TestPartialDeliveriesReadTheirBatchOnce(t *testing.T) {
+	for _, o := range []message.Options{{}, {Body: message.CompressS2}} {
+		r, cache := newValueRig(t, raftlog.Async, 250, true, o), new(cutCache)
+		for i := range 200 {
+			if n := r.cut(cache, i) + r.cut(cache, 250+i); (n > 0) != (i == 0) {
+				t.Fatalf("delivery %d took %d bytes", i, n)
+			}
+		}
+		if n := cache.batches.size(); n < 500<<10 || n > 600<<10 {
+			t.Errorf("500 KiB count as %d bytes", n)
+		}
+	}
+}
+
+func TestPartialDeliveriesBeyondTheCacheReadOnlyTheirMessages(t *testing.T) {
+	r, cache := newValueRig(t, raftlog.Async, 500, true, message.Options{}), new(cutCache)
+	r.cut(cache, 0)
+	cache.batches = placeCache[message.Batch]{}
+	for i := range 200 {
+		if n := r.cut(cache, i); n > 12<<10 {
+			t.Fatalf("delivery %d took %d bytes", i, n)
+		}
+	}
+}
+
+// A restore, a fork or another storage class can put other messages at the same index.
+func TestCachesTellLogsApart(t *testing.T) {
+	one, other := newValueRig(t, raftlog.Async, 500, true, message.Options{}), newValueRig(t, raftlog.Async, 500, false, message.Options{})
+	cache := new(cutCache)
+	one.cut(cache, 7)
+	other.cut(cache, 7)
+	k := other.reader()
+	k.values = &one.cache
+	one.get(one.reader(), 7)
+	other.get(k, 7)
+}
+
+func TestWholeDeliveriesShareTheirEntry(t *testing.T) {
+	r := newValueRig(t, raftlog.Async, 1, false, message.Options{})
+	c := cutter{log: r.log}
+	for _, v := range r.found {
+		if data, err := c.whole(dispatch.Batch(v.Batch)); err != nil || len(data) != int(v.Batch.Bytes) {
+			t.Fatalf("%d bytes: %v", len(data), err)
+		}
+	}
+	if n := r.fs.reads.Load(); n != 1 {
+		t.Errorf("one entry took %d reads", n)
+	}
+}
+
+func TestDamagedBatchIsNotCut(t *testing.T) {
+	r, cache := newValueRig(t, raftlog.Async, 250, false, message.Options{}), new(cutCache)
+	shifted, beyond := dispatch.Batch(r.found[0].Batch), dispatch.Batch(r.found[499].Batch)
+	shifted.Offset++
+	beyond.Bytes++
+	for _, b := range []dispatch.Batch{shifted, beyond} {
+		if _, err := (&cutter{log: r.log, cache: cache}).some(b, []int{0}); !errors.As(err, new(damage)) || cache.batches.size() > 0 {
+			t.Errorf("%+v: %v", b, err)
+		}
+	}
+}
