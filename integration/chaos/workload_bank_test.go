@@ -3,6 +3,7 @@ package chaos
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"time"
@@ -11,7 +12,8 @@ import (
 )
 
 // bank moves money between accounts under a lock, with fenced writes. The holder does not look whether it
-// still has the lock. Every read has the sum 0, a stale one too.
+// still has the lock. Every read has the sum 0, a stale one too. Empty accounts lie between the others, so
+// that a range has several pages.
 var bank = workload{
 	name:   "bank",
 	stores: []store{{name: "bank", keys: "durables: [{name: accounts, type: map}]"}},
@@ -25,10 +27,17 @@ var bank = workload{
 					opts = append(opts, client.Stale(5*time.Second))
 				}
 				var entries []client.Entry
-				if l.rng.IntN(2) == 0 {
+				switch l.rng.IntN(3) {
+				case 0:
 					entries, err = m.GetMany(l.ctx, accounts, opts...)
-				} else {
+				case 1:
 					entries, err = entriesOf(l.ctx, m, opts...)
+					checkPage(r.violate, entries, "", 0)
+				default:
+					from := fmt.Sprintf("b%03d", l.rng.IntN(emptyAccounts/2))
+					entries, err = entriesOf(l.ctx, m, append(opts, client.FromKey(from), client.MaxKeys(100))...)
+					checkPage(r.violate, entries, from, 100)
+					entries = nil // a part has no sum
 				}
 				if err == nil {
 					l.step()
@@ -50,8 +59,18 @@ var bank = workload{
 
 var accounts = []string{"a", "b", "c", "d"}
 
+// emptyAccounts is how many accounts from "b000" on never have money.
+const emptyAccounts = 400
+
 func transfer(l *life) error {
 	m, err := l.c.Map(l.ctx, "bank", "accounts")
+	if err == nil {
+		empty := map[string][]byte{}
+		for i := range emptyAccounts {
+			empty[fmt.Sprintf("b%03d", i)] = nil
+		}
+		err = m.PutMany(l.ctx, empty)
+	}
 	for err == nil && l.every(100*time.Millisecond) {
 		var lock *client.Lock
 		if lock, err = l.c.Lock(l.ctx, "bank", "bank"); err != nil {
@@ -85,16 +104,37 @@ func balance(e client.Entry) int {
 func checkSum(violate func(invariant, string, ...any), entries []client.Entry) {
 	sum, text := 0, ""
 	for _, e := range entries {
-		sum += balance(e)
-		text += fmt.Sprintf(" %s=%d (%v)", e.Key, balance(e), e.Revision)
+		if sum += balance(e); balance(e) != 0 {
+			text += fmt.Sprintf(" %s=%d (%v)", e.Key, balance(e), e.Revision)
+		}
 	}
 	if sum != 0 {
 		violate(sumIsZero, "the accounts are%s", text)
 	}
 }
 
+// checkPage checks that a range has its keys in order, and all of the empty accounts that it asked for, or none.
+// from is "" or an empty account.
+func checkPage(violate func(invariant, string, ...any), entries []client.Entry, from string, limit int) {
+	var empty []string
+	for i, e := range entries {
+		if e.Key < from || i > 0 && e.Key <= entries[i-1].Key {
+			violate(sumIsZero, "the range from %q has %s as key %d", from, e.Key, i)
+		}
+		if len(e.Key) > 1 {
+			empty = append(empty, e.Key)
+		}
+	}
+	if len(empty) > 0 && (len(empty) != cmp.Or(limit, emptyAccounts) || empty[0] != cmp.Or(from, "b000")) {
+		violate(sumIsZero, "the range from %q with the limit %d has %d empty accounts from %s on", from, limit, len(empty), empty[0])
+	}
+}
+
 func entriesOf(ctx context.Context, m *client.Map, opts ...client.ReadOption) (list []client.Entry, err error) {
 	for e, err := range m.Range(ctx, "", opts...) {
+		if errors.Is(err, client.ErrCompacted) { // its server has failed half-way
+			return entriesOf(ctx, m, append(opts, client.Buffered())...)
+		}
 		if err != nil {
 			return nil, err
 		}
