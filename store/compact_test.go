@@ -307,3 +307,16 @@ func TestSavedStateHasOnlyLiveMessages(t *testing.T) {
 		old.want(OK, AppendLoadPart(nil, 1, uint64(i), &list[i]))
 	}
 }
+
+// The files of the two levels have other bytes in the place of dead messages.
+func TestDiffIgnoresDeadMessages(t *testing.T) {
+	c, _ := sparseChurn(t, 0)
+	blanked, _ := c.save()
+	c.want(OK, AppendRaise(nil, 1))
+	hollow, _ := c.save()
+	if _, err := statefile.Diff(bytes.NewReader(blanked), bytes.NewReader(hollow), 1, func(d statefile.Difference) error {
+		return fmt.Errorf("%+v", d)
+	}); err != nil {
+		t.Error(err)
+	}
+}
