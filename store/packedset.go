@@ -12,7 +12,7 @@ import (
 // they all begin. So a member takes little memory, and the garbage collector has no pointer to follow
 // for it. The zero value is empty.
 type packedSet struct {
-	chunks btree.Map[string, *packedChunk] // by from; the first one has ""
+	chunks *btree.BTreeG[chunkRef] // the first one is from ""
 	len    int
 	top    []byte // no member is above it
 	buf    []byte // for unpack
@@ -23,6 +23,23 @@ type packedChunk struct {
 	from string
 	skip int    // all members begin with so many bytes of from
 	data []byte // the rest of each member, ascending, as putText writes it
+}
+
+// chunkRef is a chunk in the tree. Its head decides most comparisons without a look at other memory.
+type chunkRef struct {
+	head  uint64 // the first 8 bytes of from
+	from  string
+	chunk *packedChunk
+}
+
+func refTo(from string, c *packedChunk) chunkRef {
+	var head [8]byte
+	copy(head[:], from)
+	return chunkRef{binary.BigEndian.Uint64(head[:]), from, c}
+}
+
+func (a chunkRef) less(b chunkRef) bool {
+	return a.head < b.head || a.head == b.head && a.from < b.from
 }
 
 // A chunk splits above chunkMost bytes, and joins the one before it below chunkLeast.
@@ -42,10 +59,12 @@ func cutText(data []byte) (text, rest []byte) {
 
 // chunk returns the chunk to which x belongs, or nil if the set never had a member.
 func (s *packedSet) chunk(x string) (found *packedChunk) {
-	s.chunks.Descend(x, func(_ string, c *packedChunk) bool {
-		found = c
-		return false
-	})
+	if s.chunks != nil {
+		s.chunks.Descend(refTo(x, nil), func(r chunkRef) bool {
+			found = r.chunk
+			return false
+		})
+	}
 	return found
 }
 
@@ -70,8 +89,8 @@ func (c *packedChunk) seek(x string) (at, end int) {
 func (s *packedSet) add(x string) {
 	c := s.chunk(x)
 	if c == nil {
-		c = new(packedChunk)
-		s.chunks.Set("", c)
+		c, s.chunks = new(packedChunk), btree.NewBTreeGOptions(chunkRef.less, btree.Options{NoLocks: true})
+		s.chunks.Set(refTo("", c))
 	}
 	at, end := len(c.data), len(c.data)
 	if x > string(s.top) { // ids come in order
@@ -104,7 +123,7 @@ func (s *packedSet) remove(x string) {
 	c.replace(at, end, nil)
 	s.len--
 	if len(c.data) < chunkLeast && c.from != "" {
-		s.chunks.Delete(c.from)
+		s.chunks.Delete(refTo(c.from, c))
 		before := s.chunk(c.from)
 		s.pack(before, s.unpack(before, c))
 	}
@@ -149,7 +168,7 @@ func (s *packedSet) pack(c *packedChunk, members []byte) {
 	if size > chunkMost && n > 1 {
 		first, _ := cutText(members[half:])
 		next := &packedChunk{from: string(first)}
-		s.chunks.Set(next.from, next)
+		s.chunks.Set(refTo(next.from, next))
 		s.pack(c, members[:half])
 		s.pack(next, members[half:])
 		return
@@ -169,7 +188,8 @@ func (s *packedSet) ascend(x string, yield func(member []byte) bool) {
 	}
 	at, _ := first.seek(x)
 	var member []byte
-	s.chunks.Ascend(first.from, func(_ string, c *packedChunk) bool {
+	s.chunks.Ascend(refTo(first.from, first), func(r chunkRef) bool {
+		c := r.chunk
 		member = append(member[:0], c.from[:c.skip]...)
 		for data := c.data[at:]; len(data) > 0; {
 			var text []byte
