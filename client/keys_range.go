@@ -7,6 +7,7 @@ import (
 	"iter"
 	"maps"
 	"slices"
+	"sync"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 )
@@ -22,25 +23,43 @@ func FromKey(key string) ReadOption { return readOption(func(c *readConfig) { c.
 // MaxKeys ends Range after some keys. 0 means no limit.
 func MaxKeys(n int) ReadOption { return readOption(func(c *readConfig) { c.limit = n }) }
 
-// Buffered makes Range hold all keys with the prefix in memory before it yields the first. So it never fails
-// after that.
+// Buffered makes Range read all keys before it yields the first. So it never fails after that.
 func Buffered() ReadOption { return readOption(func(c *readConfig) { c.buffered = true }) }
 
+// earlyKeys is how many keys of a long range the program gets before the others have arrived.
+const earlyKeys = 16
+
 // Range yields the keys that begin with a prefix, all of them if it is empty, in order and as they were at one
-// moment. It reads them page by page, and the loop may change the map meanwhile.
+// moment. The loop may change the map. Range holds the keys in memory; FromKey and MaxKeys read a page of them.
 //
-// Range continues when the leader changes, and at another server when its stream breaks. It never mixes two
-// moments. If no server has the keys of one moment any more, the error is ErrCompacted: read the range again, or
-// use Buffered.
+// The first 16 keys of a long range come at once, and the others when all have arrived. Range never mixes two
+// moments. So the error is ErrCompacted if the server fails in between, and both one of the first keys and one of
+// the others have changed. Read the range again then, or use Buffered.
 func (m *Map) Range(ctx context.Context, prefix string, opts ...ReadOption) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
-		r := ranging{m: m, prefix: prefix, yield: yield}
+		r := ranging{m: m, prefix: prefix, early: make(chan Entry, earlyKeys)}
+		ctx, cancel := until(ctx, m.c.ctx)
+		var reading sync.WaitGroup
+		defer reading.Wait()
+		defer cancel()
 		var err error
-		if r.readConfig, err = readOptions(opts); err == nil {
-			err = r.run(ctx)
+		reading.Go(func() { // beside the loop, so that a slow loop does not keep the server
+			defer close(r.early)
+			err = r.run(ctx, opts)
+		})
+		for e := range r.early {
+			if !yield(e, nil) {
+				return
+			}
 		}
 		if err != nil && !errors.Is(err, errEnough) {
 			yield(Entry{}, during(err, "read map %s", m.opened.GetDurable()))
+			return
+		}
+		for _, e := range r.rest {
+			if !yield(e, nil) {
+				return
+			}
 		}
 	}
 }
@@ -52,7 +71,8 @@ type ranging struct {
 	readConfig
 	m      *Map
 	prefix string
-	yield  func(Entry, error) bool
+	early  chan Entry // the yielded keys
+	rest   []Entry    // that the present stream has brought behind them
 
 	yielded   keyTally
 	moment    *perdurepb.KeysOpened // at which the yielded keys were so
@@ -72,15 +92,16 @@ func (t *keyTally) add(v *perdurepb.KeyedValue) {
 	t.count, t.last, t.hash = t.count+1, v.GetKey(), h^h>>32
 }
 
-func (r *ranging) run(ctx context.Context) error {
+func (r *ranging) run(ctx context.Context, opts []ReadOption) (err error) {
+	if r.readConfig, err = readOptions(opts); err != nil {
+		return err
+	}
 	if r.limit < 0 {
 		return refusal(ErrInvalidArgument, nil, "a limit of %d keys: it cannot be negative", r.limit)
 	}
 	if err := checkKeys(r.prefix, r.from); err != nil {
 		return err
 	}
-	ctx, cancel := until(ctx, r.m.c.ctx)
-	defer cancel()
 	stream := resumable[*keysLink]{target: r.m.c.router.leaderOf(r.m.endpoint), life: ctx, open: r.openLink, serve: r.serve}
 	stream.member = r.stale > 0
 	return stream.read()
@@ -89,7 +110,7 @@ func (r *ranging) run(ctx context.Context) error {
 // openLink opens a stream at one server.
 func (r *ranging) openLink(ctx context.Context, to *link) (*keysLink, error) {
 	ask := &perdurepb.WatchKeysRequest{
-		Durable: r.m.opened.GetDurable(), Prefix: r.prefix, Once: true, StaleMs: r.stale, Ordered: !r.buffered, From: r.from, Limit: uint64(r.limit),
+		Durable: r.m.opened.GetDurable(), Prefix: r.prefix, Once: true, StaleMs: r.stale, Ordered: true, From: r.from, Limit: uint64(r.limit),
 	}
 	if r.passed = (keyTally{}); r.continues {
 		r.passed, ask.From, ask.Limit = r.yielded, r.yielded.last+"\x00", uint64(max(0, r.limit-r.yielded.count))
@@ -112,9 +133,10 @@ func (r *ranging) again(ctx context.Context, err error) error {
 	return err
 }
 
-// serve yields the keys of one stream.
+// serve takes the keys of one stream.
 func (r *ranging) serve(l *keysLink) error {
 	defer l.end()
+	r.rest = nil
 	// Earlier servers send the keys in any order while they change, and then the changes.
 	ordered, found := l.opened.GetDurableId() != 0, map[string]*perdurepb.KeyedValue{}
 	for whole := false; !whole; {
@@ -128,7 +150,7 @@ func (r *ranging) serve(l *keysLink) error {
 		for _, v := range frame.GetValues() {
 			switch {
 			case ordered:
-				if err := r.pass(l, v); err != nil {
+				if err := r.pass(l, v, !r.buffered && !frame.GetPresent()); err != nil {
 					return err
 				}
 			case v.GetDeleted():
@@ -140,7 +162,7 @@ func (r *ranging) serve(l *keysLink) error {
 		whole = frame.GetPresent()
 	}
 	for _, key := range slices.Sorted(maps.Keys(found)) {
-		if err := r.pass(l, found[key]); err != nil {
+		if err := r.pass(l, found[key], false); err != nil {
 			return err
 		}
 	}
@@ -150,16 +172,22 @@ func (r *ranging) serve(l *keysLink) error {
 	return nil
 }
 
-// pass yields the next key of a stream, unless an earlier stream has brought it.
-func (r *ranging) pass(l *keysLink, v *perdurepb.KeyedValue) error {
+// pass takes the next key of a stream, unless the program has it already. early allows to yield it at once.
+func (r *ranging) pass(l *keysLink, v *perdurepb.KeyedValue, early bool) error {
 	if r.passed.add(v); r.passed.count <= r.yielded.count {
 		if r.passed.count == r.yielded.count && (r.passed != r.yielded || l.opened.GetLineage() != r.moment.GetLineage()) {
 			return r.changed()
 		}
 		return nil
 	}
-	r.yielded, r.moment, r.continues = r.passed, l.opened, l.opened.GetDurableId() != 0
-	if !r.yield(r.m.entry(v.GetKey(), v, l.opened.GetLineage()), nil) || r.yielded.count == r.limit {
+	e := r.m.entry(v.GetKey(), v, l.opened.GetLineage())
+	if early && r.passed.count <= earlyKeys {
+		r.yielded, r.moment, r.continues = r.passed, l.opened, true
+		r.early <- e
+	} else {
+		r.rest = append(r.rest, e)
+	}
+	if r.passed.count == r.limit {
 		return errEnough
 	}
 	return nil

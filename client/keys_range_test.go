@@ -1,10 +1,12 @@
 package client_test
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc"
 
@@ -45,21 +47,23 @@ func (s rangeServer) serve(r *perdurepb.WatchKeysRequest, stream grpc.ServerStre
 func TestRangeNeverMixesTwoMoments(t *testing.T) {
 	first := rangeServer{keys: "a1 b2 c3 d4", breaks: 2}
 	page := []client.ReadOption{client.FromKey("b"), client.MaxKeys(2)}
+	const early = "A1 B1 C1 D1 E1 F1 G1 H1 I1 J1 K1 L1 M1 N1 O1 P1 "
 	for name, c := range map[string]struct {
 		servers []rangeServer // the last one serves all later streams
 		opts    []client.ReadOption
 		want    string
 	}{
-		"only yielded keys change":    {servers: []rangeServer{first, {keys: "a5 c3 d4", resumes: true}}, want: "a1 b2 c3 d4"},
-		"only remaining keys change":  {servers: []rangeServer{first, {keys: "a1 b2 d5 e6"}}, want: "a1 b2 d5 e6"},
-		"both change":                 {servers: []rangeServer{first, {keys: "a5 b2 c3 d6"}}, want: "a1 b2 outdated"},
-		"all are deleted":             {servers: []rangeServer{first, {}}, want: "a1 b2 outdated"},
-		"the store is restored":       {servers: []rangeServer{first, {keys: first.keys, lineage: 9}}, want: "a1 b2 outdated"},
-		"a break while keys are seen": {servers: []rangeServer{first, {}, {keys: "a1 b5 c6", breaks: 1}, {keys: "a1 b5 c6"}}, want: "a1 b2 outdated"},
-		"an old server takes over":    {servers: []rangeServer{first, {keys: "a1 b2 c5", old: true}}, want: "a1 b2 c5"},
-		"buffered":                    {servers: []rangeServer{first, {keys: "a5 d6"}}, opts: []client.ReadOption{client.Buffered()}, want: "a5 d6"},
-		"a page":                      {servers: []rangeServer{{keys: first.keys, breaks: 1}, {keys: first.keys, resumes: true}}, opts: page, want: "b2 c3"},
-		"a page of an old server":     {servers: []rangeServer{{keys: first.keys, old: true}}, opts: page, want: "b2 c3"},
+		"only yielded keys change":               {servers: []rangeServer{first, {keys: "a5 c3 d4", resumes: true}}, want: "a1 b2 c3 d4"},
+		"only remaining keys change":             {servers: []rangeServer{first, {keys: "a1 b2 d5 e6"}}, want: "a1 b2 d5 e6"},
+		"both change":                            {servers: []rangeServer{first, {keys: "a5 b2 c3 d6"}}, want: "a1 b2 outdated"},
+		"all are deleted":                        {servers: []rangeServer{first, {}}, want: "a1 b2 outdated"},
+		"the store is restored":                  {servers: []rangeServer{first, {keys: first.keys, lineage: 9}}, want: "a1 b2 outdated"},
+		"a break while keys are seen":            {servers: []rangeServer{first, {}, {keys: "a1 b5 c6", breaks: 1}, {keys: "a1 b5 c6"}}, want: "a1 b2 outdated"},
+		"an old server takes over":               {servers: []rangeServer{first, {keys: "a1 b2 c5", old: true}}, want: "a1 b2 c5"},
+		"only later keys of a long range change": {servers: []rangeServer{{keys: early + "a1 b2 c3", breaks: 18}, {keys: early + "a5 c6"}}, want: early + "a5 c6"},
+		"buffered":                               {servers: []rangeServer{first, {keys: "a5 d6"}}, opts: []client.ReadOption{client.Buffered()}, want: "a5 d6"},
+		"a page":                                 {servers: []rangeServer{{keys: first.keys, breaks: 1}, {keys: first.keys, resumes: true}}, opts: page, want: "b2 c3"},
+		"a page of an old server":                {servers: []rangeServer{{keys: first.keys, old: true}}, opts: page, want: "b2 c3"},
 	} {
 		inWorld(t, func(t *testing.T, w *world) {
 			streams := 0
@@ -81,7 +85,10 @@ func TestRangeNeverMixesTwoMoments(t *testing.T) {
 				t.Fatal(err)
 			}
 			var got []string
-			for e, err := range m.Range(t.Context(), "", c.opts...) {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			for e, err := range m.Range(ctx, "", c.opts...) {
+				pass(2 * time.Minute) // the context bounds only the reading
 				if errors.Is(err, client.ErrCompacted) {
 					e.Value = []byte("outdated")
 				} else if err != nil {
