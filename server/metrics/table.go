@@ -30,7 +30,7 @@ var (
 	MostClients  = servers.gauge("client_connections_limit", "Connections of clients that the server accepts. The limit of open files decides it.")
 	Streams      = servers.gauge("client_streams", "Open streams of publishers, subscribers and other clients.")
 	ClientMemory = servers.gauge("client_buffer_bytes", "Memory that holds data from and for clients. Above 128 MiB, the server slows clients down.")
-	ValueCache   = servers.gauge("value_cache_bytes", "Memory that caches the values of keys, and their places.")
+	ValueCache   = servers.gauge("value_cache_bytes", "Memory that caches the values of keys, their places, and batches for partial deliveries.")
 	Refusals     = servers.counter("publish_refusals_total", "Batches that the server refused, by the reason of the error.", "reason")
 	Unconfirmed  = servers.counter("publish_noconfirm_dropped_total", "Batches of noconfirm publishers that may not be stored.")
 	Panics       = servers.counter("panics_total", "Requests that ended with an internal error. The log has the stack.")
