@@ -277,3 +277,34 @@ func TestWatcherFollowsMovedMessages(t *testing.T) {
 	m.free()
 	m.wantAllValues(w)
 }
+
+// A replica that installs a snapshot loses its entries before its service knows the new places. A key whose
+// message has only moved never comes again, so the watcher's position must not pass it.
+func TestWatcherDoesNotPassAnUnreadKey(t *testing.T) {
+	t.Parallel()
+	m := startMap(t)
+	m.put("later")
+	m.free()
+	h := m.services.All()[0]
+	var lost error
+	if err := h.Group.Do(m.ctx(), func(cluster.Now) {
+		first, _ := h.Log.FirstIndex()
+		h.Machine.Durables(0, func(d store.Durable) bool {
+			v, ok := d.Value([]byte("000"))
+			if applied := h.Machine.Applied(); ok {
+				lost = h.Log.Checkpoint(cluster.Checkpoint{Applied: applied, First: first, Dead: []cluster.Range{{Lo: v.Batch.Index, Hi: v.Batch.Index + 1}}})
+			}
+			return !ok
+		})
+	}); err != nil || lost != nil {
+		t.Fatal(err, lost)
+	}
+	w, _, err := m.watch(&perdurepb.WatchKeysRequest{})
+	for err == nil {
+		var r *perdurepb.WatchKeysResponse
+		if r, err = w.next(); r.GetNextId() != 0 {
+			t.Fatalf("the client may continue after %d, and has got %d of 1001 keys", r.GetNextId(), len(r.GetValues()))
+		}
+	}
+	wantReason(t, err, perdurepb.Reason_REASON_OVERLOADED)
+}

@@ -187,13 +187,17 @@ func (w *keyWatch) replaced() error {
 	return fault.Newf(perdurepb.Reason_REASON_EPOCH_CHANGED, "store %s has another history than the watcher knows: a saved state was loaded, or the store began anew; begin with the present values", w.target.Store.Name)
 }
 
+func (w *keyWatch) logAhead() error {
+	return fault.Newf(perdurepb.Reason_REASON_OVERLOADED, "the log of service %s has replaced its content, and the service has not yet; try again", w.target.Service.Name)
+}
+
 // wait waits for changes, and sends heartbeats meanwhile.
 func (w *keyWatch) wait(ctx context.Context, beat <-chan time.Time) error {
 	if len(w.owed) == 0 {
 		w.missing = 0
 	} else { // the log is ahead of the service, or the next change is about to come
 		if w.missing++; w.missing > missingMost {
-			return fault.Newf(perdurepb.Reason_REASON_OVERLOADED, "the log of service %s has replaced its content, and the service has not yet; try again", w.target.Service.Name)
+			return w.logAhead()
 		}
 		select {
 		case <-time.After(missingPause): // poll: the end of an installation causes no notification here
@@ -355,7 +359,7 @@ func (w *keyWatch) value(ctx context.Context, f *store.Value) (*perdurepb.KeyedV
 		return nil, nil
 	}
 	delete(w.owed, f.Key)
-	for {
+	for polls := 0; ; {
 		v, err := w.load(f)
 		if !errors.Is(err, cluster.ErrCollected) {
 			return v, err
@@ -368,11 +372,20 @@ func (w *keyWatch) value(ctx context.Context, f *store.Value) (*perdurepb.KeyedV
 		}); err != nil {
 			return nil, err
 		}
-		if now.ID != f.ID || now.Batch == f.Batch {
+		switch {
+		case now.ID != f.ID:
 			w.owed[f.Key] = true // it has changed, so it comes again
 			return nil, nil
+		case now.Batch != f.Batch:
+			f.Batch = now.Batch // its message has moved
+		case polls == missingMost:
+			return nil, w.logAhead()
+		default:
+			// The log has installed a snapshot. In that, the message may only have moved, and then it never comes again.
+			if polls++; !process.Pause(ctx, missingPause) { // poll: the end of an installation causes no notification here
+				return nil, context.Cause(ctx)
+			}
 		}
-		f.Batch = now.Batch // its message has moved
 	}
 }
 
