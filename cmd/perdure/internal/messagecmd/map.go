@@ -101,6 +101,9 @@ func mapListCommand(p *cli.Program) *cobra.Command {
 	from := cmd.Flags().String("from", "", "begin with this key, or with the next one")
 	count := cmd.Flags().Int("count", 0, "end after this many keys; 0 is never")
 	return mapping(p, cmd, true, existing, func(ctx context.Context, m *client.Map, _ []string, output cli.Format) error {
+		if *count < 0 {
+			return cli.Usagef(cmd, "--count %d: it cannot be negative", *count)
+		}
 		text := bufio.NewWriter(p.Stdout)
 		for e, err := range m.Range(ctx, *prefix, client.FromKey(*from), client.MaxKeys(*count)) {
 			if err == nil {

@@ -70,8 +70,8 @@ func storeShowCommand(p *cli.Program) *cobra.Command {
 			return ", at most " + text
 		}
 		var pinned string
-		if s.PinnedBytes > 0 {
-			pinned = cli.BytesText(s.PinnedBytes)
+		if s.PinnedBytes >= 1<<10 { // less is within the error of the estimate
+			pinned = cli.BytesText(s.PinnedBytes) + " of settled messages; the cluster frees them from 4 MiB on, at level 0 from 64 MiB"
 		}
 		fields := []field{
 			{"store", cli.Cell(s.Name)}, {"cluster", cli.Cell(s.Cluster)},

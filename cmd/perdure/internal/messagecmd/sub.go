@@ -63,7 +63,7 @@ func SubCommand(p *cli.Program) *cobra.Command {
 	f.StringVar(&o.kind, "kind", "", "kind that the durable must have: standard, shared, last-value or map")
 	cli.Choices(cmd, "kind", "standard", "shared", "last-value", "map")
 	f.StringVar(&o.match, "match", "", "matcher of the durable, a JSON object")
-	f.BoolVar(&o.ack, "ack", false, "acknowledge printed messages")
+	f.BoolVar(&o.ack, "ack", false, "acknowledge printed messages, even if a pipe still holds them")
 	f.BoolVar(&o.standby, "standby", false, "wait while the standard durable has a subscriber, instead of taking over")
 	f.StringVar(&o.group, "group", "", "join this group, and receive from the shared durable only as its active member")
 	f.Uint32Var(&o.weight, "weight", 0, "with --standby or --group: go before those with a lower weight")
