@@ -82,7 +82,9 @@ func (s *pebbleShelf) options() *pebble.Options {
 		LBaseMaxBytes:             256 << 20,
 		BytesPerSync:              1 << 20,
 		MaxOpenFiles:              1000,
-		CacheSize:                 16 << 20,
+		// Pebble takes the room for its memtables from this size, and it usually has two. Without
+		// room for blocks, each look-up of a position would read several of them from a file.
+		CacheSize: 2*int64(s.disk.opts.MemTableBytes) + 8<<20,
 	}
 	// Pebble's own scheduler wakes ten times a second to see whether more compactions
 	// may run at a time. Here the limit is always one, so this scheduler looks only
