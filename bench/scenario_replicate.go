@@ -38,6 +38,9 @@ func replicate(r *run) (*Figures, error) {
 	if err != nil {
 		return nil, err
 	}
+	if w.voters == 0 { // no answer came within a short run
+		w.look(r.ctx, func() bool { return true })
+	}
 	f, err = r.finish(f)
 	if err != nil {
 		return nil, err
@@ -95,15 +98,18 @@ type lagWatch struct {
 }
 
 func (w *lagWatch) watch(ctx context.Context) {
-	repeat(ctx, lagPoll, func(time.Time) {
-		s, err := w.admin.Status(ctx)
-		if err != nil || !w.r.measuring.Load() {
-			return // the run reports the error
-		}
-		if c := clusterOf(s, w.r.load.Endpoint); c != nil {
-			w.note(c, time.Now())
-		}
-	})
+	repeat(ctx, lagPoll, func(time.Time) { w.look(ctx, w.r.measuring.Load) })
+}
+
+// look takes a sample, if counts reports true once the servers have answered.
+func (w *lagWatch) look(ctx context.Context, counts func() bool) {
+	s, err := w.admin.Status(ctx)
+	if err != nil || !counts() {
+		return // the run reports the error
+	}
+	if c := clusterOf(s, w.r.load.Endpoint); c != nil {
+		w.note(c, time.Now())
+	}
 }
 
 // note takes one sample. The servers are asked one after another, so a follower
