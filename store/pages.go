@@ -114,7 +114,7 @@ func (m *Machine) sources(visit func(kind byte, owner uint64, t *durable.Tracker
 }
 
 // Changed yields key and value of the pages that changed since the last call. The value
-// of a deleted page is nil. The slices are valid only during the call of yield.
+// of a deleted page is nil. A key is valid only during yield. Nobody may change a value.
 func (m *Machine) Changed(yield func(key, value []byte)) {
 	slices.SortFunc(m.gone, func(a, b [durable.KeyLen]byte) int { return bytes.Compare(a[:], b[:]) })
 	m.gone = slices.Compact(m.gone)
