@@ -92,10 +92,12 @@ func (s *packedSet) add(x string) {
 		c, s.chunks = new(packedChunk), btree.NewBTreeGOptions(chunkRef.less, btree.Options{NoLocks: true})
 		s.chunks.Set(refTo("", c))
 	}
-	at, end := len(c.data), len(c.data)
+	at := len(c.data)
 	if x > string(s.top) { // ids come in order
 		s.top = append(s.top[:0], x...)
-	} else if at, end = c.seek(x); at != end {
+	} else if from, end := c.seek(x); from == end {
+		at = from
+	} else {
 		return
 	}
 	s.len++
