@@ -1,7 +1,6 @@
 package service
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/perdure/perdure/cluster"
@@ -18,9 +17,7 @@ import (
 const (
 	// MaxReason is the longest reason of a rejected message, in bytes.
 	MaxReason = 1024
-	// maxReasons bounds the reasons that are kept for one durable, at 16 MiB. A message beyond
-	// them is a dead letter without the subscriber's text.
-	maxReasons = 1 << 14
+
 	// Failed messages that cannot be moved are tried again after a pause, which doubles.
 	minPostpone = 100e6 // nanoseconds
 	maxPostpone = 10e9
@@ -28,14 +25,14 @@ const (
 
 // failing is what the leader knows of the failed messages of a durable, beside the dispatcher.
 type failing struct {
-	most    uint32                // failed deliveries of a message; the dispatcher has the same number
-	listed  bool                  // in Service.failing
-	reasons map[message.ID]string // of rejected messages
-	errors  map[message.ID]string // of the last delivery of other failed messages
-	from    message.ID            // what is below was tried in this round
-	due     int64                 // Mono, of the next attempt
-	pause   int64                 // the last one
-	why     string                // the messages are still here
+	most    uint32     // failed deliveries of a message; the dispatcher has the same number
+	listed  bool       // in Service.failing
+	reasons reasons    // of rejected messages
+	errors  reasons    // of the last delivery of other failed messages
+	from    message.ID // what is below was tried in this round
+	due     int64      // Mono, of the next attempt
+	pause   int64      // the last one
+	why     string     // the messages are still here
 }
 
 // Reject ends deliveries: the messages are not delivered again.
@@ -63,25 +60,16 @@ type Failures struct {
 }
 
 func (f *failing) reject(runs []dispatch.Run, reason string) {
-	if f.reasons == nil {
-		f.reasons = map[message.ID]string{}
-	}
 	for _, r := range runs {
-		for id := r.First; id <= r.Last && len(f.reasons) < maxReasons; id++ {
-			f.reasons[id] = reason
-		}
+		f.reasons.set(r, reason)
 	}
 }
 
 // explain keeps the reason of a nack for those of its messages that have failed by it.
 func (t *durableDispatch) explain(n Nack, failed uint64) {
-	f := &t.failing
-	if f.errors == nil {
-		f.errors = map[message.ID]string{}
-	}
 	for _, r := range t.d.Parked(n.First, failed, nil) {
-		for id := r.First; id <= min(r.Last, n.Last) && len(f.errors) < maxReasons; id++ {
-			f.errors[id] = n.Reason
+		if r.First <= n.Last {
+			t.failing.errors.set(dispatch.Run{First: r.First, Last: min(r.Last, n.Last)}, n.Reason)
 		}
 	}
 }
@@ -110,7 +98,7 @@ func (s *Service) limitDeliveries(t *durableDispatch) {
 	if n := d.Rules().GetMaxDeliveries(); n != t.failing.most {
 		for _, r := range t.d.Parked(0, t.d.Failures(), nil) {
 			for id := r.First; id <= r.Last; id++ {
-				if _, rejected := t.failing.reasons[id]; !rejected {
+				if _, rejected := t.failing.reasons.of(id); !rejected {
 					t.d.Unpark(id, id)
 				}
 			}
@@ -184,8 +172,8 @@ func (s *Service) failuresOf(t *durableDispatch, n uint64) Failures {
 			}
 			ended, _ := d.Counts(id)
 			x := Failure{ID: id, Failed: ended + r.Ended, Batch: b}
-			if x.Reason, x.Rejected = t.failing.reasons[id]; !x.Rejected {
-				x.Reason = t.failing.errors[id]
+			if x.Reason, x.Rejected = t.failing.reasons.of(id); !x.Rejected {
+				x.Reason, _ = t.failing.errors.of(id)
 			}
 			f.Messages = append(f.Messages, x)
 		}
@@ -197,11 +185,8 @@ func (s *Service) failuresOf(t *durableDispatch, n uint64) Failures {
 func (s *Service) Buried(durable uint64) {
 	if t := s.durables[durable]; t != nil {
 		t.failing.pause, t.failing.why = 0, ""
-		if d, ok := s.Machine.Durable(durable); ok {
-			gone := func(id message.ID, _ string) bool { return !d.Pending().Contains(id) }
-			maps.DeleteFunc(t.failing.reasons, gone)
-			maps.DeleteFunc(t.failing.errors, gone)
-		}
+		t.failing.reasons.sweep(t.source)
+		t.failing.errors.sweep(t.source)
 	}
 }
 

@@ -150,7 +150,7 @@ func TestFailuresAreSkipped(t *testing.T) {
 
 // Rejected messages keep their reasons, although the durable never runs out of failed messages.
 func TestReasonsOfManyRejects(t *testing.T) {
-	const step = 1024
+	const step, maxReasons = 1024, 1 << 14
 	r := newRig(t)
 	s := r.subscribe(delays, 1, 2*maxReasons)
 	for range maxReasons/step + 1 {
@@ -162,5 +162,21 @@ func TestReasonsOfManyRejects(t *testing.T) {
 			t.Fatalf("%+v", m)
 		}
 		r.bury(f)
+	}
+}
+
+// Subscribers can reject messages faster than the leader moves them.
+func TestReasonsOfRejectsThatWait(t *testing.T) {
+	const step, steps = 1024, 20
+	r := newRig(t)
+	s := r.subscribe(delays, 1, 2*step*steps)
+	for range steps {
+		first := r.publish(step).First
+		r.s.Settle(s.ID, Settlement{Rejects: []Reject{{Range: Range{First: first, Last: first + step - 1}, Reason: "late"}}}, r.now())
+		r.settle()
+	}
+	f, _, _ := r.s.NextFailures(step*steps, r.now())
+	if m := f.Messages[len(f.Messages)-1]; len(f.Messages) != step*steps || !m.Rejected || m.Reason != "late" {
+		t.Fatalf("%d messages, the last is %+v", len(f.Messages), m)
 	}
 }
