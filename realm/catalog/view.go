@@ -39,12 +39,33 @@ type View struct {
 	Access  Access
 	Level   Level
 
+	// Position says when the realm group had this state. The machine leaves it zero.
+	Position Position
+
 	pages []page // the pages that Encode writes
 
 	// Positions in Clusters, so that finding one among a thousand clusters is cheap.
 	byID   map[uint64]int
 	byName map[string]int
 	parts  map[string][]int // by PartOf
+}
+
+// Position is a place in the history of the realm group. Its Index is 0 if the place is unknown.
+type Position struct {
+	Epoch uint16
+	Index uint64 // of an entry of the log
+}
+
+// Before reports whether both positions are known, and p is the earlier one.
+func (p Position) Before(q Position) bool {
+	return p.Index != 0 && q.Index != 0 && cmp.Or(cmp.Compare(p.Epoch, q.Epoch), cmp.Compare(p.Index, q.Index)) < 0
+}
+
+// WithPosition returns a copy of the view with a position.
+func (v *View) WithPosition(p Position) *View {
+	placed := *v
+	placed.Position = p
+	return &placed
 }
 
 // ClusterView is a cluster, which is also a group.

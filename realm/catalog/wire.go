@@ -46,7 +46,7 @@ func (m *Machine) viewPages() []page {
 // Encode returns the view for sending, or for a file. It contains only the newest
 // revision.
 func (v *View) Encode() []byte {
-	var message statepb.CatalogView
+	message := statepb.CatalogView{Epoch: uint32(v.Position.Epoch), Index: v.Position.Index}
 	for _, p := range v.pages {
 		message.Pages = append(message.Pages, &statepb.CatalogPage{Key: []byte(p.key), Value: p.value})
 	}
@@ -59,6 +59,12 @@ func (v *View) Encode() []byte {
 	}
 	out = binary.LittleEndian.AppendUint32(out, crc32.Checksum(body, castagnoli))
 	return append(out, body...)
+}
+
+// Sum returns a checksum of the content. It ignores the position, so all servers and releases have the same
+// sum for the same state.
+func (v *View) Sum() []byte {
+	return slices.Clone(v.WithPosition(Position{}).Encode()[len(viewMagic):][:4])
 }
 
 // DecodeView reads what Encode wrote. b is not kept. Errors wrap ErrView.
@@ -83,5 +89,5 @@ func DecodeView(b []byte) (*View, error) {
 	if err := m.Loaded(0); err != nil {
 		return nil, fmt.Errorf("%w: %v", ErrView, err)
 	}
-	return m.View(), nil
+	return m.View().WithPosition(Position{uint16(message.GetEpoch()), message.GetIndex()}), nil
 }

@@ -52,7 +52,7 @@ func (n *Node) confirmHere(ctx context.Context) error {
 func (n *Node) confirmAt(ctx context.Context, c CoreServer) error {
 	var have []byte
 	if v := n.View(); v != nil {
-		have = viewSum(v.Encode())
+		have = v.Sum()
 	}
 	body, err := confirmCall.AskAt(ctx, n.Peers, c.Addr, have)
 	switch {
@@ -78,8 +78,8 @@ func (n *Node) onConfirm(ctx context.Context, have []byte) ([]byte, error) {
 	if n.confirmHere(ctx) != nil || n.View() == nil {
 		return nil, nil
 	}
-	if encoded := n.View().Encode(); string(viewSum(encoded)) != string(have) {
-		return encoded, nil
+	if v := n.View(); string(v.Sum()) != string(have) {
+		return v.Encode(), nil
 	}
 	return have, nil
 }

@@ -8,6 +8,7 @@ import (
 // machine is the catalog as a group's machine.
 type machine struct {
 	*catalog.Machine
+	epoch   uint16 // of the replica
 	changed func(*catalog.View)
 	last    *catalog.View
 	onLead  func()
@@ -15,21 +16,21 @@ type machine struct {
 
 func (m *machine) Apply(e cluster.Entry, out []catalog.Result) ([]catalog.Result, error) {
 	out, err := m.Machine.Apply(e.Index, e.Term, e.Stamp, e.Commands, out)
-	m.notify()
+	m.notify(e.Index)
 	return out, err
 }
 
-func (m *machine) notify() {
+func (m *machine) notify(applied uint64) {
 	if v := m.View(); v != m.last {
 		m.last = v
-		m.changed(v)
+		m.changed(v.WithPosition(catalog.Position{Epoch: m.epoch, Index: applied}))
 	}
 }
 
 func (m *machine) Loaded(applied uint64) error {
 	err := m.Machine.Loaded(applied)
 	if err == nil {
-		m.notify()
+		m.notify(applied)
 	}
 	return err
 }

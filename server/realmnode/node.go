@@ -263,7 +263,7 @@ func (n *Node) start() error {
 	if c := log.Copy(); c.ReplicaID != id {
 		return fmt.Errorf("data: the copy of the realm group is of replica %d, not %d; %s", c.ReplicaID, id, datadir.StartEmpty)
 	}
-	machine := &machine{Machine: catalog.New(), changed: n.setView, onLead: func() {
+	machine := &machine{Machine: catalog.New(), epoch: epochOfReplica(id), changed: n.setView, onLead: func() {
 		n.WakeReadOnly.Send()
 		n.lead.Send()
 	}}

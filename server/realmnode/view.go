@@ -52,13 +52,17 @@ func (n *Node) advance(v *catalog.View) bool {
 
 // older reports whether v is certainly older than have. Within a revision, registrations
 // are only added, clusters only finish changes, and claims are only added until the next
-// epoch of a cluster.
+// epoch of a cluster. Other changes, such as a new address of a server, leave no count.
+// Then the position decides, which views of release 0.2.0 lack.
 func older(v, have *catalog.View) bool {
 	if have == nil || !have.Founded {
 		return false
 	}
-	return !v.Founded || cmp.Or(cmp.Compare(v.Revision, have.Revision), cmp.Compare(v.Changes, have.Changes), cmp.Compare(v.CoreRevision, have.CoreRevision), cmp.Compare(len(v.Servers), len(have.Servers)),
-		cmp.Compare(addressed(v), addressed(have)), cmp.Compare(epochs(v), epochs(have)), cmp.Compare(changing(have), changing(v)), cmp.Compare(claimed(v), claimed(have)), cmp.Compare(v.LockRevision, have.LockRevision)) < 0
+	counts := cmp.Or(
+		cmp.Compare(v.Revision, have.Revision), cmp.Compare(v.Changes, have.Changes), cmp.Compare(v.CoreRevision, have.CoreRevision),
+		cmp.Compare(len(v.Servers), len(have.Servers)), cmp.Compare(addressed(v), addressed(have)), cmp.Compare(epochs(v), epochs(have)),
+		cmp.Compare(changing(have), changing(v)), cmp.Compare(claimed(v), claimed(have)), cmp.Compare(v.LockRevision, have.LockRevision))
+	return !v.Founded || counts < 0 || counts == 0 && v.Position.Before(have.Position) && !slices.Equal(v.Sum(), have.Sum())
 }
 
 // addressed counts the servers that have registered an address. Core servers are in the view before that.
@@ -176,7 +180,7 @@ func (n *Node) fetch(ctx context.Context, c CoreServer) (newer bool, err error) 
 	var have []byte
 	patience := viewWait + 5*time.Second
 	if v := n.View(); v != nil {
-		have = viewSum(v.Encode())
+		have = v.Sum()
 		if v.CoreChanging {
 			patience = lookEvery / 2
 		}
@@ -196,9 +200,6 @@ func (n *Node) fetch(ctx context.Context, c CoreServer) (newer bool, err error) 
 	}
 	return true, nil
 }
-
-// viewSum returns the checksum in an encoded view.
-func viewSum(encoded []byte) []byte { return encoded[4:8] }
 
 // cache saves the view to disk whenever it changes.
 func (n *Node) cache(ctx context.Context) {
@@ -231,10 +232,8 @@ func (n *Node) onView(ctx context.Context, have []byte) ([]byte, error) {
 	defer cancel()
 	for {
 		v, changed := n.Watch()
-		if v != nil && v.Founded {
-			if encoded := v.Encode(); string(viewSum(encoded)) != string(have) {
-				return encoded, nil
-			}
+		if v != nil && v.Founded && !slices.Equal(v.Sum(), have) {
+			return v.Encode(), nil
 		}
 		select {
 		case <-changed:

@@ -1,8 +1,10 @@
 package realmnode
 
 import (
+	"slices"
 	"testing"
 
+	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/realm/catalog"
 )
 
@@ -46,5 +48,54 @@ func TestViewKeepsTheAddressesOfCoreServers(t *testing.T) {
 	registered := &catalog.View{Founded: true, Servers: []catalog.Server{{Name: "s1"}, {Name: "s2", Client: "127.0.0.1:1"}}}
 	if !older(founded, registered) || older(registered, founded) {
 		t.Error("the view without the address does not count as the older one")
+	}
+}
+
+// Two core servers apply the same log, in which a server registers another address. One of them lags behind,
+// and its answer arrives late. With the old address, the other one would not reach that server again.
+func TestLateViewDoesNotBringBackAnAddress(t *testing.T) {
+	log := [][]byte{
+		catalog.Found{RealmID: [16]byte{1}, Core: []catalog.CoreServer{{Name: "s1", Peer: "s1:1"}}}.Encode(),
+		catalog.Register{Server: catalog.Server{Name: "s3", Client: "old:0", Peer: "old:1"}}.Encode(),
+		catalog.Register{Server: catalog.Server{Name: "s3", Client: "new:0", Peer: "new:1"}}.Encode(),
+	}
+	replay := func(epoch uint16, entries int) *Node {
+		n := &Node{}
+		n.mu.change = make(chan struct{})
+		m := &machine{Machine: catalog.New(), epoch: epoch, changed: n.setView}
+		for i, command := range log[:entries] {
+			if _, err := m.Apply(cluster.Entry{Index: uint64(1 + i), Term: 1, Commands: [][]byte{command}}, nil); err != nil {
+				t.Fatal(err)
+			}
+		}
+		return n
+	}
+	for _, tc := range []struct {
+		name      string
+		own, from *Node
+		want      string
+	}{
+		{"an earlier entry", replay(0, 3), replay(0, 2), "new:1"},
+		{"a later entry", replay(0, 2), replay(0, 3), "new:1"},
+		{"an earlier epoch", replay(1, 2), replay(0, 3), "old:1"},
+	} {
+		answer, err := tc.from.onView(t.Context(), tc.own.View().Sum())
+		if err != nil {
+			t.Fatal(err)
+		}
+		v, err := catalog.DecodeView(answer)
+		if err != nil {
+			t.Fatal(err)
+		}
+		tc.own.advance(v)
+		if s, _ := tc.own.View().Server("s3"); s.Peer != tc.want {
+			t.Errorf("after the view of %s, s3 is at %q, want %q", tc.name, s.Peer, tc.want)
+		}
+	}
+
+	// Release 0.2.0 drops the position, and takes the sum from what it encodes. With another sum, it would ask without a pause.
+	v := replay(0, 3).View()
+	if earlier := v.WithPosition(catalog.Position{}).Encode()[4:8]; !slices.Equal(v.Sum(), earlier) {
+		t.Errorf("the sum is %x, and %x without the position", v.Sum(), earlier)
 	}
 }

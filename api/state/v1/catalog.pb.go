@@ -3890,8 +3890,12 @@ func (x *CatalogClaimed) GetTag() uint64 {
 
 // CatalogView carries a view to servers that have no replica of the realm group.
 type CatalogView struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Pages         []*CatalogPage         `protobuf:"bytes,1,rep,name=pages,proto3" json:"pages,omitempty"` // ascending keys
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Pages []*CatalogPage         `protobuf:"bytes,1,rep,name=pages,proto3" json:"pages,omitempty"` // ascending keys
+	// The realm group had these pages in this epoch, after the entry with this index.
+	// Release 0.2.0 sends neither, so the index is 0.
+	Epoch         uint32 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Index         uint64 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3931,6 +3935,20 @@ func (x *CatalogView) GetPages() []*CatalogPage {
 		return x.Pages
 	}
 	return nil
+}
+
+func (x *CatalogView) GetEpoch() uint32 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *CatalogView) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
 }
 
 type CatalogPage struct {
@@ -4309,9 +4327,11 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\x0eCatalogClaimed\x12\x18\n" +
 	"\areplica\x18\x01 \x01(\x04R\areplica\x12\x16\n" +
 	"\x06server\x18\x02 \x01(\x04R\x06server\x12\x10\n" +
-	"\x03tag\x18\x03 \x01(\x04R\x03tag\"B\n" +
+	"\x03tag\x18\x03 \x01(\x04R\x03tag\"n\n" +
 	"\vCatalogView\x123\n" +
-	"\x05pages\x18\x01 \x03(\v2\x1d.perdure.state.v1.CatalogPageR\x05pages\"5\n" +
+	"\x05pages\x18\x01 \x03(\v2\x1d.perdure.state.v1.CatalogPageR\x05pages\x12\x14\n" +
+	"\x05epoch\x18\x02 \x01(\rR\x05epoch\x12\x14\n" +
+	"\x05index\x18\x03 \x01(\x04R\x05index\"5\n" +
 	"\vCatalogPage\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05valueB1Z/github.com/perdure/perdure/api/state/v1;statepbb\x06proto3"
