@@ -95,7 +95,7 @@ type Group[R any] struct {
 	confirming confirming    // see ConfirmTogether
 
 	// gathers says that proposals wait in the replica, whose deadline brings another turn. Further small
-	// ones then need not wake the loop. Whoever clears it looks into the inbox afterwards.
+	// ones then need not wake the loop. The loop looks into the inbox after it has cleared the flag.
 	gathers atomic.Bool
 
 	quiet   atomic.Bool // the replica needs no ticks

@@ -250,7 +250,7 @@ func TestChosenLeaderRefusesToBeSpread(t *testing.T) {
 	}
 }
 
-// A service that an operator asked for in vain may lead the next term for another reason. Nobody has chosen it then.
+// An operator chooses a service, and the leader refuses. That service may still win the next term. It does not count as chosen then.
 func TestRefusedChoiceDoesNotCount(t *testing.T) {
 	t.Parallel()
 	nodes := three(t)
