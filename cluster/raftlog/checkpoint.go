@@ -20,7 +20,7 @@ func (l *Log) Checkpoint(p cluster.Checkpoint) error {
 	if err != nil {
 		return err
 	}
-	if l.engine.journal != nil && (work >= besideBytes || l.engine.beside.busy()) {
+	if l.engine.journal != nil && (work >= besideBytes || l.engine.opts.allBeside || l.engine.beside.busy()) {
 		l.checkpointBeside(c, work)
 		return nil
 	}

@@ -201,15 +201,22 @@ func TestCrashEverywhere(t *testing.T) {
 func crashEverywhere(t *testing.T, journal bool) {
 	for _, test := range []struct {
 		mode    Mode
-		percent int // of what was not synced that survives; 100 is the end of the process
-	}{{Sync, 0}, {Sync, 100}, {Sync, 50}, {Async, 100}, {Async, 0}, {Async, 50}} {
-		t.Run(fmt.Sprintf("%v/%d", test.mode, test.percent), func(t *testing.T) {
+		percent int  // of what was not synced that survives; 100 is the end of the process
+		beside  bool // appends overtake the checkpoints, as they do with large ones
+	}{{Sync, 0, false}, {Sync, 100, false}, {Sync, 50, false}, {Async, 100, false}, {Async, 0, false}, {Async, 50, false}, {Sync, 0, true}, {Async, 100, true}} {
+		name := fmt.Sprintf("%v/%d", test.mode, test.percent)
+		if test.beside {
+			if name += "/beside"; !journal {
+				continue
+			}
+		}
+		t.Run(name, func(t *testing.T) {
 			steps := 200
 			if test.percent == 50 {
 				steps = 120
 			}
 			o := crashOptions(t, test.mode, nil)
-			o.inPebble = !journal
+			o.inPebble, o.allBeside = !journal, test.beside
 			points, p := crashRun(t, o, 1, steps, test.percent)
 			if len(points) < 60 {
 				t.Fatalf("only %d crash points", len(points))
@@ -375,7 +382,7 @@ func crashAgain(t *testing.T, mode Mode, seed uint64) {
 	for round := range 12 {
 		o := crashOptions(t, mode, steady{fs})
 		o.SyncInterval = time.Millisecond // beside the steps
-		o.eager = rng.IntN(2) == 0
+		o.eager, o.allBeside = rng.IntN(2) == 0, round%3 == 1
 		e, err := Open(o)
 		if err != nil {
 			t.Fatalf("seed %d round %d: %v", seed, round, err)
@@ -401,6 +408,7 @@ func crashAgain(t *testing.T, mode Mode, seed uint64) {
 			}
 		}
 		l.drain()
+		e.beside.wait()
 		// With this the model is exact: else checkpoints might be missing.
 		if err := e.journal.db.LogData(nil, pebble.Sync); err != nil {
 			t.Fatal(err)

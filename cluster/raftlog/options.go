@@ -77,6 +77,8 @@ type Options struct {
 	inPebble bool
 	// eager moves entries in the journal whenever it can; for tests.
 	eager bool
+	// allBeside writes small checkpoints beside their groups, too; for tests.
+	allBeside bool
 	// tune changes Pebble's options; for tests.
 	tune func(*pebble.Options)
 }
