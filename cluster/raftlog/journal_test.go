@@ -161,7 +161,7 @@ func TestNewerVoteIsKept(t *testing.T) {
 // replaced entries must not reappear.
 func TestMovedEntryOverwrites(t *testing.T) {
 	r := newJournalRig(t, Sync)
-	r.engine.journal.thrift.part = 1
+	r.engine.journal.thrift.share = 1
 	put := func(term uint64, from, to uint64) {
 		var entries []*pb.Entry
 		for i := from; i <= to; i++ {

@@ -15,15 +15,17 @@ import (
 // thrift says how much unneeded data tidy tolerates, since freeing disk space costs
 // writes.
 type thrift struct {
-	part   int64 // a segment is rewritten if at most this part of it is needed
-	waste  int64 // and only if the segments take more than this many times the needed bytes
-	allow  int64 // plus this many segments
-	behind int   // segments that an opening may have to read before entries move for it
+	share  float64 // a segment is rewritten if at most this share of it is needed
+	waste  float64 // and only if the segments take more than this many times the needed bytes
+	allow  int     // plus this many segments
+	behind int     // segments that an opening may have to read before entries move for it
 }
 
 var (
-	usual = thrift{part: 4, waste: 2, allow: 4, behind: 8}
-	eager = thrift{part: 1, waste: 2} // moves whatever it can
+	// Above its waste, some segment always has less than its share. Compaction keeps the needed entries
+	// below twice their pending messages, so the journal stays below three times these.
+	usual = thrift{share: 2.0 / 3, waste: 1.5, allow: 4, behind: 8}
+	eager = thrift{share: 1, waste: 2} // moves whatever it can
 )
 
 // saving returns the thrift that applies now. On a nearly full disk, space is worth
@@ -31,10 +33,13 @@ var (
 func (s *journalShelf) saving() thrift {
 	t := s.thrift
 	if s.disk.reserve.says() != cluster.SpaceEnough {
-		t.part, t.waste, t.allow = min(t.part, 2), 1, min(t.allow, 2)
+		t.waste, t.allow = 1, min(t.allow, 2)
 	}
 	return t
 }
+
+// mostMoved returns how many needed bytes a segment may have, if it is to be rewritten.
+func (s *journalShelf) mostMoved() int64 { return int64(s.thrift.share * float64(s.segment)) }
 
 // flush syncs everything that was appended.
 func (s *journalShelf) flush() error { return s.journal.Sync() }
@@ -230,12 +235,12 @@ func (s *journalShelf) sparse(full []uint64) uint64 {
 	for _, n := range full {
 		live := w.live[n]
 		total += live
-		if live > 0 && live <= s.segment/t.part && !s.isStuck(n) && (best == 0 || live < w.live[best]) {
+		if live > 0 && live <= s.mostMoved() && !s.isStuck(n) && (best == 0 || live < w.live[best]) {
 			best = n
 		}
 	}
 	// Segments that only captures keep are not a reason to move entries out of others.
-	if int64(len(full)-s.kept) <= t.waste*(total/s.segment)+t.allow {
+	if float64(len(full)-s.kept-t.allow) <= t.waste*float64(total/s.segment) {
 		return 0
 	}
 	return best
@@ -288,7 +293,7 @@ func (s *journalShelf) isStuck(segment uint64) bool {
 // are too many. An entry with a damaged record stays, so that a read of it reports
 // the damage. An entry with a damaged position stays too, and so do all behind it.
 func (s *journalShelf) movable(segment uint64, hot bool) (moves []moving, err error) {
-	left := s.segment / s.saving().part
+	left := s.mostMoved()
 	err = s.journal.Scan(segment, func(r journal.Record, at journal.Position) error {
 		if r.Kind != journalEntry && r.Kind != journalMoved || left < 0 {
 			return nil
@@ -329,11 +334,7 @@ func (s *journalShelf) needed(r journal.Record, at journal.Position) (p *placed,
 // new positions.
 func (s *journalShelf) moveTo(moves []moving) (err error) {
 	slices.Reverse(moves)
-	records := make([]journal.Record, len(moves))
-	for i := range moves {
-		records[i] = moves[i].record
-	}
-	at, err := s.journal.Append(nil, records)
+	at, err := s.appendMoved(moves)
 	if err == nil {
 		// Pebble must not name a position that is not on disk.
 		err = s.journal.Sync()
@@ -353,6 +354,22 @@ func (s *journalShelf) moveTo(moves []moving) (err error) {
 		}
 	}
 	return s.db.Apply(b, pebble.NoSync)
+}
+
+// appendMoved appends entries in pieces of an eighth of a segment. So the appends of groups wait for one piece at most.
+func (s *journalShelf) appendMoved(moves []moving) (at []journal.Position, err error) {
+	var piece []journal.Record
+	var size int64
+	for i := range moves {
+		piece, size = append(piece, moves[i].record), size+moves[i].size
+		if size >= s.segment/8 || i == len(moves)-1 {
+			if at, err = s.journal.Append(at, piece); err != nil {
+				return nil, err
+			}
+			piece, size = piece[:0], 0
+		}
+	}
+	return at, nil
 }
 
 // moved records the new position of an entry, if it is still needed. The caller holds

@@ -86,6 +86,40 @@ func spaceComesBack(t *testing.T, keep uint64, held int) {
 	}
 }
 
+// Entries stay for good among dead ones, in any share. The journal takes one and a half times their size, and a constant.
+func TestJournalFollowsTheLiveBytes(t *testing.T) {
+	const size, count, segment = 1 << 10, 2000, 32 << 10
+	for _, stays := range []uint64{1, 3, 5, 6, 9} { // of ten
+		fs := vfs.NewMem()
+		o := testOptions(t, Async, fs)
+		o.SegmentBytes = segment
+		e, err := Open(o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		l, err := e.Create(7, Copy{ReplicaID: 1, Voters: clustertest.Voters})
+		if err != nil {
+			t.Fatal(err)
+		}
+		body := strings.Repeat("x", size)
+		for i := uint64(1); i <= count; i++ {
+			l.Append(cluster.Write{Entries: []*pb.Entry{data(i, 1, body)}}, func(bool) {})
+			if i%10 == 0 {
+				if err := errors.Join(l.Checkpoint(cluster.Checkpoint{Applied: i, First: i + 1, Dead: []cluster.Range{{Lo: i - 9 + stays, Hi: i + 1}}}), e.note()); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		live := int64(count / 10 * stays * (size + 100)) // with the headers of the records
+		if got := fsSize(t, fs, "log/"+dataDir+"/"+journalDir); got > live*3/2+10*segment {
+			t.Errorf("%d of ten entries stay: %d KiB take %d KiB", stays, live>>10, got>>10)
+		}
+		if err := e.Close(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
 // openSaves are open captures, each with the entries that it must be able to read.
 type openSaves []struct {
 	cluster.Capture
