@@ -15,6 +15,7 @@ import (
 // messages within the credit, and accepts settlements.
 type fakeDurable struct {
 	ackTimeoutMs uint64 // only told to subscribers; set it before the first one
+	awaited      bool   // the same
 
 	mu       sync.Mutex
 	changed  chan struct{} // closed at each change
@@ -152,7 +153,7 @@ func (d *fakeDurable) next(s *fakeSubscriber) (*perdurepb.SubscribeResponse, <-c
 		return r, nil, nil
 	}
 	var b message.Builder
-	delivery := &perdurepb.Delivery{AckTimeoutMs: d.ackTimeoutMs, Stamp: 1e18}
+	delivery := &perdurepb.Delivery{AckTimeoutMs: d.ackTimeoutMs, Awaited: d.awaited, Stamp: 1e18}
 	for _, id := range d.ids {
 		size := uint64(len(d.bodies[id])) + 8
 		if b.Len() >= d.most || s.messages == 0 || s.bytes <= 0 && s.held > 0 {

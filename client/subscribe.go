@@ -51,6 +51,7 @@ type Subscription struct {
 		token   uint64 // of the group, under which the program got its messages
 		echoes  echoes
 		tempo   tempo
+		awaited bool        // the last delivery said that messages wait for settlements
 		timer   *time.Timer // flushes settlements
 
 		window, windowBytes uint64 // credit that the server started with
@@ -344,11 +345,11 @@ func (s *Subscription) wait(ctx context.Context) error {
 		s.mu.tempo.rest()
 	}
 	s.resumeCredit()
+	s.mu.waiting++
 	// Without credit the server waits for us.
-	if s.mu.ledger.messages > 0 && (s.mu.out >= s.mu.window || s.mu.outBytes >= s.mu.windowBytes) {
+	if s.mu.ledger.messages > 0 && (s.mu.out >= s.mu.window || s.mu.outBytes >= s.mu.windowBytes || s.starves()) {
 		s.nudgeLocked()
 	}
-	s.mu.waiting++
 	s.mu.Unlock()
 	var err error
 	select {

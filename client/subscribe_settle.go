@@ -168,11 +168,14 @@ func (s *Subscription) dropEchoes(c *chunk) (copies idRanges) {
 	return copies
 }
 
-// flushSoon sends settlements at once if they give back half of the credit, and
-// otherwise within ackDelay.
+// starves reports whether the program has no work, while messages wait for its settlements.
+func (s *Subscription) starves() bool { return s.mu.awaited && s.mu.handed == 0 && s.mu.waiting > 0 }
+
+// flushSoon sends settlements at once if they give back half of the credit, or if the program starves.
+// Otherwise it sends them within ackDelay.
 func (s *Subscription) flushSoon() {
 	g := &s.mu.ledger
-	if 2*g.messages >= s.mu.window || 2*g.bytes >= s.mu.windowBytes || s.mu.draining {
+	if 2*g.messages >= s.mu.window || 2*g.bytes >= s.mu.windowBytes || s.mu.draining || s.starves() {
 		s.nudgeLocked()
 		return
 	}

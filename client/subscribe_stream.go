@@ -376,6 +376,7 @@ func (s *Subscription) deliver(l *subscribeLink, frame *perdurepb.SubscribeRespo
 	defer s.mu.Unlock()
 	s.mu.out += uint64(c.left)
 	s.mu.outBytes += frame.Delivery.Bytes
+	s.mu.awaited = frame.Delivery.Awaited
 	if !s.mu.echoes.empty() {
 		if copies := s.dropEchoes(c); len(copies) > 0 {
 			s.mu.ledger.again(copies)

@@ -82,3 +82,38 @@ func TestOnlyAWaitingProgramAsksForAnswers(t *testing.T) {
 		})
 	}
 }
+
+// With an order by key, the next messages come only after the acknowledgements. A program without work must not hold these back.
+func TestAwaitedAcknowledgementsLeaveWhenTheWorkIsDone(t *testing.T) {
+	for _, awaited := range []bool{false, true} {
+		for _, workers := range []int{1, 4} {
+			inWorld(t, func(t *testing.T, w *world) {
+				w.durable.awaited = awaited
+				w.durable.add(numbered(3)...)
+				conn := w.connect()
+				defer closeAll(t, conn)
+				s := subscribe(t, conn)
+				last := make(chan struct{})
+				go func() {
+					_ = s.Consume(t.Context(), func(_ context.Context, d client.Delivery) error { // ends with the client
+						if d.ID() == 3 {
+							<-last
+						}
+						return nil
+					}, client.Workers(workers))
+				}()
+				sent := func() (some bool) {
+					synctest.Wait() // the fake clock stands still
+					w.with(func() { some = len(w.settles) > 0 })
+					return some
+				}
+				if sent() {
+					t.Errorf("awaited %v, %d workers: a settlement left while a handler was busy", awaited, workers)
+				}
+				if close(last); sent() != awaited {
+					t.Errorf("awaited %v, %d workers: a settlement left at once: %v", awaited, workers, !awaited)
+				}
+			})
+		}
+	}
+}

@@ -54,7 +54,7 @@ func (p *subscribeStream) deliver(read *cutter, d *service.Delivery) error {
 	if err != nil {
 		return err
 	}
-	r := &perdurepb.SubscribeResponse{Delivery: &perdurepb.Delivery{Ids: ids, Stamp: d.Batch.Stamp, Bytes: d.Bytes, AckTimeoutMs: uint64(d.Timeout / 1e6)}, Batch: batch}
+	r := &perdurepb.SubscribeResponse{Delivery: &perdurepb.Delivery{Ids: ids, Stamp: d.Batch.Stamp, Bytes: d.Bytes, AckTimeoutMs: uint64(d.Timeout / 1e6), Awaited: d.Awaited}, Batch: batch}
 	if l := d.Lifetime; l.Mortal && (l.TTL != 0 || hasControl(r.Batch)) {
 		r.Delivery.Lifetime = &perdurepb.Lifetime{Age: p.target.Service.Group.Mono() - l.Born, MessageTtl: l.TTL}
 	}

@@ -78,6 +78,9 @@ func TestOrderByKey(t *testing.T) {
 	r.s.Unreadable(u) // the log does not answer now
 	r.learn()
 	s.wantIDs(t, 1, 2, 3, 6)
+	if !s.got[0].Awaited {
+		t.Error("the subscriber is not told that messages wait for its acknowledgements")
+	}
 	r.s.Settle(s.ID, acks(1, 1), r.now())
 	r.settle()
 	s.wantIDs(t, 1, 2, 3, 6, 4)
@@ -91,6 +94,9 @@ func TestOrderByKey(t *testing.T) {
 	s.wantEnded(t, perdurepb.Reason_REASON_NOT_LEADER)
 	s = r.subscribe(delays, 2, 100)
 	s.wantIDs(t, 2, 3, 4, 5, 6, 7)
+	if s.got[0].Awaited {
+		t.Error("messages without an order are awaited")
+	}
 	if _, ok := r.s.NextUnread(); ok {
 		t.Error("keys are read that do not matter")
 	}

@@ -17,6 +17,7 @@ type Delivery struct {
 	Counts  []Count // of messages that have one above 0
 	Bytes   uint64  // of credit
 	Timeout int64   // nanoseconds within which the subscriber must settle the messages; 0 is no limit
+	Awaited bool    // messages of the durable wait until others with their keys are settled
 	Passed  *Passed // messages that are not stored; nil for stored ones
 
 	Lifetime Lifetime

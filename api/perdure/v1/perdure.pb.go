@@ -4654,6 +4654,7 @@ type Delivery struct {
 	Possible      []uint32  `protobuf:"varint,5,rep,packed,name=possible,proto3" json:"possible,omitempty"`                        // deliveries that may have happened
 	Bytes         uint64    `protobuf:"varint,6,opt,name=bytes,proto3" json:"bytes,omitempty"`                                     // of credit that this delivery uses
 	AckTimeoutMs  uint64    `protobuf:"varint,7,opt,name=ack_timeout_ms,json=ackTimeoutMs,proto3" json:"ack_timeout_ms,omitempty"` // the delivery fails unless it is settled or extended within this time; 0: never
+	Awaited       bool      `protobuf:"varint,8,opt,name=awaited,proto3" json:"awaited,omitempty"`                                 // later messages wait for their keys: send settlements as soon as the program has no work left
 	Nonpersistent bool      `protobuf:"varint,40,opt,name=nonpersistent,proto3" json:"nonpersistent,omitempty"`                    // the messages are not stored: they have no ids, and need no acknowledgement. There may be none
 	Missed        uint64    `protobuf:"varint,41,opt,name=missed,proto3" json:"missed,omitempty"`                                  // of such messages, since the stream began
 	Lifetime      *Lifetime `protobuf:"bytes,50,opt,name=lifetime,proto3" json:"lifetime,omitempty"`                               // only if a message may expire
@@ -4738,6 +4739,13 @@ func (x *Delivery) GetAckTimeoutMs() uint64 {
 		return x.AckTimeoutMs
 	}
 	return 0
+}
+
+func (x *Delivery) GetAwaited() bool {
+	if x != nil {
+		return x.Awaited
+	}
+	return false
 }
 
 func (x *Delivery) GetNonpersistent() bool {
@@ -14565,7 +14573,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\arejects\x18\x1e \x01(\bR\arejects\x12\x17\n" +
 	"\afrom_id\x18\x14 \x01(\x04R\x06fromId\x12\x18\n" +
 	"\aresumed\x18\x17 \x01(\bR\aresumed\x12\x12\n" +
-	"\x04kept\x18\x18 \x01(\x04R\x04kept\"\xaa\x02\n" +
+	"\x04kept\x18\x18 \x01(\x04R\x04kept\"\xc4\x02\n" +
 	"\bDelivery\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\x04R\x03ids\x12\x14\n" +
 	"\x05stamp\x18\x02 \x01(\x03R\x05stamp\x12\x18\n" +
@@ -14573,7 +14581,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x05ended\x18\x04 \x03(\rR\x05ended\x12\x1a\n" +
 	"\bpossible\x18\x05 \x03(\rR\bpossible\x12\x14\n" +
 	"\x05bytes\x18\x06 \x01(\x04R\x05bytes\x12$\n" +
-	"\x0eack_timeout_ms\x18\a \x01(\x04R\fackTimeoutMs\x12$\n" +
+	"\x0eack_timeout_ms\x18\a \x01(\x04R\fackTimeoutMs\x12\x18\n" +
+	"\aawaited\x18\b \x01(\bR\aawaited\x12$\n" +
 	"\rnonpersistent\x18( \x01(\bR\rnonpersistent\x12\x16\n" +
 	"\x06missed\x18) \x01(\x04R\x06missed\x120\n" +
 	"\blifetime\x182 \x01(\v2\x14.perdure.v1.LifetimeR\blifetime\"=\n" +
