@@ -93,6 +93,7 @@ func TestAwaitedAcknowledgementsLeaveWhenTheWorkIsDone(t *testing.T) {
 				conn := w.connect()
 				defer closeAll(t, conn)
 				s := subscribe(t, conn)
+				synctest.Wait() // the messages have arrived, and the first credit has left
 				last := make(chan struct{})
 				go func() {
 					_ = s.Consume(t.Context(), func(_ context.Context, d client.Delivery) error { // ends with the client
