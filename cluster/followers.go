@@ -21,6 +21,10 @@ import (
 // keepFor once.
 const keepFor = 5 * time.Millisecond
 
+// smallBytes is the size below which entries may wait for a spare. Too few larger ones would share an append to make up
+// for the time that it takes to send them together.
+const smallBytes = gatherBytes / 4
+
 // followers holds the appends that a leader keeps.
 //
 // Invariant: a kept append belongs to the term in which this replica leads, and no later append has
@@ -89,7 +93,7 @@ func (fs *followers) pass(m *pb.Message, voters []uint64, now Now, out []*pb.Mes
 		return out
 	}
 	m.Entries = slices.Clip(m.Entries) // Raft may share the slice
-	if f.size += weight(m); f.size >= gatherBytes || now.Mono >= f.rest || !fs.spare(f, voters) {
+	if f.size += weight(m); f.size >= gatherBytes || weight(m) >= smallBytes || now.Mono >= f.rest || !fs.spare(f, voters) {
 		return f.send(now, out)
 	}
 	return out

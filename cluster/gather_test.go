@@ -101,6 +101,14 @@ func TestSparesGetTheirEntriesTogether(t *testing.T) {
 	}
 }
 
+func TestASpareGetsLargeEntriesAtOnce(t *testing.T) {
+	p := gatheringLeader(t, 1, 2, 3)
+	p.commit()
+	if p.proposeEach(1, smallBytes); p.appended(2) != 1 || p.appended(3) != 1 {
+		t.Fatalf("the followers got %d and %d entries", p.appended(2), p.appended(3))
+	}
+}
+
 func TestASpareTakesThePlaceOfAFailedFollower(t *testing.T) {
 	p := gatheringLeader(t, 1, 2, 3)
 	p.commit()
