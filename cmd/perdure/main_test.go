@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"net/netip"
+
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -18,6 +20,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/internal/fleet"
 	"github.com/perdure/perdure/internal/testtier"
 )
 
@@ -80,8 +83,9 @@ func codeCommand(ts *testscript.TestScript, neg bool, args []string) {
 
 // devProcess is the dev that a script runs in the background.
 type devProcess struct {
-	cmd    *exec.Cmd
-	output io.ReadCloser
+	cmd     *exec.Cmd
+	output  io.ReadCloser
+	connect string
 }
 
 // devCommand starts perdure dev on free ports with its files in a directory, and waits until it is
@@ -104,7 +108,7 @@ func devCommand(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Check(err)
 	ts.Check(cmd.Start())
 	ts.Check(log.Close())
-	p := &devProcess{cmd, output}
+	p := &devProcess{cmd: cmd, output: output}
 	running := ts.Value(runningDevs).(*[]*devProcess)
 	*running = append(*running, p)
 	ts.Defer(func() {
@@ -120,6 +124,7 @@ func devCommand(ts *testscript.TestScript, neg bool, args []string) {
 			ts.Check(os.WriteFile(strings.TrimSuffix(log.Name(), ".log")+".out", []byte(said), 0o600))
 			state, err := cli.ReadDevState(dir)
 			ts.Check(err)
+			p.connect = state.Connect
 			ts.Setenv("PERDURE_CONNECT", state.Connect)
 			ts.Setenv("PERDURE_DEV_DATA", dir)
 			go func() { _, _ = io.Copy(io.Discard, output) }()
@@ -147,6 +152,12 @@ func stopDevCommand(ts *testscript.TestScript, neg bool, args []string) {
 	_ = p.cmd.Process.Signal(syscall.SIGTERM) // it may have ended
 	if err := p.cmd.Wait(); err != nil {
 		ts.Fatalf("dev ended with %v", err)
+	}
+	// Clients of the script may still call these addresses. They must not find the servers of another test there.
+	for address := range strings.SplitSeq(p.connect, ",") {
+		if at, err := netip.ParseAddrPort(address); err == nil {
+			_ = fleet.Claim(int(at.Port())) // fails if the block is claimed already
+		}
 	}
 }
 

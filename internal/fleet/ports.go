@@ -30,14 +30,10 @@ func FreePorts(n int) ([]int, error) {
 			return ports[:3*n], nil
 		}
 		first := lowestPort + blockPorts*rand.IntN((highestPort-lowestPort)/blockPorts)
-		claim, err := listen(first)
-		if err != nil {
+		if err := Claim(first); err != nil {
 			last = err
 			continue
 		}
-		claims.Lock()
-		claims.held = append(claims.held, claim)
-		claims.Unlock()
 		for port := first + 1; port < first+blockPorts; port++ {
 			l, err := listen(port)
 			if err != nil { // a program outside of this package uses the port
@@ -51,6 +47,18 @@ func FreePorts(n int) ([]int, error) {
 		}
 	}
 	return nil, fmt.Errorf("no %d free ports between %d and %d on loopback: %w", 3*n, lowestPort, highestPort, last)
+}
+
+// Claim keeps the block of a port from FreePorts in all processes, until this process ends.
+func Claim(port int) error {
+	claim, err := listen(port - (port-lowestPort)%blockPorts)
+	if err != nil {
+		return err
+	}
+	claims.Lock()
+	defer claims.Unlock()
+	claims.held = append(claims.held, claim)
+	return nil
 }
 
 func listen(port int) (net.Listener, error) {
