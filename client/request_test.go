@@ -108,7 +108,7 @@ func TestRequestsUnderLoad(t *testing.T) {
 	for i := range 16 {
 		begun.Add(1)
 		callers.Go(func() {
-			r.mirrored(clients[i%2], "prices", body("%d %s", i, strings.Repeat("x", i<<16)))
+			r.mirrored(clients[i%2], "prices", body("%d %s", i, strings.Repeat("x", 32<<i)))
 			begun.Done()
 			for j, after := 0, 0; after < 10 && !t.Failed(); j++ {
 				r.mirrored(clients[i%2], "prices", body("%d %d", i, j))

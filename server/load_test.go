@@ -336,7 +336,7 @@ func TestSaveAndLoadThreeServers(t *testing.T) {
 	}
 	t.Parallel()
 	nodes := three(t)
-	nodes[0].apply(threeRealm)
+	nodes[0].apply(steadyRealm(t))
 	first := leader(t, nodes)
 	file, manifest := many(t, first)
 	var hashes []string
@@ -345,8 +345,9 @@ func TestSaveAndLoadThreeServers(t *testing.T) {
 			n.until("it knows of the cluster", func() bool { return n.realm.Forming() == nil && n.realm.View().Cluster("main") != nil })
 			_, saved, m := n.save(&perdurepb.SaveClusterRequest{Service: fmt.Sprintf("main-%d", at+1), ToServer: true, Applied: manifest.Applied})
 			hashes = append(hashes, m.StateHash)
-			if m.Applied != manifest.Applied || saved.File != fmt.Sprintf("main.main-%d.state", at+1) || saved.Server != n.config.Name {
-				t.Errorf("%s saved %v of entry %d, want %d", n.config.Name, saved, m.Applied, manifest.Applied)
+			// The leader may append entries that change nothing, such as the passing of time.
+			if m.Applied < manifest.Applied || saved.File != fmt.Sprintf("main.main-%d.state", at+1) || saved.Server != n.config.Name {
+				t.Errorf("%s saved %v of entry %d, want at least %d", n.config.Name, saved, m.Applied, manifest.Applied)
 			}
 			b, err := os.ReadFile(filepath.Join(n.config.Data, "state", saved.File))
 			if err != nil {

@@ -217,10 +217,7 @@ func TestALostDiskIsReported(t *testing.T) {
 	})
 	_, err := n.publisher(&perdurepb.PublishOpen{Endpoint: "flights"})
 	wantReason(t, err, perdurepb.Reason_REASON_MAY_HAVE_FORGOTTEN)
-	r, err := n.admin.Status(n.ctx(), &perdurepb.StatusRequest{})
-	if err != nil || r.Clusters[0].Services[0].State != "fenced" {
-		t.Errorf("status %v: %v", r, err)
-	}
+	n.until("the status says so", func() bool { return n.service("main-1").GetState() == "fenced" }) // it first asks for a new replica
 	n.wantHealth(healthpb.HealthCheckResponse_NOT_SERVING)
 }
 
