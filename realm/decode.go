@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 	"unicode"
+
+	"github.com/perdure/perdure/internal/usertext"
 )
 
 // decoder reads nodes into values. If a node is invalid, it reports the problem, and
@@ -66,6 +68,9 @@ func (d decoder) adviceFor(key, path string, fields []field) string {
 	}
 	if key == durableTTL && strings.Contains(path, ".durables[") {
 		return "a durable exists as long as the definition lists it; give the key to the template of dynamic durables"
+	}
+	if d.typed && find(fields, "publisher_mode") != nil && usertext.Nearest(key, []string{"endpoint"}) != "" {
+		return `did you mean "endpoint"?` // a short form of stores
 	}
 	if _, err := parseDays(key); err == nil && find(fields, "days") != nil {
 		return "put several days in brackets, such as days: [mon, wed]"

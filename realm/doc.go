@@ -6,7 +6,8 @@
 // A definition is one YAML or JSON document. [Read] reads it as users save and type it,
 // and [Parse] reads it as servers store it. Both are strict: they report all errors at
 // once. Each [Problem] has its place in the document and says what to do. Both also
-// fill in the defaults, so that the result is complete.
+// fill in the defaults, so that the result is complete. A user's document may have short
+// forms. [Site.Read] writes them out, so servers store none; [ReadOffline] leaves them.
 //
 // [Diff] returns the changes between two definitions, and [CheckChange] those that are
 // not possible. [Marshal] writes the canonical document: equal definitions give equal

@@ -23,7 +23,7 @@ func TestDocumentedDefinitionsAreValid(t *testing.T) {
 		}
 		for _, m := range yamlBlocks.FindAllSubmatch(text, -1) {
 			found++
-			if _, err := Parse(file, m[1]); err != nil {
+			if _, _, err := ReadOffline(file, m[1]); err != nil {
 				t.Errorf("%s shows a definition that is not valid:\n%v", file, err)
 			}
 		}

@@ -24,38 +24,58 @@ const maxFlow = 140
 // Format returns a definition in its canonical form: keys in the order of the documentation, two
 // spaces for each level, no unnecessary quotes, UTF-8 and line feeds. It keeps comments, single empty
 // lines, and brackets that fit on a line. A JSON document stays JSON. The result has the same
-// meaning. Errors of the definition are those of [Read].
+// meaning. Short forms remain. Errors of the definition are those of [ReadOffline].
 func Format(file string, data []byte) ([]byte, error) {
-	r, document, err := Read(file, data)
+	r, document, err := ReadOffline(file, data)
 	if err != nil {
 		return nil, err
 	}
-	text, err := decodeText(document)
-	if err != nil {
-		return nil, err
+	typed, _ := decodeText(data) // ReadOffline has decoded both
+	text, _ := decodeText(document)
+	if out, err := canonical(text, Site{}.collector(""), false); err == nil {
+		again, stored, err := ReadOffline(file, out)
+		if err == nil && again.equal(r) && bytes.Equal(stored, out) && slices.Equal(commentsOf(string(typed)), commentsOf(string(out))) {
+			return out, nil
+		}
 	}
-	text = bytes.TrimPrefix(text, []byte("\ufeff"))
+	return nil, fmt.Errorf("realm: %s cannot be formatted without a change of its meaning or comments; move comments to lines of their own", cmp.Or(file, "the definition"))
+}
+
+var errUnusual = errors.New("its text has an unusual form; write the long forms")
+
+// canonical returns the canonical form of a valid document. With long, it writes the short forms out. The
+// caller checks the result, because a text can have any form.
+func canonical(text []byte, c *collector, long bool) (out []byte, err error) {
 	known, err := describe()
 	if err != nil {
 		return nil, err
 	}
-	root := readTree(text, newCollector(source{}))
+	turn := turnOf(text)
+	turn.Lock()
+	defer turn.Unlock()
+	defer func() {
+		if recover() != nil { // the lexer can panic, and can report places outside of the text
+			out, err = nil, errUnusual
+		}
+	}()
+	text = bytes.TrimPrefix(text, []byte("\ufeff"))
+	root, f, isJSON := readTree(text, c), &formatter{}, json.Valid(text)
 	if root == nil {
-		return nil, errors.New("realm: the document cannot be read again; report this")
+		return nil, errUnusual
 	}
-	f := &formatter{}
-	if json.Valid(text) {
+	if !isJSON {
+		f.readComments(string(text), root)
+	}
+	if long && !expand(root, c) {
+		return nil, errUnusual
+	}
+	if isJSON {
 		f.json(root, known, 0)
 		f.WriteByte('\n')
 	} else {
-		f.readComments(string(text), root)
 		f.document(root, known)
 	}
-	out := []byte(f.String())
-	if again, err := Parse(file, out); err != nil || !again.equal(r) || !slices.Equal(commentsOf(string(text)), commentsOf(string(out))) {
-		return nil, fmt.Errorf("realm: %s cannot be formatted without a change of its meaning or comments; move comments to lines of their own", cmp.Or(file, "the definition"))
-	}
-	return out, nil
+	return []byte(f.String()), nil
 }
 
 // formatter writes a document. Comments belong to slots: the places where a line begins with a key
@@ -73,6 +93,16 @@ type slot struct {
 	head  []comment
 	line  string // the comment behind it
 	foot  []comment
+	used  bool // the formatter has asked for it
+}
+
+// slot returns the slot of a value or item. A node that had no line of its own gets an empty one.
+func (f *formatter) slot(n *node) *slot {
+	if f.byNode[n] == nil {
+		f.byNode[n] = &slot{}
+	}
+	f.byNode[n].used = true
+	return f.byNode[n]
 }
 
 type comment struct {
@@ -85,7 +115,7 @@ func (f *formatter) readComments(source string, root *node) {
 	lines := strings.Split(source, "\n")
 	empty := func(line int) bool { return line > 1 && strings.TrimSpace(lines[line-2]) == "" }
 	f.byNode = map[*node]*slot{}
-	tokens := lexer.Tokenize(source)
+	tokens := tokensOf(source)
 	opened := openedByComments(tokens)
 	dashes := map[int]int{} // line to column
 	for _, t := range tokens {
@@ -97,25 +127,31 @@ func (f *formatter) readComments(source string, root *node) {
 	for _, s := range f.slots {
 		s.space = empty(s.at.line)
 	}
+	ended := map[[2]int]int{} // by next slot and column; searching for each comment would take quadratic time
 	for _, t := range tokens {
 		if t.Type != token.CommentType {
 			continue
 		}
-		line, column := t.Position.Line, t.Position.Column
-		text := strings.TrimRight("#"+t.Value, " \t\r")
-		if before := strings.TrimSpace(string([]rune(lines[line-1])[:column-1])); before != "" {
-			if i := f.last(line, math.MaxInt); i >= 0 {
-				f.slots[i].line = text
-			}
-			continue
+		runes := []rune(lines[t.Position.Line-1])
+		line, column := t.Position.Line, min(t.Position.Column, len(runes)+1)
+		c := comment{strings.TrimRight("#"+t.Value, " \r"), empty(line)}
+		if typed := strings.TrimRight(string(runes[column-1:]), " \t\r"); strings.ReplaceAll(typed, "\t", " ") == c.text {
+			c.text = typed
 		}
-		c := comment{text, empty(line)}
 		next := f.last(line, math.MaxInt) + 1
-		switch {
+		switch behind := strings.TrimSpace(string(runes[:column-1])) != ""; {
+		case behind && next > 0 && f.slots[next-1].line == "":
+			f.slots[next-1].line = c.text
+		case behind && next > 0:
+			f.slots[next-1].foot = append(f.slots[next-1].foot, c)
 		case next < len(f.slots) && column <= f.slots[next].at.column || next == 0:
 			f.slots[next].head = append(f.slots[next].head, c)
 		default: // it ends the collection before it
-			i := max(0, f.last(line, column))
+			i, found := ended[[2]int{next, column}]
+			if !found {
+				i = max(0, f.last(line, column))
+				ended[[2]int{next, column}] = i
+			}
 			f.slots[i].foot = append(f.slots[i].foot, c)
 		}
 	}
@@ -184,6 +220,15 @@ func (f *formatter) document(root *node, known *schema) {
 		f.WriteByte('\n')
 	}
 	f.fields(root, known, 0)
+	for _, s := range f.slots {
+		if s.used {
+			continue
+		}
+		if s.line != "" { // of a short form that means nothing, such as endpoint: false
+			s.head = append(s.head, comment{text: s.line})
+		}
+		f.comments(append(s.head, s.foot...), 0)
+	}
 }
 
 func (f *formatter) comments(list []comment, indent int) {
@@ -210,7 +255,7 @@ func sorted(n *node, known *schema) []entry {
 // fields writes the entries of a mapping, each on a line.
 func (f *formatter) fields(n *node, known *schema, indent int) {
 	for _, e := range sorted(n, known) {
-		s := f.byNode[e.value]
+		s := f.slot(e.value)
 		f.comments(s.head, indent)
 		f.emptyLine(s.space)
 		f.field(e, s, known, indent)
@@ -239,9 +284,6 @@ func (f *formatter) value(n *node, behind string, known *schema, indent int) {
 		return
 	}
 	f.WriteString(behind + "\n")
-	if n.flow {
-		f.unfold(n)
-	}
 	if n.shape == mapping {
 		f.fields(n, known, indent)
 		return
@@ -256,20 +298,9 @@ func fits(n *node, known *schema, indent int) bool {
 	return n.flow && utf8.RuneCountInString(inline(n, known))+2*indent <= maxFlow
 }
 
-// unfold gives the elements of a collection in brackets lines of their own.
-func (f *formatter) unfold(n *node) {
-	n.flow = false
-	for _, e := range n.entries {
-		f.byNode[e.value] = &slot{}
-	}
-	for _, item := range n.items {
-		f.byNode[item] = &slot{}
-	}
-}
-
 // item writes an item of a list. A mapping begins behind the dash.
 func (f *formatter) item(n *node, known *schema, indent int) {
-	s := f.byNode[n]
+	s := f.slot(n)
 	if n.shape != mapping || len(n.entries) == 0 || fits(n, known, indent) {
 		f.comments(s.head, indent)
 		f.emptyLine(s.space)
@@ -278,11 +309,8 @@ func (f *formatter) item(n *node, known *schema, indent int) {
 		f.comments(s.foot, indent)
 		return
 	}
-	if n.flow {
-		f.unfold(n)
-	}
 	entries := sorted(n, known)
-	first := f.byNode[entries[0].value]
+	first := f.slot(entries[0].value)
 	f.comments(s.head, indent)
 	f.comments(first.head, indent)
 	f.emptyLine(s.space)
@@ -360,10 +388,15 @@ func (f *formatter) json(n *node, known *schema, indent int) {
 	}
 }
 
+// tokensOf returns the tokens of a document. With spaces in place of tabs, the library finds each at its position.
+func tokensOf(source string) token.Tokens {
+	return lexer.Tokenize(strings.ReplaceAll(source, "\t", " "))
+}
+
 // commentsOf returns the comments of a document, sorted.
 func commentsOf(source string) []string {
 	var list []string
-	for _, t := range lexer.Tokenize(source) {
+	for _, t := range tokensOf(strings.TrimPrefix(source, "\ufeff")) {
 		if t.Type == token.CommentType {
 			list = append(list, strings.TrimSpace(t.Value))
 		}

@@ -60,6 +60,18 @@ clusters: # one
 			"\ufeffrealm: demo\r\nclusters:\r\n  - name: main\r\n    client_timeout: 5 s\r\n    services: [{name: m1, server: s1, weight: \"05\", description: 'it''s #1'}]\r\n",
 			"realm: demo\nclusters:\n  - name: main\n    client_timeout: 5s\n    services: [{name: m1, server: s1, weight: 5, description: \"it's #1\"}]\n",
 		},
+		"tabs in values and comments": {
+			"# Owner:\tshop\nrealm: shop\nclusters:\n  - name: main\t# Frankfurt\n    tick:\t20 ms\n    services:\n      - name: m1\n        server: s1\n        description: rack\t12 # left\n",
+			"# Owner:\tshop\nrealm: shop\nclusters:\n  - name: main # Frankfurt\n    tick: 20ms\n    services:\n      - name: m1\n        server: s1\n        description: \"rack\\x0912\" # left\n",
+		},
+		"two comments behind one value": {
+			"--- # a\nrealm: # b\n  demo # c\n",
+			"# a\nrealm: demo # b\n# c\n",
+		},
+		"short forms": {
+			"realm: demo\nclusters:\n- stores:\n  - {byte_limit: 1GiB, endpoint: true, name: a}\n  name: main\n",
+			"realm: demo\nclusters:\n  - name: main\n    stores:\n      - {name: a, endpoint: true, byte_limit: 1GiB}\n",
+		},
 		"JSON": {
 			`{"clusters":[{"services":[{"server":"s1","name":"m1","weight":3}],"name":"main","stores":[]}],"realm":"<demo>"}`,
 			"{\n  \"realm\": \"<demo>\",\n  \"clusters\": [\n    {\n      \"name\": \"main\",\n      \"services\": [\n        {\n          \"name\": \"m1\",\n          \"server\": \"s1\",\n          \"weight\": 3\n        }\n      ],\n      \"stores\": []\n    }\n  ]\n}\n",

@@ -19,17 +19,25 @@ var readingSmall, readingLarge sync.Mutex
 
 const smallDocument = 64 << 10
 
-func parse(data []byte, c *collector) (*Realm, error) {
-	turn := &readingSmall
+// turnOf returns the lock under which a document is read.
+func turnOf(data []byte) *sync.Mutex {
 	if len(data) > smallDocument {
-		turn = &readingLarge
+		return &readingLarge
 	}
+	return &readingSmall
+}
+
+func parse(data []byte, c *collector) (*Realm, error) {
+	turn := turnOf(data)
 	turn.Lock()
 	defer turn.Unlock()
 	r := &Realm{}
 	if root := readTree(data, c); root != nil {
 		c.source.at[""], c.root = root.at, root
 		c.bound(func() {
+			if c.typed && !expand(root, c) {
+				return
+			}
 			realmKeys.read(decoder{c}, r)(root, "")
 			r.fill()
 			if root.shape == mapping {

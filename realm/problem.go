@@ -71,6 +71,7 @@ type source struct {
 	keys map[string]bool     // that the document has anywhere
 	// moved has the original paths of clusters and stores, if Split has moved them.
 	moved map[string]string
+	short bool // the document has short forms
 }
 
 // of returns the position of path. If the document does not contain it, it returns the
@@ -110,6 +111,8 @@ type collector struct {
 
 	typed     bool // the document comes from a user, and not from a store: see Read
 	tabs      bool // there are tabs within texts, which Parse reads differently
+	site      Site // for the short forms of a typed document
+	rewritten bool // the document is a result of rewrite
 	respelled []respelling
 	root      *node // of the document
 	tokens    int   // that a typed document has
@@ -170,8 +173,13 @@ func (c *collector) bound(read func()) {
 
 // warnf reports that the value at path is probably a mistake.
 func (c *collector) warnf(path, format string, args ...any) {
+	c.warnAt(c.source.of(path), path, format, args...)
+}
+
+// warnAt is warnf for another position than that of the value.
+func (c *collector) warnAt(at position, path, format string, args ...any) {
 	if len(c.list) < 2*maxProblems {
-		c.add(c.source.of(path), path, fmt.Sprintf(format, args...), true)
+		c.add(at, path, fmt.Sprintf(format, args...), true)
 	}
 }
 

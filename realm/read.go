@@ -2,9 +2,11 @@ package realm
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -15,15 +17,45 @@ import (
 //
 // Read also returns the document to store. That is data itself, if [Parse] reads the
 // same realm from it. Otherwise Read rewrites the document, because servers and tools
-// of every version read stored documents with Parse.
-func Read(file string, data []byte) (*Realm, []byte, error) {
-	return read(data, newCollector(source{file: file}))
+// of every version read stored documents with Parse. Comments remain.
+//
+// Read knows no servers, so it refuses a cluster without services. See [Site.Read] and [ReadOffline].
+func Read(file string, data []byte) (*Realm, []byte, error) { return Site{}.Read(file, data) }
+
+// Read is like the function [Read], and also gives services to clusters that list none. The document to
+// store has no short forms.
+func (s Site) Read(file string, data []byte) (*Realm, []byte, error) {
+	return read(data, s.collector(file))
+}
+
+// ReadOffline is [Read] for a document that a server will read again. It accepts a cluster without
+// services, and leaves it so. The document that it returns keeps its short forms.
+func ReadOffline(file string, data []byte) (*Realm, []byte, error) {
+	return Site{offline: true}.Read(file, data)
+}
+
+// collector returns a collector for a document that a user gives to the site.
+func (s Site) collector(file string) *collector {
+	c := newCollector(source{file: file})
+	c.typed, c.site = true, s
+	return c
 }
 
 func read(data []byte, c *collector) (*Realm, []byte, error) {
 	r, text, err := readTyped(data, c)
 	if err != nil {
 		return nil, nil, err
+	}
+	switch {
+	case r.HasShortForms() && c.site.offline:
+		return r, data, nil
+	case r.HasShortForms():
+		document, err := c.rewrite(r, text)
+		if err != nil {
+			c.errorAt(position{1, 1}, "", "cannot be stored with its short forms written out: %v", err)
+			r, err = r.settle(c)
+		}
+		return r, document, err
 	}
 	same := bytes.Equal(text, data)
 	if same && len(c.respelled) == 0 && !c.tabs {
@@ -41,8 +73,32 @@ func read(data []byte, c *collector) (*Realm, []byte, error) {
 			return r, document, nil
 		}
 	}
+	if !c.rewritten {
+		if document, err := c.rewrite(r, text); err == nil {
+			return r, document, nil
+		}
+	}
 	document, err := Marshal(r)
 	return r, document, err
+}
+
+// rewrite returns the document to store for r, which was read from text. It has the canonical form, with
+// the comments and without short forms.
+func (c *collector) rewrite(r *Realm, text []byte) ([]byte, error) {
+	long, err := canonical(text, c.site.collector(""), true)
+	if err != nil {
+		return nil, err
+	}
+	again := Site{}.collector("")
+	again.rewritten = true
+	stored, document, err := read(long, again)
+	if problems, ok := errors.AsType[*Problems](err); ok {
+		return nil, errors.New("it " + (*problems)[slices.IndexFunc(*problems, func(p Problem) bool { return !p.Warning })].Message)
+	}
+	if err != nil || !stored.equal(r) {
+		return nil, cmp.Or(err, errUnusual)
+	}
+	return document, nil
 }
 
 // readTyped reads a definition as a user saved it, and returns its text in UTF-8.

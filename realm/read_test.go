@@ -99,7 +99,10 @@ func TestReadKeepsTabsAndLines(t *testing.T) {
 		"it's \"5\t6\"":                   "it's \"5\t6\"",
 	} {
 		for _, end := range []string{"\n", "\r\n", "\r"} {
-			r, _ := read(t, strings.ReplaceAll(typed(text, "    stores: [{name: \"a\tb\"}]\n"), "\n", end))
+			r, document := read(t, strings.ReplaceAll(typed(text, "    stores: [{name: \"a\tb\"}]\n"), "\n", end))
+			if !strings.Contains(document, "# the only one") {
+				t.Errorf("%q: the document to store has lost its comments:\n%s", text, document)
+			}
 			c := r.Clusters[0]
 			if got := c.Services[0].Description; got != want || c.Services[0].Server != "s1" || c.Stores[0].Name != "a\tb" {
 				t.Errorf("%q with lines that end in %q: %q, want %q; %+v", text, end, got, want, c)
@@ -183,6 +186,7 @@ func FuzzRead(f *testing.F) {
 	for _, s := range []string{
 		typed("\"a\tb\"", "    backup: {every: 1 d, keep: 010}\n"), "realm: a\tb", "realm: 'a\t'\r\nclusters:\t[]", "{\"realm\":\t\"a\tb\"}",
 		"\xff\xfer\x00e\x00", "realm: \"a\\\\\tb\r\n  c\"", "realm: |\n a\tb", "\t\"", "realm: 08",
+		typed("x", "    stores: [{name: a, endpoint: true}] # a\nendpoints: [{name: e, store: a, templates: usual}]\n"),
 	} {
 		f.Add([]byte(s))
 	}

@@ -34,6 +34,7 @@ func describe() (*schema, error) {
 	if c.errors > 0 {
 		return nil, fmt.Errorf("realm: a reader does not describe its values: %w", (*Problems)(&c.list))
 	}
+	root.asks.addShortForms()
 	return root.asks, nil
 }
 

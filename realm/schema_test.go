@@ -148,6 +148,9 @@ func TestEveryKey(t *testing.T) {
 	scalars := leaves(readTree(text, newCollector(source{})), "", given)
 	leaves(readTree(canonical, newCollector(source{})), "", written)
 	for _, key := range known.paths("") {
+		if strings.HasPrefix(key, "clusters.stores.endpoint") {
+			continue // a short form, which Parse refuses
+		}
 		if !given[key] {
 			t.Errorf("testdata/full.yaml lacks %s", key)
 		} else if !written[key] {

@@ -125,13 +125,6 @@ func (c checker) retention(path string, s *Store) {
 	}
 	c.notNegative(join(at, "bytes"), r.Bytes)
 	c.notNegative(join(at, "messages"), r.Messages)
-	const full = "can fill the store up to its %s of %s, and then the store refuses messages; give retention fewer %s"
-	if s.MessageLimit != 0 && (r.Messages == 0 || r.Messages >= s.MessageLimit) {
-		c.warnf(at, full, "message_limit", plain(s.MessageLimit), "messages")
-	}
-	if s.ByteLimit != 0 && (r.Bytes == 0 || r.Bytes >= s.ByteLimit) {
-		c.warnf(at, full, "byte_limit", FormatSize(s.ByteLimit), "bytes")
-	}
 }
 
 // deadLetter is the place at which messages of a store are sent to another one when they fail.
@@ -177,8 +170,29 @@ func (c checker) deadLetters(path string, r *Realm, cluster *Cluster) {
 			each(fmt.Sprintf("%s.stores[%d].templates[%d].dead_letter", path, i, j), s.Templates[j].DeadLetter)
 		}
 	}
-	if index != nil {
-		c.circles(cluster, from)
+	if index == nil {
+		return
+	}
+	c.circles(cluster, from)
+	seen := make([]bool, len(from))
+	for _, d := range slices.Concat(from...) {
+		if !seen[d.to] {
+			seen[d.to] = true
+			c.lettersFit(fmt.Sprintf("%s.stores[%d].retention", path, d.to), &cluster.Stores[d.to])
+		}
+	}
+}
+
+// lettersFit warns if the retention of a store that takes dead letters lets it become full. Other stores
+// give up retained messages when they need room.
+func (c checker) lettersFit(path string, s *Store) {
+	const full = "can fill the store up to its %s of %s, and then it refuses dead letters; give retention fewer %s"
+	r := s.Retention
+	if r.Any() && s.MessageLimit != 0 && (r.Messages == 0 || r.Messages >= s.MessageLimit) {
+		c.warnf(path, full, "message_limit", plain(s.MessageLimit), "messages")
+	}
+	if r.Any() && s.ByteLimit != 0 && (r.Bytes == 0 || r.Bytes >= s.ByteLimit) {
+		c.warnf(path, full, "byte_limit", FormatSize(s.ByteLimit), "bytes")
 	}
 }
 

@@ -1,6 +1,7 @@
 package realm
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -75,11 +76,31 @@ func (c checker) matcher(path string, text *string) {
 		if syntax := (*message.SyntaxError)(nil); errors.As(err, &syntax) {
 			what = fmt.Sprintf("at byte %d of the matcher: %s", syntax.Offset+1, syntax.Problem)
 		}
-		c.errorf(path, `%s; write a JSON object such as {"origin":"LAS","delayed":true}`, what)
+		c.errorf(path, `%s; write a JSON object such as {"origin":"LAS","gate":7}`, what)
 		return
 	}
 	if *text = m.String(); *text == "{}" {
 		*text = ""
+	}
+	if c.typed {
+		c.presence(path, *text)
+	}
+}
+
+// presence warns of true and false in a matcher. They look as if they compared a boolean field.
+func (c checker) presence(path, matcher string) {
+	var members map[string]any
+	if json.Unmarshal([]byte(matcher), &members) != nil {
+		return // it is empty
+	}
+	const advice = "to select by a value, publish a number or a text, such as 1 and 0. A matcher cannot be changed later"
+	for _, name := range slices.Sorted(maps.Keys(members)) {
+		switch members[name] {
+		case true:
+			c.warnf(path, "true tests for presence: it matches every message with the field %q, also if its value is false; %s", name, advice)
+		case false:
+			c.warnf(path, "false tests for presence: it matches only messages without the field %q, and none in which its value is false; %s", name, advice)
+		}
 	}
 }
 

@@ -309,11 +309,20 @@ func (v *View) Plan(file string, document []byte) Result {
 // Foresee is Plan for callers with further checks. It also returns the definition, or
 // nil if the document is invalid.
 func (v *View) Foresee(file string, document []byte) (Result, *realm.Realm) {
-	next, _, err := realm.Read(file, document)
+	next, _, err := v.Site().Read(file, document)
 	if err != nil {
 		return invalid(v.Revision, err), nil
 	}
 	return v.Judge(next)
+}
+
+// Site returns what the short forms of a definition need to know about the realm.
+func (v *View) Site() realm.Site {
+	s := realm.Site{Present: v.Realm}
+	for _, c := range v.Core {
+		s.Core = append(s.Core, c.Name)
+	}
+	return s
 }
 
 // Judge is Foresee for a definition that [realm.Read] has returned.

@@ -58,10 +58,10 @@ func listRevisions(ctx context.Context, c *call) (any, error) {
 
 func (p params) file() string { return cmp.Or(p.text("file"), defaultFile) }
 
-// document returns the definition of a request as servers store it, and its problems. It is nil if the
+// document returns the definition of a request as servers take it, and its problems. It is nil if the
 // definition has errors.
 func (p params) document() (document []byte, problems []client.Problem) {
-	r, document, err := realm.Read(p.file(), []byte(p.text("document")))
+	r, document, err := realm.ReadOffline(p.file(), []byte(p.text("document")))
 	var found []realm.Problem
 	var all *realm.Problems
 	switch {

@@ -36,7 +36,7 @@ func (ed *Editor) applyExamined(ctx context.Context, m *perdurepb.ApplyRealmRequ
 	if err := ed.Realm.Forming(); err != nil {
 		return nil, err
 	}
-	c := readCandidate(m.GetFile(), m.GetDocument())
+	c := readCandidate(ed.Realm.View(), m.GetFile(), m.GetDocument())
 	for {
 		doubt := ed.Realm.Confirm(ctx)
 		v, changed := ed.Realm.Watch()
@@ -72,6 +72,7 @@ func (ed *Editor) apply(ctx context.Context, m *perdurepb.ApplyRealmRequest, c c
 	if err := guard.StillMay(ctx); err != nil { // under the revision that the definition replaces
 		return nil, err
 	}
+	c = c.replacing(v)
 	if f := c.invalid(); f != nil {
 		return nil, f
 	}

@@ -16,11 +16,25 @@ type candidate struct {
 	read     *realm.Realm // nil if the document is invalid
 	document []byte       // to store
 	err      error        // why it is invalid
+
+	file  string
+	typed []byte        // as the client sent it
+	view  *catalog.View // for which it was read; nil if a server wrote it
 }
 
-func readCandidate(file string, document []byte) (c candidate) {
-	c.read, c.document, c.err = realm.Read(file, document)
+func readCandidate(v *catalog.View, file string, typed []byte) candidate {
+	c := candidate{file: file, typed: typed, view: v}
+	c.read, c.document, c.err = v.Site().Read(file, typed)
 	return c
+}
+
+// replacing returns the candidate that replaces the definition of v. Short forms take their meaning from
+// that definition and from the core servers, so a change of these needs another reading.
+func (c candidate) replacing(v *catalog.View) candidate {
+	if c.view == nil || c.read != nil && !c.read.HasShortForms() || c.view.Revision == v.Revision && c.view.CoreRevision == v.CoreRevision {
+		return c
+	}
+	return readCandidate(v, c.file, c.typed)
 }
 
 // invalid returns a fault if the document is invalid.

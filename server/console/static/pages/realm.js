@@ -153,7 +153,8 @@ function confirmApply({text, base, changes}, lock) {
       try {
         const {revision} = await api.post('/realm/apply',
           {document: text, file: FILE, expected_revision: base.revision, allow_delete: Boolean(allowDelete), allow_open: Boolean(allowOpen), ignore_lock: Boolean(ignoreLock)}, call);
-        draft.begin({revision, document: text});
+        // The stored text differs if the server has written short forms out.
+        draft.begin(await api.peek(`/realm/revisions/${revision}`).catch(() => ({revision, document: text})));
         return `Applied revision ${revision}.`;
       } catch (error) {
         if (error.reason !== 'REVISION_CONFLICT') throw error;
