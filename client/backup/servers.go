@@ -56,16 +56,24 @@ func (b *Backup) definition(to map[string]string) (*realm.Realm, []byte, error) 
 		return nil, nil, err
 	}
 	r = r.Clone()
+	var moves []realm.Move
 	for _, c := range r.Clusters {
 		for i, s := range c.Services {
 			if name, ok := to[s.Server]; ok {
 				c.Services[i].Server = name
+				moves = append(moves, realm.Move{Cluster: c.Name, Service: s.Name, From: s.Server, To: name})
 			}
 		}
 	}
 	document, err := realm.Marshal(r)
 	if err != nil {
 		return nil, nil, fmt.Errorf("the definition with the other servers: %w", err)
+	}
+	// The user's text has the comments. Editing it fails if it has an unusual form, or a name needs quotes.
+	if text, err := realm.MoveServices("", b.document, moves); err == nil {
+		if edited, _, err := realm.Read("", text); err == nil && len(realm.Diff(r, edited)) == 0 {
+			document = text
+		}
 	}
 	return r.Split(), document, nil
 }
