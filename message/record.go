@@ -1,7 +1,11 @@
 package message
 
 import (
+	"bytes"
+	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -70,7 +74,7 @@ func ParseHeaders(text []byte) ([]Header, error) {
 var ErrForeign = fmt.Errorf("%w of a member", ErrName)
 
 // FromRecord converts a JSON object with the members that AppendMembers writes into a
-// message. Members that are absent or null are empty.
+// message. Members that are absent or null are empty. If body is not a string, its JSON text is the body.
 //
 // An object with fields, headers and a body may have more members. store, durables,
 // id, version, stamp and count describe where the message was, and are ignored. typed is
@@ -160,6 +164,9 @@ func (d *recordReader) take(p *scanner, at int, name string) (err error) {
 	case "headers":
 		d.m.Headers, err = d.headers(p)
 	case "body":
+		if p.space() != '"' {
+			return d.valueAsBody(p)
+		}
 		err = d.body(p, func(s string) ([]byte, string) { return []byte(s), "" })
 	case "body_base64":
 		err = d.body(p, func(s string) ([]byte, string) {
@@ -261,6 +268,25 @@ func (d *recordReader) body(p *scanner, decode func(string) ([]byte, string)) er
 		d.m.Body = b
 	}
 	return err
+}
+
+// valueAsBody reads a value that is not a string. Its text is the body, so it may be any JSON.
+func (d *recordReader) valueAsBody(p *scanner) error {
+	var value json.RawMessage
+	switch err := json.NewDecoder(bytes.NewReader(p.s[p.pos:])).Decode(&value); {
+	case errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF):
+		return p.fail(len(p.s), nil, "the value does not end")
+	case err != nil:
+		return p.fail(p.pos, nil, "%v", err)
+	case !utf8.Valid(value):
+		return p.fail(p.pos, ErrUTF8, "the value is not UTF-8")
+	case bytes.HasPrefix(bytes.TrimLeft(value, "{ \t\r\n"), []byte(`"_bytes"`)):
+		return p.fail(p.pos, nil, "_bytes is for fields; give the bytes of a body as body_base64")
+	case len(d.m.Body) > 0:
+		return p.fail(p.pos, ErrValue, "both body and body_base64 are there")
+	}
+	p.pos, d.m.Body = p.pos+len(value), value
+	return nil
 }
 
 func (d *jsonReader) headers(p *scanner) (list []Header, err error) {

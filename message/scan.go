@@ -126,9 +126,10 @@ func (s *scanner) word(w string) bool {
 
 // text reads a string in quotes. The result does not share the input.
 func (s *scanner) text() (string, error) {
-	if err := s.expect('"'); err != nil {
-		return "", err
+	if s.space() != '"' {
+		return "", s.fail(s.pos, nil, "expected text in quotes, found %s", s.found())
 	}
+	s.pos++
 	start := s.pos
 	var out []byte // set after the first escape
 	for s.pos < len(s.s) {

@@ -47,6 +47,9 @@ func TestWrongRequestsChangeNothing(t *testing.T) {
 		{"POST /endpoints/orders/messages", `{"messages": [{"fields": "{},\"key\":\"k\""}]}`, "fields is not"},
 		{"POST /endpoints/orders/messages", `{"messages": [{"body": "gr", "truncated": true}]}`, "max_body"},
 		{"POST /endpoints/orders/messages", `{"messages": [` + strings.Repeat("{},", maxLimit) + `{}]}`, "more than 1000"},
+		{"POST /endpoints/orders/messages", `{"messages": [{"fields": {"_id": 1}}]}`, "published as a body"},
+		{"POST /endpoints/orders/messages", `{"messages": [{"order": 7}]}`, "published as a body"},
+		{"POST /endpoints/orders/messages", `{"messages": [{"headers": {"n": 7}}]}`, "text in quotes"},
 		{"GET /clients?limit=1001", "", "1 to 1000"},
 		{"GET /stores/orders/durables?sort=size", "", "pending"},
 		{"GET /realm/revisions/0", "", "begin with 1"},
@@ -60,6 +63,11 @@ func TestWrongRequestsChangeNothing(t *testing.T) {
 	v.ask("GET /stores/orders/purge", nil).refused(405, "INVALID_ARGUMENT", "POST")
 	v.ask("GET /store", nil).refused(404, "NOT_FOUND", "/store")
 	v.do("GET /endpoints/orders/messages", nil).has("messages.#", "1", "messages.0.body", `"UTF-16"`)
+
+	const anyJSON = `{"_id": [1, null, "<"]}`
+	v.do("POST /endpoints/orders/messages", `{"messages": [{"body": `+anyJSON+`}]}`)
+	v.do("GET /endpoints/orders/messages", nil).has("messages.1.body_bytes", fmt.Sprint(len(anyJSON)))
+	v.do("POST /realm/plan", map[string]any{"document": "realm: shop\nclusters: [{name: other, stores: [{name: a, endpoint: true}]}]"})
 }
 
 func TestBodyIsBounded(t *testing.T) {

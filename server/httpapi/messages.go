@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -30,15 +31,22 @@ func parseMessage(raw json.RawMessage) (any, error) {
 			return nil, errors.New(`fields is not a JSON object, such as {"origin":"LAS"}`)
 		}
 	}
-	record, err := json.Marshal(members)
-	if err != nil {
-		return nil, err
+	record := []byte{'{'} // json.Marshal would change the text of a body that is JSON
+	for i, name := range slices.Sorted(maps.Keys(members)) {
+		if i > 0 {
+			record = append(record, ',')
+		}
+		record = append(append(message.AppendText(record, name), ':'), members[name]...)
 	}
-	m, err := message.FromRecord(record)
-	if err != nil {
-		return nil, errors.New(plain(err))
+	m, err := message.FromRecord(append(record, '}'))
+	if err == nil {
+		return m, nil
 	}
-	return m, nil
+	_, ofFields := message.FromTyped(members["fields"])
+	if errors.Is(err, message.ErrForeign) || members["fields"] != nil && ofFields != nil {
+		return nil, fmt.Errorf(`%s; any JSON can be published as a body: {"body": {...}}`, plain(err))
+	}
+	return nil, errors.New(plain(err))
 }
 
 func publish(ctx context.Context, c *call) (any, error) {
