@@ -21,7 +21,8 @@ type batch struct {
 	first, last int               // lines of the input
 	sum         string            // SHA-256 of the input up to the end of the batch, in hexadecimal
 	columns     []portable.Column // of CSV
-	err         error             // why there are no more batches, io.EOF at the end; no other field is set then
+	warnings    []string          // about the input up to the end of the batch
+	err         error             // why there are no more batches, io.EOF at the end; only warnings is set then
 }
 
 // batcher cuts an input into batches. The content of the input alone decides where a batch
@@ -37,6 +38,8 @@ type batcher struct {
 	held        *message.Message // was read, and did not fit into the last batch
 	raw         []byte           // of held
 	first, last int              // lines of held
+
+	warnings []string // of the last batch that each has seen; the caller of each owns them
 }
 
 func newBatcher(name string, input io.Reader, o Options) *batcher {
@@ -111,6 +114,7 @@ func (b *batcher) each(ctx context.Context, do func(*batch) error) error {
 	go func() {
 		for {
 			next := b.next()
+			next.warnings = b.in.Warnings()
 			select {
 			case batches <- next:
 			case <-reading.Done():
@@ -125,6 +129,7 @@ func (b *batcher) each(ctx context.Context, do func(*batch) error) error {
 		var next *batch
 		select {
 		case next = <-batches:
+			b.warnings = next.warnings
 		case <-ctx.Done():
 		}
 		switch {

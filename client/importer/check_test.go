@@ -106,7 +106,7 @@ func TestOptions(t *testing.T) {
 	if !errors.Is(err, client.ErrInvalidArgument) {
 		t.Fatal(err)
 	}
-	for _, want := range []string{`format "xml": it must be jsonl, csv or objects`, `separator '"': `, "timeout -1s: "} {
+	for _, want := range []string{`format "xml": it must be jsonl, csv, objects or lines`, `separator '"': `, "timeout -1s: "} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("%v does not say %s", err, want)
 		}

@@ -103,6 +103,10 @@ func New(name string, input io.Reader, o Options) (*Import, error) {
 	return &Import{options: o, input: newBatcher(name, input, o), session: s}, nil
 }
 
+// Warnings returns doubts about the input that Run or Check has read, such as a first line of CSV that seems
+// to be a row. Each begins with its line.
+func (i *Import) Warnings() []string { return i.input.warnings }
+
 // Close closes the files that the import opened. It does not remove the session file.
 func (i *Import) Close() error {
 	i.session.close()

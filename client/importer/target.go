@@ -17,7 +17,7 @@ type Target struct {
 	MaxMessageSize int    // in bytes
 }
 
-// Find looks up a store and its endpoint in the current realm definition. Its errors
+// Find looks up a store and its endpoint in the current realm definition. cluster may be empty. Its errors
 // include client.ErrNoSuchCluster, client.ErrNoSuchStore and client.ErrNoSuchEndpoint.
 func Find(ctx context.Context, c *client.Client, cluster, store string) (*Target, error) {
 	found, err := c.Admin().GetRealm(ctx, 0)
@@ -32,6 +32,19 @@ func Find(ctx context.Context, c *client.Client, cluster, store string) (*Target
 }
 
 func find(r *realm.Realm, cluster, store string) (*Target, error) {
+	if cluster == "" {
+		in, _ := r.Store(store)
+		if in == nil {
+			var names []string
+			for _, c := range r.Clusters {
+				for _, s := range c.Stores {
+					names = append(names, s.Name)
+				}
+			}
+			return nil, refusal("NO_SUCH_STORE", nil, "the realm has no store %q%s", store, among(store, names))
+		}
+		cluster = in.Name
+	}
 	in := r.Cluster(cluster)
 	if in == nil {
 		var names []string

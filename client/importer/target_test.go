@@ -26,6 +26,9 @@ endpoints:
 	if err != nil || *to != (Target{Cluster: "main", Store: "flights", Endpoint: "arrivals", MaxMessageSize: 1000}) {
 		t.Errorf("%+v, %v", to, err)
 	}
+	if same, err := find(r, "", "flights"); err != nil || *same != *to {
+		t.Errorf("without a cluster: %+v, %v", same, err)
+	}
 	for _, tc := range []struct {
 		cluster, store string
 		want           error
@@ -33,6 +36,7 @@ endpoints:
 	}{
 		{"mian", "flights", client.ErrNoSuchCluster, `the realm has no cluster "mian"; did you mean "main"?`},
 		{"main", "none", client.ErrNoSuchStore, `cluster "main" has no store "none"; there are: flights, side`},
+		{"", "flihgts", client.ErrNoSuchStore, `the realm has no store "flihgts"; did you mean "flights"?`},
 		{"main", "side", client.ErrNoSuchEndpoint, `no endpoint leads to store "side": `},
 	} {
 		_, err := find(r, tc.cluster, tc.store)

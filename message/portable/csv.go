@@ -25,6 +25,7 @@ type column struct {
 	field string                                      // "" if it is none
 	kind  string                                      // of the field
 	take  func(m *message.Message, cell []byte) error // nil if its cells are not read
+	signs decimalSigns                                // of a float64
 }
 
 // Column describes a column of CSV to callers.
@@ -120,6 +121,7 @@ func (r *Reader) name(head, row []byte) error {
 		}
 		columns = append(columns, named)
 	}
+	r.numbered = valuesAsNames(columns, r.line)
 	r.columns, r.head = columns, bytes.Clone(bytes.TrimRight(head, "\r\n"))
 	return nil
 }
@@ -190,8 +192,8 @@ func (r *Reader) split(record []byte) error {
 				n = end - at
 			}
 			c.text = record[at : at+n]
-			if i := bytes.IndexByte(c.text, '"'); i >= 0 {
-				return r.wrong(at+i, fmt.Errorf("%w: a quote in a cell without quotes; put the cell in quotes and double the one in it", message.ErrValue))
+			if rest := bytes.TrimLeft(c.text, " "); len(rest) > 0 && rest[0] == '"' {
+				return r.wrong(at+n-len(rest), fmt.Errorf("%w: a space before a cell in quotes; remove it, or put the whole cell in quotes and double those in it", message.ErrValue))
 			}
 			at += n
 		}
@@ -229,7 +231,11 @@ func (r *Reader) row(record []byte) (*message.Message, error) {
 		if take == nil || len(c.text) == 0 {
 			continue
 		}
-		if err := take(m, c.text); err != nil {
+		err := take(m, c.text)
+		if err == nil && r.columns[i].kind == "float64" {
+			err = r.columns[i].signs.add(c.text, r.line)
+		}
+		if err != nil {
 			if r.columns[i].name != "" {
 				err = fmt.Errorf("column %q: %w", r.columns[i].name, err)
 			}

@@ -42,11 +42,16 @@
 // This format can only be read. It is JSON Lines in which the members of each
 // object are the fields of a message, see [message.FromJSON].
 //
+// # Lines
+//
+// This format can only be read. Each line is the body of a message, so it takes any JSON.
+//
 // # Text as users save it
 //
 // A Reader accepts UTF-8 and UTF-16, byte order marks, the line ends of any system,
 // and the empty rows and columns that spreadsheets leave. It detects the separator of
-// CSV. It refuses ambiguous text, and says why.
+// CSV. A quote within a cell that does not begin with one is text. The Reader refuses
+// ambiguous text, and says why. [Reader.Warnings] has what it accepts with doubts.
 //
 // A line, or a record of CSV, must not be longer than [MaxRecord]. An [Error] has
 // the line, the column and the reason. Blank lines are skipped.

@@ -53,6 +53,11 @@ func TestFilesAsTheyAreSaved(t *testing.T) {
 		{CSV, "gate, wait:int, _body\nB4, 12, \"a, b\"\nB5,\u22123, c\n", `{"gate":"B4","wait":12}a, b {"gate":"B5","wait":-3}c`},
 		{CSV, "gate,wait\nB4,12\ngate,wait\r\nB5,3\n", `{"gate":"B4","wait":"12"} {"gate":"B5","wait":"3"}`},
 		{CSV, "a\n\"\"\n", `{}`},
+		{CSV, "item\tnote\n12\" pizza\thot\nsalad\t5'11\"\n", `{"item":"12\" pizza","note":"hot"} {"item":"salad","note":"5'11\""}`},
+		{CSV, "size\";b\nsay \"hi\";\"x\"\"\n;y\"\n", `{"size\"":"say \"hi\"","b":"x\"\n;y"}`},
+		{CSV, "a;n:float64\nx;1.5\ny;2,5\nz;0.125\n", `{"a":"x","n":1.5} {"a":"y","n":2.5} {"a":"z","n":0.125}`},
+		{JSONLines, `{"body": {"_id": [1, null]}, "fields":{"a":1}}` + "\n" + `{"body":7}`, `{"a":1}{"_id": [1, null]} {}7`},
+		{Lines, "\ufeff{\"_id\":1}\r\n\r\n[1,\"a\"]", `{}{"_id":1} {}[1,"a"]`},
 		{JSONLines, "{\"body\":\"a\"}\r{\"body\":\"b\"}\r\r\n\r\n{\"body\":\"c\"}", `{}a {}b {}c`},
 		{JSONLines, wide("{\"body\":\"é\"}\r\n"), `{}é`},
 		{JSONLines, `{"id":7,"stamp":"x","count":0,"typed":{"s":{"_bytes":"AAEC"}},"fields":{"s":"AAEC"},"headers":{},"body":""}`, `{"s":{"_bytes":"AAEC"}}`},
@@ -100,12 +105,41 @@ func TestFilesThatNeedTheirUser(t *testing.T) {
 		{JSONLines, "{\"store\":\"Basel\",\"id\":17,\"count\":0}\n", 1, TryObjects, "would be lost"},
 		{JSONLines, "{\"gate\":\"B4\"}\n", 1, TryObjects, "no such member"},
 		{Objects, "{\"a\":\"Gr\xfc\xdfe\"}\n", 1, TryNothing, "Windows-1252"},
-		{Objects, "{\"id\":18446744073709551615}\n", 1, TryNothing, "write it as a string"},
+		{Objects, "{\"id\":18446744073709551615}\n", 1, TryLines, "write it as a string"},
+		{Objects, `{"_id":{"$oid":"65f0"}}`, 1, TryLines, "_id"},
+		{JSONLines, `{"__typename":"A"}`, 1, TryLines, "no such member"},
+		{Objects, `{"a":[1,"x"]}`, 1, TryLines, "of one kind"},
+		{Objects, `[1,2]`, 1, TryLines, "jq -c '.[]'"},
+		{Objects, `42`, 1, TryLines, "expected '{'"},
+		{JSONLines, "{\"body\": {\n", 1, TryNothing, "jq -c '.'"},
+		{JSONLines, `{"body_base64":"eA==","body":{}}`, 1, TryNothing, "both"},
+		{CSV, "item;price:float64\r\nsofa;1.249\r\nlamp;12,5\r\n", 3, TryNothing, "the point of 1.249 in line 2 may separate thousands"},
+		{CSV, "item;price:float64\nlamp;12,5\nrug;7\nsofa;-21.249\n", 4, TryNothing, "12,5 in line 2 has a decimal comma"},
 	} {
 		_, err := read(tc.format, []byte(tc.text))
 		var at *Error
 		if !errors.As(err, &at) || at.Line != tc.line || at.Try != tc.try || !strings.Contains(at.Error(), tc.says) {
 			t.Errorf("%s %q: %v; want line %d, remedy %d, %q", tc.format, tc.text, err, tc.line, tc.try, tc.says)
+		}
+	}
+}
+
+func TestFilesWithDoubts(t *testing.T) {
+	for text, want := range map[string]string{
+		"LAS,12,B4\nZRH,3,A1\n":           `line 1 names the columns and is not a message, but the name "12"`,
+		"\nLAS;2026-03-04 10:00\n":        "line 2 names the columns",
+		"a1,2b,2026:int\nx,y,1\n":         "",
+		"a;n:float\nx;15\ny;1.249\n":      `line 3: column "n:float": the point of 1.249 is read as the decimal sign`,
+		"a;n:float\nx;47.376\ny;8.5417\n": "",
+		"a,n:float\nx,1.249\n":            "",
+	} {
+		r := NewReader(strings.NewReader(text), CSV)
+		var err error
+		for err == nil {
+			_, err = r.Next()
+		}
+		if got := r.Warnings(); err != io.EOF || len(got) != min(len(want), 1) || !strings.HasPrefix(strings.Join(got, ""), want) {
+			t.Errorf("%q: %v, %q; want %q", text, err, got, want)
 		}
 	}
 }

@@ -86,6 +86,19 @@ func fieldColumn(name string) (column, error) {
 	}}, nil
 }
 
+// ParseField returns the field that a cell has in a column of CSV with that name, such as delay:int64.
+func ParseField(name, cell string) (message.Field, error) {
+	c, err := fieldColumn(name)
+	if err != nil {
+		return message.Field{}, err
+	}
+	var m message.Message
+	if err := c.take(&m, []byte(cell)); err != nil {
+		return message.Field{}, err
+	}
+	return m.Fields[0], nil
+}
+
 // findKind returns the kind with a name, or else a kind with a similar name.
 func findKind(given string) (known, like string) {
 	if kinds[given] != nil {

@@ -22,13 +22,14 @@ const (
 	JSONLines Format = "jsonl"
 	CSV       Format = "csv"
 	Objects   Format = "objects" // can only be read
+	Lines     Format = "lines"   // can only be read
 )
 
 // FindFormat returns the format with a name. If the name is empty, it returns the format
 // that the name of a file suggests: CSV for .csv, .tsv and .tab, and otherwise JSONLines.
 func FindFormat(name, file string) (Format, error) {
 	switch f := Format(name); f {
-	case JSONLines, CSV, Objects:
+	case JSONLines, CSV, Objects, Lines:
 		return f, nil
 	case "":
 		switch strings.ToLower(filepath.Ext(file)) {
@@ -37,7 +38,7 @@ func FindFormat(name, file string) (Format, error) {
 		}
 		return JSONLines, nil
 	}
-	return "", fmt.Errorf("%q: it must be jsonl, csv or objects", name)
+	return "", fmt.Errorf("%q: it must be jsonl, csv, objects or lines", name)
 }
 
 // Record is a message with a description of where it was.
@@ -68,6 +69,7 @@ const (
 	TryJSONLines        // the text seems to be JSON Lines
 	TryObjects          // the line is an object, but not one that a Writer writes
 	TrySeparator        // the separator of the cells is ambiguous
+	TryLines            // the line is JSON that fields cannot hold, but a body can
 )
 
 // Error says line, column and reason.

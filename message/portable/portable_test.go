@@ -160,7 +160,7 @@ func TestReadingRefuses(t *testing.T) {
 		{CSV, "_body,_body_base64\nx,eA==\n", 2, 3, "both"},
 		{CSV, "a\nb\n\"c\nd\n", 3, 0, "not closed"},
 		{CSV, "a,b\n\"c\"d,\"\"\n", 2, 4, "behind a cell in quotes"},
-		{CSV, "a,b\nc\"d\",\n", 2, 2, "a quote in a cell without quotes"},
+		{CSV, "a,b\nc, \"d\"\n", 2, 4, "a space before a cell in quotes"},
 		{CSV, "_ttl\n-1s\n", 2, 1, "above 0"},
 		{CSV, "_deliver_at\nnow\n", 2, 1, "no time"},
 		{CSV, "_key\n\xff\n", 2, 1, "not UTF-8"},

@@ -3,6 +3,8 @@ package portable
 import (
 	"bufio"
 	"bytes"
+	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -22,6 +24,7 @@ type Reader struct {
 	head      []byte   // the line with the names of the columns, without its end
 	columns   []column // nil until that line was read
 	cells     []cell
+	numbered  string // the warning that the names of the columns seem to be values
 	content   []byte // memory for the content of cells
 
 	raw   []byte // the text that was read for the last message
@@ -86,6 +89,9 @@ func (r *Reader) Next() (*message.Message, error) {
 // object makes a message from a line.
 func (r *Reader) object(line []byte) (*message.Message, error) {
 	line = bytes.TrimRight(line, "\r\n")
+	if r.format == Lines {
+		return &message.Message{Body: bytes.Clone(line)}, nil
+	}
 	from := message.FromRecord
 	if r.format == Objects {
 		from = message.FromJSON
@@ -104,13 +110,18 @@ const arrayAdvice = "; this is a JSON array, and an object a line is wanted: con
 func (r *Reader) explain(line []byte, wrong *Error) *Error {
 	var syntax *message.SyntaxError
 	_ = errors.As(wrong.Err, &syntax)
+	valid := utf8.Valid(line) && json.Valid(line)
+	if _, err := message.FromJSON(line); valid && err != nil {
+		wrong.Try = TryLines
+	}
 	switch begins := bytes.TrimLeft(line, " \t"); {
 	case errors.Is(wrong.Err, message.ErrForeign):
-		wrong.Try = TryObjects
+		wrong.Try = cmp.Or(wrong.Try, TryObjects)
 	case errors.Is(wrong.Err, message.ErrUTF8):
 		// the error of wrong is sufficient
 	case begins[0] == '[':
 		wrong.Err = fmt.Errorf("%w%s", wrong.Err, arrayAdvice)
+	case valid:
 	case begins[0] != '{':
 		wrong.Try = TryCSV
 	case syntax != nil && syntax.Offset >= len(bytes.TrimRight(line, " \t")):
@@ -162,7 +173,7 @@ func (r *Reader) record() error {
 		_, _ = r.in.Peek(1) // the next read returns the same error
 		r.raw = append(r.raw, r.text.Mark()...)
 	}
-	at, quotes := len(r.raw), 0
+	at, quoted := len(r.raw), false
 	r.began, r.line = at, r.next
 	for {
 		began := len(r.raw)
@@ -177,9 +188,9 @@ func (r *Reader) record() error {
 			r.began = at + len(byteOrderMark)
 		}
 		if r.format == CSV {
-			quotes += bytes.Count(r.raw[began:], []byte{'"'})
+			quoted = endsInQuotes(r.raw[r.began:], max(began-r.began, 0), quoted, r.separator)
 		}
-		if quotes%2 == 0 {
+		if !quoted {
 			r.next++
 			return nil
 		}

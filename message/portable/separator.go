@@ -3,6 +3,7 @@ package portable
 import (
 	"bytes"
 	"fmt"
+	"iter"
 	"strings"
 	"unicode/utf8"
 )
@@ -53,18 +54,53 @@ func separator(head, row []byte) (byte, error) {
 	return 0, fmt.Errorf("cells may be separated by any of %q", likely)
 }
 
+// opensCell reports whether the quote at i begins a cell. Any other quote is text, as in 12" pizza. If
+// separator is 0, it is not known yet.
+func opensCell(record []byte, i int, separator byte) bool {
+	for i > 0 && record[i-1] == ' ' && separator != ' ' {
+		i--
+	}
+	return i == 0 || record[i-1] == separator || separator == 0 && strings.IndexByte(separators, record[i-1]) >= 0
+}
+
+// afterQuote reads the quote at i. It returns the next position, and whether that is within quotes.
+func afterQuote(record []byte, i int, quoted bool, separator byte) (int, bool) {
+	if quoted && i+1 < len(record) && record[i+1] == '"' {
+		return i + 2, true
+	}
+	return i + 1, !quoted && opensCell(record, i, separator)
+}
+
+// endsInQuotes reports whether a cell in quotes is open at the end of a record. quoted says whether one
+// is open at from.
+func endsInQuotes(record []byte, from int, quoted bool, separator byte) bool {
+	for {
+		i := bytes.IndexByte(record[from:], '"')
+		if i < 0 {
+			return quoted
+		}
+		from, quoted = afterQuote(record, from+i, quoted, separator)
+	}
+}
+
+// outsideQuotes yields the positions of a record that are not within a cell in quotes.
+func outsideQuotes(record []byte, separator byte) iter.Seq[int] {
+	return func(yield func(int) bool) {
+		for i, quoted := 0, false; i < len(record); {
+			if record[i] == '"' {
+				i, quoted = afterQuote(record, i, quoted, separator)
+			} else if i++; !quoted && !yield(i-1) {
+				return
+			}
+		}
+	}
+}
+
 // countSeparators counts each separator outside of quotes.
 func countSeparators(record []byte) (n [len(separators)]int) {
-	quoted := false
-	for _, c := range record {
-		if c == '"' {
-			quoted = !quoted
-		} else if !quoted {
-			for i := range len(separators) {
-				if c == separators[i] {
-					n[i]++
-				}
-			}
+	for at := range outsideQuotes(record, 0) {
+		if i := strings.IndexByte(separators, record[at]); i >= 0 {
+			n[i]++
 		}
 	}
 	return n
@@ -72,13 +108,9 @@ func countSeparators(record []byte) (n [len(separators)]int) {
 
 // spaced reports whether a space follows each separator of a line, as in a list that
 // was typed.
-func spaced(line []byte, separator byte) bool {
-	quoted, found := false, false
-	for i, c := range line {
-		switch {
-		case c == '"':
-			quoted = !quoted
-		case c == separator && !quoted:
+func spaced(line []byte, separator byte) (found bool) {
+	for i := range outsideQuotes(line, separator) {
+		if line[i] == separator {
 			if found = i+1 < len(line) && line[i+1] == ' '; !found {
 				return false
 			}

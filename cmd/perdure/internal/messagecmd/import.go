@@ -18,7 +18,7 @@ import (
 type importing struct {
 	p              *cli.Program
 	conn           *cli.Connection
-	cluster, store string
+	cluster, store string // cluster may be empty
 	file           string // - is standard input
 	options        importer.Options
 	flags          string // the flags that the command to continue needs
@@ -27,35 +27,39 @@ type importing struct {
 
 func storeImportCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "import CLUSTER STORE {FILE | -}",
+		Use:   "import STORE {FILE | -}",
 		Short: "Publish the messages of a file into a store",
 		Long: "Publishes the messages of a file in order through the store's endpoint, and waits until all are\n" +
 			"confirmed; - is standard input. The file is the output of store export or sub -o json, or your\n" +
 			"own CSV. Each column of your own CSV is a field. Its type is string, unless the name ends with\n" +
 			"another type, as in delay:int64 (or float64, bool, bytes, time). With --format objects the\n" +
-			"members of each JSON object are the fields. The first line that cannot be read ends the import.\n" +
-			"--dry-run reads the file, and shows its columns and first message.\n\n" +
+			"members of each JSON object are the fields, and with --format lines each line is a body. The\n" +
+			"first line that cannot be read ends the import. --dry-run reads the file, and shows its columns\n" +
+			"and first message.\n\n" +
 			"An import that ends early leaves a session file, FILE.import or the one that --session names.\n" +
 			"Run the same command again to continue: nothing is stored twice. The servers remember the\n" +
 			"session for an hour. After that, --new-session continues behind the last confirmed message;\n" +
 			"messages that were in flight may then be stored twice.",
-		Example: "  perdure store import main flights flights.jsonl\n" +
-			"  perdure store import main flights flights.csv -o json\n" +
-			"  perdure store import main flights flights.csv --dry-run\n" +
-			"  perdure store import main flights - --format csv --session flights.import < flights.csv",
-		Args: cli.ArgsBetween(3, 3, "CLUSTER, STORE and FILE"),
+		Example: "  perdure store import flights flights.jsonl\n" +
+			"  perdure store import flights flights.csv -o json\n" +
+			"  perdure store import flights flights.csv --dry-run\n" +
+			"  perdure store import flights - --format csv --session flights.import < flights.csv",
+		Args: cli.ArgsBetween(2, 3, "STORE and FILE"), // earlier releases need the cluster before them
 	}
 	var o importer.Options
 	conn := cli.ConnectionFlags(cmd)
-	format := cmd.Flags().String("format", "", "jsonl, csv or objects; unless given, csv for .csv, .tsv and .tab files, and jsonl for others")
+	format := cmd.Flags().String("format", "", "jsonl, csv, objects or lines; unless given, csv for .csv, .tsv and .tab files, and jsonl for others")
 	cmd.Flags().Var((*separator)(&o.Separator), "separator", "separator of the cells of CSV: a character, or tab; detected unless given")
 	cmd.Flags().StringVar(&o.Session, "session", "", "file that records the progress; FILE.import unless given, none for -")
 	cmd.Flags().BoolVar(&o.Again, "new-session", false, "continue under a new publisher session if the servers have forgotten the old one")
 	cli.Alias(cmd, "new-session", "again")
 	dryRun := cmd.Flags().Bool("dry-run", false, "only read the file, and show its columns and first message")
 	output := cli.OutputFlag(cmd)
-	cli.Choices(cmd, "format", "jsonl", "csv", "objects")
+	cli.Choices(cmd, "format", "jsonl", "csv", "objects", "lines")
 	return conn.Run(func(cmd *cobra.Command, args []string) (err error) {
+		if len(args) == 2 {
+			args = []string{"", args[0], args[1]}
+		}
 		if o.Format, err = portable.FindFormat(*format, args[2]); err != nil {
 			return cli.Usagef(cmd, "--format %w", err)
 		}
@@ -116,6 +120,7 @@ var formatFlags = map[portable.Remedy]string{
 	portable.TryCSV:       "; if the file is CSV, give --format csv",
 	portable.TryJSONLines: "; give --format jsonl for what export printed, or --format objects to make each member a field",
 	portable.TryObjects:   "; with --format objects each member becomes a field",
+	portable.TryLines:     "; with --format lines each line becomes a body",
 	portable.TrySeparator: "; name it with --separator",
 }
 

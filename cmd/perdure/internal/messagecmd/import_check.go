@@ -42,8 +42,10 @@ func (r *importing) check(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer r.p.Meter(cli.Step{What: "checking " + r.file}).End()
+	meter := r.p.Meter(cli.Step{What: "checking " + r.file})
 	found, err := in.Check(ctx, target)
+	meter.End()
+	r.warn(in, err)
 	if err != nil {
 		return err
 	}

@@ -62,6 +62,8 @@ func (r *importing) run(ctx context.Context) error {
 		}
 	}
 	report, err := in.Run(ctx, c, target)
+	meter.End()
+	r.warn(in, err)
 	switch {
 	case report == nil:
 		return err
@@ -69,6 +71,17 @@ func (r *importing) run(ctx context.Context) error {
 		return &cli.PartialError{Err: err, Progress: r.progress(t, report)}
 	}
 	return r.print(target, t, report)
+}
+
+// warn prints the doubts about an input that was read. After a failure with -o json, standard error has
+// only the error.
+func (r *importing) warn(in *importer.Import, failure error) {
+	if failure != nil && r.output == cli.FormatJSON {
+		return
+	}
+	for _, w := range in.Warnings() {
+		fmt.Fprintln(r.p.Stderr, "perdure: warning: "+usertext.Shown(w))
+	}
 }
 
 // progress returns how far a failed run came, including the lines of earlier runs.
@@ -85,7 +98,11 @@ func (r *importing) progress(t *tally, report *importer.Report) *cli.Progress {
 	g := t.progress()
 	g.Confirmed += report.Skipped
 	g.Resumes = report.Resumable
-	command := fmt.Sprintf("perdure store import %s %s %s%s", cli.ShellQuote(r.cluster), cli.ShellQuote(r.store), cli.ShellQuote(r.file), r.flags)
+	command := "perdure store import "
+	if r.cluster != "" {
+		command += cli.ShellQuote(r.cluster) + " "
+	}
+	command += cli.ShellQuote(r.store) + " " + cli.ShellQuote(r.file) + r.flags
 	switch {
 	case g.Resumes || g.Next == 1 || r.file != "-" && t.published()+report.Skipped == 0:
 		g.Continue = command

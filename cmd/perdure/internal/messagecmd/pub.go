@@ -13,6 +13,7 @@ import (
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/message/portable"
 )
 
 // pubWaiting limits the messages whose outcome is awaited. The publisher's own window limits batches
@@ -44,7 +45,7 @@ func PubCommand(p *cli.Program) *cobra.Command {
 			"become typed fields: a string stays a string, an integer is an int64, other numbers are\n" +
 			"float64, null is no field, an object is a nested message, and an array of one kind is an\n" +
 			"array. The first line that cannot be read, or that is refused, ends the command. The error\n" +
-			"names the line.\n\n" +
+			"names the line. Without --jsonl, a line of any JSON becomes a body, which matchers do not see.\n\n" +
 			"If the command stops early, it lists the lines that are confirmed, the lines that may or may\n" +
 			"not be stored, and the command to continue. Within one run each message is stored once. A\n" +
 			"second run does not know what the first one stored.\n\n" +
@@ -62,12 +63,17 @@ func PubCommand(p *cli.Program) *cobra.Command {
 	output := cli.OutputFlag(cmd)
 	jsonl := cmd.Flags().String("jsonl", "", "publish the JSON objects of a file, one a line; - is standard input")
 	headers := cmd.Flags().StringArray("header", nil, "header NAME=VALUE of every message; may be repeated")
+	fields := cmd.Flags().StringArray("field", nil, "field NAME=TEXT of every message, or with a type, as in delay:int64=12; may be repeated")
 	timing := timingFlags(cmd)
 	return conn.Run(func(cmd *cobra.Command, args []string) error {
 		if *jsonl != "" && len(args) > 1 {
 			return cli.Usagef(cmd, "both BODY and --jsonl given; one of them is enough")
 		}
 		list, err := parseHeaders(cmd, *headers)
+		if err != nil {
+			return err
+		}
+		typed, err := parseFields(cmd, *fields)
 		if err != nil {
 			return err
 		}
@@ -80,7 +86,7 @@ func PubCommand(p *cli.Program) *cobra.Command {
 			return err
 		}
 		defer in.close()
-		in.timing = common
+		in.timing, in.fields = common, typed
 		in.headers, in.flags = list, sameFlags(cmd, *headers)
 		return pub(cmd.Context(), p, conn, args[0], in, *output)
 	})
@@ -103,6 +109,25 @@ func parseHeaders(cmd *cobra.Command, given []string) ([]message.Header, error) 
 			return nil, cli.Usagef(cmd, "--header %q: header %q was given before", h, name)
 		}
 		list = append(list, message.Header{Name: name, Value: value})
+	}
+	return list, nil
+}
+
+func parseFields(cmd *cobra.Command, given []string) ([]message.Field, error) {
+	var list []message.Field
+	for _, text := range given {
+		name, value, ok := strings.Cut(text, "=")
+		if !ok {
+			return nil, cli.Usagef(cmd, "--field %q: want NAME=VALUE", text)
+		}
+		f, err := portable.ParseField(name, value)
+		if err != nil {
+			return nil, cli.Usagef(cmd, "--field %q: %w", text, err)
+		}
+		if slices.ContainsFunc(list, func(o message.Field) bool { return o.Name == f.Name }) {
+			return nil, cli.Usagef(cmd, "--field %q: field %q was given before", text, f.Name)
+		}
+		list = append(list, f)
 	}
 	return list, nil
 }

@@ -24,6 +24,7 @@ type pubInput struct {
 	file    *os.File  // the file to close, or nil
 	jsonl   bool
 	headers []message.Header
+	fields  []message.Field // that every message gets beside its own
 	timing  message.Message // its TTL, times of delivery and Key are those of every message
 	flags   string          // the flags that the command to continue needs
 
@@ -94,7 +95,7 @@ func (in *pubInput) each(ctx context.Context, do func(int, *message.Message) err
 
 // complete gives m what every message of the command has.
 func (in *pubInput) complete(m *message.Message) *message.Message {
-	m.Headers = in.headers
+	m.Headers, m.Fields = in.headers, append(m.Fields, in.fields...)
 	m.TTL, m.DeliverAt, m.DeliverAfter, m.Key = in.timing.TTL, in.timing.DeliverAt, in.timing.DeliverAfter, in.timing.Key
 	return m
 }
@@ -212,6 +213,8 @@ func nextObject(in io.Reader) func() pubLine {
 		case !errors.As(err, &wrong):
 		case errors.Is(err, message.ErrTooLarge) && wrong.Column == 0:
 			err = cli.Failuref("MESSAGE_TOO_LARGE", "%w", wrong.Err)
+		case wrong.Try == portable.TryLines:
+			err = cli.Failuref("INVALID_ARGUMENT", "at column %d, %w; to publish each line as a body, leave out --jsonl: perdure pub ENDPOINT < FILE", wrong.Column, wrong.Err)
 		case wrong.Try == portable.TryCSV:
 			err = cli.Failuref("INVALID_ARGUMENT", "%w; without --jsonl each line is published as text, and perdure store import reads CSV", wrong.Err)
 		case wrong.Column == 0:

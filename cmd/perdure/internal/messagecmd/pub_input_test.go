@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spf13/cobra"
+
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/message"
 )
@@ -41,6 +43,7 @@ func TestPubNamesTheLineAndTheRemedy(t *testing.T) {
 		"\n{\"id\":18446744073709551615}\n": "stdin:2: at column 7, in \"id\": ",
 		"[{\"a\":1},{\"a\":2}]\n":           "jq -c '.[]'",
 		"{\n  \"a\": 1\n}\n":                "jq -c '.'",
+		`{"_id":{"$oid":"65f0"}}`:           "to publish each line as a body, leave out --jsonl",
 		"gate,wait\n":                       "without --jsonl each line is published as text",
 		"PK\x03\x04\x14\x00\x08\x00":        "workbook",
 		"{\"id\":1,\"stamp\":\"\",\"count\":0,\"fields\":{},\"headers\":{},\"body\":\"\"}": "publish it with perdure store import",
@@ -59,5 +62,24 @@ func TestLineTooLong(t *testing.T) {
 	err := in.each(t.Context(), func(int, *message.Message) error { sent++; return nil })
 	if err == nil || !strings.HasPrefix(err.Error(), "stdin:2: the line is longer") || cli.Describe(err).Reason != "MESSAGE_TOO_LARGE" || sent != 1 {
 		t.Errorf("%v after %d messages", err, sent)
+	}
+}
+
+func TestPubFields(t *testing.T) {
+	for given, want := range map[string]string{
+		"gate=7 wait:int=12 note=a=b empty=": `{"gate":"7","wait":12,"note":"a=b","empty":""}`,
+		"gate":                               "want NAME=VALUE",
+		"wait:int=soon":                      "no whole number",
+		"_id=1":                              "reserved",
+		"a=1 a:int=2":                        "given before",
+	} {
+		fields, err := parseFields(&cobra.Command{}, strings.Fields(given))
+		got := string((&pubInput{fields: fields}).complete(&message.Message{}).AppendJSON(nil))
+		if err != nil {
+			got = err.Error()
+		}
+		if !strings.Contains(got, want) {
+			t.Errorf("%s: %s, want %s", given, got, want)
+		}
 	}
 }

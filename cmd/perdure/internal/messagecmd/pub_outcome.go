@@ -179,6 +179,11 @@ func sameFlags(cmd *cobra.Command, headers []string) string {
 		switch f.Name {
 		case "connect", "context", "timeout", "ttl", "at", "delay", "key":
 			fmt.Fprintf(&b, " --%s %s", f.Name, cli.ShellQuote(f.Value.String()))
+		case "field":
+			fields, _ := cmd.Flags().GetStringArray("field") // it has that type
+			for _, field := range fields {
+				b.WriteString(" --field " + cli.ShellQuote(field))
+			}
 		case "header":
 			for _, h := range headers {
 				b.WriteString(" --header " + cli.ShellQuote(h))
