@@ -100,6 +100,9 @@ func planImpact(ctx context.Context, c *client.Client, f *File) (*Impact, error)
 		return o, nil
 	}
 	old, err := cli.Definition(ctx, c, plan.Revision, "the present definition")
+	if err == nil {
+		f, err = f.stored(ctx, c, plan.Revision)
+	}
 	if err != nil {
 		o.unknown("the present definition cannot be read: " + cli.Describe(err).Message)
 		return o, nil
@@ -274,7 +277,7 @@ func Apply(ctx context.Context, c *client.Client, f *File, a ApplyOptions) (*Imp
 		if err == nil {
 			return &Impact{applied, seen.holds, seen.copies, seen.guarded}, nil
 		}
-		err = cli.RefusedDeletion(f.Name, err)
+		err = cli.RefusedDeletion(f.Name, ofEarlierServer(err))
 		overtaken := errors.Is(err, client.ErrRevisionConflict) || errors.Is(err, client.ErrOutcomeUnknown)
 		if !overtaken || a.revision != nil || a.AllowDelete || try == applyTries || !cli.Sleep(ctx, cli.ReadyPoll) {
 			return nil, err
@@ -303,15 +306,19 @@ func (a ApplyOptions) client(seen *Impact) []client.ApplyOption {
 }
 
 // ofEarlierServer explains why a server refuses a definition that this program has found valid: the
-// server runs an earlier version, which does not know a key.
+// server runs an earlier version, which does not know a key or a short form.
 func ofEarlierServer(err error) error {
 	var e *client.Error
 	if !errors.As(err, &e) {
 		return err
 	}
 	for i := range e.Problems {
-		if p := &e.Problems[i]; strings.HasPrefix(p.Message, "unknown key") {
-			p.Message = "the server that answered runs an earlier version, which does not know this key; upgrade all servers first"
+		const earlier = "the server that answered runs an earlier version, which does not know this "
+		switch p := &e.Problems[i]; {
+		case strings.HasSuffix(p.Path, "].endpoint"), strings.HasPrefix(p.Message, "there are none"), strings.HasPrefix(p.Message, "is text where a list"):
+			p.Message = earlier + "short form; write the long form, or upgrade all servers first"
+		case strings.HasPrefix(p.Message, "unknown key"):
+			p.Message = earlier + "key; upgrade all servers first"
 		}
 	}
 	return err

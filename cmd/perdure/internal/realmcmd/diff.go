@@ -87,7 +87,11 @@ func sides(ctx context.Context, cmd *cobra.Command, c *client.Client, args []str
 	list := make([]*side, len(args))
 	for i, arg := range args {
 		if files[i] != nil {
-			list[i] = &side{files[i].Name, files[i].data, files[i].Parsed}
+			f, err := files[i].stored(ctx, c, 0)
+			if err != nil {
+				return nil, nil, err
+			}
+			list[i] = &side{f.Name, f.data, f.Parsed}
 			continue
 		}
 		revision, err := strconv.ParseUint(arg, 10, 64)

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/realm"
 )
 
 func TestRefusedByEarlierServer(t *testing.T) {
@@ -19,5 +21,21 @@ func TestRefusedByEarlierServer(t *testing.T) {
 	}
 	if text := fmt.Sprint(e.Problems); strings.Contains(text, "the keys here") || !strings.Contains(text, "upgrade all servers first") || !strings.Contains(text, "no such server") {
 		t.Errorf("the error is %s", text)
+	}
+}
+
+// A server of an earlier release reads a document as Parse does.
+func TestShortFormsRefusedByEarlierServer(t *testing.T) {
+	_, err := realm.Parse("", []byte(firstDefinition+"endpoints: [{name: e, store: orders, templates: usual}]\n"))
+	problems, ok := errors.AsType[*realm.Problems](err)
+	if !ok || len(*problems) != 3 {
+		t.Fatalf("want three problems: %v", err)
+	}
+	e := &client.Error{Problems: cli.ClientProblems(*problems)}
+	_ = ofEarlierServer(e) // it changes e
+	for _, p := range e.Problems {
+		if !strings.Contains(p.Message, "does not know this short form") {
+			t.Errorf("%s: %s", p.Path, p.Message)
+		}
 	}
 }

@@ -18,8 +18,8 @@ import (
 // File is a valid realm definition from a file.
 type File struct {
 	Name   string
-	data   []byte // the document in a form that servers of every version read alike
-	Parsed *realm.Realm
+	data   []byte       // the document to send; without short forms, servers of every version read it alike
+	Parsed *realm.Realm // a cluster that lists no services has none here
 }
 
 // Command returns perdure realm.
@@ -33,7 +33,7 @@ func Command(p *cli.Program) *cobra.Command {
 			"  perdure realm plan realm.yaml\n" +
 			"  perdure realm apply realm.yaml",
 	})
-	cmd.AddCommand(realmValidateCommand(p), realmPlanCommand(p), realmApplyCommand(p), realmGetCommand(p), realmCoreCommand(p), realmReadOnlyCommand(p, true), realmReadOnlyCommand(p, false), realmForceQuorumCommand(p),
+	cmd.AddCommand(initCommand(p), realmValidateCommand(p), realmPlanCommand(p), realmApplyCommand(p), realmGetCommand(p), realmCoreCommand(p), realmReadOnlyCommand(p, true), realmReadOnlyCommand(p, false), realmForceQuorumCommand(p),
 		historyCommand(p), realmCanICommand(p), diffCommand(p), rollbackCommand(p), editCommand(p), lockCommand(p), unlockCommand(p), fmtCommand(p), schemaCommand(p), upgradeCommand(p))
 	return cmd
 }
@@ -56,8 +56,32 @@ func readFile(p *cli.Program, path string) (*File, error) {
 
 // parseFile checks a document, and returns it as a file.
 func parseFile(name string, document []byte) (*File, error) {
-	parsed, data, err := realm.Read(name, document)
+	parsed, data, err := realm.ReadOffline(name, document)
 	return &File{Name: name, data: data, Parsed: parsed}, err
+}
+
+// stored returns the file as the servers would store it: with its short forms written out. It replaces
+// the given revision; 0 means the newest.
+func (f *File) stored(ctx context.Context, c *client.Client, revision uint64) (*File, error) {
+	if !f.Parsed.HasShortForms() {
+		return f, nil
+	}
+	var site realm.Site
+	core, err := c.Admin().CoreServers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range core.Servers {
+		if !s.Leaving {
+			site.Core = append(site.Core, s.Name)
+		}
+	}
+	// The argument is invalid if the realm has no definition yet.
+	if site.Present, err = cli.Definition(ctx, c, revision, "the present definition"); err != nil && !errors.Is(err, client.ErrInvalidArgument) {
+		return nil, err
+	}
+	parsed, data, err := site.Read(f.Name, f.data)
+	return &File{Name: f.Name, data: data, Parsed: parsed}, asInvalid(f.Name, err)
 }
 
 // asInvalid turns the problems of a definition into a *cli.InvalidRealm. It returns other errors unchanged.
@@ -243,8 +267,8 @@ func realmGetCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "get",
 		Short: "Print the definition as it was applied",
-		Long: "With --resolved the command prints every value, defaults included, in the order of the documentation.\n" +
-			"That document has no comments.",
+		Long: "Short forms are written out. With --resolved the command prints every value, defaults included, in the\n" +
+			"order of the documentation. That document has no comments.",
 		Example: "  perdure realm get > realm.yaml\n" +
 			"  perdure realm get --revision 3\n" +
 			"  perdure realm get --resolved\n" +
