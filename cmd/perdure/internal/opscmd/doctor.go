@@ -20,7 +20,7 @@ const (
 )
 
 // checks lists the checks in the order of the output.
-var checks = []string{"config", "reach", "peers", "ready", "status", "versions", "quorum", "durability", "security", "certificates", "clock", "fsync", "disk", "files"}
+var checks = []string{"config", "reach", "peers", "ready", "status", "versions", "quorum", "durability", "security", "certificates", "clock", "fsync", "disk", "files", "production"}
 
 // finding is the result of one check for one thing.
 type finding struct {
@@ -103,6 +103,8 @@ func doctorCommand(p *cli.Program) *cobra.Command {
 			"security, certificates, clocks, fsync times, disk room and limits of open files. Each server\n" +
 			"writes a small file for that. The command also shows the warnings of perdure status. The exit\n" +
 			"status is 4 if something needs attention.\n\n" +
+			"A checklist for production adds notes, which do not change the exit status: stores without\n" +
+			"limits, durables without max_deliveries or subscribers, clusters without backups, and no TLS.\n\n" +
 			"With --config, it checks a server before its start instead: the file, the PERDURE_ variables\n" +
 			"and this machine. Run it as the user of the server. If only PERDURE_CONFIG names the file,\n" +
 			"doctor checks it when no server answers.",

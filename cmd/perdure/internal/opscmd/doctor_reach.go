@@ -13,6 +13,7 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/certs"
+	"github.com/perdure/perdure/realm"
 )
 
 // dialTimeout is how long doctor waits for an address to accept a connection.
@@ -53,7 +54,7 @@ func (r *report) examineRealm(ctx context.Context, conn *cli.Connection) (answer
 type examination struct {
 	servers []client.Diagnosis
 	status  *client.Status
-	open    bool // the definition has no section security
+	realm   *realm.Realm // nil if there is no definition, or it is not known
 }
 
 func examine(ctx context.Context, c *client.Client, timeout time.Duration) (e examination, err error) {
@@ -68,8 +69,7 @@ func examine(ctx context.Context, c *client.Client, timeout time.Duration) (e ex
 	// Without a majority of the core servers, there may be no answer. Other checks report that.
 	ctx, cancel = context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	definition, err := cli.Definition(ctx, c, 0, "")
-	e.open = err == nil && definition.Security == nil
+	e.realm, _ = cli.Definition(ctx, c, 0, "")
 	return e, nil
 }
 

@@ -26,6 +26,9 @@ func (r *report) judge(e *examination, version string, now time.Time) {
 	r.otherwise("reach", "this machine reaches %s", cli.CountOf(len(e.servers), "server"))
 	r.quorums(e.status)
 	r.warnings(e.status)
+	if e.realm != nil {
+		r.production(e.realm, e.status)
+	}
 	if len(answered) == 0 {
 		return
 	}
@@ -36,7 +39,7 @@ func (r *report) judge(e *examination, version string, now time.Time) {
 		for _, why := range d.Report.Unready {
 			r.add("ready", warning, d.Server, "perdure cluster health and perdure events say more", "%s", why)
 		}
-		if e.open && exposed(d.Report.Listeners[0].GetAddress()) {
+		if e.realm != nil && e.realm.Security == nil && exposed(d.Report.Listeners[0].GetAddress()) {
 			r.add("security", warning, d.Server, "add a section security to the realm definition", "other machines can connect, and every client may do everything")
 		}
 	}

@@ -19,7 +19,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server/fault"
 )
 
@@ -79,6 +81,7 @@ type ward struct {
 	servers []*perdurepb.ServerStatus
 	cluster *perdurepb.ClusterStatus
 	warns   []string
+	defines string // further keys of the cluster
 }
 
 func (p *patient) Status(context.Context, *perdurepb.StatusRequest) (*perdurepb.StatusResponse, error) {
@@ -86,7 +89,7 @@ func (p *patient) Status(context.Context, *perdurepb.StatusRequest) (*perdurepb.
 }
 
 func (p *patient) GetRealm(context.Context, *perdurepb.GetRealmRequest) (*perdurepb.GetRealmResponse, error) {
-	return &perdurepb.GetRealmResponse{Document: []byte("realm: r\nclusters: [{name: main, services: [{name: a, server: s1}], stores: [{name: s}]}]\n")}, nil
+	return &perdurepb.GetRealmResponse{Document: []byte("realm: r\nclusters: [{name: main, services: [{name: a, server: s1}], " + p.realm.defines + "}]\n")}, nil
 }
 
 func (p *patient) Diagnose(ctx context.Context, m *perdurepb.DiagnoseRequest) (*perdurepb.DiagnoseResponse, error) {
@@ -114,6 +117,7 @@ const nowhere = "127.0.0.1:0"
 // admit starts three healthy servers that change has made ill, and returns the address of the first.
 func admit(t *testing.T, change func(*ward)) string {
 	w := &ward{cluster: &perdurepb.ClusterStatus{Name: "main", Durability: perdurepb.Durability_DURABILITY_SYNC}}
+	w.defines = "backup: {every: 1h}, stores: [{name: s, byte_limit: 1GiB}]"
 	var listeners []net.Listener
 	for i := range w.s {
 		name := fmt.Sprint("s", i+1)
@@ -189,6 +193,44 @@ func TestDoctorFindsEachFault(t *testing.T) {
 			diagnose(t, want, "--connect", admit(t, change))
 		})
 	}
+}
+
+func TestChecklistForProduction(t *testing.T) {
+	definition, err := realm.Parse("", []byte(`realm: r
+clusters:
+  - name: main
+    services: [{name: a, server: s1}]
+    stores:
+      - name: s
+        message_limit: 9
+        durables: [{name: any, type: shared}, {name: five, type: shared, max_deliveries: 5, discard_failed: true}, {name: m, type: map}]
+        templates: [{name: t, type: shared, max_deliveries: 5, discard_failed: true}]
+  - {name: saved, backup: {every: 1h}, services: [{name: a, server: s1}], stores: [{name: a}, {name: b}, {name: c}, {name: d}, {name: e}]}
+`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := &report{}
+	r.production(definition, &client.Status{Clusters: []client.ClusterStatus{
+		{Leader: "s1", Stores: []client.StoreStatus{{Name: "s", Durables: []client.DurableStatus{
+			{Name: "any", Type: "shared", Subscribers: 1}, {Name: "five", Type: "shared"}, {Name: "m", Type: "map"},
+			{Name: "made", Type: "standard", Dynamic: true, Subscribers: 1}, {Name: "of-t", Type: "shared", Dynamic: true, Subscribers: 1},
+		}}}},
+		{Stores: []client.StoreStatus{{Name: "a", Durables: []client.DurableStatus{{Name: "unknown", Type: "shared"}}}}},
+	}})
+	var got []string
+	for _, f := range r.Findings {
+		got = append(got, f.Text)
+	}
+	if want := []string{
+		"5 stores have no limit, and can fill the disk: a, b, c and 2 more",
+		"2 durables have no max_deliveries, so a message that always fails is delivered for ever: s/any, s/made",
+		"1 durable has no subscriber, so messages pile up: s/five",
+		"1 cluster has no scheduled backups: main",
+	}; !slices.Equal(got, want) || r.finish() != 0 {
+		t.Errorf("want only the notes %q:\n%s", want, r.text(0))
+	}
+	diagnose(t, "production note : 1 store has no limit", "--connect", admit(t, func(w *ward) { w.defines = "stores: [{name: s}]" }))
 }
 
 func TestDoctorReportsAWarningOnce(t *testing.T) {

@@ -1,0 +1,82 @@
+package opscmd
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/internal/usertext"
+	"github.com/perdure/perdure/realm"
+)
+
+// namesShown limits the names in a finding, because a realm may have thousands of stores.
+const namesShown = 3
+
+// production is the checklist for production. Each item may be a choice, so it is only a note. The check
+// security says where TLS is missing.
+func (r *report) production(definition *realm.Realm, s *client.Status) {
+	var unlimited, endless, unsaved []string
+	stores := map[string]*realm.Store{}
+	for _, c := range definition.Clusters {
+		if c.Backup.Every == 0 {
+			unsaved = append(unsaved, c.Name)
+		}
+		for i, store := range c.Stores {
+			stores[store.Name] = &c.Stores[i]
+			if store.ByteLimit == 0 && store.MessageLimit == 0 {
+				unlimited = append(unlimited, store.Name)
+			}
+			for _, d := range store.Durables {
+				if !d.Kind.Current() && d.MaxDeliveries == 0 {
+					endless = append(endless, store.Name+"/"+d.Name)
+				}
+			}
+		}
+	}
+	created, unread := subscribed(s, stores)
+	r.lacking("store", "no limit, and can fill the disk", "set byte_limit", unlimited)
+	r.lacking("durable", "no max_deliveries, so a message that always fails is delivered for ever",
+		"set max_deliveries and dead_letter, for durables that subscribers create in a template", append(endless, created...))
+	r.lacking("durable", "no subscriber, so messages pile up", "start the subscribers, or delete durables that nobody needs", unread)
+	r.lacking("cluster", "no scheduled backups", "set backup: {every: 1h}, or run perdure backup --all regularly", unsaved)
+	r.otherwise("production", "stores have limits, durables have max_deliveries and subscribers, and backups are scheduled")
+}
+
+// subscribed looks at the standard and shared durables that exist. It returns those that subscribers have
+// created without max_deliveries, and those without a subscriber.
+func subscribed(s *client.Status, stores map[string]*realm.Store) (endless, unread []string) {
+	for _, c := range s.Clusters {
+		for _, store := range c.Stores {
+			for _, d := range store.Durables {
+				if d.Type != realm.Standard.String() && d.Type != realm.Shared.String() {
+					continue
+				}
+				// The status does not name the template. So a durable counts only if none can have given it the key.
+				limits := func(t realm.Template) bool { return t.Kind.String() == d.Type && t.MaxDeliveries != 0 }
+				if defined := stores[store.Name]; d.Dynamic && defined != nil && !slices.ContainsFunc(defined.Templates, limits) {
+					endless = append(endless, store.Name+"/"+d.Name)
+				}
+				if d.Subscribers == 0 && c.Leader != "" { // only the leader knows the subscribers
+					unread = append(unread, store.Name+"/"+d.Name)
+				}
+			}
+		}
+	}
+	return endless, unread
+}
+
+// lacking adds a note about the named things, if there are any.
+func (r *report) lacking(noun, lack, advice string, names []string) {
+	if len(names) == 0 {
+		return
+	}
+	list, verb := usertext.Shown(strings.Join(names[:min(len(names), namesShown)], ", ")), "have"
+	if len(names) > namesShown {
+		list += fmt.Sprintf(" and %s more", cli.Grouped(len(names)-namesShown))
+	} else if len(names) == 1 {
+		verb = "has"
+	}
+	r.add("production", note, "", advice, "%s %s %s: %s", cli.CountOf(len(names), noun), verb, lack, list)
+}
