@@ -45,7 +45,7 @@ func (l *login) credentials(ctx context.Context, cmd *cobra.Command, ask bool) (
 		if _, err := ReadSecret(l.tokenFile); err != nil { // say so before connecting
 			return nil, fmt.Errorf("--token-file: %w", err)
 		}
-		c := client.TokenSource(func(context.Context) (string, error) { return ReadSecret(l.tokenFile) })
+		c := client.TokenSource(func(context.Context) (string, error) { return readToken(l.tokenFile) })
 		return &c, nil
 	case l.user == "" && l.passwordFile != "":
 		return nil, Usagef(cmd, "--password-file: give --user too")
@@ -65,6 +65,9 @@ func (l *login) password(ctx context.Context, cmd *cobra.Command, ask bool) (str
 		password, err := ReadSecret(l.passwordFile)
 		if err != nil {
 			return "", fmt.Errorf("--password-file: %w", err)
+		}
+		if ask { // otherwise a shell completes a word, or the command has connected before
+			WarnOfPassword(cmd, l.passwordFile, password)
 		}
 		return password, nil
 	}

@@ -29,6 +29,27 @@ func SecretLine(in io.Reader) (string, error) {
 	return oneLine(string(text))
 }
 
+// WarnOfPassword warns of characters around a password that its user would not type. The command echo of
+// Windows writes a space before its >, and keeps quotes. The warning does not show the password.
+func WarnOfPassword(cmd *cobra.Command, source, password string) {
+	what := ""
+	switch last := len(password) - 1; {
+	case strings.TrimSpace(password) != password:
+		what = "a space at its beginning or end, which is"
+	case last > 0 && password[0] == '"' && password[last] == '"':
+		what = "quotes around it, which are"
+	default:
+		return
+	}
+	fmt.Fprintf(cmd.ErrOrStderr(), "perdure: warning: the password from %s has %s part of it\n", usertext.Shown(source), what)
+}
+
+// readToken reads a file with a token. No token has spaces, so those around it do not count.
+func readToken(file string) (string, error) {
+	token, err := ReadSecret(file)
+	return strings.TrimSpace(token), err
+}
+
 // ErrNoTerminal means that the command cannot ask, because its input is not a terminal.
 var ErrNoTerminal = errors.New("the input is not a terminal")
 

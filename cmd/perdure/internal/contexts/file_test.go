@@ -124,6 +124,21 @@ func TestChangeKeepsCommentsAndLinks(t *testing.T) {
 	}
 }
 
+func TestChangeKeepsCommentsThatLoseTheirKeys(t *testing.T) {
+	path := saved(t, "# one\ncontexts:\n  p:\n    connect:\n      - a:1 # two\n    tls-dir: x # three\n    region: # four\n  # five\n  q:\n    connect: b:1\n# six\n")
+	for range 3 {
+		if err := Change(path, func(f *File) error { f.Remove("q"); return nil }); err != nil {
+			t.Fatal(err)
+		}
+		text, err := os.ReadFile(path)
+		for _, comment := range strings.Fields("one two three four five six") {
+			if err != nil || strings.Count(string(text), "# "+comment) != 1 {
+				t.Fatalf("%v; want the comment %s once in\n%s", err, comment, text)
+			}
+		}
+	}
+}
+
 func TestFailedChangeLeavesTheFile(t *testing.T) {
 	refused := errors.New("refused")
 	for _, text := range []string{edited, "contexts: ["} {

@@ -12,7 +12,9 @@ import (
 
 	"github.com/goccy/go-yaml"
 	"github.com/goccy/go-yaml/ast"
+	"github.com/goccy/go-yaml/lexer"
 	"github.com/goccy/go-yaml/parser"
+	"github.com/goccy/go-yaml/token"
 
 	"github.com/perdure/perdure/internal/usertext"
 )
@@ -141,7 +143,7 @@ func errorAt(n ast.Node, format string, args ...any) error {
 	return fmt.Errorf("%d: %w", n.GetToken().Position.Line, fmt.Errorf(format, args...))
 }
 
-// format returns the text of the file. It keeps the comments, unless they would change the meaning.
+// format returns the text of the file. It keeps all comments.
 func (f *File) format() ([]byte, error) {
 	comments := yaml.CommentMap{}
 	if bytes.Contains(f.text, []byte("#")) {
@@ -153,11 +155,31 @@ func (f *File) format() ([]byte, error) {
 		if err != nil {
 			continue
 		}
+		text = append(text, missingComments(f.text, text)...)
 		if again, err := parse(text); err == nil && f.equal(again) {
 			return text, nil
 		}
 	}
 	return nil, errors.New("a value has characters that the file cannot hold")
+}
+
+// missingComments returns the comments of before that after lacks, each on a line. Their keys are gone, or
+// are written in another way.
+func missingComments(before, after []byte) (lines []byte) {
+	kept := map[string]int{}
+	for _, t := range lexer.Tokenize(string(after)) {
+		if t.Type == token.CommentType {
+			kept[strings.TrimSpace(t.Value)]++
+		}
+	}
+	for _, t := range lexer.Tokenize(string(before)) {
+		if text := strings.TrimSpace(t.Value); t.Type == token.CommentType {
+			if kept[text]--; kept[text] < 0 {
+				lines = fmt.Appendf(lines, "#%s\n", strings.TrimRight(t.Value, "\r\n"))
+			}
+		}
+	}
+	return lines
 }
 
 func (f *File) tree() yaml.MapSlice {
