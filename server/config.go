@@ -20,7 +20,6 @@ import (
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/listeners"
 	"github.com/perdure/perdure/server/ops"
-	"github.com/perdure/perdure/server/realmnode"
 	"github.com/perdure/perdure/server/spans"
 )
 
@@ -126,7 +125,7 @@ func LoadConfig(f *pflag.FlagSet, environ []string) (Config, error) {
 // validate makes paths absolute and returns what is wrong. source says under
 // which name the value of a key was given.
 func (c *Config) validate(source func(key string) string) []error {
-	var errs []error
+	errs := c.unmeant(source)
 	bad := func(key, format string, args ...any) {
 		errs = append(errs, fmt.Errorf("%s: "+format, append([]any{source(key)}, args...)...))
 	}
@@ -159,9 +158,9 @@ func (c *Config) validate(source func(key string) string) []error {
 		key, addr string
 		cert      string
 	}{{"listen_client", c.ListenClient, c.TLSCert}, {"listen_peer", c.ListenPeer, c.PeerTLSCert}, {"listen_ops", c.ListenOps, c.TLSCert}} {
-		host, _, err := net.SplitHostPort(l.addr)
+		host, err := splitAddress(l.addr)
 		if err != nil {
-			bad(l.key, "%q is not HOST:PORT", l.addr)
+			bad(l.key, "%w", err)
 		} else if !c.Insecure && l.cert == "" && !listeners.Loopback(host) {
 			flag := "--tls-cert"
 			if l.key == "listen_peer" {
@@ -261,7 +260,7 @@ func (c *Config) CoreServers() ([]CoreServer, error) {
 // server only looks for the realm in it, because the realm exists already or other servers
 // found it.
 func (c *Config) checkNumber(core []CoreServer) error {
-	if _, err := os.Stat(filepath.Join(c.Data, realmnode.ViewFile)); err == nil || !slices.ContainsFunc(core, func(s CoreServer) bool { return s.Name == c.Name }) {
+	if c.hasRealm() || !slices.ContainsFunc(core, func(s CoreServer) bool { return s.Name == c.Name }) {
 		return nil
 	}
 	if n := len(core); n%2 == 0 || n > catalog.MaxCore {

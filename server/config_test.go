@@ -396,3 +396,42 @@ func TestDirectoryWithTheEndOfALine(t *testing.T) {
 		t.Errorf("%q: %v", c.Data, err)
 	}
 }
+
+func TestValuesThatCannotBeMeant(t *testing.T) {
+	t.Chdir(t.TempDir())
+	if err := os.Mkdir("${USED}", 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for flag, want := range map[string]string{
+		"data=${STATE_DIRECTORY}":       "has the variable ${STATE_DIRECTORY}",
+		"data=/srv/$HOSTNAME/data":      "has the variable $HOSTNAME",
+		`state-dir=%ProgramData%\state`: "has the variable %ProgramData%",
+		"audit-log=~/audit.log":         "begins with ~",
+		"data=%S/perdure":               "begins with %S",
+		`data="/var/lib/perdure"`:       `begins with "`,
+		"state-dir=s3://bucket/states":  "begins with s3://",
+		"issuer-ca={{ ca }}":            "has the variable {{ ca }}",
+		"issuer-tokens=https://a=~/t":   "a path has a variable",
+		"name=$(POD)":                   "has the variable $(POD)",
+		"core=s9=${PEER}:7401":          "has the variable ${PEER}",
+		"core=s9=10.0.0.256:7401":       "neither an IP address",
+		"core=s9=<host>:7401":           "neither an IP address",
+		"listen-client=127.0.0.1:74000": "is not a port",
+		"listen-ops=127.0.0.1:":         "is not a port",
+		"advertise-client=example.org":  "is not HOST:PORT",
+		"advertise-client=http://a":     "is not HOST:PORT",
+		"advertise-peer=0.0.0.0:7401":   "for their own machine",
+
+		"data=${USED}":                       "", // an earlier start may have put data there
+		"state-dir=${USED}/state":            "",
+		"data=/srv/c$/a~b/100%":              "",
+		"advertise-peer=[fe80::1%eth0]:7401": "",
+		"advertise-client=s_1.example.:7400": "",
+	} {
+		_, err := load(t, "", nil, append(slices.Clone(enough), "--"+flag)...)
+		name, _, _ := strings.Cut(flag, "=")
+		if want == "" && err != nil || want != "" && (err == nil || !strings.HasPrefix(err.Error(), "--"+name+": ") || !strings.Contains(err.Error(), want)) {
+			t.Errorf("--%s: %v, want %q", flag, err, want)
+		}
+	}
+}
