@@ -14,7 +14,7 @@ func (r *Reader) Warnings() (list []string) {
 	}
 	for _, c := range r.columns {
 		// Spreadsheets separate cells by semicolons where the comma is the decimal sign.
-		if s := c.signs; r.separator == ';' && s.unclear.line > 0 && !s.point {
+		if s := c.signs; r.separator == ';' && s.unclear.line > 0 && !s.point && s.comma.line == 0 {
 			list = append(list, fmt.Sprintf("line %d: column %q: the point of %s is read as the decimal sign; if it separates thousands, remove it",
 				s.unclear.line, c.name, s.unclear.text))
 		}
