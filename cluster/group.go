@@ -379,7 +379,11 @@ func (g *Group[R]) envelope(m *pb.Message) Envelope {
 func (g *Group[R]) publish() {
 	r := g.replica
 	if g.leader.Load() != r.leader || g.term.Load() != r.term {
-		g.logger.Info("leader", "leader", r.leader, "term", r.term, "role", r.role.String())
+		if r.leader == 0 {
+			g.logger.Info("no leader", "term", r.term, "role", r.role.String())
+		} else {
+			g.logger.Info("leader", "leader", r.leader, "term", r.term, "role", r.role.String())
+		}
 		g.leader.Store(r.leader)
 		g.term.Store(r.term)
 		if g.cfg.OnLeader != nil {

@@ -60,7 +60,9 @@ func (n *Node) rejoin(ctx context.Context, why error) error {
 		default:
 			if !logged {
 				logged = true
-				n.fail(why)
+				n.logger.Warn("this core server needs a new replica of the realm group, and asks the others for one", "why", why)
+				n.noteRealmFailure(why)
+				n.noteFailure(why)
 			} else if n.Failure() == nil {
 				n.noteFailure(why)
 			}
