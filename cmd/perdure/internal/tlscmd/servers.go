@@ -2,10 +2,15 @@ package tlscmd
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
+	"io"
+	"io/fs"
 	"net"
 	"net/netip"
+	"os"
 	"path"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -16,7 +21,10 @@ import (
 )
 
 // coreServer is a server for which `tls init` writes a configuration.
-type coreServer struct{ name, host string }
+type coreServer struct {
+	name, host string
+	hadPort    bool // --servers gave one
+}
 
 // The ports of the servers that `tls init` configures.
 const (
@@ -40,7 +48,8 @@ func parseServers(cmd *cobra.Command, given []string) (core []coreServer, err er
 		if slices.ContainsFunc(core, func(s coreServer) bool { return s.name == name }) {
 			return nil, cli.Usagef(cmd, "--servers: %s is given twice", name)
 		}
-		core = append(core, coreServer{name, hosts[0]})
+		_, _, noPort := net.SplitHostPort(strings.TrimSpace(host))
+		core = append(core, coreServer{name, hosts[0], noPort == nil})
 	}
 	if n := len(core); n > 7 || n > 0 && n%2 == 0 {
 		return nil, cli.Usagef(cmd, "--servers: there are %d; a realm has 1, 3, 5 or 7 core servers. Add others later with perdure tls issue", n)
@@ -69,6 +78,51 @@ func (s coreServer) configuration(core []coreServer, place string) []byte {
 		set(f.key, path.Join(place, f.file))
 	}
 	return b.Bytes()
+}
+
+// The lines of a configuration with the server's name, and with one of its addresses.
+var (
+	nameLine    = regexp.MustCompile(`(?m)^name: *("[^"]*"|'[^']*'|\S+)`)
+	addressLine = regexp.MustCompile(`(?m)^((?:listen|advertise)_\w+: *["']?)([^\s"']+:\d+)`)
+)
+
+// configure makes the server.yaml of a server fit its new certificate, and says so. earlier are the hosts of its
+// last one. A new server gets a copy of the file of another server. Only the name and addresses change.
+func configure(w io.Writer, dir, name string, earlier, hosts []string) error {
+	if len(hosts) == 0 || !isHost(hosts[0]) {
+		return nil
+	}
+	file := filepath.Join(dir, name, "server.yaml")
+	own, err := os.ReadFile(file)
+	content := own
+	if errors.Is(err, fs.ErrNotExist) {
+		others, _ := fs.Glob(os.DirFS(dir), "*/server.yaml") // the pattern is valid
+		if len(others) == 0 {
+			return nil
+		}
+		earlier = earlierHosts(filepath.Join(dir, path.Dir(others[0]), "server.crt"))
+		content, err = os.ReadFile(filepath.Join(dir, others[0]))
+		content = nameLine.ReplaceAllLiteral(content, fmt.Appendf(nil, "name: %q", name))
+	}
+	if err != nil {
+		return err
+	}
+	content = addressLine.ReplaceAllFunc(content, func(line []byte) []byte {
+		m := addressLine.FindSubmatch(line)
+		host, port, err := net.SplitHostPort(string(m[2]))
+		if err != nil || !slices.Contains(earlier, host) || slices.Contains(hosts, host) {
+			return line
+		}
+		return slices.Concat(m[1], []byte(net.JoinHostPort(hosts[0], port)))
+	})
+	if bytes.Equal(content, own) {
+		return nil
+	}
+	if err := write(filepath.Dir(file), text{"server.yaml", content}); err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(w, "wrote %s for %s; check its addresses, and leave core as it is\n", cli.Cell(file), cli.Cell(hosts[0]))
+	return err
 }
 
 var hostName = regexp.MustCompile(`^([a-zA-Z0-9_]([a-zA-Z0-9_-]*[a-zA-Z0-9_])?\.)*[a-zA-Z]([a-zA-Z0-9-]*[a-zA-Z0-9])?\.?$`)

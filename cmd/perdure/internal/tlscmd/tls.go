@@ -69,6 +69,11 @@ func initCommand(p *cli.Program) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		for _, s := range core {
+			if s.hadPort {
+				fmt.Fprintf(p.Stderr, "perdure: warning: --servers: the port of %s is not used; its server.yaml has the ports %s, %s and %s\n", cli.Cell(s.name), clientPort, peerPort, opsPort)
+			}
+		}
 		for i, name := range *clients {
 			if err := checkName(cmd, name); err != nil {
 				return err
@@ -128,7 +133,9 @@ func issueCommand(p *cli.Program) *cobra.Command {
 		Long: "Writes a directory NAME with all files that the server or client needs. Copy it there.\n" +
 			"The NAME of a server is its name in the realm.\n\n" +
 			"To renew certificates, run the command again, and copy the files again. Servers read them\n" +
-			"without a restart. Without --host, a server keeps the hosts of its last certificate.",
+			"without a restart. Without --host, a server keeps the hosts of its last certificate.\n\n" +
+			"A new server gets a server.yaml like that of another server in --dir. If --host drops an address,\n" +
+			"the first host replaces it in the server's server.yaml.",
 		Example: "  perdure tls issue s1 --host 10.0.0.1 --host s1.example.com\n" +
 			"  perdure tls issue alice --client",
 		Args: cli.OneArg("NAME"),
@@ -153,10 +160,13 @@ func issueCommand(p *cli.Program) *cobra.Command {
 		if *client {
 			to, err = issueClient(*dir, name, *valid)
 		} else {
+			earlier := earlierHosts(filepath.Join(*dir, name, "server.crt"))
 			if len(*hosts) == 0 {
-				*hosts = earlierHosts(filepath.Join(*dir, name, "server.crt"))
+				*hosts = earlier
 			}
-			to, err = issueServer(*dir, name, *hosts, *valid)
+			if to, err = issueServer(*dir, name, *hosts, *valid); err == nil {
+				err = configure(p.Stdout, *dir, name, earlier, hostsOnly(*hosts))
+			}
 		}
 		if err == nil {
 			_, err = fmt.Fprintf(p.Stdout, "the files of %s are in %s\n", cli.Cell(name), cli.Cell(to))
@@ -254,7 +264,16 @@ func issue(dir, authority, to, file string, s certs.Subject, valid time.Duration
 	if err != nil {
 		return err
 	}
-	return write(to, text{file + ".key", made.Key}, text{file + ".crt", made.Cert}, text{authority + ".crt", pair.Cert})
+	files := []text{{file + ".key", made.Key}, {file + ".crt", made.Cert}, {authority + ".crt", pair.Cert}}
+	if err := write(to, files...); err != nil {
+		return err
+	}
+	for _, f := range files { // the operator copies this directory, so it must keep no earlier key
+		if err := os.Remove(filepath.Join(to, f.name+wholefile.BackupSuffix)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
 }
 
 type text struct {
