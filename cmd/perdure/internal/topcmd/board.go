@@ -217,10 +217,10 @@ func (b *board) rows(now time.Time) []storeRow {
 		}
 		for i := range c.Stores {
 			s := &c.Stores[i]
-			r := storeRow{row: row{s.Name, known(&s.Flow), s}, cluster: c.Name, kinds: map[string]string{}}
+			r := storeRow{row: row{name: s.Name, flow: known(&s.Flow), store: s}, cluster: c.Name, kinds: map[string]string{}}
 			for j := range s.Durables {
 				d := &s.Durables[j]
-				r.durables, r.kinds[d.Name] = append(r.durables, row{name: d.Name, flow: known(&d.Flow)}), d.Type
+				r.durables, r.kinds[d.Name] = append(r.durables, row{name: d.Name, flow: known(&d.Flow), keyed: d.Type == "last-value" || d.Type == "map"}), d.Type
 			}
 			slices.SortFunc(r.durables, compare)
 			list = append(list, r)
@@ -240,7 +240,7 @@ func (b *board) storeLines(width int, now time.Time) []string {
 		}
 		t.Columns = append(t.Columns, c.Column)
 	}
-	t.Columns = append(t.Columns, cli.Column{Title: "type", Spare: 11}, cli.Column{Title: "cluster", Elastic: true, Spare: 12})
+	t.Columns = append(t.Columns, cli.Column{Title: "type", Spare: 12}, cli.Column{Title: "cluster", Elastic: true, Spare: 13})
 	if width == 0 {
 		t.Columns = slices.Replace(t.Columns, 0, 1, cli.Column{Title: "store"}, cli.Column{Title: "durable"})
 	}
@@ -290,7 +290,7 @@ func (b *board) sorted() []client.ClusterStats {
 		// The next question reads the answer, so the copies are sorted.
 		c.Stores = slices.Clone(c.Stores)
 		slices.SortFunc(c.Stores, func(x, y client.StoreStats) int {
-			return by.compare(row{x.Name, &x.Flow, &x}, row{y.Name, &y.Flow, &y}, b.reverse)
+			return by.compare(row{name: x.Name, flow: &x.Flow, store: &x}, row{name: y.Name, flow: &y.Flow, store: &y}, b.reverse)
 		})
 		for i := range c.Stores {
 			s := &c.Stores[i]

@@ -14,6 +14,7 @@ type row struct {
 	name  string
 	flow  *client.Flow
 	store *client.StoreStats // nil for a durable
+	keyed bool               // a last-value or map durable: it has values, and no backlog
 }
 
 // column is a column by which the rows can be sorted.
@@ -49,16 +50,17 @@ func ageText(n float64) string {
 var columns = []column{
 	{Column: cli.Column{Title: "store / durable", Elastic: true}, name: "name"},
 	{number("pub/s", 3), "published", true, true, func(r row) float64 { return r.flow.Rates.Published }, cli.RateText},
-	{number("bytes/s", 8), "bytes", true, true, func(r row) float64 { return r.flow.Rates.PublishedBytes }, bytesText},
+	{number("bytes/s", 9), "bytes", true, true, func(r row) float64 { return r.flow.Rates.PublishedBytes }, bytesText},
 	{number("deliv/s", 1), "delivered", true, false, func(r row) float64 { return r.flow.Rates.Delivered }, cli.RateText},
-	{number("ack/s", 6), "acknowledged", true, false, func(r row) float64 { return r.flow.Rates.Acknowledged }, cli.RateText},
-	{number("redel/s", 9), "redelivered", true, false, func(r row) float64 { return r.flow.Rates.Redelivered }, cli.RateText},
+	{number("ack/s", 7), "acknowledged", true, false, func(r row) float64 { return r.flow.Rates.Acknowledged }, cli.RateText},
+	{number("redel/s", 10), "redelivered", true, false, func(r row) float64 { return r.flow.Rates.Redelivered }, cli.RateText},
 	{number("pending", 0), "pending", false, false, func(r row) float64 { return float64(r.flow.Pending) }, countText},
 	{number("delayed", 5), "delayed", false, false, func(r row) float64 { return float64(r.flow.Delayed) }, countText},
 	{number("unacked", 4), "unacked", false, false, func(r row) float64 { return float64(r.flow.Unacked) }, countText},
 	{number("oldest", 2), "oldest", false, false, func(r row) float64 { return float64(r.flow.OldestDueAge) }, ageText},
-	{number("subs", 7), "subscribers", false, false, func(r row) float64 { return float64(r.flow.Subscribers) }, countText},
-	{number("size", 10), "size", false, true, func(r row) float64 { return float64(r.store.Bytes) }, bytesText},
+	{number("subs", 8), "subscribers", false, false, func(r row) float64 { return float64(r.flow.Subscribers) }, countText},
+	{number("stored", 6), "stored", false, true, func(r row) float64 { return float64(r.store.Messages) }, countText},
+	{number("size", 11), "size", false, true, func(r row) float64 { return float64(r.store.Bytes) }, bytesText},
 }
 
 func columnNames() []string {
@@ -71,6 +73,9 @@ func columnNames() []string {
 
 // has reports whether a row has a value in the column.
 func (c *column) has(r row) bool {
+	if r.keyed && c.name == "pending" {
+		return false
+	}
 	return c.value != nil && r.flow != nil && (!c.stores || r.store != nil) && (!c.rate || r.flow.Rates != nil)
 }
 
