@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"strconv"
 	"strings"
@@ -72,7 +73,11 @@ func browsing(p *cli.Program, cmd *cobra.Command, o *browseOptions, find func(ct
 			if err != nil {
 				return err
 			}
-			return browse(ctx, c, endpoint, append(options, more...), p.Stdout, *output)
+			err = browse(ctx, c, endpoint, append(options, more...), p.Stdout, *output)
+			if errors.Is(err, client.ErrPermissionDenied) && strings.Contains(err.Error(), "only its own durables") {
+				return fmt.Errorf("%w: perdure browse %s --durable DURABLE", err, cli.ShellQuote(endpoint))
+			}
+			return suggestDurable(ctx, c, endpoint, o.durable, err)
 		})
 	}
 	return cmd

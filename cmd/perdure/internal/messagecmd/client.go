@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"strings"
 	"time"
 
@@ -86,7 +87,8 @@ func clientDisconnectCommand(p *cli.Program) *cobra.Command {
 		Short: "End everything that a client publishes and subscribes to",
 		Long: "Ends the streams of a client, which gets the reason DISCONNECTED. CLIENT is a name or an id that perdure\n" +
 			"client ls prints. A name stands for all clients that have it. The client connects again at once, unless\n" +
-			"--for keeps it out for a while. Servers that restart forget that. To keep a user out, change the permissions.",
+			"--for keeps it out for a while. Servers that restart forget that. To keep a user out, change the permissions.\n\n" +
+			"The durables treat it as a crash: if a subscription holds a single message, that delivery fails.",
 		Example: "  perdure client disconnect worker\n  perdure client disconnect worker --for 10m",
 		Args:    cli.OneArg("CLIENT"),
 		ValidArgsFunction: func(cmd *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
@@ -108,6 +110,10 @@ func clientDisconnectCommand(p *cli.Program) *cobra.Command {
 	return calling(cmd, func(ctx context.Context, a *client.Admin, args []string, output cli.Format) error {
 		if *out < 0 {
 			return cli.Usagef(cmd, "--for %v: it cannot be negative", *out)
+		}
+		list, _ := a.Clients(ctx) // an error must not prevent the disconnection
+		if slices.ContainsFunc(list, func(c client.ClientInfo) bool { return (c.Name == args[0] || c.ID == args[0]) && c.Unacked > 0 }) {
+			fmt.Fprintln(p.Stderr, "perdure: the client holds messages; if a subscription holds only one, that delivery fails, and counts for max_deliveries")
 		}
 		n, err := a.DisconnectClient(ctx, args[0], *out)
 		if err == nil && n == 0 && *out == 0 {

@@ -365,6 +365,11 @@ func redriveCommand(p *cli.Program) *cobra.Command {
 
 // redrive sends letters back, or to an endpoint, and prints the result.
 func redrive(ctx context.Context, p *cli.Program, a *client.Admin, store string, which client.Letters, to string, output cli.Format) error {
+	if to != "" {
+		if err := checkWanted(ctx, p, a, to); err != nil {
+			return err
+		}
+	}
 	report, end := progress(p, "sent", uint64(len(which.IDs)))
 	defer end()
 	which.Progress = report
@@ -378,6 +383,38 @@ func redrive(ctx context.Context, p *cli.Program, a *client.Admin, store string,
 		lost = append(lost, fmt.Sprintf("%s from durable %s of store %s", cli.CountOf(l.Letters, "letter"), usertext.Shown(l.Durable), usertext.Shown(l.Store)))
 	}
 	return errors.Join(err, cli.Incomplete("these letters stay, because their durable does not exist any more or takes no single messages; send them with --to ENDPOINT", lost))
+}
+
+// checkWanted is for letters that are published to an endpoint: its store deletes those that no durable wants. It
+// refuses if the store would keep none, and warns if it may not keep all.
+func checkWanted(ctx context.Context, p *cli.Program, a *client.Admin, endpoint string) error {
+	r, err := definition(ctx, a)
+	if err != nil {
+		return err
+	}
+	e := endpointNamed(r, endpoint)
+	if e == nil {
+		return nil // the server refuses
+	}
+	if _, s := r.Store(e.Store); s.Retention.Any() || slices.Contains(letterStores(r), s.Name) {
+		return nil
+	}
+	durables := 0
+	for d, err := range a.Durables(ctx, e.Store, "") {
+		if err != nil {
+			return err
+		}
+		if (d.Matcher == "" || d.Matcher == "{}") && (d.Type == "standard" || d.Type == "shared") {
+			return nil
+		}
+		durables++
+	}
+	if durables == 0 {
+		return cli.Failuref("INVALID_ARGUMENT", "store %s has no durable and no retention, so it would delete the letters; nothing was sent. "+
+			"Create a durable first, or use perdure deadletter purge", e.Store)
+	}
+	fmt.Fprintf(p.Stderr, "perdure: warning: no durable of store %s wants every message; letters that none wants are deleted\n", cli.Cell(e.Store))
+	return nil
 }
 
 // after adds to an error how much was done before it.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -18,7 +19,7 @@ import (
 func DurableCommand(p *cli.Program) *cobra.Command {
 	cmd := p.Group(&cobra.Command{
 		Use:   "durable",
-		Short: "List, create, delete, purge and pause durables",
+		Short: "List, create, browse, purge, pause and delete durables",
 		Long: "A durable keeps the messages of a store that it wants, until they are acknowledged. The realm definition\n" +
 			"lists static durables. Clients create dynamic ones.",
 		Example: "  perdure durable ls\n" +
@@ -26,7 +27,7 @@ func DurableCommand(p *cli.Program) *cobra.Command {
 			"  perdure durable purge default d",
 	})
 	cmd.AddCommand(durableListCommand(p), durableShowCommand(p), durableCreateCommand(p), durableDeleteCommand(p), durablePurgeCommand(p),
-		durablePeekCommand(p), durableRewindCommand(p), durablePauseCommand(p, true), durablePauseCommand(p, false))
+		durableBrowseCommand(p), durableRewindCommand(p), durablePauseCommand(p, true), durablePauseCommand(p, false))
 	return cmd
 }
 
@@ -35,10 +36,12 @@ type DurableView struct {
 	client.DurableInfo
 	TTL     float64 `json:"durable_ttl_s,omitempty"`
 	Expires float64 `json:"expires_in_s,omitempty"`
+	// Rules are by their keys in the definition. Lists omit them.
+	Rules map[string]any `json:"rules,omitzero"`
 }
 
 func durableView(d *client.DurableInfo) DurableView {
-	return DurableView{*d, d.TTL.Seconds(), d.Expires.Seconds()}
+	return DurableView{DurableInfo: *d, TTL: d.TTL.Seconds(), Expires: d.Expires.Seconds()}
 }
 
 func durableListCommand(p *cli.Program) *cobra.Command {
@@ -104,7 +107,7 @@ func durableListCommand(p *cli.Program) *cobra.Command {
 func durableShowCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "show STORE DURABLE",
-		Short:   "Describe a durable and its subscribers",
+		Short:   "Describe a durable, its rules and its subscribers",
 		Example: "  perdure durable show default d\n  perdure durable show default d -o json",
 		Args:    namesOf("STORE", "DURABLE"),
 	}
@@ -118,9 +121,26 @@ func showDurable(ctx context.Context, p *cli.Program, a *client.Admin, store, na
 	if err != nil {
 		return err
 	}
-	if output == cli.FormatJSON {
-		return p.WriteJSON(p.Stdout, durableView(d))
+	view := durableView(d)
+	var rules []field
+	if r, err := rulesOf(ctx, a, d); err != nil {
+		rules = []field{{"rules", "unknown: " + cli.Describe(err).Message}}
+	} else {
+		rules, view.Rules = ruleFields(r), map[string]any{}
+		for _, f := range rules {
+			view.Rules[f.name] = f.value
+		}
+		if r.MaxDeliveries == 0 && (d.Type == "standard" || d.Type == "shared") {
+			rules = append(rules, field{"max_deliveries", "none: a message is redelivered without limit"})
+		}
 	}
+	if output == cli.FormatJSON {
+		return p.WriteJSON(p.Stdout, view)
+	}
+	return printDurable(p, d, rules)
+}
+
+func printDurable(p *cli.Program, d *client.DurableInfo, rules []field) error {
 	made := "static: the realm definition lists it"
 	if d.Dynamic {
 		made = "dynamic, from " + cli.Cell(d.Template)
@@ -139,9 +159,9 @@ func showDurable(ctx context.Context, p *cli.Program, a *client.Admin, store, na
 	fields := []field{
 		{"durable", cli.Cell(d.Name)}, {"store", cli.Cell(d.Store)}, {"cluster", cli.Cell(d.Cluster)}, {"type", d.Type}, {"made", made}, {"state", state},
 		{"matcher", d.Matcher}, {"prefetch", cli.Grouped(d.Prefetch)},
-		{"pending", pending},
-		{"unacked", cli.Grouped(d.Unacked)}, {"acknowledged", cli.Grouped(d.Acked)},
 	}
+	fields = append(fields, rules...)
+	fields = append(fields, field{"pending", pending}, field{"unacked", cli.Grouped(d.Unacked)}, field{"acknowledged", cli.Grouped(d.Acked)})
 	for _, dropped := range []struct {
 		why string
 		n   uint64
@@ -178,20 +198,22 @@ func showDurable(ctx context.Context, p *cli.Program, a *client.Admin, store, na
 
 func durableCreateCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "create ENDPOINT DURABLE",
+		Use:   "create STORE DURABLE",
 		Short: "Create a durable without subscribing to it",
-		Long: "Creates a dynamic durable from a template of the endpoint, as a subscriber would. It keeps the messages that\n" +
-			"are published from now on. If the durable exists already with the same properties, nothing changes.",
-		Example: "  perdure durable create default d\n  perdure durable create default las --kind shared --match '{\"origin\":\"LAS\"}'",
-		Args:    namesOf("ENDPOINT", "DURABLE"),
+		Long: "Creates a dynamic durable, as a subscriber would. It keeps the messages that are published from now on. If\n" +
+			"the durable exists already with the same properties, nothing changes.\n\n" +
+			"The template is that of the first endpoint of the store that has one of the type. To choose the endpoint,\n" +
+			"give its name instead of STORE. If an endpoint and a store have the same name, the endpoint counts.",
+		Example: "  perdure durable create default d\n  perdure durable create default las --type shared --match '{\"origin\":\"LAS\"}'",
+		Args:    namesOf("STORE", "DURABLE"),
 	}
-	kind := cmd.Flags().String("kind", "standard", "standard, shared, last-value or map")
+	var kind string
+	typeFlag(cmd, &kind, "standard", "standard, shared, last-value or map")
 	match := cmd.Flags().String("match", "", "only messages that match, a JSON object")
-	cli.Choices(cmd, "kind", "standard", "shared", "last-value", "map")
 	return calling(cmd, func(ctx context.Context, a *client.Admin, args []string, output cli.Format) error {
-		wanted, known := durableKinds[strings.ToLower(*kind)]
+		wanted, known := durableKinds[strings.ToLower(kind)]
 		if !known {
-			return cli.Usagef(cmd, "--kind %q: it must be standard, shared, last-value or map", *kind)
+			return cli.Usagef(cmd, "--type %q: it must be standard, shared, last-value or map", kind)
 		}
 		if err := checkMatch(cmd, *match); err != nil {
 			return err
@@ -200,7 +222,14 @@ func durableCreateCommand(p *cli.Program) *cobra.Command {
 		if *match != "" {
 			options = append(options, client.Match(*match))
 		}
-		created, err := a.EnsureDurable(ctx, args[0], args[1], options...)
+		endpoint := args[0]
+		created, err := a.EnsureDurable(ctx, endpoint, args[1], options...)
+		// A user with few permissions does not learn whether an endpoint exists.
+		if errors.Is(err, client.ErrNoSuchEndpoint) || errors.Is(err, client.ErrPermissionDenied) {
+			if endpoint = endpointToCreate(ctx, a, args[0], args[1], strings.ToLower(kind)); endpoint != "" {
+				created, err = a.EnsureDurable(ctx, endpoint, args[1], options...)
+			}
+		}
 		if err != nil {
 			return err
 		}
@@ -208,13 +237,37 @@ func durableCreateCommand(p *cli.Program) *cobra.Command {
 			Endpoint string `json:"endpoint"`
 			Durable  string `json:"durable"`
 			Created  bool   `json:"created"`
-		}{args[0], args[1], created}
+		}{endpoint, args[1], created}
 		done := "created"
 		if !created {
 			done = "exists already"
 		}
 		return p.Printf(output, view, "durable %s %s\n", cli.Cell(args[1]), done)
 	})
+}
+
+// endpointToCreate returns the endpoint through which a durable of a store is created. It prefers one that reaches
+// the durable and has a template of its type. It returns "" if there is none, or if an endpoint has the store's name.
+func endpointToCreate(ctx context.Context, a *client.Admin, store, durable, kind string) (endpoint string) {
+	r, err := definition(ctx, a)
+	if err != nil || endpointNamed(r, store) != nil {
+		return ""
+	}
+	_, s := r.Store(store)
+	fits := func(template string) bool {
+		t, _ := s.Template(template)
+		return t.Kind.String() == kind
+	}
+	for _, e := range r.Endpoints {
+		if e.Store != store {
+			continue
+		}
+		if e.Reaches(durable) && slices.ContainsFunc(e.Templates, fits) {
+			return e.Name
+		}
+		endpoint = e.Name
+	}
+	return endpoint
 }
 
 // findDurable says what a durable has to lose, and whether it is dynamic.
@@ -278,7 +331,7 @@ func durablePurgeCommand(p *cli.Program) *cobra.Command {
 			last := s.LastID
 			if *until != "" {
 				if last, err = parseID(*until); err != nil || last == 0 {
-					return nil, cli.Usagef(cmd, "--until-id %q: it must be an id, as perdure durable peek prints it", *until)
+					return nil, cli.Usagef(cmd, "--until-id %q: it must be an id, as perdure durable browse prints it", *until)
 				}
 			}
 			v, _, err := findDurable(ctx, a, names)
@@ -303,17 +356,18 @@ func durablePurgeCommand(p *cli.Program) *cobra.Command {
 	})
 }
 
-func durablePeekCommand(p *cli.Program) *cobra.Command {
+func durableBrowseCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "peek STORE DURABLE",
+		Use:   "browse STORE DURABLE",
 		Short: "Print the next messages of a durable without receiving them",
 		Long: "Prints messages that the durable has not acknowledged, as perdure browse does, the oldest first. It uses an\n" +
 			"endpoint that leads to the store, and needs the permission to browse there.",
-		Example: "  perdure durable peek default d\n  perdure durable peek default d --count 1 -o json",
+		Example: "  perdure durable browse default d\n  perdure durable browse default d --count 1 -o json",
 		Args:    namesOf("STORE", "DURABLE"),
 	}
 	o := &browseOptions{count: 10}
 	return browsing(p, cmd, o, func(ctx context.Context, c *client.Client, args []string) (string, []client.BrowseOption, error) {
+		o.durable = args[1]
 		endpoint, _, err := endpointOf(ctx, c, args)
 		return endpoint, []client.BrowseOption{client.OfDurable(args[1])}, err
 	})

@@ -3,6 +3,7 @@ package messagecmd
 import (
 	"context"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -36,7 +37,45 @@ func notEmpty(cmd *cobra.Command, flags ...string) error {
 	return nil
 }
 
-// durableKinds has the values of --kind.
+// typeFlag declares --type, which has the name of the key in the definition.
+func typeFlag(cmd *cobra.Command, kind *string, value, usage string) {
+	cmd.Flags().StringVar(kind, "type", value, usage)
+	cli.Alias(cmd, "type", "kind")
+	cli.Choices(cmd, "type", "standard", "shared", "last-value", "map")
+}
+
+// startFlags say with which message a durable begins.
+type startFlags struct {
+	id, since string
+	earliest  bool
+}
+
+// newStartFlags declares the flags. begins is the beginning of their descriptions.
+func newStartFlags(cmd *cobra.Command, begins string) *startFlags {
+	f := &startFlags{}
+	cmd.Flags().StringVar(&f.id, "from-id", "", begins+" the message of this id")
+	cmd.Flags().StringVar(&f.since, "from-time", "", begins+" the first message of this time, or of this age")
+	cmd.Flags().BoolVar(&f.earliest, "earliest", false, begins+" the first message that the store retains")
+	return f
+}
+
+// parse returns the start, or none if no flag is given.
+func (f *startFlags) parse(cmd *cobra.Command) ([]client.StartOption, error) {
+	starts, err := startsOf(cmd, f.id, f.since, time.Now())
+	if f.earliest {
+		starts = append(starts, client.FromEarliest())
+	}
+	if err == nil && len(starts) > 1 {
+		err = needsOneStart(cmd)
+	}
+	return starts, err
+}
+
+func needsOneStart(cmd *cobra.Command) error {
+	return cli.Usagef(cmd, "say where to begin, with one of --earliest, --from-time and --from-id")
+}
+
+// durableKinds has the values of --type.
 var durableKinds = map[string]client.Kind{"standard": client.KindStandard, "shared": client.KindShared, "last-value": client.KindLastValue, "map": client.KindMap}
 
 // checkMatch returns an error if the value of --match is neither empty nor a matcher.

@@ -54,10 +54,10 @@ func mapping(p *cli.Program, cmd *cobra.Command, long bool, opts []client.MapOpt
 		}
 		return call(cmd.Context(), "map", func(ctx context.Context, c *client.Client) error {
 			m, err := c.Map(ctx, args[0], args[1], opts...)
-			if err != nil {
-				return err
+			if err == nil {
+				err = do(ctx, m, args[2:], *output)
 			}
-			return do(ctx, m, args[2:], *output)
+			return suggestDurable(ctx, c, args[0], args[1], err)
 		})
 	})
 }
@@ -122,8 +122,9 @@ func mapGetCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "get ENDPOINT DURABLE KEY...",
 		Short: "Print the value of keys",
-		Long: "Prints the body of the message of each KEY, as it is, and a line end. With -o json it prints JSON Lines, as\n" +
-			"perdure sub does. If there is no such key, the command fails, after it has printed the others.",
+		Long: "Prints the body of the message of each KEY, as it is, and a line end. Of a message without a body, it prints\n" +
+			"the fields as JSON. With -o json it prints JSON Lines, as perdure sub does.\n" +
+			"If there is no such key, the command fails, after it has printed the others.",
 		Example: "  perdure map get orders seats 12A\n  perdure map get orders seats 12A 12B -o json",
 		Args:    keyArgs,
 	}
@@ -136,13 +137,13 @@ func mapGetCommand(p *cli.Program) *cobra.Command {
 		for _, e := range found {
 			switch {
 			case !e.Exists():
-				missing = append(missing, fmt.Errorf("there is no key %s", usertext.Shown(e.Key)))
+				missing = append(missing, cli.Failuref("NOT_FOUND", "there is no key %s", usertext.Shown(e.Key)))
 			case output == cli.FormatJSON:
 				err = printEntry(p.Stdout, e, output)
 			case cli.IsTerminal(p.Stdout):
-				_, err = fmt.Fprintln(p.Stdout, usertext.Shown(string(e.Value)))
+				_, err = fmt.Fprintln(p.Stdout, usertext.Shown(string(valueOf(e))))
 			default:
-				_, err = p.Stdout.Write(append(bytes.Clone(e.Value), '\n'))
+				_, err = p.Stdout.Write(append(valueOf(e), '\n'))
 			}
 			if err != nil {
 				return err
@@ -150,6 +151,14 @@ func mapGetCommand(p *cli.Program) *cobra.Command {
 		}
 		return errors.Join(missing...)
 	})
+}
+
+// valueOf returns a copy of the body of a key's message or, if the message has only fields, these as JSON.
+func valueOf(e client.Entry) []byte {
+	if m, err := e.Message(); err == nil && len(m.Body) == 0 && len(m.Fields) > 0 {
+		return m.AppendJSON(nil)
+	}
+	return bytes.Clone(e.Value)
 }
 
 func mapPutCommand(p *cli.Program) *cobra.Command {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -22,28 +21,16 @@ func durableRewindCommand(p *cli.Program) *cobra.Command {
 		Example: "  perdure durable rewind orders billing --earliest\n  perdure durable rewind orders billing --from-time 30m",
 		Args:    namesOf("STORE", "DURABLE"),
 	}
-	id := cmd.Flags().String("from-id", "", "the first message, by its id")
-	since := cmd.Flags().String("from-time", "", "the first message, by its time or its age")
-	earliest := cmd.Flags().Bool("earliest", false, "all messages that the store retains")
+	start := newStartFlags(cmd, "begin with")
 	return calling(cmd, func(ctx context.Context, a *client.Admin, args []string, output cli.Format) error {
-		given := 0
-		for _, start := range []bool{*id != "", *since != "", *earliest} {
-			if start {
-				given++
-			}
-		}
-		if given != 1 {
-			return cli.Usagef(cmd, "say where to begin, with one of --earliest, --from-time and --from-id")
-		}
-		from := client.FromEarliest()
-		starts, err := startsOf(cmd, *id, *since, time.Now())
+		from, err := start.parse(cmd)
 		if err != nil {
 			return err
 		}
-		if !*earliest && len(starts) > 0 {
-			from = starts[0]
+		if len(from) == 0 {
+			return needsOneStart(cmd)
 		}
-		first, err := a.RewindDurable(ctx, args[0], args[1], from)
+		first, err := a.RewindDurable(ctx, args[0], args[1], from[0])
 		if err != nil {
 			return err
 		}

@@ -24,8 +24,8 @@ func StoreCommand(p *cli.Program) *cobra.Command {
 			"imported message equals the exported one, but has a new id. The realm definition creates and deletes\n" +
 			"stores: see perdure realm, and perdure endpoint create.",
 		Example: "  perdure store ls\n" +
-			"  perdure store export main flights > flights.jsonl\n" +
-			"  perdure store import main flights flights.jsonl",
+			"  perdure store export flights > flights.jsonl\n" +
+			"  perdure store import flights flights.jsonl",
 	})
 	cmd.AddCommand(storeListCommand(p), storeShowCommand(p), storeBrowseCommand(p), storePurgeCommand(p), storeExportCommand(p), storeImportCommand(p))
 	return cmd
@@ -33,18 +33,18 @@ func StoreCommand(p *cli.Program) *cobra.Command {
 
 func storeExportCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "export CLUSTER STORE",
+		Use:   "export STORE",
 		Short: "Print the messages of a store, as JSON Lines or CSV",
 		Long: "Prints the messages that some durable has not acknowledged, in the order of their ids. It shows\n" +
 			"the state at one moment, while publishers and subscribers continue. The command keeps the messages\n" +
 			"in a temporary file until it has received and checked all of them. It also exports suspended\n" +
 			"clusters.\n" +
-			"--durable and --matcher select messages. The key durables lists the durables that still want a\n" +
+			"--durable and --match select messages. The key durables lists the durables that still want a\n" +
 			"message.",
-		Example: "  perdure store export main flights > flights.jsonl\n" +
-			"  perdure store export main flights -o csv > flights.csv\n" +
-			"  perdure store export main flights --durable delays --matcher '{\"origin\":\"LAS\"}'",
-		Args: cli.ArgsBetween(2, 2, "CLUSTER and STORE"),
+		Example: "  perdure store export flights > flights.jsonl\n" +
+			"  perdure store export flights -o csv > flights.csv\n" +
+			"  perdure store export flights --durable delays --match '{\"origin\":\"LAS\"}'",
+		Args: cli.ArgsBetween(1, 2, "STORE"), // the store's cluster may come first
 	}
 	var sel statefile.Selection
 	parse := clustercmd.SelectionFlags(cmd, &sel)
@@ -54,9 +54,15 @@ func storeExportCommand(p *cli.Program) *cobra.Command {
 		if err := parse(); err != nil {
 			return err
 		}
-		sel.Store = args[1]
-		return conn.Work(cmd.Context(), "store export", func(ctx context.Context, c *client.Client) error {
-			return exportStore(ctx, p, c, args[0], sel, *output)
+		sel.Store = args[len(args)-1]
+		return conn.Work(cmd.Context(), "store export", func(ctx context.Context, c *client.Client) (err error) {
+			cluster := args[0]
+			if len(args) == 1 {
+				if cluster, err = clusterOf(ctx, c, sel.Store); err != nil {
+					return err
+				}
+			}
+			return exportStore(ctx, p, c, cluster, sel, *output)
 		})
 	})
 }

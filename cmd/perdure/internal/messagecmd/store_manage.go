@@ -114,7 +114,7 @@ func endpointOf(ctx context.Context, c *client.Client, args []string) (string, [
 		return "", nil, cli.Failuref("NO_SUCH_ENDPOINT", "no endpoint leads to store %s; add one with perdure endpoint create NAME --store %s", s.Name, cli.ShellQuote(s.Name))
 	}
 	if len(args) > 1 && len(s.Endpoints) > 1 {
-		r, err := cli.Definition(ctx, c, 0, "the present definition")
+		r, err := definition(ctx, c.Admin())
 		if err != nil {
 			return "", nil, err
 		}

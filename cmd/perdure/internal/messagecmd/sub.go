@@ -2,11 +2,13 @@ package messagecmd
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -30,6 +32,8 @@ type subOptions struct {
 	prefetch   int
 	count      int
 	idle       time.Duration
+	start      *startFlags
+	from       []client.StartOption // what start says
 }
 
 // SubCommand returns perdure sub.
@@ -42,17 +46,19 @@ func SubCommand(p *cli.Program) *cobra.Command {
 			"If it does not exist, it is created from the endpoint's template. --subscriber chooses the\n" +
 			"durable that the endpoint maps to that name. Without either, the command uses the endpoint's\n" +
 			"default durable.\n\n" +
-			"Messages are acknowledged only with --ack. Without it, each delivery counts as failed, so a\n" +
-			"durable with max_deliveries gives the messages up. To only look at them, use perdure browse.\n\n" +
 			"The command ends with Ctrl-C, after --count messages, or when no message has arrived for\n" +
-			"--idle-timeout.\n\n" +
+			"--idle-timeout. It takes a standard durable over from its subscriber, unless you give --standby.\n\n" +
+			"Messages are acknowledged only with --ack. Without it, the command holds them, and says what\n" +
+			"that causes. After --count or --idle-timeout their deliveries fail, so they can become dead\n" +
+			"letters. After Ctrl-C, if the reader of the output leaves, or if a failure could delete a message,\n" +
+			"the command releases them without a failure. To only look at messages, use perdure browse.\n\n" +
 			"Of a last-value or map durable it prints the present values first, and then the changes.\n\n" +
 			"With -o json it prints JSON Lines, an object for each message. perdure store import can read\n" +
 			"them.",
 		Example: "  perdure sub default --durable d\n" +
 			"  perdure sub default --durable d --ack --count 3\n" +
 			"  perdure sub flights --durable lv --match '{\"origin\":\"LAS\"}' -o json\n" +
-			"  perdure sub flights --durable work --kind shared --ack --idle-timeout 5s",
+			"  perdure sub flights --durable work --type shared --ack --idle-timeout 5s",
 		Args: cli.OneArg("ENDPOINT"),
 	}
 	conn := cli.ConnectionFlags(cmd)
@@ -60,14 +66,14 @@ func SubCommand(p *cli.Program) *cobra.Command {
 	f := cmd.Flags()
 	f.StringVar(&o.durable, "durable", "", "name of the durable")
 	f.StringVar(&o.subscriber, "subscriber", "", "name that the endpoint maps to a durable")
-	f.StringVar(&o.kind, "kind", "", "kind that the durable must have: standard, shared, last-value or map")
-	cli.Choices(cmd, "kind", "standard", "shared", "last-value", "map")
+	typeFlag(cmd, &o.kind, "", "type that the durable must have: standard, shared, last-value or map")
 	f.StringVar(&o.match, "match", "", "matcher of the durable, a JSON object")
+	o.start = newStartFlags(cmd, "a new durable begins with")
 	f.BoolVar(&o.ack, "ack", false, "acknowledge printed messages, even if a pipe still holds them")
 	f.BoolVar(&o.standby, "standby", false, "wait while the standard durable has a subscriber, instead of taking over")
 	f.StringVar(&o.group, "group", "", "join this group, and receive from the shared durable only as its active member")
 	f.Uint32Var(&o.weight, "weight", 0, "with --standby or --group: go before those with a lower weight")
-	f.IntVar(&o.prefetch, "prefetch", 0, "messages to hold unacknowledged; 0 is the durable's own with --ack, and 1,048,576 without")
+	f.IntVar(&o.prefetch, "prefetch", 0, "messages to hold unacknowledged; 0 is the durable's own with --ack; without, --count or 1,048,576")
 	f.IntVar(&o.count, "count", 0, "end after this many messages; 0 is never")
 	f.DurationVar(&o.idle, "idle-timeout", 0, "end when no message arrived for this long; 0 is never")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -79,10 +85,10 @@ func SubCommand(p *cli.Program) *cobra.Command {
 	return cmd
 }
 
-func (o *subOptions) check(cmd *cobra.Command) error {
+func (o *subOptions) check(cmd *cobra.Command) (err error) {
 	switch _, known := durableKinds[o.kind]; {
 	case o.kind != "" && !known:
-		return cli.Usagef(cmd, "--kind %q: it must be standard, shared, last-value or map", o.kind)
+		return cli.Usagef(cmd, "--type %q: it must be standard, shared, last-value or map", o.kind)
 	case o.durable != "" && o.subscriber != "":
 		return cli.Usagef(cmd, "both --durable and --subscriber given; one of them is enough")
 	case o.standby && (o.group != "" || o.kind != "" && o.kind != "standard"), o.group != "" && o.kind != "" && o.kind != "shared":
@@ -97,6 +103,9 @@ func (o *subOptions) check(cmd *cobra.Command) error {
 		return cli.Usagef(cmd, "--idle-timeout %v: it cannot be negative", o.idle)
 	case o.prefetch < 0 || o.prefetch > realm.MaxPrefetch:
 		return cli.Usagef(cmd, "--prefetch %d: it must be 0 to %d", o.prefetch, realm.MaxPrefetch)
+	}
+	if o.from, err = o.start.parse(cmd); err != nil {
+		return err
 	}
 	return checkMatch(cmd, o.match)
 }
@@ -118,22 +127,30 @@ func (o *subOptions) subscribe() []client.SubscribeOption {
 	if o.match != "" {
 		list = append(list, client.Match(o.match))
 	}
-	switch {
-	case o.prefetch > 0:
-		list = append(list, client.Prefetch(o.prefetch))
-	case !o.ack:
-		// Without --ack, output would stop once the window is full.
-		list = append(list, client.Prefetch(realm.MaxPrefetch), client.PrefetchBytes(1<<30))
+	for _, from := range o.from {
+		list = append(list, from)
 	}
-	return list
+	if o.ack {
+		return append(list, client.Prefetch(o.prefetch))
+	}
+	// The command holds all messages that it prints, so the window must have room for them, and for no others.
+	window := min(cmp.Or(o.prefetch, realm.MaxPrefetch), cmp.Or(o.count, realm.MaxPrefetch))
+	return append(list, client.Prefetch(window), client.PrefetchBytes(1<<30))
 }
 
-// wanted describes the matcher of a new durable, as the end of "every message".
-func (o *subOptions) wanted() string {
-	if o.match == "" {
-		return ""
+// kept says which messages a new durable keeps.
+func (o *subOptions) kept(s *client.Subscription) string {
+	which, since := "every message", "from now on"
+	if o.match != "" {
+		which += " that matches " + usertext.Shown(o.match)
 	}
-	return " that matches " + o.match
+	if len(o.from) > 0 {
+		since = "from its start on"
+	}
+	if keyed(s) {
+		return "the newest message of each key " + since
+	}
+	return which + " " + since + " until acknowledged"
 }
 
 func sub(ctx context.Context, p *cli.Program, conn *cli.Connection, endpoint string, o subOptions, output cli.Format) error {
@@ -142,26 +159,71 @@ func sub(ctx context.Context, p *cli.Program, conn *cli.Connection, endpoint str
 		return err
 	}
 	defer cli.CloseClient(c)
-	options := o.subscribe()
-	if o.group != "" {
-		g, err := c.Group(ctx, endpoint, o.group, client.Weight(o.weight))
-		if err != nil {
-			return err
-		}
-		options = append(options, client.InGroup(g))
-	}
-	s, err := c.Subscribe(ctx, endpoint, options...)
-	if errors.Is(err, client.ErrNoSuchDurable) {
-		return fmt.Errorf("%w; --durable NAME says which durable, or makes one", err)
-	}
+	s, err := o.open(ctx, p, c, endpoint)
 	if err != nil {
 		return err
 	}
-	keyed := s.Kind() == client.KindLastValue || s.Kind() == client.KindMap
-	if s.Created() && keyed {
-		fmt.Fprintf(p.Stderr, "created durable %q (%s) in store %q: it keeps the newest message of each key from now on\n", s.Durable(), s.Kind(), s.Store())
-	} else if s.Created() {
-		fmt.Fprintf(p.Stderr, "created durable %q (%s) in store %q: it keeps every message%s from now on until acknowledged\n", s.Durable(), s.Kind(), s.Store(), usertext.Shown(o.wanted()))
+	ctx, stop := p.WhileRead(ctx)
+	defer stop()
+	w, h := p.Stdout, newHolding(o, nil)
+	if !o.ack && !keyed(s) {
+		if d, err := c.Admin().Durable(ctx, s.Store(), s.Durable()); err == nil {
+			rules, _ := rulesOf(ctx, c.Admin(), d) // nil after an error
+			h = newHolding(o, rules)
+		}
+		w = interruptible{ctx, w}
+		fmt.Fprintf(p.Stderr, "perdure: %s\n", h.forecast())
+	}
+	received, err := receive(ctx, s, o, h, w, printerOf(s, output))
+	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
+		err = nil
+	}
+	unsettled := finish(ctx, p, s, h, err == nil, conn.Timeout)
+	if cli.IsTerminal(p.Stderr) {
+		fmt.Fprintf(p.Stderr, "perdure: received %s\n", cli.CountOf(received, "message"))
+	}
+	if errors.Is(err, syscall.EPIPE) { // the user has ended the reader, and needs no error about it
+		return cmp.Or[error](unsettled, &cli.AlreadyReported{Err: err})
+	}
+	return cmp.Or(err, unsettled)
+}
+
+// open subscribes, and says what that changes.
+func (o *subOptions) open(ctx context.Context, p *cli.Program, c *client.Client, endpoint string) (_ *client.Subscription, err error) {
+	options := o.subscribe()
+	var before *client.DurableInfo
+	if o.group != "" {
+		g, err := c.Group(ctx, endpoint, o.group, client.Weight(o.weight))
+		if err != nil {
+			return nil, err
+		}
+		options = append(options, client.InGroup(g))
+	} else if !o.standby {
+		if before, err = durableBehind(ctx, c.Admin(), endpoint, o.durable, o.subscriber); err != nil {
+			return nil, err
+		}
+	}
+	if before != nil && before.Type == "standard" && len(before.Subscribed) > 0 {
+		fmt.Fprintf(p.Stderr, "perdure: taking durable %s over from client %q, whose subscription ends; --standby would wait instead\n", cli.Cell(before.Name), before.Subscribed[0].Name)
+	}
+	s, err := c.Subscribe(ctx, endpoint, options...)
+	if o.durable == "" && errors.Is(err, client.ErrNoSuchDurable) {
+		return nil, fmt.Errorf("%w; --durable NAME says which durable, or makes one", err)
+	}
+	if err != nil {
+		return nil, suggestDurable(ctx, c, endpoint, o.durable, err)
+	}
+	store, name := cli.ShellQuote(s.Store()), cli.ShellQuote(s.Durable())
+	if s.Created() {
+		fmt.Fprintf(p.Stderr, "created durable %q (%s) in store %q: it keeps %s\n", s.Durable(), s.Kind(), s.Store(), o.kept(s))
+		if near := similarDurable(ctx, c, endpoint, s.Durable()); near != "" {
+			fmt.Fprintf(p.Stderr, "perdure: did you mean %q? Then delete the new one: perdure durable delete %s %s\n", near, store, name)
+		}
+	} else if len(o.from) > 0 {
+		fmt.Fprintf(p.Stderr, "perdure: the durable exists, so it continues where it is; perdure durable rewind %s %s moves it\n", store, name)
+	}
+	if before == nil && !o.standby && !s.Created() && s.Kind() == client.KindStandard {
+		fmt.Fprintf(p.Stderr, "perdure: if durable %s had a subscriber, this command has taken it over; --standby would wait instead\n", name)
 	}
 	if cli.IsTerminal(p.Stderr) {
 		fmt.Fprintf(p.Stderr, "perdure: subscribed %s durable %s of store %s\n", s.Kind(), usertext.Shown(s.Durable()), usertext.Shown(s.Store()))
@@ -169,27 +231,44 @@ func sub(ctx context.Context, p *cli.Program, conn *cli.Connection, endpoint str
 	if (o.standby || o.group != "") && !s.Active() {
 		fmt.Fprintln(p.Stderr, "perdure: standing by, because another subscriber is active")
 	}
-	print := printMessage[client.Delivery]
-	if output == cli.FormatJSON {
-		print = printMessageJSON[client.Delivery]
-	}
-	if keyed && output == cli.FormatJSON {
-		print = printKeyJSON
-	} else if keyed {
-		print = printKey
-	}
-	received, err := receive(ctx, s, o, p.Stdout, print)
-	// Wait until the acknowledgements of all printed messages are confirmed.
-	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), conn.Timeout)
+	return s, nil
+}
+
+// finish closes the subscription. Without --ack, it says what became of the messages. printed says that the
+// command has met no error.
+func finish(ctx context.Context, p *cli.Program, s *client.Subscription, h *holding, printed bool, timeout time.Duration) error {
+	held := !h.ack && len(h.messages) > 0
+	fails := held && h.fails && printed && p.ReaderStays(ctx)
+	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()
-	if o.ack && err == nil {
-		err = s.Drain(closing)
+	if fails {
+		fmt.Fprintf(p.Stderr, "perdure: %s\n", h.failures())
+		return s.Close(closing)
 	}
-	err = errors.Join(err, s.Close(closing))
-	if cli.IsTerminal(p.Stderr) {
-		fmt.Fprintf(p.Stderr, "perdure: received %s\n", cli.CountOf(received, "message"))
+	err := h.release(closing, s)
+	if count := cli.CountOf(len(h.messages), "message"); held && err == nil {
+		fmt.Fprintf(p.Stderr, "perdure: released %s; no delivery has failed\n", count)
+	} else if held {
+		fmt.Fprintf(p.Stderr, "perdure: the subscription has ended before %s could be released; the durable treats it as a lost subscriber\n", count)
 	}
-	return err
+	return errors.Join(err, s.Close(closing))
+}
+
+func keyed(s *client.Subscription) bool {
+	return s.Kind() == client.KindLastValue || s.Kind() == client.KindMap
+}
+
+// printerOf returns the function that prints the deliveries of a subscription.
+func printerOf(s *client.Subscription, output cli.Format) func(io.Writer, client.Delivery) error {
+	switch {
+	case keyed(s) && output == cli.FormatJSON:
+		return printKeyJSON
+	case keyed(s):
+		return printKey
+	case output == cli.FormatJSON:
+		return printMessageJSON[client.Delivery]
+	}
+	return printMessage[client.Delivery]
 }
 
 // subTogether and subTogetherBytes limit how many messages and bytes sub prints with one write.
@@ -201,7 +280,7 @@ const (
 // receive prints messages until --count or --idle-timeout is reached, or ctx ends, which is not an
 // error. It prints the messages that have arrived together, because a write for each message takes
 // longer than its delivery.
-func receive(ctx context.Context, s *client.Subscription, o subOptions, w io.Writer, print func(io.Writer, client.Delivery) error) (received int, err error) {
+func receive(ctx context.Context, s *client.Subscription, o subOptions, h *holding, w io.Writer, print func(io.Writer, client.Delivery) error) (received int, err error) {
 	for o.count == 0 || received < o.count {
 		waiting, cancel := ctx, context.CancelFunc(func() {})
 		if o.idle > 0 {
@@ -219,6 +298,9 @@ func receive(ctx context.Context, s *client.Subscription, o subOptions, w io.Wri
 				return received, nil
 			}
 			return received, err
+		}
+		if !keyed(s) {
+			h.take(arrived)
 		}
 		n, err := printAll(w, arrived, print, o.ack)
 		received += n
