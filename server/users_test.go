@@ -42,7 +42,7 @@ func TestUsersLogIn(t *testing.T) {
 		_, err := n.admin.ApplyRealm(ctx, &perdurepb.ApplyRealmRequest{Document: []byte(threeRealm + rights), File: "test.yaml"})
 		return err
 	}
-	if e := wantReason(t, apply(n.ctx()), perdurepb.Reason_REASON_REALM_INVALID); !strings.Contains(e.Problems[0].Message, "perdure user add admin") {
+	if e := wantReason(t, apply(n.ctx()), perdurepb.Reason_REASON_REALM_INVALID); !strings.Contains(e.Problems[0].Message, "perdure user create admin") {
 		t.Errorf("a definition that locks everyone out: %v", e.Problems)
 	}
 	const password = "correct horse"

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"os"
 	"strings"
 	"testing"
 
@@ -20,6 +21,10 @@ func TestAliases(t *testing.T) {
 		{"bench publish", "atomic-batch", "together", "PERDURE_BENCH_ATOMIC_BATCH", "PERDURE_BENCH_TOGETHER", "5", "6"},
 		{"bench match", "atomic-batch", "together", "PERDURE_BENCH_ATOMIC_BATCH", "PERDURE_BENCH_TOGETHER", "5", "6"},
 		{"store import", "new-session", "again", "PERDURE_NEW_SESSION", "PERDURE_AGAIN", "true", "false"},
+		{"sub", "type", "kind", "PERDURE_TYPE", "PERDURE_KIND", "shared", "map"},
+		{"events", "count", "limit", "PERDURE_COUNT", "PERDURE_LIMIT", "5", "6"},
+		{"store export", "match", "matcher", "PERDURE_MATCH", "PERDURE_MATCHER", "{}", `{"a":1}`},
+		{"cluster save", "file", "output", "PERDURE_SAVE_FILE", "PERDURE_SAVE_OUTPUT", "a", "b"},
 	} {
 		check := func(want string, environ []string, args ...string) {
 			t.Helper()
@@ -49,8 +54,53 @@ func TestAliases(t *testing.T) {
 		check(tc.one, []string{tc.variable + "=" + tc.two, tc.old + "=" + tc.two}, alias+tc.one)
 
 		code, help, _ := output(t, "", append(strings.Fields(tc.command), "--help")...)
-		if code != cli.ExitOK || strings.Count(help, "--"+tc.alias+" ") != 1 || !strings.Contains(help, "; alias --"+tc.alias+" ["+tc.variable+"]") {
-			t.Errorf("%s: help does not name the alias --%s once:\n%s", tc.command, tc.alias, help)
+		if code != cli.ExitOK || strings.Contains(help, "--"+tc.alias+" ") || !strings.Contains(help, "["+tc.variable+"]") {
+			t.Errorf("%s: help shows the alias --%s, or lacks %s:\n%s", tc.command, tc.alias, tc.variable, help)
+		}
+	}
+}
+
+// Every command of release 0.2.0 accepts its arguments, flags and variables. The scripts run the spellings that
+// have become aliases.
+func TestCommandsOfPreviousRelease(t *testing.T) {
+	text, err := os.ReadFile("testdata/commands-0.2.0.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	lines := strings.Split(strings.TrimSpace(string(text)), "\n")
+	connection := strings.TrimPrefix(lines[1], "CONNECTION")
+	p := &cli.Program{}
+	typed, inherited := root(&cli.Program{}), root(p) // for the command line, and for the environment
+	for _, line := range lines[2:] {
+		var args, environ []string
+		flagOf := map[string]string{} // by variable
+		var flag, value string
+		for _, word := range strings.Fields(strings.Replace(line, "CONNECTION", connection, 1))[1:] {
+			if variable, ok := strings.CutPrefix(word, "$"); ok {
+				environ, flagOf[variable] = append(environ, variable+"="+value), flag
+				continue
+			}
+			if long, ok := strings.CutPrefix(word, "--"); ok {
+				flag, value, _ = strings.Cut(long, "=")
+			}
+			args = append(args, word)
+		}
+		if err := checkArguments(typed, args, true); err != nil {
+			t.Errorf("%s: %v", line, err)
+			continue
+		}
+		p.Environ = environ
+		cmd, _, _ := inherited.Find(args) // checkArguments has found it
+		if _, own := cmd.Annotations[cli.OwnEnvironment]; own {
+			continue // TestDocumentedServerConfiguration and package server check these
+		}
+		if err := p.FromEnvironment(cmd); err != nil {
+			t.Errorf("%s: %v", line, err)
+		}
+		for variable, flag := range flagOf {
+			if from := cmd.Flags().Lookup(flag).Annotations[cli.FromVariable]; len(from) == 0 || from[0] != variable {
+				t.Errorf("%s: --%s does not read %s", cmd.CommandPath(), flag, variable)
+			}
 		}
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
@@ -198,7 +199,13 @@ func checkCommand(line string, whole bool) error {
 		}
 		args = append(args, strings.Trim(word, `'"`))
 	}
-	cmd, rest, err := root((&cli.Program{})).Find(args)
+	return checkArguments(root(&cli.Program{}), args, whole)
+}
+
+// checkArguments is checkCommand for the words of a command.
+func checkArguments(root *cobra.Command, args []string, whole bool) error {
+	root.InitDefaultHelpCmd()
+	cmd, rest, err := root.Find(args)
 	if err != nil {
 		return err
 	}

@@ -11,9 +11,10 @@ import (
 // If a cluster has no leader, the error names the command that copies the messages on one disk.
 func TestWithoutLeaderTheDisksAreNamed(t *testing.T) {
 	for command, want := range map[string]string{
-		"backup --all d":                   "cluster backup CLUSTER --service SERVICE --output FILE",
-		"cluster backup main":              "cluster backup main --service SERVICE --output FILE",
-		"store export main flights":        "cluster backup main --service SERVICE --output FILE",
+		"backup --all d":                   "cluster backup CLUSTER --service SERVICE --file FILE",
+		"cluster backup main":              "cluster backup main --service SERVICE --file FILE",
+		"store export main flights":        "cluster backup main --service SERVICE --file FILE",
+		"store export flights":             "cluster backup CLUSTER --service SERVICE --file FILE",
 		"cluster backup main --service m1": "", "status": "", "cluster save main": "",
 	} {
 		p := &cli.Program{}

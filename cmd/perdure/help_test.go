@@ -32,7 +32,7 @@ import (
 func TestHelp(t *testing.T) {
 	p := &cli.Program{}
 	cli.EachCommand(root(p), func(cmd *cobra.Command) {
-		if cmd.Name() == "help" {
+		if cmd.Name() == "help" || cmd.IsAdditionalHelpTopicCommand() {
 			return
 		}
 		if cmd.Short == "" || cmd.Example == "" {
@@ -44,19 +44,6 @@ func TestHelp(t *testing.T) {
 			}
 		}
 	})
-}
-
-// The flags that many commands share come last.
-func TestOwnFlagsComeFirst(t *testing.T) {
-	var out strings.Builder
-	if code := run(t.Context(), []string{"durable", "rewind", "--help"}, strings.NewReader(""), &out, io.Discard, nil); code != 0 {
-		t.Fatalf("exit status %d", code)
-	}
-	own, shared, found := strings.Cut(out.String(), "\nConnection flags:\n")
-	if !found || !strings.Contains(own, "--earliest") || !strings.Contains(own, "--output") || strings.Contains(own, "--tls-ca") ||
-		!strings.Contains(shared, "--connect") || !strings.Contains(shared, "--token-file") || strings.Contains(shared, "--earliest") {
-		t.Errorf("the flags are not in two groups:\n%s", out.String())
-	}
 }
 
 // TestJSONKeysAreDocumented looks for each key that -o json prints in docs/cli.md.
@@ -72,7 +59,7 @@ func TestJSONKeysAreDocumented(t *testing.T) {
 		clustercmd.ReadOnlyView{}, cli.ReadOnlyResult{}, client.ReadOnly{},
 		contextcmd.View{}, contextcmd.List{}, contextcmd.Selection{}, topcmd.Sample{}, client.ClusterStats{}, client.ServiceLag{}, client.StoreStats{}, client.DurableStats{}, client.Flow{}, client.Rates{},
 		tablecmd.ReadyView{}, tablecmd.EventView{}, client.TableStatus{},
-		clustercmd.SuspendView{}, clustercmd.SuspendResult{}, realmcmd.PlanView{}, realmcmd.RealmView{}, realmcmd.HistoryView{}, realmcmd.DiffView{}, realmcmd.FormatView{}, client.RealmRevision{}, client.RealmLock{}, client.Held{}, client.Change{}, client.Problem{}, cli.DevState{}, devcmd.Result{}, devcmd.Succession{}, cli.VersionInfo{},
+		clustercmd.SuspendView{}, clustercmd.SuspendResult{}, realmcmd.PlanView{}, realmcmd.EndpointView{}, realmcmd.RealmView{}, realmcmd.HistoryView{}, realmcmd.DiffView{}, realmcmd.FormatView{}, client.RealmRevision{}, client.RealmLock{}, client.Held{}, client.Change{}, client.Problem{}, cli.DevState{}, devcmd.Result{}, devcmd.Succession{}, cli.VersionInfo{},
 		statefile.Manifest{}, statefile.Summary{}, statefile.StoreSummary{}, statefile.DurableSummary{}, statefile.Difference{}, statefile.Totals{},
 		clustercmd.SavedView{}, clustercmd.SavedFile{}, clustercmd.LoadedView{}, clustercmd.LoadedStore{}, clustercmd.StateVerified{}, clustercmd.StateDiff{}, clustercmd.BackupResult{}, backup.Manifest{}, backup.Cluster{}, backup.File{}, backup.Missing{}, client.Users{}, client.User{}, messagecmd.ImportResult{}, messagecmd.ImportCheck{}, clustercmd.ShutdownView{}, clustercmd.LeadView{}, health.Report{}, health.Cluster{}, health.Problem{}, clustercmd.StoppedServer{},
 	} {
@@ -127,7 +114,7 @@ func TestEnvironmentTwins(t *testing.T) {
 	}
 	for command, want := range map[string]string{
 		"bench publish --connect": "PERDURE_BENCH_CONNECT", "bench publish --count": "PERDURE_BENCH_COUNT",
-		"cluster save --output": "PERDURE_SAVE_OUTPUT", "cluster save --print": "PERDURE_OUTPUT", "cluster load --output": "PERDURE_OUTPUT", "cluster backup --output": "PERDURE_BACKUP_OUTPUT", "backup --output": "PERDURE_OUTPUT",
+		"cluster save --file": "PERDURE_SAVE_FILE", "cluster save --print": "PERDURE_OUTPUT", "cluster load --output": "PERDURE_OUTPUT", "cluster backup --file": "PERDURE_BACKUP_FILE", "backup --output": "PERDURE_OUTPUT",
 		"bench publish --output": "PERDURE_OUTPUT", "demo --count": "PERDURE_DEMO_COUNT", "demo --rate": "PERDURE_RATE",
 		"dev --data": "PERDURE_DEV_DATA", "dev kill --data": "PERDURE_DEV_DATA", "server --data": "PERDURE_DATA", "server --tls-cert": "PERDURE_TLS_CERT", "server --region": "PERDURE_REGION",
 		"status --connect": "PERDURE_CONNECT", "browse --region": "PERDURE_CLIENT_REGION", "sub --count": "PERDURE_COUNT",

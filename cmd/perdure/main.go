@@ -65,19 +65,25 @@ func root(p *cli.Program) *cobra.Command {
 			"repeatable flag holds a list with commas.\n" +
 			"Exit status: 0 success, 1 failure, 2 usage error, 3 only a part was done,\n" +
 			"4 something needs attention.",
-		Example: "  perdure demo                     # watch a cluster lose its leader, and nothing else\n" +
-			"  perdure dev                      # three servers on this machine, until Ctrl-C\n" +
-			"  perdure pub default hi           # publish to them\n" +
-			"  perdure sub default --durable d  # and read it",
+		Example: "  perdure demo                           # watch a cluster lose its leader, and nothing else\n" +
+			"  perdure dev                            # three servers on this machine, until Ctrl-C\n" +
+			"  perdure durable create default d       # keeps the messages from now on\n" +
+			"  perdure pub default hi                 # publishes one\n" +
+			"  perdure browse default                 # only looks at it\n" +
+			"  perdure sub default --durable d --ack  # receives and acknowledges it",
 	})
-	root.AddCommand(
-		serverCommand(p), devcmd.Command(p), democmd.Command(p), groupcmd.GroupCommand(p), groupcmd.LockCommand(p), tablecmd.Command(p),
-		realmcmd.Command(p), clustercmd.Command(p), clustercmd.StatusCommand(p), messagecmd.PubCommand(p), messagecmd.SubCommand(p), messagecmd.BrowseCommand(p),
-		messagecmd.StoreCommand(p), messagecmd.DurableCommand(p), messagecmd.MapCommand(p), messagecmd.ClientCommand(p), messagecmd.DeadLetterCommand(p), realmcmd.EndpointCommand(p), clustercmd.StateCommand(p), clustercmd.BackupCommand(p), clustercmd.RestoreCommand(p), benchcmd.Command(p), tlscmd.Command(p), usercmd.Command(p), contextcmd.Command(p), topcmd.Command(p), p.VersionCommand(), p.CompletionCommand(),
-	)
-	root.AddCommand(opscmd.Commands(p)...)
-	root.AddCommand(p.ManCommand(), probeCommand(p))
+	cli.Section(root, "Try it", democmd.Command(p), devcmd.Command(p), benchcmd.Command(p))
+	cli.Section(root, "Messages", messagecmd.PubCommand(p), messagecmd.SubCommand(p), messagecmd.BrowseCommand(p),
+		messagecmd.DeadLetterCommand(p), messagecmd.MapCommand(p), tablecmd.Command(p))
+	cli.Section(root, "The realm and its parts", realmcmd.Command(p), clustercmd.Command(p), messagecmd.StoreCommand(p), messagecmd.DurableCommand(p),
+		realmcmd.EndpointCommand(p), messagecmd.ClientCommand(p), groupcmd.GroupCommand(p), groupcmd.LockCommand(p))
+	cli.Section(root, "Servers and security", serverCommand(p), tlscmd.Command(p), usercmd.Command(p))
+	cli.Section(root, "Monitoring", append(opscmd.Commands(p), clustercmd.StatusCommand(p), topcmd.Command(p), probeCommand(p))...)
+	cli.Section(root, "Backups", clustercmd.BackupCommand(p), clustercmd.RestoreCommand(p), clustercmd.StateCommand(p))
+	cli.Section(root, "This program", contextcmd.Command(p), p.VersionCommand(), p.CompletionCommand(), p.ManCommand())
+	root.AddCommand(cli.ConnectionTopic())
 	root.SetHelpCommand(p.HelpCommand())
+	root.SetHelpCommandGroupID("This program")
 	root.Version = cli.ReadVersion().Version
 	root.SetVersionTemplate(cli.ReadVersion().String())
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return p.FromEnvironment(cmd) }

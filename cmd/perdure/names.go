@@ -3,14 +3,8 @@ package main
 // names says what arguments and flags name, where their usage line or their own name does not.
 // Shells complete these kinds of names; see [cli.Program.CompleteNames].
 var names = map[string]string{
-	"cluster backup":     "CLUSTER",
-	"cluster load":       "CLUSTER FILE",
-	"cluster read-only":  "CLUSTER",
-	"cluster read-write": "CLUSTER",
-	"cluster restore":    "CLUSTER FILE",
-	"cluster resume":     "CLUSTER",
-	"cluster save":       "CLUSTER",
-	"cluster suspend":    "CLUSTER",
+	"cluster load":    "CLUSTER FILE",
+	"cluster restore": "CLUSTER FILE",
 
 	"cluster force-quorum --missing": "SERVICE-LIST",
 	"cluster load --from-server":     "SERVER",
@@ -20,8 +14,8 @@ var names = map[string]string{
 
 	"bench compare": "FILE FILE",
 
-	"context add": "TEXT",
-	"context use": "ANY-CONTEXT",
+	"context create": "TEXT",
+	"context use":    "ANY-CONTEXT",
 
 	// The argument is the store with the letters. --durable is a durable of the store in --store.
 	"deadletter ls":           "LETTERS",
@@ -34,7 +28,7 @@ var names = map[string]string{
 	"dev restart": "DEV-TARGET",
 	"dev resume":  "DEV-SERVER",
 
-	"durable create": "ENDPOINT TEXT",
+	"durable create": "STORE TEXT",
 
 	"endpoint create":                   "TEXT",
 	"endpoint create --default-durable": "DURABLE",
@@ -42,11 +36,8 @@ var names = map[string]string{
 	"realm core":                   "SERVER-LIST",
 	"realm force-quorum --missing": "SERVER-LIST",
 
-	"server drain":      "SERVER",
 	"server drain --to": "SERVER",
-	"server remove":     "SERVER",
 	"server replace":    "SERVER SERVER",
-	"server shutdown":   "SERVER...",
 
 	"state diff":             "FILE FILE",
 	"state export --durable": "SAVED-DURABLE",
@@ -56,7 +47,6 @@ var names = map[string]string{
 
 	"tls issue": "TEXT",
 
-	"user add":    "USER", // the definition may list a user who has no password yet
 	"user passwd": "PASSWORD-USER",
-	"user remove": "PASSWORD-USER",
+	"user delete": "PASSWORD-USER",
 }

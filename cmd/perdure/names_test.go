@@ -20,7 +20,7 @@ var ownArguments = strings.Fields("CLIENT COMPONENT LETTERS LEVEL PERMISSION REA
 // freeFlags are the flags with texts that name nothing which exists on servers.
 var freeFlags = strings.Fields(`
 	allow at back clients config connect cursor data description dir field file from from-id from-time header host if-revision if-version jsonl key listen
-	log-dir map map-server match matcher new-password-file output owner password-file peers place prefix realm servers session since subscriber
+	log-dir map map-server match new-password-file output owner password-file peers place prefix realm servers session since subscriber
 	table-tls-ca table-tls-cert table-tls-key tls-ca tls-cert tls-dir tls-key token-file until-id yes-lose-data`)
 
 // Every argument and every flag with a text either has a completion, or is listed here as one
@@ -37,7 +37,7 @@ func TestNamesAreCompleted(t *testing.T) {
 			}
 		}
 		// These start servers, or configure connections, so they have no servers to ask.
-		if path == "server" || path == "context add" || strings.HasPrefix(path, "bench ") {
+		if path == "server" || path == "context create" || strings.HasPrefix(path, "bench ") {
 			return
 		}
 		cmd.Flags().VisitAll(func(f *pflag.Flag) {

@@ -21,7 +21,7 @@ import (
 func serverCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "server",
-		Short: "Run one server in the foreground",
+		Short: "Run a server in the foreground; list, stop, drain and delete servers",
 		Long: "Runs a server until SIGTERM or Ctrl-C. The server then hands leadership over before it ends.\n" +
 			"It logs to standard error, and prints one line to standard output when it is ready.\n\n" +
 			"Keys of the configuration file are the names of the flags with _ for -.\n" +
@@ -41,7 +41,7 @@ func serverCommand(p *cli.Program) *cobra.Command {
 		heap.Prepare(p.Environ)
 		return serve(cmd.Context(), p, cfg)
 	}
-	cmd.AddCommand(clustercmd.ShutdownCommand(p), clustercmd.DrainCommand(p), clustercmd.ReplaceCommand(p), clustercmd.RemoveCommand(p))
+	cmd.AddCommand(clustercmd.ServerListCommand(p), clustercmd.ShutdownCommand(p), clustercmd.DrainCommand(p), clustercmd.ReplaceCommand(p), clustercmd.DeleteCommand(p))
 	return cmd
 }
 

@@ -12,15 +12,15 @@ func init() {
 		"perdure sub orders --durable europe --ack --count 1":    {prints: "2026-03-04"},
 	}
 	directions["docs/from-nats.md"] = map[string]direction{
-		"perdure browse orders":                         {prints: "pizza"},
-		"perdure store import main orders stream.jsonl": {prints: "1 message"},
+		"perdure browse orders":                    {prints: "pizza"},
+		"perdure store import orders stream.jsonl": {prints: "1 message"},
 	}
 	directions["docs/from-kafka.md"] = map[string]direction{
-		"perdure store import main orders topic.jsonl": {prints: "1 message"},
+		"perdure store import orders topic.jsonl": {prints: "1 message"},
 	}
 	directions["docs/from-rabbitmq.md"] = map[string]direction{
-		"perdure durable peek orders kitchen":          {prints: "pizza"},
-		"perdure durable purge orders audit --yes":     {prints: "1 message"},
-		"perdure store import main orders queue.jsonl": {prints: "1 message"},
+		"perdure durable browse orders kitchen":    {prints: "pizza"},
+		"perdure durable purge orders audit --yes": {prints: "1 message"},
+		"perdure store import orders queue.jsonl":  {prints: "1 message"},
 	}
 }

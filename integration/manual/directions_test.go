@@ -28,23 +28,23 @@ type direction struct {
 // without one as they are.
 var directions = map[string]map[string]direction{
 	"README.md": {
-		"go test ./...": {instead: "go list ./...", why: "this test is one of them"},
-		"perdure sub default --durable d --idle-timeout 1s": {prints: `created durable "d"`},
-		"perdure sub default --durable d --ack --count 2":   {prints: "hello"},
-		"perdure dev kill leader":                           {prints: "was killed"},
-		"perdure realm apply shop.yaml --allow-delete":      {prints: "stores[default]"},
-		"perdure dev restart s1":                            {instead: `perdure dev restart $(perdure status | awk '$2 == "down" {print $1}')`, why: "the reader names the server that was killed"},
+		"go test ./...":          {instead: "go list ./...", why: "this test is one of them"},
+		"perdure browse default": {prints: "hello"},
+		"perdure sub default --durable d --ack --count 2": {prints: "hello"},
+		"perdure dev kill leader":                         {prints: "was killed"},
+		"perdure realm apply shop.yaml --allow-delete":    {prints: "stores[default]"},
+		"perdure dev restart":                             {prints: "was restarted"},
 	},
 	"docs/bench.md": {
 		"perdure bench machine": {once: true},
 	},
 	"docs/operations.md": {
-		"perdure server drain s1":                                {instead: "perdure server drain s1 --help", why: drains},
-		"perdure server replace s1 s4":                           {instead: "perdure server replace s1 s4 --help", why: drains},
-		"perdure server remove s1":                               {instead: "perdure server remove s1 --help", why: "it needs a server that is stopped for good; the tests of cmd/perdure run it"},
-		"perdure realm core s1,s2,s4":                            {instead: "perdure realm core s1,s2,s4 --help", why: drains},
-		"perdure realm core s1,s2,s3,s4,s5":                      {instead: "perdure realm core s1,s2,s3,s4,s5 --help", why: drains},
-		"perdure store export main flights -o csv > flights.csv": {before: (*reader).publishFlights},
+		"perdure server drain s1":                           {instead: "perdure server drain s1 --help", why: drains},
+		"perdure server replace s1 s4":                      {instead: "perdure server replace s1 s4 --help", why: drains},
+		"perdure server delete s1":                          {instead: "perdure server delete s1 --help", why: "it needs a server that is stopped for good; the tests of cmd/perdure run it"},
+		"perdure realm core s1,s2,s4":                       {instead: "perdure realm core s1,s2,s4 --help", why: drains},
+		"perdure realm core s1,s2,s3,s4,s5":                 {instead: "perdure realm core s1,s2,s3,s4,s5 --help", why: drains},
+		"perdure store export flights -o csv > flights.csv": {before: (*reader).publishFlights},
 	},
 	"docs/failures.md": {
 		"perdure realm force-quorum demo":                           {before: (*reader).loseMajority, instead: "perdure realm force-quorum demo --yes-lose-data demo", why: asks},
@@ -80,7 +80,7 @@ var directions = map[string]map[string]direction{
 		"scp -r tls/s2 10.0.0.2:/etc/perdure":                              {instead: "ls tls/s2/peer.key", why: "there is no other machine"},
 		"scp -r tls/s3 10.0.0.3:/etc/perdure":                              {instead: "ls tls/s3/peer.key", why: "there is no other machine"},
 		"export PERDURE_CONNECT=10.0.0.1:7400,10.0.0.2:7400,10.0.0.3:7400": {instead: "true", why: "the servers run on this machine"},
-		"perdure user add admin":                                           {instead: "perdure user add admin --help", why: asksPassword},
+		"perdure user create admin":                                        {instead: "perdure user create admin --help", why: asksPassword},
 		"perdure user ls --user admin":                                     {instead: "perdure user ls --user admin --help", why: asksPassword},
 	},
 	"docs/tables.md": {
@@ -208,9 +208,9 @@ func (r *reader) findScheduledBackup() {
 func (r *reader) saveStates() {
 	r.run("perdure dev --realm realm.yaml")
 	r.publishFlights()
-	r.run("perdure cluster backup main --output old.state")
+	r.run("perdure cluster backup main --file old.state")
 	r.run("perdure pub flights late")
-	r.run("perdure cluster backup main --output main.state")
+	r.run("perdure cluster backup main --file main.state")
 }
 
 // redirect replaces the directories and ports that belong to the machine by those of the reader.

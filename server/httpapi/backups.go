@@ -95,7 +95,7 @@ func (c *call) writeBackup(ctx context.Context, b *storedBackup, dir string) (er
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	hasRoom := states.WatchRoom(dir)
-	full := failuref("FILE_FAILED", "the disk of %s on server %s is nearly full; make room, or run perdure backup --all on another machine", c.api.backupsDir(), b.Server)
+	full := failuref("FILE_FAILED", "the disk of %s on server %s is nearly full; make room, or run perdure backup on another machine", c.api.backupsDir(), b.Server)
 	b.Manifest, err = backup.Create(ctx, c.client, dir, backup.WithVersion(c.api.options.Version), backup.WithProgress(func(p backup.Progress) {
 		c.lines.set(progress{p.Cluster, p.Bytes, p.Messages, p.TotalMessages})
 		if !hasRoom() {

@@ -56,7 +56,7 @@ func (ed *Editor) refusesUser(ctx context.Context, v *catalog.View, m *perdurepb
 	case m.GetCreate() && had != "" && had != m.GetHash(): // it is equal if the client repeats the call
 		return refuse("user %q has a password already; perdure user passwd changes it", name)
 	case m.GetChange() && had == "":
-		return refuse("user %q has no password yet%s; perdure user add gives it one", name, fault.Suggest(name, v.UserNames()))
+		return refuse("user %q has no password yet%s; perdure user create gives it one", name, fault.Suggest(name, v.UserNames()))
 	}
 	if old := ed.Peers.Lacking(ctx, peers.FeatureSecurity, ed.Realm.Everyone(v), peers.AskAlways); len(old) > 0 {
 		return refuse("these servers run an earlier version, which does not know users, or never answered: %s; upgrade them first", strings.Join(old, ", "))
@@ -215,5 +215,5 @@ func (ed *Editor) lockedOut(ctx context.Context, v *catalog.View, next *realm.Re
 		}
 	}
 	return []realm.Problem{{Path: "security", Message: "no one could log in and change the realm any more: no user with the permission write-realm has a password, " +
-		"and there are neither client certificates (--tls-ca of the servers) nor issuers of tokens; run this first: perdure user add " + name}}
+		"and there are neither client certificates (--tls-ca of the servers) nor issuers of tokens; run this first: perdure user create " + name}}
 }

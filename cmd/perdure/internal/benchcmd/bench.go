@@ -16,10 +16,12 @@ func Command(p *cli.Program) *cobra.Command {
 			"  perdure bench publish\n" +
 			"  perdure bench stream --runs 3 --report stream.html",
 	})
+	var scenarios []*cobra.Command
 	for _, v := range benchVerbs {
-		cmd.AddCommand(benchScenarioCommand(p, v))
+		scenarios = append(scenarios, benchScenarioCommand(p, v))
 	}
-	cmd.AddCommand(benchCompareCommand(p), benchReportCommand(p), benchMachineCommand(p))
+	cli.Section(cmd, "Loads", scenarios...)
+	cli.Section(cmd, "Results and the machine", benchCompareCommand(p), benchReportCommand(p), benchMachineCommand(p))
 	return cmd
 }
 

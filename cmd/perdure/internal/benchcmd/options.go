@@ -55,7 +55,7 @@ func (o *benchOptions) flags(cmd *cobra.Command, v benchVerb) {
 	o.ownFlags(cmd, v)
 	f.IntVar(&o.runs, "runs", 1, "how often each load is run; the medians are printed; 3 with --report unless given")
 	numbersFlag(f, &o.servers, "servers", max(3, v.servers), "servers to start: 1, 3, 5 or 7")
-	f.DurationSliceVar(&o.roundTrips, "round-trip", []time.Duration{0}, "time that is added to a round trip between servers, such as 1ms between zones")
+	f.DurationSliceVar(&o.roundTrips, "round-trip", []time.Duration{0}, "`times` to add to a round trip between servers, such as 1ms between zones")
 	f.StringVar(&o.connect, "connect", "", "addresses of servers of a running cluster")
 	cli.ProxyFlag(cmd, &o.proxy)
 	f.StringVar(&o.load.Endpoint, "endpoint", "", "endpoint of the running cluster; bench unless given")

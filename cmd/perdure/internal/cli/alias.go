@@ -8,13 +8,20 @@ import (
 // aliases is an annotation of flags with their other names.
 const aliases = "aliases"
 
-// Alias gives a flag another name, on the command line and in the environment. Help does not list
-// the alias as a flag, so the flag's description names it. If both names are given, the last one
-// counts, as for a flag that is given twice.
+// synonyms has the other words for the verbs of commands. Help does not show them.
+var synonyms = map[string][]string{
+	"ls":     {"list"},
+	"show":   {"inspect"},
+	"create": {"add"},
+	"delete": {"remove", "rm"},
+	"browse": {"peek"},
+}
+
+// Alias gives a flag another name, on the command line and in the environment. Help does not show
+// it. If both names are given, the last one counts, as for a flag that is given twice.
 func Alias(cmd *cobra.Command, flag, alias string) {
 	f := cmd.Flags()
 	own := f.Lookup(flag)
-	own.Usage += "; alias --" + alias
 	_ = f.SetAnnotation(flag, aliases, append(own.Annotations[aliases], alias)) // the flag exists
 	normalize := f.GetNormalizeFunc()
 	f.SetNormalizeFunc(func(f *pflag.FlagSet, name string) pflag.NormalizedName {

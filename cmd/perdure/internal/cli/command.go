@@ -43,7 +43,7 @@ func (p *Program) HelpCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			about := cmd.Root()
 			for _, name := range args {
-				i := slices.IndexFunc(about.Commands(), func(c *cobra.Command) bool { return c.Name() == name })
+				i := slices.IndexFunc(about.Commands(), func(c *cobra.Command) bool { return c.Name() == name || c.HasAlias(name) })
 				switch {
 				case i >= 0:
 					about = about.Commands()[i]
@@ -119,11 +119,11 @@ func Choices(cmd *cobra.Command, flag string, values ...string) {
 	_ = cmd.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
 }
 
-// Finish adds the common error handling, variables and value syntax to root and to every command
-// below it.
+// Finish adds the common error handling, synonyms, variables and value syntax to root and to every
+// command below it.
 func Finish(root *cobra.Command) {
 	root.SilenceErrors, root.SilenceUsage = true, true
-	ownFlagsFirst(root)
+	briefHelp(root)
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		var invalid *pflag.InvalidValueError
 		if errors.As(err, &invalid) {
@@ -132,14 +132,18 @@ func Finish(root *cobra.Command) {
 		return Usagef(cmd, "%w", unknownFlag(cmd, err))
 	})
 	EachCommand(root, func(cmd *cobra.Command) {
+		cmd.Aliases = append(cmd.Aliases, synonyms[cmd.Name()]...)
 		cmd.Flags().SortFlags = false
 		cmd.DisableFlagsInUseLine = !cmd.HasAvailableFlags()
 		cmd.Flags().VisitAll(func(f *pflag.Flag) {
-			f.Usage += " [" + EnvName(cmd, f.Name) + "]"
+			nameVariable(cmd, f)
 			readTyped(f)
 		})
 	})
 }
+
+// nameVariable adds the variable of a flag to its description.
+func nameVariable(cmd *cobra.Command, f *pflag.Flag) { f.Usage += " [" + EnvName(cmd, f.Name) + "]" }
 
 // EachCommand calls do for cmd and for every command below it.
 func EachCommand(cmd *cobra.Command, do func(*cobra.Command)) {

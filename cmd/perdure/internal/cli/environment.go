@@ -34,8 +34,8 @@ func EnvName(cmd *cobra.Command, flag string) string {
 	switch {
 	case flag == "print":
 		return variable("output") // the same variable as for -o of other commands
-	case flag == "output" && cmd.Flags().Lookup("print") != nil:
-		return variable(cmd.Name() + "-output") // this --output names a file
+	case (flag == "file" || flag == "output") && cmd.Flags().Lookup("print") != nil:
+		return variable(cmd.Name() + "-" + flag) // this --output is an alias of --file
 	}
 	switch flag {
 	case "proxy", "region", "tls-ca", "tls-cert", "tls-key", "tls-dir", "user", "password-file", "token-file":

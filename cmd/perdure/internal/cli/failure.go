@@ -231,13 +231,13 @@ func withoutLeader(cmd *cobra.Command, reason string) string {
 		if service := cmd.Flags().Lookup("service"); service != nil && service.Changed {
 			return "" // the user has done that already
 		}
-		if cmd.Flags().NArg() > 0 {
+		if n := cmd.Flags().NArg(); n == 2 || n == 1 && cmd.Name() == "backup" {
 			cluster = ShellQuote(cmd.Flags().Arg(0))
 		}
 	default:
 		return ""
 	}
-	return "; to save what one disk still has: perdure cluster backup " + cluster + " --service SERVICE --output FILE"
+	return "; to save what one disk still has: perdure cluster backup " + cluster + " --service SERVICE --file FILE"
 }
 
 // plainText removes names of packages and codes from an error text, because they mean nothing to

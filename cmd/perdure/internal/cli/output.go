@@ -43,7 +43,7 @@ func (f *Format) Type() string { return "table|json" }
 // OutputFlag declares -o, --output.
 func OutputFlag(cmd *cobra.Command) *Format { return formatFlag(cmd, "output") }
 
-// PrintFlag declares -o, --print, for commands whose --output names a file.
+// PrintFlag declares -o, --print, for commands whose --output is an alias of --file.
 func PrintFlag(cmd *cobra.Command) *Format { return formatFlag(cmd, "print") }
 
 func formatFlag(cmd *cobra.Command, name string) *Format {

@@ -28,7 +28,7 @@ func meantCommands(cmd *cobra.Command, word string) []string {
 	}
 	var below []string
 	EachCommand(cmd, func(c *cobra.Command) {
-		if c.Name() == word && c.IsAvailableCommand() {
+		if (c.Name() == word || c.HasAlias(word)) && c.IsAvailableCommand() {
 			below = append(below, strings.TrimPrefix(c.CommandPath(), cmd.CommandPath()+" "))
 		}
 	})

@@ -16,26 +16,24 @@ import (
 // BackupCommand returns perdure backup.
 func BackupCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "backup --all DIR",
+		Use:   "backup DIR",
 		Short: "Copy the realm definition and all clusters",
 		Long: "Writes the realm definition and a state file of each cluster into DIR, while clients continue.\n" +
 			"Each file has the state of the cluster's leader at one entry of its log. DIR must be new or\n" +
 			"empty, or hold an unfinished backup. The command writes the list of the files and their sums\n" +
 			"last, after it has proved that they can be restored. Without that list, DIR is not a backup. Use\n" +
-			"perdure restore to load it.\n\n" +
+			"perdure restore to load it. perdure cluster backup copies a single cluster.\n\n" +
 			"If a cluster has no leader, the command copies one of its services. If none of its services\n" +
 			"runs, the command omits the cluster. It reports both, and ends with 3.",
-		Example: "  perdure backup --all /backups/2026-11-22\n" +
-			"  perdure backup --all /backups/2026-11-22 -o json",
+		Example: "  perdure backup /backups/2026-11-22\n" +
+			"  perdure backup /backups/2026-11-22 -o json",
 		Args: cli.OneArg("DIR"),
 	}
-	all := cmd.Flags().Bool("all", false, "the realm and every cluster")
+	cmd.Flags().Bool("all", true, "has no effect")
+	cmd.Flags().Lookup("all").Hidden = true
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if !*all {
-			return cli.Usagef(cmd, "give --all; perdure cluster backup NAME copies one cluster")
-		}
 		if err := conn.Check(cmd); err != nil {
 			return err
 		}

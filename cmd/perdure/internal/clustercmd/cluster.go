@@ -10,7 +10,7 @@ import (
 func Command(p *cli.Program) *cobra.Command {
 	cmd := p.Group(&cobra.Command{
 		Use:   "cluster",
-		Short: "Check, suspend, lead, save, load, resume and back up clusters",
+		Short: "List, check, suspend, lead, save, load, resume and back up clusters",
 		Long:  "These commands act on a whole cluster while it runs.",
 		Example: "  perdure cluster health\n" +
 			"  perdure cluster suspend main\n" +
@@ -20,7 +20,7 @@ func Command(p *cli.Program) *cobra.Command {
 	})
 	cmd.AddCommand(
 		clusterVerb(p, &cobra.Command{
-			Use:   "suspend {NAME | --all}",
+			Use:   "suspend {CLUSTER | --all}",
 			Short: "Pause a cluster: keep its messages, stop publishing and delivery",
 			Long: "Publishers and new subscribers wait, or get SUSPENDED, until the cluster is resumed. Nothing\n" +
 				"expires. The command returns when subscribers have acknowledged their messages, or after the\n" +
@@ -29,14 +29,14 @@ func Command(p *cli.Program) *cobra.Command {
 				"  perdure cluster suspend --all -o json",
 		}, Suspend),
 		clusterVerb(p, &cobra.Command{
-			Use:   "resume {NAME | --all}",
+			Use:   "resume {CLUSTER | --all}",
 			Short: "Resume a suspended cluster",
 			Long:  "Waiting publishers and subscribers continue by themselves. You can repeat the command.",
 			Example: "  perdure cluster resume main\n" +
 				"  perdure cluster resume --all",
 		}, resumeCluster),
 		clusterReadOnlyCommand(p, true), clusterReadOnlyCommand(p, false),
-		clusterHealthCommand(p), clusterLeadCommand(p), clusterSaveCommand(p), clusterBackupCommand(p), clusterLoadCommand(p), clusterRestoreCommand(p),
+		clusterListCommand(p), clusterHealthCommand(p), clusterLeadCommand(p), clusterSaveCommand(p), clusterBackupCommand(p), clusterLoadCommand(p), clusterRestoreCommand(p),
 		clusterForceQuorumCommand(p), clusterDiscardCommand(p),
 	)
 	return cmd

@@ -37,14 +37,14 @@ type MovedService struct {
 // DrainCommand returns perdure server drain.
 func DrainCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "drain NAME",
+		Use:   "drain SERVER",
 		Short: "Move all services off a server",
 		Long: "Moves each service of the server to a server that has no other service of the same cluster, while\n" +
 			"clients work. The command writes a new revision of the realm definition, prints the changed lines,\n" +
 			"and waits until the server can be stopped. If no server is free, it changes nothing.",
 		Example: "  perdure server drain s1\n" +
 			"  perdure server drain s1 --to s4",
-		Args: cli.OneArg("NAME"),
+		Args: cli.OneArg("SERVER"),
 	}
 	to := cmd.Flags().String("to", "", "server that gets all services")
 	return moveCommand(p, cmd, func(args []string) (string, string) { return args[0], *to })
@@ -53,14 +53,14 @@ func DrainCommand(p *cli.Program) *cobra.Command {
 // ReplaceCommand returns perdure server replace.
 func ReplaceCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "replace OLD NEW",
+		Use:   "replace SERVER NEW",
 		Short: "Move all services of a server to another, also if the old server is dead",
-		Long: "Does what perdure server drain OLD --to NEW does. The services on NEW copy their data from the\n" +
-			"others, so OLD need not run.",
+		Long: "Does what perdure server drain SERVER --to NEW does. The services on NEW copy their data from the\n" +
+			"others, so SERVER need not run.",
 		Example: "  perdure server replace s1 s4",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 2 {
-				return cli.Usagef(cmd, "give the names of the OLD and of the NEW server")
+				return cli.Usagef(cmd, "give the SERVER, and the NEW one")
 			}
 			return nil
 		},

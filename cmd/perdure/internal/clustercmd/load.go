@@ -25,7 +25,7 @@ type loadOptions struct {
 
 func clusterLoadCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "load NAME {FILE | --from-server S FILE | --abort}",
+		Use:   "load CLUSTER {FILE | --from-server S FILE | --abort}",
 		Short: "Load a saved state into a cluster",
 		Long: "FILE is on this machine, or with --from-server in the state directory of that server, which\n" +
 			"renames it to .loaded afterwards. The command checks the whole file before it changes anything,\n" +
@@ -60,7 +60,7 @@ func clusterLoadCommand(p *cli.Program) *cobra.Command {
 
 func clusterRestoreCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "restore NAME {FILE | --from-server S FILE}",
+		Use:   "restore CLUSTER {FILE | --from-server S FILE}",
 		Short: "Load a saved state into an unused cluster, and resume it",
 		Long: "Does the same as perdure cluster load and then perdure cluster resume. The command refuses a\n" +
 			"cluster that has been used, suspended or not: see perdure cluster load --replace.",
@@ -134,7 +134,7 @@ func (o *loadOptions) args(cmd *cobra.Command, args []string) error {
 	}
 	switch {
 	case len(args) == 0:
-		return cli.Usagef(cmd, "no NAME given")
+		return cli.Usagef(cmd, "no CLUSTER given")
 	case len(args) < want:
 		return cli.Usagef(cmd, "no FILE given")
 	case len(args) > want:

@@ -18,7 +18,7 @@ type ReadOnlyView struct {
 // clusterReadOnlyCommand returns perdure cluster read-only, or read-write.
 func clusterReadOnlyCommand(p *cli.Program, readOnly bool) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "read-only {NAME | --all}",
+		Use:   "read-only {CLUSTER | --all}",
 		Short: "Refuse new messages, durables and definitions for a cluster or a store",
 		Long: "Publishers get READ_ONLY. Delivery and acknowledgements continue. If the realm definition has\n" +
 			"windows (read_write) for the cluster or store, the next switch of a window ends the state.\n" +
@@ -27,7 +27,7 @@ func clusterReadOnlyCommand(p *cli.Program, readOnly bool) *cobra.Command {
 			"  perdure cluster read-only main --store orders",
 	}
 	if !readOnly {
-		cmd.Use, cmd.Short = "read-write {NAME | --all}", "Accept new messages, durables and definitions again"
+		cmd.Use, cmd.Short = "read-write {CLUSTER | --all}", "Accept new messages, durables and definitions again"
 		cmd.Long = "A store accepts messages if it is read-write, and its cluster and the realm are, too. If not,\n" +
 			"the command says what is still read-only. You can repeat the command."
 		cmd.Example = "  perdure cluster read-write main --store orders\n" +

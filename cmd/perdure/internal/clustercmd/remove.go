@@ -12,16 +12,16 @@ import (
 	"github.com/perdure/perdure/internal/usertext"
 )
 
-// RemovedView is the output of `server remove -o json`. Its JSON keys are stable.
+// RemovedView is the output of `server delete -o json`. Its JSON keys are stable.
 type RemovedView struct {
 	Server  string `json:"server"`
 	Removed bool   `json:"removed"` // false if the realm did not know the server
 }
 
-// RemoveCommand returns perdure server remove.
-func RemoveCommand(p *cli.Program) *cobra.Command {
+// DeleteCommand returns perdure server delete.
+func DeleteCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "remove NAME",
+		Use:   "delete SERVER",
 		Short: "Forget a server that the realm no longer needs",
 		Long: "The server must be stopped. It must not be a core server, and must host no service: see perdure\n" +
 			"realm core and perdure server drain. The command deletes no files. If the server starts again, it\n" +
@@ -29,8 +29,8 @@ func RemoveCommand(p *cli.Program) *cobra.Command {
 			"You may repeat the command: if the realm has no such server, it changes nothing and ends with 0.\n" +
 			"It then suggests a similar name, if the realm has one.\n\n" +
 			"The first removal raises the level of the realm, so all core servers need release 0.3 or later.",
-		Example: "  perdure server remove s1",
-		Args:    cli.OneArg("NAME"),
+		Example: "  perdure server delete s1",
+		Args:    cli.OneArg("SERVER"),
 	}
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)

@@ -18,7 +18,7 @@ import (
 func RestoreCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restore DIR",
-		Short: "Restore a backup of perdure backup --all",
+		Short: "Restore a backup of perdure backup",
 		Long: "Checks every file in DIR, applies its realm definition to servers that have none, and loads the\n" +
 			"clusters. It resumes them when all are loaded. The command changes nothing if servers are missing,\n" +
 			"if they have another definition, or if a cluster has been used. After a failure, repeat it: it\n" +

@@ -29,22 +29,23 @@ type saveOptions struct {
 func (o *saveOptions) flags(cmd *cobra.Command, service string) {
 	cmd.Flags().StringArrayVar(&o.services, "service", nil, service)
 	cmd.Flags().StringArrayVar(&o.stores, "store", nil, "only this store; repeatable (default every store)")
-	cmd.Flags().StringVar(&o.output, "output", "", "write the file here, on this machine")
+	cmd.Flags().StringVar(&o.output, "file", "", "write the file here, on this machine")
+	cli.Alias(cmd, "file", "output")
 	cmd.Flags().BoolVar(&o.all, "all", false, "every cluster of the realm, one after the other")
-	cmd.Args = cli.OptionalArg("NAME")
+	cmd.Args = cli.OptionalArg("CLUSTER")
 }
 
 // check returns an error if flags contradict each other.
 func (o *saveOptions) check(p *cli.Program, cmd *cobra.Command, args []string) error {
 	switch {
 	case o.all == (len(args) == 1):
-		return cli.Usagef(cmd, "give the NAME of a cluster, or --all%s", p.VariableHint(cmd, "all"))
-	case o.output == "" && cmd.Flags().Changed("output"):
-		return cli.Usagef(cmd, "--output is empty: give the name of a file, or leave it out")
+		return cli.Usagef(cmd, "give a CLUSTER, or --all%s", p.VariableHint(cmd, "all"))
+	case o.output == "" && cmd.Flags().Changed("file"):
+		return cli.Usagef(cmd, "--file is empty: give the name of a file, or leave it out")
 	case o.all && (o.output != "" || len(o.services)+len(o.stores) > 0):
-		return cli.Usagef(cmd, "--all cannot be combined with --output, --service or --store")
+		return cli.Usagef(cmd, "--all cannot be combined with --file, --service or --store")
 	case o.output != "" && len(o.services) > 1:
-		return cli.Usagef(cmd, "--output takes the file of one service, but %d are named", len(o.services))
+		return cli.Usagef(cmd, "--file takes the file of one service, but %d are named", len(o.services))
 	}
 	return nil
 }
@@ -119,18 +120,18 @@ func saveEach(ctx context.Context, c *client.Client, save func(name string) ([]S
 
 func clusterSaveCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "save {NAME | --all}",
+		Use:   "save {CLUSTER | --all}",
 		Short: "Write the state of a suspended cluster into files",
 		Long: "Each service of the cluster, or each that --service names, writes a file into the state\n" +
 			"directory of its server: CLUSTER.SERVICE.state. The file appears when it is complete, and the\n" +
-			"previous one becomes .backup. With --output the leader, or the named service, writes one file on\n" +
+			"previous one becomes .backup. With --file the leader, or the named service, writes one file on\n" +
 			"this machine instead. The cluster must be suspended; --all needs every cluster suspended.\n" +
 			"Use perdure state to look into the files.",
 		Example: "  perdure cluster suspend main\n" +
 			"  perdure cluster save main\n" +
 			"  perdure cluster save --all\n" +
-			"  perdure cluster save main --output main.state\n" +
-			"  perdure cluster save main --store default --output default.state -o json",
+			"  perdure cluster save main --file main.state\n" +
+			"  perdure cluster save main --store default --file default.state -o json",
 	}
 	var o saveOptions
 	o.flags(cmd, "only this service; repeatable (default every service)")

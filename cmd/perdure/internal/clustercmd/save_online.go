@@ -13,21 +13,21 @@ import (
 
 func clusterBackupCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "backup {NAME | --all}",
+		Use:   "backup {CLUSTER | --all}",
 		Short: "Copy a cluster while clients continue",
 		Long: "The leader, or each service that --service names, writes a file with its state at one entry of\n" +
 			"the cluster's log. Clients continue, and the copy takes at most a quarter of one processor. The\n" +
 			"file goes into the state directory of the server as CLUSTER.SERVICE.state, and the previous one\n" +
-			"becomes .backup. With --output the file is written on this machine instead. Use perdure cluster\n" +
+			"becomes .backup. With --file the file is written on this machine instead. Use perdure cluster\n" +
 			"restore to load it.\n\n" +
 			"A majority confirms that the file has every confirmed message. Without a majority, name a service\n" +
 			"with --service: the command saves what that service has, and ends with 3.\n\n" +
-			"--all copies the clusters one after the other. perdure backup --all also copies the realm\n" +
+			"--all copies the clusters one after the other. perdure backup also copies the realm\n" +
 			"definition, and writes all files on this machine.",
 		Example: "  perdure cluster backup main\n" +
 			"  perdure cluster backup --all\n" +
-			"  perdure cluster backup main --output main.state\n" +
-			"  perdure cluster backup main --store default --output default.state -o json",
+			"  perdure cluster backup main --file main.state\n" +
+			"  perdure cluster backup main --store default --file default.state -o json",
 	}
 	o := saveOptions{online: true}
 	o.flags(cmd, "the service that writes it; repeatable (default the leader)")

@@ -15,16 +15,16 @@ import (
 	"github.com/perdure/perdure/internal/wholefile"
 )
 
-// saveHere writes the state of one service into the file of --output, on this machine.
+// saveHere writes the state of one service into the file of --file, on this machine.
 func saveHere(ctx context.Context, p *cli.Program, c *client.Client, cluster string, o *saveOptions) (files []SavedFile, err error) {
 	dir, err := os.OpenRoot(filepath.Dir(o.output))
 	if err != nil {
-		return nil, fmt.Errorf("--output: %w", err)
+		return nil, fmt.Errorf("--file: %w", err)
 	}
 	defer dir.Close() // the file itself reports errors of writing
 	f, err := wholefile.Create(dir, filepath.Base(o.output))
 	if err != nil {
-		return nil, fmt.Errorf("--output %s: %w", o.output, err)
+		return nil, fmt.Errorf("--file %s: %w", o.output, err)
 	}
 	defer func() {
 		if e := f.Discard(); e != nil && err == nil { // does nothing after Commit
@@ -48,7 +48,7 @@ func saveHere(ctx context.Context, p *cli.Program, c *client.Client, cluster str
 		return nil, fmt.Errorf("received %d bytes, but the server sent %d", f.Size(), saved.Bytes)
 	}
 	if err := f.Commit(); err != nil {
-		return nil, fmt.Errorf("--output %s: %w", o.output, err)
+		return nil, fmt.Errorf("--file %s: %w", o.output, err)
 	}
 	file, err := newSavedFile(saved)
 	file.File = o.output

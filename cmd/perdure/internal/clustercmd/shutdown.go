@@ -29,7 +29,7 @@ type ShutdownView struct {
 // ShutdownCommand returns perdure server shutdown.
 func ShutdownCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "shutdown {NAME... | --all}",
+		Use:   "shutdown {SERVER... | --all}",
 		Short: "Stop servers",
 		Long: "Asks servers to stop, as SIGTERM does, and waits until they no longer listen. A server first hands\n" +
 			"leadership over. A supervisor may restart the server; systemd does not with Restart=on-failure.\n\n" +
@@ -49,7 +49,7 @@ func ShutdownCommand(p *cli.Program) *cobra.Command {
 	cmd.Args = cobra.ArbitraryArgs
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if *all == (len(args) > 0) {
-			return cli.Usagef(cmd, "give the NAMEs of servers, or --all")
+			return cli.Usagef(cmd, "give the names of servers, or --all")
 		}
 		if err := conn.Check(cmd); err != nil {
 			return err

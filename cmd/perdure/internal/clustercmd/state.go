@@ -20,7 +20,7 @@ func StateCommand(p *cli.Program) *cobra.Command {
 		Long: "A state file holds the stores of a cluster with their messages, and the state of durables and\n" +
 			"publisher sessions. inspect reads only the beginning of a file. The other commands check the whole\n" +
 			"file before they print anything.",
-		Example: "  perdure state inspect main.state\n" +
+		Example: "  perdure state show main.state\n" +
 			"  perdure state verify main.state\n" +
 			"  perdure state diff main.state main.state.backup",
 	})
@@ -30,11 +30,11 @@ func StateCommand(p *cli.Program) *cobra.Command {
 
 func stateInspectCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "inspect FILE",
+		Use:   "show FILE",
 		Short: "Show the manifest of a file",
 		Long: "Reads only the manifest at the beginning of the file. Use perdure state verify to check the\n" +
 			"contents against it.",
-		Example: "  perdure state inspect main.state\n  perdure state inspect main.state -o json",
+		Example: "  perdure state show main.state\n  perdure state show main.state -o json",
 		Args:    cli.OneArg("FILE"),
 	}
 	output := cli.OutputFlag(cmd)
@@ -129,12 +129,12 @@ func stateExportCommand(p *cli.Program) *cobra.Command {
 		Use:   "export FILE",
 		Short: "Print the messages in a file, as JSON Lines or CSV",
 		Long: "Prints the messages that some durable has not acknowledged, in the order of stores and ids.\n" +
-			"--store, --durable and --matcher select messages. The key durables lists the durables that still\n" +
+			"--store, --durable and --match select messages. The key durables lists the durables that still\n" +
 			"want a message. perdure store import publishes the output again, without loss.",
 		Example: "  perdure state export main.state\n" +
 			"  perdure state export main.state --store flights --durable delays\n" +
 			"  perdure state export main.state --store flights -o csv\n" +
-			"  perdure state export main.state --matcher '{\"origin\":\"LAS\"}'",
+			"  perdure state export main.state --match '{\"origin\":\"LAS\"}'",
 		Args: cli.OneArg("FILE"),
 	}
 	var sel statefile.Selection

@@ -26,7 +26,7 @@ func stateDiffCommand(p *cli.Program) *cobra.Command {
 			"delivery counts, publisher sessions and messages. It ignores when and by which service the files\n" +
 			"were saved. The command ends with 1 if the states differ.",
 		Example: "  perdure state diff main.state main.state.backup\n" +
-			"  perdure state diff before.state after.state --limit 1000 -o json",
+			"  perdure state diff before.state after.state --count 1000 -o json",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 2 {
 				return cli.Usagef(cmd, "two files are compared, %d given", len(args))
@@ -34,11 +34,12 @@ func stateDiffCommand(p *cli.Program) *cobra.Command {
 			return nil
 		},
 	}
-	limit := cmd.Flags().Int("limit", 50, "show at most this many differences")
+	limit := cmd.Flags().Int("count", 50, "show at most this many differences")
+	cli.Alias(cmd, "count", "limit")
 	output := cli.OutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if *limit < 1 {
-			return cli.Usagef(cmd, "--limit %d: it must be 1 or more", *limit)
+			return cli.Usagef(cmd, "--count %d: it must be 1 or more", *limit)
 		}
 		result := StateDiff{Differences: []statefile.Difference{}}
 		var sides [2]io.Reader
@@ -93,7 +94,7 @@ func printDiff(p *cli.Program, d StateDiff, files []string, output cli.Format) e
 	}
 	cli.PrintTable(p.Stdout, []string{"store", "durable", "what", files[0], files[1]}, rows)
 	if d.More {
-		fmt.Fprintln(p.Stdout, "and more; --limit shows them")
+		fmt.Fprintln(p.Stdout, "and more; --count shows them")
 	}
 	return nil
 }

@@ -66,11 +66,12 @@ func ExportFlag(cmd *cobra.Command) *ExportFormat {
 // calls parse after the flags were parsed.
 func SelectionFlags(cmd *cobra.Command, sel *statefile.Selection) (parse func() error) {
 	cmd.Flags().StringVar(&sel.Durable, "durable", "", "only what is pending in durables of this name")
-	matcher := cmd.Flags().String("matcher", "", "only messages that match, such as {\"origin\":\"LAS\"}")
+	matcher := cmd.Flags().String("match", "", "only messages that match, a JSON object")
+	cli.Alias(cmd, "match", "matcher")
 	return func() (err error) {
 		if *matcher != "" {
 			if sel.Matcher, err = message.ParseMatcher(*matcher); err != nil {
-				return cli.Usagef(cmd, "--matcher: %w", err)
+				return cli.Usagef(cmd, "--match: %w", err)
 			}
 		}
 		return nil

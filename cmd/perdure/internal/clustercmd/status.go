@@ -99,6 +99,35 @@ func printStatus(w io.Writer, v StatusView, width int) {
 	if v.ReadOnly != nil {
 		l.say("%s\n", usertext.Shown(v.ReadOnly.Why))
 	}
+	printServers(l, v)
+	printVersions(l, v)
+	for _, s := range v.Servers {
+		if s.Problem != "" {
+			l.say("%s", health.CoreProblem(s.Name, s.Problem))
+		}
+	}
+	for _, warning := range v.Warnings {
+		l.say("warning: %s", usertext.Shown(warning))
+	}
+	var down []string
+	for _, s := range v.Servers {
+		if !s.Up {
+			down = append(down, s.Name)
+		}
+	}
+	for _, c := range v.Clusters {
+		printCluster(l, c, slices.Contains(down, c.Leader))
+	}
+	if len(v.Clusters) == 0 {
+		l.say("\nno clusters yet: perdure realm apply FILE")
+	}
+	if len(down) > 0 {
+		led := slices.DeleteFunc(slices.Clone(v.Clusters), func(c ClusterStatusView) bool { return c.Leader == "" || slices.Contains(down, c.Leader) })
+		l.say("\nno answer from %d of %d servers (%s); clusters with a leader: %d of %d", len(down), len(v.Servers), cli.Cell(strings.Join(down, ", ")), len(led), len(v.Clusters))
+	}
+}
+
+func printServers(l *layout, v StatusView) {
 	var rows [][]any
 	columns := []cli.Column{
 		{Title: "server", Elastic: true}, {Title: "state"}, {Title: "uptime"},
@@ -124,25 +153,6 @@ func printStatus(w io.Writer, v StatusView, width int) {
 		rows = append(rows, row)
 	}
 	l.table(columns, rows)
-	printVersions(l, v)
-	for _, s := range v.Servers {
-		if s.Problem != "" {
-			l.say("%s", health.CoreProblem(s.Name, s.Problem))
-		}
-	}
-	for _, warning := range v.Warnings {
-		l.say("warning: %s", usertext.Shown(warning))
-	}
-	down := map[string]bool{}
-	for _, s := range v.Servers {
-		down[s.Name] = !s.Up
-	}
-	for _, c := range v.Clusters {
-		printCluster(l, c, down[c.Leader])
-	}
-	if len(v.Clusters) == 0 {
-		l.say("\nno clusters yet: perdure realm apply FILE")
-	}
 }
 
 func printCluster(l *layout, c ClusterStatusView, down bool) {

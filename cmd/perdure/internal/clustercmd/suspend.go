@@ -83,13 +83,13 @@ func clusterVerb(p *cli.Program, cmd *cobra.Command, do func(context.Context, *c
 // results of those that succeeded.
 func oneOrAll[R any](p *cli.Program, cmd *cobra.Command, do func(context.Context, *client.Client, string) (R, error), show func([]R, cli.Format) error) *cobra.Command {
 	all := false
-	cmd.Args = cli.OptionalArg("NAME")
+	cmd.Args = cli.OptionalArg("CLUSTER")
 	cmd.Flags().BoolVar(&all, "all", false, "every cluster of the realm")
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if all == (len(args) == 1) {
-			return cli.Usagef(cmd, "give the NAME of a cluster, or --all%s", p.VariableHint(cmd, "all"))
+			return cli.Usagef(cmd, "give a CLUSTER, or --all%s", p.VariableHint(cmd, "all"))
 		}
 		if err := conn.Check(cmd); err != nil {
 			return err

@@ -26,11 +26,11 @@ func Command(p *cli.Program) *cobra.Command {
 			"settings. With --connect or PERDURE_CONNECT, commands use nothing of the selected context.\n\n" +
 			"Contexts are in perdure/contexts.yaml in your configuration directory. You may edit that file. It\n" +
 			"holds the paths of passwords, tokens and keys, never their content.",
-		Example: "  perdure context add prod --connect 10.0.0.1:7400,10.0.0.2:7400 --tls-dir tls --user alice\n" +
+		Example: "  perdure context create prod --connect 10.0.0.1:7400,10.0.0.2:7400 --tls-dir tls --user alice\n" +
 			"  perdure context use prod\n" +
 			"  perdure status --context staging",
 	})
-	cmd.AddCommand(addCommand(p), useCommand(p), listCommand(p), showCommand(p), removeCommand(p))
+	cmd.AddCommand(createCommand(p), useCommand(p), listCommand(p), showCommand(p), deleteCommand(p))
 	return cmd
 }
 
@@ -52,15 +52,15 @@ func find(f *contexts.File, name string) (*contexts.Context, error) {
 	return c, nil
 }
 
-func addCommand(p *cli.Program) *cobra.Command {
+func createCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "add NAME",
+		Use:   "create CONTEXT",
 		Short: "Create a context",
 		Long: "Stores the flags under a name. The command does not connect. It does not select the context\n" +
 			"unless you give --use. With --user and without --password-file, commands ask for the password.",
-		Example: "  perdure context add test --connect 10.0.1.1:7400 --use\n" +
-			"  perdure context add prod --connect 10.0.0.1:7400,10.0.0.2:7400 --tls-dir tls --user alice --password-file alice.txt",
-		Args: cli.OneArg("NAME"),
+		Example: "  perdure context create test --connect 10.0.1.1:7400 --use\n" +
+			"  perdure context create prod --connect 10.0.0.1:7400,10.0.0.2:7400 --tls-dir tls --user alice --password-file alice.txt",
+		Args: cli.OneArg("CONTEXT"),
 	}
 	f := cmd.Flags()
 	f.String("connect", "", "client addresses of servers")
@@ -151,7 +151,7 @@ func contextOf(p *cli.Program, cmd *cobra.Command, name string) (*contexts.Conte
 	return c, nil
 }
 
-// Selection is the output of `context use -o json` and `context rm -o json`.
+// Selection is the output of `context use -o json` and `context delete -o json`.
 type Selection struct {
 	Current string   `json:"current"` // empty if no context is selected
 	Removed []string `json:"removed,omitempty"`
@@ -210,13 +210,12 @@ func warnOfVariables(p *cli.Program, selected string) {
 	}
 }
 
-func removeCommand(p *cli.Program) *cobra.Command {
+func deleteCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "rm CONTEXT...",
-		Aliases: []string{"remove"},
+		Use:     "delete CONTEXT...",
 		Short:   "Delete contexts",
 		Long:    "Deletes contexts, but not the files that they name. If one of them is selected, none is selected afterwards.",
-		Example: "  perdure context rm test",
+		Example: "  perdure context delete test",
 		Args:    cli.AtLeastArgs(1, "no CONTEXT given"),
 	}
 	output := cli.OutputFlag(cmd)

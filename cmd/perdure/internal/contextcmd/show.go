@@ -36,7 +36,6 @@ func viewOf(p *cli.Program, f *contexts.File, c *contexts.Context) View {
 func listCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "ls",
-		Aliases: []string{"list"},
 		Short:   "List the contexts",
 		Long:    "Lists the contexts, and marks the selected one with *.",
 		Example: "  perdure context ls\n  perdure context ls -o json",
@@ -57,7 +56,7 @@ func listCommand(p *cli.Program) *cobra.Command {
 		case *output == cli.FormatJSON:
 			return p.WriteJSON(p.Stdout, list)
 		case len(list.Contexts) == 0:
-			fmt.Fprintln(p.Stdout, "no contexts yet: perdure context add NAME --connect HOST:PORT")
+			fmt.Fprintln(p.Stdout, "no contexts yet: perdure context create NAME --connect HOST:PORT")
 			return nil
 		}
 		printList(p, list.Contexts)

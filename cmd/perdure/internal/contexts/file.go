@@ -119,7 +119,7 @@ func (f *File) Find(name string) (*Context, error) {
 		return &f.Contexts[i], nil
 	}
 	if len(names) == 0 {
-		return nil, fmt.Errorf("no context %q, and no other one; perdure context add creates one", name)
+		return nil, fmt.Errorf("no context %q, and no other one; perdure context create creates one", name)
 	}
 	return nil, fmt.Errorf("no context %q; there are: %s", name, strings.Join(names, ", "))
 }

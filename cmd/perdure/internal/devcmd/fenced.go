@@ -10,7 +10,7 @@ import (
 
 // fencedAdvice follows the warning that a cluster has lost its majority. It is about the other
 // clusters.
-const fencedAdvice = "clusters with a majority continue, and perdure backup --all DIR copies them"
+const fencedAdvice = "clusters with a majority continue, and perdure backup DIR copies them"
 
 // tolerate decides whether a dev continues with fenced services. It returns an error if no cluster
 // has a majority left.

@@ -110,13 +110,20 @@ func devSignalCommand(p *cli.Program, v devVerb) *cobra.Command {
 		cmd.Flags().StringVar(&cluster, "cluster", "", "the cluster whose leader is meant")
 		_ = cmd.RegisterFlagCompletionFunc("cluster", completeCluster(p, &data)) // the flag exists
 	}
+	if v.name == "restart" {
+		cmd.Use, cmd.Args = "restart [SERVER|leader]", cli.OptionalArg("server")
+		cmd.Long += "\n\nWithout an argument, the command starts all servers that are stopped."
+	}
 	output := cli.OutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		dir, err := p.DevDirectory(data)
 		if err != nil {
 			return err
 		}
-		defer p.Meter(cli.Step{What: "dev " + v.name + " " + args[0]}).End()
+		defer p.Meter(cli.Step{What: strings.Join(append([]string{"dev", v.name}, args...), " ")}).End()
+		if len(args) == 0 {
+			return v.runOnStopped(p, cmd, dir, *output)
+		}
 		server := args[0]
 		if server == "leader" && v.byName {
 			return cli.Usagef(cmd, "%s takes the name of a server: a paused server does not lead", v.name)
@@ -128,31 +135,54 @@ func devSignalCommand(p *cli.Program, v devVerb) *cobra.Command {
 		} else if cluster != "" {
 			return cli.Usagef(cmd, "--cluster is only for leader; %q is the name of a server", server)
 		}
-		r, led, err := askAndWatch(cmd, dir, v, server)
-		if err != nil {
-			return err
-		}
-		if r.Warning != "" {
-			fmt.Fprintf(p.Stderr, "perdure: warning: %s\n", r.Warning)
-		}
-		if *output == cli.FormatJSON {
-			return p.WriteJSON(p.Stdout, verbResult(v.name, server, r, led))
-		}
-		text := fmt.Sprintf("%s %s\n", server, v.done)
-		for _, s := range led {
-			text += s.String()
-			if s.Server == "" {
-				text += "; " + whyNoLeader(r.State)
-			}
-			text += "\n"
-		}
-		if v.name == "kill" {
-			text += fmt.Sprintf("perdure dev restart %s starts it again\n", server)
-		}
-		_, err = io.WriteString(p.Stdout, text)
-		return err
+		return v.run(p, cmd, dir, server, *output)
 	}
 	return cmd
+}
+
+// run acts on a server, and prints the result.
+func (v devVerb) run(p *cli.Program, cmd *cobra.Command, dir, server string, output cli.Format) error {
+	r, led, err := askAndWatch(cmd, dir, v, server)
+	if err != nil {
+		return err
+	}
+	if r.Warning != "" {
+		fmt.Fprintf(p.Stderr, "perdure: warning: %s\n", r.Warning)
+	}
+	if output == cli.FormatJSON {
+		return p.WriteJSON(p.Stdout, verbResult(v.name, server, r, led))
+	}
+	text := fmt.Sprintf("%s %s\n", server, v.done)
+	for _, s := range led {
+		text += s.String()
+		if s.Server == "" {
+			text += "; " + whyNoLeader(r.State)
+		}
+		text += "\n"
+	}
+	if v.name == "kill" {
+		text += fmt.Sprintf("perdure dev restart %s starts it again\n", server)
+	}
+	_, err = io.WriteString(p.Stdout, text)
+	return err
+}
+
+// runOnStopped acts on each server that does not run.
+func (v devVerb) runOnStopped(p *cli.Program, cmd *cobra.Command, dir string, output cli.Format) error {
+	r, err := askControl(cmd.Context(), dir, devRequest{Verb: "ls"})
+	if err != nil {
+		return err
+	}
+	stopped := slices.DeleteFunc(r.State.Servers, func(s cli.DevServer) bool { return s.State != "stopped" })
+	if len(stopped) == 0 {
+		fmt.Fprintln(p.Stderr, "perdure: no server is stopped; name the one to restart")
+	}
+	for _, s := range stopped {
+		if err := v.run(p, cmd, dir, s.Name, output); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // completeCluster completes the name of a cluster of the dev in the directory data.

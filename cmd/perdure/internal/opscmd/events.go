@@ -36,7 +36,8 @@ func eventsCommand(p *cli.Program) *cobra.Command {
 	}
 	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "wait for new events")
 	cmd.Flags().StringVar(&since, "since", "", "only events of the last duration, such as 10m, or from a time on, such as 2026-11-22T08:00:00Z")
-	cmd.Flags().IntVar(&r.Limit, "limit", defaultLimit, "only the newest so many earlier events; 0 is all, as with --since or --cursor")
+	cmd.Flags().IntVar(&r.Limit, "count", defaultLimit, "only the newest so many earlier events; 0 is all, as with --since or --cursor")
+	cli.Alias(cmd, "count", "limit")
 	cmd.Flags().StringVar(&r.Severity, "severity", "info", "the least severity: info, warning or error")
 	cmd.Flags().StringSliceVar(&r.Kinds, "kind", nil, "only this kind, or the kinds that begin with this word; repeatable")
 	cmd.Flags().StringVar(&r.Server, "server", "", "only what this server saw")
@@ -53,7 +54,7 @@ func eventsCommand(p *cli.Program) *cobra.Command {
 		if r.Since, err = parseSince(since, time.Now()); err != nil {
 			return cli.Usagef(cmd, "--since %q: %w", since, err)
 		}
-		if !cmd.Flags().Changed("limit") && (since != "" || r.Cursor != "") {
+		if !cmd.Flags().Changed("count") && (since != "" || r.Cursor != "") {
 			r.Limit = 0
 		}
 		if r.Severity = strings.ToLower(r.Severity); r.Severity == "warn" {
@@ -115,7 +116,7 @@ func listEvents(ctx context.Context, p *cli.Program, c *client.Client, r client.
 		return errors.Join(p.WriteJSON(p.Stdout, page), missing)
 	}
 	if cut > 0 {
-		fmt.Fprintf(p.Stderr, "%s left out; --limit 0 shows all\n", cli.CountOf(cut, "earlier event"))
+		fmt.Fprintf(p.Stderr, "%s left out; --count 0 shows all\n", cli.CountOf(cut, "earlier event"))
 	}
 	if len(page.Events) == 0 {
 		fmt.Fprintln(p.Stderr, "no events")

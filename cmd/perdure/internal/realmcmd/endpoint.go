@@ -2,6 +2,8 @@ package realmcmd
 
 import (
 	"context"
+	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -13,24 +15,58 @@ import (
 func EndpointCommand(p *cli.Program) *cobra.Command {
 	cmd := p.Group(&cobra.Command{
 		Use:   "endpoint",
-		Short: "Add endpoints to the realm definition",
+		Short: "List endpoints, and add them to the realm definition",
 		Long: "Adds single endpoints and stores to the realm definition, and keeps the rest of its text. For all other\n" +
 			"changes, see perdure realm.",
-		Example: "  perdure endpoint create orders --cluster main",
+		Example: "  perdure endpoint ls\n  perdure endpoint create orders --cluster main",
 	})
-	cmd.AddCommand(endpointCreateCommand(p))
+	cmd.AddCommand(endpointListCommand(p), endpointCreateCommand(p))
 	return cmd
+}
+
+// EndpointView is an endpoint in the output of `endpoint ls -o json`.
+type EndpointView struct {
+	Name           string   `json:"name"`
+	Store          string   `json:"store"`
+	DefaultDurable string   `json:"default_durable,omitempty"`
+	Templates      []string `json:"templates,omitempty"`
+	Confined       bool     `json:"confined,omitempty"`
+}
+
+func endpointListCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "ls",
+		Short:   "List endpoints",
+		Example: "  perdure endpoint ls\n  perdure endpoint ls -o json",
+		Args:    cli.NoArgs,
+	}
+	conn := cli.ConnectionFlags(cmd)
+	output := cli.OutputFlag(cmd)
+	return conn.RunCall(func(ctx context.Context, c *client.Client, _ []string) error {
+		r, err := cli.Definition(ctx, c, 0, "the present definition")
+		if err != nil {
+			return err
+		}
+		list, rows := []EndpointView{}, [][]any{}
+		for _, e := range r.Endpoints {
+			list = append(list, EndpointView{e.Name, e.Store, e.DefaultDurable, e.Templates, e.Confined})
+			rows = append(rows, []any{cli.Cell(e.Name), cli.Cell(e.Store), cli.Cell(e.DefaultDurable), cli.Cell(strings.Join(e.Templates, ", "))})
+		}
+		return p.Print(*output, map[string]any{"endpoints": list}, func(w io.Writer) {
+			cli.PrintTable(w, []string{"endpoint", "store", "default durable", "templates"}, rows)
+		})
+	})
 }
 
 func endpointCreateCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "create NAME",
+		Use:   "create ENDPOINT",
 		Short: "Create an endpoint, and its store if that is missing",
 		Long: "Adds an endpoint to the realm definition. Many programs can do that at once. If the endpoint exists already\n" +
 			"with the same properties, nothing changes.",
 		Example: "  perdure endpoint create orders --cluster main   # creates the store orders, too\n" +
 			"  perdure endpoint create audit --store orders --template ftl.standard.template",
-		Args: cli.OneArg("NAME"),
+		Args: cli.OneArg("ENDPOINT"),
 	}
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)

@@ -27,12 +27,13 @@ func historyCommand(p *cli.Program) *cobra.Command {
 		Long: "Lists the newest revisions first: when each was applied, from which file, and how many changes it made.\n" +
 			"perdure realm diff shows the changes, and perdure realm get --revision the document.",
 		Example: "  perdure realm history\n" +
-			"  perdure realm history --limit 3 -o json",
+			"  perdure realm history --count 3 -o json",
 		Args: cli.NoArgs,
 	}
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
-	limit := cmd.Flags().Uint("limit", 20, "how many revisions; 0 is all")
+	limit := cmd.Flags().Uint("count", 20, "how many revisions; 0 is all")
+	cli.Alias(cmd, "count", "limit")
 	return conn.RunCall(func(ctx context.Context, c *client.Client, _ []string) error {
 		list, err := c.Admin().RealmHistory(ctx, int(min(*limit, 1<<30)))
 		if err != nil {

@@ -17,24 +17,24 @@ func Command(p *cli.Program) *cobra.Command {
 		Use:   "user",
 		Short: "Manage the users that log in with a password",
 		Long: "The users and their passwords are kept by the servers of the realm. The section security of the realm\n" +
-			"definition says what each user may do: add a user first, then apply the definition.\n\n" +
+			"definition says what each user may do: create a user first, then apply the definition.\n\n" +
 			"Users with a certificate or a token need no password.",
-		Example: "  perdure user add alice\n" +
+		Example: "  perdure user create alice\n" +
 			"  perdure user passwd alice --new-password-file alice.txt\n" +
 			"  perdure user ls",
 	})
-	cmd.AddCommand(addCommand(p), passwdCommand(p), removeCommand(p), listCommand(p))
+	cmd.AddCommand(createCommand(p), passwdCommand(p), deleteCommand(p), listCommand(p))
 	return cmd
 }
 
-func addCommand(p *cli.Program) *cobra.Command {
+func createCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "add NAME",
+		Use:   "create USER",
 		Short: "Give a new user a password",
 		Long: "Asks for the password. If the input is not a terminal, its only line is the password.\n" +
 			"The servers get only a hash of it.",
-		Example: "  perdure user add alice\n" +
-			"  perdure user add alice --new-password-file alice.txt",
+		Example: "  perdure user create alice\n" +
+			"  perdure user create alice --new-password-file alice.txt",
 		Args: onlyName,
 	}
 	return changing(p, cmd, "has a password", func(ctx context.Context, c *client.Client, name, password string) error {
@@ -48,9 +48,9 @@ func addCommand(p *cli.Program) *cobra.Command {
 
 func passwdCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "passwd NAME",
+		Use:   "passwd USER",
 		Short: "Give a user another password",
-		Long:  "Asks for the password, as perdure user add does. The old password is refused at once.",
+		Long:  "Asks for the password, as perdure user create does. The old password is refused at once.",
 		Example: "  perdure user passwd alice\n" +
 			"  perdure user passwd alice --new-password-file alice.txt",
 		Args: onlyName,
@@ -63,9 +63,9 @@ func passwdCommand(p *cli.Program) *cobra.Command {
 // onlyName accepts the name of a user. A second argument is probably a password, so it is not printed.
 func onlyName(cmd *cobra.Command, args []string) error {
 	if len(args) > 1 {
-		return cli.Usagef(cmd, "one NAME is enough; a password cannot be an argument, because other users of this machine can see it: choose another one")
+		return cli.Usagef(cmd, "one USER is enough; a password cannot be an argument, because other users of this machine can see it: choose another one")
 	}
-	return cli.OneArg("NAME")(cmd, args)
+	return cli.OneArg("USER")(cmd, args)
 }
 
 // changed is the output of a command with -o json.
@@ -76,7 +76,7 @@ type changed struct {
 
 // changing completes a command that sets a password.
 func changing(p *cli.Program, cmd *cobra.Command, done string, do func(ctx context.Context, c *client.Client, name, password string) error) *cobra.Command {
-	file := cmd.Flags().String("new-password-file", "", "file with the password of the user NAME")
+	file := cmd.Flags().String("new-password-file", "", "file with the password of USER")
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
 	return conn.Run(func(cmd *cobra.Command, args []string) error {
@@ -118,13 +118,13 @@ func newPassword(cmd *cobra.Command, file, name string) (string, error) {
 	return password, err
 }
 
-func removeCommand(p *cli.Program) *cobra.Command {
+func deleteCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "remove NAME",
-		Short:   "Remove the password of a user",
+		Use:     "delete USER",
+		Short:   "Delete the password of a user",
 		Long:    "The user cannot log in with a password any more. The realm definition stays as it is.",
-		Example: "  perdure user remove alice",
-		Args:    cli.OneArg("NAME"),
+		Example: "  perdure user delete alice",
+		Args:    cli.OneArg("USER"),
 	}
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
