@@ -100,6 +100,7 @@ func newPassword(cmd *cobra.Command, file, name string) (string, error) {
 		if err != nil {
 			return "", fmt.Errorf("--new-password-file: %w", err)
 		}
+		cli.WarnOfPassword(cmd, file, password)
 		return password, nil
 	}
 	password, err := cli.AskPassword(cmd.Context(), cmd, "New password of "+cli.Cell(name)+": ")
@@ -107,6 +108,7 @@ func newPassword(cmd *cobra.Command, file, name string) (string, error) {
 		if password, err = cli.SecretLine(cmd.InOrStdin()); err != nil {
 			return "", cli.Usagef(cmd, "the password from standard input: %w; or give --new-password-file", err)
 		}
+		cli.WarnOfPassword(cmd, "standard input", password)
 		return password, nil
 	} else if err != nil {
 		return "", err
