@@ -38,8 +38,9 @@
 // unacknowledged messages than the prefetch, so a slow application receives no more
 // until it acknowledges. An acknowledgement is certain when AckSync has returned
 // nil. Ack does not wait: the client sends the acknowledgement within about two
-// milliseconds, and again after a reconnect. Drain and Consume wait for the
-// server's confirmation before they return.
+// milliseconds, and again after a reconnect. Drain waits for the server's
+// confirmation, and fails without it. Consume and Close wait for one second, and do
+// not report a missing confirmation.
 //
 // # What it does not do
 //

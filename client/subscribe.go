@@ -62,6 +62,7 @@ type Subscription struct {
 		draining bool
 		err      error // why no more messages are handed out
 		endErr   error // why messages can no longer be settled
+		cutShort bool  // the subscription was not drained when it ended
 		term     uint64
 		termSeen time.Time
 		durable  uint64
@@ -226,15 +227,25 @@ func (s *Subscription) Err() error {
 // delivers no more messages to the application, and gives back those that were only
 // prefetched. Then it waits until the application has settled the others and the
 // server has confirmed that. If ctx ends first, Drain gives back the remaining
-// messages, too, and returns the reason.
+// messages, too, and returns the reason. If Close ends the subscription first, the
+// error is ErrOutcomeUnknown and ErrClosed. After an error, messages may be delivered again.
+//
+// Drain does not report acknowledgements that have no effect, because another subscriber has the
+// message by now, or because the durable was rewound or replaced. AckSync reports them.
 func (s *Subscription) Drain(ctx context.Context) error {
 	s.mu.Lock()
 	s.mu.draining = true
 	s.halt(ErrClosed)
 	s.mu.Unlock()
-	err := s.quiesce(ctx, func() bool { return s.mu.handed == 0 && s.mu.ledger.idle() })
-	return errors.Join(err, s.Close(ctx))
+	return errors.Join(s.quiesce(ctx, s.drained), s.Close(ctx))
 }
+
+// drained reports whether all deliveries are settled, and the server has confirmed that. The caller
+// holds the lock.
+func (s *Subscription) drained() bool { return s.mu.handed == 0 && s.mu.ledger.idle() }
+
+// errCutShort is the error of a Drain that Close has ended.
+var errCutShort = unknown(refusal(ErrClosed, nil, "the subscription was closed before the server had confirmed that all messages are settled; they may be delivered again"))
 
 // flushed waits until the server has confirmed every settlement, for closeGrace at
 // most.
@@ -252,12 +263,15 @@ func (s *Subscription) quiesce(ctx context.Context, quiet func() bool) error {
 		s.nudgeLocked()
 		over := s.mu.endErr != nil || quiet()
 		if over {
-			err := s.mu.endErr
+			err, cutShort := s.mu.endErr, s.mu.cutShort
 			s.mu.Unlock()
-			if errors.Is(err, ErrClosed) {
-				return nil
+			switch {
+			case !errors.Is(err, ErrClosed):
+				return err
+			case cutShort:
+				return errCutShort
 			}
-			return err
+			return nil
 		}
 		if s.mu.settled == nil {
 			s.mu.settled = make(chan struct{})
@@ -306,7 +320,7 @@ func (s *Subscription) end(why error) {
 	defer s.mu.Unlock()
 	s.halt(why)
 	if s.mu.endErr == nil {
-		s.mu.endErr = why
+		s.mu.endErr, s.mu.cutShort = why, !s.drained()
 		s.mu.ledger.fail(why)
 	}
 	s.mu.timer.Stop()

@@ -74,7 +74,7 @@ func (e *PanicError) Error() string { return fmt.Sprintf("client: handler panick
 //
 // When Consume returns, all handlers have returned. Consume also waits up to one
 // second for the server to confirm the acknowledgements. It returns the reason for
-// its end, or nil after Drain or Close.
+// its end, or nil after Drain or Close. Only Drain reports a missing confirmation.
 func (s *Subscription) Consume(ctx context.Context, handle Handler, opts ...ConsumeOption) error {
 	cfg := consumeConfig{workers: 1, failed: func(Delivery, error) {}, first: 100 * time.Millisecond, most: 30 * time.Second}
 	for _, o := range opts {

@@ -2,6 +2,7 @@ package client_test
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -41,6 +42,40 @@ func TestDrainEndsWhenTheLeaderChanges(t *testing.T) {
 				w.lead("s2")
 				if err := <-drained; err != nil {
 					t.Error(err)
+				}
+			})
+		})
+	}
+}
+
+// A program calls Drain at a signal, and closes its client when Consume has returned. Drain must not
+// report success unless the server has confirmed all acknowledgements.
+func TestDrainThatCloseEnds(t *testing.T) {
+	for name, c := range map[string]struct{ acked, deaf, fails bool }{
+		"confirmed":     {acked: true},
+		"not confirmed": {acked: true, deaf: true, fails: true},
+		"not settled":   {fails: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				conn := w.connect()
+				w.durable.add("0")
+				s := subscribe(t, conn)
+				d := receive(t, s)
+				w.durable.change(func() { w.durable.deaf = c.deaf })
+				if c.acked {
+					if err := d.Ack(); err != nil {
+						t.Fatal(err)
+					}
+				}
+				drained := make(chan error, 1)
+				go func() { drained <- s.Drain(t.Context()) }()
+				synctest.Wait()
+				closeAll(t, conn)
+				for when, err := range map[string]error{"before": <-drained, "after": s.Drain(t.Context())} {
+					if (err != nil) != c.fails || errors.Is(err, client.ErrOutcomeUnknown) != c.fails || errors.Is(err, client.ErrClosed) != c.fails {
+						t.Errorf("Drain %s Close: %v", when, err)
+					}
 				}
 			})
 		})
