@@ -233,18 +233,6 @@ func (d Delivery) event() *keyEvent {
 	return &d.c.events[d.pos]
 }
 
-// Key returns the key of the message.
-func (d Delivery) Key() string {
-	if e := d.event(); e != nil {
-		return e.GetKey()
-	}
-	m, err := d.Message()
-	if err != nil {
-		return ""
-	}
-	return m.Key
-}
-
 // Deleted reports whether the delivery says that the key was deleted, or that its newest message
 // does not match any more. It has no message then. Only last-value and map durables deliver this.
 func (d Delivery) Deleted() bool {

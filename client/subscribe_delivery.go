@@ -93,8 +93,8 @@ func at(s []uint32, i int) uint32 {
 	return 0
 }
 
-// Message decodes the message. The result shares the bytes of the delivery: you may
-// keep it, but must not change it.
+// Message decodes the whole message. The result shares the bytes of the delivery: you may
+// keep it, but must not change it. Text, Int, Field and Header read single parts.
 func (d Delivery) Message() (message.Message, error) {
 	if d.c == nil {
 		return message.Message{}, errNoDelivery

@@ -85,6 +85,7 @@ func TestAllocations(t *testing.T) {
 		{"message with fields", 1, func() { _, err := fields.Message(3); must(err) }},
 		{"message with headers", 2, func() { _, err := controlled.Message(0); must(err) }},
 		{"decode into a used message", 0, func() { must(controlled.Decode(0, &decoded)) }},
+		{"field", 0, func() { fields.Field(3, "type"); fields.Field(3, "part"); fields.Field(3, "none") }},
 		{"control", 0, func() { controlled.Control(1) }},
 		{"match", 0, func() { matcher.Match(fields, 7) }},
 		{"search", 0, func() { s.Start(&x, fields); keys = s.Match(7, keys[:0]); s.End() }},

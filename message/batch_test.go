@@ -82,9 +82,11 @@ func use(t testing.TB, b Batch) {
 	var re Builder
 	re.SetMaxMessageSize(HardMaxMessageSize)
 	for i := range b.Count() {
+		last := ""
 		for f := b.Fields(i); f.Next(); {
-			_ = f.Name()
+			last = f.Name()
 		}
+		b.Field(i, last)
 		b.Control(i)
 		m.Match(b, i)
 		search.Match(i, nil)

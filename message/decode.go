@@ -37,6 +37,22 @@ func (b Batch) Decode(i int, m *Message) error {
 	return nil
 }
 
+// Field decodes one top-level field of message i. It returns the zero Value if the message has no
+// such field, or if the field is damaged. The result shares the bytes of the batch; only arrays and
+// nested messages allocate. Field panics if i is not below Count.
+func (b Batch) Field(i int, name string) Value {
+	for f := b.Fields(i); f.Next(); {
+		if f.Name() != name {
+			continue
+		}
+		if c := (checker{batch: &b}); c.value(f.kind, f.raw, 1) == nil {
+			return b.decodeValue(f.kind, f.raw)
+		}
+		break
+	}
+	return Value{}
+}
+
 // decodePart decodes a part that a checker has accepted.
 func (b *Batch) decodePart(p []byte, m *Message) {
 	r := reader{b: p}

@@ -182,6 +182,11 @@ func sameMessages(t testing.TB, b Batch, want []*Message) {
 		if !got.Equal(want[i]) {
 			t.Fatalf("message %d is\n%+v, want\n%+v", i, got, *want[i])
 		}
+		if n := len(got.Fields); n > 0 {
+			if f := got.Fields[i%n]; !b.Field(i, f.Name).Equal(f.Value) {
+				t.Fatalf("field %q of message %d is %v, want %v", f.Name, i, b.Field(i, f.Name), f.Value)
+			}
+		}
 	}
 }
 
