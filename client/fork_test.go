@@ -365,6 +365,10 @@ func TestRevisionsFromBeforeARestore(t *testing.T) {
 	if err := seats.DeleteIfVersion(ctx, "b", old); !errors.Is(err, client.ErrConflict) {
 		t.Errorf("delete: %v", err)
 	}
+	if _, err := f.c.Tx().ExpectVersion(seats, "b", old).Delete(seats, "a").Commit(ctx); !errors.Is(err, client.ErrConflict) {
+		t.Errorf("transaction: %v", err)
+	}
+	sure(f.c.Tx().ExpectRevision(seats, "a", saved).ExpectVersion(seats, "a", sure(seats.Get(ctx, "a"))(f).Version()).Commit(ctx))(f)
 	if _, err, _ := f.mirror(seats, nil, client.AfterVersion(old)).next(); !errors.Is(err, client.ErrEpochChanged) {
 		t.Errorf("watch: %v", err)
 	}

@@ -35,7 +35,7 @@ func (t *Tx) Fenced(f Fence) *Tx {
 // Fenced returns the same map with a condition on all writes: they fail with ErrFenced if the token is
 // outdated.
 func (m *Map) Fenced(f Fence) *Map {
-	fenced := &Map{c: m.c, endpoint: m.endpoint, opened: m.opened, seen: m.seen, fences: slices.Concat(m.fences, fencesProto(f))}
+	fenced := &Map{c: m.c, endpoint: m.endpoint, opened: m.opened, seen: m.seen, fences: append(slices.Clip(m.fences), f)}
 	fenced.gets.m = fenced
 	fenced.leader.Store(m.leader.Load())
 	return fenced

@@ -17,7 +17,7 @@ import (
 
 // Map is a table in a durable of the type map: for each key, it has the newest message. Reads are
 // linearizable: they see every change that was confirmed before they began. Many goroutines may use
-// a Map at once. It needs no Close.
+// a Map at once. It needs no Close. A Tx changes keys together with messages and acknowledgements.
 type Map struct {
 	c        *Client
 	endpoint string
@@ -25,7 +25,7 @@ type Map struct {
 	leader   atomic.Pointer[string] // that answered last
 	seen     *mapSeen               // shared with the copies that have fences
 	gets     gets
-	fences   []*perdurepb.Fence // of all writes
+	fences   []Fence // of all writes
 }
 
 // mapSeen is what a Map knows of the history of its store.
@@ -379,7 +379,7 @@ func (m *Map) put(ctx context.Context, conditions []*perdurepb.Transaction_Condi
 		}
 	}
 	post := &perdurepb.Transaction_Post{Endpoint: m.endpoint, Durable: m.opened.GetDurable()}
-	r, err := m.transact(ctx, &perdurepb.Transaction{Posts: []*perdurepb.Transaction_Post{post}, Conditions: conditions, Fences: m.fences}, b.AppendTo(nil, message.Options{}))
+	r, err := m.transact(ctx, &perdurepb.Transaction{Posts: []*perdurepb.Transaction_Post{post}, Conditions: conditions, Fences: fencesProto(m.fences...)}, b.AppendTo(nil, message.Options{}))
 	if err != nil {
 		return 0, during(err, "put into map %s", m.opened.GetDurable())
 	}
@@ -400,11 +400,15 @@ func (m *Map) remove(ctx context.Context, conditions []*perdurepb.Transaction_Co
 	if err := checkKeys(keys...); err != nil || len(keys) == 0 {
 		return err
 	}
-	deletes := []*perdurepb.Transaction_Keys{{Endpoint: m.endpoint, Durable: m.opened.GetDurable(), Keys: keys}}
-	if _, err := m.transact(ctx, &perdurepb.Transaction{Deletes: deletes, Conditions: conditions, Fences: m.fences}); err != nil {
+	if _, err := m.transact(ctx, &perdurepb.Transaction{Deletes: m.keys(keys), Conditions: conditions, Fences: fencesProto(m.fences...)}); err != nil {
 		return during(err, "delete from map %s", m.opened.GetDurable())
 	}
 	return nil
+}
+
+// keys names keys to delete.
+func (m *Map) keys(keys []string) []*perdurepb.Transaction_Keys {
+	return []*perdurepb.Transaction_Keys{{Endpoint: m.endpoint, Durable: m.opened.GetDurable(), Keys: keys}}
 }
 
 // checkKeys refuses keys that cannot be sent.

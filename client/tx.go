@@ -10,9 +10,9 @@ import (
 	"github.com/perdure/perdure/message"
 )
 
-// Tx is a transaction. It publishes messages, also to several endpoints, and acknowledges received
-// messages, under conditions. Commit does all of it in one step, or nothing. The endpoints must
-// lead to stores of one cluster and storage class.
+// Tx is a transaction. It publishes messages, also to several endpoints, sets and deletes keys of maps,
+// and acknowledges received messages, under conditions. Commit does all of it in one step, or nothing.
+// The endpoints must lead to stores of one cluster and storage class.
 //
 // The methods before Commit only collect, and Commit returns their errors. One goroutine may use a
 // Tx at a time; many can commit their own at once.
@@ -22,6 +22,9 @@ type Tx struct {
 	into       []*txPost
 	deliveries []Delivery
 	expected   []*perdurepb.Transaction_Condition
+	deletes    []*perdurepb.Transaction_Keys
+	deleted    map[string][]*Map // by key: the maps in deletes
+	maps       []*Map            // all that it uses
 	fences     []Fence
 	order      []txPlace // of each message, in the order of the calls
 	under      *transacting
@@ -34,6 +37,7 @@ type Tx struct {
 // txPost is a batch of a transaction.
 type txPost struct {
 	endpoint string
+	keeper   *Map // that must keep the messages; nil for those of Publish
 	builder  message.Builder
 	delayed  []int  // the positions of the messages that have a delay
 	data     []byte // encoded, from the first Commit on
@@ -53,21 +57,22 @@ func (t *Tx) Publish(endpoint string, ms ...*message.Message) *Tx {
 	if err := message.ValidName(endpoint); err != nil {
 		return t.fail(refusal(ErrInvalidName, err, "endpoint: %v", err))
 	}
+	return t.post(endpoint, nil, ms...)
+}
+
+// post adds messages for an endpoint. If keeper is not nil, they are values of that map.
+func (t *Tx) post(endpoint string, keeper *Map, ms ...*message.Message) *Tx {
 	for _, m := range ms {
 		if err := checkMessage(m); err != nil {
 			return t.fail(err)
 		}
-		// A store numbers the batches in their order, so only its last one takes more.
-		at := len(t.into) - 1
-		for at >= 0 && t.into[at].endpoint != endpoint {
-			at--
-		}
+		at := t.openPost(endpoint, keeper)
 		var err error
 		if at >= 0 {
 			err = addMessage(&t.into[at].builder, &t.into[at].delayed, m)
 		}
 		if at < 0 || errors.Is(err, message.ErrFull) {
-			p := &txPost{endpoint: endpoint}
+			p := &txPost{endpoint: endpoint, keeper: keeper}
 			p.builder.SetMaxMessageSize(message.HardMaxMessageSize) // the server knows the limit of the store
 			t.into, at = append(t.into, p), len(t.into)
 			err = addMessage(&p.builder, &p.delayed, m)
@@ -78,6 +83,20 @@ func (t *Tx) Publish(endpoint string, ms ...*message.Message) *Tx {
 		t.order = append(t.order, txPlace{at, t.into[at].builder.Len() - 1})
 	}
 	return t
+}
+
+// openPost returns the batch that a message may join, or -1. A store numbers the batches in their order,
+// so only its last one takes more.
+func (t *Tx) openPost(endpoint string, keeper *Map) int {
+	for at, p := range slices.Backward(t.into) {
+		switch {
+		case p.endpoint == endpoint && p.keeper.durable() == keeper.durable():
+			return at
+		case p.endpoint == endpoint, p.keeper != nil && keeper != nil && p.keeper.sharesStore(keeper):
+			return -1
+		}
+	}
+	return -1
 }
 
 // Ack acknowledges received messages with the transaction. If one of them is not pending any more,
@@ -134,7 +153,7 @@ func (t *Tx) fail(err error) *Tx {
 }
 
 // Commit carries out the transaction, and waits until that is stored. It returns the receipts of
-// the messages, in the order in which they were added. Its errors include:
+// the messages and values, in the order in which they were added. Its errors include:
 //
 //   - ErrConflict: a condition does not hold, or a message to acknowledge is not pending any more.
 //     Nothing happened.
@@ -147,11 +166,20 @@ func (t *Tx) Commit(ctx context.Context) ([]Receipt, error) {
 		return t.receipts, t.err
 	}
 	t.committed = true
+	receipts, err := t.try(ctx)
+	if t.under == nil && t.recreates(ctx, err) { // the outcome is known
+		return t.try(ctx)
+	}
+	return receipts, err
+}
+
+// try sends the transaction unless it is on its way, and waits for the outcome.
+func (t *Tx) try(ctx context.Context) ([]Receipt, error) {
 	if t.under == nil {
 		if err := ctx.Err(); err != nil {
 			return nil, context.Cause(ctx)
 		}
-		if len(t.into)+len(t.deliveries)+len(t.expected) == 0 {
+		if len(t.into)+len(t.deliveries)+len(t.expected)+len(t.deletes) == 0 {
 			if len(t.fences) > 0 {
 				return nil, refusal(ErrInvalidArgument, nil, "the transaction has a fence, and nothing to publish or acknowledge")
 			}
@@ -192,6 +220,9 @@ func (t *Tx) endpoints() (names []string) {
 	for _, c := range t.expected {
 		add(c.Endpoint)
 	}
+	for _, k := range t.deletes {
+		add(k.Endpoint)
+	}
 	for _, d := range t.deliveries {
 		add(d.c.sub.endpoint)
 	}
@@ -206,14 +237,14 @@ func (t *Tx) prepare(ctx context.Context) error {
 	if t.routes, err = t.c.together(ctx, names); err != nil && !errors.Is(err, ErrPermissionDenied) {
 		return err
 	}
-	head := &perdurepb.Transaction{Conditions: t.expected, Fences: fencesProto(t.fences...)}
+	head := &perdurepb.Transaction{Conditions: t.expected, Deletes: t.deletes, Fences: fencesProto(t.fences...)}
 	if head.Acked, err = acknowledged(t.deliveries); err != nil {
 		return err
 	}
 	var batches [][]byte
 	var delayed [][]int
 	for _, p := range t.into {
-		head.Posts = append(head.Posts, &perdurepb.Transaction_Post{Endpoint: p.endpoint})
+		head.Posts = append(head.Posts, &perdurepb.Transaction_Post{Endpoint: p.endpoint, Durable: p.keeper.durable()})
 		if p.data == nil {
 			p.data, _ = p.builder.Finish(message.Options{}, nil)
 		}

@@ -86,13 +86,26 @@ func transfer(l *life) error {
 			if l.breaks(sumIsZero) {
 				delete(next, two[0].Key)
 			}
-			if err = m.Fenced(lock.Fence()).PutMany(l.ctx, next); err == nil {
+			if err = putAll(l, m.Fenced(lock.Fence()), next); err == nil {
 				l.step()
 			}
 		}
 		_ = lock.Return(l.ctx) // a lock that is not returned ends with its lease
 		err = except(err, client.ErrFenced)
 	}
+	return err
+}
+
+// putAll sets all values or none, with PutMany or with a transaction.
+func putAll(l *life, m *client.Map, values map[string][]byte) error {
+	if l.rng.IntN(2) == 0 {
+		return m.PutMany(l.ctx, values)
+	}
+	tx := l.c.Tx()
+	for key, value := range values {
+		tx.Put(m, key, value)
+	}
+	_, err := tx.Commit(l.ctx)
 	return err
 }
 

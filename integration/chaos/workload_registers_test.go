@@ -15,8 +15,8 @@ import (
 	"github.com/perdure/perdure/client"
 )
 
-// registers reads and writes the keys of a map. Get, Put, PutIf, Delete and DeleteIf are linearizable. A
-// watcher and a table of last values end with the content of the map.
+// registers reads and writes the keys of a map. Get, Put, PutIf, Delete and DeleteIf are linearizable, and so
+// are the same changes in a Tx. A watcher and a table of last values end with the content of the map.
 var registers = workload{
 	name:   "registers",
 	stores: []store{{name: "registers", mayLimit: true, keys: "durables: [{name: map, type: map}]"}},
@@ -109,14 +109,23 @@ func (h *calls) caller(l *life) error {
 		}
 		a := access{sets: true, was: read.was, next: fmt.Sprintf("%s#%d", l.name, n)}
 		called = time.Now()
-		switch choice := l.rng.IntN(8); {
+		switch choice := l.rng.IntN(11); {
 		case choice < 3:
 			_, err = m.Put(l.ctx, key, []byte(a.next))
+		case choice == 8:
+			a.expects = true
+			_, err = l.c.Tx().Put(m, key, []byte(a.next)).ExpectRevision(m, key, e.Revision).Commit(l.ctx)
+		case choice == 9:
+			a.expects, a.sets = true, false
+			_, err = l.c.Tx().ExpectRevision(m, key, e.Revision).Commit(l.ctx)
 		case choice < 6 || !e.Exists():
 			a.expects = true
 			_, err = m.PutIf(l.ctx, key, []byte(a.next), e.Revision)
 		case choice == 6:
 			a.next, err = "", m.Delete(l.ctx, key)
+		case choice == 10:
+			a.expects, a.next = true, ""
+			_, err = l.c.Tx().ExpectRevision(m, key, e.Revision).Delete(m, key).Commit(l.ctx)
 		default:
 			a.expects, a.next, err = true, "", m.DeleteIf(l.ctx, key, e.Revision)
 		}
