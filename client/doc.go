@@ -1,16 +1,31 @@
-// Package client is the Go client of a Perdure realm.
+// Package client is the Go client of a Perdure realm. docs/client.md is the guide, and
+// examples/orders is a whole application with its test.
 //
-//	Connect ─▶ Client ─┬─ Publisher ────▶ Publish, PublishAsync, PublishBatch, Flush
-//	                   ├─ Subscribe ────▶ Receive, Fetch, All, Consume; Ack, Nack, Reject, Reply
-//	                   ├─ Request         publishes a message and waits for a reply
-//	                   ├─ Browse          reads a store and changes nothing
-//	                   ├─ Tx ───────────▶ Publish, Ack, Commit: all or nothing
-//	                   ├─ Map, Table      the newest message of each key: at the servers, or in memory
-//	                   ├─ Group, Lock     one active member or holder, with a Fence for its writes
-//	                   └─ Admin           the realm, clusters, stores, durables, users, saved states
+// # Start here
 //
-// Options of Connect add TLS and credentials, prefer a region, and report events (OnEvent).
-// docs/client.md is the guide.
+// Most programs need only these 15 names:
+//
+//   - [Connect] returns the one client that a program needs, and [Client.Close] ends it.
+//   - A [message.Message] has fields, headers and a body. [Client.Publisher] opens an endpoint, and
+//     [Publisher.Publish] stores a message there. After [ErrOutcomeUnknown], it may or may not be stored.
+//   - [Client.Subscribe] receives the messages of a [Durable]. With [Shared], several instances of a
+//     program share them; otherwise the newest instance takes over.
+//   - [Subscription.Consume] calls a handler for each message, in several [Workers]. It acknowledges the
+//     message, or retries it after an error. [Subscription.Drain] lets the handlers finish.
+//   - A [Delivery] is a received message: d.Body(), d.Text("item"), d.Int("cents"), d.Header("source").
+//   - [Client.Map] opens a table of keys and values.
+//   - [Client.Tx] publishes, changes keys and acknowledges in one step: all of it, or nothing.
+//
+// # The rest
+//
+//   - Many messages at once: [Publisher.PublishAsync], [Publisher.Flush], [Publisher.PublishBatch].
+//   - Receiving without a handler: [Subscription.Receive], [Subscription.Fetch], [Subscription.All].
+//   - Requests: [Client.Request] waits for the [Delivery.Reply] of a subscriber.
+//   - Reading a store without changing it: [Client.Browse].
+//   - The newest message of each key: [LastValue] follows it, and [Client.Table] keeps it in memory.
+//   - One active instance: [Client.Group] and [Client.Lock], with a [Fence] for its writes.
+//   - Options of Connect: [WithTLS], [WithCredentials], [WithRegion], [OnEvent].
+//   - Operating a realm: [Admin]. Most types of the index are its results; applications can ignore them.
 //
 // # Failures
 //

@@ -27,7 +27,11 @@ clusters:
       - name: accounts
         durables:
           - {name: audit, type: standard}
+      - name: seats
+        durables:
+          - {name: taken, type: map}
 endpoints:
+  - {name: seats, store: seats}
   - {name: flights, store: flights, subscribers: {worker: delays}, templates: [ftl.standard.template, ftl.shared.template]}
   - {name: accounts, store: accounts, default_durable: audit}
 `
@@ -78,6 +82,75 @@ func ExampleClient_Tx() {
 	}
 	fmt.Println("stored in", receipts[0].Store)
 	// Output: stored in accounts
+}
+
+// A passenger gets a seat and a bill, or neither.
+func ExampleTx_Put() {
+	addresses, stop := start()
+	defer stop()
+	ctx := context.Background()
+	c, err := client.Connect(ctx, addresses)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer c.Close(ctx)
+	seats, err := c.Map(ctx, "seats", "taken")
+	if err != nil {
+		log.Fatal(err)
+	}
+	for _, passenger := range []string{"Ada", "Bob"} {
+		_, err := c.Tx().
+			ExpectRevision(seats, "12A", 0). // the seat is free
+			Put(seats, "12A", []byte(passenger)).
+			Publish("accounts", new(message.Message).SetString("bill", passenger)).
+			Commit(ctx)
+		switch {
+		case err == nil:
+			fmt.Println(passenger, "has the seat")
+		case errors.Is(err, client.ErrConflict):
+			fmt.Println(passenger, "is too late")
+		default:
+			log.Fatal(err)
+		}
+	}
+	// Output:
+	// Ada has the seat
+	// Bob is too late
+}
+
+// One call reads a field or a header.
+func ExampleDelivery() {
+	addresses, stop := start()
+	defer stop()
+	ctx := context.Background()
+	c, err := client.Connect(ctx, addresses)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer c.Close(ctx)
+	m := new(message.Message).SetString("origin", "LAS").SetInt("delay", 12).SetHeader("source", "tower")
+	if err := publish(ctx, c, m.Set("gates", message.Strings([]string{"B4", "B5"}))); err != nil {
+		log.Fatal(err)
+	}
+	s, err := c.Subscribe(ctx, "flights", client.Durable("delays"))
+	if err != nil {
+		log.Fatal(err)
+	}
+	d, err := s.Receive(ctx)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(d.Text("origin"))
+	fmt.Println(d.Int("delay"))
+	fmt.Println(d.Int("seats")) // there is no such field
+	fmt.Println(d.Field("gates").AsStrings())
+	fmt.Println(d.Header("source"))
+	// Output:
+	// LAS true
+	// 12 true
+	// 0 false
+	// [B4 B5] true
+	// tower true
 }
 
 func ExampleConnect() {
@@ -225,18 +298,14 @@ func ExampleSubscription_All() {
 		if err != nil {
 			log.Fatal(err)
 		}
-		m, err := d.Message()
-		if err != nil {
-			log.Fatal(err)
-		}
-		origin, _ := m.Get("origin")
+		origin, _ := d.Text("origin")
 		fmt.Println(origin)
 		if err := d.Ack(); err != nil {
 			log.Fatal(err)
 		}
 		break // or go on until ctx ends
 	}
-	// Output: "LAS"
+	// Output: LAS
 }
 
 func ExampleSubscription_Consume() {

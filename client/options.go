@@ -257,7 +257,8 @@ type subscribeOption func(*subscribeConfig)
 func (f subscribeOption) applySubscribe(c *subscribeConfig) { f(c) }
 
 // Durable names the durable to subscribe to. If it does not exist, it is created
-// from the endpoint's template.
+// from the endpoint's template: as a standard durable, unless Shared or LastValue is given.
+// A standard durable has one subscriber, so a second instance of a program ends the first.
 func Durable(name string) SubscribeOption {
 	return subscribeOption(func(c *subscribeConfig) { c.durable = name })
 }

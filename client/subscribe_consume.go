@@ -41,6 +41,7 @@ func OnFailure(report func(d Delivery, err error)) ConsumeOption {
 // failed: first after the first failure, then twice as long after each further
 // failure, up to most. most is at most MaxNackDelay. The defaults are 100 ms and 30
 // s; 0 and 0 redeliver at once. Other messages of the durable do not wait.
+// If the durable has a backoff in the realm definition, the longer wait counts.
 func Backoff(first, most time.Duration) ConsumeOption {
 	return consumeOption(func(c *consumeConfig) { c.first, c.most = first, most })
 }
