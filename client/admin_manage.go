@@ -81,6 +81,12 @@ type SubscriberInfo struct {
 	Client  string `json:"client"` // its ID, as in ClientInfo
 	Name    string `json:"name"`
 	Unacked uint64 `json:"unacked"`
+	// These are the last messages that the leader has chosen the subscriber for, has sent to it, and has got
+	// an acknowledgement for, other than in a transaction. They are 0 when the subscriber has just connected,
+	// also after a change of leader, and with servers up to 0.2.0.
+	LastDispatched message.ID `json:"last_dispatched_id,omitempty"`
+	LastSent       message.ID `json:"last_sent_id,omitempty"`
+	LastAcked      message.ID `json:"last_acked_id,omitempty"`
 }
 
 // Stores describes all stores, by cluster. If some clusters do not answer, it returns the stores of the
@@ -191,7 +197,10 @@ func durableInfoOf(d *perdurepb.DurableInfo) DurableInfo {
 		StuckKeys: stuckKeysOf(d.StuckKeys),
 	}
 	for _, s := range d.Subscribed {
-		out.Subscribed = append(out.Subscribed, SubscriberInfo{Client: clientID(s.Process), Name: s.Name, Unacked: s.Unacked})
+		out.Subscribed = append(out.Subscribed, SubscriberInfo{
+			Client: clientID(s.Process), Name: s.Name, Unacked: s.Unacked,
+			LastDispatched: message.ID(s.LastDispatchedId), LastSent: message.ID(s.LastSentId), LastAcked: message.ID(s.LastAckedId),
+		})
 	}
 	return out
 }

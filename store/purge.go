@@ -87,3 +87,40 @@ func (m *Machine) purge(c *statepb.Purge) (Result, error) {
 	}
 	return Result{Last: before - s.messages}, nil
 }
+
+// Selection holds those of some named messages that a durable wants.
+type Selection struct {
+	Messages uint64
+	// Replayed is a named message that a replay has not reached yet, or 0. The replay would undo its deletion.
+	Replayed message.ID
+
+	settle *statepb.SettleIn
+	load   uint64
+}
+
+// Select finds messages of a durable by their ids, which ascend.
+func (m *Machine) Select(d Durable, ids []uint64) Selection {
+	in := &statepb.SettleIn{Durable: d.ID(), Why: 1 + uint32(Purged), Rewinds: new(d.Rewinds())}
+	s, replay := Selection{settle: in, load: m.LastLoad()}, d.d.extensions().record.replay
+	for _, id := range ids {
+		if at := message.ID(id); replay.next != 0 && replay.next <= at && at <= replay.end {
+			s.Replayed = at
+		}
+		if !d.d.pending.Contains(message.ID(id)) {
+			continue
+		}
+		s.Messages++
+		if n := len(in.Ranges); n > 0 && in.Ranges[n-1]+1 == id {
+			in.Ranges[n-1] = id
+		} else {
+			in.Ranges = append(in.Ranges, id, id)
+		}
+	}
+	return s
+}
+
+// AppendPurge appends a Transact that deletes the messages. The result's Last is how many the durable still had.
+// After a load, or a rewind of the durable, the result is Conflict.
+func (s Selection) AppendPurge(dst []byte) []byte {
+	return AppendTransact(dst, 0, 0, 0, &statepb.Transact{Settles: []*statepb.SettleIn{s.settle}, Load: &s.load})
+}

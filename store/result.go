@@ -126,8 +126,8 @@ type Result struct {
 	Attempt uint32     // Publish, OpenSession: current attempt of the session
 	Session uint64     // Publish, OpenSession
 	// Last is the last accepted sequence of the session for Publish, the hash for
-	// Checksum, for the commands of a load the part that is wanted next, and for Purge how
-	// many messages were deleted.
+	// Checksum, for the commands of a load the part that is wanted next, and for Purge and a
+	// Transact without a session how many messages were deleted.
 	Last    uint64
 	Durable uint64 // the durable that the command concerns
 	Attach  uint64 // Attach: the number of the attachment

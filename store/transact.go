@@ -181,9 +181,11 @@ func (m *Machine) carryOut(t *transaction, index uint64, offset uint32) (Result,
 		}
 		for _, at := range rangesOf(s) {
 			if s.Why > 0 {
-				if _, err := m.drop(d, at.First, at.Last, Why(s.Why-1)); err != nil {
+				n, err := m.drop(d, at.First, at.Last, Why(s.Why-1))
+				if err != nil {
 					return r, err
 				}
+				r.Last += n
 				continue
 			}
 			n, err := m.acknowledge(d, at)

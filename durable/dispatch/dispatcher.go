@@ -266,6 +266,23 @@ func (d *Dispatcher) Unacked(sub uint64) uint64 {
 	return 0
 }
 
+// Unheld appends the ids from first to last to dst, without those that a subscriber holds or has acknowledged.
+func (d *Dispatcher) Unheld(first, last message.ID, dst []Run) []Run {
+	d.claims.each(first, last, func(c span) {
+		if c.state != held && c.state != settling {
+			return
+		}
+		if first < c.first {
+			dst = append(dst, Run{first, c.first - 1})
+		}
+		first = c.last + 1
+	})
+	if first <= last {
+		dst = append(dst, Run{first, last})
+	}
+	return dst
+}
+
 // Subscribers returns how many subscribers are attached.
 func (d *Dispatcher) Subscribers() int { return len(d.slots) }
 

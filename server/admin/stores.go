@@ -202,7 +202,10 @@ func durableDetails(t *route.Target, svc *service.Service, d store.Durable) *per
 		p.DurableTtlMs, p.ExpiresMs = uint64(ttl/1e6), uint64(max(0, ttl-unused)/1e6)
 	}
 	for _, sub := range svc.Subscribers(d.ID()) {
-		p.Subscribed = append(p.Subscribed, &perdurepb.SubscriberInfo{Process: sub.Process, Name: sub.Name, Unacked: svc.Held(sub.ID)})
+		p.Subscribed = append(p.Subscribed, &perdurepb.SubscriberInfo{
+			Process: sub.Process, Name: sub.Name, Unacked: svc.Held(sub.ID),
+			LastDispatchedId: uint64(sub.Dispatched), LastSentId: uint64(sub.Sent()), LastAckedId: uint64(sub.Acked),
+		})
 	}
 	return p
 }

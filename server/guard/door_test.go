@@ -162,6 +162,7 @@ func TestLargestRequestsAreAdmitted(t *testing.T) {
 		{sizesOf("Admin/EnsureDurable").first, open},
 		{sizesOf("Admin/EnsureEndpoint").first, &perdurepb.EnsureEndpointRequest{Definition: strings.Repeat("d", realm.MaxDocument)}},
 		{sizesOf("Admin/ApplyRealm").first, &perdurepb.ApplyRealmRequest{Document: make([]byte, realm.MaxDocument), File: strings.Repeat("f", 4096)}},
+		{sizesOf("Admin/PurgeMessages").first, &perdurepb.PurgeMessagesRequest{Store: name, Durable: name, Ids: ids(maxEntries), Lineage: most}},
 		{sizesOf("Admin/PurgeDeadLetters").first, &perdurepb.PurgeDeadLettersRequest{Which: &perdurepb.LetterFilter{Matcher: matcher, Ids: ids(maxIDs)}}},
 	} {
 		b := must(proto.Marshal(c.request))

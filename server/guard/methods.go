@@ -51,7 +51,7 @@ type sizes struct {
 const (
 	// smallRequest has room for a dozen names.
 	smallRequest = 8 << 10
-	// textRequest has room for a matcher, or for the addresses of all core servers.
+	// textRequest has room for a matcher, for the addresses of all core servers, or for the ids of a PurgeMessages.
 	textRequest = 4 * message.MaxMatcherSize
 	// documentRequest has room for a definition, also for one that is too large: the handler explains that.
 	documentRequest = 4 * realm.MaxDocument
@@ -125,6 +125,7 @@ var methods = map[string]method{
 	perdurepb.Admin_ListClients_FullMethodName:    {ofNames, onRealm(realm.MayReadRealm), unaudited},
 	perdurepb.Admin_DeleteDurable_FullMethodName:  {ofNames, onStore, 0},
 	perdurepb.Admin_Purge_FullMethodName:          {ofNames, onStore, 0},
+	perdurepb.Admin_PurgeMessages_FullMethodName:  {ofTexts, onStore, 0},
 	perdurepb.Admin_PauseDurable_FullMethodName:   {ofNames, onStore, 0},
 	perdurepb.Admin_RewindDurable_FullMethodName:  {ofNames, onStore, 0},
 	perdurepb.Admin_EnsureDurable_FullMethodName:  {ofTexts, onEndpoint(realm.MayCreateDurables), 0},

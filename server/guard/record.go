@@ -11,6 +11,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/loglevel"
+	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/access"
 	"github.com/perdure/perdure/server/audit"
 	"github.com/perdure/perdure/server/fault"
@@ -96,6 +97,8 @@ func objectOf(request any) string {
 			return fmt.Sprintf("store %s", m.GetStore())
 		}
 		return fmt.Sprintf("durable %s of store %s", m.GetDurable(), m.GetStore())
+	case *perdurepb.PurgeMessagesRequest:
+		return fmt.Sprintf("messages %s of durable %s of store %s", idsOf(m.GetIds()), m.GetDurable(), m.GetStore()) + map[bool]string{true: " (dry run)"}[m.GetDryRun()]
 	case *perdurepb.PauseDurableRequest:
 		return fmt.Sprintf("durable %s of store %s", m.GetDurable(), m.GetStore()) + map[bool]string{true: " paused", false: " resumed"}[m.GetPaused()]
 	case *perdurepb.RewindDurableRequest:
@@ -134,6 +137,21 @@ func objectOf(request any) string {
 		return fmt.Sprintf("server %s", m.GetServer())
 	}
 	return "realm"
+}
+
+// idsShown bounds the ids of messages in a record.
+const idsShown = 8
+
+func idsOf(ids []uint64) string {
+	var words []string
+	for _, id := range ids[:min(len(ids), idsShown)] {
+		words = append(words, message.ID(id).String())
+	}
+	text := strings.Join(words, ",")
+	if len(ids) > idsShown {
+		text += fmt.Sprintf(" and %d more", len(ids)-idsShown)
+	}
+	return text
 }
 
 // RecordAction writes to the audit log what is not a call of gRPC.

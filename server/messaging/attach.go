@@ -67,6 +67,7 @@ func (p *subscribeStream) open(ctx context.Context, open *perdurepb.SubscribeOpe
 		Room:    min(open.GetNonpersistentBytes(), maxPassedCredit),
 		Deliver: func(d service.Delivery) { p.out.Put(delivered{delivery: d}) },
 		Ended:   func(why perdurepb.Reason) { p.ended(why, name) },
+		Sent:    func() message.ID { return message.ID(p.sent.Load()) },
 	}
 	if p.noLocal = open.GetNoLocal(); p.noLocal {
 		if err := p.mayRefuseLocal(ctx, d.kind); err != nil {

@@ -20,9 +20,10 @@ import (
 )
 
 // A browser reads messages without settling them. Every service of a cluster can serve it,
-// because all have the data. The service first makes sure that it has what the browser may
-// expect. Then it looks for messages in short turns of the group, and reads and sends them
-// outside of these. It holds one batch in memory, however slowly the browser reads.
+// because all have the data; but only the leader knows which messages are free. The service first
+// makes sure that it has what the browser may expect. Then it looks for messages in short turns of
+// the group, and reads and sends them outside of these. It holds one batch in memory, however slowly
+// the browser reads.
 
 const (
 	// A log may have dropped a batch that its service still lists: while a snapshot is being
@@ -62,7 +63,15 @@ func (msg *Messaging) Browse(m *perdurepb.BrowseRequest, stream perdurepb.Messag
 	if b.matcher, err = message.ParseMatcher(translate.OrAll(m.GetMatcher())); err != nil {
 		return fault.Of(err)
 	}
-	if b.target, err = msg.Finder.ReadTarget(m.GetEndpoint()); err != nil {
+	switch {
+	case !m.GetFree():
+		b.target, err = msg.Finder.ReadTarget(m.GetEndpoint())
+	case m.GetDurable() == "":
+		err = fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "only a durable has free messages; name one")
+	default:
+		b.target, err = msg.Finder.StreamTarget(m.GetEndpoint(), 0)
+	}
+	if err != nil {
 		return fault.Of(err)
 	}
 	b.beat = b.target.Cluster.Tuning.ClientHeartbeat / 2
@@ -95,7 +104,7 @@ func (b *browsing) run(ctx context.Context) error {
 		Store: b.target.Store.ID, Since: m.GetFromStamp(), From: message.ID(m.GetFromId()), Until: message.ID(m.GetUntilId()),
 	}
 	opened := &perdurepb.BrowseOpened{
-		Server: b.messaging.Process.Name, Store: b.target.Store.Name,
+		Server: b.messaging.Process.Name, Store: b.target.Store.Name, Free: m.GetFree(),
 		HeartbeatMs: uint64(b.target.Cluster.Tuning.ClientHeartbeat.Milliseconds()), TimeoutMs: uint64(b.target.Cluster.Tuning.ClientTimeout.Milliseconds()),
 	}
 	found, next, err := b.look(ctx)
@@ -177,6 +186,12 @@ func (b *browsing) look(ctx context.Context) (found []store.Found, next message.
 			b.reading.Durable = d.ID()
 		}
 		found, next = svc.Browse(b.reading, hosted.BrowseBatches)
+		if b.request.GetFree() {
+			found = svc.Unheld(b.reading.Durable, found)
+			if _, leads := svc.Leads(); !leads {
+				err = fault.Newf(perdurepb.Reason_REASON_NOT_LEADER, "server %s no longer leads cluster %s, and only the leader knows which messages are free", b.messaging.Process.Name, t.Cluster.Name)
+			}
+		}
 	})
 	return found, next, errors.Join(turn, err)
 }

@@ -63,6 +63,7 @@ func (p *subscribeStream) deliver(read *cutter, d *service.Delivery) error {
 		r.Delivery.Ended = append(r.Delivery.Ended, c.Ended)
 		r.Delivery.Possible = append(r.Delivery.Possible, c.Possible)
 	}
+	p.sent.Store(ids[len(ids)-1])
 	if p.messaging.Tracing != nil {
 		return p.sendTraced(r)
 	}

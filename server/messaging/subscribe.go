@@ -66,6 +66,8 @@ type subscribeStream struct {
 	lasting uint64 // the lasting lineage of the durable
 	token   uint64 // of the subscriber's group, when it attached
 
+	sent atomic.Uint64 // the id of the last message
+
 	resumes *resumption // nil for a new subscriber, and once it has attached
 	heard   atomic.Bool // the client has sent more than its first frame
 }

@@ -207,6 +207,7 @@ func (s *Service) deliver(t *durableDispatch, now cluster.Now) {
 		d := &s.next[i]
 		sub := s.subs[d.Sub]
 		sub.left -= min(d.Messages, sub.left)
+		sub.Dispatched = d.Spans[len(d.Spans)-1].Last
 		out := s.delivery(t, d)
 		s.Machine.TallyDelivered(t.id, d.Messages, uint64(len(out.Counts)))
 		if t.assigns(sub) {

@@ -622,7 +622,7 @@ func (s *Service) Settle(id uint64, m Settlement, now cluster.Now) {
 		s.want(t, released || m.Now || t.d.Queues())
 	}
 	if acked {
-		s.ackUnset = true
+		s.ackUnset, sub.Acked = true, t.acks[len(t.acks)-1].Last
 		t.join()
 	}
 	if m.Done != nil {

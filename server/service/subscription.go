@@ -4,6 +4,7 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/durable/dispatch"
 	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/store"
 )
 
 // Range is the ids from First to Last, both included.
@@ -69,6 +70,11 @@ type Subscription struct {
 	// Ended is called once when the service ends the subscription. It is not called if
 	// the owner has detached the subscription.
 	Ended func(perdurepb.Reason)
+
+	// For status: the last message of the latest delivery, and of the latest accepted acknowledgement.
+	Dispatched, Acked message.ID
+	// Sent returns the last message that the owner has passed on to the client.
+	Sent func() message.ID
 
 	// Room is the credit for messages that are not stored, in bytes.
 	Room uint64
@@ -168,6 +174,30 @@ func (s *Service) Held(id uint64) uint64 {
 		return 0
 	}
 	return s.durables[sub.Durable].d.Unacked(id)
+}
+
+// Unheld removes the messages that the subscribers of a durable hold from found, and returns the rest. Only
+// a leader knows them.
+func (s *Service) Unheld(durable uint64, found []store.Found) []store.Found {
+	t := s.durables[durable]
+	if t == nil {
+		return found
+	}
+	rest := found[:0]
+	for _, f := range found {
+		var runs []Range
+		for _, r := range f.Runs {
+			runs = t.d.Unheld(r.First, r.Last, runs)
+		}
+		f.Runs = f.Runs[:0]
+		for _, r := range runs {
+			f.Runs = append(f.Runs, store.Range(r))
+		}
+		if len(runs) > 0 {
+			rest = append(rest, f)
+		}
+	}
+	return rest
 }
 
 // Users yields every durable that has subscribers, or had some under this leader: its store, how

@@ -4889,6 +4889,7 @@ type BrowseRequest struct {
 	// To continue at another server: last_id and lineage of the first BrowseOpened.
 	UntilId       uint64 `protobuf:"varint,9,opt,name=until_id,json=untilId,proto3" json:"until_id,omitempty"`
 	Lineage       uint64 `protobuf:"fixed64,10,opt,name=lineage,proto3" json:"lineage,omitempty"`
+	Free          bool   `protobuf:"varint,11,opt,name=free,proto3" json:"free,omitempty"`       // only messages of the durable that no subscriber holds; needs the leader
 	Process       uint64 `protobuf:"varint,20,opt,name=process,proto3" json:"process,omitempty"` // random, of the client process
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4994,6 +4995,13 @@ func (x *BrowseRequest) GetLineage() uint64 {
 	return 0
 }
 
+func (x *BrowseRequest) GetFree() bool {
+	if x != nil {
+		return x.Free
+	}
+	return false
+}
+
 func (x *BrowseRequest) GetProcess() uint64 {
 	if x != nil {
 		return x.Process
@@ -5079,6 +5087,7 @@ type BrowseOpened struct {
 	HeartbeatMs   uint64                 `protobuf:"varint,5,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"`
 	TimeoutMs     uint64                 `protobuf:"varint,6,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
 	Forks         []*Fork                `protobuf:"bytes,7,rep,name=forks,proto3" json:"forks,omitempty"` // of the store
+	Free          bool                   `protobuf:"varint,8,opt,name=free,proto3" json:"free,omitempty"`  // as requested; earlier servers ignore the request
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5160,6 +5169,13 @@ func (x *BrowseOpened) GetForks() []*Fork {
 		return x.Forks
 	}
 	return nil
+}
+
+func (x *BrowseOpened) GetFree() bool {
+	if x != nil {
+		return x.Free
+	}
+	return false
 }
 
 type GetRealmRequest struct {
@@ -8411,12 +8427,16 @@ func (x *DurableInfo) GetStuckKeys() *StuckKeys {
 }
 
 type SubscriberInfo struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Process       uint64                 `protobuf:"varint,1,opt,name=process,proto3" json:"process,omitempty"`
-	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"` // of the client
-	Unacked       uint64                 `protobuf:"varint,3,opt,name=unacked,proto3" json:"unacked,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Process uint64                 `protobuf:"varint,1,opt,name=process,proto3" json:"process,omitempty"`
+	Name    string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"` // of the client
+	Unacked uint64                 `protobuf:"varint,3,opt,name=unacked,proto3" json:"unacked,omitempty"`
+	// The last message of the latest step of each kind, on the present stream; 0 if there was none.
+	LastDispatchedId uint64 `protobuf:"varint,4,opt,name=last_dispatched_id,json=lastDispatchedId,proto3" json:"last_dispatched_id,omitempty"` // the leader has chosen this subscriber for it
+	LastSentId       uint64 `protobuf:"varint,5,opt,name=last_sent_id,json=lastSentId,proto3" json:"last_sent_id,omitempty"`                   // the leader has written it to the stream
+	LastAckedId      uint64 `protobuf:"varint,6,opt,name=last_acked_id,json=lastAckedId,proto3" json:"last_acked_id,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *SubscriberInfo) Reset() {
@@ -8466,6 +8486,27 @@ func (x *SubscriberInfo) GetName() string {
 func (x *SubscriberInfo) GetUnacked() uint64 {
 	if x != nil {
 		return x.Unacked
+	}
+	return 0
+}
+
+func (x *SubscriberInfo) GetLastDispatchedId() uint64 {
+	if x != nil {
+		return x.LastDispatchedId
+	}
+	return 0
+}
+
+func (x *SubscriberInfo) GetLastSentId() uint64 {
+	if x != nil {
+		return x.LastSentId
+	}
+	return 0
+}
+
+func (x *SubscriberInfo) GetLastAckedId() uint64 {
+	if x != nil {
+		return x.LastAckedId
 	}
 	return 0
 }
@@ -8678,6 +8719,134 @@ func (x *PurgeResponse) GetMessages() uint64 {
 	return 0
 }
 
+type PurgeMessagesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Store         string                 `protobuf:"bytes,1,opt,name=store,proto3" json:"store,omitempty"`
+	Durable       string                 `protobuf:"bytes,2,opt,name=durable,proto3" json:"durable,omitempty"`
+	Ids           []uint64               `protobuf:"varint,3,rep,packed,name=ids,proto3" json:"ids,omitempty"`              // 1 to 10,000, in any order; none above the last id of the store
+	Lineage       uint64                 `protobuf:"fixed64,4,opt,name=lineage,proto3" json:"lineage,omitempty"`            // of the store, in which the ids were seen; only a dry run may have 0
+	DryRun        bool                   `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"` // only count
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PurgeMessagesRequest) Reset() {
+	*x = PurgeMessagesRequest{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[109]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PurgeMessagesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PurgeMessagesRequest) ProtoMessage() {}
+
+func (x *PurgeMessagesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[109]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PurgeMessagesRequest.ProtoReflect.Descriptor instead.
+func (*PurgeMessagesRequest) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{109}
+}
+
+func (x *PurgeMessagesRequest) GetStore() string {
+	if x != nil {
+		return x.Store
+	}
+	return ""
+}
+
+func (x *PurgeMessagesRequest) GetDurable() string {
+	if x != nil {
+		return x.Durable
+	}
+	return ""
+}
+
+func (x *PurgeMessagesRequest) GetIds() []uint64 {
+	if x != nil {
+		return x.Ids
+	}
+	return nil
+}
+
+func (x *PurgeMessagesRequest) GetLineage() uint64 {
+	if x != nil {
+		return x.Lineage
+	}
+	return 0
+}
+
+func (x *PurgeMessagesRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+type PurgeMessagesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Messages      uint64                 `protobuf:"varint,1,opt,name=messages,proto3" json:"messages,omitempty"` // that the durable had
+	Lineage       uint64                 `protobuf:"fixed64,2,opt,name=lineage,proto3" json:"lineage,omitempty"`  // of the store
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PurgeMessagesResponse) Reset() {
+	*x = PurgeMessagesResponse{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[110]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PurgeMessagesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PurgeMessagesResponse) ProtoMessage() {}
+
+func (x *PurgeMessagesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[110]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PurgeMessagesResponse.ProtoReflect.Descriptor instead.
+func (*PurgeMessagesResponse) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{110}
+}
+
+func (x *PurgeMessagesResponse) GetMessages() uint64 {
+	if x != nil {
+		return x.Messages
+	}
+	return 0
+}
+
+func (x *PurgeMessagesResponse) GetLineage() uint64 {
+	if x != nil {
+		return x.Lineage
+	}
+	return 0
+}
+
 type PauseDurableRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Cluster       string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
@@ -8690,7 +8859,7 @@ type PauseDurableRequest struct {
 
 func (x *PauseDurableRequest) Reset() {
 	*x = PauseDurableRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[109]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8702,7 +8871,7 @@ func (x *PauseDurableRequest) String() string {
 func (*PauseDurableRequest) ProtoMessage() {}
 
 func (x *PauseDurableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[109]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8715,7 +8884,7 @@ func (x *PauseDurableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseDurableRequest.ProtoReflect.Descriptor instead.
 func (*PauseDurableRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{109}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *PauseDurableRequest) GetCluster() string {
@@ -8754,7 +8923,7 @@ type PauseDurableResponse struct {
 
 func (x *PauseDurableResponse) Reset() {
 	*x = PauseDurableResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[110]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8766,7 +8935,7 @@ func (x *PauseDurableResponse) String() string {
 func (*PauseDurableResponse) ProtoMessage() {}
 
 func (x *PauseDurableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[110]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8779,7 +8948,7 @@ func (x *PauseDurableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseDurableResponse.ProtoReflect.Descriptor instead.
 func (*PauseDurableResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{110}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{112}
 }
 
 type RewindDurableRequest struct {
@@ -8794,7 +8963,7 @@ type RewindDurableRequest struct {
 
 func (x *RewindDurableRequest) Reset() {
 	*x = RewindDurableRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[111]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8806,7 +8975,7 @@ func (x *RewindDurableRequest) String() string {
 func (*RewindDurableRequest) ProtoMessage() {}
 
 func (x *RewindDurableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[111]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8819,7 +8988,7 @@ func (x *RewindDurableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RewindDurableRequest.ProtoReflect.Descriptor instead.
 func (*RewindDurableRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{111}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *RewindDurableRequest) GetCluster() string {
@@ -8859,7 +9028,7 @@ type RewindDurableResponse struct {
 
 func (x *RewindDurableResponse) Reset() {
 	*x = RewindDurableResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[112]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8871,7 +9040,7 @@ func (x *RewindDurableResponse) String() string {
 func (*RewindDurableResponse) ProtoMessage() {}
 
 func (x *RewindDurableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[112]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8884,7 +9053,7 @@ func (x *RewindDurableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RewindDurableResponse.ProtoReflect.Descriptor instead.
 func (*RewindDurableResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{112}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *RewindDurableResponse) GetFromId() uint64 {
@@ -8909,7 +9078,7 @@ type UnsubscribeRequest struct {
 
 func (x *UnsubscribeRequest) Reset() {
 	*x = UnsubscribeRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[113]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8921,7 +9090,7 @@ func (x *UnsubscribeRequest) String() string {
 func (*UnsubscribeRequest) ProtoMessage() {}
 
 func (x *UnsubscribeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[113]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8934,7 +9103,7 @@ func (x *UnsubscribeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsubscribeRequest.ProtoReflect.Descriptor instead.
 func (*UnsubscribeRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{113}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *UnsubscribeRequest) GetEndpoint() string {
@@ -8994,7 +9163,7 @@ type UnsubscribeResponse struct {
 
 func (x *UnsubscribeResponse) Reset() {
 	*x = UnsubscribeResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[114]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9006,7 +9175,7 @@ func (x *UnsubscribeResponse) String() string {
 func (*UnsubscribeResponse) ProtoMessage() {}
 
 func (x *UnsubscribeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[114]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9019,7 +9188,7 @@ func (x *UnsubscribeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsubscribeResponse.ProtoReflect.Descriptor instead.
 func (*UnsubscribeResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{114}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{116}
 }
 
 type EnsureEndpointRequest struct {
@@ -9039,7 +9208,7 @@ type EnsureEndpointRequest struct {
 
 func (x *EnsureEndpointRequest) Reset() {
 	*x = EnsureEndpointRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[115]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9051,7 +9220,7 @@ func (x *EnsureEndpointRequest) String() string {
 func (*EnsureEndpointRequest) ProtoMessage() {}
 
 func (x *EnsureEndpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[115]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9064,7 +9233,7 @@ func (x *EnsureEndpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnsureEndpointRequest.ProtoReflect.Descriptor instead.
 func (*EnsureEndpointRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{115}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *EnsureEndpointRequest) GetName() string {
@@ -9141,7 +9310,7 @@ type EnsureEndpointResponse struct {
 
 func (x *EnsureEndpointResponse) Reset() {
 	*x = EnsureEndpointResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[116]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9153,7 +9322,7 @@ func (x *EnsureEndpointResponse) String() string {
 func (*EnsureEndpointResponse) ProtoMessage() {}
 
 func (x *EnsureEndpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[116]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9166,7 +9335,7 @@ func (x *EnsureEndpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnsureEndpointResponse.ProtoReflect.Descriptor instead.
 func (*EnsureEndpointResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{116}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *EnsureEndpointResponse) GetRevision() uint64 {
@@ -9198,7 +9367,7 @@ type ListClientsRequest struct {
 
 func (x *ListClientsRequest) Reset() {
 	*x = ListClientsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[117]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9210,7 +9379,7 @@ func (x *ListClientsRequest) String() string {
 func (*ListClientsRequest) ProtoMessage() {}
 
 func (x *ListClientsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[117]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9223,7 +9392,7 @@ func (x *ListClientsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListClientsRequest.ProtoReflect.Descriptor instead.
 func (*ListClientsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{117}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{119}
 }
 
 type ListClientsResponse struct {
@@ -9237,7 +9406,7 @@ type ListClientsResponse struct {
 
 func (x *ListClientsResponse) Reset() {
 	*x = ListClientsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[118]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9249,7 +9418,7 @@ func (x *ListClientsResponse) String() string {
 func (*ListClientsResponse) ProtoMessage() {}
 
 func (x *ListClientsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[118]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9262,7 +9431,7 @@ func (x *ListClientsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListClientsResponse.ProtoReflect.Descriptor instead.
 func (*ListClientsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{118}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *ListClientsResponse) GetServer() string {
@@ -9300,7 +9469,7 @@ type ClientInfo struct {
 
 func (x *ClientInfo) Reset() {
 	*x = ClientInfo{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[119]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9312,7 +9481,7 @@ func (x *ClientInfo) String() string {
 func (*ClientInfo) ProtoMessage() {}
 
 func (x *ClientInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[119]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9325,7 +9494,7 @@ func (x *ClientInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientInfo.ProtoReflect.Descriptor instead.
 func (*ClientInfo) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{119}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *ClientInfo) GetProcess() uint64 {
@@ -9384,7 +9553,7 @@ type ClientStream struct {
 
 func (x *ClientStream) Reset() {
 	*x = ClientStream{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[120]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9396,7 +9565,7 @@ func (x *ClientStream) String() string {
 func (*ClientStream) ProtoMessage() {}
 
 func (x *ClientStream) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[120]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9409,7 +9578,7 @@ func (x *ClientStream) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientStream.ProtoReflect.Descriptor instead.
 func (*ClientStream) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{120}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *ClientStream) GetWhat() string {
@@ -9464,7 +9633,7 @@ type DisconnectClientRequest struct {
 
 func (x *DisconnectClientRequest) Reset() {
 	*x = DisconnectClientRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[121]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9476,7 +9645,7 @@ func (x *DisconnectClientRequest) String() string {
 func (*DisconnectClientRequest) ProtoMessage() {}
 
 func (x *DisconnectClientRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[121]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9489,7 +9658,7 @@ func (x *DisconnectClientRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectClientRequest.ProtoReflect.Descriptor instead.
 func (*DisconnectClientRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{121}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *DisconnectClientRequest) GetClient() string {
@@ -9515,7 +9684,7 @@ type DisconnectClientResponse struct {
 
 func (x *DisconnectClientResponse) Reset() {
 	*x = DisconnectClientResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[122]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9527,7 +9696,7 @@ func (x *DisconnectClientResponse) String() string {
 func (*DisconnectClientResponse) ProtoMessage() {}
 
 func (x *DisconnectClientResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[122]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9540,7 +9709,7 @@ func (x *DisconnectClientResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectClientResponse.ProtoReflect.Descriptor instead.
 func (*DisconnectClientResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{122}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *DisconnectClientResponse) GetStreams() uint64 {
@@ -9558,7 +9727,7 @@ type CoreServersRequest struct {
 
 func (x *CoreServersRequest) Reset() {
 	*x = CoreServersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[123]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9570,7 +9739,7 @@ func (x *CoreServersRequest) String() string {
 func (*CoreServersRequest) ProtoMessage() {}
 
 func (x *CoreServersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[123]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9583,7 +9752,7 @@ func (x *CoreServersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoreServersRequest.ProtoReflect.Descriptor instead.
 func (*CoreServersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{123}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{125}
 }
 
 type CoreServersResponse struct {
@@ -9597,7 +9766,7 @@ type CoreServersResponse struct {
 
 func (x *CoreServersResponse) Reset() {
 	*x = CoreServersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[124]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9609,7 +9778,7 @@ func (x *CoreServersResponse) String() string {
 func (*CoreServersResponse) ProtoMessage() {}
 
 func (x *CoreServersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[124]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9622,7 +9791,7 @@ func (x *CoreServersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoreServersResponse.ProtoReflect.Descriptor instead.
 func (*CoreServersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{124}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *CoreServersResponse) GetRevision() uint64 {
@@ -9658,7 +9827,7 @@ type CoreServer struct {
 
 func (x *CoreServer) Reset() {
 	*x = CoreServer{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[125]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9670,7 +9839,7 @@ func (x *CoreServer) String() string {
 func (*CoreServer) ProtoMessage() {}
 
 func (x *CoreServer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[125]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9683,7 +9852,7 @@ func (x *CoreServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoreServer.ProtoReflect.Descriptor instead.
 func (*CoreServer) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{125}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *CoreServer) GetName() string {
@@ -9725,7 +9894,7 @@ type ChangeCoreServersRequest struct {
 
 func (x *ChangeCoreServersRequest) Reset() {
 	*x = ChangeCoreServersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[126]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9737,7 +9906,7 @@ func (x *ChangeCoreServersRequest) String() string {
 func (*ChangeCoreServersRequest) ProtoMessage() {}
 
 func (x *ChangeCoreServersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[126]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9750,7 +9919,7 @@ func (x *ChangeCoreServersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeCoreServersRequest.ProtoReflect.Descriptor instead.
 func (*ChangeCoreServersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{126}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *ChangeCoreServersRequest) GetServers() []string {
@@ -9783,7 +9952,7 @@ type ChangeCoreServersResponse struct {
 
 func (x *ChangeCoreServersResponse) Reset() {
 	*x = ChangeCoreServersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[127]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9795,7 +9964,7 @@ func (x *ChangeCoreServersResponse) String() string {
 func (*ChangeCoreServersResponse) ProtoMessage() {}
 
 func (x *ChangeCoreServersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[127]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9808,7 +9977,7 @@ func (x *ChangeCoreServersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeCoreServersResponse.ProtoReflect.Descriptor instead.
 func (*ChangeCoreServersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{127}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *ChangeCoreServersResponse) GetRevision() uint64 {
@@ -9829,7 +9998,7 @@ type RemoveServerRequest struct {
 
 func (x *RemoveServerRequest) Reset() {
 	*x = RemoveServerRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[128]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9841,7 +10010,7 @@ func (x *RemoveServerRequest) String() string {
 func (*RemoveServerRequest) ProtoMessage() {}
 
 func (x *RemoveServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[128]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9854,7 +10023,7 @@ func (x *RemoveServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServerRequest.ProtoReflect.Descriptor instead.
 func (*RemoveServerRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{128}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *RemoveServerRequest) GetServer() string {
@@ -9887,7 +10056,7 @@ type RemoveServerResponse struct {
 
 func (x *RemoveServerResponse) Reset() {
 	*x = RemoveServerResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[129]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9899,7 +10068,7 @@ func (x *RemoveServerResponse) String() string {
 func (*RemoveServerResponse) ProtoMessage() {}
 
 func (x *RemoveServerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[129]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9912,7 +10081,7 @@ func (x *RemoveServerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServerResponse.ProtoReflect.Descriptor instead.
 func (*RemoveServerResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{129}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *RemoveServerResponse) GetRemoved() bool {
@@ -9931,7 +10100,7 @@ type RaiseLevelRequest struct {
 
 func (x *RaiseLevelRequest) Reset() {
 	*x = RaiseLevelRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[130]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9943,7 +10112,7 @@ func (x *RaiseLevelRequest) String() string {
 func (*RaiseLevelRequest) ProtoMessage() {}
 
 func (x *RaiseLevelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[130]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9956,7 +10125,7 @@ func (x *RaiseLevelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseLevelRequest.ProtoReflect.Descriptor instead.
 func (*RaiseLevelRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{130}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *RaiseLevelRequest) GetCluster() string {
@@ -9976,7 +10145,7 @@ type RaiseLevelResponse struct {
 
 func (x *RaiseLevelResponse) Reset() {
 	*x = RaiseLevelResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[131]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9988,7 +10157,7 @@ func (x *RaiseLevelResponse) String() string {
 func (*RaiseLevelResponse) ProtoMessage() {}
 
 func (x *RaiseLevelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[131]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10001,7 +10170,7 @@ func (x *RaiseLevelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseLevelResponse.ProtoReflect.Descriptor instead.
 func (*RaiseLevelResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{131}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *RaiseLevelResponse) GetBefore() uint32 {
@@ -10030,7 +10199,7 @@ type PutUserRequest struct {
 
 func (x *PutUserRequest) Reset() {
 	*x = PutUserRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[132]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10042,7 +10211,7 @@ func (x *PutUserRequest) String() string {
 func (*PutUserRequest) ProtoMessage() {}
 
 func (x *PutUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[132]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10055,7 +10224,7 @@ func (x *PutUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutUserRequest.ProtoReflect.Descriptor instead.
 func (*PutUserRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{132}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *PutUserRequest) GetName() string {
@@ -10095,7 +10264,7 @@ type PutUserResponse struct {
 
 func (x *PutUserResponse) Reset() {
 	*x = PutUserResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[133]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10107,7 +10276,7 @@ func (x *PutUserResponse) String() string {
 func (*PutUserResponse) ProtoMessage() {}
 
 func (x *PutUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[133]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10120,7 +10289,7 @@ func (x *PutUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutUserResponse.ProtoReflect.Descriptor instead.
 func (*PutUserResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{133}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *PutUserResponse) GetDefined() bool {
@@ -10139,7 +10308,7 @@ type RemoveUserRequest struct {
 
 func (x *RemoveUserRequest) Reset() {
 	*x = RemoveUserRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[134]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10151,7 +10320,7 @@ func (x *RemoveUserRequest) String() string {
 func (*RemoveUserRequest) ProtoMessage() {}
 
 func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[134]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10164,7 +10333,7 @@ func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserRequest.ProtoReflect.Descriptor instead.
 func (*RemoveUserRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{134}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *RemoveUserRequest) GetName() string {
@@ -10182,7 +10351,7 @@ type RemoveUserResponse struct {
 
 func (x *RemoveUserResponse) Reset() {
 	*x = RemoveUserResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[135]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10194,7 +10363,7 @@ func (x *RemoveUserResponse) String() string {
 func (*RemoveUserResponse) ProtoMessage() {}
 
 func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[135]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10207,7 +10376,7 @@ func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserResponse.ProtoReflect.Descriptor instead.
 func (*RemoveUserResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{135}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{137}
 }
 
 type ListUsersRequest struct {
@@ -10218,7 +10387,7 @@ type ListUsersRequest struct {
 
 func (x *ListUsersRequest) Reset() {
 	*x = ListUsersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[136]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10230,7 +10399,7 @@ func (x *ListUsersRequest) String() string {
 func (*ListUsersRequest) ProtoMessage() {}
 
 func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[136]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10243,7 +10412,7 @@ func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersRequest.ProtoReflect.Descriptor instead.
 func (*ListUsersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{136}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{138}
 }
 
 type ListUsersResponse struct {
@@ -10256,7 +10425,7 @@ type ListUsersResponse struct {
 
 func (x *ListUsersResponse) Reset() {
 	*x = ListUsersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[137]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10268,7 +10437,7 @@ func (x *ListUsersResponse) String() string {
 func (*ListUsersResponse) ProtoMessage() {}
 
 func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[137]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10281,7 +10450,7 @@ func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersResponse.ProtoReflect.Descriptor instead.
 func (*ListUsersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{137}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *ListUsersResponse) GetUsers() []*User {
@@ -10309,7 +10478,7 @@ type User struct {
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10321,7 +10490,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10334,7 +10503,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{138}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *User) GetName() string {
@@ -10366,7 +10535,7 @@ type ExportUsersRequest struct {
 
 func (x *ExportUsersRequest) Reset() {
 	*x = ExportUsersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10378,7 +10547,7 @@ func (x *ExportUsersRequest) String() string {
 func (*ExportUsersRequest) ProtoMessage() {}
 
 func (x *ExportUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10391,7 +10560,7 @@ func (x *ExportUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportUsersRequest.ProtoReflect.Descriptor instead.
 func (*ExportUsersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{139}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{141}
 }
 
 type ExportUsersResponse struct {
@@ -10403,7 +10572,7 @@ type ExportUsersResponse struct {
 
 func (x *ExportUsersResponse) Reset() {
 	*x = ExportUsersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10415,7 +10584,7 @@ func (x *ExportUsersResponse) String() string {
 func (*ExportUsersResponse) ProtoMessage() {}
 
 func (x *ExportUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10428,7 +10597,7 @@ func (x *ExportUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportUsersResponse.ProtoReflect.Descriptor instead.
 func (*ExportUsersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{140}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *ExportUsersResponse) GetUsers() []*UserHash {
@@ -10448,7 +10617,7 @@ type UserHash struct {
 
 func (x *UserHash) Reset() {
 	*x = UserHash{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10460,7 +10629,7 @@ func (x *UserHash) String() string {
 func (*UserHash) ProtoMessage() {}
 
 func (x *UserHash) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10473,7 +10642,7 @@ func (x *UserHash) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserHash.ProtoReflect.Descriptor instead.
 func (*UserHash) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{141}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *UserHash) GetName() string {
@@ -10499,7 +10668,7 @@ type StopServerRequest struct {
 
 func (x *StopServerRequest) Reset() {
 	*x = StopServerRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10511,7 +10680,7 @@ func (x *StopServerRequest) String() string {
 func (*StopServerRequest) ProtoMessage() {}
 
 func (x *StopServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10524,7 +10693,7 @@ func (x *StopServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopServerRequest.ProtoReflect.Descriptor instead.
 func (*StopServerRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{142}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *StopServerRequest) GetServer() string {
@@ -10542,7 +10711,7 @@ type StopServerResponse struct {
 
 func (x *StopServerResponse) Reset() {
 	*x = StopServerResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10554,7 +10723,7 @@ func (x *StopServerResponse) String() string {
 func (*StopServerResponse) ProtoMessage() {}
 
 func (x *StopServerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10567,19 +10736,21 @@ func (x *StopServerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopServerResponse.ProtoReflect.Descriptor instead.
 func (*StopServerResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{143}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{145}
 }
 
 type StatusRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ProcessOnly   bool                   `protobuf:"varint,1,opt,name=process_only,json=processOnly,proto3" json:"process_only,omitempty"` // leave the clusters out: cheap to ask often
+	LedOnly       bool                   `protobuf:"varint,2,opt,name=led_only,json=ledOnly,proto3" json:"led_only,omitempty"`             // describe only the stores of clusters that the answering server leads
+	OmitIdle      bool                   `protobuf:"varint,3,opt,name=omit_idle,json=omitIdle,proto3" json:"omit_idle,omitempty"`          // leave out stores without messages, and durables without pending ones
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10591,7 +10762,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10604,12 +10775,26 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{144}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *StatusRequest) GetProcessOnly() bool {
 	if x != nil {
 		return x.ProcessOnly
+	}
+	return false
+}
+
+func (x *StatusRequest) GetLedOnly() bool {
+	if x != nil {
+		return x.LedOnly
+	}
+	return false
+}
+
+func (x *StatusRequest) GetOmitIdle() bool {
+	if x != nil {
+		return x.OmitIdle
 	}
 	return false
 }
@@ -10637,7 +10822,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10649,7 +10834,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10662,7 +10847,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{145}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *StatusResponse) GetRealm() string {
@@ -10781,7 +10966,7 @@ type ReadOnly struct {
 
 func (x *ReadOnly) Reset() {
 	*x = ReadOnly{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10793,7 +10978,7 @@ func (x *ReadOnly) String() string {
 func (*ReadOnly) ProtoMessage() {}
 
 func (x *ReadOnly) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10806,7 +10991,7 @@ func (x *ReadOnly) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOnly.ProtoReflect.Descriptor instead.
 func (*ReadOnly) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{146}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *ReadOnly) GetUntil() string {
@@ -10832,14 +11017,18 @@ type ProcessStatus struct {
 	AllocatedObjects uint64                 `protobuf:"varint,4,opt,name=allocated_objects,json=allocatedObjects,proto3" json:"allocated_objects,omitempty"` // on the heap
 	AllocatedBytes   uint64                 `protobuf:"varint,5,opt,name=allocated_bytes,json=allocatedBytes,proto3" json:"allocated_bytes,omitempty"`
 	GcCycles         uint64                 `protobuf:"varint,6,opt,name=gc_cycles,json=gcCycles,proto3" json:"gc_cycles,omitempty"`
-	Goroutines       uint64                 `protobuf:"varint,7,opt,name=goroutines,proto3" json:"goroutines,omitempty"` // at present
+	Goroutines       uint64                 `protobuf:"varint,7,opt,name=goroutines,proto3" json:"goroutines,omitempty"`                                       // at present
+	MemoryBytes      uint64                 `protobuf:"varint,8,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`                  // resident, at present
+	MemoryLimitBytes uint64                 `protobuf:"varint,9,opt,name=memory_limit_bytes,json=memoryLimitBytes,proto3" json:"memory_limit_bytes,omitempty"` // of its control group, or else of the machine; 0: not known
+	DiskBytes        uint64                 `protobuf:"varint,10,opt,name=disk_bytes,json=diskBytes,proto3" json:"disk_bytes,omitempty"`                       // of the file system with the data directory; 0: not known
+	DiskFreeBytes    uint64                 `protobuf:"varint,11,opt,name=disk_free_bytes,json=diskFreeBytes,proto3" json:"disk_free_bytes,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
 
 func (x *ProcessStatus) Reset() {
 	*x = ProcessStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10851,7 +11040,7 @@ func (x *ProcessStatus) String() string {
 func (*ProcessStatus) ProtoMessage() {}
 
 func (x *ProcessStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10864,7 +11053,7 @@ func (x *ProcessStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessStatus.ProtoReflect.Descriptor instead.
 func (*ProcessStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{147}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *ProcessStatus) GetIncarnation() uint64 {
@@ -10916,6 +11105,34 @@ func (x *ProcessStatus) GetGoroutines() uint64 {
 	return 0
 }
 
+func (x *ProcessStatus) GetMemoryBytes() uint64 {
+	if x != nil {
+		return x.MemoryBytes
+	}
+	return 0
+}
+
+func (x *ProcessStatus) GetMemoryLimitBytes() uint64 {
+	if x != nil {
+		return x.MemoryLimitBytes
+	}
+	return 0
+}
+
+func (x *ProcessStatus) GetDiskBytes() uint64 {
+	if x != nil {
+		return x.DiskBytes
+	}
+	return 0
+}
+
+func (x *ProcessStatus) GetDiskFreeBytes() uint64 {
+	if x != nil {
+		return x.DiskFreeBytes
+	}
+	return 0
+}
+
 type ServerStatus struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -10933,7 +11150,7 @@ type ServerStatus struct {
 
 func (x *ServerStatus) Reset() {
 	*x = ServerStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10945,7 +11162,7 @@ func (x *ServerStatus) String() string {
 func (*ServerStatus) ProtoMessage() {}
 
 func (x *ServerStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10958,7 +11175,7 @@ func (x *ServerStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServerStatus.ProtoReflect.Descriptor instead.
 func (*ServerStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{148}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *ServerStatus) GetId() uint64 {
@@ -11049,7 +11266,7 @@ type ClusterStatus struct {
 
 func (x *ClusterStatus) Reset() {
 	*x = ClusterStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11061,7 +11278,7 @@ func (x *ClusterStatus) String() string {
 func (*ClusterStatus) ProtoMessage() {}
 
 func (x *ClusterStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11074,7 +11291,7 @@ func (x *ClusterStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatus.ProtoReflect.Descriptor instead.
 func (*ClusterStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{149}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *ClusterStatus) GetId() uint64 {
@@ -11210,7 +11427,7 @@ type OldState struct {
 
 func (x *OldState) Reset() {
 	*x = OldState{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11222,7 +11439,7 @@ func (x *OldState) String() string {
 func (*OldState) ProtoMessage() {}
 
 func (x *OldState) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11235,7 +11452,7 @@ func (x *OldState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OldState.ProtoReflect.Descriptor instead.
 func (*OldState) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{150}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *OldState) GetFile() string {
@@ -11302,7 +11519,7 @@ type ServiceStatus struct {
 
 func (x *ServiceStatus) Reset() {
 	*x = ServiceStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11314,7 +11531,7 @@ func (x *ServiceStatus) String() string {
 func (*ServiceStatus) ProtoMessage() {}
 
 func (x *ServiceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11327,7 +11544,7 @@ func (x *ServiceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceStatus.ProtoReflect.Descriptor instead.
 func (*ServiceStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{151}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *ServiceStatus) GetName() string {
@@ -11429,22 +11646,24 @@ func (x *ServiceStatus) GetReader() bool {
 }
 
 type StoreStatus struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Messages      uint64                 `protobuf:"varint,2,opt,name=messages,proto3" json:"messages,omitempty"`
-	Bytes         uint64                 `protobuf:"varint,3,opt,name=bytes,proto3" json:"bytes,omitempty"`
-	FirstId       uint64                 `protobuf:"varint,4,opt,name=first_id,json=firstId,proto3" json:"first_id,omitempty"`
-	LastId        uint64                 `protobuf:"varint,5,opt,name=last_id,json=lastId,proto3" json:"last_id,omitempty"`
-	Durables      []*DurableStatus       `protobuf:"bytes,6,rep,name=durables,proto3" json:"durables,omitempty"`
-	ReadOnly      *ReadOnly              `protobuf:"bytes,20,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"` // set if nothing can be published, as the answering server's own replica knows
-	Retained      uint64                 `protobuf:"varint,21,opt,name=retained,proto3" json:"retained,omitempty"`                // messages that the store keeps, wanted or not
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Name            string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Messages        uint64                 `protobuf:"varint,2,opt,name=messages,proto3" json:"messages,omitempty"`
+	Bytes           uint64                 `protobuf:"varint,3,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	FirstId         uint64                 `protobuf:"varint,4,opt,name=first_id,json=firstId,proto3" json:"first_id,omitempty"`
+	LastId          uint64                 `protobuf:"varint,5,opt,name=last_id,json=lastId,proto3" json:"last_id,omitempty"`
+	Durables        []*DurableStatus       `protobuf:"bytes,6,rep,name=durables,proto3" json:"durables,omitempty"`
+	ReadOnly        *ReadOnly              `protobuf:"bytes,20,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`                         // set if nothing can be published, as the answering server's own replica knows
+	Retained        uint64                 `protobuf:"varint,21,opt,name=retained,proto3" json:"retained,omitempty"`                                        // messages that the store keeps, wanted or not
+	DeadLetters     uint64                 `protobuf:"varint,22,opt,name=dead_letters,json=deadLetters,proto3" json:"dead_letters,omitempty"`               // that a dead-letter store holds
+	NewestLetterAge int64                  `protobuf:"varint,23,opt,name=newest_letter_age,json=newestLetterAge,proto3" json:"newest_letter_age,omitempty"` // ns since the last of them arrived
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *StoreStatus) Reset() {
 	*x = StoreStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11456,7 +11675,7 @@ func (x *StoreStatus) String() string {
 func (*StoreStatus) ProtoMessage() {}
 
 func (x *StoreStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11469,7 +11688,7 @@ func (x *StoreStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreStatus.ProtoReflect.Descriptor instead.
 func (*StoreStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{152}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *StoreStatus) GetName() string {
@@ -11528,17 +11747,32 @@ func (x *StoreStatus) GetRetained() uint64 {
 	return 0
 }
 
+func (x *StoreStatus) GetDeadLetters() uint64 {
+	if x != nil {
+		return x.DeadLetters
+	}
+	return 0
+}
+
+func (x *StoreStatus) GetNewestLetterAge() int64 {
+	if x != nil {
+		return x.NewestLetterAge
+	}
+	return 0
+}
+
 type StatsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Durables      uint32                 `protobuf:"varint,1,opt,name=durables,proto3" json:"durables,omitempty"` // at most so many of each store, the busiest first; the limit is 1000
 	Store         string                 `protobuf:"bytes,2,opt,name=store,proto3" json:"store,omitempty"`        // only this store; empty: all
+	Sum           bool                   `protobuf:"varint,3,opt,name=sum,proto3" json:"sum,omitempty"`           // each cluster has one store without a name and durables: the sum of its stores
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StatsRequest) Reset() {
 	*x = StatsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11550,7 +11784,7 @@ func (x *StatsRequest) String() string {
 func (*StatsRequest) ProtoMessage() {}
 
 func (x *StatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11563,7 +11797,7 @@ func (x *StatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsRequest.ProtoReflect.Descriptor instead.
 func (*StatsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{153}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *StatsRequest) GetDurables() uint32 {
@@ -11580,6 +11814,13 @@ func (x *StatsRequest) GetStore() string {
 	return ""
 }
 
+func (x *StatsRequest) GetSum() bool {
+	if x != nil {
+		return x.Sum
+	}
+	return false
+}
+
 type StatsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Server        string                 `protobuf:"bytes,1,opt,name=server,proto3" json:"server,omitempty"`     // who answers
@@ -11591,7 +11832,7 @@ type StatsResponse struct {
 
 func (x *StatsResponse) Reset() {
 	*x = StatsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11603,7 +11844,7 @@ func (x *StatsResponse) String() string {
 func (*StatsResponse) ProtoMessage() {}
 
 func (x *StatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11616,7 +11857,7 @@ func (x *StatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse.ProtoReflect.Descriptor instead.
 func (*StatsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{154}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *StatsResponse) GetServer() string {
@@ -11656,7 +11897,7 @@ type ClusterStats struct {
 
 func (x *ClusterStats) Reset() {
 	*x = ClusterStats{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11668,7 +11909,7 @@ func (x *ClusterStats) String() string {
 func (*ClusterStats) ProtoMessage() {}
 
 func (x *ClusterStats) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11681,7 +11922,7 @@ func (x *ClusterStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStats.ProtoReflect.Descriptor instead.
 func (*ClusterStats) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{155}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *ClusterStats) GetName() string {
@@ -11753,7 +11994,7 @@ type ServiceLag struct {
 
 func (x *ServiceLag) Reset() {
 	*x = ServiceLag{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11765,7 +12006,7 @@ func (x *ServiceLag) String() string {
 func (*ServiceLag) ProtoMessage() {}
 
 func (x *ServiceLag) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11778,7 +12019,7 @@ func (x *ServiceLag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceLag.ProtoReflect.Descriptor instead.
 func (*ServiceLag) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{156}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *ServiceLag) GetName() string {
@@ -11825,7 +12066,7 @@ type StoreStats struct {
 
 func (x *StoreStats) Reset() {
 	*x = StoreStats{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11837,7 +12078,7 @@ func (x *StoreStats) String() string {
 func (*StoreStats) ProtoMessage() {}
 
 func (x *StoreStats) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11850,7 +12091,7 @@ func (x *StoreStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreStats.ProtoReflect.Descriptor instead.
 func (*StoreStats) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{157}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *StoreStats) GetName() string {
@@ -11920,7 +12161,7 @@ type DurableStats struct {
 
 func (x *DurableStats) Reset() {
 	*x = DurableStats{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11932,7 +12173,7 @@ func (x *DurableStats) String() string {
 func (*DurableStats) ProtoMessage() {}
 
 func (x *DurableStats) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11945,7 +12186,7 @@ func (x *DurableStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DurableStats.ProtoReflect.Descriptor instead.
 func (*DurableStats) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{158}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *DurableStats) GetName() string {
@@ -11989,7 +12230,7 @@ type Flow struct {
 
 func (x *Flow) Reset() {
 	*x = Flow{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[159]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12001,7 +12242,7 @@ func (x *Flow) String() string {
 func (*Flow) ProtoMessage() {}
 
 func (x *Flow) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[159]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12014,7 +12255,7 @@ func (x *Flow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flow.ProtoReflect.Descriptor instead.
 func (*Flow) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{159}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *Flow) GetPending() uint64 {
@@ -12109,7 +12350,7 @@ type LetterFilter struct {
 
 func (x *LetterFilter) Reset() {
 	*x = LetterFilter{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[160]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12121,7 +12362,7 @@ func (x *LetterFilter) String() string {
 func (*LetterFilter) ProtoMessage() {}
 
 func (x *LetterFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[160]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12134,7 +12375,7 @@ func (x *LetterFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LetterFilter.ProtoReflect.Descriptor instead.
 func (*LetterFilter) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{160}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *LetterFilter) GetStore() string {
@@ -12191,7 +12432,7 @@ type DeadLettersRequest struct {
 
 func (x *DeadLettersRequest) Reset() {
 	*x = DeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[161]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12203,7 +12444,7 @@ func (x *DeadLettersRequest) String() string {
 func (*DeadLettersRequest) ProtoMessage() {}
 
 func (x *DeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[161]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12216,7 +12457,7 @@ func (x *DeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*DeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{161}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *DeadLettersRequest) GetStore() string {
@@ -12259,7 +12500,7 @@ type DeadLettersResponse struct {
 
 func (x *DeadLettersResponse) Reset() {
 	*x = DeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[162]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12271,7 +12512,7 @@ func (x *DeadLettersResponse) String() string {
 func (*DeadLettersResponse) ProtoMessage() {}
 
 func (x *DeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[162]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12284,7 +12525,7 @@ func (x *DeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*DeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{162}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *DeadLettersResponse) GetLetters() []*DeadLetter {
@@ -12334,7 +12575,7 @@ type DeadLetter struct {
 
 func (x *DeadLetter) Reset() {
 	*x = DeadLetter{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[163]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12346,7 +12587,7 @@ func (x *DeadLetter) String() string {
 func (*DeadLetter) ProtoMessage() {}
 
 func (x *DeadLetter) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[163]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12359,7 +12600,7 @@ func (x *DeadLetter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetter.ProtoReflect.Descriptor instead.
 func (*DeadLetter) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{163}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *DeadLetter) GetId() uint64 {
@@ -12450,7 +12691,7 @@ type RedriveDeadLettersRequest struct {
 
 func (x *RedriveDeadLettersRequest) Reset() {
 	*x = RedriveDeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12462,7 +12703,7 @@ func (x *RedriveDeadLettersRequest) String() string {
 func (*RedriveDeadLettersRequest) ProtoMessage() {}
 
 func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12475,7 +12716,7 @@ func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{164}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *RedriveDeadLettersRequest) GetStore() string {
@@ -12511,7 +12752,7 @@ type RedriveDeadLettersResponse struct {
 
 func (x *RedriveDeadLettersResponse) Reset() {
 	*x = RedriveDeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12523,7 +12764,7 @@ func (x *RedriveDeadLettersResponse) String() string {
 func (*RedriveDeadLettersResponse) ProtoMessage() {}
 
 func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12536,7 +12777,7 @@ func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{165}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *RedriveDeadLettersResponse) GetLetters() uint64 {
@@ -12579,7 +12820,7 @@ type LostOrigin struct {
 
 func (x *LostOrigin) Reset() {
 	*x = LostOrigin{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12591,7 +12832,7 @@ func (x *LostOrigin) String() string {
 func (*LostOrigin) ProtoMessage() {}
 
 func (x *LostOrigin) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12604,7 +12845,7 @@ func (x *LostOrigin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostOrigin.ProtoReflect.Descriptor instead.
 func (*LostOrigin) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{166}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *LostOrigin) GetStore() string {
@@ -12638,7 +12879,7 @@ type PurgeDeadLettersRequest struct {
 
 func (x *PurgeDeadLettersRequest) Reset() {
 	*x = PurgeDeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12650,7 +12891,7 @@ func (x *PurgeDeadLettersRequest) String() string {
 func (*PurgeDeadLettersRequest) ProtoMessage() {}
 
 func (x *PurgeDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12663,7 +12904,7 @@ func (x *PurgeDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*PurgeDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{167}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *PurgeDeadLettersRequest) GetStore() string {
@@ -12691,7 +12932,7 @@ type PurgeDeadLettersResponse struct {
 
 func (x *PurgeDeadLettersResponse) Reset() {
 	*x = PurgeDeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12703,7 +12944,7 @@ func (x *PurgeDeadLettersResponse) String() string {
 func (*PurgeDeadLettersResponse) ProtoMessage() {}
 
 func (x *PurgeDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12716,7 +12957,7 @@ func (x *PurgeDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*PurgeDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{168}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *PurgeDeadLettersResponse) GetLetters() uint64 {
@@ -12757,13 +12998,14 @@ type DurableStatus struct {
 	Delayed             uint64                 `protobuf:"varint,50,opt,name=delayed,proto3" json:"delayed,omitempty"`                                                                           // of pending, as in Flow
 	NonpersistentMissed uint64                 `protobuf:"varint,40,opt,name=nonpersistent_missed,json=nonpersistentMissed,proto3" json:"nonpersistent_missed,omitempty"`                        // messages that were not stored, and for which its subscribers had no credit, since this leader leads
 	StuckKeys           *StuckKeys             `protobuf:"bytes,60,opt,name=stuck_keys,json=stuckKeys,proto3" json:"stuck_keys,omitempty"`                                                       // of a durable with key_order, on the leader; absent if no key is stuck
+	OldestDueAge        int64                  `protobuf:"varint,51,opt,name=oldest_due_age,json=oldestDueAge,proto3" json:"oldest_due_age,omitempty"`                                           // as in Flow
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
 }
 
 func (x *DurableStatus) Reset() {
 	*x = DurableStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12775,7 +13017,7 @@ func (x *DurableStatus) String() string {
 func (*DurableStatus) ProtoMessage() {}
 
 func (x *DurableStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12788,7 +13030,7 @@ func (x *DurableStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DurableStatus.ProtoReflect.Descriptor instead.
 func (*DurableStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{169}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *DurableStatus) GetName() string {
@@ -12896,6 +13138,13 @@ func (x *DurableStatus) GetStuckKeys() *StuckKeys {
 	return nil
 }
 
+func (x *DurableStatus) GetOldestDueAge() int64 {
+	if x != nil {
+		return x.OldestDueAge
+	}
+	return 0
+}
+
 // A key is stuck if its first message was delivered and stays unacknowledged, while others wait behind it.
 type StuckKeys struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -12911,7 +13160,7 @@ type StuckKeys struct {
 
 func (x *StuckKeys) Reset() {
 	*x = StuckKeys{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12923,7 +13172,7 @@ func (x *StuckKeys) String() string {
 func (*StuckKeys) ProtoMessage() {}
 
 func (x *StuckKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12936,7 +13185,7 @@ func (x *StuckKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StuckKeys.ProtoReflect.Descriptor instead.
 func (*StuckKeys) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{170}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *StuckKeys) GetCount() uint64 {
@@ -12993,7 +13242,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13005,7 +13254,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13018,7 +13267,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{171}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *EventsRequest) GetIncarnation() uint64 {
@@ -13063,7 +13312,7 @@ type EventsResponse struct {
 
 func (x *EventsResponse) Reset() {
 	*x = EventsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13075,7 +13324,7 @@ func (x *EventsResponse) String() string {
 func (*EventsResponse) ProtoMessage() {}
 
 func (x *EventsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13088,7 +13337,7 @@ func (x *EventsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsResponse.ProtoReflect.Descriptor instead.
 func (*EventsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{172}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *EventsResponse) GetServer() string {
@@ -13148,7 +13397,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13160,7 +13409,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13173,7 +13422,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{173}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *Event) GetSequence() uint64 {
@@ -13233,7 +13482,7 @@ type LogLevelsRequest struct {
 
 func (x *LogLevelsRequest) Reset() {
 	*x = LogLevelsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13245,7 +13494,7 @@ func (x *LogLevelsRequest) String() string {
 func (*LogLevelsRequest) ProtoMessage() {}
 
 func (x *LogLevelsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13258,7 +13507,7 @@ func (x *LogLevelsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevelsRequest.ProtoReflect.Descriptor instead.
 func (*LogLevelsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{174}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{176}
 }
 
 type SetLogLevelsRequest struct {
@@ -13272,7 +13521,7 @@ type SetLogLevelsRequest struct {
 
 func (x *SetLogLevelsRequest) Reset() {
 	*x = SetLogLevelsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13284,7 +13533,7 @@ func (x *SetLogLevelsRequest) String() string {
 func (*SetLogLevelsRequest) ProtoMessage() {}
 
 func (x *SetLogLevelsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13297,7 +13546,7 @@ func (x *SetLogLevelsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLogLevelsRequest.ProtoReflect.Descriptor instead.
 func (*SetLogLevelsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{175}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *SetLogLevelsRequest) GetLevels() string {
@@ -13331,7 +13580,7 @@ type LogLevelsResponse struct {
 
 func (x *LogLevelsResponse) Reset() {
 	*x = LogLevelsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13343,7 +13592,7 @@ func (x *LogLevelsResponse) String() string {
 func (*LogLevelsResponse) ProtoMessage() {}
 
 func (x *LogLevelsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13356,7 +13605,7 @@ func (x *LogLevelsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevelsResponse.ProtoReflect.Descriptor instead.
 func (*LogLevelsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{176}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *LogLevelsResponse) GetServer() string {
@@ -13385,7 +13634,7 @@ type LogLevel struct {
 
 func (x *LogLevel) Reset() {
 	*x = LogLevel{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13397,7 +13646,7 @@ func (x *LogLevel) String() string {
 func (*LogLevel) ProtoMessage() {}
 
 func (x *LogLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13410,7 +13659,7 @@ func (x *LogLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevel.ProtoReflect.Descriptor instead.
 func (*LogLevel) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{177}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *LogLevel) GetComponent() string {
@@ -13449,7 +13698,7 @@ type DiagnoseRequest struct {
 
 func (x *DiagnoseRequest) Reset() {
 	*x = DiagnoseRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13461,7 +13710,7 @@ func (x *DiagnoseRequest) String() string {
 func (*DiagnoseRequest) ProtoMessage() {}
 
 func (x *DiagnoseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13474,7 +13723,7 @@ func (x *DiagnoseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnoseRequest.ProtoReflect.Descriptor instead.
 func (*DiagnoseRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{178}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{180}
 }
 
 type DiagnoseResponse struct {
@@ -13502,7 +13751,7 @@ type DiagnoseResponse struct {
 
 func (x *DiagnoseResponse) Reset() {
 	*x = DiagnoseResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13514,7 +13763,7 @@ func (x *DiagnoseResponse) String() string {
 func (*DiagnoseResponse) ProtoMessage() {}
 
 func (x *DiagnoseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13527,7 +13776,7 @@ func (x *DiagnoseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnoseResponse.ProtoReflect.Descriptor instead.
 func (*DiagnoseResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{179}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *DiagnoseResponse) GetServer() string {
@@ -13661,7 +13910,7 @@ type DiagnosedListener struct {
 
 func (x *DiagnosedListener) Reset() {
 	*x = DiagnosedListener{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13673,7 +13922,7 @@ func (x *DiagnosedListener) String() string {
 func (*DiagnosedListener) ProtoMessage() {}
 
 func (x *DiagnosedListener) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13686,7 +13935,7 @@ func (x *DiagnosedListener) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnosedListener.ProtoReflect.Descriptor instead.
 func (*DiagnosedListener) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{180}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *DiagnosedListener) GetName() string {
@@ -13727,7 +13976,7 @@ type DiagnosedCertificate struct {
 
 func (x *DiagnosedCertificate) Reset() {
 	*x = DiagnosedCertificate{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13739,7 +13988,7 @@ func (x *DiagnosedCertificate) String() string {
 func (*DiagnosedCertificate) ProtoMessage() {}
 
 func (x *DiagnosedCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13752,7 +14001,7 @@ func (x *DiagnosedCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnosedCertificate.ProtoReflect.Descriptor instead.
 func (*DiagnosedCertificate) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{181}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *DiagnosedCertificate) GetFile() string {
@@ -13783,7 +14032,7 @@ type DiagnosedPeer struct {
 
 func (x *DiagnosedPeer) Reset() {
 	*x = DiagnosedPeer{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13795,7 +14044,7 @@ func (x *DiagnosedPeer) String() string {
 func (*DiagnosedPeer) ProtoMessage() {}
 
 func (x *DiagnosedPeer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13808,7 +14057,7 @@ func (x *DiagnosedPeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnosedPeer.ProtoReflect.Descriptor instead.
 func (*DiagnosedPeer) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{182}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *DiagnosedPeer) GetName() string {
@@ -13865,7 +14114,7 @@ type Transaction_Post struct {
 
 func (x *Transaction_Post) Reset() {
 	*x = Transaction_Post{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13877,7 +14126,7 @@ func (x *Transaction_Post) String() string {
 func (*Transaction_Post) ProtoMessage() {}
 
 func (x *Transaction_Post) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13930,7 +14179,7 @@ type Transaction_Acked struct {
 
 func (x *Transaction_Acked) Reset() {
 	*x = Transaction_Acked{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13942,7 +14191,7 @@ func (x *Transaction_Acked) String() string {
 func (*Transaction_Acked) ProtoMessage() {}
 
 func (x *Transaction_Acked) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14012,7 +14261,7 @@ type Transaction_Keys struct {
 
 func (x *Transaction_Keys) Reset() {
 	*x = Transaction_Keys{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14024,7 +14273,7 @@ func (x *Transaction_Keys) String() string {
 func (*Transaction_Keys) ProtoMessage() {}
 
 func (x *Transaction_Keys) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14078,7 +14327,7 @@ type Transaction_Condition struct {
 
 func (x *Transaction_Condition) Reset() {
 	*x = Transaction_Condition{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14090,7 +14339,7 @@ func (x *Transaction_Condition) String() string {
 func (*Transaction_Condition) ProtoMessage() {}
 
 func (x *Transaction_Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14592,7 +14841,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"messageTtl\"H\n" +
 	"\aSettled\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x04R\x05token\x12'\n" +
-	"\x05error\x18\x02 \x01(\v2\x11.perdure.v1.ErrorR\x05error\"\xab\x02\n" +
+	"\x05error\x18\x02 \x01(\v2\x11.perdure.v1.ErrorR\x05error\"\xbf\x02\n" +
 	"\rBrowseRequest\x12\x1a\n" +
 	"\bendpoint\x18\x01 \x01(\tR\bendpoint\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -14605,13 +14854,14 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\bstale_ms\x18\b \x01(\x04R\astaleMs\x12\x19\n" +
 	"\buntil_id\x18\t \x01(\x04R\auntilId\x12\x18\n" +
 	"\alineage\x18\n" +
-	" \x01(\x06R\alineage\x12\x18\n" +
+	" \x01(\x06R\alineage\x12\x12\n" +
+	"\x04free\x18\v \x01(\bR\x04free\x12\x18\n" +
 	"\aprocess\x18\x14 \x01(\x04R\aprocess\"\xa3\x01\n" +
 	"\x0eBrowseResponse\x120\n" +
 	"\x06opened\x18\x01 \x01(\v2\x18.perdure.v1.BrowseOpenedR\x06opened\x12\x17\n" +
 	"\anext_id\x18\x02 \x01(\x04R\x06nextId\x120\n" +
 	"\bdelivery\x18\x03 \x01(\v2\x14.perdure.v1.DeliveryR\bdelivery\x12\x14\n" +
-	"\x05batch\x18\x0f \x01(\fR\x05batch\"\xd9\x01\n" +
+	"\x05batch\x18\x0f \x01(\fR\x05batch\"\xed\x01\n" +
 	"\fBrowseOpened\x12\x16\n" +
 	"\x06server\x18\x01 \x01(\tR\x06server\x12\x14\n" +
 	"\x05store\x18\x02 \x01(\tR\x05store\x12\x17\n" +
@@ -14620,7 +14870,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\fheartbeat_ms\x18\x05 \x01(\x04R\vheartbeatMs\x12\x1d\n" +
 	"\n" +
 	"timeout_ms\x18\x06 \x01(\x04R\ttimeoutMs\x12&\n" +
-	"\x05forks\x18\a \x03(\v2\x10.perdure.v1.ForkR\x05forks\"-\n" +
+	"\x05forks\x18\a \x03(\v2\x10.perdure.v1.ForkR\x05forks\x12\x12\n" +
+	"\x04free\x18\b \x01(\bR\x04free\"-\n" +
 	"\x0fGetRealmRequest\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\"\xa8\x01\n" +
 	"\x10GetRealmResponse\x12\x1a\n" +
@@ -14870,11 +15121,15 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"stuck_keys\x18< \x01(\v2\x15.perdure.v1.StuckKeysR\tstuckKeys\x1a:\n" +
 	"\fDroppedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"X\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xcc\x01\n" +
 	"\x0eSubscriberInfo\x12\x18\n" +
 	"\aprocess\x18\x01 \x01(\x04R\aprocess\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
-	"\aunacked\x18\x03 \x01(\x04R\aunacked\"`\n" +
+	"\aunacked\x18\x03 \x01(\x04R\aunacked\x12,\n" +
+	"\x12last_dispatched_id\x18\x04 \x01(\x04R\x10lastDispatchedId\x12 \n" +
+	"\flast_sent_id\x18\x05 \x01(\x04R\n" +
+	"lastSentId\x12\"\n" +
+	"\rlast_acked_id\x18\x06 \x01(\x04R\vlastAckedId\"`\n" +
 	"\x14DeleteDurableRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x14\n" +
 	"\x05store\x18\x02 \x01(\tR\x05store\x12\x18\n" +
@@ -14886,7 +15141,16 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\adurable\x18\x03 \x01(\tR\adurable\x12\x17\n" +
 	"\alast_id\x18\x04 \x01(\x04R\x06lastId\"+\n" +
 	"\rPurgeResponse\x12\x1a\n" +
-	"\bmessages\x18\x01 \x01(\x04R\bmessages\"w\n" +
+	"\bmessages\x18\x01 \x01(\x04R\bmessages\"\x8b\x01\n" +
+	"\x14PurgeMessagesRequest\x12\x14\n" +
+	"\x05store\x18\x01 \x01(\tR\x05store\x12\x18\n" +
+	"\adurable\x18\x02 \x01(\tR\adurable\x12\x10\n" +
+	"\x03ids\x18\x03 \x03(\x04R\x03ids\x12\x18\n" +
+	"\alineage\x18\x04 \x01(\x06R\alineage\x12\x17\n" +
+	"\adry_run\x18\x05 \x01(\bR\x06dryRun\"M\n" +
+	"\x15PurgeMessagesResponse\x12\x1a\n" +
+	"\bmessages\x18\x01 \x01(\x04R\bmessages\x12\x18\n" +
+	"\alineage\x18\x02 \x01(\x06R\alineage\"w\n" +
 	"\x13PauseDurableRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x14\n" +
 	"\x05store\x18\x02 \x01(\tR\x05store\x12\x18\n" +
@@ -15008,9 +15272,11 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x04hash\x18\x02 \x01(\tR\x04hash\"+\n" +
 	"\x11StopServerRequest\x12\x16\n" +
 	"\x06server\x18\x01 \x01(\tR\x06server\"\x14\n" +
-	"\x12StopServerResponse\"2\n" +
+	"\x12StopServerResponse\"j\n" +
 	"\rStatusRequest\x12!\n" +
-	"\fprocess_only\x18\x01 \x01(\bR\vprocessOnly\"\xad\x04\n" +
+	"\fprocess_only\x18\x01 \x01(\bR\vprocessOnly\x12\x19\n" +
+	"\bled_only\x18\x02 \x01(\bR\aledOnly\x12\x1b\n" +
+	"\tomit_idle\x18\x03 \x01(\bR\bomitIdle\"\xad\x04\n" +
 	"\x0eStatusResponse\x12\x14\n" +
 	"\x05realm\x18\x01 \x01(\tR\x05realm\x12\x19\n" +
 	"\brealm_id\x18\x02 \x01(\tR\arealmId\x12\x1a\n" +
@@ -15030,7 +15296,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\tread_only\x18\x14 \x01(\v2\x14.perdure.v1.ReadOnlyR\breadOnly\"2\n" +
 	"\bReadOnly\x12\x14\n" +
 	"\x05until\x18\x01 \x01(\tR\x05until\x12\x10\n" +
-	"\x03why\x18\x02 \x01(\tR\x03why\"\xf9\x01\n" +
+	"\x03why\x18\x02 \x01(\tR\x03why\"\x91\x03\n" +
 	"\rProcessStatus\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x04R\vincarnation\x12\x1b\n" +
 	"\tuptime_ms\x18\x02 \x01(\x04R\buptimeMs\x12\x16\n" +
@@ -15040,7 +15306,13 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\tgc_cycles\x18\x06 \x01(\x04R\bgcCycles\x12\x1e\n" +
 	"\n" +
 	"goroutines\x18\a \x01(\x04R\n" +
-	"goroutines\"\xc6\x01\n" +
+	"goroutines\x12!\n" +
+	"\fmemory_bytes\x18\b \x01(\x04R\vmemoryBytes\x12,\n" +
+	"\x12memory_limit_bytes\x18\t \x01(\x04R\x10memoryLimitBytes\x12\x1d\n" +
+	"\n" +
+	"disk_bytes\x18\n" +
+	" \x01(\x04R\tdiskBytes\x12&\n" +
+	"\x0fdisk_free_bytes\x18\v \x01(\x04R\rdiskFreeBytes\"\xc6\x01\n" +
 	"\fServerStatus\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -15099,7 +15371,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\rarrived_bytes\x18\f \x01(\x04R\farrivedBytes\x12\x1a\n" +
 	"\bswitched\x18\x14 \x01(\x04R\bswitched\x12\x1b\n" +
 	"\twaits_for\x18\v \x03(\tR\bwaitsFor\x12\x16\n" +
-	"\x06reader\x18\r \x01(\bR\x06reader\"\x8d\x02\n" +
+	"\x06reader\x18\r \x01(\bR\x06reader\"\xdc\x02\n" +
 	"\vStoreStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\bmessages\x18\x02 \x01(\x04R\bmessages\x12\x14\n" +
@@ -15108,10 +15380,13 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\alast_id\x18\x05 \x01(\x04R\x06lastId\x125\n" +
 	"\bdurables\x18\x06 \x03(\v2\x19.perdure.v1.DurableStatusR\bdurables\x121\n" +
 	"\tread_only\x18\x14 \x01(\v2\x14.perdure.v1.ReadOnlyR\breadOnly\x12\x1a\n" +
-	"\bretained\x18\x15 \x01(\x04R\bretained\"@\n" +
+	"\bretained\x18\x15 \x01(\x04R\bretained\x12!\n" +
+	"\fdead_letters\x18\x16 \x01(\x04R\vdeadLetters\x12*\n" +
+	"\x11newest_letter_age\x18\x17 \x01(\x03R\x0fnewestLetterAge\"R\n" +
 	"\fStatsRequest\x12\x1a\n" +
 	"\bdurables\x18\x01 \x01(\rR\bdurables\x12\x14\n" +
-	"\x05store\x18\x02 \x01(\tR\x05store\"\x91\x01\n" +
+	"\x05store\x18\x02 \x01(\tR\x05store\x12\x10\n" +
+	"\x03sum\x18\x03 \x01(\bR\x03sum\"\x91\x01\n" +
 	"\rStatsResponse\x12\x16\n" +
 	"\x06server\x18\x01 \x01(\tR\x06server\x124\n" +
 	"\bclusters\x18\x02 \x03(\v2\x18.perdure.v1.ClusterStatsR\bclusters\x122\n" +
@@ -15211,7 +15486,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x18PurgeDeadLettersResponse\x12\x18\n" +
 	"\aletters\x18\x01 \x01(\x04R\aletters\x12\x17\n" +
 	"\anext_id\x18\x02 \x01(\x04R\x06nextId\x12\x19\n" +
-	"\buntil_id\x18\x03 \x01(\x04R\auntilId\"\xad\x04\n" +
+	"\buntil_id\x18\x03 \x01(\x04R\auntilId\"\xd3\x04\n" +
 	"\rDurableStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x18\n" +
@@ -15229,7 +15504,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\adelayed\x182 \x01(\x04R\adelayed\x121\n" +
 	"\x14nonpersistent_missed\x18( \x01(\x04R\x13nonpersistentMissed\x124\n" +
 	"\n" +
-	"stuck_keys\x18< \x01(\v2\x15.perdure.v1.StuckKeysR\tstuckKeys\x1a:\n" +
+	"stuck_keys\x18< \x01(\v2\x15.perdure.v1.StuckKeysR\tstuckKeys\x12$\n" +
+	"\x0eoldest_due_age\x183 \x01(\x03R\foldestDueAge\x1a:\n" +
 	"\fDroppedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\x97\x01\n" +
@@ -15404,7 +15680,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x05Reply\x12\x1a.perdure.v1.RepliesRequest\x1a\x1b.perdure.v1.RepliesResponse(\x010\x01\x12A\n" +
 	"\x06Browse\x12\x19.perdure.v1.BrowseRequest\x1a\x1a.perdure.v1.BrowseResponse0\x01\x12B\n" +
 	"\aGetKeys\x12\x1a.perdure.v1.GetKeysRequest\x1a\x1b.perdure.v1.GetKeysResponse\x12J\n" +
-	"\tWatchKeys\x12\x1c.perdure.v1.WatchKeysRequest\x1a\x1d.perdure.v1.WatchKeysResponse0\x012\xf7\x1d\n" +
+	"\tWatchKeys\x12\x1c.perdure.v1.WatchKeysRequest\x1a\x1d.perdure.v1.WatchKeysResponse0\x012\xcd\x1e\n" +
 	"\x05Admin\x12E\n" +
 	"\bGetRealm\x12\x1b.perdure.v1.GetRealmRequest\x1a\x1c.perdure.v1.GetRealmResponse\x12H\n" +
 	"\tPlanRealm\x12\x1c.perdure.v1.PlanRealmRequest\x1a\x1d.perdure.v1.PlanRealmResponse\x12K\n" +
@@ -15435,7 +15711,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\fListDurables\x12\x1f.perdure.v1.ListDurablesRequest\x1a .perdure.v1.ListDurablesResponse\x12G\n" +
 	"\rEnsureDurable\x12\x19.perdure.v1.SubscribeOpen\x1a\x1b.perdure.v1.SubscribeOpened\x12T\n" +
 	"\rDeleteDurable\x12 .perdure.v1.DeleteDurableRequest\x1a!.perdure.v1.DeleteDurableResponse\x12<\n" +
-	"\x05Purge\x12\x18.perdure.v1.PurgeRequest\x1a\x19.perdure.v1.PurgeResponse\x12Q\n" +
+	"\x05Purge\x12\x18.perdure.v1.PurgeRequest\x1a\x19.perdure.v1.PurgeResponse\x12T\n" +
+	"\rPurgeMessages\x12 .perdure.v1.PurgeMessagesRequest\x1a!.perdure.v1.PurgeMessagesResponse\x12Q\n" +
 	"\fPauseDurable\x12\x1f.perdure.v1.PauseDurableRequest\x1a .perdure.v1.PauseDurableResponse\x12T\n" +
 	"\rRewindDurable\x12 .perdure.v1.RewindDurableRequest\x1a!.perdure.v1.RewindDurableResponse\x12N\n" +
 	"\vUnsubscribe\x12\x1e.perdure.v1.UnsubscribeRequest\x1a\x1f.perdure.v1.UnsubscribeResponse\x12W\n" +
@@ -15474,7 +15751,7 @@ func file_api_perdure_v1_perdure_proto_rawDescGZIP() []byte {
 }
 
 var file_api_perdure_v1_perdure_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_api_perdure_v1_perdure_proto_msgTypes = make([]protoimpl.MessageInfo, 190)
+var file_api_perdure_v1_perdure_proto_msgTypes = make([]protoimpl.MessageInfo, 192)
 var file_api_perdure_v1_perdure_proto_goTypes = []any{
 	(Reason)(0),                        // 0: perdure.v1.Reason
 	(Durability)(0),                    // 1: perdure.v1.Durability
@@ -15589,87 +15866,89 @@ var file_api_perdure_v1_perdure_proto_goTypes = []any{
 	(*DeleteDurableResponse)(nil),      // 110: perdure.v1.DeleteDurableResponse
 	(*PurgeRequest)(nil),               // 111: perdure.v1.PurgeRequest
 	(*PurgeResponse)(nil),              // 112: perdure.v1.PurgeResponse
-	(*PauseDurableRequest)(nil),        // 113: perdure.v1.PauseDurableRequest
-	(*PauseDurableResponse)(nil),       // 114: perdure.v1.PauseDurableResponse
-	(*RewindDurableRequest)(nil),       // 115: perdure.v1.RewindDurableRequest
-	(*RewindDurableResponse)(nil),      // 116: perdure.v1.RewindDurableResponse
-	(*UnsubscribeRequest)(nil),         // 117: perdure.v1.UnsubscribeRequest
-	(*UnsubscribeResponse)(nil),        // 118: perdure.v1.UnsubscribeResponse
-	(*EnsureEndpointRequest)(nil),      // 119: perdure.v1.EnsureEndpointRequest
-	(*EnsureEndpointResponse)(nil),     // 120: perdure.v1.EnsureEndpointResponse
-	(*ListClientsRequest)(nil),         // 121: perdure.v1.ListClientsRequest
-	(*ListClientsResponse)(nil),        // 122: perdure.v1.ListClientsResponse
-	(*ClientInfo)(nil),                 // 123: perdure.v1.ClientInfo
-	(*ClientStream)(nil),               // 124: perdure.v1.ClientStream
-	(*DisconnectClientRequest)(nil),    // 125: perdure.v1.DisconnectClientRequest
-	(*DisconnectClientResponse)(nil),   // 126: perdure.v1.DisconnectClientResponse
-	(*CoreServersRequest)(nil),         // 127: perdure.v1.CoreServersRequest
-	(*CoreServersResponse)(nil),        // 128: perdure.v1.CoreServersResponse
-	(*CoreServer)(nil),                 // 129: perdure.v1.CoreServer
-	(*ChangeCoreServersRequest)(nil),   // 130: perdure.v1.ChangeCoreServersRequest
-	(*ChangeCoreServersResponse)(nil),  // 131: perdure.v1.ChangeCoreServersResponse
-	(*RemoveServerRequest)(nil),        // 132: perdure.v1.RemoveServerRequest
-	(*RemoveServerResponse)(nil),       // 133: perdure.v1.RemoveServerResponse
-	(*RaiseLevelRequest)(nil),          // 134: perdure.v1.RaiseLevelRequest
-	(*RaiseLevelResponse)(nil),         // 135: perdure.v1.RaiseLevelResponse
-	(*PutUserRequest)(nil),             // 136: perdure.v1.PutUserRequest
-	(*PutUserResponse)(nil),            // 137: perdure.v1.PutUserResponse
-	(*RemoveUserRequest)(nil),          // 138: perdure.v1.RemoveUserRequest
-	(*RemoveUserResponse)(nil),         // 139: perdure.v1.RemoveUserResponse
-	(*ListUsersRequest)(nil),           // 140: perdure.v1.ListUsersRequest
-	(*ListUsersResponse)(nil),          // 141: perdure.v1.ListUsersResponse
-	(*User)(nil),                       // 142: perdure.v1.User
-	(*ExportUsersRequest)(nil),         // 143: perdure.v1.ExportUsersRequest
-	(*ExportUsersResponse)(nil),        // 144: perdure.v1.ExportUsersResponse
-	(*UserHash)(nil),                   // 145: perdure.v1.UserHash
-	(*StopServerRequest)(nil),          // 146: perdure.v1.StopServerRequest
-	(*StopServerResponse)(nil),         // 147: perdure.v1.StopServerResponse
-	(*StatusRequest)(nil),              // 148: perdure.v1.StatusRequest
-	(*StatusResponse)(nil),             // 149: perdure.v1.StatusResponse
-	(*ReadOnly)(nil),                   // 150: perdure.v1.ReadOnly
-	(*ProcessStatus)(nil),              // 151: perdure.v1.ProcessStatus
-	(*ServerStatus)(nil),               // 152: perdure.v1.ServerStatus
-	(*ClusterStatus)(nil),              // 153: perdure.v1.ClusterStatus
-	(*OldState)(nil),                   // 154: perdure.v1.OldState
-	(*ServiceStatus)(nil),              // 155: perdure.v1.ServiceStatus
-	(*StoreStatus)(nil),                // 156: perdure.v1.StoreStatus
-	(*StatsRequest)(nil),               // 157: perdure.v1.StatsRequest
-	(*StatsResponse)(nil),              // 158: perdure.v1.StatsResponse
-	(*ClusterStats)(nil),               // 159: perdure.v1.ClusterStats
-	(*ServiceLag)(nil),                 // 160: perdure.v1.ServiceLag
-	(*StoreStats)(nil),                 // 161: perdure.v1.StoreStats
-	(*DurableStats)(nil),               // 162: perdure.v1.DurableStats
-	(*Flow)(nil),                       // 163: perdure.v1.Flow
-	(*LetterFilter)(nil),               // 164: perdure.v1.LetterFilter
-	(*DeadLettersRequest)(nil),         // 165: perdure.v1.DeadLettersRequest
-	(*DeadLettersResponse)(nil),        // 166: perdure.v1.DeadLettersResponse
-	(*DeadLetter)(nil),                 // 167: perdure.v1.DeadLetter
-	(*RedriveDeadLettersRequest)(nil),  // 168: perdure.v1.RedriveDeadLettersRequest
-	(*RedriveDeadLettersResponse)(nil), // 169: perdure.v1.RedriveDeadLettersResponse
-	(*LostOrigin)(nil),                 // 170: perdure.v1.LostOrigin
-	(*PurgeDeadLettersRequest)(nil),    // 171: perdure.v1.PurgeDeadLettersRequest
-	(*PurgeDeadLettersResponse)(nil),   // 172: perdure.v1.PurgeDeadLettersResponse
-	(*DurableStatus)(nil),              // 173: perdure.v1.DurableStatus
-	(*StuckKeys)(nil),                  // 174: perdure.v1.StuckKeys
-	(*EventsRequest)(nil),              // 175: perdure.v1.EventsRequest
-	(*EventsResponse)(nil),             // 176: perdure.v1.EventsResponse
-	(*Event)(nil),                      // 177: perdure.v1.Event
-	(*LogLevelsRequest)(nil),           // 178: perdure.v1.LogLevelsRequest
-	(*SetLogLevelsRequest)(nil),        // 179: perdure.v1.SetLogLevelsRequest
-	(*LogLevelsResponse)(nil),          // 180: perdure.v1.LogLevelsResponse
-	(*LogLevel)(nil),                   // 181: perdure.v1.LogLevel
-	(*DiagnoseRequest)(nil),            // 182: perdure.v1.DiagnoseRequest
-	(*DiagnoseResponse)(nil),           // 183: perdure.v1.DiagnoseResponse
-	(*DiagnosedListener)(nil),          // 184: perdure.v1.DiagnosedListener
-	(*DiagnosedCertificate)(nil),       // 185: perdure.v1.DiagnosedCertificate
-	(*DiagnosedPeer)(nil),              // 186: perdure.v1.DiagnosedPeer
-	(*Transaction_Post)(nil),           // 187: perdure.v1.Transaction.Post
-	(*Transaction_Acked)(nil),          // 188: perdure.v1.Transaction.Acked
-	(*Transaction_Keys)(nil),           // 189: perdure.v1.Transaction.Keys
-	(*Transaction_Condition)(nil),      // 190: perdure.v1.Transaction.Condition
-	nil,                                // 191: perdure.v1.LoadOpen.RenameEntry
-	nil,                                // 192: perdure.v1.DurableInfo.DroppedEntry
-	nil,                                // 193: perdure.v1.DurableStatus.DroppedEntry
+	(*PurgeMessagesRequest)(nil),       // 113: perdure.v1.PurgeMessagesRequest
+	(*PurgeMessagesResponse)(nil),      // 114: perdure.v1.PurgeMessagesResponse
+	(*PauseDurableRequest)(nil),        // 115: perdure.v1.PauseDurableRequest
+	(*PauseDurableResponse)(nil),       // 116: perdure.v1.PauseDurableResponse
+	(*RewindDurableRequest)(nil),       // 117: perdure.v1.RewindDurableRequest
+	(*RewindDurableResponse)(nil),      // 118: perdure.v1.RewindDurableResponse
+	(*UnsubscribeRequest)(nil),         // 119: perdure.v1.UnsubscribeRequest
+	(*UnsubscribeResponse)(nil),        // 120: perdure.v1.UnsubscribeResponse
+	(*EnsureEndpointRequest)(nil),      // 121: perdure.v1.EnsureEndpointRequest
+	(*EnsureEndpointResponse)(nil),     // 122: perdure.v1.EnsureEndpointResponse
+	(*ListClientsRequest)(nil),         // 123: perdure.v1.ListClientsRequest
+	(*ListClientsResponse)(nil),        // 124: perdure.v1.ListClientsResponse
+	(*ClientInfo)(nil),                 // 125: perdure.v1.ClientInfo
+	(*ClientStream)(nil),               // 126: perdure.v1.ClientStream
+	(*DisconnectClientRequest)(nil),    // 127: perdure.v1.DisconnectClientRequest
+	(*DisconnectClientResponse)(nil),   // 128: perdure.v1.DisconnectClientResponse
+	(*CoreServersRequest)(nil),         // 129: perdure.v1.CoreServersRequest
+	(*CoreServersResponse)(nil),        // 130: perdure.v1.CoreServersResponse
+	(*CoreServer)(nil),                 // 131: perdure.v1.CoreServer
+	(*ChangeCoreServersRequest)(nil),   // 132: perdure.v1.ChangeCoreServersRequest
+	(*ChangeCoreServersResponse)(nil),  // 133: perdure.v1.ChangeCoreServersResponse
+	(*RemoveServerRequest)(nil),        // 134: perdure.v1.RemoveServerRequest
+	(*RemoveServerResponse)(nil),       // 135: perdure.v1.RemoveServerResponse
+	(*RaiseLevelRequest)(nil),          // 136: perdure.v1.RaiseLevelRequest
+	(*RaiseLevelResponse)(nil),         // 137: perdure.v1.RaiseLevelResponse
+	(*PutUserRequest)(nil),             // 138: perdure.v1.PutUserRequest
+	(*PutUserResponse)(nil),            // 139: perdure.v1.PutUserResponse
+	(*RemoveUserRequest)(nil),          // 140: perdure.v1.RemoveUserRequest
+	(*RemoveUserResponse)(nil),         // 141: perdure.v1.RemoveUserResponse
+	(*ListUsersRequest)(nil),           // 142: perdure.v1.ListUsersRequest
+	(*ListUsersResponse)(nil),          // 143: perdure.v1.ListUsersResponse
+	(*User)(nil),                       // 144: perdure.v1.User
+	(*ExportUsersRequest)(nil),         // 145: perdure.v1.ExportUsersRequest
+	(*ExportUsersResponse)(nil),        // 146: perdure.v1.ExportUsersResponse
+	(*UserHash)(nil),                   // 147: perdure.v1.UserHash
+	(*StopServerRequest)(nil),          // 148: perdure.v1.StopServerRequest
+	(*StopServerResponse)(nil),         // 149: perdure.v1.StopServerResponse
+	(*StatusRequest)(nil),              // 150: perdure.v1.StatusRequest
+	(*StatusResponse)(nil),             // 151: perdure.v1.StatusResponse
+	(*ReadOnly)(nil),                   // 152: perdure.v1.ReadOnly
+	(*ProcessStatus)(nil),              // 153: perdure.v1.ProcessStatus
+	(*ServerStatus)(nil),               // 154: perdure.v1.ServerStatus
+	(*ClusterStatus)(nil),              // 155: perdure.v1.ClusterStatus
+	(*OldState)(nil),                   // 156: perdure.v1.OldState
+	(*ServiceStatus)(nil),              // 157: perdure.v1.ServiceStatus
+	(*StoreStatus)(nil),                // 158: perdure.v1.StoreStatus
+	(*StatsRequest)(nil),               // 159: perdure.v1.StatsRequest
+	(*StatsResponse)(nil),              // 160: perdure.v1.StatsResponse
+	(*ClusterStats)(nil),               // 161: perdure.v1.ClusterStats
+	(*ServiceLag)(nil),                 // 162: perdure.v1.ServiceLag
+	(*StoreStats)(nil),                 // 163: perdure.v1.StoreStats
+	(*DurableStats)(nil),               // 164: perdure.v1.DurableStats
+	(*Flow)(nil),                       // 165: perdure.v1.Flow
+	(*LetterFilter)(nil),               // 166: perdure.v1.LetterFilter
+	(*DeadLettersRequest)(nil),         // 167: perdure.v1.DeadLettersRequest
+	(*DeadLettersResponse)(nil),        // 168: perdure.v1.DeadLettersResponse
+	(*DeadLetter)(nil),                 // 169: perdure.v1.DeadLetter
+	(*RedriveDeadLettersRequest)(nil),  // 170: perdure.v1.RedriveDeadLettersRequest
+	(*RedriveDeadLettersResponse)(nil), // 171: perdure.v1.RedriveDeadLettersResponse
+	(*LostOrigin)(nil),                 // 172: perdure.v1.LostOrigin
+	(*PurgeDeadLettersRequest)(nil),    // 173: perdure.v1.PurgeDeadLettersRequest
+	(*PurgeDeadLettersResponse)(nil),   // 174: perdure.v1.PurgeDeadLettersResponse
+	(*DurableStatus)(nil),              // 175: perdure.v1.DurableStatus
+	(*StuckKeys)(nil),                  // 176: perdure.v1.StuckKeys
+	(*EventsRequest)(nil),              // 177: perdure.v1.EventsRequest
+	(*EventsResponse)(nil),             // 178: perdure.v1.EventsResponse
+	(*Event)(nil),                      // 179: perdure.v1.Event
+	(*LogLevelsRequest)(nil),           // 180: perdure.v1.LogLevelsRequest
+	(*SetLogLevelsRequest)(nil),        // 181: perdure.v1.SetLogLevelsRequest
+	(*LogLevelsResponse)(nil),          // 182: perdure.v1.LogLevelsResponse
+	(*LogLevel)(nil),                   // 183: perdure.v1.LogLevel
+	(*DiagnoseRequest)(nil),            // 184: perdure.v1.DiagnoseRequest
+	(*DiagnoseResponse)(nil),           // 185: perdure.v1.DiagnoseResponse
+	(*DiagnosedListener)(nil),          // 186: perdure.v1.DiagnosedListener
+	(*DiagnosedCertificate)(nil),       // 187: perdure.v1.DiagnosedCertificate
+	(*DiagnosedPeer)(nil),              // 188: perdure.v1.DiagnosedPeer
+	(*Transaction_Post)(nil),           // 189: perdure.v1.Transaction.Post
+	(*Transaction_Acked)(nil),          // 190: perdure.v1.Transaction.Acked
+	(*Transaction_Keys)(nil),           // 191: perdure.v1.Transaction.Keys
+	(*Transaction_Condition)(nil),      // 192: perdure.v1.Transaction.Condition
+	nil,                                // 193: perdure.v1.LoadOpen.RenameEntry
+	nil,                                // 194: perdure.v1.DurableInfo.DroppedEntry
+	nil,                                // 195: perdure.v1.DurableStatus.DroppedEntry
 }
 var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	0,   // 0: perdure.v1.Error.reason:type_name -> perdure.v1.Reason
@@ -15685,10 +15964,10 @@ var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	13,  // 10: perdure.v1.RepliesResponse.outcomes:type_name -> perdure.v1.ReplyOutcome
 	4,   // 11: perdure.v1.ReplyOutcome.error:type_name -> perdure.v1.Error
 	16,  // 12: perdure.v1.PublishRequest.open:type_name -> perdure.v1.PublishOpen
-	187, // 13: perdure.v1.Transaction.posts:type_name -> perdure.v1.Transaction.Post
-	188, // 14: perdure.v1.Transaction.acked:type_name -> perdure.v1.Transaction.Acked
-	190, // 15: perdure.v1.Transaction.conditions:type_name -> perdure.v1.Transaction.Condition
-	189, // 16: perdure.v1.Transaction.deletes:type_name -> perdure.v1.Transaction.Keys
+	189, // 13: perdure.v1.Transaction.posts:type_name -> perdure.v1.Transaction.Post
+	190, // 14: perdure.v1.Transaction.acked:type_name -> perdure.v1.Transaction.Acked
+	192, // 15: perdure.v1.Transaction.conditions:type_name -> perdure.v1.Transaction.Condition
+	191, // 16: perdure.v1.Transaction.deletes:type_name -> perdure.v1.Transaction.Keys
 	37,  // 17: perdure.v1.Transaction.fences:type_name -> perdure.v1.Fence
 	18,  // 18: perdure.v1.PublishResponse.opened:type_name -> perdure.v1.PublishOpened
 	20,  // 19: perdure.v1.PublishResponse.outcomes:type_name -> perdure.v1.PublishOutcome
@@ -15742,58 +16021,58 @@ var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	85,  // 67: perdure.v1.SaveClusterResponse.progress:type_name -> perdure.v1.StateProgress
 	86,  // 68: perdure.v1.SaveClusterResponse.saved:type_name -> perdure.v1.StateSaved
 	88,  // 69: perdure.v1.LoadClusterRequest.open:type_name -> perdure.v1.LoadOpen
-	191, // 70: perdure.v1.LoadOpen.rename:type_name -> perdure.v1.LoadOpen.RenameEntry
+	193, // 70: perdure.v1.LoadOpen.rename:type_name -> perdure.v1.LoadOpen.RenameEntry
 	85,  // 71: perdure.v1.LoadClusterResponse.progress:type_name -> perdure.v1.StateProgress
 	90,  // 72: perdure.v1.LoadClusterResponse.verified:type_name -> perdure.v1.LoadVerified
 	91,  // 73: perdure.v1.LoadClusterResponse.loaded:type_name -> perdure.v1.StateLoaded
 	92,  // 74: perdure.v1.StateLoaded.stores:type_name -> perdure.v1.StoreLoaded
 	101, // 75: perdure.v1.ForceQuorumResponse.members:type_name -> perdure.v1.QuorumMember
 	104, // 76: perdure.v1.ListStoresResponse.stores:type_name -> perdure.v1.StoreInfo
-	150, // 77: perdure.v1.StoreInfo.read_only:type_name -> perdure.v1.ReadOnly
+	152, // 77: perdure.v1.StoreInfo.read_only:type_name -> perdure.v1.ReadOnly
 	107, // 78: perdure.v1.ListDurablesResponse.durables:type_name -> perdure.v1.DurableInfo
 	2,   // 79: perdure.v1.DurableInfo.kind:type_name -> perdure.v1.Kind
-	192, // 80: perdure.v1.DurableInfo.dropped:type_name -> perdure.v1.DurableInfo.DroppedEntry
+	194, // 80: perdure.v1.DurableInfo.dropped:type_name -> perdure.v1.DurableInfo.DroppedEntry
 	108, // 81: perdure.v1.DurableInfo.subscribed:type_name -> perdure.v1.SubscriberInfo
-	174, // 82: perdure.v1.DurableInfo.stuck_keys:type_name -> perdure.v1.StuckKeys
+	176, // 82: perdure.v1.DurableInfo.stuck_keys:type_name -> perdure.v1.StuckKeys
 	44,  // 83: perdure.v1.RewindDurableRequest.from:type_name -> perdure.v1.From
 	5,   // 84: perdure.v1.EnsureEndpointResponse.warnings:type_name -> perdure.v1.Problem
-	123, // 85: perdure.v1.ListClientsResponse.clients:type_name -> perdure.v1.ClientInfo
-	124, // 86: perdure.v1.ClientInfo.streams:type_name -> perdure.v1.ClientStream
-	129, // 87: perdure.v1.CoreServersResponse.servers:type_name -> perdure.v1.CoreServer
-	142, // 88: perdure.v1.ListUsersResponse.users:type_name -> perdure.v1.User
-	145, // 89: perdure.v1.ExportUsersResponse.users:type_name -> perdure.v1.UserHash
-	152, // 90: perdure.v1.StatusResponse.servers:type_name -> perdure.v1.ServerStatus
-	153, // 91: perdure.v1.StatusResponse.clusters:type_name -> perdure.v1.ClusterStatus
-	151, // 92: perdure.v1.StatusResponse.process:type_name -> perdure.v1.ProcessStatus
-	154, // 93: perdure.v1.StatusResponse.set_aside:type_name -> perdure.v1.OldState
-	150, // 94: perdure.v1.StatusResponse.read_only:type_name -> perdure.v1.ReadOnly
+	125, // 85: perdure.v1.ListClientsResponse.clients:type_name -> perdure.v1.ClientInfo
+	126, // 86: perdure.v1.ClientInfo.streams:type_name -> perdure.v1.ClientStream
+	131, // 87: perdure.v1.CoreServersResponse.servers:type_name -> perdure.v1.CoreServer
+	144, // 88: perdure.v1.ListUsersResponse.users:type_name -> perdure.v1.User
+	147, // 89: perdure.v1.ExportUsersResponse.users:type_name -> perdure.v1.UserHash
+	154, // 90: perdure.v1.StatusResponse.servers:type_name -> perdure.v1.ServerStatus
+	155, // 91: perdure.v1.StatusResponse.clusters:type_name -> perdure.v1.ClusterStatus
+	153, // 92: perdure.v1.StatusResponse.process:type_name -> perdure.v1.ProcessStatus
+	156, // 93: perdure.v1.StatusResponse.set_aside:type_name -> perdure.v1.OldState
+	152, // 94: perdure.v1.StatusResponse.read_only:type_name -> perdure.v1.ReadOnly
 	1,   // 95: perdure.v1.ClusterStatus.durability:type_name -> perdure.v1.Durability
-	155, // 96: perdure.v1.ClusterStatus.services:type_name -> perdure.v1.ServiceStatus
-	156, // 97: perdure.v1.ClusterStatus.stores:type_name -> perdure.v1.StoreStatus
-	154, // 98: perdure.v1.ClusterStatus.old_states:type_name -> perdure.v1.OldState
-	150, // 99: perdure.v1.ClusterStatus.read_only:type_name -> perdure.v1.ReadOnly
-	173, // 100: perdure.v1.StoreStatus.durables:type_name -> perdure.v1.DurableStatus
-	150, // 101: perdure.v1.StoreStatus.read_only:type_name -> perdure.v1.ReadOnly
-	159, // 102: perdure.v1.StatsResponse.clusters:type_name -> perdure.v1.ClusterStats
-	152, // 103: perdure.v1.StatsResponse.servers:type_name -> perdure.v1.ServerStatus
-	160, // 104: perdure.v1.ClusterStats.services:type_name -> perdure.v1.ServiceLag
-	161, // 105: perdure.v1.ClusterStats.stores:type_name -> perdure.v1.StoreStats
-	163, // 106: perdure.v1.StoreStats.flow:type_name -> perdure.v1.Flow
-	162, // 107: perdure.v1.StoreStats.durables:type_name -> perdure.v1.DurableStats
-	163, // 108: perdure.v1.DurableStats.flow:type_name -> perdure.v1.Flow
-	164, // 109: perdure.v1.DeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	167, // 110: perdure.v1.DeadLettersResponse.letters:type_name -> perdure.v1.DeadLetter
-	164, // 111: perdure.v1.RedriveDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	170, // 112: perdure.v1.RedriveDeadLettersResponse.lost:type_name -> perdure.v1.LostOrigin
-	164, // 113: perdure.v1.PurgeDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	193, // 114: perdure.v1.DurableStatus.dropped:type_name -> perdure.v1.DurableStatus.DroppedEntry
-	174, // 115: perdure.v1.DurableStatus.stuck_keys:type_name -> perdure.v1.StuckKeys
-	177, // 116: perdure.v1.EventsResponse.events:type_name -> perdure.v1.Event
-	152, // 117: perdure.v1.EventsResponse.servers:type_name -> perdure.v1.ServerStatus
-	181, // 118: perdure.v1.LogLevelsResponse.components:type_name -> perdure.v1.LogLevel
-	184, // 119: perdure.v1.DiagnoseResponse.listeners:type_name -> perdure.v1.DiagnosedListener
-	185, // 120: perdure.v1.DiagnoseResponse.certificates:type_name -> perdure.v1.DiagnosedCertificate
-	186, // 121: perdure.v1.DiagnoseResponse.peers:type_name -> perdure.v1.DiagnosedPeer
+	157, // 96: perdure.v1.ClusterStatus.services:type_name -> perdure.v1.ServiceStatus
+	158, // 97: perdure.v1.ClusterStatus.stores:type_name -> perdure.v1.StoreStatus
+	156, // 98: perdure.v1.ClusterStatus.old_states:type_name -> perdure.v1.OldState
+	152, // 99: perdure.v1.ClusterStatus.read_only:type_name -> perdure.v1.ReadOnly
+	175, // 100: perdure.v1.StoreStatus.durables:type_name -> perdure.v1.DurableStatus
+	152, // 101: perdure.v1.StoreStatus.read_only:type_name -> perdure.v1.ReadOnly
+	161, // 102: perdure.v1.StatsResponse.clusters:type_name -> perdure.v1.ClusterStats
+	154, // 103: perdure.v1.StatsResponse.servers:type_name -> perdure.v1.ServerStatus
+	162, // 104: perdure.v1.ClusterStats.services:type_name -> perdure.v1.ServiceLag
+	163, // 105: perdure.v1.ClusterStats.stores:type_name -> perdure.v1.StoreStats
+	165, // 106: perdure.v1.StoreStats.flow:type_name -> perdure.v1.Flow
+	164, // 107: perdure.v1.StoreStats.durables:type_name -> perdure.v1.DurableStats
+	165, // 108: perdure.v1.DurableStats.flow:type_name -> perdure.v1.Flow
+	166, // 109: perdure.v1.DeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	169, // 110: perdure.v1.DeadLettersResponse.letters:type_name -> perdure.v1.DeadLetter
+	166, // 111: perdure.v1.RedriveDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	172, // 112: perdure.v1.RedriveDeadLettersResponse.lost:type_name -> perdure.v1.LostOrigin
+	166, // 113: perdure.v1.PurgeDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	195, // 114: perdure.v1.DurableStatus.dropped:type_name -> perdure.v1.DurableStatus.DroppedEntry
+	176, // 115: perdure.v1.DurableStatus.stuck_keys:type_name -> perdure.v1.StuckKeys
+	179, // 116: perdure.v1.EventsResponse.events:type_name -> perdure.v1.Event
+	154, // 117: perdure.v1.EventsResponse.servers:type_name -> perdure.v1.ServerStatus
+	183, // 118: perdure.v1.LogLevelsResponse.components:type_name -> perdure.v1.LogLevel
+	186, // 119: perdure.v1.DiagnoseResponse.listeners:type_name -> perdure.v1.DiagnosedListener
+	187, // 120: perdure.v1.DiagnoseResponse.certificates:type_name -> perdure.v1.DiagnosedCertificate
+	188, // 121: perdure.v1.DiagnoseResponse.peers:type_name -> perdure.v1.DiagnosedPeer
 	7,   // 122: perdure.v1.Messages.Resolve:input_type -> perdure.v1.ResolveRequest
 	14,  // 123: perdure.v1.Messages.Publish:input_type -> perdure.v1.PublishRequest
 	21,  // 124: perdure.v1.Messages.Subscribe:input_type -> perdure.v1.SubscribeRequest
@@ -15817,9 +16096,9 @@ var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	77,  // 142: perdure.v1.Admin.ResumeCluster:input_type -> perdure.v1.ResumeClusterRequest
 	79,  // 143: perdure.v1.Admin.SetReadOnly:input_type -> perdure.v1.SetReadOnlyRequest
 	81,  // 144: perdure.v1.Admin.LeadCluster:input_type -> perdure.v1.LeadClusterRequest
-	165, // 145: perdure.v1.Admin.DeadLetters:input_type -> perdure.v1.DeadLettersRequest
-	168, // 146: perdure.v1.Admin.RedriveDeadLetters:input_type -> perdure.v1.RedriveDeadLettersRequest
-	171, // 147: perdure.v1.Admin.PurgeDeadLetters:input_type -> perdure.v1.PurgeDeadLettersRequest
+	167, // 145: perdure.v1.Admin.DeadLetters:input_type -> perdure.v1.DeadLettersRequest
+	170, // 146: perdure.v1.Admin.RedriveDeadLetters:input_type -> perdure.v1.RedriveDeadLettersRequest
+	173, // 147: perdure.v1.Admin.PurgeDeadLetters:input_type -> perdure.v1.PurgeDeadLettersRequest
 	83,  // 148: perdure.v1.Admin.SaveCluster:input_type -> perdure.v1.SaveClusterRequest
 	87,  // 149: perdure.v1.Admin.LoadCluster:input_type -> perdure.v1.LoadClusterRequest
 	93,  // 150: perdure.v1.Admin.ReadState:input_type -> perdure.v1.ReadStateRequest
@@ -15831,87 +16110,89 @@ var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	29,  // 156: perdure.v1.Admin.EnsureDurable:input_type -> perdure.v1.SubscribeOpen
 	109, // 157: perdure.v1.Admin.DeleteDurable:input_type -> perdure.v1.DeleteDurableRequest
 	111, // 158: perdure.v1.Admin.Purge:input_type -> perdure.v1.PurgeRequest
-	113, // 159: perdure.v1.Admin.PauseDurable:input_type -> perdure.v1.PauseDurableRequest
-	115, // 160: perdure.v1.Admin.RewindDurable:input_type -> perdure.v1.RewindDurableRequest
-	117, // 161: perdure.v1.Admin.Unsubscribe:input_type -> perdure.v1.UnsubscribeRequest
-	119, // 162: perdure.v1.Admin.EnsureEndpoint:input_type -> perdure.v1.EnsureEndpointRequest
-	121, // 163: perdure.v1.Admin.ListClients:input_type -> perdure.v1.ListClientsRequest
-	125, // 164: perdure.v1.Admin.DisconnectClient:input_type -> perdure.v1.DisconnectClientRequest
-	127, // 165: perdure.v1.Admin.CoreServers:input_type -> perdure.v1.CoreServersRequest
-	130, // 166: perdure.v1.Admin.ChangeCoreServers:input_type -> perdure.v1.ChangeCoreServersRequest
-	132, // 167: perdure.v1.Admin.RemoveServer:input_type -> perdure.v1.RemoveServerRequest
-	134, // 168: perdure.v1.Admin.RaiseLevel:input_type -> perdure.v1.RaiseLevelRequest
-	136, // 169: perdure.v1.Admin.PutUser:input_type -> perdure.v1.PutUserRequest
-	138, // 170: perdure.v1.Admin.RemoveUser:input_type -> perdure.v1.RemoveUserRequest
-	140, // 171: perdure.v1.Admin.ListUsers:input_type -> perdure.v1.ListUsersRequest
-	143, // 172: perdure.v1.Admin.ExportUsers:input_type -> perdure.v1.ExportUsersRequest
-	146, // 173: perdure.v1.Admin.StopServer:input_type -> perdure.v1.StopServerRequest
-	148, // 174: perdure.v1.Admin.Status:input_type -> perdure.v1.StatusRequest
-	157, // 175: perdure.v1.Admin.Stats:input_type -> perdure.v1.StatsRequest
-	175, // 176: perdure.v1.Admin.Events:input_type -> perdure.v1.EventsRequest
-	178, // 177: perdure.v1.Admin.LogLevels:input_type -> perdure.v1.LogLevelsRequest
-	179, // 178: perdure.v1.Admin.SetLogLevels:input_type -> perdure.v1.SetLogLevelsRequest
-	182, // 179: perdure.v1.Admin.Diagnose:input_type -> perdure.v1.DiagnoseRequest
-	8,   // 180: perdure.v1.Messages.Resolve:output_type -> perdure.v1.ResolveResponse
-	17,  // 181: perdure.v1.Messages.Publish:output_type -> perdure.v1.PublishResponse
-	50,  // 182: perdure.v1.Messages.Subscribe:output_type -> perdure.v1.SubscribeResponse
-	50,  // 183: perdure.v1.Messages.SubscribeInTurn:output_type -> perdure.v1.SubscribeResponse
-	34,  // 184: perdure.v1.Messages.Join:output_type -> perdure.v1.JoinResponse
-	11,  // 185: perdure.v1.Messages.Inbox:output_type -> perdure.v1.RepliesResponse
-	11,  // 186: perdure.v1.Messages.Reply:output_type -> perdure.v1.RepliesResponse
-	56,  // 187: perdure.v1.Messages.Browse:output_type -> perdure.v1.BrowseResponse
-	26,  // 188: perdure.v1.Messages.GetKeys:output_type -> perdure.v1.GetKeysResponse
-	28,  // 189: perdure.v1.Messages.WatchKeys:output_type -> perdure.v1.WatchKeysResponse
-	59,  // 190: perdure.v1.Admin.GetRealm:output_type -> perdure.v1.GetRealmResponse
-	61,  // 191: perdure.v1.Admin.PlanRealm:output_type -> perdure.v1.PlanRealmResponse
-	66,  // 192: perdure.v1.Admin.ApplyRealm:output_type -> perdure.v1.ApplyRealmResponse
-	66,  // 193: perdure.v1.Admin.ApplyRealmKeeping:output_type -> perdure.v1.ApplyRealmResponse
-	39,  // 194: perdure.v1.Admin.ListRosters:output_type -> perdure.v1.ListRostersResponse
-	43,  // 195: perdure.v1.Admin.ReleaseGroup:output_type -> perdure.v1.ReleaseGroupResponse
-	68,  // 196: perdure.v1.Admin.RealmHistory:output_type -> perdure.v1.RealmHistoryResponse
-	71,  // 197: perdure.v1.Admin.LockRealm:output_type -> perdure.v1.LockRealmResponse
-	74,  // 198: perdure.v1.Admin.UnlockRealm:output_type -> perdure.v1.UnlockRealmResponse
-	76,  // 199: perdure.v1.Admin.SuspendCluster:output_type -> perdure.v1.SuspendClusterResponse
-	78,  // 200: perdure.v1.Admin.ResumeCluster:output_type -> perdure.v1.ResumeClusterResponse
-	80,  // 201: perdure.v1.Admin.SetReadOnly:output_type -> perdure.v1.SetReadOnlyResponse
-	82,  // 202: perdure.v1.Admin.LeadCluster:output_type -> perdure.v1.LeadClusterResponse
-	166, // 203: perdure.v1.Admin.DeadLetters:output_type -> perdure.v1.DeadLettersResponse
-	169, // 204: perdure.v1.Admin.RedriveDeadLetters:output_type -> perdure.v1.RedriveDeadLettersResponse
-	172, // 205: perdure.v1.Admin.PurgeDeadLetters:output_type -> perdure.v1.PurgeDeadLettersResponse
-	84,  // 206: perdure.v1.Admin.SaveCluster:output_type -> perdure.v1.SaveClusterResponse
-	89,  // 207: perdure.v1.Admin.LoadCluster:output_type -> perdure.v1.LoadClusterResponse
-	94,  // 208: perdure.v1.Admin.ReadState:output_type -> perdure.v1.ReadStateResponse
-	96,  // 209: perdure.v1.Admin.MarkLoaded:output_type -> perdure.v1.MarkLoadedResponse
-	98,  // 210: perdure.v1.Admin.DiscardState:output_type -> perdure.v1.DiscardStateResponse
-	100, // 211: perdure.v1.Admin.ForceQuorum:output_type -> perdure.v1.ForceQuorumResponse
-	103, // 212: perdure.v1.Admin.ListStores:output_type -> perdure.v1.ListStoresResponse
-	106, // 213: perdure.v1.Admin.ListDurables:output_type -> perdure.v1.ListDurablesResponse
-	51,  // 214: perdure.v1.Admin.EnsureDurable:output_type -> perdure.v1.SubscribeOpened
-	110, // 215: perdure.v1.Admin.DeleteDurable:output_type -> perdure.v1.DeleteDurableResponse
-	112, // 216: perdure.v1.Admin.Purge:output_type -> perdure.v1.PurgeResponse
-	114, // 217: perdure.v1.Admin.PauseDurable:output_type -> perdure.v1.PauseDurableResponse
-	116, // 218: perdure.v1.Admin.RewindDurable:output_type -> perdure.v1.RewindDurableResponse
-	118, // 219: perdure.v1.Admin.Unsubscribe:output_type -> perdure.v1.UnsubscribeResponse
-	120, // 220: perdure.v1.Admin.EnsureEndpoint:output_type -> perdure.v1.EnsureEndpointResponse
-	122, // 221: perdure.v1.Admin.ListClients:output_type -> perdure.v1.ListClientsResponse
-	126, // 222: perdure.v1.Admin.DisconnectClient:output_type -> perdure.v1.DisconnectClientResponse
-	128, // 223: perdure.v1.Admin.CoreServers:output_type -> perdure.v1.CoreServersResponse
-	131, // 224: perdure.v1.Admin.ChangeCoreServers:output_type -> perdure.v1.ChangeCoreServersResponse
-	133, // 225: perdure.v1.Admin.RemoveServer:output_type -> perdure.v1.RemoveServerResponse
-	135, // 226: perdure.v1.Admin.RaiseLevel:output_type -> perdure.v1.RaiseLevelResponse
-	137, // 227: perdure.v1.Admin.PutUser:output_type -> perdure.v1.PutUserResponse
-	139, // 228: perdure.v1.Admin.RemoveUser:output_type -> perdure.v1.RemoveUserResponse
-	141, // 229: perdure.v1.Admin.ListUsers:output_type -> perdure.v1.ListUsersResponse
-	144, // 230: perdure.v1.Admin.ExportUsers:output_type -> perdure.v1.ExportUsersResponse
-	147, // 231: perdure.v1.Admin.StopServer:output_type -> perdure.v1.StopServerResponse
-	149, // 232: perdure.v1.Admin.Status:output_type -> perdure.v1.StatusResponse
-	158, // 233: perdure.v1.Admin.Stats:output_type -> perdure.v1.StatsResponse
-	176, // 234: perdure.v1.Admin.Events:output_type -> perdure.v1.EventsResponse
-	180, // 235: perdure.v1.Admin.LogLevels:output_type -> perdure.v1.LogLevelsResponse
-	180, // 236: perdure.v1.Admin.SetLogLevels:output_type -> perdure.v1.LogLevelsResponse
-	183, // 237: perdure.v1.Admin.Diagnose:output_type -> perdure.v1.DiagnoseResponse
-	180, // [180:238] is the sub-list for method output_type
-	122, // [122:180] is the sub-list for method input_type
+	113, // 159: perdure.v1.Admin.PurgeMessages:input_type -> perdure.v1.PurgeMessagesRequest
+	115, // 160: perdure.v1.Admin.PauseDurable:input_type -> perdure.v1.PauseDurableRequest
+	117, // 161: perdure.v1.Admin.RewindDurable:input_type -> perdure.v1.RewindDurableRequest
+	119, // 162: perdure.v1.Admin.Unsubscribe:input_type -> perdure.v1.UnsubscribeRequest
+	121, // 163: perdure.v1.Admin.EnsureEndpoint:input_type -> perdure.v1.EnsureEndpointRequest
+	123, // 164: perdure.v1.Admin.ListClients:input_type -> perdure.v1.ListClientsRequest
+	127, // 165: perdure.v1.Admin.DisconnectClient:input_type -> perdure.v1.DisconnectClientRequest
+	129, // 166: perdure.v1.Admin.CoreServers:input_type -> perdure.v1.CoreServersRequest
+	132, // 167: perdure.v1.Admin.ChangeCoreServers:input_type -> perdure.v1.ChangeCoreServersRequest
+	134, // 168: perdure.v1.Admin.RemoveServer:input_type -> perdure.v1.RemoveServerRequest
+	136, // 169: perdure.v1.Admin.RaiseLevel:input_type -> perdure.v1.RaiseLevelRequest
+	138, // 170: perdure.v1.Admin.PutUser:input_type -> perdure.v1.PutUserRequest
+	140, // 171: perdure.v1.Admin.RemoveUser:input_type -> perdure.v1.RemoveUserRequest
+	142, // 172: perdure.v1.Admin.ListUsers:input_type -> perdure.v1.ListUsersRequest
+	145, // 173: perdure.v1.Admin.ExportUsers:input_type -> perdure.v1.ExportUsersRequest
+	148, // 174: perdure.v1.Admin.StopServer:input_type -> perdure.v1.StopServerRequest
+	150, // 175: perdure.v1.Admin.Status:input_type -> perdure.v1.StatusRequest
+	159, // 176: perdure.v1.Admin.Stats:input_type -> perdure.v1.StatsRequest
+	177, // 177: perdure.v1.Admin.Events:input_type -> perdure.v1.EventsRequest
+	180, // 178: perdure.v1.Admin.LogLevels:input_type -> perdure.v1.LogLevelsRequest
+	181, // 179: perdure.v1.Admin.SetLogLevels:input_type -> perdure.v1.SetLogLevelsRequest
+	184, // 180: perdure.v1.Admin.Diagnose:input_type -> perdure.v1.DiagnoseRequest
+	8,   // 181: perdure.v1.Messages.Resolve:output_type -> perdure.v1.ResolveResponse
+	17,  // 182: perdure.v1.Messages.Publish:output_type -> perdure.v1.PublishResponse
+	50,  // 183: perdure.v1.Messages.Subscribe:output_type -> perdure.v1.SubscribeResponse
+	50,  // 184: perdure.v1.Messages.SubscribeInTurn:output_type -> perdure.v1.SubscribeResponse
+	34,  // 185: perdure.v1.Messages.Join:output_type -> perdure.v1.JoinResponse
+	11,  // 186: perdure.v1.Messages.Inbox:output_type -> perdure.v1.RepliesResponse
+	11,  // 187: perdure.v1.Messages.Reply:output_type -> perdure.v1.RepliesResponse
+	56,  // 188: perdure.v1.Messages.Browse:output_type -> perdure.v1.BrowseResponse
+	26,  // 189: perdure.v1.Messages.GetKeys:output_type -> perdure.v1.GetKeysResponse
+	28,  // 190: perdure.v1.Messages.WatchKeys:output_type -> perdure.v1.WatchKeysResponse
+	59,  // 191: perdure.v1.Admin.GetRealm:output_type -> perdure.v1.GetRealmResponse
+	61,  // 192: perdure.v1.Admin.PlanRealm:output_type -> perdure.v1.PlanRealmResponse
+	66,  // 193: perdure.v1.Admin.ApplyRealm:output_type -> perdure.v1.ApplyRealmResponse
+	66,  // 194: perdure.v1.Admin.ApplyRealmKeeping:output_type -> perdure.v1.ApplyRealmResponse
+	39,  // 195: perdure.v1.Admin.ListRosters:output_type -> perdure.v1.ListRostersResponse
+	43,  // 196: perdure.v1.Admin.ReleaseGroup:output_type -> perdure.v1.ReleaseGroupResponse
+	68,  // 197: perdure.v1.Admin.RealmHistory:output_type -> perdure.v1.RealmHistoryResponse
+	71,  // 198: perdure.v1.Admin.LockRealm:output_type -> perdure.v1.LockRealmResponse
+	74,  // 199: perdure.v1.Admin.UnlockRealm:output_type -> perdure.v1.UnlockRealmResponse
+	76,  // 200: perdure.v1.Admin.SuspendCluster:output_type -> perdure.v1.SuspendClusterResponse
+	78,  // 201: perdure.v1.Admin.ResumeCluster:output_type -> perdure.v1.ResumeClusterResponse
+	80,  // 202: perdure.v1.Admin.SetReadOnly:output_type -> perdure.v1.SetReadOnlyResponse
+	82,  // 203: perdure.v1.Admin.LeadCluster:output_type -> perdure.v1.LeadClusterResponse
+	168, // 204: perdure.v1.Admin.DeadLetters:output_type -> perdure.v1.DeadLettersResponse
+	171, // 205: perdure.v1.Admin.RedriveDeadLetters:output_type -> perdure.v1.RedriveDeadLettersResponse
+	174, // 206: perdure.v1.Admin.PurgeDeadLetters:output_type -> perdure.v1.PurgeDeadLettersResponse
+	84,  // 207: perdure.v1.Admin.SaveCluster:output_type -> perdure.v1.SaveClusterResponse
+	89,  // 208: perdure.v1.Admin.LoadCluster:output_type -> perdure.v1.LoadClusterResponse
+	94,  // 209: perdure.v1.Admin.ReadState:output_type -> perdure.v1.ReadStateResponse
+	96,  // 210: perdure.v1.Admin.MarkLoaded:output_type -> perdure.v1.MarkLoadedResponse
+	98,  // 211: perdure.v1.Admin.DiscardState:output_type -> perdure.v1.DiscardStateResponse
+	100, // 212: perdure.v1.Admin.ForceQuorum:output_type -> perdure.v1.ForceQuorumResponse
+	103, // 213: perdure.v1.Admin.ListStores:output_type -> perdure.v1.ListStoresResponse
+	106, // 214: perdure.v1.Admin.ListDurables:output_type -> perdure.v1.ListDurablesResponse
+	51,  // 215: perdure.v1.Admin.EnsureDurable:output_type -> perdure.v1.SubscribeOpened
+	110, // 216: perdure.v1.Admin.DeleteDurable:output_type -> perdure.v1.DeleteDurableResponse
+	112, // 217: perdure.v1.Admin.Purge:output_type -> perdure.v1.PurgeResponse
+	114, // 218: perdure.v1.Admin.PurgeMessages:output_type -> perdure.v1.PurgeMessagesResponse
+	116, // 219: perdure.v1.Admin.PauseDurable:output_type -> perdure.v1.PauseDurableResponse
+	118, // 220: perdure.v1.Admin.RewindDurable:output_type -> perdure.v1.RewindDurableResponse
+	120, // 221: perdure.v1.Admin.Unsubscribe:output_type -> perdure.v1.UnsubscribeResponse
+	122, // 222: perdure.v1.Admin.EnsureEndpoint:output_type -> perdure.v1.EnsureEndpointResponse
+	124, // 223: perdure.v1.Admin.ListClients:output_type -> perdure.v1.ListClientsResponse
+	128, // 224: perdure.v1.Admin.DisconnectClient:output_type -> perdure.v1.DisconnectClientResponse
+	130, // 225: perdure.v1.Admin.CoreServers:output_type -> perdure.v1.CoreServersResponse
+	133, // 226: perdure.v1.Admin.ChangeCoreServers:output_type -> perdure.v1.ChangeCoreServersResponse
+	135, // 227: perdure.v1.Admin.RemoveServer:output_type -> perdure.v1.RemoveServerResponse
+	137, // 228: perdure.v1.Admin.RaiseLevel:output_type -> perdure.v1.RaiseLevelResponse
+	139, // 229: perdure.v1.Admin.PutUser:output_type -> perdure.v1.PutUserResponse
+	141, // 230: perdure.v1.Admin.RemoveUser:output_type -> perdure.v1.RemoveUserResponse
+	143, // 231: perdure.v1.Admin.ListUsers:output_type -> perdure.v1.ListUsersResponse
+	146, // 232: perdure.v1.Admin.ExportUsers:output_type -> perdure.v1.ExportUsersResponse
+	149, // 233: perdure.v1.Admin.StopServer:output_type -> perdure.v1.StopServerResponse
+	151, // 234: perdure.v1.Admin.Status:output_type -> perdure.v1.StatusResponse
+	160, // 235: perdure.v1.Admin.Stats:output_type -> perdure.v1.StatsResponse
+	178, // 236: perdure.v1.Admin.Events:output_type -> perdure.v1.EventsResponse
+	182, // 237: perdure.v1.Admin.LogLevels:output_type -> perdure.v1.LogLevelsResponse
+	182, // 238: perdure.v1.Admin.SetLogLevels:output_type -> perdure.v1.LogLevelsResponse
+	185, // 239: perdure.v1.Admin.Diagnose:output_type -> perdure.v1.DiagnoseResponse
+	181, // [181:240] is the sub-list for method output_type
+	122, // [122:181] is the sub-list for method input_type
 	122, // [122:122] is the sub-list for extension type_name
 	122, // [122:122] is the sub-list for extension extendee
 	0,   // [0:122] is the sub-list for field type_name
@@ -15928,7 +16209,7 @@ func file_api_perdure_v1_perdure_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_perdure_v1_perdure_proto_rawDesc), len(file_api_perdure_v1_perdure_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   190,
+			NumMessages:   192,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

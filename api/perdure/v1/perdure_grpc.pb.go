@@ -508,6 +508,7 @@ const (
 	Admin_EnsureDurable_FullMethodName      = "/perdure.v1.Admin/EnsureDurable"
 	Admin_DeleteDurable_FullMethodName      = "/perdure.v1.Admin/DeleteDurable"
 	Admin_Purge_FullMethodName              = "/perdure.v1.Admin/Purge"
+	Admin_PurgeMessages_FullMethodName      = "/perdure.v1.Admin/PurgeMessages"
 	Admin_PauseDurable_FullMethodName       = "/perdure.v1.Admin/PauseDurable"
 	Admin_RewindDurable_FullMethodName      = "/perdure.v1.Admin/RewindDurable"
 	Admin_Unsubscribe_FullMethodName        = "/perdure.v1.Admin/Unsubscribe"
@@ -610,6 +611,9 @@ type AdminClient interface {
 	DeleteDurable(ctx context.Context, in *DeleteDurableRequest, opts ...grpc.CallOption) (*DeleteDurableResponse, error)
 	// Purge deletes messages of a durable, or of a whole store. It may be repeated.
 	Purge(ctx context.Context, in *PurgeRequest, opts ...grpc.CallOption) (*PurgeResponse, error)
+	// PurgeMessages deletes single messages of a durable. It may be repeated. It is a call of its own,
+	// because earlier servers would ignore the ids in a PurgeRequest, and delete all messages.
+	PurgeMessages(ctx context.Context, in *PurgeMessagesRequest, opts ...grpc.CallOption) (*PurgeMessagesResponse, error)
 	// PauseDurable ends or begins the deliveries of a durable. It may be repeated.
 	PauseDurable(ctx context.Context, in *PauseDurableRequest, opts ...grpc.CallOption) (*PauseDurableResponse, error)
 	// RewindDurable makes a durable deliver messages again that its store retains.
@@ -961,6 +965,16 @@ func (c *adminClient) Purge(ctx context.Context, in *PurgeRequest, opts ...grpc.
 	return out, nil
 }
 
+func (c *adminClient) PurgeMessages(ctx context.Context, in *PurgeMessagesRequest, opts ...grpc.CallOption) (*PurgeMessagesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PurgeMessagesResponse)
+	err := c.cc.Invoke(ctx, Admin_PurgeMessages_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *adminClient) PauseDurable(ctx context.Context, in *PauseDurableRequest, opts ...grpc.CallOption) (*PauseDurableResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(PauseDurableResponse)
@@ -1250,6 +1264,9 @@ type AdminServer interface {
 	DeleteDurable(context.Context, *DeleteDurableRequest) (*DeleteDurableResponse, error)
 	// Purge deletes messages of a durable, or of a whole store. It may be repeated.
 	Purge(context.Context, *PurgeRequest) (*PurgeResponse, error)
+	// PurgeMessages deletes single messages of a durable. It may be repeated. It is a call of its own,
+	// because earlier servers would ignore the ids in a PurgeRequest, and delete all messages.
+	PurgeMessages(context.Context, *PurgeMessagesRequest) (*PurgeMessagesResponse, error)
 	// PauseDurable ends or begins the deliveries of a durable. It may be repeated.
 	PauseDurable(context.Context, *PauseDurableRequest) (*PauseDurableResponse, error)
 	// RewindDurable makes a durable deliver messages again that its store retains.
@@ -1390,6 +1407,9 @@ func (UnimplementedAdminServer) DeleteDurable(context.Context, *DeleteDurableReq
 }
 func (UnimplementedAdminServer) Purge(context.Context, *PurgeRequest) (*PurgeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Purge not implemented")
+}
+func (UnimplementedAdminServer) PurgeMessages(context.Context, *PurgeMessagesRequest) (*PurgeMessagesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PurgeMessages not implemented")
 }
 func (UnimplementedAdminServer) PauseDurable(context.Context, *PauseDurableRequest) (*PauseDurableResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PauseDurable not implemented")
@@ -1936,6 +1956,24 @@ func _Admin_Purge_Handler(srv interface{}, ctx context.Context, dec func(interfa
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Admin_PurgeMessages_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PurgeMessagesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).PurgeMessages(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_PurgeMessages_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).PurgeMessages(ctx, req.(*PurgeMessagesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Admin_PauseDurable_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(PauseDurableRequest)
 	if err := dec(in); err != nil {
@@ -2416,6 +2454,10 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Purge",
 			Handler:    _Admin_Purge_Handler,
+		},
+		{
+			MethodName: "PurgeMessages",
+			Handler:    _Admin_PurgeMessages_Handler,
 		},
 		{
 			MethodName: "PauseDurable",
