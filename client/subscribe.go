@@ -54,7 +54,8 @@ type Subscription struct {
 		awaited bool        // the last delivery said that messages wait for settlements
 		timer   *time.Timer // flushes settlements
 
-		window, windowBytes uint64 // credit that the server started with
+		window, windowBytes uint64 // the prefetch on the present link
+		raised              uint64 // see RaisePrefetch
 		out, outBytes       uint64 // the part of the credit that was used and not granted again
 
 		closing  bool

@@ -21,7 +21,29 @@ const (
 	renewals = 4
 	// briefWait is a time in the queue that is not worth an extension.
 	briefWait = 5 * time.Millisecond
+	// maxCredit is the most messages that a server grants.
+	maxCredit = 1 << 16
 )
+
+// RaisePrefetch raises the prefetch to this many messages, or to 65,536 if that is less. It never
+// lowers it. A program that keeps its messages unsettled can so ask for more as it goes on.
+func (s *Subscription) RaisePrefetch(messages int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.mu.raised = max(s.mu.raised, uint64(min(max(messages, 0), maxCredit)))
+	s.widen()
+}
+
+// widen grants the credit that the present link lacks for the raised prefetch. The caller holds the lock.
+func (s *Subscription) widen() {
+	if l := s.mu.link; l != nil && s.mu.window < s.mu.raised {
+		more := s.mu.raised - s.mu.window
+		s.mu.window += more
+		s.mu.out += more
+		s.mu.ledger.credited(more, 0)
+		l.wake.nudge()
+	}
+}
 
 // prefetch is what a stream knows of its waiting messages. The subscription's lock guards it.
 type prefetch struct {

@@ -127,3 +127,27 @@ func TestVeryLongTimeoutIsNotExtended(t *testing.T) {
 		})
 	})
 }
+
+// A raised prefetch counts on the present stream and on the next one.
+func TestRaisePrefetch(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		c := w.connect()
+		defer closeAll(t, c)
+		w.durable.add(numbered(10)...)
+		s := subscribe(t, c, client.Prefetch(1))
+		wantOnly := func(n int) {
+			t.Helper()
+			for range n {
+				receive(t, s)
+			}
+			wantNothing(t, s)
+		}
+		wantOnly(1)
+		s.RaisePrefetch(4)
+		s.RaisePrefetch(2)
+		s.RaisePrefetch(-1)
+		wantOnly(3)
+		w.breakStream(t)
+		wantOnly(4) // the same messages again
+	})
+}

@@ -177,8 +177,10 @@ func (s *Subscription) attach(l *subscribeLink) {
 	given := s.mu.ledger.givenBack()
 	again := s.mu.ledger.restart()
 	if l.opened.Resumed {
+		s.mu.window = max(s.mu.window, s.mu.raised)
 		s.resume(l, given, again)
 	}
+	s.widen()
 	s.mu.echoes = echoes{ranges: again, open: len(again) > 0}
 	if s.mu.ledger.idle() {
 		s.wakeQuiescing() // no answer will come that would wake them

@@ -51,9 +51,9 @@ func TestSubReleases(t *testing.T) {
 	p, err := c.Publisher(ctx, "orders")
 	check(err)
 	// The first 20 messages fit into a pipe, and all of them do not.
-	const backlog = 40
+	const backlog = 45
 	for i := range backlog {
-		_, err := p.Publish(ctx, &message.Message{Body: []byte(strings.Repeat("x", 1+i/20*100_000))})
+		_, err := p.Publish(ctx, &message.Message{Body: []byte(strings.Repeat("x", 1+min(i/20, 1)*100_000))})
 		check(err)
 	}
 	// state waits until a durable has no subscriber.
@@ -72,15 +72,15 @@ func TestSubReleases(t *testing.T) {
 		return func(p *os.Process, _ io.Closer) error { return p.Signal(s) }
 	}
 	for _, tc := range []struct {
-		name, args string
-		held       uint64 // when the end comes; 0 if that is not certain
-		end        func(*os.Process, io.Closer) error
+		name, args  string
+		least, most uint64 // messages that the command holds when the end comes
+		end         func(*os.Process, io.Closer) error
 	}{
-		{"the reader leaves during a write", "--durable letters --idle-timeout 1h", 0, closePipe},
-		{"the reader leaves while the command waits", "--durable timed --idle-timeout 1h --prefetch 20", 20, closePipe},
-		{"Ctrl-C while the pipe is full", "--durable letters --count 30", 30, signal(syscall.SIGINT)},
-		{"SIGTERM while the command waits", "--durable letters --count 30 --prefetch 1", 1, signal(syscall.SIGTERM)},
-		{"a failure would delete", "--durable discards --count 2", 0, func(*os.Process, io.Closer) error { return nil }},
+		{"the reader leaves during a write", "--durable letters --idle-timeout 1h", 21, 40, closePipe},
+		{"the reader leaves while the command waits", "--durable timed --idle-timeout 1h --prefetch 20", 20, 20, closePipe},
+		{"Ctrl-C while the pipe is full", "--durable letters --count 30", 21, 30, signal(syscall.SIGINT)},
+		{"SIGTERM while the command waits", "--durable letters --count 30 --prefetch 1", 1, 1, signal(syscall.SIGTERM)},
+		{"a failure would delete", "--durable discards --count 2", 0, 2, func(*os.Process, io.Closer) error { return nil }},
 	} {
 		args := strings.Fields(tc.args)
 		cmd := exec.CommandContext(ctx, "perdure", append([]string{"sub", "orders", "--connect", f.Connect(), "--timeout", "1m"}, args...)...)
@@ -91,10 +91,10 @@ func TestSubReleases(t *testing.T) {
 		check(cmd.Start())
 		_, err = bufio.NewReader(pipe).ReadString('\n')
 		check(err)
-		for held := uint64(0); held != tc.held; cli.Sleep(ctx, 10*time.Millisecond) {
+		for held := uint64(0); held < tc.least; cli.Sleep(ctx, 10*time.Millisecond) {
 			d, err := c.Admin().Durable(ctx, "orders", args[1])
-			if check(err); d.Unacked > tc.held {
-				t.Fatalf("%s: the command holds %d messages, want %d", tc.name, d.Unacked, tc.held)
+			if check(err); d.Unacked > tc.most {
+				t.Fatalf("%s: the command holds %d messages, want at most %d", tc.name, d.Unacked, tc.most)
 			}
 			held = d.Unacked
 		}

@@ -73,7 +73,7 @@ func SubCommand(p *cli.Program) *cobra.Command {
 	f.BoolVar(&o.standby, "standby", false, "wait while the standard durable has a subscriber, instead of taking over")
 	f.StringVar(&o.group, "group", "", "join this group, and receive from the shared durable only as its active member")
 	f.Uint32Var(&o.weight, "weight", 0, "with --standby or --group: go before those with a lower weight")
-	f.IntVar(&o.prefetch, "prefetch", 0, "messages to hold unacknowledged; 0 is the durable's own with --ack; without, --count or 1,048,576")
+	f.IntVar(&o.prefetch, "prefetch", 0, "messages to hold unacknowledged; 0 is the durable's own with --ack; without, --count or 65,536")
 	f.IntVar(&o.count, "count", 0, "end after this many messages; 0 is never")
 	f.DurationVar(&o.idle, "idle-timeout", 0, "end when no message arrived for this long; 0 is never")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -133,9 +133,16 @@ func (o *subOptions) subscribe() []client.SubscribeOption {
 	if o.ack {
 		return append(list, client.Prefetch(o.prefetch))
 	}
-	// The command holds all messages that it prints, so the window must have room for them, and for no others.
-	window := min(cmp.Or(o.prefetch, realm.MaxPrefetch), cmp.Or(o.count, realm.MaxPrefetch))
-	return append(list, client.Prefetch(window), client.PrefetchBytes(1<<30))
+	return append(list, client.Prefetch(o.window(0)), client.PrefetchBytes(1<<30))
+}
+
+// mostHeld is the most messages that a subscription can hold.
+const mostHeld = 1 << 16
+
+// window returns the prefetch without --ack. The command holds all messages that it has printed. It asks
+// for as many again, but for no more than it prints with one write.
+func (o *subOptions) window(printed int) int {
+	return min(printed+min(max(printed, 1), subTogether), cmp.Or(o.prefetch, mostHeld), cmp.Or(o.count, mostHeld))
 }
 
 // kept says which messages a new durable keeps.
@@ -309,6 +316,9 @@ func receive(ctx context.Context, s *client.Subscription, o subOptions, h *holdi
 		}
 		if err != nil {
 			return received, err
+		}
+		if !o.ack && !keyed(s) {
+			s.RaisePrefetch(o.window(len(h.messages)))
 		}
 	}
 	return received, nil
