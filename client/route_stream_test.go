@@ -18,6 +18,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // streamKind is one use of a resumed stream.
@@ -258,6 +259,7 @@ func inStreamRig(t *testing.T, kind streamKind, f func(*streamRig)) {
 
 // All kinds of stream treat the same fault in the same way, but for the differences in streamKind.
 func TestStreamsResumeAlike(t *testing.T) {
+	testtier.Long(t)
 	const (
 		notLeader       = perdurepb.Reason_REASON_NOT_LEADER
 		noLeader        = perdurepb.Reason_REASON_NO_LEADER

@@ -9,6 +9,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 func (s *fakeServer) SuspendCluster(ctx context.Context, r *perdurepb.SuspendClusterRequest) (*perdurepb.SuspendClusterResponse, error) {
@@ -35,6 +36,7 @@ func (w *world) suspend(d time.Duration) {
 // its retry time allows. When the cluster is resumed, every message is stored once, in
 // order.
 func TestPublishSuspended(t *testing.T) {
+	testtier.Long(t)
 	for name, tt := range map[string]struct {
 		retry time.Duration
 		after time.Duration

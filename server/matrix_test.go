@@ -34,6 +34,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/certs"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/realm"
 )
 
@@ -275,6 +276,7 @@ func refusal(err error) string {
 
 // Every method and route answers each kind of client as docs/security.md says.
 func TestEveryCallIsGuarded(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	ours, other := newAuthority(t), newAuthority(t)
 	n := securedServer(t, ours)

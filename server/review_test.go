@@ -25,6 +25,7 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/internal/passwords"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/guard"
 )
@@ -213,6 +214,7 @@ func (r *reviewed) way(t *testing.T, at *node, api bool, header string) grpc.Cli
 
 // Every kind of stream ends when its client loses what the stream uses, and only then.
 func TestEveryStreamIsReviewed(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	const (
 		denied   = perdurepb.Reason_REASON_PERMISSION_DENIED

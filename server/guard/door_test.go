@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
@@ -137,6 +138,7 @@ func TestStoreOfAPartNeedsTheWholeCluster(t *testing.T) {
 
 // The largest requests that the manual permits pass the sizes of their methods, and CheckShape.
 func TestLargestRequestsAreAdmitted(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	const most = math.MaxUint64
 	name, matcher := strings.Repeat("n", message.MaxNameLen), strings.Repeat("m", message.MaxMatcherSize)
