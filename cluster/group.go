@@ -85,6 +85,7 @@ type Group[R any] struct {
 	led    atomic.Bool
 	voters atomic.Pointer[[]uint64]
 	learns atomic.Bool
+	rank   atomic.Int64 // the latest one that the replica was given
 
 	receiving   atomic.Bool   // a snapshot is on its way in
 	arrived     atomic.Uint64 // bytes of it so far
@@ -136,6 +137,7 @@ func StartGroup[R any](h *Host, cfg GroupConfig, log Log, machine Machine[R], le
 		wake:   make(chan struct{}, 1), done: make(chan struct{}),
 	}
 	g.mu.admission.now = func() int64 { return h.mono(time.Now()) }
+	g.rank.Store(int64(cfg.Rank))
 	cfg.logger = g.logger
 	var err error
 	if g.replica, err = NewReplica(cfg.Options, log, machine, heralded{leading, &g.led}, h.now()); err != nil {
@@ -201,6 +203,13 @@ func (g *Group[R]) Leader() (server, term uint64) {
 // Leads reports whether this replica leads and has applied everything that an
 // earlier leader promised.
 func (g *Group[R]) Leads() bool { return g.led.Load() }
+
+// SetRank changes [Options.Rank] for later campaigns. Repeating the call costs little.
+func (g *Group[R]) SetRank(rank int) {
+	if g.rank.Swap(int64(rank)) != int64(rank) {
+		g.Go(func(Now) { g.replica.opts.Rank = int(g.rank.Load()) })
+	}
+}
 
 // Log returns the group's log, for reading.
 func (g *Group[R]) Log() Log { return g.log }

@@ -121,6 +121,31 @@ func TestTheHighestRankLeadsFirst(t *testing.T) {
 	})
 }
 
+// New ranks depose no leader. They decide who follows it.
+func TestRanksChooseTheNextLeader(t *testing.T) {
+	for _, next := range []int{1, 2} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newTrio(t)
+			old := c.leader()
+			for rank, i := range []int{next, 3 - next, old} {
+				c.groups[i].SetRank(rank)
+			}
+			time.Sleep(5 * time.Second)
+			if at := c.leader(); at != old {
+				t.Fatalf("replica %d has taken the leadership from %d", at, old)
+			}
+			if err := c.groups[old].Close(); err != nil {
+				t.Fatal(err)
+			}
+			c.hosts[1].PeerDown(uint64(old + 1))
+			c.hosts[2].PeerDown(uint64(old + 1))
+			if at := c.leader(); at != next {
+				t.Errorf("replica %d leads, rank 0 is replica %d", at, next)
+			}
+		})
+	}
+}
+
 func TestOnlyTheLeaderProposes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newTrio(t)

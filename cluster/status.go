@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"sync/atomic"
+	"time"
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/tracker"
@@ -30,6 +31,9 @@ type Status struct {
 	Heard   map[uint64]bool   // on the leader: replica id -> it was heard within the election timeout
 	// Snapshot says on the leader to which replicas a snapshot is on its way.
 	Snapshot map[uint64]bool
+	// Rank and ElectionTimeout decide when the replica campaigns.
+	Rank            int
+	ElectionTimeout time.Duration
 }
 
 // Status describes the group's replica. It waits for a turn of the group.
@@ -44,6 +48,7 @@ func (r *Replica[R]) Status(now Now) Status {
 	s := Status{
 		Replica: r.opts.ID, Leader: r.leader, Role: roleName(r.role), Term: r.term, Commit: b.HardState.GetCommit(),
 		Applied: r.applied, First: r.edges.first, Hash: r.machine.Hash(), Quorum: r.Quorum(now), Seats: r.Seats(), Joint: len(r.confState.GetVotersOutgoing()) > 0,
+		Rank: r.opts.Rank, ElectionTimeout: time.Duration(r.opts.electionTimeout()),
 	}
 	if s.Joint {
 		s.Halves = [][]uint64{slices.Clone(r.confState.GetVoters()), slices.Clone(r.confState.GetVotersOutgoing())}

@@ -277,3 +277,31 @@ func TestRefusedChoiceDoesNotCount(t *testing.T) {
 		})
 	}
 }
+
+// The replicas campaign in the order of their weights, also after a change of the weights.
+func TestWeightsRankTheReplicas(t *testing.T) {
+	testtier.Long(t)
+	t.Parallel()
+	n := open(t, single(t))
+	for _, c := range []struct{ weights, ranks [3]int }{{[3]int{1, 10, 5}, [3]int{2, 0, 1}}, {[3]int{9, 2, 3}, [3]int{0, 2, 1}}} {
+		var services []string
+		for i, weight := range c.weights {
+			services = append(services, fmt.Sprintf("- {name: main-%d, server: s1, weight: %d}", i+1, weight))
+		}
+		n.apply(replace(t, testRealm, "- {name: main-1, server: s1}", strings.Join(services, "\n      ")))
+		n.until(fmt.Sprint("the ranks are ", c.ranks), func() bool {
+			ranks := map[string]int{}
+			for _, h := range n.services.All() {
+				if !h.Running() {
+					return false
+				}
+				s, err := h.Group.Status(n.ctx())
+				if err != nil {
+					t.Fatal(err)
+				}
+				ranks[h.Name] = s.Rank
+			}
+			return len(ranks) == 3 && [3]int{ranks["main-1"], ranks["main-2"], ranks["main-3"]} == c.ranks
+		})
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
@@ -254,9 +255,20 @@ func TestTuningIsLive(t *testing.T) {
 	t.Parallel()
 	n := start(t, testRealm)
 	n.mustPublisher("flights").stored(1, 1, bodies("a"))
-	n.apply(replace(t, testRealm, "durability: async", "durability: async\n    profile: fast"))
-	n.until("it leads again", func() bool { return n.services.All()[0].Group.Leads() })
-	n.mustSubscriber(&perdurepb.SubscribeOpen{Endpoint: "flights"}).receive(1)
+	n.apply(replace(t, testRealm, "durability: async", "durability: async\n    election_timeout: 700ms\n    client_heartbeat: 3s\n    client_timeout: 1m"))
+	n.until("it leads with the new election timeout", func() bool {
+		h := n.services.All()[0]
+		if !h.Running() {
+			return false
+		}
+		s, err := h.Group.Status(n.ctx())
+		return err == nil && s.ElectionTimeout == 700*time.Millisecond && h.Group.Leads()
+	})
+	s := n.mustSubscriber(&perdurepb.SubscribeOpen{Endpoint: "flights"})
+	if s.opened.HeartbeatMs != 3000 || s.opened.TimeoutMs != 60_000 {
+		t.Errorf("opened %v", s.opened)
+	}
+	s.receive(1)
 }
 
 // An Open that fails undoes what it did: the same directory and ports serve the

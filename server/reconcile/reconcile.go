@@ -112,6 +112,7 @@ func (r *Reconciler) wanted(v *catalog.View) (list, fresh []*hosted.Service) {
 				fresh = append(fresh, &again)
 			} else {
 				h.Group.Place(hosted.Members(c)) // servers may have registered, or joined the cluster
+				h.Group.SetRank(rank(c, h.Seat))
 			}
 			list = append(list, h)
 		}
