@@ -240,6 +240,15 @@ func TestLastValue(t *testing.T) {
 	if got := next(t, only) + " " + next(t, only); got != "b=2 all" {
 		t.Fatalf("matching: %s", got)
 	}
+	// No subscriber is fast enough for the values within one batch.
+	var burst []*message.Message
+	for _, price := range []string{"3", "4", "5"} {
+		burst = append(burst, (&message.Message{Body: []byte(price)}).SetString("symbol", "b"))
+	}
+	if _, err := p.PublishBatch(ctx, burst); err != nil {
+		t.Fatal(err)
+	}
+	want("b=5 after 2")
 	// A change of leader causes no gap and no repetition.
 	m, err := c.Map(ctx, "quotes", "latest")
 	if err != nil {

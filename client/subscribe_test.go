@@ -164,13 +164,13 @@ func TestAckSync(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		c := w.connect()
 		defer closeAll(t, c)
-		w.durable.add(numbered(3)...)
+		w.durable.add(numbered(4)...)
 		s := subscribe(t, c)
 		if err := receive(t, s).AckSync(t.Context()); err != nil {
 			t.Error(err)
 		}
-		if n := w.durable.pending(); n != 2 {
-			t.Errorf("%d pending, want 2", n)
+		if n := w.durable.pending(); n != 3 {
+			t.Errorf("%d pending, want 3", n)
 		}
 		d := receive(t, s)
 		w.durable.change(func() { w.durable.holder[2] = &fakeSubscriber{} })
@@ -183,6 +183,10 @@ func TestAckSync(t *testing.T) {
 		err := receive(t, s).AckSync(ctx)
 		if !errors.Is(err, client.ErrOutcomeUnknown) || !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("nobody answers: %v", err)
+		}
+		d, began := receive(t, s), time.Now()
+		if err := d.Ack(); err != nil || time.Since(began) > 0 { // the bubble's time passes only while all wait
+			t.Errorf("Ack waits %v for an answer: %v", time.Since(began), err)
 		}
 	})
 }

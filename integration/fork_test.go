@@ -21,6 +21,50 @@ func (u *unlucky) Uint64() uint64 {
 	return 1<<32 + uint64(*u)
 }
 
+// TestSyncLosesNothing takes the unsynced data from all servers, right after they have confirmed messages of
+// a sync cluster, and of a sync store in an async cluster. The followers alone must have the first ones.
+func TestSyncLosesNothing(t *testing.T) {
+	testtier.Long(t)
+	t.Parallel()
+	const messages = 10
+	f, _ := harness.NewDisturbed(t, 3)
+	f.StartAll()
+	f.Apply(strings.NewReplacer("durability: async\n", "durability: async\n    sync_interval: 1m\n", "- name: kept\n", "- name: kept\n        durability: sync\n").Replace(
+		harness.Definition(harness.Cluster{Name: "safe"}, harness.Cluster{Name: "quick", Durability: "async", Stores: []string{"kept"}})))
+	f.Tolerate(fenced)
+	ctx, c, leader := within(t, 5*time.Minute), f.Client(client.WithRetry(client.RetryForever)), f.Leader("safe")
+	for _, store := range []string{"kept", "safe"} {
+		p, err := c.Publisher(ctx, store)
+		for i := 0; err == nil && i < messages; i++ {
+			_, err = p.Publish(ctx, &message.Message{Body: make([]byte, 5000)})
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	complete := func(store string) {
+		t.Helper()
+		got := 0
+		for _, err := range c.Browse(ctx, store) {
+			if got++; err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got != messages {
+			t.Errorf("store %s has %d of %d confirmed messages", store, got, messages)
+		}
+	}
+	harness.LosePower(rand.New(new(unlucky)), f.Nodes...)
+	for _, n := range f.Nodes {
+		if n != leader {
+			n.Start()
+		}
+	}
+	complete("safe")
+	leader.Start()
+	complete("kept")
+}
+
 // TestAsyncLosesOnlyTheLastInterval takes the unsynced data from all servers of an async cluster, while a
 // publisher runs. The cluster returns by itself. It lacks only the messages of the last interval, the
 // publisher reports exactly those, and no id names two messages.

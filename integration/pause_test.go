@@ -1,6 +1,8 @@
 package integration
 
 import (
+	"context"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -26,6 +28,7 @@ func TestPausedLeader(t *testing.T) {
 	h := harness.NewHistory(t)
 	load(f, h, "main")
 	h.AwaitProgress(30 * time.Second)
+	first := f.Cluster("main").Services[0].Applied
 	for range 2 {
 		before := f.Cluster("main")
 		paused := f.Node(before.Leader)
@@ -47,6 +50,12 @@ func TestPausedLeader(t *testing.T) {
 	f.AwaitPending("main", harness.Standard, 0)
 	f.AwaitPending("main", harness.Shared, 0)
 	f.AwaitIdentical("main")
+	harness.Await(t, time.Minute, "the status to show a later applied entry", func(context.Context) error {
+		if last := f.Cluster("main").Services[0].Applied; last <= first {
+			return fmt.Errorf("it shows %d, and showed %d", last, first)
+		}
+		return nil
+	})
 }
 
 // TestPausedFollower shows that a follower that is silent costs nothing but its

@@ -3,6 +3,7 @@ package perduretest_test
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -172,4 +173,39 @@ func TestLifetime(t *testing.T) {
 	durable(t, c, "first", func(d client.DurableStatus) bool { return d.Pending == 5 && d.Dropped.Discarded == 3 })
 	recent := subscribe(t, c, "jobs", client.Durable("recent"))
 	receive(t, recent, "quick slow")
+}
+
+// A store retains the newest messages within each kind of limit, although no durable wants them.
+func TestRetention(t *testing.T) {
+	t.Parallel()
+	stores := []struct{ name, retention, want string }{
+		{"brief", "time: 1s", ""}, {"long", "time: 1h", "abcde"}, {"small", "bytes: 3500", "cde"}, {"few", "messages: 2", "de"},
+	}
+	definition := "realm: test\nclusters:\n  - name: main\n    durability: async\n    stores:\n"
+	for _, s := range stores {
+		definition += "      - {name: " + s.name + ", endpoint: true, retention: {" + s.retention + "}}\n"
+	}
+	c := perduretest.Start(t, perduretest.Realm(definition)).Connect(t)
+	for _, s := range stores {
+		p := publisher(t, c, s.name)
+		for _, letter := range "abcde" {
+			publish(t, p, strings.Repeat(string(letter), 1000))
+		}
+	}
+	tick := time.NewTicker(100 * time.Millisecond)
+	defer tick.Stop()
+	for _, s := range stores {
+		for ctx, got := limited(t), ""; ; <-tick.C {
+			var letters []byte
+			for m, err := range c.Browse(ctx, s.name) {
+				if err != nil {
+					t.Fatalf("with %s the store has %q, want %q: %v", s.retention, got, s.want, err)
+				}
+				letters = append(letters, m.Body()[0])
+			}
+			if got = string(letters); got == s.want {
+				break
+			}
+		}
+	}
 }

@@ -88,6 +88,20 @@ func TestOneServer(t *testing.T) {
 	s := subscribe(t, c, "default")
 	receive(t, s, "kept")
 	receive(t, s, "new")
+
+	// AckSync has settled these two. Receive settles nothing, and Ack does it later.
+	publish(t, p, "held")
+	d, err := s.Receive(limited(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if info, err := c.Admin().Durable(limited(t), "default", "default"); err != nil || info.Pending != 1 {
+		t.Errorf("with one unacknowledged message: %+v, %v", info, err)
+	}
+	if err := d.Ack(); err != nil {
+		t.Fatal(err)
+	}
+	durable(t, c, "default", func(d client.DurableStatus) bool { return d.Name != "" && d.Pending == 0 })
 }
 
 // A publisher and a worker go on while leaders are killed: nothing that was confirmed
@@ -141,8 +155,8 @@ func TestKilledLeaders(t *testing.T) {
 	}
 }
 
-// TestMinority cuts the old leader off with a client. The leader does not serve that
-// client, and all clients see the messages of the others when the partition heals.
+// TestMinority cuts the leader off. The majority continues, and the old leader takes
+// part again when the partition heals.
 func TestMinority(t *testing.T) {
 	t.Parallel()
 	cluster := perduretest.StartCluster(t, 3)

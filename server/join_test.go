@@ -29,3 +29,20 @@ func TestJoinRefusals(t *testing.T) {
 	join(&perdurepb.JoinRequest{Name: "L", Member: 1, Lock: true, LeaseMs: 100}, perdurepb.Reason_REASON_CLIENT_TIMEOUT)
 	join(&perdurepb.JoinRequest{Name: "L", Member: 1, Lock: true, Stream: 1, Resume: true}, perdurepb.Reason_REASON_FENCED)
 }
+
+// A silent member loses its place by its own lease. The cluster's client_timeout outlasts the test.
+func TestLeaseLimitsSilence(t *testing.T) {
+	t.Parallel()
+	n := start(t, replace(t, testRealm, "durability: async", "durability: async\n    client_timeout: 10m"))
+	silent, err := n.sit(&perdurepb.JoinRequest{Name: "M1", Member: 1, Stream: 1, LeaseMs: 100})
+	for err == nil {
+		err = silent.next()
+	}
+	wantReason(t, err, perdurepb.Reason_REASON_CLIENT_TIMEOUT)
+	next := n.mustSit(&perdurepb.JoinRequest{Name: "M1", Member: 2, Stream: 1})
+	for next.place.Ordinal != 1 {
+		if err := next.next(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}

@@ -191,17 +191,19 @@ func TestMessageSizeLimitIsLive(t *testing.T) {
 
 func TestStoreFull(t *testing.T) {
 	t.Parallel()
-	n := start(t, testRealm)
-	p := n.mustPublisher("small")
-	p.stored(1, 1, bodies(strings.Repeat("x", 3000)))
-	p.refused(2, 1, bodies(strings.Repeat("x", 3000)), perdurepb.Reason_REASON_STORE_FULL)
-	p.refused(2, 1, bodies("x"), perdurepb.Reason_REASON_ABORTED)
-	s := n.mustSubscriber(&perdurepb.SubscribeOpen{Endpoint: "small"})
-	s.receive(1)
-	if err := s.settle(&perdurepb.Settle{Acks: []uint64{1, 1}, Token: 1}); err != nil {
-		t.Fatal(err)
+	for _, limit := range []string{"byte_limit: 4KiB", "message_limit: 1"} {
+		n := start(t, replace(t, testRealm, "byte_limit: 4KiB", limit))
+		p := n.mustPublisher("small")
+		p.stored(1, 1, bodies(strings.Repeat("x", 3000)))
+		p.refused(2, 1, bodies(strings.Repeat("x", 3000)), perdurepb.Reason_REASON_STORE_FULL)
+		p.refused(2, 1, bodies("x"), perdurepb.Reason_REASON_ABORTED)
+		s := n.mustSubscriber(&perdurepb.SubscribeOpen{Endpoint: "small"})
+		s.receive(1)
+		if err := s.settle(&perdurepb.Settle{Acks: []uint64{1, 1}, Token: 1}); err != nil {
+			t.Fatal(err)
+		}
+		p.stored(2, 2, bodies(strings.Repeat("x", 3000)))
 	}
-	p.stored(2, 2, bodies(strings.Repeat("x", 3000)))
 }
 
 func TestNoconfirm(t *testing.T) {

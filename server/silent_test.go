@@ -265,7 +265,7 @@ func TestSilentClients(t *testing.T) {
 	}
 	wantReason(t, p.end(), perdurepb.Reason_REASON_CLIENT_TIMEOUT)
 	wantReason(t, s.end(), perdurepb.Reason_REASON_CLIENT_TIMEOUT)
-	// Its messages go to another subscriber.
+	// The durable is free for another subscriber.
 	n.mustPublisher("flights").stored(1, 1, bodies("a"))
 	n.mustSubscriber(&perdurepb.SubscribeOpen{Endpoint: "flights", Process: 5}).receive(1)
 }

@@ -19,6 +19,41 @@ import (
 	"github.com/perdure/perdure/store"
 )
 
+// An endpoint leads to its store, and there to the default durable, to that of a subscriber name, or to a template.
+func TestEndpointChoosesTheDurable(t *testing.T) {
+	t.Parallel()
+	n := start(t, testRealm)
+	for want, open := range map[string]*perdurepb.SubscribeOpen{
+		"small kept KIND_STANDARD":    {Endpoint: "small"},
+		"flights audit KIND_STANDARD": {Endpoint: "flights"},
+		"flights delays KIND_SHARED":  {Endpoint: "flights", Subscriber: "worker"},
+		"flights new KIND_SHARED":     {Endpoint: "flights", Durable: "new", Kind: perdurepb.Kind_KIND_SHARED},
+	} {
+		if o := n.mustSubscriber(open).opened; fmt.Sprint(o.Store, " ", o.Durable, " ", o.Kind) != want {
+			t.Errorf("%v opens %v, want %s", open, o, want)
+		}
+	}
+}
+
+// A subscriber gets as many messages as the durable's prefetch or its own credit allows. Without that
+// bound, the whole batch would arrive in one delivery.
+func TestPrefetchBoundsDeliveries(t *testing.T) {
+	t.Parallel()
+	n := start(t, replace(t, testRealm, "{name: audit, type: standard}",
+		"{name: audit, type: standard, prefetch: 2}\n          - {name: greedy, type: standard, prefetch: 2}"))
+	n.mustPublisher("flights").stored(1, 1, bodies("a", "b", "c", "d", "e", "f"))
+	for durable, c := range map[string]struct{ credit, want int }{"audit": {0, 2}, "greedy": {4, 4}} {
+		s := n.mustSubscriber(&perdurepb.SubscribeOpen{Endpoint: "flights", Durable: durable, CreditMessages: uint64(c.credit)})
+		if got := s.receive(c.want); len(got) != c.want {
+			t.Fatalf("%s delivers %v, want %d messages", durable, got, c.want)
+		}
+		s.say(&perdurepb.SubscribeRequest{Credit: &perdurepb.Credit{Messages: 1}})
+		if got := s.receive(1); len(got) != 1 {
+			t.Errorf("%s delivers %v for a credit of 1", durable, got)
+		}
+	}
+}
+
 func TestNamesThatDoNotExist(t *testing.T) {
 	t.Parallel()
 	n := start(t, testRealm)

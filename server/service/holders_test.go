@@ -98,8 +98,16 @@ func TestHolderThatNeverReturns(t *testing.T) {
 		b.wantIDs(t, 1, 2)
 		b.wantCount(t, Count{ID: 1, Possible: 1})
 		r.wantHolders(2)
-		if late := r.holder(delays, 1, 0, has(1, 2)); late.Kept != 0 {
+		late := r.holder(delays, 1, 0, has(1, 2))
+		if late.Kept != 0 {
 			t.Errorf("it has taken %d messages from another subscriber", late.Kept)
+		}
+		var got answer
+		m := acks(1, 2)
+		m.Done, m.Now = got.set, true
+		r.s.Settle(late.ID, m, r.now())
+		if r.settle(); got != (answer{done: true}) || r.pending(delays) != 2 {
+			t.Errorf("its late acknowledgement gets %+v, and leaves %d of 2 messages", got, r.pending(delays))
 		}
 	}
 }
