@@ -3,6 +3,7 @@ package lint
 import (
 	"fmt"
 	"os"
+	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -10,8 +11,8 @@ import (
 	"testing"
 )
 
-// TestFeaturesNameTheirTests checks that docs/features.md has every row, and that each feature
-// that works, also in part, names tests that exist.
+// TestFeaturesNameTheirTests checks that docs/features.md has every row once, that its counts are
+// true, and that each feature that works, also in part, names tests that exist.
 func TestFeaturesNameTheirTests(t *testing.T) {
 	var want []string
 	for _, part := range []struct {
@@ -27,19 +28,27 @@ func TestFeaturesNameTheirTests(t *testing.T) {
 		t.Fatal(err)
 	}
 	var got []string
+	section, count := "", map[string]int{}
 	for line := range strings.Lines(string(text)) {
-		cells := strings.Split(strings.TrimSpace(line), "|")
-		if len(cells) != 7 || strings.TrimSpace(cells[1]) == "row" || strings.HasPrefix(cells[1], "-") {
+		if title, ok := strings.CutPrefix(line, "## "); ok {
+			section = strings.TrimSpace(title)
+		}
+		cells := strings.Split(strings.Trim(line, "| \n"), " | ")
+		row := cells[0]
+		if !strings.HasPrefix(line, "| ") || row == "row" {
 			continue
 		}
-		row, state := strings.TrimSpace(cells[1]), strings.TrimSpace(cells[3])
 		got = append(got, row)
-		if !slices.Contains([]string{"works", "partly", "not"}, state) {
-			t.Errorf("%s: its state is %q; it must be works, partly or not", row, state)
+		count[section]++
+		if len(cells) != featureColumns[section] || slices.Contains(cells, "") {
+			t.Errorf("%s: a row of the section %q needs text in %d columns", row, section, featureColumns[section])
 		}
-		tests := quoted.FindAllStringSubmatch(cells[5], -1)
-		if (len(tests) > 0) != (state != "not") {
-			t.Errorf("%s: its state is %q, and it names %d tests", row, state, len(tests))
+		if section == "Not built" {
+			continue
+		}
+		tests := quoted.FindAllStringSubmatch(cells[len(cells)-1], -1)
+		if len(tests) == 0 {
+			t.Errorf("%s names no test", row)
 		}
 		for _, name := range tests {
 			if err := testExists(name[1]); err != nil {
@@ -47,16 +56,29 @@ func TestFeaturesNameTheirTests(t *testing.T) {
 			}
 		}
 	}
-	if !slices.Equal(got, want) {
+	slices.Sort(got)
+	if slices.Sort(want); !slices.Equal(got, want) {
 		t.Errorf("the rows are %v, want %v", got, want)
+	}
+	counts := fmt.Sprintf("Of %d rows, %d [work](#works), %d work [partly](#partly), and %d are [not built](#not-built).",
+		len(got), count["Works"], count["Partly"], count["Not built"])
+	if !strings.Contains(string(text), counts) {
+		t.Errorf("the page must say: %s", counts)
 	}
 }
 
+// featureColumns has the sections of the page. A row that works partly also says what is missing.
+var featureColumns = map[string]int{"Not built": 2, "Partly": 4, "Works": 3}
+
 var quoted = regexp.MustCompile("`([^`]+)`")
 
-// testExists looks for a test such as "store.TestLimits", or a script of the command line such
-// as "cmd/perdure.TestScripts/health".
+// testExists looks for a test such as "store.TestLimits", a script of the command line such
+// as "cmd/perdure.TestScripts/health", or a program such as "integration/console/run".
 func testExists(name string) error {
+	if path.Base(name) == "run" {
+		_, err := os.Stat(filepath.Join("../..", name))
+		return err
+	}
 	dir, function, found := strings.Cut(name, ".")
 	if !found {
 		return fmt.Errorf("name it as package.TestFunction")
