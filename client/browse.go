@@ -38,9 +38,16 @@ func Matching(matcher string) BrowseOption {
 }
 
 // OfDurable reads only the messages that a durable has not acknowledged. Without it, Browse reads
-// those that any durable of the store has not acknowledged.
+// all that the store has.
 func OfDurable(name string) BrowseOption {
 	return browseOption(func(c *browseConfig) { c.request.Durable = name })
+}
+
+// Free leaves out the messages that subscribers hold at the moment. It needs OfDurable, and the leader of
+// the cluster. A new leader learns what a subscriber holds when that subscriber returns. With servers up to
+// 0.2.0, the error is ErrUnsupported.
+func Free() BrowseOption {
+	return browseOption(func(c *browseConfig) { c.request.Free = true })
 }
 
 // Limit ends the iteration after some messages. 0 means no limit.
@@ -91,6 +98,14 @@ type Stored struct {
 
 // ID returns the message's id in its store.
 func (m Stored) ID() message.ID { return m.id }
+
+// Version returns the ID with the lineage of its store; see [Selection].
+func (m Stored) Version() Version {
+	if m.f == nil {
+		return Version{}
+	}
+	return Version{m.f.opened.GetLineage(), m.id}
+}
 
 // Stamp returns when the message was stored, by the clock of the cluster.
 func (m Stored) Stamp() time.Time {
@@ -153,9 +168,9 @@ func (m Stored) Body() []byte {
 var errNoStored = refusal(ErrInvalidArgument, nil, "this is the zero Stored, not a message")
 
 // Browse reads the messages in an endpoint's store, in the order of their ids, and changes nothing:
-// subscribers still receive them. It reads those that some durable has not acknowledged, and ends
-// after the last one that was stored when it began. Messages that are acknowledged meanwhile may be
-// left out.
+// subscribers still receive them. It reads those that some durable has not acknowledged or that the
+// store retains, and ends after the last one that was stored when it began. Messages that are
+// acknowledged meanwhile may be left out.
 //
 // Any server with a service of the store's cluster can answer. If it fails, Browse continues at
 // another one, without gaps or repetitions. Temporary failures are retried as long as the option
@@ -221,7 +236,7 @@ func (c *Client) browse(ctx context.Context, endpoint string, r *perdurepb.Brows
 			c.cfg.log.Info("browsing continues at another server", "endpoint", endpoint, "err", err)
 		},
 	}
-	stream.member = true
+	stream.member = !r.Free
 	if err := stream.read(); err != nil {
 		return nil, err
 	}
@@ -238,6 +253,9 @@ func (b *browser) openLink(ctx context.Context, to *link) (*browseLink, error) {
 		first, err := l.stream.Recv()
 		if l.opened = first.GetOpened(); err == nil && l.opened == nil {
 			return refusal(ErrInternal, nil, "server %s did not say what it sends", l.address)
+		}
+		if err == nil && b.request.Free && !l.opened.GetFree() {
+			return refusal(ErrUnsupported, errTooOld, "server %s runs an earlier version, which cannot leave out held messages; upgrade it", l.address)
 		}
 		return tooOld(err, ErrInternal, "server %s runs an earlier version, which cannot browse; upgrade it", l.address)
 	})

@@ -83,3 +83,37 @@ func TestLaterTimeToLive(t *testing.T) {
 		t.Error("the durable did not expire")
 	}
 }
+
+// A selection deletes what is left of it. It deletes nothing after a rewind or a load, or in a suspended cluster.
+func TestPurgeSelection(t *testing.T) {
+	r := newRig(t)
+	x := r.define(&statepb.Store{}, &statepb.StoreRules{All: &statepb.Rules{}}, standard(10, "a"), standard(11, "b"))
+	r.want(OK, AppendPublish(nil, 1, x, 1, 1, plainBatch(t, 1, 9)))
+	r.want(OK, AppendSettle(nil, 10, []Range{{1, 1}}))
+	s := r.m.Select(r.durable(10), []uint64{1, 2, 3, 5, 12})
+	r.want(OK, AppendSettle(nil, 10, []Range{{3, 3}}))
+	r.want(OK, AppendSuspend(nil, 0))
+	r.want(Suspended, s.AppendPurge(nil))
+	r.want(OK, AppendResume(nil))
+	if got := r.want(OK, s.AppendPurge(nil)); s.Messages != 3 || s.Replayed != 0 || got.Last != 2 {
+		t.Errorf("%d of %+v were deleted, want 2 of 3", got.Last, s)
+	}
+	if a, b := r.durable(10), r.durable(11); a.Pending().Len() != 5 || a.Dropped(Purged) != 2 || b.Pending().Len() != 9 {
+		t.Errorf("%v and %v are pending, %d purged", a.Pending(), b.Pending(), a.Dropped(Purged))
+	}
+
+	s = r.m.Select(r.durable(10), []uint64{4, 8})
+	r.want(OK, AppendRewind(nil, 10, &statepb.Start{Id: 5}))
+	r.want(Conflict, s.AppendPurge(nil))
+	if early, late := r.m.Select(r.durable(10), []uint64{4}), r.m.Select(r.durable(10), []uint64{4, 8}); early.Replayed != 0 || late.Replayed != 8 {
+		t.Errorf("a replay from 5 on would restore %v and %v", early.Replayed, late.Replayed)
+	}
+	r.replay(2, nil)
+	s = r.m.Select(r.durable(10), []uint64{4, 5, 8})
+	other := s
+	other.load++
+	r.want(Conflict, other.AppendPurge(nil))
+	if got := r.want(OK, s.AppendPurge(nil)); s.Replayed != 0 || got.Last != 3 {
+		t.Errorf("after the replay, %d of %+v were deleted", got.Last, s)
+	}
+}
