@@ -42,6 +42,9 @@ func TestFollowerAnswersEverything(t *testing.T) {
 	eventually(t, "the audit log has the purge", func() bool {
 		return audited(nodes, `"address":"127.0.0.1:`, `"action":"Purge"`, "store orders", `"done"`)
 	})
+	eventually(t, "the audit log has the ids", func() bool {
+		return audited(nodes, `"action":"PurgeMessages"`, "messages 4,5,7 of durable kitchen of store orders", `"done"`)
+	})
 	if audited(nodes, `"Stats"`) || audited(nodes, `"Events"`) || audited(nodes, `"Status"`) {
 		t.Error("the audit log has polls")
 	}
@@ -112,6 +115,11 @@ func testDurables(t *testing.T, v visitor, c *client.Client) {
 	v.do("POST "+kitchen+"/resume", nil)
 	v.do("POST "+kitchen+"/purge", `{"until_id": "4"}`).has("messages", "4")
 	v.do("GET "+kitchen, nil).has("paused", "false", "pending", "6")
+	lineage := v.do("GET /endpoints/orders/messages?durable=kitchen&free=true", nil).has("messages.0.id", `"5"`).at("lineage")
+	v.ask("POST "+kitchen+"/messages/purge", `{"ids": ["5"], "lineage": "0000000000000001"}`).refused(409, "EPOCH_CHANGED", "browse again")
+	v.do("POST "+kitchen+"/messages/purge", `{"ids": ["5", 6], "dry_run": true}`).has("messages", "2", "lineage", lineage)
+	v.do("POST "+kitchen+"/messages/purge", `{"ids": ["4", "5", "7"], "lineage": `+lineage+`}`).has("messages", "2")
+	v.do("GET "+kitchen, nil).has("pending", "4", "first_id", `"6"`)
 	v.do("POST "+kitchen+"/rewind", `{"from_id": 2}`).has("from_id", `"2"`)
 	eventually(t, "the durable is rewound", func() bool { return v.do("GET "+kitchen, nil).at("pending") == "9" })
 	v.do("POST "+durables+"/Zed/rewind", `{"from_time": "2200-01-01T00:00:00Z"}`).has("from_id", "null")

@@ -27,6 +27,10 @@ func TestWrongRequestsChangeNothing(t *testing.T) {
 	for _, c := range []struct{ request, body, says string }{
 		{purge, `{"untilid": 1}`, `did you mean \"until_id\"`},
 		{purge + "?dry_run=true", "", "no parameter"},
+		{"POST /stores/orders/durables/kitchen/purge", `{"ids": [1]}`, "no parameter"},
+		{"POST /stores/orders/durables/kitchen/messages/purge", `{}`, "needs the parameter ids"},
+		{"POST /stores/orders/durables/kitchen/messages/purge", `{"ids": []}`, "empty"},
+		{"POST /stores/orders/durables/kitchen/messages/purge", `{"ids": [1], "lineage": ""}`, "not a lineage"},
 		{purge, `{"until_id": 0}`, "ids begin with 1"},
 		{purge, `{"until_id": ""}`, "ids begin with 1"},
 		{purge, `{"until_id": 1e3}`, "ids begin with 1"},

@@ -115,9 +115,10 @@ func (p params) show(m *message.Message) content {
 
 // page collects messages or dead letters, up to the limit and to maxPage.
 type page struct {
-	limit int
-	items []json.RawMessage
-	bytes int
+	limit   int
+	items   []json.RawMessage
+	bytes   int
+	lineage uint64 // of the messages' store
 }
 
 func (p *page) full() bool { return len(p.items) >= p.limit || p.bytes >= maxPage }
@@ -133,6 +134,9 @@ func (p *page) answer(key string, next message.ID) any {
 	answer := object{key: listOf(p.items)}
 	if next != 0 {
 		answer["next"] = idText(next)
+	}
+	if p.lineage != 0 {
+		answer["lineage"] = lineageText(p.lineage)
 	}
 	return verbatim{answer}
 }
@@ -165,7 +169,7 @@ func browse(ctx context.Context, c *call) (any, error) {
 		if err != nil {
 			return nil, failuref("CORRUPT", "message %v cannot be read: %s", stored.ID(), plain(err))
 		}
-		searched, next = searched+1, stored.ID()+1
+		searched, next, p.lineage = searched+1, stored.ID()+1, stored.Version().Lineage
 	}
 	return p.answer("messages", 0), nil
 }
@@ -177,6 +181,9 @@ func (p params) browseOptions() []client.BrowseOption {
 	}
 	// One more message shows where the next page begins.
 	options := []client.BrowseOption{client.Limit(most + 1), client.OfDurable(p.text("durable")), client.Stale(value[time.Duration](p, "stale"))}
+	if p.flag("free") {
+		options = append(options, client.Free())
+	}
 	if matcher := p.text("matcher"); matcher != "" {
 		options = append(options, client.Matching(matcher))
 	}

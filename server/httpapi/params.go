@@ -199,7 +199,7 @@ var kinds = map[string]kind{
 	"expected_revision": number(0, math.MaxInt32), "from_id": parseID, "until_id": parseID, "from_time": parseTime, "since": parseTime,
 	"timeout": duration(maxTimeout), "stale": duration(math.MaxInt64), "keep_out": duration(math.MaxInt64), "for": duration(math.MaxInt64),
 	"ids": list[message.ID](parseID), "stores": list[string](parseText), "messages": list[*message.Message](parseMessage),
-	"matcher": parseMatcher, "fields": oneOf("json", "text"),
+	"matcher": parseMatcher, "fields": oneOf("json", "text"), "free": parseFlag, "lineage": parseLineage,
 	"sort": oneOf("name", "-name", "pending", "-pending", "unacked", "-unacked", "subscribers", "-subscribers"),
 }
 

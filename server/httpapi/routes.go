@@ -61,9 +61,10 @@ var routes = []route{
 	{pattern: "POST " + durablePath + "/pause", serve: pauseDurable},
 	{pattern: "POST " + durablePath + "/resume", serve: resumeDurable},
 	{pattern: "POST " + durablePath + "/purge", serve: purgeDurable, params: "until_id"},
+	{pattern: "POST " + durablePath + "/messages/purge", serve: purgeMessages, params: "ids! lineage dry_run"},
 	{pattern: "POST " + durablePath + "/rewind", serve: rewindDurable, params: "from_id from_time"},
 
-	{pattern: "GET /endpoints/{endpoint}/messages", serve: browse, params: "durable matcher text from_id from_time stale limit max_body fields"},
+	{pattern: "GET /endpoints/{endpoint}/messages", serve: browse, params: "durable free matcher text from_id from_time stale limit max_body fields"},
 	{pattern: "POST /endpoints/{endpoint}/messages", serve: publish, params: "messages!"},
 
 	{pattern: "GET /dead-letters", serve: listLetterStores},
