@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/message"
 )
 
 const readerRealm = `
@@ -137,6 +138,10 @@ func TestReadReplicaSavesItsCluster(t *testing.T) {
 				t.Errorf("server %s keeps messages that were not lost: %v", n.config.Name, f)
 			}
 		}
+	}
+	// The lost voter may have confirmed more messages, so the next id is in a new epoch.
+	if id := message.ID(leader(t, []*node{lost}).mustPublisher("flights").stored(1, 1, bodies("new")).FirstId); id.Epoch() == 0 {
+		t.Errorf("the next message has the id %v", id)
 	}
 }
 
