@@ -63,12 +63,10 @@ func (msg *Messaging) Browse(m *perdurepb.BrowseRequest, stream perdurepb.Messag
 	if b.matcher, err = message.ParseMatcher(translate.OrAll(m.GetMatcher())); err != nil {
 		return fault.Of(err)
 	}
-	switch {
-	case !m.GetFree():
-		b.target, err = msg.Finder.ReadTarget(m.GetEndpoint())
-	case m.GetDurable() == "":
-		err = fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "only a durable has free messages; name one")
-	default:
+	if m.GetFree() && m.GetDurable() == "" {
+		return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "only a durable has free messages; name one")
+	}
+	if b.target, err = msg.Finder.ReadTarget(m.GetEndpoint()); err == nil && m.GetFree() {
 		b.target, err = msg.Finder.StreamTarget(m.GetEndpoint(), 0)
 	}
 	if err != nil {
