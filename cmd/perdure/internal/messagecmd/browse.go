@@ -26,20 +26,23 @@ type browseOptions struct {
 	since   string
 	count   int
 	stale   time.Duration
+	free    bool
 }
+
+const freeUsage = "leave out the messages that subscribers of the durable hold; only the leader knows them"
 
 // BrowseCommand returns perdure browse.
 func BrowseCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "browse ENDPOINT",
 		Short: "Print stored messages without receiving them",
-		Long: "Prints the messages that some durable has not acknowledged, in the order of their ids, and ends\n" +
-			"after the last one. With --durable it prints those that this durable has not acknowledged. It\n" +
-			"changes nothing: subscribers still receive the messages, and no delivery is counted.\n\n" +
+		Long: "Prints the messages that some durable has not acknowledged or that the store retains, in the order\n" +
+			"of their ids, and ends after the last one. With --durable it prints those that this durable has not\n" +
+			"acknowledged. It changes nothing: subscribers still receive the messages, and no delivery is counted.\n\n" +
 			"Any server of the store's cluster can answer, and the output has everything that was confirmed\n" +
 			"before. With --stale, messages of that last time may be missing. The command then also works\n" +
 			"while the cluster has no leader.\n\n" +
-			"With -o json it prints JSON Lines, as perdure sub does.",
+			"With -o json it prints JSON Lines, as perdure sub does, and the version of each message.",
 		Example: "  perdure browse default\n" +
 			"  perdure browse default --durable d --count 3 -o json\n" +
 			"  perdure browse flights --match '{\"origin\":\"LAS\"}' --from-time 10m",
@@ -47,6 +50,13 @@ func BrowseCommand(p *cli.Program) *cobra.Command {
 	}
 	var o browseOptions
 	cmd.Flags().StringVar(&o.durable, "durable", "", "only messages that this durable has not acknowledged")
+	cmd.Flags().BoolVar(&o.free, "free", false, freeUsage)
+	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
+		if o.free && o.durable == "" {
+			return cli.Usagef(cmd, "--free needs --durable")
+		}
+		return nil
+	}
 	return browsing(p, cmd, &o, func(_ context.Context, _ *client.Client, args []string) (string, []client.BrowseOption, error) {
 		return args[0], nil, nil
 	})
@@ -98,6 +108,9 @@ func (o *browseOptions) parse(cmd *cobra.Command, now time.Time) ([]client.Brows
 	if o.match != "" {
 		list = append(list, client.Matching(o.match))
 	}
+	if o.free {
+		list = append(list, client.Free())
+	}
 	starts, err := startsOf(cmd, o.id, o.since, now)
 	for _, s := range starts {
 		list = append(list, s)
@@ -131,7 +144,7 @@ func startsOf(cmd *cobra.Command, from, since string, now time.Time) (list []cli
 func browse(ctx context.Context, c *client.Client, endpoint string, options []client.BrowseOption, w io.Writer, output cli.Format) error {
 	print := printMessage[client.Stored]
 	if output == cli.FormatJSON {
-		print = printMessageJSON[client.Stored]
+		print = printStoredJSON
 	}
 	var text bytes.Buffer // a write for each message would take longer than reading it
 	flush := func() error {
@@ -153,6 +166,16 @@ func browse(ctx context.Context, c *client.Client, endpoint string, options []cl
 		}
 	}
 	return flush()
+}
+
+func printStoredJSON(w io.Writer, s client.Stored) error {
+	m, err := s.Message()
+	if err != nil {
+		return fmt.Errorf("message %v: %w", s.ID(), err)
+	}
+	v := newMessageView(s.ID(), s.Stamp(), s.DeliveryCount(), &m)
+	v.Version = s.Version()
+	return cli.WriteJSONLine(w, v)
 }
 
 // parseID reads an id as text or JSON output shows it.

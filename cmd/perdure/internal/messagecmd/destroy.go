@@ -21,8 +21,9 @@ type DestroyedView struct {
 	Bytes       uint64 `json:"bytes"`
 	Subscribers uint64 `json:"subscribers"`
 
-	last     message.ID // that is deleted
-	durables uint64     // of the store
+	last     message.ID       // that is deleted
+	which    client.Selection // without IDs, the command deletes all up to last
+	durables uint64           // of the store
 }
 
 func (v *DestroyedView) name() string {
@@ -33,6 +34,9 @@ func (v *DestroyedView) name() string {
 }
 
 func (v *DestroyedView) held() string {
+	if len(v.which.IDs) > 0 {
+		return fmt.Sprintf("%s (--ids names %s)", cli.CountOf(v.Messages, "message"), cli.Grouped(uint64(len(v.which.IDs))))
+	}
 	return fmt.Sprintf("%s (%s)", cli.CountOf(v.Messages, "message"), cli.BytesText(v.Bytes))
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/usertext"
+	"github.com/perdure/perdure/message"
 )
 
 // DurableCommand returns perdure durable.
@@ -189,11 +190,18 @@ func printDurable(p *cli.Program, d *client.DurableInfo, rules []field) error {
 	}
 	rows := make([][]any, len(d.Subscribed))
 	for i, s := range d.Subscribed {
-		rows[i] = []any{cli.Cell(s.Name), cli.Cell(s.Client), cli.Grouped(s.Unacked)}
+		rows[i] = []any{cli.Cell(s.Name), cli.Cell(s.Client), cli.Grouped(s.Unacked), idCell(s.LastDispatched), idCell(s.LastSent), idCell(s.LastAcked)}
 	}
 	fmt.Fprintln(p.Stdout)
-	cli.PrintTable(p.Stdout, []string{"client", "id", "unacked"}, rows)
+	cli.PrintTable(p.Stdout, []string{"client", "id", "unacked", "last dispatched", "last sent", "last acked"}, rows)
 	return nil
+}
+
+func idCell(id message.ID) string {
+	if id == 0 {
+		return "-"
+	}
+	return id.String()
 }
 
 func durableCreateCommand(p *cli.Program) *cobra.Command {
@@ -316,14 +324,34 @@ func durablePurgeCommand(p *cli.Program) *cobra.Command {
 		Use:   "purge STORE DURABLE...",
 		Short: "Delete the messages of durables, for good",
 		Long: "Deletes the messages that the durable has at this moment, also those that subscribers hold. Later messages,\n" +
-			"the durable and its subscribers stay, and other durables keep their messages. This cannot be undone.",
-		Example: "  perdure durable purge default d --dry-run\n  perdure durable purge default d --yes\n  perdure durable purge default d --until-id 1200 --yes",
-		Args:    namesOf("STORE", "DURABLE..."),
+			"the durable and its subscribers stay, and other durables keep their messages. This cannot be undone.\n\n" +
+			"With --ids it deletes only these messages, at most 10,000, and skips those that the durable does not have.\n" +
+			"After a restore, an id may name another message. So scripts give the version that perdure browse -o json\n" +
+			"prints: the command refuses a version from before a restore.",
+		Example: "  perdure durable purge default d --dry-run\n  perdure durable purge default d --yes\n  perdure durable purge default d --until-id 1200 --yes\n" +
+			"  perdure durable purge default d --ids 17,20-25",
+		Args: namesOf("STORE", "DURABLE..."),
 	}
 	until := cmd.Flags().String("until-id", "", "keep the messages behind this id")
-	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error { return notEmpty(cmd, "until-id") }
+	ids := cmd.Flags().StringArray("ids", nil, "delete only these messages: ids, ranges or versions, with commas between")
+	var which client.Selection
+	cmd.PreRunE = func(cmd *cobra.Command, _ []string) (err error) {
+		if !cmd.Flags().Changed("ids") {
+			return notEmpty(cmd, "until-id")
+		}
+		if cmd.Flags().Changed("until-id") {
+			return cli.Usagef(cmd, "give either --ids or --until-id")
+		}
+		if which, err = parseSelection(*ids); err != nil {
+			return cli.Usagef(cmd, "--ids: %v", err)
+		}
+		return nil
+	}
 	return destroying(p, cmd, destruction{
 		find: func(ctx context.Context, a *client.Admin, names []string) (*DestroyedView, error) {
+			if len(which.IDs) > 0 {
+				return findSelected(ctx, a, names, which)
+			}
 			s, err := a.Store(ctx, names[0])
 			if err != nil {
 				return nil, err
@@ -347,6 +375,10 @@ func durablePurgeCommand(p *cli.Program) *cobra.Command {
 			return fmt.Sprintf("This deletes %s from %s, for good.%s", v.held(), v.name(), v.subscribers())
 		},
 		do: func(ctx context.Context, a *client.Admin, v *DestroyedView) (uint64, error) {
+			if len(v.which.IDs) > 0 {
+				purged, err := a.PurgeMessages(ctx, v.Store, v.Durable, v.which)
+				return purged.Messages, err
+			}
 			if v.last == 0 {
 				return 0, nil
 			}
@@ -366,6 +398,7 @@ func durableBrowseCommand(p *cli.Program) *cobra.Command {
 		Args:    namesOf("STORE", "DURABLE"),
 	}
 	o := &browseOptions{count: 10}
+	cmd.Flags().BoolVar(&o.free, "free", false, freeUsage)
 	return browsing(p, cmd, o, func(ctx context.Context, c *client.Client, args []string) (string, []client.BrowseOption, error) {
 		o.durable = args[1]
 		endpoint, _, err := endpointOf(ctx, c, args)

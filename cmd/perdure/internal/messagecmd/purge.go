@@ -1,0 +1,57 @@
+package messagecmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/message"
+)
+
+// findSelected counts the selected messages that a durable has. The view keeps the lineage of that moment,
+// because the user may take long to agree.
+func findSelected(ctx context.Context, a *client.Admin, names []string, which client.Selection) (*DestroyedView, error) {
+	v, _, err := findDurable(ctx, a, names)
+	if err != nil {
+		return nil, err
+	}
+	which.DryRun = true
+	found, err := a.PurgeMessages(ctx, v.Store, v.Durable, which)
+	v.Messages, v.Bytes, v.which = found.Messages, 0, client.Selection{IDs: which.IDs, Lineage: found.Lineage}
+	return v, err
+}
+
+// parseSelection reads the values of --ids: ids, ranges and versions, with commas between them.
+func parseSelection(values []string) (which client.Selection, err error) {
+	for entry := range strings.SplitSeq(strings.Join(values, ","), ",") {
+		first, last, lineage, ok := parseEntry(strings.TrimSpace(entry))
+		switch {
+		case !ok:
+			return which, fmt.Errorf("%.60q is not an id, a range or a version, such as 17, 20-25 or 17@5d41402abc4b2a76", entry)
+		case uint64(last-first) >= uint64(client.MaxPurged-len(which.IDs)):
+			return which, fmt.Errorf("it names more than %d messages; run the command several times, or use --until-id", client.MaxPurged)
+		case lineage != 0 && which.Lineage != 0 && lineage != which.Lineage:
+			return which, fmt.Errorf("%s has another lineage than the versions before it; browse again", entry)
+		}
+		which.Lineage = cmp.Or(which.Lineage, lineage)
+		for n := range last - first + 1 {
+			which.IDs = append(which.IDs, first+n)
+		}
+	}
+	return which, nil
+}
+
+func parseEntry(entry string) (first, last message.ID, lineage uint64, ok bool) {
+	if v, err := client.ParseVersion(entry); err == nil {
+		return v.Revision, v.Revision, v.Lineage, v.Revision != 0 && v.Lineage != 0
+	}
+	from, to, isRange := strings.Cut(entry, "-")
+	if !isRange {
+		to = from
+	}
+	first, badFirst := parseID(from)
+	last, badLast := parseID(to)
+	return first, last, 0, badFirst == nil && badLast == nil && first != 0 && first <= last
+}
