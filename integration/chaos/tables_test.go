@@ -1,7 +1,7 @@
 package chaos
 
 var workloads = []workload{
-	plain, pipeline, bank, registers, keyed, jobs, fenced, timed, history, values, requests, rows, steps, steady, sparse,
+	plain, pipeline, bank, registers, keyed, jobs, fenced, timed, history, values, requests, rows, steps, steady, sparse, purged,
 }
 
 var faults = []fault{
@@ -48,6 +48,7 @@ var (
 	storeOrder       = promise("store-order")
 	matcherHolds     = promise("matcher")
 	ackIsFinal       = promise("ack-is-final")
+	purgeIsFinal     = promise("purge-is-final")
 	exactlyOnce      = promise("exactly-once")
 	sumIsZero        = promise("sum-is-zero")
 	linearizable     = promise("linearizable")
