@@ -31,6 +31,7 @@ type Metric struct {
 type group struct {
 	title, text string
 	metrics     []*Metric
+	repeats     bool // an earlier section explains the metrics, so the manual only names them
 }
 
 // table is complete when the package is initialized, and does not change afterwards.
@@ -39,6 +40,12 @@ var table []*group
 func section(title, text string) *group {
 	g := &group{title: title, text: text}
 	table = append(table, g)
+	return g
+}
+
+func repetition(title, text string) *group {
+	g := section(title, text)
+	g.repeats = true
 	return g
 }
 
@@ -88,12 +95,18 @@ metrics report memory, processor time and open files.
 | clusters with histograms of their own | %[3]d | The cluster `+"`%[4]s`"+` has their sum. |
 
 A sum starts again when a store or a service is removed, which shows as one spike of its rate.
-But for `+"`key`"+`, the other labels take their values from the realm definition or from fixed lists. `+"`perdure top`"+` finds the busiest durables among all.
+Except for `+"`key`"+`, the other labels take their values from the realm definition or from fixed lists. `+"`perdure top`"+` finds the busiest durables among all.
 `, MaxDurables, MaxStores, MaxTimedClusters, Other)
 	for _, g := range table {
 		fmt.Fprintf(&b, "\n## %s\n\n", g.title)
 		if g.text != "" {
 			fmt.Fprintf(&b, "%s\n\n", g.text)
+		}
+		if g.repeats {
+			for _, m := range g.metrics {
+				fmt.Fprintf(&b, "* `%s`\n", m.Name)
+			}
+			continue
 		}
 		b.WriteString("| metric | type | labels | meaning |\n|---|---|---|---|\n")
 		for _, m := range g.metrics {

@@ -89,7 +89,8 @@ var (
 )
 
 // Durable has the metrics of durables.
-var Durable = section("Durables", "The rules of stores apply.").flow("durable_", "cluster", "store", "durable")
+var Durable = repetition("Durables", "These have the type and meaning of the store's metric with the same ending, and also the label `durable`.").
+	flow("durable_", "cluster", "store", "durable")
 
 var keys = section("Ordering by key", "The leader reports these for each durable with `key_order` that has series of its own. "+
 	"[Durables](durables.md#ordering-by-key) says when a key is stuck.")
