@@ -38,11 +38,11 @@ import (
 	"github.com/perdure/perdure/realm"
 )
 
-// documentedCalls reads the table of docs/security.md: which permissions permit a call. Calls
+// documentedCalls reads the table of docs/internals/calls.md: which permissions permit a call. Calls
 // that everyone may make have an empty list.
 func documentedCalls(t *testing.T) map[string][]string {
 	t.Helper()
-	text, err := os.ReadFile("../docs/security.md")
+	text, err := os.ReadFile("../docs/internals/calls.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,18 +50,18 @@ func documentedCalls(t *testing.T) map[string][]string {
 	calls := map[string][]string{}
 	for _, line := range strings.Split(string(text), "\n") {
 		cells := strings.Split(line, "|")
-		if len(cells) != 8 {
+		if len(cells) != 4 || !strings.HasPrefix(cells[2], " `") {
 			continue
 		}
 		needs := []string{}
-		for _, m := range words.FindAllStringSubmatch(cells[2], -1) {
+		for _, m := range words.FindAllStringSubmatch(cells[1], -1) {
 			if m[1] == "credentials" || slices.Contains(realm.Permissions(), m[1]) {
 				needs = append(needs, m[1])
 			}
 		}
-		for _, m := range words.FindAllStringSubmatch(cells[4], -1) {
+		for _, m := range words.FindAllStringSubmatch(cells[2], -1) {
 			if _, twice := calls[m[1]]; twice {
-				t.Errorf("docs/security.md has %s in two rows", m[1])
+				t.Errorf("docs/internals/calls.md has %s in two rows", m[1])
 			}
 			calls[m[1]] = needs
 		}
@@ -274,7 +274,7 @@ func refusal(err error) string {
 	return ""
 }
 
-// Every method and route answers each kind of client as docs/security.md says.
+// Every method and route answers each kind of client as docs/internals/calls.md says.
 func TestEveryCallIsGuarded(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
@@ -315,7 +315,7 @@ func TestEveryCallIsGuarded(t *testing.T) {
 		for _, m := range info.Methods {
 			permissions, ok := documented[m.Name]
 			if !ok {
-				t.Errorf("docs/security.md does not say who may call %s", m.Name)
+				t.Errorf("docs/internals/calls.md does not say who may call %s", m.Name)
 				continue
 			}
 			for name, v := range visitors {
@@ -344,7 +344,7 @@ func TestEveryCallIsGuarded(t *testing.T) {
 	for pattern := range probes {
 		method, path, _ := strings.Cut(pattern, " ")
 		if permissions, ok := documented[path]; !ok || len(permissions) > 0 {
-			t.Errorf("docs/security.md does not say that everyone may ask for %s", path)
+			t.Errorf("docs/internals/calls.md does not say that everyone may ask for %s", path)
 		}
 		request, err := http.NewRequestWithContext(t.Context(), method, "https://"+n.OpsAddr()+path, nil)
 		if err != nil {

@@ -227,7 +227,9 @@ func TestDocumentedServerConfiguration(t *testing.T) {
 	server.Flags(flags)
 	page := pages(t)["docs/server.md"]
 	var documented, exist []string
-	for _, m := range regexp.MustCompile("(?m)^\\| `--([a-z-]+)` \\|").FindAllStringSubmatch(page, -1) {
+	_, table, _ := strings.Cut(page, "| subject | flags |\n")
+	table, _, _ = strings.Cut(table, "\n\n")
+	for _, m := range regexp.MustCompile("`--([a-z-]+)`").FindAllStringSubmatch(table, -1) {
 		documented = append(documented, m[1])
 	}
 	flags.VisitAll(func(f *pflag.Flag) { exist = append(exist, f.Name) })

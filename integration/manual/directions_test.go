@@ -35,10 +35,8 @@ var directions = map[string]map[string]direction{
 		"perdure realm apply shop.yaml --allow-delete":    {prints: "stores[default]"},
 		"perdure dev restart":                             {prints: "was restarted"},
 	},
-	"docs/bench.md": {
-		"perdure bench machine": {once: true},
-	},
 	"docs/operations.md": {
+		"perdure events --kinds":                            {prints: "a server has started"},
 		"perdure server drain s1":                           {instead: "perdure server drain s1 --help", why: drains},
 		"perdure server replace s1 s4":                      {instead: "perdure server replace s1 s4 --help", why: drains},
 		"perdure server delete s1":                          {instead: "perdure server delete s1 --help", why: "it needs a server that is stopped for good; the tests of cmd/perdure run it"},
@@ -54,11 +52,11 @@ var directions = map[string]map[string]direction{
 		"perdure cluster resume side":                               {instead: "perdure cluster resume side --help", why: setAside},
 	},
 	"docs/backup.md": {
-		"perdure cluster restore main main.state":                    {before: (*reader).replaceRealm},
-		"perdure cluster load main main.state --replace":             {before: func(r *reader) { r.run("perdure cluster suspend main") }},
-		"perdure cluster backup main":                                {before: func(r *reader) { r.run("perdure cluster resume main") }},
-		"perdure restore /backups/2026-11-22":                        {before: (*reader).replaceServers},
+		"perdure restore /backups/2026-11-22": {before: (*reader).replaceServers},
+		"perdure restore /backups/2026-11-22 --map-server s1=n1 --map-server s2=n2 --map-server s3=n3": {before: (*reader).renameServers},
+
 		"perdure cluster restore main --from-server s1 " + scheduled: {before: (*reader).findScheduledBackup},
+		"perdure cluster restore main main.state":                    {before: (*reader).replaceRealm},
 	},
 	"docs/durables.md": {
 		"perdure map get prices table gold":                      {prints: "2410"},
@@ -80,8 +78,10 @@ var directions = map[string]map[string]direction{
 		"scp -r tls/s2 10.0.0.2:/etc/perdure":                              {instead: "ls tls/s2/peer.key", why: "there is no other machine"},
 		"scp -r tls/s3 10.0.0.3:/etc/perdure":                              {instead: "ls tls/s3/peer.key", why: "there is no other machine"},
 		"export PERDURE_CONNECT=10.0.0.1:7400,10.0.0.2:7400,10.0.0.3:7400": {instead: "true", why: "the servers run on this machine"},
-		"perdure user create admin":                                        {instead: "perdure user create admin --help", why: asksPassword},
-		"perdure user ls --user admin":                                     {instead: "perdure user ls --user admin --help", why: asksPassword},
+
+		"perdure browse orders --tls-dir tls/admin":        {prints: "one pizza"},
+		"perdure user create admin --tls-dir tls/admin":    {instead: "echo 'a long secret' | perdure user create admin --tls-dir tls/admin", why: asksPassword},
+		"perdure user ls --user admin --tls-ca tls/ca.crt": {instead: "PERDURE_CLIENT_PASSWORD='a long secret' perdure user ls --user admin --tls-ca tls/ca.crt", why: asksPassword, prints: "admin"},
 	},
 	"docs/tables.md": {
 		"perdure table serve orders --key guest --log-dir b --listen 127.0.0.1:7501 --peers 127.0.0.1:7500": {prints: "source: peer"},
@@ -97,7 +97,6 @@ var directions = map[string]map[string]direction{
 // preparations are what readers have done before they open a page.
 var preparations = map[string]func(*reader){
 	"docs/client.md": func(r *reader) {
-		r.write("orders.csv", "_body\none pizza\n")
 		r.run("perdure dev --realm shop.yaml")
 	},
 	"docs/backup.md": func(r *reader) {
@@ -161,6 +160,13 @@ func (r *reader) replaceServers() {
 	r.run("perdure server")
 }
 
+// renameServers starts empty servers with other names.
+func (r *reader) renameServers() {
+	r.prefix = "n"
+	r.replaceServers()
+	r.prefix = "s"
+}
+
 // drains says why a command cannot run with the three servers of a reader.
 const drains = "it needs a free server; the script server_drain of cmd/perdure runs it"
 
@@ -171,7 +177,7 @@ const asks = "it asks for a name"
 const setAside = "it needs a server that has missed a forced quorum of the realm"
 
 // asksPassword says why a command cannot run without a terminal.
-const asksPassword = "it asks for a password; the script user of cmd/perdure runs it"
+const asksPassword = "it asks for a password"
 
 // loseMajority empties the data directories of two of the three servers.
 func (r *reader) loseMajority() {
@@ -197,7 +203,7 @@ const scheduled = "main.main-1.20261122T130000Z.state"
 // findScheduledBackup starts new servers, one of which has a scheduled backup.
 func (r *reader) findScheduledBackup() {
 	r.replaceRealm()
-	text, err := os.ReadFile(r.path("main.state"))
+	text, err := os.ReadFile(r.path("backups/2026-11-22/main.state"))
 	if err != nil {
 		r.t.Fatal(err)
 	}

@@ -54,11 +54,11 @@ func (r *reader) launchServers(command string) {
 	address := func(server, kind int) string { return fmt.Sprintf("127.0.0.1:%d", r.ports[3*server+kind]) }
 	r.connect = address(0, 0) + "," + address(1, 0) + "," + address(2, 0)
 	for i := range 3 {
-		name := fmt.Sprintf("s%d", i+1)
+		name := fmt.Sprintf("%s%d", r.prefix, i+1)
 		own := map[string]string{
 			"name": name,
 			"data": r.path("servers/" + name),
-			"core": fmt.Sprintf("s1=%s,s2=%s,s3=%s", address(0, 1), address(1, 1), address(2, 1)),
+			"core": fmt.Sprintf("%[1]s1=%[2]s,%[1]s2=%[3]s,%[1]s3=%[4]s", r.prefix, address(0, 1), address(1, 1), address(2, 1)),
 		}
 		environ := []string{
 			"PERDURE_NAME=" + own["name"], "PERDURE_DATA=" + own["data"], "PERDURE_CORE=" + own["core"],

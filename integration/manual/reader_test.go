@@ -32,6 +32,7 @@ type reader struct {
 	connect string     // PERDURE_CONNECT; empty while commands find a dev by themselves
 	running []*process // until Ctrl-C
 	ports   []int      // of perdure server: three for each
+	prefix  string     // of the names of these servers
 	typed   []string   // commands of the page
 
 	tables map[string]string // free addresses, by the address of a table on the page
@@ -42,7 +43,7 @@ type reader struct {
 
 // newReader prepares a directory with files. bin has the program.
 func newReader(t *testing.T, p page, bin string, files map[string]string) *reader {
-	r := &reader{t: t, page: p, dir: t.TempDir(), tables: map[string]string{}, connect: "127.0.0.1:1"} // where no server listens
+	r := &reader{t: t, page: p, dir: t.TempDir(), prefix: "s", tables: map[string]string{}, connect: "127.0.0.1:1"} // where no server listens
 	r.environ = slices.DeleteFunc(os.Environ(), func(kv string) bool { return strings.HasPrefix(kv, "PERDURE_") })
 	r.environ = append(r.environ,
 		"PATH="+bin+string(os.PathListSeparator)+os.Getenv("PATH"), "TMPDIR="+r.path("tmp"),

@@ -87,9 +87,13 @@ func TestManualListsTheKinds(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	table := "| kind | severity | meaning |\n|---|---|---|\n"
+	names := map[string][]string{}
 	for _, k := range Kinds() {
-		table += fmt.Sprintf("| `%s` | %s | %s |\n", k.Name, k.Severity, k.Meaning)
+		names[k.Severity] = append(names[k.Severity], "`"+k.Name+"`")
+	}
+	table := "| severity | kinds |\n|---|---|\n"
+	for _, severity := range []string{Error, Warning, Info} {
+		table += fmt.Sprintf("| %s | %s |\n", severity, strings.Join(names[severity], ", "))
 	}
 	if !strings.Contains(string(page), table+"\n") {
 		t.Errorf("docs/operations.md must have this table:\n%s", table)
