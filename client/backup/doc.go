@@ -4,7 +4,7 @@
 //	Create ─▶ directory ─▶ Read ─▶ Backup ─┬─ Verify
 //	                                       └─ Restore
 //
-// The commands "perdure backup --all" and "perdure restore" use this package, so each reads what
+// The commands "perdure backup" and "perdure restore" use this package, so each reads what
 // the other has written.
 //
 // # What is guaranteed

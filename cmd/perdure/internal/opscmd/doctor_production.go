@@ -40,7 +40,7 @@ func (r *report) production(definition *realm.Realm, s *client.Status) {
 	r.lacking("durable", "no max_deliveries, so a message that always fails is delivered for ever",
 		"set max_deliveries and dead_letter, for durables that subscribers create in a template", append(endless, created...))
 	r.lacking("durable", "no subscriber, so messages pile up", "start the subscribers, or delete durables that nobody needs", unread)
-	r.lacking("cluster", "no scheduled backups", "set backup: {every: 1h}, or run perdure backup --all regularly", unsaved)
+	r.lacking("cluster", "no scheduled backups", "set backup: {every: 1h}, or run perdure backup regularly", unsaved)
 	r.otherwise("production", "stores have limits, durables have max_deliveries and subscribers, and backups are scheduled")
 }
 
