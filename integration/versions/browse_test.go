@@ -34,3 +34,21 @@ func TestBrowseBesideFirstRelease(t *testing.T) {
 		t.Errorf("a definition with voter is applied, or refused for another reason:\n%s%s", r.output, r.errors)
 	}
 }
+
+// Release 0.2.0 ignores fields that it does not know. It must neither take the ids for a whole purge, nor
+// show held messages as free.
+func TestSingleMessagesAtPreviousRelease(t *testing.T) {
+	both(t)
+	f := prepare(t, *previousProgram)
+	f.StartAll()
+	f.Apply(harness.Definition(harness.Cluster{Name: "main"}))
+	run(t, *newProgram, f, "pub", "main", "one", "two")
+	for _, args := range [][]string{{"durable", "purge", "main", harness.Shared, "--ids", "1", "--yes"}, {"browse", "main", "--durable", harness.Shared, "--free"}} {
+		if r := try(t, *newProgram, f, args...); r.code != 1 || !strings.Contains(r.errors, "UNSUPPORTED") {
+			t.Errorf("%v ends with status %d:\n%s%s", args, r.code, r.output, r.errors)
+		}
+	}
+	if got := run(t, *newProgram, f, "browse", "main", "--durable", harness.Shared); !strings.Contains(got, "one") || !strings.Contains(got, "two") {
+		t.Errorf("the durable has\n%s", got)
+	}
+}
