@@ -127,6 +127,9 @@ type LostOrigin struct {
 //
 // Each letter moves in one step, so none is lost or sent twice. Durables of the dead-letter store keep
 // their copies. After an error, the result says what was moved before; call it again for the rest.
+//
+// A letter returns to its durable only within the limits of that durable. The call waits for room as
+// long as it retries, and then the error is ErrStoreFull.
 func (a *Admin) RedriveDeadLetters(ctx context.Context, store string, which Letters, endpoint string) (*Redriven, error) {
 	result, lost := &Redriven{}, map[[2]string]int{}
 	f := which.filter()

@@ -2,6 +2,7 @@ package store
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	statepb "github.com/perdure/perdure/api/state/v1"
@@ -138,13 +139,40 @@ func (m *Machine) discard(d *durableState) error {
 }
 
 // count adds the messages to the quota of d that it lacks.
-func (d *durableState) count() {
-	d.pending.Runs(max(d.quota.id, d.reprieve().last)+1, ^message.ID(0), func(first message.ID, n uint64) bool {
-		d.quota.volume = d.quota.plus(volume{n, d.store.index.weigh(first, n)})
-		d.quota.id = first + message.ID(n-1)
+func (d *durableState) count() { d.quota = d.wholeQuota() }
+
+// wholeQuota returns the quota of d with the messages that it lacks.
+func (d *durableState) wholeQuota() quota {
+	q := d.quota
+	d.pending.Runs(max(q.id, d.reprieve().last)+1, ^message.ID(0), func(first message.ID, n uint64) bool {
+		q.volume = q.plus(volume{n, d.store.index.weigh(first, n)})
+		q.id = first + message.ID(n-1)
 		return true
 	})
+	return q
 }
+
+// Room is what a durable can gain before its limits discard a message.
+type Room struct{ messages, bytes uint64 }
+
+// Room returns the room that the limits of the durable leave now.
+func (v Durable) Room() Room {
+	d, room := v.d, Room{math.MaxUint64, math.MaxUint64}
+	held := volume{messages: d.pending.Len()}
+	if d.rules.GetByteLimit() > 0 || d.reprieve().last != 0 {
+		held = d.wholeQuota().volume
+	}
+	if limit := d.rules.GetMessageLimit(); limit > 0 {
+		room.messages = limit - min(limit, held.messages)
+	}
+	if limit := d.rules.GetByteLimit(); limit > 0 {
+		room.bytes = limit - min(limit, held.bytes)
+	}
+	return room
+}
+
+// Holds reports whether a batch with n messages and this size fits into the room. n is at least 1.
+func (r Room) Holds(n, size uint64) bool { return n <= r.messages && n*share(size, n) <= r.bytes }
 
 // excess returns the range of the n messages that d gives up first.
 func (d *durableState) excess(n uint64) (first, last message.ID) {

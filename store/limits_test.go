@@ -188,3 +188,21 @@ func TestLimitsWaitForResume(t *testing.T) {
 		t.Errorf("%v after it", d.Pending())
 	}
 }
+
+// A batch fits into the room of a durable exactly if the durable then discards nothing.
+func TestRoomForetellsDiscards(t *testing.T) {
+	rng, r := rand.New(rand.NewPCG(1, 2)), newRig(t)
+	rules := []*statepb.Rules{{Durable: 10, MessageLimit: 20}, {Durable: 11, ByteLimit: 500, DiscardNewest: true}, {Durable: 12, MessageLimit: 30, ByteLimit: 600}}
+	x := r.define(&statepb.Store{}, &statepb.StoreRules{Durables: rules}, standard(10, "a"), standard(11, "b"), standard(12, "c"), standard(13, "d"))
+	for step := range uint64(400) {
+		d, _ := r.m.Durable(10 + step%4)
+		n := 1 + rng.IntN(25)
+		batch := plainBatch(t, int(step), n)
+		fits, before := d.Room().Holds(uint64(n), uint64(len(batch))), d.Dropped(Discarded)
+		first := r.want(OK, AppendPublish(nil, 1, x, 1, step+1, batch)).First
+		if discarded := d.Dropped(Discarded) - before; fits != (discarded == 0) {
+			t.Fatalf("step %d: the batch fits: %v; durable %s has discarded %d messages", step, fits, d.Name(), discarded)
+		}
+		r.want(OK, AppendSettle(nil, 10+rng.Uint64N(4), []Range{{1, first}}))
+	}
+}

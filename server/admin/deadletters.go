@@ -314,8 +314,17 @@ type redriving struct {
 // redriven are messages for one durable, or for all of a store.
 type redriven struct {
 	message.Builder
-	store, durable uint64
+	place
 }
+
+// place is where letters go.
+type place struct {
+	store, durable uint64     // without a durable, all of the store get them
+	room           store.Room // of the durable
+}
+
+// errNoRoom says that a letter would pass a limit of its durable, which would then discard a message.
+var errNoRoom = errors.New("the durable has no room")
 
 // RedriveDeadLetters implements perdurepb.AdminServer.
 func (adm *Admin) RedriveDeadLetters(ctx context.Context, m *perdurepb.RedriveDeadLettersRequest) (*perdurepb.RedriveDeadLettersResponse, error) {
@@ -351,7 +360,7 @@ func (adm *Admin) RedriveDeadLetters(ctx context.Context, m *perdurepb.RedriveDe
 	return r, nil
 }
 
-// page moves the letters of a page, as many as fit into a transaction.
+// page moves the letters of a page, as many as fit into a transaction and into their durables.
 func (d *redriving) page(ctx context.Context) (moved int, done bool, err error) {
 	places, err := d.places(ctx)
 	if err != nil {
@@ -373,6 +382,12 @@ func (d *redriving) page(ctx context.Context) (moved int, done bool, err error) 
 		if err := d.post(at, x); errors.Is(err, message.ErrFull) {
 			d.box.next = x.id
 			break
+		} else if errors.Is(err, errNoRoom) && i > 0 { // the batch has the letter already, so begin again
+			d.box.next, d.box.letters = x.id, d.box.letters[:i]
+			return d.page(ctx)
+		} else if errors.Is(err, errNoRoom) {
+			return 0, false, fault.Newf(perdurepb.Reason_REASON_STORE_FULL, "letter %v would pass a limit of durable %s of store %s, which would then discard a message; "+
+				"wait until its subscribers have made room, or raise its limit", x.id, x.durable, x.store)
 		} else if err != nil {
 			return 0, false, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "letter %v cannot be sent: %v", x.id, err)
 		}
@@ -395,10 +410,10 @@ func (d *redriving) page(ctx context.Context) (moved int, done bool, err error) 
 }
 
 // places finds where the letters of the page go, by the names of their store and durable.
-func (d *redriving) places(ctx context.Context) (map[[2]string][2]uint64, error) {
-	places := map[[2]string][2]uint64{}
+func (d *redriving) places(ctx context.Context) (map[[2]string]place, error) {
+	places := map[[2]string]place{}
 	if d.to != nil {
-		places[[2]string{}] = [2]uint64{d.to.ID, 0}
+		places[[2]string{}] = place{store: d.to.ID}
 		return places, nil
 	}
 	return places, d.box.target.Do(ctx, func(svc *service.Service) {
@@ -414,21 +429,27 @@ func (d *redriving) places(ctx context.Context) (map[[2]string][2]uint64, error)
 			}
 			id := d.box.target.Cluster.Stores[at].ID
 			if to, ok := svc.DurableByName(id, x.durable); ok && !to.Kind().Keyed() {
-				places[from] = [2]uint64{id, to.ID()}
+				places[from] = place{id, to.ID(), to.Room()}
 			}
 		}
 	})
 }
 
 // post adds a message without the headers of a letter.
-func (d *redriving) post(at [2]uint64, x *letter) error {
-	i := slices.IndexFunc(d.posts, func(p *redriven) bool { return p.store == at[0] && p.durable == at[1] })
+func (d *redriving) post(at place, x *letter) error {
+	i := slices.IndexFunc(d.posts, func(p *redriven) bool { return p.place == at })
 	if i < 0 {
 		i = len(d.posts)
-		d.posts = append(d.posts, &redriven{store: at[0], durable: at[1]})
+		d.posts = append(d.posts, &redriven{place: at})
 		d.posts[i].SetMaxMessageSize(message.HardMaxMessageSize)
 	}
-	m := x.Message
+	m, p := x.Message, d.posts[i]
 	m.DropReserved()
-	return d.posts[i].Add(&m)
+	if err := p.Add(&m); err != nil {
+		return err
+	}
+	if p.durable != 0 && !p.room.Holds(uint64(p.Len()), uint64(p.Size())) {
+		return errNoRoom
+	}
+	return nil
 }

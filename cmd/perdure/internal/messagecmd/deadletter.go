@@ -340,7 +340,8 @@ func redriveCommand(p *cli.Program) *cobra.Command {
 			"publishes them to an endpoint instead, which must lead to a store of the same cluster. Without ids and\n" +
 			"flags, it sends all letters that the store has.\n\n" +
 			"Each letter moves in one step, so the command may be repeated after an error. Letters whose durable\n" +
-			"does not exist any more stay; then the exit status is 3.\n\n" + unknownIDsHelp,
+			"does not exist any more stay; then the exit status is 3. If a durable is at its message_limit or\n" +
+			"byte_limit, the command waits for room, up to --timeout.\n\n" + unknownIDsHelp,
 		Example: "  perdure deadletter redrive failed\n" +
 			"  perdure deadletter redrive failed 12 13\n" +
 			"  perdure deadletter redrive failed --durable old-billing --to orders",
@@ -396,7 +397,13 @@ func checkWanted(ctx context.Context, p *cli.Program, a *client.Admin, endpoint 
 	if e == nil {
 		return nil // the server refuses
 	}
-	if _, s := r.Store(e.Store); s.Retention.Any() || slices.Contains(letterStores(r), s.Name) {
+	_, s := r.Store(e.Store)
+	limited := func(r realm.Rules) bool { return r.MessageLimit > 0 || r.ByteLimit > 0 }
+	if slices.ContainsFunc(s.Durables, func(d realm.Durable) bool { return limited(d.Rules) }) ||
+		slices.ContainsFunc(s.Templates, func(t realm.Template) bool { return limited(t.Rules) }) {
+		fmt.Fprintf(p.Stderr, "perdure: warning: durables of store %s have limits; they discard messages if the letters pass these\n", cli.Cell(e.Store))
+	}
+	if s.Retention.Any() || slices.Contains(letterStores(r), s.Name) {
 		return nil
 	}
 	durables := 0
