@@ -181,7 +181,7 @@ func sub(ctx context.Context, p *cli.Program, conn *cli.Connection, endpoint str
 		w = interruptible{ctx, w}
 		fmt.Fprintf(p.Stderr, "perdure: %s\n", h.forecast())
 	}
-	received, err := receive(ctx, s, o, h, w, printerOf(s, output))
+	received, err := receive(ctx, s, o, h, w, p.Stderr, printerOf(s, output))
 	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
 		err = nil
 	}
@@ -287,7 +287,8 @@ const (
 // receive prints messages until --count or --idle-timeout is reached, or ctx ends, which is not an
 // error. It prints the messages that have arrived together, because a write for each message takes
 // longer than its delivery.
-func receive(ctx context.Context, s *client.Subscription, o subOptions, h *holding, w io.Writer, print func(io.Writer, client.Delivery) error) (received int, err error) {
+func receive(ctx context.Context, s *client.Subscription, o subOptions, h *holding, w, notes io.Writer, print func(io.Writer, client.Delivery) error) (received int, err error) {
+	full := false // the user knows that the command can hold no more
 	for o.count == 0 || received < o.count {
 		waiting, cancel := ctx, context.CancelFunc(func() {})
 		if o.idle > 0 {
@@ -319,6 +320,10 @@ func receive(ctx context.Context, s *client.Subscription, o subOptions, h *holdi
 		}
 		if !o.ack && !keyed(s) {
 			s.RaisePrefetch(o.window(len(h.messages)))
+		}
+		if !full && !o.ack && len(h.messages) >= mostHeld && received != o.count {
+			full = true
+			fmt.Fprintf(notes, "perdure: the command holds %s, and can get no more without --ack; perdure browse prints all\n", cli.CountOf(mostHeld, "message"))
 		}
 	}
 	return received, nil
