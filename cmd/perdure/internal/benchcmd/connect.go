@@ -74,6 +74,9 @@ func (t *benchTarget) refuse(pt benchPoint, durability string) error {
 		if is := cluster.Durability.String(); durability != "" && durability != is {
 			return fmt.Errorf("--durability %s: cluster %s, which holds endpoint %s, is %s; omit --durability", durability, cluster.Name, name, is)
 		}
+		if err := t.refuseLoss(e.Store, pt.load.Scenario == "map"); err != nil {
+			return err
+		}
 		for _, durable := range pt.load.Consumes() {
 			if err := t.refuseDurable(e, durable); err != nil {
 				return err
@@ -81,6 +84,40 @@ func (t *benchTarget) refuse(pt benchPoint, durability string) error {
 		}
 	}
 	return nil
+}
+
+// refuseLoss returns an error if the load could replace pending messages of a store, or push them out of a
+// durable with a limit. setsKeys says that the messages of the load have keys.
+func (t *benchTarget) refuseLoss(store string, setsKeys bool) error {
+	held := storeStatus(t.before, store)
+	if held == nil {
+		return unknownPending(store)
+	}
+	_, s := t.realm.Store(store)
+	for _, d := range held.Durables {
+		if d.Pending > 0 && (setsKeys && keyed(d) || dropsOldest(s, d)) {
+			return fmt.Errorf("durable %s of store %s has %s pending, which the load could replace; "+
+				"use an endpoint with a store of its own, or, if they are not needed, remove them: %s",
+				d.Name, store, cli.CountOf(d.Pending, "message"), purge(store, d.Name))
+		}
+	}
+	return nil
+}
+
+func keyed(d client.DurableStatus) bool { return d.Type == "map" || d.Type == "last-value" }
+
+// dropsOldest reports whether a durable may have a limit at which it discards its oldest messages. The status
+// does not name the template of a dynamic durable, so all templates count.
+func dropsOldest(s *realm.Store, d client.DurableStatus) bool {
+	drops := func(r realm.Rules) bool { return (r.MessageLimit > 0 || r.ByteLimit > 0) && !r.DiscardNewest }
+	if static := s.Durable(d.Name); static != nil {
+		return drops(static.Rules)
+	}
+	return !keyed(d) && slices.ContainsFunc(s.Templates, func(t realm.Template) bool { return drops(t.Rules) })
+}
+
+func unknownPending(store string) error {
+	return cli.Failuref("UNAVAILABLE", "the pending messages of store %s are unknown, because its cluster has no leader; try again when perdure status shows one", store)
 }
 
 // refuseDurable returns an error if the load must not consume a durable. An empty name means the
@@ -91,7 +128,7 @@ func (t *benchTarget) refuseDurable(e *realm.Endpoint, name string) error {
 	}
 	held := storeStatus(t.before, e.Store)
 	if held == nil {
-		return cli.Failuref("UNAVAILABLE", "the pending messages of store %s are unknown, because its cluster has no leader; try again when perdure status shows one", e.Store)
+		return unknownPending(e.Store)
 	}
 	i := slices.IndexFunc(held.Durables, func(d client.DurableStatus) bool { return d.Name == name })
 	if i < 0 {
@@ -113,6 +150,11 @@ func (t *benchTarget) refuseDurable(e *realm.Endpoint, name string) error {
 // removal returns a command that removes all messages from a durable.
 func removal(endpoint, durable string) string {
 	return fmt.Sprintf("perdure sub %s --durable %s --ack --idle-timeout 1s >/dev/null", endpoint, durable)
+}
+
+// purge is like removal, and also works for last-value and map durables.
+func purge(store, durable string) string {
+	return fmt.Sprintf("perdure durable purge %s %s", cli.ShellQuote(store), cli.ShellQuote(durable))
 }
 
 // maxLeft limits the durables of a store whose pending messages are reported.
@@ -146,7 +188,11 @@ func (t *benchTarget) leftBehind(now *client.Status, points []benchPoint) []stri
 					if was > 0 {
 						text += fmt.Sprintf(", %s of them from before", cli.Grouped(was))
 					}
-					lines = append(lines, text+"; to remove all: "+removal(name, d.Name))
+					remove := removal(name, d.Name)
+					if keyed(d) { // its subscribers acknowledge nothing
+						remove = purge(e.Store, d.Name)
+					}
+					lines = append(lines, text+"; to remove all: "+remove)
 				}
 			}
 			if more > maxLeft {
