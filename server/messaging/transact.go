@@ -78,10 +78,13 @@ type transaction struct {
 // transaction translates a transaction, and checks that the client may do all of it. The result
 // is the same each time, so that the session recognises a transaction that is sent again.
 func (p *publishStream) transaction(ctx context.Context, data []byte) (*transaction, *fault.Fault) {
-	if len(data) < 4 || uint64(binary.LittleEndian.Uint32(data)) > uint64(min(len(data)-4, maxHead)) {
-		return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "the transaction is cut off, or its head has more than %d bytes", maxHead)
+	if len(data) < 4 || uint64(binary.LittleEndian.Uint32(data)) > uint64(len(data)-4) {
+		return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "the transaction is cut off")
 	}
 	n := 4 + int(binary.LittleEndian.Uint32(data))
+	if n-4 > maxHead {
+		return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "the conditions, deleted keys and acknowledgements of the transaction take %d bytes, but at most %d are allowed; split it", n-4, maxHead)
+	}
 	var m perdurepb.Transaction
 	if _, f := guard.CheckShape(data[4:n], &m); f != nil {
 		return nil, f
@@ -90,7 +93,7 @@ func (p *publishStream) transaction(ctx context.Context, data []byte) (*transact
 		return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "the head of the transaction does not decode: %v", err)
 	}
 	if parts := len(m.GetPosts()) + len(m.GetAcked()) + len(m.GetConditions()) + len(m.GetFences()) + keysOf(&m); parts > maxParts || parts == 0 {
-		return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "the transaction has %d batches, durables and conditions; it must have 1 to %d", parts, maxParts)
+		return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "the transaction has %d batches, durables, conditions and deleted keys; it must have 1 to %d", parts, maxParts)
 	}
 	if why := p.messaging.Peers.Lacking(ctx, peers.FeatureDurables, p.target.Cluster.Servers(), peers.AskIfNeeded).Until(); why != "" {
 		return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "cluster %s can carry out transactions when %s", p.target.Cluster.Name, why)
