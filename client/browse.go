@@ -19,6 +19,8 @@ type BrowseOption interface{ applyBrowse(*browseConfig) }
 
 type browseConfig struct {
 	request *perdurepb.BrowseRequest
+	newest  bool       // first
+	last    message.ID // with newest: the highest id; 0 is no limit
 	errs    []error
 }
 
@@ -197,7 +199,13 @@ func (c *Client) Browse(ctx context.Context, endpoint string, opts ...BrowseOpti
 		}
 		ctx, cancel := until(ctx, c.ctx)
 		defer cancel()
-		if _, err := c.browse(ctx, endpoint, cfg.request, yield); err != nil {
+		var err error
+		if cfg.newest {
+			err = c.browseBackwards(ctx, endpoint, &cfg, yield)
+		} else {
+			_, err = c.browse(ctx, endpoint, cfg.request, yield)
+		}
+		if err != nil {
 			yield(Stored{}, during(err, "browse %s", endpoint))
 		}
 	}
@@ -223,6 +231,7 @@ type browseFrame struct {
 	delivery *perdurepb.Delivery
 	batch    message.Batch
 	ids      idRanges
+	bytes    int // of batch
 }
 
 // browse yields the messages of a request, which it completes and changes. At the end, and after yield has
@@ -306,7 +315,7 @@ func newBrowseFrame(opened *perdurepb.BrowseOpened, r *perdurepb.BrowseResponse)
 		return nil, err
 	}
 	ids, err := parseRanges(r.GetDelivery().GetIds(), batch.Count())
-	return &browseFrame{opened: opened, delivery: r.GetDelivery(), batch: batch, ids: ids}, err
+	return &browseFrame{opened: opened, delivery: r.GetDelivery(), batch: batch, ids: ids, bytes: len(r.GetBatch())}, err
 }
 
 // all yields the messages of a frame, and reports whether yield wants more.

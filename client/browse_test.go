@@ -100,6 +100,10 @@ func TestBrowseOptions(t *testing.T) {
 		{"a limit above the end", []client.BrowseOption{client.Limit(11)}, all},
 		{"the future", []client.BrowseOption{client.FromTime(time.Now().Add(time.Hour))}, nil},
 		{"the past", []client.BrowseOption{client.FromTime(time.Time{}), client.Stale(time.Minute)}, all},
+		{"the newest", []client.BrowseOption{client.NewestFirst(0), client.Limit(2)}, []message.ID{all[9], all[8]}},
+		{"backwards between ids", []client.BrowseOption{client.NewestFirst(all[4]), client.FromID(all[2])}, []message.ID{all[4], all[3], all[2]}},
+		{"backwards from beyond the end", []client.BrowseOption{client.NewestFirst(1 << 60), client.Limit(1)}, all[9:]},
+		{"backwards without a match", []client.BrowseOption{client.NewestFirst(0), client.Matching(`{"a":1}`)}, nil},
 		{"nothing matches", []client.BrowseOption{client.Matching(`{"a":1}`)}, nil},
 	} {
 		if got, err := read(tc.opts...); err != nil || !slices.Equal(got, tc.want) {
