@@ -1,0 +1,56 @@
+package realm
+
+import "cmp"
+
+// RulesOf returns the rules of a durable: those of its entry in the definition or, if it is dynamic, those that
+// its template has now. It returns nil if the definition lacks the store, or the entry.
+func (r *Realm) RulesOf(store, durable string, dynamic bool, template string) *Rules {
+	if _, s := r.Store(store); s != nil && dynamic {
+		t, _ := s.Template(template) // without its template, a durable has no rules
+		return &t.Rules
+	} else if s != nil && s.Durable(durable) != nil {
+		return &s.Durable(durable).Rules
+	}
+	return nil
+}
+
+// Rule is a rule that applies. Its value can be printed, and encoded as JSON.
+type Rule struct {
+	Key   string // in the definition
+	Value any
+}
+
+// InForce lists the rules that apply, with their defaults. It omits durable_ttl, which the leader reports with the
+// time that is left.
+func (r *Rules) InForce() []Rule {
+	var backoff []string
+	for _, wait := range r.Backoff {
+		backoff = append(backoff, wait.String())
+	}
+	var list []Rule
+	add := func(applies bool, key string, value any) {
+		if applies {
+			list = append(list, Rule{key, value})
+		}
+	}
+	add(r.Key != "", "key", r.Key)
+	add(r.KeyOrder, "key_order", true)
+	add(r.MessageTTL > 0, "message_ttl", r.MessageTTL.String())
+	add(r.MessageLimit > 0, "message_limit", r.MessageLimit)
+	add(r.ByteLimit > 0, "byte_limit", ruleSize(r.ByteLimit))
+	add(r.DiscardNewest, "discard", "newest")
+	add(!r.DiscardNewest && (r.MessageLimit > 0 || r.ByteLimit > 0), "discard", "oldest")
+	add(r.MaxDeliveries > 0, "max_deliveries", r.MaxDeliveries)
+	add(r.DeadLetter != "", "dead_letter", r.DeadLetter)
+	add(r.DiscardFailed, "discard_failed", true)
+	add(len(backoff) > 0, "backoff", backoff)
+	add(r.AckTimeout > 0, "ack_timeout", r.AckTimeout.String())
+	add(r.Redelivery != RedeliverToAny, "redelivery", r.Redelivery.String())
+	add(r.GroupLease > 0 || r.Redelivery == RedeliverAfterLease, "group_lease", cmp.Or(r.GroupLease, DefaultGroupLease).String())
+	return list
+}
+
+// ruleSize has a unit in text, and is a number of bytes in JSON.
+type ruleSize int64
+
+func (n ruleSize) String() string { return FormatSize(int64(n)) }
