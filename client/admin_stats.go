@@ -19,6 +19,9 @@ type StatsRequest struct {
 	// Durables is the largest number of durables that are listed for each store, up to 1,000. The
 	// leader chooses those with the most pending messages and recent deliveries.
 	Durables int
+	// Sum asks for one store without a name in each cluster: the sum of its stores, without their durables.
+	// It has no effect beside Store. Servers of earlier versions list all stores.
+	Sum bool
 	// Earlier is a previous answer. With it, Stats computes the rates since then.
 	Earlier *Stats
 }
@@ -103,7 +106,7 @@ type Rates struct {
 // Stats asks the leaders of all clusters for their counters. It waits one second at most for
 // each server. It costs the servers less than Status, and its answer is bounded.
 func (a *Admin) Stats(ctx context.Context, r StatsRequest) (*Stats, error) {
-	request := &perdurepb.StatsRequest{Store: r.Store, Durables: uint32(min(max(r.Durables, 0), 1<<20))}
+	request := &perdurepb.StatsRequest{Store: r.Store, Durables: uint32(min(max(r.Durables, 0), 1<<20)), Sum: r.Sum}
 	call := rpc(perdurepb.AdminClient.Stats, request).within(statsTimeout)
 	first, err := ask(ctx, a.c.router, "stats", reads, call)
 	if err != nil {

@@ -78,6 +78,13 @@ type ProcessStatus struct {
 	AllocatedBytes   uint64        `json:"allocated_bytes"`
 	GCCycles         uint64        `json:"gc_cycles"`
 	Goroutines       uint64        `json:"goroutines"` // at present
+
+	// These are present values, and 0 if the server does not know them. MemoryLimitBytes is the limit of the
+	// process's control group, or the memory of the machine. The disk is that of the data directory.
+	MemoryBytes      uint64 `json:"memory_bytes,omitempty"`
+	MemoryLimitBytes uint64 `json:"memory_limit_bytes,omitempty"`
+	DiskBytes        uint64 `json:"disk_bytes,omitempty"`
+	DiskFreeBytes    uint64 `json:"disk_free_bytes,omitempty"`
 }
 
 // ClusterStatus describes a cluster.
@@ -188,6 +195,10 @@ type StoreStatus struct {
 	LastID   uint64          `json:"last_id"`
 	Durables []DurableStatus `json:"durables"`
 	ReadOnly *ReadOnly       `json:"read_only,omitempty"` // nil if messages can be published
+	// DeadLetters is how many letters a dead-letter store holds. NewestLetterAge is the time since the last
+	// of them arrived.
+	DeadLetters     uint64        `json:"dead_letters,omitempty"`
+	NewestLetterAge time.Duration `json:"newest_letter_age,omitempty"`
 }
 
 // DurableStatus describes a durable.
@@ -213,6 +224,8 @@ type DurableStatus struct {
 	// the leader leads.
 	NonPersistentMissed uint64    `json:"nonpersistent_missed,omitempty"`
 	StuckKeys           StuckKeys `json:"stuck_keys,omitzero"`
+	// OldestDueAge is as in [Flow].
+	OldestDueAge time.Duration `json:"oldest_due_age,omitempty"`
 }
 
 // Dropped counts the messages that left a durable without an acknowledgement, by reason.
@@ -235,6 +248,17 @@ func droppedOf(by map[string]uint64) Dropped {
 // lost its connection: they count as down at once.
 func (a *Admin) Status(ctx context.Context) (*Status, error) {
 	all, err := a.StatusEach(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return merge(all), nil
+}
+
+// BriefStatus is Status for programs that ask often, in realms with many stores. Only leaders describe stores,
+// so a cluster without a leader has none. With omitIdle, they leave out the stores and durables that have no
+// messages. Servers of earlier versions leave out nothing.
+func (a *Admin) BriefStatus(ctx context.Context, omitIdle bool) (*Status, error) {
+	all, err := a.statusEach(ctx, &perdurepb.StatusRequest{LedOnly: true, OmitIdle: omitIdle})
 	if err != nil {
 		return nil, err
 	}
@@ -491,6 +515,7 @@ func statusOf(r *perdurepb.StatusResponse) *Status {
 		s.Process = &ProcessStatus{
 			Incarnation: p.Incarnation, Uptime: time.Duration(p.UptimeMs) * time.Millisecond, Fsyncs: p.Fsyncs,
 			AllocatedObjects: p.AllocatedObjects, AllocatedBytes: p.AllocatedBytes, GCCycles: p.GcCycles, Goroutines: p.Goroutines,
+			MemoryBytes: p.MemoryBytes, MemoryLimitBytes: p.MemoryLimitBytes, DiskBytes: p.DiskBytes, DiskFreeBytes: p.DiskFreeBytes,
 		}
 	}
 	return s
@@ -523,11 +548,12 @@ func clusterOf(p *perdurepb.ClusterStatus, server string) ClusterStatus {
 	for _, v := range p.Stores {
 		store := StoreStatus{
 			Name: v.Name, Messages: v.Messages, Bytes: v.Bytes, FirstID: v.FirstId, LastID: v.LastId, Durables: []DurableStatus{}, ReadOnly: readOnlyOf(v.ReadOnly),
+			DeadLetters: v.DeadLetters, NewestLetterAge: time.Duration(v.NewestLetterAge),
 		}
 		for _, d := range v.Durables {
 			store.Durables = append(store.Durables, DurableStatus{
 				Name: d.Name, Type: d.Type, Pending: d.Pending, Unacked: d.Unacked, Subscribers: d.Subscribers, Matcher: d.Matcher, Dynamic: d.Dynamic, Paused: d.Paused,
-				Dropped: droppedOf(d.Dropped), Delayed: d.Delayed,
+				Dropped: droppedOf(d.Dropped), Delayed: d.Delayed, OldestDueAge: time.Duration(d.OldestDueAge),
 				Failed: d.Failed, FailedWhy: d.FailedWhy, NonPersistentMissed: d.NonpersistentMissed, StuckKeys: stuckKeysOf(d.StuckKeys),
 			})
 		}

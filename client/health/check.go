@@ -22,6 +22,10 @@ type Examination struct {
 	Report
 	// Attention has a line for each problem of the realm, a server, a cluster or a durable.
 	Attention []string `json:"attention"`
+	// Notices are about messages that wait for an operator or a program, the most urgent first. They do not
+	// change Healthy. MoreNotices counts those that are left out.
+	Notices     []Notice `json:"notices"`
+	MoreNotices int      `json:"more_notices,omitempty"`
 }
 
 // Examine judges the realm with all its servers and clusters. The result is healthy if nothing needs
@@ -29,8 +33,8 @@ type Examination struct {
 func Examine(ctx context.Context, c *client.Client) (*Examination, error) {
 	var first, last *client.Status
 	report, err := awaitHealth(ctx, func(ctx context.Context) (*client.Status, error) {
-		s, err := Status(ctx, c)
-		if err == nil && (first == nil || ctx.Err() == nil) {
+		s, err := c.Admin().BriefStatus(ctx, true)
+		if s, err = formed(ctx, c, s, err); err == nil && (first == nil || ctx.Err() == nil) {
 			if last = s; first == nil {
 				first = s
 			}
@@ -40,7 +44,8 @@ func Examine(ctx context.Context, c *client.Client) (*Examination, error) {
 	if err != nil {
 		return nil, err
 	}
-	e := &Examination{*report, append([]string{}, attention(last, commitsOf(first))...)}
+	e := &Examination{Report: *report, Attention: append([]string{}, attention(last, commitsOf(first))...)}
+	e.Notices, e.MoreNotices = notices(last)
 	e.Healthy = e.Healthy && len(e.Attention) == 0
 	return e, nil
 }
@@ -136,6 +141,11 @@ func Attention(ctx context.Context, c *client.Client, s *client.Status) ([]strin
 // [client.ErrRealmForming] and says what the realm waits for.
 func Status(ctx context.Context, c *client.Client) (*client.Status, error) {
 	s, err := c.Admin().Status(ctx)
+	return formed(ctx, c, s, err)
+}
+
+// formed returns the result of a request for the status, or an error if the realm is forming.
+func formed(ctx context.Context, c *client.Client, s *client.Status, err error) (*client.Status, error) {
 	if err != nil || s.Realm != "" || s.Revision != 0 {
 		return s, err
 	}

@@ -5,6 +5,9 @@
 // and reports no problem, such as a full disk. A realm is healthy if its clusters are, every server that it
 // needs answers, every core server helps to keep the definition, and no durable has stuck keys.
 //
+// New dead letters and backlogs without a subscriber are a [Notice]. The servers do their job then, so the
+// realm stays healthy, and maintenance can continue. The console is green only without notices.
+//
 // [Examine] judges the whole realm. [Check] judges only clusters, and can wait until they are healthy: call
 // it between the steps of a rolling restart. [Judge] and [Attention] serve programs that also show the
 // status, which they get from [Status].

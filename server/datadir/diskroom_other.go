@@ -2,5 +2,5 @@
 
 package datadir
 
-// diskRoom is not supported on this system.
-func diskRoom(string) (size, free uint64) { return 0, 0 }
+// DiskRoom is not supported on this system.
+func DiskRoom(string) (size, free uint64) { return 0, 0 }

@@ -4,9 +4,9 @@ package datadir
 
 import "syscall"
 
-// diskRoom returns the size of the disk of a directory, and how much of it is free. Both are 0
+// DiskRoom returns the size of the disk of a directory, and how much of it is free. Both are 0
 // if they are not known.
-func diskRoom(dir string) (size, free uint64) {
+func DiskRoom(dir string) (size, free uint64) {
 	var s syscall.Statfs_t
 	if err := syscall.Statfs(dir, &s); err != nil {
 		return 0, 0

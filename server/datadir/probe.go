@@ -23,7 +23,7 @@ const (
 // ProbeDisk measures the disk of a directory, and returns only the fields about it.
 func ProbeDisk(dir string) *perdurepb.DiagnoseResponse {
 	r := &perdurepb.DiagnoseResponse{}
-	r.DiskBytes, r.DiskFreeBytes = diskRoom(dir)
+	r.DiskBytes, r.DiskFreeBytes = DiskRoom(dir)
 	var err error
 	if r.Fsyncs, err = timeFsyncs(dir); err != nil {
 		r.DiskProblem = strings.ToValidUTF8(err.Error(), "?")

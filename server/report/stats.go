@@ -92,6 +92,7 @@ func (rep *Reporter) Stats(ctx context.Context, m *perdurepb.StatsRequest) (*per
 	defer cancel()
 	surveys := surveyAll(ctx, leaders, service.Choice{
 		Store: m.GetStore(), Most: int(min(m.GetDurables(), statsDurables)), Total: statsDurablesInAll / max(len(leaders), 1), Busiest: true,
+		Sum: m.GetSum() && m.GetStore() == "",
 	})
 	for i := range v.Clusters {
 		c := &v.Clusters[i]

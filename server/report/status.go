@@ -56,7 +56,7 @@ func (rep *Reporter) Status(ctx context.Context, m *perdurepb.StatusRequest) (*p
 	}
 	old := rep.States.Old()
 	for i := range v.Clusters {
-		c := rep.clusterStatus(ctx, v, &v.Clusters[i])
+		c := rep.clusterStatus(ctx, m, v, &v.Clusters[i])
 		rep.addOld(c, old[c.Name])
 		r.Clusters = append(r.Clusters, c)
 	}
@@ -67,7 +67,7 @@ func (rep *Reporter) Status(ctx context.Context, m *perdurepb.StatusRequest) (*p
 	return r, nil
 }
 
-func (rep *Reporter) clusterStatus(ctx context.Context, v *catalog.View, c *catalog.ClusterView) *perdurepb.ClusterStatus {
+func (rep *Reporter) clusterStatus(ctx context.Context, m *perdurepb.StatusRequest, v *catalog.View, c *catalog.ClusterView) *perdurepb.ClusterStatus {
 	out := &perdurepb.ClusterStatus{Id: c.ID, Name: c.Name, PartOf: c.PartOf, Durability: translate.Durability(c.Durability), Resizing: c.Resizing != 0, ReadOnly: readOnlyPart(v, catalog.Part{Cluster: c.ID})}
 	if l := rep.Finder.Leader(c); l != nil {
 		out.Leader = l.Server
@@ -79,7 +79,7 @@ func (rep *Reporter) clusterStatus(ctx context.Context, v *catalog.View, c *cata
 			out.Warnings = append(out.Warnings, fmt.Sprintf("services %s and %s are both on server %s: losing it loses both; move one", other, svc.Name, svc.ServerName))
 		}
 		servers[svc.ServerName] = svc.Name
-		st, status := rep.serviceStatus(ctx, v, c, svc, out)
+		st, status := rep.serviceStatus(ctx, m, v, c, svc, out)
 		if status != nil && status.Role == "leader" {
 			led = status
 		}
@@ -124,7 +124,7 @@ func stuckLetters(stores []*perdurepb.StoreStatus) (warnings []string) {
 
 // serviceStatus describes a service. For a service on this server it includes the
 // stores, and the status of the replica if that runs.
-func (rep *Reporter) serviceStatus(ctx context.Context, v *catalog.View, c *catalog.ClusterView, svc catalog.ServiceView, out *perdurepb.ClusterStatus) (*perdurepb.ServiceStatus, *cluster.Status) {
+func (rep *Reporter) serviceStatus(ctx context.Context, m *perdurepb.StatusRequest, v *catalog.View, c *catalog.ClusterView, svc catalog.ServiceView, out *perdurepb.ClusterStatus) (*perdurepb.ServiceStatus, *cluster.Status) {
 	st := &perdurepb.ServiceStatus{Name: svc.Name, Server: svc.ServerName, State: "unknown", Reader: svc.Reader}
 	h := rep.Services.Find(c.ID, svc.ReplicaID)
 	switch {
@@ -183,7 +183,11 @@ func (rep *Reporter) serviceStatus(ctx context.Context, v *catalog.View, c *cata
 		}
 	}
 	if len(out.Stores) == 0 || status.Role == "leader" {
-		out.Stores, out.Suspended = Stores(ctx, h), h.Suspended.Load()
+		out.Suspended = h.Suspended.Load()
+		if status.Role == "leader" || !m.GetLedOnly() {
+			out.Stores = stores(ctx, h, m.GetOmitIdle())
+			addLetters(ctx, c, h, out.Stores)
+		}
 	}
 	return st, &status
 }
@@ -194,32 +198,87 @@ const describedAtOnce = 2000
 
 // Stores describes the stores of a service that runs. It returns nil if the group does not answer.
 func Stores(ctx context.Context, h *hosted.Service) []*perdurepb.StoreStatus {
+	return stores(ctx, h, false)
+}
+
+// stores is Stores. With omitIdle, it leaves out the stores and durables that have no messages.
+func stores(ctx context.Context, h *hosted.Service, omitIdle bool) []*perdurepb.StoreStatus {
 	var found store.Survey
-	var durables []*perdurepb.DurableStatus // of all stores, in their order
-	describe := func(d *store.DurableStats) { durables = append(durables, durableStatus(h.Machine, d)) }
+	var now cluster.Now
+	var durables []*perdurepb.DurableStatus // of all stores, in their order; nil if it is left out
+	describe := func(d *store.DurableStats) {
+		var p *perdurepb.DurableStatus
+		if d.Pending > 0 || !omitIdle {
+			p = durableStatus(h.Machine, d, now)
+		}
+		durables = append(durables, p)
+	}
 	for complete := false; !complete; {
-		if h.Group.Do(ctx, func(cluster.Now) { complete = h.Machine.Survey(&found, describedAtOnce, describe) }) != nil {
+		turn := func(at cluster.Now) {
+			now = at
+			complete = h.Machine.Survey(&found, describedAtOnce, describe)
+		}
+		if h.Group.Do(ctx, turn) != nil {
 			return nil
 		}
 	}
 	var out []*perdurepb.StoreStatus
 	for _, st := range found.Stores {
-		p := &perdurepb.StoreStatus{Name: st.Name, ReadOnly: h.ReadOnlyStore(st.ID), Messages: st.Messages, Bytes: st.Bytes, FirstId: uint64(st.FirstID), LastId: uint64(st.LastID), Retained: st.Retained}
 		n := len(st.Durables)
-		p.Durables, durables = durables[:n:n], durables[n:]
+		own := slices.DeleteFunc(durables[:n:n], func(d *perdurepb.DurableStatus) bool { return d == nil })
+		if durables = durables[n:]; omitIdle && st.Messages == 0 && st.Retained == 0 && len(own) == 0 {
+			continue
+		}
+		p := &perdurepb.StoreStatus{Name: st.Name, ReadOnly: h.ReadOnlyStore(st.ID), Messages: st.Messages, Bytes: st.Bytes, FirstId: uint64(st.FirstID), LastId: uint64(st.LastID), Retained: st.Retained}
+		p.Durables = own
 		out = append(out, p)
 	}
 	return out
 }
 
+// addLetters adds what the dead-letter stores hold. The stores keep the times of their letters, so every leader
+// reports the same.
+func addLetters(ctx context.Context, c *catalog.ClusterView, h *hosted.Service, list []*perdurepb.StoreStatus) {
+	takes := map[string]bool{}
+	for i := range c.Stores {
+		for j := range c.Stores[i].Durables {
+			takes[c.Stores[i].Durables[j].DeadLetter] = true
+		}
+		for j := range c.Stores[i].Templates {
+			takes[c.Stores[i].Templates[j].DeadLetter] = true
+		}
+	}
+	var boxes []*perdurepb.StoreStatus
+	for _, p := range list {
+		if p.Retained > 0 && takes[p.Name] {
+			boxes = append(boxes, p)
+		}
+	}
+	for some := range slices.Chunk(boxes, describedAtOnce) {
+		_ = h.Group.Do(ctx, func(now cluster.Now) { // on an error, the status lacks the letters
+			for _, p := range some {
+				st, ok := h.Machine.StoreByName(p.Name)
+				if !ok {
+					continue
+				}
+				if all, ok := h.Machine.Durable(store.RetainedBy(st.ID())); ok && all.Pending().Len() > 0 {
+					p.DeadLetters, p.NewestLetterAge = all.Pending().Len(), max(now.Wall-st.Stamp(all.Pending().Last()), 0)
+				}
+			}
+		})
+	}
+}
+
 // durableStatus describes a durable. It runs in a turn of the group.
-func durableStatus(svc *service.Service, d *store.DurableStats) *perdurepb.DurableStatus {
+func durableStatus(svc *service.Service, d *store.DurableStats, now cluster.Now) *perdurepb.DurableStatus {
 	unacked, subscribers := svc.Unacked(d.ID)
 	failed, why := svc.Failed(d.ID)
 	view, _ := svc.Durable(d.ID)
+	st, _ := svc.Store(view.Store())
+	flow := svc.FlowOf(st, view, now)
 	return &perdurepb.DurableStatus{
 		Name: d.Name, Type: d.Kind.String(), Pending: d.Pending, Unacked: unacked, Subscribers: subscribers, Matcher: d.Matcher, Dynamic: d.Dynamic, Template: d.Template, Paused: svc.Paused(d.ID),
-		Dropped: droppedProto(d.Dropped), Delayed: view.Backlog().Delayed,
+		Dropped: droppedProto(d.Dropped), Delayed: flow.Delayed, OldestDueAge: flow.OldestDue,
 		Failed: failed, FailedWhy: why,
 		NonpersistentMissed: svc.Missed(d.ID), StuckKeys: translate.Stuck(svc.Stuck(d.ID)),
 	}

@@ -52,11 +52,16 @@ type Choice struct {
 	// Busiest prefers durables with many pending messages and recent deliveries. Otherwise the
 	// durables of the definition come first and then the oldest, so that the choice seldom changes.
 	Busiest bool
+	// Sum describes all stores as one, which has no name and does not count its durables. It overrides the rest.
+	Sum bool
 }
 
 // Flows describes the stores, ascending by id. It passes once over all durables, and its
 // result is bounded by the choice.
 func (s *Service) Flows(c Choice, now cluster.Now) []StoreFlow {
+	if c.Sum {
+		return []StoreFlow{s.sum(now)}
+	}
 	var all []*surveyed
 	byID := map[uint64]*surveyed{}
 	s.Machine.Stores(func(st store.Store) bool {
@@ -84,10 +89,8 @@ func (s *Service) Flows(c Choice, now cluster.Now) []StoreFlow {
 	for i, v := range all {
 		v.date(v.store, v.oldest, now)
 		for _, d := range v.candidates {
-			f := DurableFlow{Name: d.Name(), Kind: d.Kind(), Flow: Flow{Tally: d.Tally()}}
-			var o oldest
-			s.addFlow(&f.Flow, &o, d.Durable)
-			f.date(v.store, o, now)
+			f := DurableFlow{Name: d.Name(), Kind: d.Kind(), Flow: s.FlowOf(v.store, d.Durable, now)}
+			f.Tally = d.Tally()
 			_, f.Ordered = orderOf(d.Durable)
 			f.Stuck = s.Stuck(d.ID())
 			v.Durables = append(v.Durables, f)
@@ -95,6 +98,48 @@ func (s *Service) Flows(c Choice, now cluster.Now) []StoreFlow {
 		flows[i] = v.StoreFlow
 	}
 	return flows
+}
+
+// Walk describes each store, after its durables if ofDurable is not nil. Unlike Flows, it needs no memory
+// for them. The flows have no tally, and are valid only during the call that gets them.
+func (s *Service) Walk(now cluster.Now, ofStore func(store.Store, *Flow), ofDurable func(store.Store, store.Durable, *Flow)) {
+	var all, one Flow
+	s.Machine.Stores(func(st store.Store) bool {
+		var o oldest
+		all = Flow{}
+		s.Machine.Durables(st.ID(), func(d store.Durable) bool {
+			if d.Internal() {
+				return true
+			}
+			if s.addFlow(&all, &o, d); ofDurable != nil {
+				one = s.FlowOf(st, d, now)
+				ofDurable(st, d, &one)
+			}
+			return true
+		})
+		all.date(st, o, now)
+		ofStore(st, &all)
+		return true
+	})
+}
+
+// FlowOf describes a durable of a store, without its tally.
+func (s *Service) FlowOf(st store.Store, d store.Durable, now cluster.Now) (f Flow) {
+	var o oldest
+	s.addFlow(&f, &o, d)
+	f.date(st, o, now)
+	return f
+}
+
+// sum describes all stores as one.
+func (s *Service) sum(now cluster.Now) (total StoreFlow) {
+	s.Walk(now, func(st store.Store, f *Flow) {
+		one := StoreFlow{Flow: *f}
+		one.Tally = st.Tally()
+		one.Messages, one.Bytes = st.Size()
+		total.Add(&one, true)
+	}, nil)
+	return total
 }
 
 // surveyed is a store while Flows passes over the durables.

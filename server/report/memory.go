@@ -1,0 +1,44 @@
+package report
+
+import (
+	"io/fs"
+	"path"
+	"strconv"
+	"strings"
+)
+
+// memory returns the resident memory of this process, and the most that it may have: the lowest limit of its
+// control groups, or the memory of the machine. Both are 0 on other systems than Linux.
+func memory(root fs.FS) (resident, limit uint64) {
+	read := func(name string) string {
+		text, _ := fs.ReadFile(root, name) // a file that is missing gives no number
+		return string(text)
+	}
+	limit = kibibytes(read("proc/meminfo"), "MemTotal:")
+	for line := range strings.Lines(read("proc/self/cgroup")) {
+		var mount, file string
+		parts := strings.SplitN(strings.TrimSpace(line), ":", 3)
+		switch {
+		case len(parts) == 3 && parts[1] == "": // version 2
+			mount, file = "sys/fs/cgroup", "memory.max"
+		case len(parts) == 3 && parts[1] == "memory":
+			mount, file = "sys/fs/cgroup/memory", "memory.limit_in_bytes"
+		default:
+			continue
+		}
+		for group, last := path.Join("/", parts[2]), false; !last; group, last = path.Dir(group), group == "/" {
+			if n, err := strconv.ParseUint(strings.TrimSpace(read(path.Join(mount, group, file))), 10, 64); err == nil {
+				limit = min(limit, n)
+			}
+		}
+	}
+	return kibibytes(read("proc/self/status"), "VmRSS:"), limit
+}
+
+// kibibytes returns the bytes of a line such as "MemTotal: 8000 kB", or 0.
+func kibibytes(text, name string) uint64 {
+	_, rest, _ := strings.Cut(text, name)
+	number, _, _ := strings.Cut(strings.TrimSpace(rest), " ")
+	n, _ := strconv.ParseUint(number, 10, 64) // 0 after an error
+	return n << 10
+}
