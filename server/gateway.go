@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/http"
 	"slices"
+	"time"
 
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/metadata"
@@ -15,6 +16,7 @@ import (
 	"github.com/perdure/perdure/server/access"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/guard"
+	"github.com/perdure/perdure/server/history"
 	"github.com/perdure/perdure/server/ops"
 )
 
@@ -125,11 +127,43 @@ func (g *Gateway) RecordFailure(who access.Principal, action, object, reason str
 	g.s.guard.RecordFailure(who, action, object, reason)
 }
 
+// Definition returns the realm definition that the server has. It is empty before the first one.
+// The caller checks the permission, and must not change it.
+func (g *Gateway) Definition() *realm.Realm {
+	if v := g.s.realm.View(); v != nil && v.Realm != nil {
+		return v.Realm
+	}
+	return &realm.Realm{}
+}
+
+// StoreCount returns how many stores the definition gives to a cluster, or to one of its parts.
+func (g *Gateway) StoreCount(cluster uint64) int {
+	if v := g.s.realm.View(); v != nil && v.ClusterByID(cluster) != nil {
+		return len(v.ClusterByID(cluster).Stores)
+	}
+	return 0
+}
+
+// History returns the rates and backlogs of a durable, of a store, or without names of all stores. The caller
+// checks the permission.
+func (g *Gateway) History(store, durable string, since time.Time) ([]history.Point, error) {
+	of := history.Subject{Store: store, Durable: durable}
+	if v := g.s.realm.View(); store != "" && v != nil {
+		c, _ := v.StoreNamed(store)
+		if c == nil {
+			return nil, fault.Newf(perdurepb.Reason_REASON_NO_SUCH_STORE, "the realm has no store %.300q", store)
+		}
+		of.Cluster = c.ID
+	}
+	return g.s.history.Points(of, since), nil
+}
+
 // Standing says what a user may do, so that a page can offer only that.
 type Standing struct {
-	Realm string   `json:"realm"`
-	Login []string `json:"login"` // the methods that the server accepts on the connection
-	May   struct {
+	Realm    string   `json:"realm"`
+	Revision uint64   `json:"revision"` // of the definition, from which the permissions follow
+	Login    []string `json:"login"`    // the methods that the server accepts on the connection
+	May      struct {
 		ReadRealm     bool     `json:"read_realm"`
 		WriteRealm    bool     `json:"write_realm"`
 		AdministerAll bool     `json:"administer_all"`
@@ -141,6 +175,15 @@ type Standing struct {
 
 // Standing returns what the sender of a request may do. who is nil if the sender was not admitted.
 func (g *Gateway) Standing(r *http.Request, who *access.Principal) Standing {
+	return g.standing(r, who, true)
+}
+
+// BriefStanding is Standing without the endpoints, of which there may be many.
+func (g *Gateway) BriefStanding(r *http.Request, who *access.Principal) Standing {
+	return g.standing(r, who, false)
+}
+
+func (g *Gateway) standing(r *http.Request, who *access.Principal, endpoints bool) Standing {
 	v, encrypted := g.s.realm.View(), g.Encrypted(r)
 	t := Standing{Login: []string{}}
 	t.May.Administer, t.May.Publish, t.May.Browse = []string{}, []string{}, []string{}
@@ -165,11 +208,14 @@ func (g *Gateway) Standing(r *http.Request, who *access.Principal) Standing {
 	if !defined {
 		return t
 	}
-	t.Realm = v.Realm.Name
+	t.Realm, t.Revision = v.Realm.Name, v.Revision
 	for i := range v.Clusters {
 		if c := &v.Clusters[i]; may(realm.MayAdminister, realm.Object{Cluster: c.Defined()}) {
 			t.May.Administer = append(t.May.Administer, c.Name)
 		}
+	}
+	if !endpoints {
+		return t
 	}
 	for _, name := range slices.Sorted(maps.Keys(v.Endpoints)) {
 		on := v.EndpointObject(name)

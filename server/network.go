@@ -27,7 +27,8 @@ type Network struct {
 
 	// tuned has what the tests of this package change. Zero values mean the usual ones.
 	tuned struct {
-		streams int // that may be open at once
+		streams int           // that may be open at once
+		step    time.Duration // of the history
 
 		now func() time.Time // by which credentials expire
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/perdure/perdure/server/admin"
 	"github.com/perdure/perdure/server/datadir"
 	"github.com/perdure/perdure/server/guard"
+	"github.com/perdure/perdure/server/history"
 	"github.com/perdure/perdure/server/hosted"
 	"github.com/perdure/perdure/server/leaders"
 	"github.com/perdure/perdure/server/listeners"
@@ -56,6 +57,7 @@ type parts struct {
 	reconciler *reconcile.Reconciler
 	relay      *relay.Relay
 	report     *report.Reporter
+	history    *history.History
 
 	wakeReconciler process.Signal
 }
@@ -145,6 +147,7 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 		AfterPass: func() { s.report.Health.Refresh() },
 	})
 	s.relay = relay.New(relay.Options{Process: pr, Streams: s.streams, Peers: s.peers, Guard: s.guard, Realm: s.realm})
+	s.history = history.New(history.Options{Peers: s.peers, Realm: s.realm, Services: s.services, Step: cmp.Or(network.tuned.step, history.Step)})
 
 	h := &handlers{Switcher: s.readOnly, Repairer: s.repair, Node: s.realm}
 	h.Messaging = messaging.New(messaging.Options{

@@ -148,6 +148,9 @@ func (s *Server) start(ctx context.Context, network Network, core []CoreServer, 
 	s.leaders.Start()
 	s.tls.Watch(pr, s.config.PeerTLSCA)
 	pr.Run(s.reconciler.Run, s.readOnly.Run, s.transfer.RunBackups)
+	if network.API != nil && !s.config.NoAdminAPI { // nothing else reads the history
+		pr.Run(s.history.Run)
+	}
 	return nil
 }
 

@@ -47,6 +47,7 @@ type Machine struct {
 	grace    int64           // of the last Suspend applied since the start, nanoseconds
 	seals    int             // how many stores are sealed
 	counting bool            // see Tally
+	tallies  uint64          // see Tallies
 	doubted  map[uint64]bool // the stores that Doubt has forked; for look-ups only. Not nil after Doubt
 	breathe  func(written, total uint64) error
 }

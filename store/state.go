@@ -36,6 +36,7 @@ type storeState struct {
 	crammed   bool             // see makeRoom
 	spare     spare
 	tally     Tally
+	taken     *Tally // of tally, by TakeTally; nil until that has found something
 }
 
 // storeSpec is what a definition says of a store.

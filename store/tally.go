@@ -18,12 +18,16 @@ type Tally struct {
 // durableTally is the tally of a durable, and a measure of its recent deliveries.
 type durableTally struct {
 	Tally
+	taken  *Tally // as in storeState
 	recent uint64 // deliveries; halved for each second since at
 	at     int64
 }
 
 // Count starts or stops counting.
 func (m *Machine) Count(on bool) { m.counting = on }
+
+// Tallies returns a number that changes whenever the machine counts something.
+func (m *Machine) Tallies() uint64 { return m.tallies }
 
 // tallied reports whether to count for d, and makes room for that. The hidden durable of a store
 // with retention does not count.
@@ -34,11 +38,13 @@ func (m *Machine) tallied(d *durableState) bool {
 	if d.tally == nil {
 		d.tally = new(durableTally)
 	}
+	m.tallies++
 	return true
 }
 
 func (m *Machine) tallyPublished(s *storeState, messages uint64, bytes int) {
 	if m.counting {
+		m.tallies++
 		s.tally.Published += messages
 		s.tally.PublishedBytes += uint64(bytes)
 	}
@@ -99,6 +105,38 @@ func (v Durable) Tally() Tally {
 		return Tally{}
 	}
 	return v.d.tally.Tally
+}
+
+// TakeTally returns what the machine has counted for the store since the previous call. Only the
+// history of the server calls it.
+func (v Store) TakeTally() Tally { return v.s.tally.take(&v.s.taken) }
+
+// TakeTally is [Store.TakeTally] for a durable.
+func (v Durable) TakeTally() Tally {
+	if v.d.tally == nil {
+		return Tally{}
+	}
+	return v.d.tally.take(&v.d.tally.taken)
+}
+
+// take returns what t has beyond taken, and sets taken to t.
+func (t *Tally) take(taken **Tally) Tally {
+	if *t == (Tally{}) {
+		return Tally{}
+	}
+	if *taken == nil {
+		*taken = new(Tally)
+	}
+	was := **taken
+	**taken = *t
+	more := Tally{
+		Published: t.Published - was.Published, PublishedBytes: t.PublishedBytes - was.PublishedBytes,
+		Delivered: t.Delivered - was.Delivered, Redelivered: t.Redelivered - was.Redelivered, Acknowledged: t.Acknowledged - was.Acknowledged,
+	}
+	for why, n := range t.Dropped {
+		more.Dropped[why] = n - was.Dropped[why]
+	}
+	return more
 }
 
 // Recent returns roughly how many messages were delivered in the two seconds before a cluster time.

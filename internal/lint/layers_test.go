@@ -80,6 +80,7 @@ var layers = []layer{
 	{"server/realmnode", part("cluster/peer", "server/datadir", "server/guard", "server/listeners", "server/peers", "server/process", "server/secure", "server/submit", "server/translate")},
 	{"server/hosted", part("cluster/raftlog", "internal/histogram", "server/datadir", "server/peers", "server/realmnode", "server/submit", "server/translate")},
 	{"server/route", part("server/access", "server/datadir", "server/hosted", "server/peers", "server/process", "server/realmnode", "server/states", "server/submit")},
+	{"server/history", part("server/hosted", "server/peers", "server/process", "server/realmnode")},
 	{"server/traces", part("internal/version", "server/hosted", "server/process", "server/spans")},
 	{"server/leaders", part("server/datadir", "server/hosted", "server/peers", "server/placement", "server/process", "server/realmnode", "server/route", "server/states")},
 	{"server/transfer", part("server/hosted", "server/peers", "server/process", "server/realmnode", "server/route", "server/states", "server/streaming", "server/submit", "store/statefile")},
@@ -95,7 +96,7 @@ var layers = []layer{
 	{"server/ops", part("server/listeners", "server/process", "server/streaming")},
 	{"server", part(
 		"cluster/peer", "internal/certs", "internal/version", "server/access", "server/admin", "server/datadir", "server/guard",
-		"server/hosted", "server/leaders", "server/listeners", "server/messaging", "server/meter", "server/ops", "server/peers",
+		"server/history", "server/hosted", "server/leaders", "server/listeners", "server/messaging", "server/meter", "server/ops", "server/peers",
 		"server/placement", "server/process", "server/readonly", "server/realmedit", "server/realmnode", "server/reconcile",
 		"server/relay", "server/repair", "server/report", "server/route", "server/spans", "server/states", "server/streaming",
 		"server/traces", "server/transfer", "server/upkeep",
@@ -113,7 +114,7 @@ var layers = []layer{
 	{"perduretest", of("server", "client", "api/perdure/v1")},
 
 	// The API over HTTP is a client of its own server. The program gives it to package server.
-	{"server/httpapi", of("server", "server/access", "server/fault", "server/states", "client", "client/backup", "client/health", "realm", "message", "api/perdure/v1", "internal/usertext", "internal/wholefile")},
+	{"server/httpapi", of("server", "server/access", "server/fault", "server/history", "server/states", "client", "client/backup", "client/health", "realm", "message", "api/perdure/v1", "internal/usertext", "internal/wholefile")},
 
 	// The command line. The kit comes first, then the groups of commands.
 	{"cmd/perdure/internal/contexts", of("client", "realm", "internal/usertext", "internal/wholefile")},

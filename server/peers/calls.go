@@ -43,6 +43,8 @@ const (
 	CallHistory    = 32
 	CallUsers      = 40
 	CallRetired    = 50
+	CallReport     = 60
+	CallSamples    = 61
 )
 
 // Call is a kind of call to another server, with the question Q and the answer A. The types decide the
