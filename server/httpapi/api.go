@@ -35,6 +35,7 @@ type API struct {
 	origins   *http.CrossOriginProtection
 	slots     *slots
 	sessions  *sessions
+	rates     *storeRates
 	backingUp atomic.Bool
 }
 
@@ -42,7 +43,7 @@ type API struct {
 func New(g *server.Gateway, o Options) *API {
 	a := &API{
 		server: g, options: o, mux: http.NewServeMux(), origins: http.NewCrossOriginProtection(),
-		slots: newSlots(min(maxRequests, max(1, g.Connections()/2))), sessions: newSessions(),
+		slots: newSlots(min(maxRequests, max(1, g.Connections()/2))), sessions: newSessions(), rates: new(storeRates),
 	}
 	methods := map[string][]string{} // by path
 	for i := range routes {

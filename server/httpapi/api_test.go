@@ -72,6 +72,9 @@ func testMessages(_ *testing.T, v visitor, _ *client.Client) {
 		"messages.0.fields", `{"id":9007199254740993,"origin":"LAS"}`, "messages.0.headers", `{"h":"v"}`, "messages.0.body", `"größer"`,
 		"messages.1.body", "null", "messages.1.body_base64", `"/wAB"`)
 	v.do("GET "+messages+"?from_id=3", nil).has("next", "", "messages.#", "1", "messages.0.ttl", `"1h0m0s"`)
+	v.do("GET "+messages+"?newest_first=true&limit=2", nil).has("next", `"1"`, "messages.0.id", `"3"`, "messages.1.id", `"2"`)
+	v.do("GET "+messages+"?newest_first=true&until_id=2&text=sfo", nil).has("next", "", "messages.#", "1", "messages.0.id", `"2"`)
+	v.ask("GET "+messages+"?until_id=2", nil).refused(400, "INVALID_ARGUMENT", "newest_first")
 	v.do("GET "+messages+"?max_body=3", nil).has("messages.0.body", `"gr"`, "messages.0.truncated", "true", "messages.0.body_bytes", "8")
 	v.do("GET "+messages+"?fields=text&matcher="+url.QueryEscape(`{"origin":"SFO"}`), nil).
 		has("messages.#", "1", "messages.0.fields", `"{\"origin\":\"SFO\",\"rate\":1.0}"`)
@@ -106,6 +109,13 @@ func testDurables(t *testing.T, v visitor, c *client.Client) {
 	v.do("GET "+durables+"?search=zE", nil).has("total", "1")
 	v.do("GET "+durables+"?offset=99", nil).has("durables", "[]")
 	v.do("GET /status?durables=false", nil).has("clusters.0.stores.0.durables", "[]", "servers.#", "3")
+	v.do("GET /durables?sort=-oldest&limit=2", nil).has("total", "5", "durables.#", "2", "durables.0.name", `"kitchen"`, "durables.0.store", `"orders"`,
+		"durables.0.unread", "true", "durables.1.name", `".."`, "durables.1.unread", "false")
+	v.do("GET /durables?search=ORD&offset=4", nil).has("total", "5", "durables.0.name", `"kitchen"`)
+	v.ask("GET /durables?sort=size", nil).refused(400, "INVALID_ARGUMENT", "oldest")
+	v.do("GET /health", nil).has("notices.#", "1", "notices.0.kind", `"no-subscriber"`, "notices.0.durable", `"kitchen"`, "notices.0.messages", "10")
+	v.do("GET "+durables+"/kitchen", nil).has("rules", `{"dead_letter":"failed"}`)
+	v.do("GET "+durables+"/Zed", nil).has("rules", "{}")
 	v.do("DELETE "+durables+"/a%2Fb%20%25", nil)
 	v.ask("GET "+durables+"/a%2Fb%20%25", nil).refused(404, "NO_SUCH_DURABLE", "")
 
@@ -140,6 +150,7 @@ func testDeadLetters(t *testing.T, v visitor, c *client.Client) {
 	if err := s.Close(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+	v.do("GET /health", nil).has("notices.0.kind", `"dead-letters"`, "notices.0.store", `"failed"`, "notices.0.messages", "3")
 	v.do("GET /dead-letters", nil).has("stores", `["failed"]`)
 	v.do("GET "+letters+"?from_id=2&limit=1", nil).
 		has("next", `"3"`, "letters.0.id", `"2"`, "letters.0.origin_id", `"12"`, "letters.0.reason", `"burnt"`, "letters.0.message.fields", `{"id":2}`)

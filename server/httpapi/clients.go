@@ -78,11 +78,7 @@ func listLocks(ctx context.Context, c *call) (any, error) {
 
 // listRosters asks all clusters at once, so that one without a leader does not use up the time of the others.
 func listRosters(ctx context.Context, c *call, key string, ask func(ctx context.Context, endpoint string) ([]client.Roster, error)) (any, error) {
-	defined, err := c.definition(ctx)
-	if err != nil {
-		return nil, err
-	}
-	clusters, endpoints := reachedClusters(defined.Split())
+	clusters, endpoints := reachedClusters(c.api.server.Definition().Split())
 	answers, errs := make([][]roster, len(clusters)), make([]error, len(clusters))
 	var asking sync.WaitGroup
 	for i, cluster := range clusters {
@@ -97,7 +93,8 @@ func listRosters(ctx context.Context, c *call, key string, ask func(ctx context.
 		})
 	}
 	asking.Wait()
-	if err = errors.Join(errs...); err != nil && !slices.Contains(errs, nil) {
+	err := errors.Join(errs...)
+	if err != nil && !slices.Contains(errs, nil) {
 		return nil, err
 	}
 	list := slices.Concat(answers...)

@@ -8,13 +8,9 @@ import (
 	"github.com/perdure/perdure/message"
 )
 
-func listLetterStores(ctx context.Context, c *call) (any, error) {
-	defined, err := c.definition(ctx)
-	if err != nil {
-		return nil, err
-	}
+func listLetterStores(_ context.Context, c *call) (any, error) {
 	var names []string
-	for _, cluster := range defined.Clusters {
+	for _, cluster := range c.api.server.Definition().Clusters {
 		for _, store := range cluster.Stores {
 			for _, d := range store.Durables {
 				names = append(names, d.DeadLetter)

@@ -39,6 +39,9 @@ const (
 	maxSearched = 100_000
 	// maxSorted bounds the durables that one request filters and sorts.
 	maxSorted = 100_000
+	// The rates of stores are averages over a time between ratesLeast and ratesMost.
+	ratesLeast = time.Second
+	ratesMost  = 15 * time.Second
 )
 
 // Limits of sessions. A new session replaces the one that was not used for the longest time.

@@ -62,7 +62,12 @@ type sessionView struct {
 func (c *call) sessionView(who *access.Principal, inSession bool) *sessionView {
 	g := c.api.server
 	v := &sessionView{
-		Server: g.Name(), Version: c.api.options.Version, Secured: g.Secured(), LoginRequired: who == nil, Session: inSession, Standing: g.Standing(c.r, who),
+		Server: g.Name(), Version: c.api.options.Version, Secured: g.Secured(), LoginRequired: who == nil, Session: inSession,
+	}
+	if valueOr(c.params, "endpoints", true) {
+		v.Standing = g.Standing(c.r, who)
+	} else {
+		v.Standing = g.BriefStanding(c.r, who)
 	}
 	if who != nil {
 		v.User, v.Method = who.Name, string(who.Method)

@@ -153,6 +153,9 @@ type storedMessage struct {
 func browse(ctx context.Context, c *call) (any, error) {
 	p, text := &page{limit: c.limit()}, bytes.ToLower([]byte(c.text("text")))
 	searched, next := 0, message.ID(0)
+	if c.has("until_id") && !c.flag("newest_first") {
+		return nil, invalid("the parameter until_id needs newest_first=true")
+	}
 	for stored, err := range c.client.Browse(ctx, c.name("endpoint"), c.browseOptions()...) {
 		switch {
 		case err != nil && next != 0 && errors.Is(ctx.Err(), context.DeadlineExceeded):
@@ -170,6 +173,9 @@ func browse(ctx context.Context, c *call) (any, error) {
 			return nil, failuref("CORRUPT", "message %v cannot be read: %s", stored.ID(), plain(err))
 		}
 		searched, next, p.lineage = searched+1, stored.ID()+1, stored.Version().Lineage
+		if c.flag("newest_first") {
+			next = stored.ID() - 1
+		}
 	}
 	return p.answer("messages", 0), nil
 }
@@ -186,6 +192,9 @@ func (p params) browseOptions() []client.BrowseOption {
 	}
 	if matcher := p.text("matcher"); matcher != "" {
 		options = append(options, client.Matching(matcher))
+	}
+	if p.flag("newest_first") {
+		options = append(options, client.NewestFirst(p.id("until_id")))
 	}
 	for _, start := range p.starts() {
 		options = append(options, start)

@@ -94,7 +94,7 @@ func readParams(route *route, w http.ResponseWriter, r *http.Request) (params, e
 func pathName(r *http.Request, key string) string { return strings.TrimPrefix(r.PathValue(key), "_") }
 
 func addQuery(given map[string]json.RawMessage, route *route, raw string) error {
-	if route.open && raw != "" {
+	if route.open && raw != "" && !strings.HasPrefix(route.pattern, http.MethodGet) {
 		return invalid("%s takes no query, because proxies and browsers record it", route.pattern)
 	}
 	query, err := url.ParseQuery(raw)
@@ -200,7 +200,7 @@ var kinds = map[string]kind{
 	"timeout": duration(maxTimeout), "stale": duration(math.MaxInt64), "keep_out": duration(math.MaxInt64), "for": duration(math.MaxInt64),
 	"ids": list[message.ID](parseID), "stores": list[string](parseText), "messages": list[*message.Message](parseMessage),
 	"matcher": parseMatcher, "fields": oneOf("json", "text"), "free": parseFlag, "lineage": parseLineage,
-	"sort": oneOf("name", "-name", "pending", "-pending", "unacked", "-unacked", "subscribers", "-subscribers"),
+	"brief": parseFlag, "sum": parseFlag, "rates": parseFlag, "endpoints": parseFlag, "newest_first": parseFlag,
 }
 
 func parseText(raw json.RawMessage) (any, error) {

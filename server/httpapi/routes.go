@@ -37,13 +37,14 @@ var readRealm = []realm.Permission{realm.MayReadRealm}
 
 // routes are all routes. A test compares them with docs/http-api.md.
 var routes = []route{
-	{pattern: "GET /session", serve: getSession, open: true},
+	{pattern: "GET /session", serve: getSession, params: "endpoints", open: true},
 	{pattern: "POST /session", serve: logIn, params: "user password token", open: true},
 	{pattern: "DELETE /session", serve: logOut, open: true},
 
-	{pattern: "GET /status", serve: getStatus, params: "durables"},
+	{pattern: "GET /status", serve: getStatus, params: "durables brief"},
 	{pattern: "GET /health", serve: getHealth},
-	{pattern: "GET /stats", serve: getStats, params: "store durables"},
+	{pattern: "GET /stats", serve: getStats, params: "store durables sum"},
+	{pattern: "GET /history", serve: getHistory, params: "store durable since", needs: readRealm},
 
 	{pattern: "POST /clusters/{cluster}/suspend", serve: suspendCluster, long: true},
 	{pattern: "POST /clusters/{cluster}/resume", serve: resumeCluster},
@@ -52,7 +53,8 @@ var routes = []route{
 	{pattern: "POST /backups", serve: createBackup, params: "name", long: true, needs: []realm.Permission{realm.MayAdminister, realm.MayWriteRealm}},
 	{pattern: "GET /backups", serve: listBackups, needs: []realm.Permission{realm.MayAdminister}},
 
-	{pattern: "GET /stores", serve: listStores},
+	{pattern: "GET /durables", serve: listAllDurables, params: "search sort offset limit"},
+	{pattern: "GET /stores", serve: listStores, params: "search endpoint rates sort offset limit"},
 	{pattern: "GET /stores/{store}", serve: getStore},
 	{pattern: "POST /stores/{store}/purge", serve: purgeStore, params: "until_id"},
 	{pattern: "GET /stores/{store}/durables", serve: listDurables, params: "prefix search sort offset limit"},
@@ -64,18 +66,18 @@ var routes = []route{
 	{pattern: "POST " + durablePath + "/messages/purge", serve: purgeMessages, params: "ids! lineage dry_run"},
 	{pattern: "POST " + durablePath + "/rewind", serve: rewindDurable, params: "from_id from_time"},
 
-	{pattern: "GET /endpoints/{endpoint}/messages", serve: browse, params: "durable free matcher text from_id from_time stale limit max_body fields"},
+	{pattern: "GET /endpoints/{endpoint}/messages", serve: browse, params: "durable free matcher text newest_first from_id until_id from_time stale limit max_body fields"},
 	{pattern: "POST /endpoints/{endpoint}/messages", serve: publish, params: "messages!"},
 
-	{pattern: "GET /dead-letters", serve: listLetterStores},
+	{pattern: "GET /dead-letters", serve: listLetterStores, needs: readRealm},
 	{pattern: "GET /stores/{store}/dead-letters", serve: listLetters, params: letterFilter + "from_id limit max_body fields"},
 	{pattern: "POST /stores/{store}/dead-letters/redrive", serve: redriveLetters, params: letterFilter + "ids until_id dry_run endpoint", long: true},
 	{pattern: "POST /stores/{store}/dead-letters/purge", serve: purgeLetters, params: letterFilter + "ids until_id dry_run", long: true},
 
 	{pattern: "GET /clients", serve: listClients, params: "offset limit"},
 	{pattern: "POST /clients/{client}/disconnect", serve: disconnectClient, params: "keep_out"},
-	{pattern: "GET /groups", serve: listGroups, params: "offset limit"},
-	{pattern: "GET /locks", serve: listLocks, params: "offset limit"},
+	{pattern: "GET /groups", serve: listGroups, params: "offset limit", needs: readRealm},
+	{pattern: "GET /locks", serve: listLocks, params: "offset limit", needs: readRealm},
 
 	{pattern: "GET /realm", serve: getRealm},
 	{pattern: "GET /realm/revisions", serve: listRevisions, params: "limit"},

@@ -1,24 +1,13 @@
 package httpapi
 
 import (
-	"cmp"
 	"context"
 	"math"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/message"
 )
-
-func listStores(ctx context.Context, c *call) (any, error) {
-	stores, err := c.admin.Stores(ctx)
-	if err != nil && len(stores) == 0 {
-		return nil, err
-	}
-	return object{"stores": listOf(stores), "warnings": warningsOf(err)}, nil
-}
 
 func getStore(ctx context.Context, c *call) (any, error) { return c.admin.Store(ctx, c.name("store")) }
 
@@ -39,49 +28,24 @@ func purgeStore(ctx context.Context, c *call) (any, error) {
 	return object{"messages": n}, err
 }
 
-// durableOrders compare two durables, by the parameter sort.
-var durableOrders = map[string]func(a, b *client.DurableInfo) int{
-	"name":        func(a, b *client.DurableInfo) int { return strings.Compare(a.Name, b.Name) },
-	"pending":     func(a, b *client.DurableInfo) int { return cmp.Compare(a.Pending, b.Pending) },
-	"unacked":     func(a, b *client.DurableInfo) int { return cmp.Compare(a.Unacked, b.Unacked) },
-	"subscribers": func(a, b *client.DurableInfo) int { return cmp.Compare(a.Subscribers, b.Subscribers) },
-}
-
-func listDurables(ctx context.Context, c *call) (any, error) {
-	var list []*client.DurableInfo
-	search := strings.ToLower(c.text("search"))
-	for d, err := range c.admin.Durables(ctx, c.name("store"), c.text("prefix")) {
-		switch {
-		case err != nil:
-			return nil, err
-		case !strings.Contains(strings.ToLower(d.Name), search):
-		case len(list) == maxSorted:
-			return nil, invalid("more than %d durables match; narrow the list with the parameter prefix or search", maxSorted)
-		default:
-			list = append(list, &d)
-		}
-	}
-	key, descending := strings.CutPrefix(valueOr(c.params, "sort", "name"), "-")
-	order := durableOrders[key]
-	slices.SortFunc(list, func(a, b *client.DurableInfo) int {
-		if descending {
-			return cmp.Or(order(b, a), strings.Compare(a.Name, b.Name))
-		}
-		return cmp.Or(order(a, b), strings.Compare(a.Name, b.Name))
-	})
-	return object{"durables": pageOf(c, list), "total": len(list)}, nil
-}
-
 func getDurable(ctx context.Context, c *call) (any, error) {
 	d, err := c.admin.Durable(ctx, c.name("store"), c.name("durable"))
 	if err != nil {
 		return nil, err
 	}
+	var rules object // nil if this server's definition lacks the durable
+	if r := c.api.server.Definition().RulesOf(d.Store, d.Name, d.Dynamic, d.Template); r != nil {
+		rules = object{}
+		for _, rule := range r.InForce() {
+			rules[rule.Key] = rule.Value
+		}
+	}
 	return struct {
 		*client.DurableInfo
+		Rules   object        `json:"rules,omitzero"`
 		TTL     time.Duration `json:"ttl,omitempty"`
 		Expires time.Duration `json:"expires,omitempty"`
-	}{d, d.TTL, d.Expires}, nil
+	}{d, rules, d.TTL, d.Expires}, nil
 }
 
 func deleteDurable(ctx context.Context, c *call) (any, error) {

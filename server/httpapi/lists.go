@@ -1,0 +1,226 @@
+package httpapi
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/health"
+)
+
+// The lists of stores and durables may be long. The API searches, sorts and pages them, so that a browser gets
+// only the rows that it shows.
+
+// orders compare two rows, by the values of the parameter sort. Each has "name".
+type orders[T any] map[string]func(a, b T) int
+
+func by[T any, K cmp.Ordered](key func(T) K) func(a, b T) int {
+	return func(a, b T) int { return cmp.Compare(key(a), key(b)) }
+}
+
+// chosen returns the order that a request asks for. Equal rows are sorted by name.
+func (o orders[T]) chosen(p params) (func(a, b T) int, error) {
+	key, descending := strings.CutPrefix(valueOr(p, "sort", "name"), "-")
+	order, byName := o[key], o["name"]
+	if order == nil {
+		return nil, invalid("parameter sort: %.40q is not one of %s, with or without - before it", p.text("sort"), strings.Join(slices.Sorted(maps.Keys(o)), ", "))
+	}
+	return func(a, b T) int {
+		n := order(a, b)
+		switch {
+		case n == 0:
+			return byName(a, b)
+		case descending:
+			return -n
+		}
+		return n
+	}, nil
+}
+
+// finder returns a function that reports whether one of some names has the text of the parameter search.
+func (p params) finder() func(names ...string) bool {
+	search := strings.ToLower(p.text("search"))
+	return func(names ...string) bool {
+		return search == "" || slices.ContainsFunc(names, func(name string) bool { return strings.Contains(strings.ToLower(name), search) })
+	}
+}
+
+// storeRow is a store in a list.
+type storeRow struct {
+	*client.StoreInfo
+	Rates *client.Rates `json:"rates,omitempty"`
+}
+
+var storeOrders = orders[storeRow]{
+	"name":      by(func(s storeRow) string { return s.Name }),
+	"pending":   by(func(s storeRow) uint64 { return s.Pending }),
+	"messages":  by(func(s storeRow) uint64 { return s.Messages }),
+	"bytes":     by(func(s storeRow) uint64 { return s.Bytes }),
+	"durables":  by(func(s storeRow) uint64 { return s.Durables }),
+	"published": by(func(s storeRow) float64 { return cmp.Or(s.Rates, &noRates).Published }),
+	"delivered": by(func(s storeRow) float64 { return cmp.Or(s.Rates, &noRates).Delivered }),
+}
+
+var noRates client.Rates
+
+func listStores(ctx context.Context, c *call) (any, error) {
+	order, err := storeOrders.chosen(c.params)
+	if err != nil {
+		return nil, err
+	}
+	var rates map[string]*client.Rates
+	if key := strings.TrimPrefix(c.text("sort"), "-"); c.flag("rates") || key == "published" || key == "delivered" {
+		if rates, err = c.api.rates.get(ctx, c.admin); err != nil {
+			return nil, err
+		}
+	}
+	stores, err := c.admin.Stores(ctx)
+	if err != nil && len(stores) == 0 {
+		return nil, err
+	}
+	list, found := []storeRow{}, c.finder()
+	for i := range stores {
+		if s := &stores[i]; found(s.Name, s.Cluster) && (!c.has("endpoint") || slices.Contains(s.Endpoints, c.text("endpoint"))) {
+			list = append(list, storeRow{s, rates[s.Name]})
+		}
+	}
+	total := len(list)
+	if c.has("sort") {
+		slices.SortFunc(list, order)
+	}
+	if c.has("limit") || c.has("offset") {
+		list = pageOf(c, list)
+	}
+	return object{"stores": list, "total": total, "warnings": warningsOf(err)}, nil
+}
+
+// storeRates keeps the counters of all stores from one request to the next. It forgets them after ratesMost.
+type storeRates struct {
+	mu struct {
+		sync.Mutex
+		stats  *client.Stats
+		at     time.Time
+		forget *time.Timer
+	}
+}
+
+// get returns the rates by store since an earlier request, if there was one. It always makes the call, so
+// the server checks the permission.
+func (r *storeRates) get(ctx context.Context, admin *client.Admin) (map[string]*client.Rates, error) {
+	r.mu.Lock()
+	earlier, young := r.mu.stats, time.Since(r.mu.at) < ratesLeast
+	r.mu.Unlock()
+	stats, err := admin.Stats(ctx, client.StatsRequest{Earlier: earlier, Sum: young})
+	if err != nil {
+		return nil, err
+	}
+	if young { // over so short a time, a rate is mostly noise
+		stats = earlier
+	} else {
+		r.keep(stats)
+	}
+	rates := map[string]*client.Rates{}
+	for _, cluster := range stats.Clusters {
+		for i := range cluster.Stores {
+			rates[cluster.Stores[i].Name] = cluster.Stores[i].Rates
+		}
+	}
+	return rates, nil
+}
+
+func (r *storeRates) keep(stats *client.Stats) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.mu.stats, r.mu.at = stats, time.Now(); r.mu.forget != nil {
+		r.mu.forget.Stop()
+	}
+	r.mu.forget = time.AfterFunc(ratesMost, func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.mu.stats, r.mu.at = nil, time.Time{}
+	})
+}
+
+var durableOrders = orders[*client.DurableInfo]{
+	"name":        by(func(d *client.DurableInfo) string { return d.Name }),
+	"pending":     by(func(d *client.DurableInfo) uint64 { return d.Pending }),
+	"unacked":     by(func(d *client.DurableInfo) uint64 { return d.Unacked }),
+	"subscribers": by(func(d *client.DurableInfo) uint64 { return d.Subscribers }),
+}
+
+// listDurables lists the durables of one store.
+func listDurables(ctx context.Context, c *call) (any, error) {
+	order, err := durableOrders.chosen(c.params)
+	if err != nil {
+		return nil, err
+	}
+	var list []*client.DurableInfo
+	found := c.finder()
+	for d, err := range c.admin.Durables(ctx, c.name("store"), c.text("prefix")) {
+		switch {
+		case err != nil:
+			return nil, err
+		case !found(d.Name):
+		case len(list) == maxSorted:
+			return nil, invalid("more than %d durables match; narrow the list with the parameter prefix or search", maxSorted)
+		default:
+			list = append(list, &d)
+		}
+	}
+	slices.SortFunc(list, order)
+	return object{"durables": pageOf(c, list), "total": len(list)}, nil
+}
+
+// durableRow is a durable in the list of the whole realm.
+type durableRow struct {
+	Store string `json:"store"`
+	*client.DurableStatus
+	Unread bool `json:"unread"`
+}
+
+var rowOrders = orders[durableRow]{
+	"name": func(a, b durableRow) int {
+		return cmp.Or(strings.Compare(a.Name, b.Name), strings.Compare(a.Store, b.Store))
+	},
+	"store":       by(func(d durableRow) string { return d.Store }),
+	"pending":     by(func(d durableRow) uint64 { return d.Pending }),
+	"unacked":     by(func(d durableRow) uint64 { return d.Unacked }),
+	"subscribers": by(func(d durableRow) uint64 { return d.Subscribers }),
+	"oldest":      by(func(d durableRow) time.Duration { return d.OldestDueAge }),
+	"failed":      by(func(d durableRow) uint64 { return d.Dropped.Failed }),
+}
+
+// listAllDurables lists the durables of all stores.
+func listAllDurables(ctx context.Context, c *call) (any, error) {
+	order, err := rowOrders.chosen(c.params)
+	if err != nil {
+		return nil, err
+	}
+	s, err := c.admin.BriefStatus(ctx, false)
+	if err != nil {
+		return nil, err
+	}
+	var list []durableRow
+	warnings, found := []string{}, c.finder()
+	for _, cluster := range s.Clusters {
+		if !slices.ContainsFunc(cluster.Services, func(svc client.ServiceStatus) bool { return svc.State == "leader" }) {
+			warnings = append(warnings, fmt.Sprintf("cluster %s has no leader, so its durables are missing", cluster.Name))
+			continue
+		}
+		for _, store := range cluster.Stores {
+			for i := range store.Durables {
+				if d := &store.Durables[i]; found(d.Name, store.Name) {
+					list = append(list, durableRow{store.Name, d, health.Unread(d)})
+				}
+			}
+		}
+	}
+	slices.SortFunc(list, order)
+	return object{"durables": pageOf(c, list), "total": len(list), "warnings": warnings}, nil
+}
