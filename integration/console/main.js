@@ -18,13 +18,14 @@ import * as watching from './steps/watching.js';
 import {User, launchBrowser} from './user.js';
 
 const STEPS = [
-  stores.manyDurables, stores.publishAndBrowse, stores.durableActions, stores.hostileNames, stores.deadLetters,
+  stores.manyDurables, stores.publishAndBrowse, stores.incident, stores.durableActions, stores.hostileNames, stores.deadLetters,
   programs.groupsAndLocks, programs.clients,
   realm.validateAndApply, realm.conflicts, realm.deletions, realm.historyAndRollback,
   keyboard.keyboardAlone, keyboard.refreshDisturbsNothing, keyboard.smallScreenAndColours,
   watching.overviewAndCharts, watching.hiddenTab, watching.logLevels,
   clusters.suspendSaveResume, clusters.backUp, clusters.moveLeader,
   failures.leaderIsKilled, failures.ownServerIsKilled,
+  stores.manyStores,
   security.loginAndPermissions,
 ];
 

@@ -6,7 +6,7 @@ import test from 'node:test';
 
 // Node takes a .js file without a package.json for a script, so the source is imported as data.
 const load = name => import(`data:text/javascript,${encodeURIComponent(readFileSync(new URL(`../../server/console/static/lib/${name}.js`, import.meta.url), 'utf8'))}`);
-const [{compare, merge}, format, {Samples}] = await Promise.all(['diff', 'format', 'samples'].map(load));
+const [{compare, merge}, format, {HOUR, Samples}] = await Promise.all(['diff', 'format', 'samples'].map(load));
 
 const text = lines => [...lines].map(line => line + '\n').join('');
 
@@ -48,30 +48,41 @@ test('figures are short, and unknown ones are not zero', () => {
   assert.deepEqual([0, 0.25, 60, 303, 90_000].map(format.duration), ['0 s', '250 ms', '1 min', '5 min 3 s', '1 d 1 h']);
 });
 
+const cluster = (name, leader, second, published) =>
+  ({name, leader, origin: leader, stamp: second * 1e9, services: [{server: 's2', entries: 3}], stores: leader ? [{name: '', published, pending: 5, oldest_due_age: 0}] : []});
+
 test('a server that is down has no lag', () => {
   const samples = new Samples();
-  const add = (time, entries) => samples.add({clusters: [{name: 'a', leader: 's1', services: [{server: 's2', entries}], stores: []}]}, time);
-  add(1000, 3);
-  add(2000, 90_000); // a new leader counts its whole log
-  samples.serversDown(['s2'], 1500);
-  add(3000, 90_100);
-  assert.deepEqual(samples.all.map(sample => sample.lag.get('s2')), [3, undefined, undefined]);
+  [[], [], ['s2']].forEach((down, i) => samples.addStats({clusters: [cluster('a', 's1', i, 0)]}, {down}, 1000 * i));
+  assert.deepEqual(samples.over(60_000).map(sample => sample.lag.get('s2')), [3, undefined]);
 });
 
 test('samples have gaps where counters cannot be compared', () => {
   const samples = new Samples();
-  const cluster = (name, leader, second, published) =>
-    ({name, leader, origin: leader, stamp: second * 1e9, services: [], stores: leader ? [{name, published, pending: 5, oldest_due_age: 0}] : []});
-  const add = (second, leader, published) => samples.add({clusters: [cluster('a', leader, second, published), cluster('b', 's3', second, second)]}, second * 1000);
+  const add = (second, leader, published) => samples.addStats({clusters: [cluster('a', leader, second, published), cluster('b', 's3', second, second)]}, {}, second * 1000);
+  const line = (name, span = 60_000) => samples.over(span).map(sample => sample.values?.[name] ?? null);
   add(1, 's1', 100);
   add(3, 's1', 300);
   add(4, '');
   add(5, 's2', 9000); // another leader has other counters
   add(6, 's2', 9050);
-  add(60, 's2', 9999); // the tab was hidden
-  assert.deepEqual(samples.all.map(sample => sample.total?.published ?? null), [null, 101, null, null, 51, null]);
-  assert.deepEqual(samples.all.map(sample => sample.total?.pending ?? null), [10, 10, null, 10, 10, 10]);
-  assert.deepEqual(samples.all.map(sample => sample.stores.get('b').published), [null, 1, 1, 1, 1, null]);
-  assert.deepEqual(samples.all.map(sample => sample.note).filter(Boolean), ['s2 leads a']);
-  assert.equal(samples.newest.pause, true);
+  add(7, 's2', 9060);
+  assert.deepEqual(line('published'), [101, null, null, 51, 11]);
+  assert.deepEqual(line('pending'), [10, null, 10, 10, 10]);
+  assert.deepEqual(line('published', HOUR), [76, 11]);
+  assert.deepEqual(samples.over(HOUR).map(sample => sample.note), ['s2 leads a', undefined]);
+  add(60, 's2', 9999); // the tab was hidden, so the history takes over
+  assert.deepEqual(line('published'), []);
+});
+
+test('the history precedes the samples of the browser, whatever the clock of the server says', () => {
+  const samples = new Samples();
+  const at = second => new Date(1e12 + second * 1000).toISOString();
+  const add = (now, ...points) => samples.addHistory({now: at(now), step: 1e10, points: points.map(([second, values]) => ({time: at(second), values}))}, now * 1000);
+  add(101, [10, {}], [20, null], [90, {pending: 10}], [100, {pending: 50, acknowledged: 2}]);
+  assert.equal(samples.since, at(100));
+  add(121, [100, {pending: 50}], [110, {pending: 40, dropped: 1}], [120, {}]);
+  [114, 115].forEach(second => samples.addDurable({pending: 7, matched: 3 * second, acked: 0}, second * 1000));
+  assert.deepEqual(samples.over(60_000).map(({time, values, pause}) => [time / 1000, values?.pending, values?.arrived, pause]), [
+    [10, 0, undefined, undefined], [20, undefined, undefined, undefined], [90, 10, undefined, true], [100, 50, 6, undefined], [110, 40, 0, undefined], [115, 7, 3, undefined]]);
 });

@@ -18,7 +18,7 @@ clusters:
           - {name: oslo, type: shared, matcher: '{"city":"Oslo"}', message_limit: 200}
       - name: returns
         durables:
-          - {name: refunds, type: shared, max_deliveries: 3, dead_letter: failed}
+          - {name: refunds, type: shared, max_deliveries: 3, backoff: [1s, 1m], dead_letter: failed}
       - name: failed
       - name: notes
         message_limit: 100

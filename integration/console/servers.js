@@ -70,10 +70,10 @@ export class Servers {
     await Promise.all([...this.#running.keys()].map(name => this.kill(name)));
   }
 
-  async startTraffic(text) {
+  async startTraffic(text, ...more) {
     const program = join(this.directory, 'traffic');
     await run('go', ['build', '-o', program, './traffic'], {cwd: HERE});
-    const child = this.#spawn('traffic', program, ['-connect', this.#connect, '-text', text]);
+    const child = this.#spawn('traffic', program, ['-connect', this.#connect, '-text', text, ...more]);
     for await (const line of createInterface(child.stdout)) if (line === 'ready') return;
     throw new Error('the program traffic ended; traffic.log says why');
   }

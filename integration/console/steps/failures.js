@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import {until} from '../wait.js';
 import {moveLeader} from './clusters.js';
-import {chartOf, loadIsVisible} from './watching.js';
+import {chartOf, historyIsVisible, loadIsVisible} from './watching.js';
 
 export async function leaderIsKilled(user, servers) {
   let {leader} = await servers.cluster('main');
@@ -16,7 +16,7 @@ export async function leaderIsKilled(user, servers) {
   await user.press('Pause');
 
   // The action begins during the election.
-  const killed = await user.page.evaluate(() => new Date().toTimeString().slice(0, 8));
+  const killed = Date.now();
   await servers.kill(leader);
   await user.confirm('Pause', 'Paused oslo.');
   assert.equal((await servers.json('durable', 'show', 'orders', 'oslo')).paused, true);
@@ -30,19 +30,10 @@ export async function leaderIsKilled(user, servers) {
   await loadIsVisible(user);
   await user.look('overview-failover');
 
-  // The chart has no rate for the moment at which the new leader began.
+  // A page that opens afterwards has the time before the failover.
   await user.open('Charts');
-  await user.press('15 min');
-  const plot = chartOf(user, 'Rates').getByRole('slider');
-  await plot.press('End');
-  let reading;
-  do {
-    await plot.press('ArrowLeft');
-    reading = await plot.getAttribute('aria-valuetext');
-  } while (!reading.includes('unknown') && await plot.getAttribute('aria-valuenow') !== '0');
-  assert.ok((Date.parse(`2000-01-01T${reading.slice(0, 8)}`) - Date.parse(`2000-01-01T${killed}`) + 864e5) % 864e5 < 36e5, `no gap since ${killed}: ${reading}`);
-  assert.ok(await chartOf(user, 'Rates').locator('.gap').count() > 0);
-  await user.press('1 min');
+  await historyIsVisible(user, killed);
+  await user.press('5 min');
   await user.look('charts-failover');
 
   for (const [page, text] of [['Clusters', 'no answer'], ['Stores', 'orders'], ['Clients', 'web-shop'], ['Groups and locks', 'reporters'], ['Log levels', 'raft'], ['Events', leader]]) {
@@ -73,7 +64,7 @@ export async function leaderIsKilled(user, servers) {
   await user.look('overview-no-leader');
 
   [leader, second].forEach(name => servers.start(name));
-  await user.see('The realm is healthy');
+  await user.see('Servers up: 3 of 3. Each cluster has a leader');
 }
 
 export async function ownServerIsKilled(user, servers) {
@@ -82,6 +73,7 @@ export async function ownServerIsKilled(user, servers) {
   await user.follow('orders');
   await user.see('billing');
   await user.press('Publish a message');
+  const killed = Date.now();
   await servers.kill('s1');
   await user.press('Publish', user.dialog);
   await user.see('The outcome is unknown', user.dialog);
@@ -97,5 +89,7 @@ export async function ownServerIsKilled(user, servers) {
   await user.missing('does not answer');
   await loadIsVisible(user);
   assert.equal(await user.page.locator('.stale').count(), 0);
+  await user.open('Charts');
+  await historyIsVisible(user, killed); // from the other servers
   await servers.healthy();
 }

@@ -5,6 +5,7 @@ import {writeFileSync} from 'node:fs';
 import {join} from 'node:path';
 import {HOSTILE} from '../user.js';
 import {until} from '../wait.js';
+import {applyElsewhere} from './realm.js';
 
 async function openStore(user, store, durable) {
   await user.open('Stores');
@@ -68,6 +69,12 @@ export async function publishAndBrowse(user, servers) {
 
   await user.press('Browse');
   await hasRows(user, 'Messages', 25);
+  await user.see('note 60', rowsOf(user, 'Messages').first());
+  await user.see('city "Turin"', rowsOf(user, 'Messages').first());
+  await user.press('Next');
+  await user.see('note 35', rowsOf(user, 'Messages').first());
+  await user.press('Oldest first');
+  await user.see('big 9007199254740993', rowsOf(user, 'Messages').first());
   await user.look('messages');
   await user.press('Message 1');
   await user.see(body.replace('\u202e', '\\u202e'), user.dialog);
@@ -82,7 +89,7 @@ export async function publishAndBrowse(user, servers) {
   await user.see('note 26');
   await user.press('Previous');
   await user.see('note 25');
-  await user.press('Newest');
+  await user.press('Newest first');
   await user.see('note 60');
   for (const [label, text, rows] of [['From', '58', 3], ['Text', 'THE END', 1], ['Matcher', '{"city":"Lisbon"}', 2], ['From', '10m ago', 25]]) {
     await user.field('From').fill('');
@@ -94,6 +101,71 @@ export async function publishAndBrowse(user, servers) {
   await user.field('Matcher').fill('city=Oslo');
   await user.press('Search');
   await user.see('INVALID_MATCHER');
+}
+
+/** An operator follows the overview to new dead letters, finds a stuck durable, and deletes one of its messages. */
+export async function incident(user, servers) {
+  await servers.cli('pub', 'returns', 'poison', 'sound');
+  await user.open('Overview');
+  await user.see('Messages need attention');
+  await user.see('The durable refunds of returns has 2 due messages and no subscriber.');
+  await user.see(/of [\d.,]+ [GT]iB/, user.row('s2', user.region('Servers')).locator('[data-label="Disk used"]'));
+  await user.see(/\d [MG]iB/, user.row('s2', user.region('Servers')).locator('[data-label=Memory]'));
+  await user.look('overview-notices');
+  await user.page.getByRole('link', {name: '30 dead letters'}).click();
+  await hasRows(user, 'Dead letters', 25);
+
+  await user.open('Durables');
+  await user.see('No subscriber', rowsOf(user, 'Durables').first());
+  await user.see(/1 to 50 of 10,00\d/);
+  await user.press('Given up');
+  await user.see('refunds', rowsOf(user, 'Durables').first());
+  await user.look('durables');
+  await user.follow('refunds');
+  await user.see('1s, 1m0s', user.region('Rules'));
+  await user.look('durable-rules');
+  await user.page.getByRole('link', {name: 'Its dead letters'}).click();
+  await hasRows(user, 'Dead letters', 25);
+  assert.deepEqual([await user.field('Given up by').inputValue(), await user.field('Of the store').inputValue()], ['refunds', 'returns']);
+
+  await user.page.goBack();
+  await user.press('Browse');
+  const bodies = async () => (await servers.jsonLines('browse', 'returns')).map(message => message.body);
+  await user.press('Delete message 31');
+  await user.see('poison', user.dialog);
+  await user.look('delete-message');
+  await user.press('Cancel');
+  assert.deepEqual(await bodies(), ['poison', 'sound']);
+  await user.press('Delete message 31');
+  await user.confirm('Delete', 'Deleted message 31 from refunds.');
+  await hasRows(user, 'Messages', 1);
+  assert.deepEqual(await bodies(), ['sound']);
+
+  await user.press('Delete message 32');
+  await user.dialog.waitFor();
+  await servers.cli('durable', 'purge', 'returns', 'refunds', '--yes');
+  await user.confirm('Delete', 'The durable refunds no longer had message 32.');
+}
+
+/** With more stores than a list or a menu takes, the server pages them, and the user types names. */
+export async function manyStores(user, servers) {
+  const each = line => Array.from({length: 120}, (_, i) => line(100 + i)).join('');
+  await applyElsewhere(servers, text => text
+    .replace('      - name: sensors\n', found => found + each(n => `      - name: shelf-${n}\n`))
+    .replace('endpoints:\n', found => found + each(n => `  - {name: shelf-${n}, store: shelf-${n}}\n`)));
+  await user.open('Stores');
+  await user.see(/1 to 50 of 12\d/);
+  await user.press('Published/s');
+  await user.see('orders', rowsOf(user, 'Stores').first());
+
+  await user.open('Charts');
+  await user.page.getByPlaceholder('All stores').fill('shelf-21');
+  await until('suggestions', async () => await user.page.locator('datalist option').count() === 10);
+  await user.open('Messages');
+  await user.page.locator('input[name=endpoint]').fill('shelf-219');
+  await user.press('Search');
+  await until('the address to name the endpoint', async () => user.page.url().includes('endpoint=shelf-219'));
+  await user.see('No messages');
 }
 
 export async function durableActions(user, servers) {

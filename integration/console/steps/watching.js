@@ -13,14 +13,34 @@ export function loadIsVisible(user) {
   });
 }
 
+/** Waits until the chart has a sample from before the page was opened, or from before another time. */
+export async function historyIsVisible(user, before = Date.now()) {
+  const plot = chartOf(user, 'Rates').getByRole('slider');
+  await user.see('−1 h', chartOf(user, 'Rates'));
+  await until('a sample from the past', async () => {
+    await plot.press('Home');
+    const clock = (await plot.getAttribute('aria-valuetext')).slice(0, 8);
+    return secondsBetween(clock, new Date(before).toTimeString().slice(0, 8)) < 3600;
+  });
+  await plot.blur();
+}
+
+/** Returns the time from one reading of a clock to a later one, also over midnight. */
+const secondsBetween = (from, to) => (Date.parse(`2000-01-01T${to}Z`) - Date.parse(`2000-01-01T${from}Z`) + 864e5) % 864e5 / 1000;
+
 export async function overviewAndCharts(user, servers) {
+  await servers.cli('durable', 'purge', 'returns', 'refunds', '--yes'); // the redriven letters
   await user.open('Overview');
+  await user.see('The durable oslo of orders has');
+  await servers.cli('durable', 'pause', 'orders', 'oslo');
   await user.see('The realm is healthy');
   await until('the leader', async () => (await user.row('main', user.region('Clusters')).innerText()).includes(`${(await servers.cluster('main')).leader} · leader`));
   await loadIsVisible(user);
   await user.look('overview');
+  await servers.cli('durable', 'resume', 'orders', 'oslo');
 
   await user.open('Charts');
+  await historyIsVisible(user);
   await user.look('charts');
   await user.field('Store').selectOption('sensors');
   await until('no rates in an idle store', async () => (await chartOf(user, 'Rates').locator('.legend b').allInnerTexts()).join() === '0,0,0');
@@ -34,6 +54,7 @@ export async function overviewAndCharts(user, servers) {
   await plot.hover();
   assert.match(await moment(), /^\d\d:\d\d:\d\d/);
   await user.page.mouse.move(0, 0);
+  await until('two samples', async () => await plot.getAttribute('aria-valuemax') !== '0');
   await plot.press('End');
   const last = await moment();
   await plot.press('Home');

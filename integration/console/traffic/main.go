@@ -22,6 +22,7 @@ const (
 var (
 	connect  = flag.String("connect", "", "client addresses of the servers")
 	durables = flag.Int("durables", 10000, "how many durables the store sensors gets")
+	swing    = flag.Duration("swing", 4*time.Second, "the rate of orders rises and falls once in 2π times this")
 	text     = flag.String("text", "", "text in the name of a client, a group and a lock, and in the reason of a dead letter")
 )
 
@@ -101,7 +102,7 @@ func order(n int) *message.Message {
 func publish(ctx context.Context, p *client.Publisher) {
 	began, n := time.Now(), 0
 	for now := range time.Tick(100 * time.Millisecond) {
-		for range int(12 + 8*math.Sin(now.Sub(began).Seconds()/4)) {
+		for range int(12 + 8*math.Sin(now.Sub(began).Seconds()/swing.Seconds())) {
 			p.PublishAsync(ctx, order(n))
 			n++
 		}

@@ -17,6 +17,7 @@ import {clientsPage} from './pages/clients.js';
 import {clustersPage} from './pages/clusters.js';
 import {deadLettersPage} from './pages/dead-letters.js';
 import {durablePage} from './pages/durable.js';
+import {durablesPage} from './pages/durables.js';
 import {eventsPage} from './pages/events.js';
 import {groupsPage} from './pages/groups.js';
 import {historyPage} from './pages/history.js';
@@ -38,6 +39,7 @@ const PAGES = new Map(Object.entries({
   'events': eventsPage,
   'stores': storesPage,
   'store': storePage,
+  'durables': durablesPage,
   'durable': durablePage,
   'messages': messagesPage,
   'dead-letters': deadLettersPage,

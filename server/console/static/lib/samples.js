@@ -1,63 +1,89 @@
-// Turns the answers of GET /stats into samples for the charts. A value that is not known is null: the counters of two
-// leaders cannot be compared, and a sum without one of its clusters would be too low.
+// The samples of a chart: the server's history, and behind it what the browser has measured since the page was opened.
+// A sample is {time, values, lag, note, pause}. values has COUNTERS per second, AMOUNTS, and oldest in seconds. lag maps
+// each server to the entries that its services lack. A value that is not known is null: the counters of two leaders
+// cannot be compared, and a sum without one of its clusters would be too low.
 
-const KEPT = 15 * 60_000; // milliseconds of history
-export const PAUSE = 10_000; // milliseconds between two answers after which the chart has a gap
-export const SHORTEST = 500; // milliseconds between two samples; over a shorter time, a rate is mostly noise
-const MOST_STORES = 50; // that have a history of their own, besides the watched one
+export const HOUR = 3_600_000; // milliseconds, as all times here
+const OWN_KEPT = 15 * 60_000; // for the samples of the browser
+const PAUSE = 10_000; // between two answers, after which the history must fill the gap
+const SHORTEST = 500; // between two samples; over a shorter time, a rate is mostly noise
+const FINE = 5 * 60_000; // the longest period that shows each sample of the browser
 
 const COUNTERS = ['published', 'published_bytes', 'delivered', 'acknowledged', 'redelivered', 'dead_letters', 'expired'];
-const AMOUNTS = ['pending', 'delayed', 'unacked', 'messages', 'bytes', 'subscribers'];
+const AMOUNTS = ['pending', 'delayed', 'unacked', 'messages', 'bytes'];
 
-/**
- * A sample is {time, total, stores, lag, note, pause}. total and the values of the map stores have COUNTERS per second,
- * AMOUNTS, and oldest in seconds. lag maps each server to the entries that its services lack.
- */
 export class Samples {
-  all = [];
-  stores = new Map(); // the newest values of every store
-  watched; // the name of a store whose history is needed
+  since; // the parameter for the next request of GET /history
 
-  #before = new Map(); // the previous answer, by cluster
+  #history = [];
+  #step = 10_000; // of the history
+  #own = [];
+  #before; // {time, answer}, from which the next rates are computed
   #leaders = new Map(); // the last known ones, by cluster
-  #interrupted = false;
-  #down = [];
 
   get newest() {
-    return this.all.at(-1);
+    return this.#own.at(-1) ?? this.#history.at(-1);
   }
 
-  add({clusters}, time = Date.now()) {
-    if (Math.abs(time - this.newest?.time) < SHORTEST) return;
-    const pause = this.#interrupted || time - this.newest?.time > PAUSE;
-    if (pause) this.#before.clear();
-    this.stores = new Map(clusters.flatMap(cluster => storeValues(cluster, this.#before.get(cluster.name))));
-    const complete = clusters.every(cluster => cluster.leader);
-    const stores = new Map([...this.stores].filter(([name], i) => i < MOST_STORES || name === this.watched));
-    this.#push({time, pause, stores, total: complete ? sum([...this.stores.values()]) : null, lag: lags(clusters, this.#down), note: this.#note(clusters)});
-    this.#before = new Map(clusters.map(cluster => [cluster.name, cluster]));
-    this.#interrupted = false;
+  get oldest() {
+    return this.#history[0] ?? this.#own[0];
+  }
+
+  /** Returns the samples for a period, the oldest first. A long period has one for each step of the history. */
+  over(span) {
+    const begin = this.#own[0]?.time ?? Infinity;
+    const all = [...this.#history.filter(sample => sample.time < begin), ...span > FINE ? averages(this.#own, this.#step) : this.#own];
+    return all.map((sample, i) => i > 0 && sample.time - all[i - 1].time > 2.5 * this.#step ? {...sample, pause: true} : sample);
+  }
+
+  /** Adds an answer of GET /history. The clock of its server may differ from that of the browser. */
+  addHistory({now, step, points}, time = Date.now()) {
+    this.#step = step / 1e6;
+    const fresh = points.map(point => ({
+      time: Date.parse(point.time) + time - Date.parse(now), note: point.note, lag: new Map(Object.entries(point.lag ?? {})),
+      values: point.values && {...Object.fromEntries([...COUNTERS, 'dropped', 'pending', 'delayed', 'unacked'].map(name => [name, point.values[name] ?? 0])), oldest: (point.values.oldest_due_age ?? 0) / 1e9},
+    }));
+    // The server does not count what arrives at a durable: that has left it, or is still there.
+    fresh.forEach((sample, i) => {
+      const [was, is] = [fresh[i - 1]?.values, sample.values];
+      if (was && is) is.arrived = Math.max((is.pending - was.pending) * 1000 / (sample.time - fresh[i - 1].time) + is.acknowledged + is.dropped, 0);
+    });
+    if (this.since) fresh.shift(); // the previous answer had it
+    this.#history = [...this.since ? this.#history : [], ...fresh].filter(sample => sample.time > time - HOUR);
+    this.since = points.at(-1)?.time ?? this.since;
+  }
+
+  /** Adds an answer of GET /stats: the sums, or one store. down has the servers that have no lag. */
+  addStats({clusters}, {store, down = []} = {}, time = Date.now()) {
+    this.#add(clusters, time, before => {
+      const stores = clusters.flatMap(cluster => storeValues(cluster, before?.find(c => c.name === cluster.name)));
+      const complete = store ? stores.length > 0 : clusters.every(cluster => cluster.leader);
+      return {values: complete ? sum(stores) : null, lag: lags(clusters, down), note: this.#note(clusters)};
+    });
+  }
+
+  /** Adds the description of a durable. Its counters are replicated, so they continue under a new leader. */
+  addDurable(durable, time = Date.now()) {
+    this.#add(durable, time, (before, seconds) => {
+      const {pending, unacked, delayed = 0} = durable;
+      const rate = name => before ? perSecond(before[name], durable[name], seconds) : null;
+      return {values: {pending, unacked, delayed, arrived: rate('matched'), acknowledged: rate('acked')}};
+    });
   }
 
   /** Records that no answer came. If time passes, the charts move on. Otherwise they stand still until the next answer. */
   interrupt(timePasses, time = Date.now()) {
-    this.#interrupted = true;
-    if (!timePasses) return;
-    this.stores = new Map();
-    this.#push({time, stores: new Map(), total: null, lag: new Map()});
+    if (timePasses) this.#add(undefined, time, () => ({values: null}));
+    else this.#before = this.since = undefined; // the server may restart, and copy the history of another one
   }
 
-  /**
-   * Records which servers have gone down, some time after since. They have no lag from then on: a new leader has never
-   * heard of them, and reports that they lack its whole log.
-   */
-  serversDown(names, since) {
-    this.#down = names;
-    for (const sample of this.all.filter(s => s.time >= since)) names.forEach(name => sample.lag.delete(name));
-  }
-
-  #push(sample) {
-    this.all = [...this.all.filter(old => old.time > sample.time - KEPT && old.time < sample.time), sample];
+  #add(answer, time, describe) {
+    const passed = time - this.#before?.time;
+    if (Math.abs(passed) < SHORTEST) return;
+    const continues = passed > 0 && passed <= PAUSE;
+    const sample = {time, lag: new Map(), ...describe(continues ? this.#before.answer : undefined, passed / 1000)};
+    this.#own = continues ? [...this.#own.filter(old => old.time > time - OWN_KEPT), sample] : []; // a first answer has no rates
+    this.#before = {time, answer};
   }
 
   #note(clusters) {
@@ -68,6 +94,23 @@ export class Samples {
   }
 }
 
+// Returns one sample for each step, with the means of the known values. The newest sample stays as it is.
+function averages(samples, step) {
+  const groups = [];
+  samples.slice(0, -1).forEach((sample, i) => {
+    if (Math.floor(sample.time / step) === Math.floor(samples[i - 1]?.time / step)) groups.at(-1).push(sample);
+    else groups.push([sample]);
+  });
+  return [...groups.map(group => {
+    const mean = name => {
+      const known = group.map(sample => sample.values?.[name]).filter(value => value != null);
+      return known.length > 0 ? known.reduce((a, b) => a + b) / known.length : null;
+    };
+    const names = Object.keys(group.find(sample => sample.values)?.values ?? {});
+    return {...group.at(-1), note: group.findLast(sample => sample.note)?.note, values: Object.fromEntries(names.map(name => [name, mean(name)]))};
+  }), ...samples.slice(-1)];
+}
+
 function storeValues(cluster, before) {
   const comparable = before?.leader && before.origin === cluster.origin && before.stamp < cluster.stamp;
   const earlier = new Map(comparable ? before.stores.map(store => [store.name, store]) : []);
@@ -76,12 +119,12 @@ function storeValues(cluster, before) {
     const values = {oldest: store.oldest_due_age / 1e9};
     for (const name of AMOUNTS) values[name] = store[name];
     for (const name of COUNTERS) values[name] = was ? perSecond(was[name], store[name], (cluster.stamp - before.stamp) / 1e9) : null;
-    return [store.name, values];
+    return values;
   });
 }
 
-/** Returns the rate of a counter. A counter that fell has started again, so its rate is not known. */
-export const perSecond = (was, is, seconds) => is >= was && seconds > 0 ? (is - was) / seconds : null;
+// Returns the rate of a counter. A counter that fell has started again, so its rate is not known.
+const perSecond = (was, is, seconds) => is >= was && seconds > 0 ? (is - was) / seconds : null;
 
 function sum(stores) {
   const total = {oldest: stores.reduce((most, store) => Math.max(most, store.oldest), 0)};

@@ -1,44 +1,23 @@
-// The state that all pages share: who the user is, the status of the realm, and the samples for the charts.
+// The state that all pages share: who the user is, and the status of the realm.
 
 import * as api from './api.js';
 import {Live} from './live.js';
-import {Samples} from './samples.js';
 
 /** The answer of GET /session. Its error also tells that the server is gone. */
 export const session = new Live(async before => {
-  const now = await api.get('/session', {}, 8000);
-  if (session.error || JSON.stringify(now) !== JSON.stringify(before)) setTimeout(refreshOthers);
-  return now;
+  // The lists of endpoints may be long. They change only with the rest.
+  const brief = JSON.stringify(await api.get('/session', {endpoints: false}, 8000));
+  if (!session.error && brief === before?.brief) return before;
+  const whole = await api.get('/session', {}, 8000);
+  setTimeout(() => status.refresh());
+  return {...whole, brief};
 }, 2000);
 
 export const mayRead = () => Boolean(session.data?.may?.read_realm && !session.data.login_required);
 
 export const unreachable = () => session.error?.reason === 'UNREACHABLE';
 
-export const samples = new Samples();
-
-export const status = new Live(async before => {
-  if (!mayRead()) return;
-  const asked = Date.now();
-  const realm = await api.peek('/status', {durables: false});
-  samples.serversDown(realm.servers.filter(server => !server.up).map(server => server.name), before?.asked ?? 0);
-  return {...realm, asked};
-}, 2000);
-
-const stats = new Live(async () => {
-  if (!mayRead()) return;
-  try {
-    samples.add(await api.peek('/stats'));
-  } catch (error) {
-    samples.interrupt(error.reason !== 'UNREACHABLE');
-    throw error;
-  }
-}, 1000);
-
-function refreshOthers() {
-  status.refresh();
-  stats.refresh();
-}
+export const status = new Live(async () => mayRead() ? api.peek('/status', {brief: true}) : undefined, 2000);
 
 // These return why the user may not do something, or null. The server decides in any case: they only save an attempt.
 

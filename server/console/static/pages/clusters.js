@@ -55,7 +55,7 @@ function clusterCard(cluster) {
   ];
   return card({title: cluster.name, badges: clusterBadges(cluster), actions},
     h('div.padded.stack',
-      facts(['Leader', leaderOf(cluster)?.server ?? 'none'], ['Durability', cluster.durability], ['Term', cluster.term], ['Epoch', cluster.epoch], ['Stores', cluster.stores.length]),
+      facts(['Leader', leaderOf(cluster)?.server ?? 'none'], ['Durability', cluster.durability], ['Term', cluster.term], ['Epoch', cluster.epoch], ['Stores', cluster.store_count]),
       notes.length > 0 && banner('warning', 'The servers report', h('ul', notes.map(text => h('li', format.sentence(text)))))),
     table({
       label: `Services of ${cluster.name}`, rows: cluster.services, key: service => service.name,

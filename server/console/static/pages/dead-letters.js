@@ -4,35 +4,36 @@ import * as api from '../lib/api.js';
 import {h} from '../lib/dom.js';
 import * as format from '../lib/format.js';
 import {href, remember} from '../lib/route.js';
-import {cannotAdminister, status} from '../lib/state.js';
+import {cannotAdminister} from '../lib/state.js';
 import {Cursor} from '../parts/cursor.js';
 import {action, ask} from '../parts/dialog.js';
 import {BRIEF, WHOLE, details, excerpt} from '../parts/message.js';
 import {loaded} from '../parts/problem.js';
 import {table} from '../parts/table.js';
-import {banner, card, empty, field, heading} from '../parts/widgets.js';
+import {banner, card, empty, field, heading, nameField} from '../parts/widgets.js';
 
 const LIMIT = 25;
 
 const route = store => api.path`/stores/${store}/dead-letters`;
 
-// Without the status the cluster is not known yet. The server then decides.
-function cannotSee(store) {
-  const cluster = status.data?.clusters.find(c => c.stores.some(s => s.name === store));
-  return cluster ? cannotAdminister(cluster.name) : null;
-}
-
 export function deadLettersPage({parameters, live}) {
-  let query = {store: '', durable: '', matcher: '', ...parameters};
-  const filter = () => ({durable: query.durable, matcher: query.matcher.trim()});
+  let query = {store: '', origin_store: '', durable: '', matcher: '', ...parameters};
+  const filter = () => ({origin_store: query.origin_store, durable: query.durable, matcher: query.matcher.trim()});
+  const filtered = () => Object.values(filter()).some(Boolean);
   const cursor = new Cursor(() => letters.refresh());
   const stores = live(async () => {
     const {stores: names} = await api.peek('/dead-letters');
     if (!query.store && names?.length > 0) search({store: names[0]});
     return names ?? [];
   }, 10_000);
-  const letters = live(async () =>
-    !query.store || cannotSee(query.store) ? undefined : api.peek(route(query.store), {...filter(), from_id: cursor.from, limit: LIMIT, ...BRIEF}), 3000);
+  const clusters = new Map(); // by store
+  const cannotSee = store => clusters.has(store) ? cannotAdminister(clusters.get(store)) : null;
+  const letters = live(async () => {
+    const {store} = query;
+    if (!store) return;
+    if (!clusters.has(store)) clusters.set(store, (await api.peek(api.path`/stores/${store}`)).cluster);
+    return cannotSee(store) ? undefined : api.peek(route(store), {...filter(), from_id: cursor.from, limit: LIMIT, ...BRIEF});
+  }, 3000);
 
   function search(changes) {
     query = {...query, ...changes};
@@ -47,25 +48,25 @@ export function deadLettersPage({parameters, live}) {
       search(Object.fromEntries(new FormData(event.currentTarget.form ?? event.currentTarget)));
     };
     return h('div.card', h('form.padded.filters', {role: 'search', onsubmit: submit},
-      field('Dead-letter store', {name: 'store', options: [...new Set([...names, query.store])], value: query.store, onchange: submit}),
+      nameField('Dead-letter store', names, {name: 'store', value: query.store, onchange: submit}),
       field('Given up by', {name: 'durable', value: query.durable, placeholder: 'any durable'}),
+      field('Of the store', {name: 'origin_store', short: true, value: query.origin_store, placeholder: 'any'}),
       field('Matcher', {name: 'matcher', value: query.matcher, code: true, placeholder: '{"origin":"LAS"}'}),
       h('button.button.primary', 'Search')));
   }
 
   function list(data) {
-    const filtered = query.durable || query.matcher;
     return card({},
       table({
         label: 'Dead letters', rows: data.letters, key: letter => letter.id, columns: columns(query.store),
-        empty: filtered ? empty('No dead letters found', 'No letter fits this search.') : empty('No dead letters', 'This store holds no message that a durable has given up.'),
+        empty: filtered() ? empty('No dead letters found', 'No letter fits this search.') : empty('No dead letters', 'This store holds no message that a durable has given up.'),
       }),
       (data.next || cursor.from) && cursor.footer('The oldest first', data.next));
   }
 
   function actions() {
     const denied = cannotSee(query.store);
-    const which = query.durable || query.matcher ? 'found' : 'all';
+    const which = filtered() ? 'found' : 'all';
     return [
       action(`Redrive ${which}`, () => redrive(query.store, filter()), {denied}),
       action(`Delete ${which}`, () => purge(query.store, filter()), {denied, looks: 'danger'}),
@@ -87,7 +88,7 @@ const columns = store => [
   {title: 'Letter', kind: 'nowrap', cell: l => [action(`Letter ${format.messageID(l.id)}`, () => show(store, l), {looks: 'link'}), h('small', format.dateTime(l.time))]},
   {title: 'Given up by', kind: 'text', cell: l => [h('a', {href: href('durable', {store: l.store, name: l.durable})}, l.durable), h('small', `of ${l.store}`)]},
   {title: 'Reason', kind: 'text', cell: l => [h('span.excerpt', l.error ? `${l.reason}: ${l.error}` : l.reason), h('small', format.count(l.deliveries, 'failed delivery', 'failed deliveries'))]},
-  {title: 'Body and fields', kind: 'text', cell: l => excerpt(l.message)},
+  {title: 'Content', kind: 'text', cell: l => excerpt(l.message)},
   {title: 'Actions', kind: 'actions', cell: l => h('div.row',
     action('Redrive', () => redrive(store, {ids: [l.id]}), {looks: 'small', about: `letter ${format.messageID(l.id)}`}),
     action('Delete', () => purge(store, {ids: [l.id]}), {looks: 'small danger', about: `letter ${format.messageID(l.id)}`}))},

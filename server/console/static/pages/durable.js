@@ -1,35 +1,34 @@
-// One durable: its figures and subscribers, and the actions pause, resume, rewind, purge and delete.
+// One durable: its figures, rules and subscribers, and the actions pause, resume, rewind, purge and delete.
 
 import * as api from '../lib/api.js';
 import {h} from '../lib/dom.js';
 import * as format from '../lib/format.js';
 import {go, href} from '../lib/route.js';
-import {PAUSE, SHORTEST, perSecond} from '../lib/samples.js';
 import {cannotAdminister} from '../lib/state.js';
-import {chart} from '../parts/chart.js';
 import {action, ask, done} from '../parts/dialog.js';
 import {loaded} from '../parts/problem.js';
-import {fittingSpan} from '../parts/realm-charts.js';
+import {charts, watch} from '../parts/realm-charts.js';
 import {browseButton, purgeButton} from '../parts/store-actions.js';
 import {Pages, table} from '../parts/table.js';
-import {badge, card, empty, facts, field, heading, tiles} from '../parts/widgets.js';
-
-const MOST_SAMPLES = 300; // five minutes
+import {badge, banner, card, empty, facts, field, heading, tiles} from '../parts/widgets.js';
 
 export function durablePage({parameters: {store: storeName = '', name = ''}, live}) {
   const route = api.path`/stores/${storeName}/durables/${name}`;
   const pages = new Pages(10);
-  let samples = [];
+  const samples = watch(live, {store: storeName, durable: name});
   const store = live(() => api.peek(api.path`/stores/${storeName}`), 10_000);
   const durable = live(async () => {
-    const data = await api.peek(route);
-    samples = withSample(samples, data, Boolean(durable.error));
+    const data = await api.peek(route).catch(error => {
+      samples.interrupt(error.reason !== 'UNREACHABLE');
+      throw error;
+    });
+    samples.addDurable(keyed(data) ? {...data, pending: 0} : data); // values of keys are not a backlog
     return data;
   }, 1000);
 
   return {
     title: name,
-    section: 'stores',
+    section: 'durables',
     view: () => [
       heading(name, {
         trail: [['Stores', href('stores')], [storeName, href('store', {name: storeName})]],
@@ -37,34 +36,47 @@ export function durablePage({parameters: {store: storeName = '', name = ''}, liv
         actions: durable.data && store.data && actions(route, store.data, durable.data),
       }),
       loaded(durable, d => [
+        d.stuck_keys && stuck(d.stuck_keys),
         tiles(
           ['Pending', format.number(d.pending), format.bytes(d.bytes ?? 0) + (d.delayed ? `, ${format.number(d.delayed)} delayed` : '')],
           ['Unacknowledged', format.number(d.unacked), `held by ${format.count(d.subscribers, 'subscriber')}`],
           ['Acknowledged', format.number(d.acked), `of ${format.number(d.matched)} so far`],
-          ['Dropped', format.number(Object.values(d.dropped ?? {}).reduce((a, b) => a + b, 0)), 'by rules or by hand']),
-        charts(samples),
-        h('div.columns', properties(d), subscribers(d, pages)),
+          ['Dropped', format.number(Object.values(d.dropped ?? {}).reduce((a, b) => a + b, 0)),
+            d.rules?.dead_letter && d.dropped?.failed ? h('a', {href: lettersOf(d)}, `${format.number(d.dropped.failed)} as dead letters`) : 'by rules or by hand']),
+        h('div.columns.three', charts(samples, ['turnover', 'backlog'])),
+        h('div.columns', rules(d), properties(d)),
+        subscribers(d, pages),
       ]),
     ],
   };
 }
 
-// The counters of a durable are replicated, so they continue under a new leader.
-function withSample(samples, {pending, delayed = 0, unacked, matched, acked}, interrupted) {
-  const time = Date.now();
-  const last = samples.at(-1);
-  if (Math.abs(time - last?.time) < SHORTEST) return samples;
-  const pause = interrupted || time - last?.time > PAUSE;
-  const rate = (was, is) => last && !pause ? perSecond(was, is, (time - last.time) / 1000) : null;
-  return [...samples.slice(1 - MOST_SAMPLES), {time, pause, pending, delayed, unacked, matched, acked, arriving: rate(last?.matched, matched), leaving: rate(last?.acked, acked)}];
+const RULES = {
+  key: 'Key field', key_order: 'Order by key', message_ttl: 'Message time to live', message_limit: 'Message limit', byte_limit: 'Size limit', discard: 'At a limit, discard',
+  max_deliveries: 'Most deliveries', dead_letter: 'Dead-letter store', discard_failed: 'Discard failed messages', backoff: 'Back-off', ack_timeout: 'Time to acknowledge',
+  redelivery: 'Redelivery to', group_lease: 'Lease of a group',
+};
+
+const lettersOf = d => href('dead-letters', {store: d.rules.dead_letter, origin_store: d.store, durable: d.name});
+
+function rules(d) {
+  if (!d.rules) return card({title: 'Rules'}, empty('The rules are not known', 'The realm definition at this server does not list the durable.'));
+  const write = {dead_letter: name => h('a', {href: href('store', {name})}, name), byte_limit: format.bytes, message_limit: format.number, backoff: list => list.join(', ')};
+  const shown = {...!keyed(d) && {max_deliveries: 'no limit'}, ...d.rules};
+  const keys = [...new Set([...Object.keys(RULES), ...Object.keys(shown)])].filter(key => key in shown);
+  return card({title: 'Rules', actions: d.rules.dead_letter && h('a.button.small', {href: lettersOf(d)}, 'Its dead letters')}, h('div.padded', facts(
+    ...keys.map(key => [RULES[key] ?? key, shown[key] === true ? 'yes' : (write[key] ?? String)(shown[key])]),
+    ['Prefetch', format.number(d.prefetch)],
+    ['Deleted when unused for', d.ttl > 0 && format.duration(d.ttl / 1e9)],
+    ['Matcher', d.matcher ? h('code', d.matcher) : 'every message', d.matcher && 'long'])));
 }
 
-function charts(samples) {
-  const common = {samples, span: fittingSpan(samples), now: samples.at(-1).time};
-  const line = (name, key, colour) => ({name, colour, value: sample => sample[key]});
-  return h('div.columns.three',
-    h('div.card', chart({...common, title: 'Rates', unit: 'messages/s', series: [line('Arrived', 'arriving', 0), line('Acknowledged', 'leaving', 2)]})),
-    h('div.card', chart({...common, title: 'Backlog', unit: 'messages', series: [line('Pending', 'pending', 4), line('Unacknowledged', 'unacked', 5), line('Delayed', 'delayed', 6)]})));
+const keyed = d => ['map', 'last-value'].includes(d.type);
+
+function stuck({count, full, key, first_id: id, waiting, for_s: seconds = 0}) {
+  return banner('warning', count > 0 ? `${format.count(count, 'key is', 'keys are')} stuck` : 'Too many keys are unfinished',
+    count > 0 && h('p', `The key ${key} has waited ${format.duration(seconds)} for the acknowledgement of message ${format.messageID(id)}, with ${format.number(waiting ?? 0)} more behind it.`),
+    full && h('p', 'The durable serves no new key.'));
 }
 
 function properties(d) {
@@ -72,12 +84,9 @@ function properties(d) {
     ['Cluster', d.cluster],
     ['Created by', d.dynamic ? 'a client' : 'the definition'],
     ['Template', d.template],
-    ['Prefetch', format.number(d.prefetch)],
     ['Oldest pending id', d.pending > 0 && format.messageID(d.first_id)],
-    ['Deleted when unused for', d.ttl > 0 && format.duration(d.ttl / 1e9)],
     ['Expires in', d.expires > 0 && format.duration(d.expires / 1e9)],
-    ['Dropped', Object.entries(d.dropped ?? {}).map(([reason, n]) => `${format.number(n)} ${reason}`).join(', ')],
-    ['Matcher', d.matcher ? h('code', d.matcher) : 'every message', d.matcher && 'long'])));
+    ['Dropped', Object.entries(d.dropped ?? {}).map(([reason, n]) => `${format.number(n)} ${reason}`).join(', ')])));
 }
 
 function subscribers({subscribed = []}, pages) {

@@ -1,29 +1,37 @@
-// Browses and searches the messages of an endpoint. Browsing changes nothing: subscribers still receive the messages.
+// Browses, searches and deletes the messages of an endpoint. Browsing changes nothing: subscribers still receive the messages.
 
 import * as api from '../lib/api.js';
 import {h} from '../lib/dom.js';
 import * as format from '../lib/format.js';
 import {remember} from '../lib/route.js';
-import {cannotBrowse, cannotPublish, mayRead, session} from '../lib/state.js';
+import {cannotAdminister, cannotAdministerAll, cannotBrowse, cannotPublish, mayRead, session} from '../lib/state.js';
 import {Cursor} from '../parts/cursor.js';
 import {action, ask} from '../parts/dialog.js';
 import {BRIEF, WHOLE, details, excerpt} from '../parts/message.js';
 import {loaded, problem} from '../parts/problem.js';
 import {publish} from '../parts/publish.js';
 import {table} from '../parts/table.js';
-import {banner, card, empty, field, heading} from '../parts/widgets.js';
+import {banner, card, choices, empty, field, heading, nameField} from '../parts/widgets.js';
 
 const LIMIT = 25;
 
-const endpoints = () => [...new Set([...session.data.may?.browse ?? [], ...session.data.may?.publish ?? []])].sort();
+const sorted = new WeakMap(); // the endpoints for each answer of the session; there may be many
+
+function endpoints() {
+  const {data} = session;
+  if (!sorted.has(data)) sorted.set(data, [...new Set([...data.may?.browse ?? [], ...data.may?.publish ?? []])].sort());
+  return sorted.get(data);
+}
 
 export function messagesPage({parameters, live}) {
   // The search that the list shows. The form may differ until the user submits it.
-  let query = {endpoint: endpoints()[0], durable: '', text: '', matcher: '', from: '', ...parameters};
+  let query = {endpoint: endpoints()[0], durable: '', text: '', matcher: '', from: '', order: 'newest', ...parameters};
   const cursor = new Cursor(() => found.refresh());
   const found = live(async () => !query.endpoint || cannotBrowse(query.endpoint) ? undefined : browse(query, cursor.from));
+  const store = live(async () => query.endpoint && storeOf(query.endpoint));
 
   function search(changes) {
+    if (changes.endpoint && changes.endpoint !== query.endpoint) queueMicrotask(() => store.restart());
     query = {...query, ...changes};
     remember(query);
     cursor.reset();
@@ -36,7 +44,7 @@ export function messagesPage({parameters, live}) {
       search(Object.fromEntries(new FormData(event.currentTarget.form ?? event.currentTarget)));
     };
     return h('form.padded.filters', {role: 'search', onsubmit: submit},
-      field('Endpoint', {name: 'endpoint', short: true, options: [...new Set([...endpoints(), query.endpoint])], value: query.endpoint, onchange: submit}),
+      nameField('Endpoint', endpoints(), {name: 'endpoint', short: true, value: query.endpoint, onchange: submit}),
       field('Durable', {name: 'durable', short: true, value: query.durable, placeholder: 'any'}),
       field('Text', {name: 'text', value: query.text, placeholder: 'in body, key, fields or headers'}),
       field('Matcher', {name: 'matcher', value: query.matcher, code: true, placeholder: '{"origin":"LAS"}'}),
@@ -44,11 +52,19 @@ export function messagesPage({parameters, live}) {
       h('button.button.primary', 'Search'));
   }
 
-  function list({messages, next}) {
-    const summary = messages.length > 0 && `${format.count(messages.length, 'message')}, the oldest first, as of ${format.clock(found.time)}`;
-    return card({},
-      table({label: 'Messages', rows: messages, key: m => m.id, columns: columns(query, messages), empty: nothing(query, next)}),
-      cursor.footer(summary, next, mayRead() && action('Newest', async () => search({from: await newest(query.endpoint)}), {looks: 'small'})));
+  function list({messages, next, lineage}) {
+    const {endpoint, durable} = query;
+    const summary = messages.length > 0 && `${format.count(messages.length, 'message')}, as of ${format.clock(found.time)}`;
+    const orders = choices('Order', [['newest', 'Newest first'], ['oldest', 'Oldest first']], query.order, order => search({order}));
+    const deleteButton = m => action('Delete', () => remove(m, durable, lineage), {
+      looks: 'small danger', about: `message ${format.messageID(m.id)}`,
+      denied: store.data ? cannotAdminister(store.data.cluster) : !mayRead() && cannotAdministerAll(),
+      impossible: !durable && 'A message is deleted from one durable. Enter its name in the field "Durable", and search again.',
+    });
+    return h('section.card',
+      h('header', orders, action('Refresh', () => found.refresh(), {looks: 'small'})),
+      table({label: 'Messages', rows: messages, key: m => m.id, columns: columns(endpoint, durable, messages, deleteButton), empty: nothing(query, next)}),
+      cursor.footer(summary, next));
   }
 
   const publishHere = async () => publish(query.endpoint, await storeOf(query.endpoint).catch(() => undefined));
@@ -68,38 +84,51 @@ export function messagesPage({parameters, live}) {
   };
 }
 
-function browse({endpoint, durable, text, matcher, from}, fromID) {
-  const id = fromID ?? format.parseMessageID(from);
+// next is the id at which the page begins, unless it is the first one. "From" names the oldest message in both orders.
+function browse({endpoint, durable, text, matcher, from, order}, next) {
+  const newest = order !== 'oldest';
+  const id = (newest ? null : next) ?? format.parseMessageID(from);
   const start = id ? {from_id: id} : {from_time: from.replace(/\s*ago\s*$/, '').trim()};
-  return api.get(api.path`/endpoints/${endpoint}/messages`, {durable, text, matcher: matcher.trim(), ...start, limit: LIMIT, ...BRIEF});
+  return api.get(api.path`/endpoints/${endpoint}/messages`, {durable, text, matcher: matcher.trim(), ...start, ...newest && {newest_first: true, until_id: next}, limit: LIMIT, ...BRIEF});
 }
 
 async function storeOf(endpoint) {
-  return mayRead() ? (await api.peek('/stores')).stores.find(store => store.endpoints?.includes(endpoint)) : undefined;
-}
-
-// Returns the id from which one page reaches the end of the store.
-async function newest(endpoint) {
-  const store = await storeOf(endpoint);
-  if (!store) throw new api.ApiError({reason: 'NO_LEADER', message: `The store of the endpoint ${endpoint} does not answer`});
-  const from = BigInt(store.last_id) - BigInt(LIMIT - 1);
-  return from > BigInt(store.first_id) ? format.messageID(from) : '';
+  return mayRead() ? (await api.peek('/stores', {endpoint})).stores[0] : undefined;
 }
 
 function nothing({text, matcher, from}, next) {
   if (next) return empty('No messages found so far', 'The search has not reached the end of the store. "Next" continues it.');
-  return empty(text || matcher || from ? 'No messages found' : 'No messages', 'This page shows the messages that a durable has not acknowledged yet.');
+  return empty(text || matcher || from ? 'No messages found' : 'No messages', 'This page shows the messages that a durable has not acknowledged, and those that the store retains.');
 }
 
-const columns = ({endpoint, durable}, messages) => [
+const columns = (endpoint, durable, messages, deleteButton) => [
   {title: 'Message', kind: 'nowrap', cell: m => [
     action(`Message ${format.messageID(m.id)}`, () => show(endpoint, durable, m), {looks: 'link'}),
     h('small', format.dateTime(m.stamp)),
   ]},
-  {title: 'Body and fields', kind: 'text most bare', cell: excerpt},
+  {title: 'Content', kind: 'text most bare', cell: excerpt},
   messages.some(m => m.key) && {title: 'Key', cell: m => m.key && h('span.excerpt', m.key)},
-  {title: 'Size', kind: 'number', cell: m => format.bytes(m.body_bytes)},
+  messages.some(m => m.body_bytes) && {title: 'Body', kind: 'number', cell: m => m.body_bytes > 0 && format.bytes(m.body_bytes)},
+  {title: 'Actions', kind: 'actions', cell: m => h('div.row', deleteButton(m))},
 ];
+
+// With the lineage of the page, the server refuses if the id has come to name another message.
+function remove(message, durable, lineage) {
+  const name = `message ${format.messageID(message.id)}`;
+  ask({
+    title: `Delete ${name} from ${durable}?`,
+    body: () => [
+      h('div.content', excerpt(message)),
+      h('p', `The durable ${durable} of ${message.store} does not deliver this message again. Other durables keep it. You cannot undo it.`),
+      h('p.muted', 'A subscriber that has already received the message may still process it. In a map or last-value durable, this deletes the key.'),
+    ],
+    confirm: 'Delete', danger: true,
+    async run(_, call) {
+      const {messages} = await api.post(api.path`/stores/${message.store}/durables/${durable}/messages/purge`, {ids: [message.id], lineage}, call);
+      return messages > 0 ? `Deleted ${name} from ${durable}.` : `The durable ${durable} no longer had ${name}.`;
+    },
+  });
+}
 
 async function show(endpoint, durable, message) {
   let error;

@@ -4,18 +4,19 @@ import * as api from '../lib/api.js';
 import {h} from '../lib/dom.js';
 import * as format from '../lib/format.js';
 import {href} from '../lib/route.js';
-import {samples, session, status, unreachable} from '../lib/state.js';
+import {session, status, unreachable} from '../lib/state.js';
 import {loaded} from '../parts/problem.js';
-import {realmCharts} from '../parts/realm-charts.js';
+import {charts, watch} from '../parts/realm-charts.js';
 import {clusterBadges, leaderOf, serviceState, serviceTone} from '../parts/states.js';
 import {Pages, table} from '../parts/table.js';
-import {badge, banner, card, empty, heading, tiles} from '../parts/widgets.js';
+import {badge, banner, card, empty, heading, meter, tiles} from '../parts/widgets.js';
 
 const MOST_PROBLEMS = 5; // that the banner lists
 const LASTING = 3; // answers in a row
 
 export function overviewPage({live}) {
   const health = live(askHealth, 2000);
+  const samples = watch(live);
   const [serverPages, clusterPages] = [new Pages(10), new Pages(10)];
   return {
     title: 'Overview',
@@ -23,9 +24,10 @@ export function overviewPage({live}) {
       heading('Overview'),
       loaded(status, realm => [
         h('div', {role: 'status'}, verdict(realm, health)),
-        figures(samples.newest?.total ?? {}),
-        h('div.columns.three', realmCharts(['flow', 'backlog', 'lag'])),
-        h('div.columns', servers(realm, serverPages), clusters(realm, clusterPages)),
+        figures(samples.newest?.values ?? {}),
+        h('div.columns.three', charts(samples, ['flow', 'backlog', 'lag'])),
+        servers(realm, serverPages),
+        clusters(realm, clusterPages),
       ]),
     ],
   };
@@ -33,10 +35,10 @@ export function overviewPage({live}) {
 
 // Under load, a service is often behind for a moment. If nothing else is wrong, that counts only when it lasts.
 async function askHealth(before) {
-  const {attention, clusters} = await api.get('/health');
+  const {attention, clusters, notices, more_notices: more = 0} = await api.get('/health');
   const behind = clusters.reduce((sum, cluster) => sum + cluster.voting - cluster.up_to_date, 0);
   const times = behind > 0 ? (before?.times ?? 0) + 1 : 0;
-  return {times, attention: attention.length === behind && times < LASTING ? [] : attention};
+  return {times, notices, more, attention: attention.length === behind && times < LASTING ? [] : attention};
 }
 
 function verdict(realm, health) {
@@ -48,15 +50,29 @@ function verdict(realm, health) {
   if (!health.data) return banner('info', 'Checking the health…', h('p', 'The console asks all servers.'));
   const problems = health.data.attention.map(text => text.replace(/^(server|cluster) /, word => word[0].toUpperCase() + word.slice(1)));
   const stopped = realm.clusters.filter(cluster => !leaderOf(cluster)).map(cluster => cluster.name);
+  const waiting = noticeItems(health.data);
   if (problems.length === 0 && stopped.length === 0) {
     const up = realm.servers.filter(server => server.up).length;
-    return banner('good', 'The realm is healthy',
-      h('p', `Servers up: ${up} of ${realm.servers.length}. Each cluster has a leader, and all its services run.`),
+    return banner(waiting.length > 0 ? 'warning' : 'good', waiting.length > 0 ? 'Messages need attention' : 'The realm is healthy',
+      waiting.length > 0 && h('ul', waiting),
+      h('p', {class: waiting.length > 0 && 'muted'}, `Servers up: ${up} of ${realm.servers.length}. Each cluster has a leader, and all its services run.`),
       realm.read_only && h('p', format.sentence(realm.read_only.why)));
   }
   return banner(stopped.length > 0 ? 'bad' : 'warning', stopped.length > 0 ? `No leader in ${format.names(stopped)}` : 'The realm needs attention',
     h('ul', problems.slice(0, MOST_PROBLEMS).map(text => h('li', format.sentence(text))),
-      problems.length > MOST_PROBLEMS && h('li', `And ${problems.length - MOST_PROBLEMS} more. "perdure status --check" lists all.`)));
+      problems.length > MOST_PROBLEMS && h('li', `And ${problems.length - MOST_PROBLEMS} more. "perdure status --check" lists all.`), waiting));
+}
+
+function noticeItems({notices, more}) {
+  const hidden = Math.max(notices.length - MOST_PROBLEMS, 0) + more;
+  const items = notices.slice(0, MOST_PROBLEMS).map(({kind, store, durable, messages, age}) => {
+    const time = format.duration(Math.floor(age / 1e9));
+    return h('li', h('p', kind === 'dead-letters'
+      ? ['The store ', h('b', store), ' holds ', h('a', {href: href('dead-letters', {store})}, format.count(messages, 'dead letter')), `. The newest arrived ${time} ago.`]
+      : ['The durable ', h('a', {href: href('durable', {store, name: durable})}, durable), ' of ', h('b', store), ` has ${format.count(messages, 'due message')} and no subscriber.`,
+        age > 0 && ` The oldest has waited ${time}.`]));
+  });
+  return hidden > 0 ? [...items, h('li', h('p', `And ${format.number(hidden)} more. See `, h('a', {href: href('durables')}, 'all durables'), '.'))] : items;
 }
 
 function figures(total) {
@@ -67,6 +83,8 @@ function figures(total) {
     ['Stored', format.bytes(total.bytes), total.messages == null ? 'in all stores' : `in ${format.count(total.messages, 'message')}`]);
 }
 
+const usage = (used, limit) => [format.bytes(used), meter(used, limit, format.bytes)];
+
 function servers(realm, pages) {
   const leads = server => realm.clusters.filter(cluster => leaderOf(cluster)?.server === server.name).map(cluster => cluster.name);
   return card({title: 'Servers'},
@@ -76,7 +94,9 @@ function servers(realm, pages) {
         {title: 'Server', cell: s => [s.name, h('small', [s.client, s.region, !s.core && 'auxiliary', s.name === session.data.server && 'this console'].filter(Boolean).join(' · '))]},
         {title: 'State', cell: s => [!s.up ? badge('bad', 'Down') : s.problem ? badge('warning', 'Problem') : badge('good', 'Up'), s.problem && h('small', s.problem)]},
         {title: 'Leads', cell: s => format.names(leads(s), 3) || format.UNKNOWN},
-        {title: 'Version', cell: s => [s.version || format.UNKNOWN, s.build_revision && h('small', s.build_revision)]},
+        {title: 'Disk used', kind: 'number', cell: ({process: p}) => usage(p?.disk_bytes && p.disk_bytes - (p.disk_free_bytes ?? 0), p?.disk_bytes)},
+        {title: 'Memory', kind: 'number', cell: ({process: p}) => usage(p?.memory_bytes, p?.memory_limit_bytes)},
+        {title: 'Version', kind: 'number', cell: s => [s.version || format.UNKNOWN, s.build_revision && h('small', s.build_revision)]},
         {title: 'Uptime', kind: 'number', cell: s => format.duration(s.process && Math.floor(s.process.uptime / 1e9))},
       ],
     }),

@@ -3,42 +3,25 @@
 import * as api from '../lib/api.js';
 import {h} from '../lib/dom.js';
 import * as format from '../lib/format.js';
-import {href, remember} from '../lib/route.js';
-import {samples} from '../lib/state.js';
+import {href} from '../lib/route.js';
 import {loaded} from '../parts/problem.js';
-import {realmCharts} from '../parts/realm-charts.js';
+import {charts, watch} from '../parts/realm-charts.js';
 import {browseButton, publishButton, purgeButton} from '../parts/store-actions.js';
-import {Pages, table} from '../parts/table.js';
-import {afterTyping, badge, banner, card, empty, heading, searchField, tiles} from '../parts/widgets.js';
+import {Listing} from '../parts/table.js';
+import {badge, banner, card, empty, heading, tiles} from '../parts/widgets.js';
 
 export function storePage({parameters, live}) {
   const {name = ''} = parameters;
-  let {search = '', order = 'name'} = parameters;
-  const pages = new Pages(25, () => durables.refresh());
   const store = live(() => api.peek(api.path`/stores/${name}`), 2000);
-  const durables = live(() => api.peek(api.path`/stores/${name}/durables`, {search: search.trim(), sort: order, offset: pages.offset, limit: pages.limit}), 3000);
-
-  function reload() {
-    pages.offset = 0;
-    durables.refresh();
-  }
-  const reloadSoon = afterTyping(reload);
+  const durables = new Listing({parameters, live}, api.path`/stores/${name}/durables`, {limit: 25});
+  const samples = watch(live, {store: name});
 
   function durablesCard(data) {
-    const onsearch = text => {
-      remember({search: search = text});
-      reloadSoon();
-    };
-    const onsort = by => {
-      remember({order: order = by});
-      reload();
-    };
-    return card({title: 'Durables', badges: badge('plain', format.number(data.total)), actions: searchField('Search durables', search, onsearch)},
-      table({
-        label: 'Durables', rows: data.durables, key: durable => durable.name, columns: COLUMNS, order, onsort,
-        empty: search ? empty('No durables found', 'No durable has this text in its name.') : empty('No durables', 'A subscriber creates one, or the realm definition lists it.'),
-      }),
-      pages.footer(data.total));
+    return card({title: 'Durables', badges: badge('plain', format.number(data.total)), actions: durables.searchField('Search durables')},
+      durables.table(data.total, {
+        label: 'Durables', rows: data.durables, key: durable => durable.name, columns: COLUMNS,
+        empty: durables.search ? empty('No durables found', 'No durable has this text in its name.') : empty('No durables', 'A subscriber creates one, or the realm definition lists it.'),
+      }));
   }
 
   return {
@@ -52,17 +35,16 @@ export function storePage({parameters, live}) {
       }),
       loaded(store, data => [
         data.read_only && banner('warning', 'This store is read-only', h('p', format.sentence(data.read_only.why))),
-        figures(data),
-        h('div.columns.three', realmCharts(['rates', 'backlog'], {store: name})),
-        store.error ? durables.data && durablesCard(durables.data) : loaded(durables, durablesCard),
+        figures(data, samples.newest?.values?.oldest),
+        h('div.columns.three', charts(samples, ['rates', 'backlog'])),
+        store.error ? durables.rows.data && durablesCard(durables.rows.data) : loaded(durables.rows, durablesCard),
       ]),
     ],
   };
 }
 
-function figures(store) {
+function figures(store, oldest) {
   const limit = (value, write) => value ? `of at most ${write(value)}` : 'without a limit';
-  const oldest = samples.stores.get(store.name)?.oldest;
   const backlog = [store.delayed && `${format.number(store.delayed)} delayed`, store.pending && oldest && `oldest: ${format.duration(oldest)}`];
   return tiles(
     ['Messages', format.number(store.messages), limit(store.message_limit, format.number)],

@@ -49,7 +49,7 @@ export function chart({title, unit, samples, series, span, now, sizes = false, l
         h('line.cursor', {x1: percent(x(visible[at].time)), x2: percent(x(visible[at].time)), y2: '100%'}),
         lines.map(line => line.values[at] != null &&
           h('circle', {class: `colour-${line.colour}`, r: 4, cx: percent(x(visible[at].time)), cy: percent(y(line.values[at]))}))),
-      visible.length < 8 && h('text.hint', {x: '50%', y: '37%'}, 'The chart fills while the console is open.'))),
+      visible.length === 0 && h('text.hint', {x: '50%', y: '37%'}, 'No samples yet'))),
     h('ul.legend', lines.map(line => h('li', {class: `colour-${line.colour}`}, h('span', line.name), h('b', reading(line))))));
 }
 
@@ -96,9 +96,9 @@ function axis(most, sizes) {
   return Array.from({length: Math.max(Math.ceil(most / step), 2) + 1}, (_, i) => i * step);
 }
 
-// Returns how long ago the labelled times are. A span has 15 minutes at most.
+// Returns how long ago the labelled times are. A span has an hour at most.
 function timeTicks(span) {
-  const step = 1000 * [30, 60, 120, 300].find(seconds => span <= seconds * 3000);
+  const step = 1000 * [30, 120, 600, 1800].find(seconds => span <= seconds * 2500);
   return Array.from({length: Math.floor(span / step) + 1}, (_, i) => i * step);
 }
 

@@ -14,7 +14,7 @@ import {banner, choices} from './widgets.js';
 // Each entry is [page, name, icon].
 const MENU = {
   Watch: [['overview', 'Overview', 'overview'], ['charts', 'Charts', 'charts'], ['events', 'Events', 'events']],
-  Data: [['stores', 'Stores', 'stores'], ['messages', 'Messages', 'messages'], ['dead-letters', 'Dead letters', 'letters']],
+  Data: [['stores', 'Stores', 'stores'], ['durables', 'Durables', 'durables'], ['messages', 'Messages', 'messages'], ['dead-letters', 'Dead letters', 'letters']],
   Programs: [['clients', 'Clients', 'clients'], ['groups', 'Groups and locks', 'groups']],
   Manage: [['clusters', 'Clusters', 'clusters'], ['realm', 'Realm editor', 'realm'], ['history', 'Realm history', 'history'], ['log-levels', 'Log levels', 'levels']],
 };

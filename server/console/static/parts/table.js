@@ -1,7 +1,10 @@
 // Tables, and the buttons that turn their pages. In a narrow card, each row becomes a block.
 
+import * as api from '../lib/api.js';
 import {h} from '../lib/dom.js';
 import * as format from '../lib/format.js';
+import {remember} from '../lib/route.js';
+import {afterTyping, searchField} from './widgets.js';
 
 /**
  * A column is {title, cell(row), kind, sort}. The first column names the row. A click on the title of a column with
@@ -60,5 +63,38 @@ export class Pages {
     return h('footer',
       h('span.muted', `${first} to ${last} of ${format.number(total)}`),
       h('div.row', pageButton('Previous', this.offset > 0, move(-this.limit)), pageButton('Next', this.offset + this.limit < total, move(this.limit))));
+  }
+}
+
+/** A list that the server searches, sorts and pages. The address has the search and the order. */
+export class Listing {
+  /** live is that of the page. The list asks route, with the parameters more, every three seconds. */
+  constructor({parameters, live}, route, {order = 'name', limit = 50, more} = {}) {
+    ({search: this.search = '', order: this.order = order} = parameters);
+    this.pages = new Pages(limit, () => this.rows.refresh());
+    this.rows = live(() => api.peek(route, {search: this.search.trim(), sort: this.order, offset: this.pages.offset, limit, ...more}), 3000);
+  }
+
+  #reload() {
+    this.pages.offset = 0;
+    this.rows.refresh();
+  }
+
+  #reloadSoon = afterTyping(() => this.#reload());
+
+  searchField(label) {
+    return searchField(label, this.search, text => {
+      remember({search: this.search = text});
+      this.#reloadSoon();
+    });
+  }
+
+  /** Returns the table and its footer. */
+  table(total, options) {
+    const onsort = by => {
+      remember({order: this.order = by});
+      this.#reload();
+    };
+    return [table({...options, order: this.order, onsort}), this.pages.footer(total)];
   }
 }

@@ -61,6 +61,18 @@ export function field(label, {id, hint, options, code, short, ...attributes}) {
     hint && h('small', {id: `${id}-hint`}, hint));
 }
 
+const MOST_OPTIONS = 100;
+
+/** A labelled field for one of some names. Of many, it suggests those that fit what the user has typed. */
+export function nameField(label, all, {value, ...attributes}) {
+  if (all.length <= MOST_OPTIONS) return field(label, {options: [...new Set([...all, value])], value, ...attributes});
+  const list = `names-${attributes.name}`;
+  const text = document.getElementById(`field-${attributes.name}`)?.value ?? value;
+  return [field(label, {value, list, oninput: () => {}, ...attributes}), suggestions(list, all.filter(name => matches(text, name)))]; // each event redraws
+}
+
+export const suggestions = (id, names) => h('datalist', {id}, names.slice(0, MOST_OPTIONS).map(name => h('option', {key: name, value: name})));
+
 export const checkbox = (label, attributes) => h('label.check', h('input', {type: 'checkbox', ...attributes}), h('span', label));
 
 /** A field that filters a list while the user types. */

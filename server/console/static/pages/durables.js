@@ -1,0 +1,36 @@
+// The durables of all stores. The one whose messages have waited longest comes first.
+
+import {h} from '../lib/dom.js';
+import * as format from '../lib/format.js';
+import {href} from '../lib/route.js';
+import {loaded, warnings} from '../parts/problem.js';
+import {Listing} from '../parts/table.js';
+import {badge, card, empty, heading} from '../parts/widgets.js';
+
+export function durablesPage(page) {
+  const durables = new Listing(page, '/durables', {order: '-oldest'});
+  return {
+    title: 'Durables',
+    view: () => [
+      heading('Durables', {about: 'A durable is stuck if its oldest due message keeps getting older.', actions: durables.searchField('Search durables or stores')}),
+      loaded(durables.rows, data => [warnings(data.warnings), card({}, durables.table(data.total, {
+        label: 'Durables', rows: data.durables, key: d => JSON.stringify([d.store, d.name]), columns: COLUMNS,
+        empty: durables.search ? empty('No durables found', 'No durable or store has this text in its name.') : empty('No durables', 'A subscriber creates one, or the realm definition lists it.'),
+      }))]),
+    ],
+  };
+}
+
+const COLUMNS = [
+  {title: 'Durable', sort: 'name', cell: d => [
+    h('div.row', h('a', {href: href('durable', {store: d.store, name: d.name})}, d.name),
+      d.paused && badge('warning', 'Paused'), d.unread && badge('warning', 'No subscriber'), d.stuck_keys && badge('warning', 'Stuck keys'), d.failed_why && badge('bad', 'Letters blocked')),
+    h('small', d.type, d.dynamic && ', dynamic'),
+  ]},
+  {title: 'Store', kind: 'text', sort: 'store', cell: d => h('a', {href: href('store', {name: d.store})}, d.store)},
+  {title: 'Oldest due', kind: 'number', sort: '-oldest', cell: d => d.oldest_due_age ? format.duration(d.oldest_due_age / 1e9) : 'none'},
+  {title: 'Pending', kind: 'number', sort: '-pending', cell: d => [format.number(d.pending), d.delayed > 0 && h('small', `${format.number(d.delayed)} delayed`)]},
+  {title: 'Unacked', kind: 'number', sort: '-unacked', cell: d => format.number(d.unacked)},
+  {title: 'Subscribers', kind: 'number', sort: '-subscribers', cell: d => format.number(d.subscribers)},
+  {title: 'Given up', kind: 'number', sort: '-failed', cell: d => format.number(d.dropped?.failed ?? 0)},
+];
