@@ -15,10 +15,12 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/client/backup"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // All requests go to a server that does not lead. In the end, the other servers stop one after the other.
 func TestFollowerAnswersEverything(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	nodes := start(t, 3, nil)
 	v := nodes[0].visit(t, nil)

@@ -22,6 +22,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/internal/certs"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server"
 )
@@ -99,6 +100,7 @@ var permitted = map[string][]string{
 
 // The requests go to s1, which relays those for the cluster to s2.
 func TestEveryRouteNeedsItsPermission(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	a := newAuthority(t)
 	nodes := start(t, 3, a.secure)
