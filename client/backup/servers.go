@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -110,25 +111,31 @@ func (r *restoration) awaitServers(ctx context.Context, defined bool) error {
 	}
 }
 
-// missingServers returns the error of awaitServers. Its advice uses the name that the backup has.
+// missingServers returns the error of awaitServers. Its advice has all the flags that the command needs,
+// with the names that the backup has.
 func (r *restoration) missingServers(missing, needed []string, status *client.Status) error {
-	var running []string
-	other := "NEW"
+	var running, spare []string
 	for _, s := range status.Servers {
 		if s.Up {
 			running = append(running, s.Name)
-			if other == "NEW" && !slices.Contains(needed, s.Name) {
-				other = s.Name
+			if !slices.Contains(needed, s.Name) {
+				spare = append(spare, s.Name)
 			}
 		}
 	}
-	old := missing[0]
-	for _, name := range slices.Sorted(maps.Keys(r.options.servers)) {
-		if r.options.servers[name] == missing[0] {
-			old = name
-			break
+	var flags strings.Builder
+	for _, old := range servers(r.Backup.realm, false) {
+		to := cmp.Or(r.options.servers[old], old)
+		switch i := slices.Index(missing, to); {
+		case i >= len(spare):
+			to = "NEW"
+		case i >= 0:
+			to = spare[i]
+		}
+		if to != old {
+			fmt.Fprintf(&flags, " --map-server %s=%s", old, to)
 		}
 	}
-	return errorf(NoServer, "nothing was changed: the backup needs servers that do not answer: %s; these answer: %s; start the missing ones, or give their services to others, as with perdure restore --map-server %s=%s",
-		strings.Join(missing, ", "), strings.Join(running, ", "), old, other)
+	return errorf(NoServer, "nothing was changed: the backup needs servers that do not answer: %s; these answer: %s; start the missing ones, or give their services to others, as with perdure restore DIR%s",
+		strings.Join(missing, ", "), strings.Join(running, ", "), flags.String())
 }

@@ -1,8 +1,10 @@
 package backup
 
 import (
+	"strings"
 	"testing"
 
+	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/realm"
 )
 
@@ -21,5 +23,26 @@ func TestOtherServersKeepTheComments(t *testing.T) {
 	_, document, err := b.definition(map[string]string{"s4": "a, b"})
 	if moved, wrong := realm.Parse("", document); err != nil || wrong != nil || moved.Clusters[0].Services[0].Server != "a, b" {
 		t.Errorf("a name that needs quotes: %v, %v:\n%s", err, wrong, document)
+	}
+}
+
+func TestAdviceMapsEveryMissingServer(t *testing.T) {
+	saved := &realm.Realm{Clusters: []realm.Cluster{{Services: []realm.Service{{Server: "s1"}, {Server: "s2"}, {Server: "s3"}}}}}
+	for _, test := range []struct {
+		given                          map[string]string
+		needed, missing, running, want string
+	}{
+		{nil, "s1 s2 s3", "s1 s2 s3", "a b c", "DIR --map-server s1=a --map-server s2=b --map-server s3=c"},
+		{nil, "s1 s2 s3", "s1 s3", "a s2", "DIR --map-server s1=a --map-server s3=NEW"},
+		{map[string]string{"s1": "b", "s2": "typo"}, "b s3 typo", "typo", "a b s3", "DIR --map-server s1=b --map-server s2=a"},
+	} {
+		var status client.Status
+		for name := range strings.FieldsSeq(test.running) {
+			status.Servers = append(status.Servers, client.ServerStatus{Name: name, Up: true})
+		}
+		r := restoration{Backup: &Backup{realm: saved}, options: &options{servers: test.given}}
+		if err := r.missingServers(strings.Fields(test.missing), strings.Fields(test.needed), &status); !strings.HasSuffix(err.Error(), test.want) {
+			t.Errorf("%v\nwant the advice %s", err, test.want)
+		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -30,15 +31,15 @@ func RestoreCommand(p *cli.Program) *cobra.Command {
 			"The users of the backup get their passwords and rights back. So give --user, if the backup has users.",
 		Example: "  perdure restore /backups/2026-11-22\n" +
 			"  perdure restore /backups/2026-11-22 --check\n" +
-			"  perdure restore /backups/2026-11-22 --map-server s4=s3 -o json",
+			"  perdure restore /backups/2026-11-22 --map-server s1=east,s2=west -o json",
 		Args: cli.OneArg("DIR"),
 	}
 	check := cmd.Flags().Bool("check", false, "only prove that DIR can be restored; needs no server")
-	pairs := cmd.Flags().StringArray("map-server", nil, "OLD=NEW: server NEW gets the services of server OLD; repeatable")
+	pairs := cmd.Flags().StringArray("map-server", nil, "OLD=NEW,...: server NEW gets the services of server OLD; repeatable")
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		servers, err := parsePairs(cmd, "--map-server", "server", *pairs)
+		servers, err := parsePairs(cmd, "--map-server", "server", splitPairs(*pairs))
 		if err == nil && !*check {
 			err = conn.Check(cmd)
 		}
@@ -129,4 +130,16 @@ func RestoreFailure(err error, dir string, m *backup.Manifest) error {
 		}
 	}
 	return backupFailure(err)
+}
+
+// splitPairs splits the values that are lists of pairs, as --core takes them. Other commas belong to a name.
+func splitPairs(values []string) (pairs []string) {
+	for _, value := range values {
+		parts := strings.Split(value, ",")
+		if slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(part, "=") }) {
+			parts = []string{value}
+		}
+		pairs = append(pairs, parts...)
+	}
+	return pairs
 }
