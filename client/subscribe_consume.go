@@ -32,7 +32,7 @@ func Workers(n int) ConsumeOption {
 }
 
 // OnFailure sets a function that is called for each handler that returned an error
-// or panicked. It runs in the worker's goroutine. The failure is logged as well.
+// or panicked. It runs in the worker's goroutine. A panic is a *PanicError, with its stack.
 func OnFailure(report func(d Delivery, err error)) ConsumeOption {
 	return consumeOption(func(c *consumeConfig) { c.failed = report })
 }
@@ -69,6 +69,7 @@ func (e *PanicError) Error() string { return fmt.Sprintf("client: handler panick
 // handle returns nil, Consume acknowledges the message. If it returns an error or
 // panics, Consume gives the message back, to be redelivered after the backoff. A
 // dead letter carries the last error. A handler may also settle its message itself.
+// Consume prints nothing, even for a panic: OnFailure and WithLogger show the failures.
 //
 // The end of ctx cancels the running handlers. If they return an error then, their deliveries
 // have not failed. To let them finish, keep ctx alive and call Drain.
