@@ -73,7 +73,11 @@ func (fd *Finder) ResolveFor(who access.Principal, endpoint string) (*Target, er
 // knowsEndpoint are the permissions of which each lets a user know the name of an endpoint.
 var knowsEndpoint = []realm.Permission{realm.MayPublish, realm.MaySubscribe, realm.MayCreateDurables, realm.MayBrowse, realm.MayReadRealm}
 
+// suggestEndpoint returns advice for the name of an endpoint that does not exist. It reveals only what the user may know.
 func suggestEndpoint(v *catalog.View, who access.Principal, endpoint string) string {
+	if _, s := v.Realm.Store(endpoint); s != nil && v.Realm.Security.Allows(who.Subject, realm.MayReadRealm, realm.Object{}) {
+		return "; a store has that name: perdure store show lists its endpoints, and perdure deadletter ls its dead letters"
+	}
 	var names []string
 	for _, e := range v.Realm.Endpoints {
 		on := realm.Object{Endpoint: e.Name, Store: e.Store}

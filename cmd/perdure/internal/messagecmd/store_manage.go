@@ -111,6 +111,9 @@ func endpointOf(ctx context.Context, c *client.Client, args []string) (string, [
 		return "", nil, err
 	}
 	if len(s.Endpoints) == 0 {
+		if r, err := definition(ctx, c.Admin()); err == nil && slices.Contains(letterStores(r), s.Name) {
+			return "", nil, cli.Failuref("NO_SUCH_ENDPOINT", "no endpoint leads to store %s; perdure deadletter ls %s lists its dead letters", s.Name, cli.ShellQuote(s.Name))
+		}
 		return "", nil, cli.Failuref("NO_SUCH_ENDPOINT", "no endpoint leads to store %s; add one with perdure endpoint create NAME --store %s", s.Name, cli.ShellQuote(s.Name))
 	}
 	if len(args) > 1 && len(s.Endpoints) > 1 {
