@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -81,9 +82,25 @@ func (adm *Admin) letterBox(ctx context.Context, name string, which *perdurepb.L
 		}
 	})
 	if err == nil && !takes {
-		err = fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "store %s has no dead letters: no durable of cluster %s names it as its dead_letter", name, t.Cluster.Name)
+		err = fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "store %s has no dead letters: no durable of cluster %s names it as its dead_letter%s", name, t.Cluster.Name, lettersElsewhere(t.Store))
 	}
 	return b, err
+}
+
+// lettersElsewhere returns advice that names the stores to which a store sends its failed messages, if there are any.
+func lettersElsewhere(s *catalog.StoreView) string {
+	names := map[string]bool{}
+	for _, d := range s.Durables {
+		names[d.DeadLetter] = true
+	}
+	for _, t := range s.Templates {
+		names[t.DeadLetter] = true
+	}
+	delete(names, "")
+	if len(names) == 0 {
+		return ""
+	}
+	return "; its own failed messages go to " + strings.Join(slices.Sorted(maps.Keys(names)), ", ")
 }
 
 // page reads the next letters that the filter selects, at most the given number. There may be none

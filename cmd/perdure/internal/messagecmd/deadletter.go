@@ -77,8 +77,19 @@ func (o *letterFlags) parse(cmd *cobra.Command, ids []string) error {
 }
 
 // filtered reports whether a flag selects letters.
-func (o *letterFlags) filtered() bool {
-	return o.which.Store != "" || o.which.Durable != "" || o.which.Matcher != ""
+func filtered(which client.Letters) bool {
+	return which.Store != "" || which.Durable != "" || which.Matcher != ""
+}
+
+// noLetters says why a command has found no letter.
+func noLetters(p *cli.Program, store string, which client.Letters, output cli.Format) {
+	switch {
+	case output == cli.FormatJSON:
+	case filtered(which):
+		fmt.Fprintf(p.Stderr, "perdure: store %s has no dead letters that the flags select\n", cli.Cell(store))
+	default:
+		fmt.Fprintf(p.Stderr, "perdure: store %s has no dead letters\n", cli.Cell(store))
+	}
 }
 
 // withIDs calls do, and fails if an id names no letter. It calls do as long as one of the letters exists,
@@ -104,7 +115,7 @@ func (o *letterFlags) withIDs(ctx context.Context, a *client.Admin, store string
 		return do()
 	}
 	text := fmt.Sprintf("store %s has no dead letter %s", cli.Cell(store), strings.Join(missing, ", "))
-	if o.filtered() {
+	if filtered(o.which) {
 		text += " that the flags select"
 	}
 	text += fmt.Sprintf("; perdure deadletter ls %s lists the ids", cli.ShellQuote(store))
@@ -186,12 +197,8 @@ func lettersCommand(p *cli.Program) *cobra.Command {
 					break
 				}
 			}
-			if n == 0 && !list.json {
-				such := ""
-				if o.filtered() {
-					such = "such "
-				}
-				fmt.Fprintf(p.Stderr, "perdure: store %s has no %sdead letters\n", cli.Cell(args[0]), such)
+			if n == 0 {
+				noLetters(p, args[0], o.which, *output)
 			}
 			return list.end()
 		})
@@ -378,6 +385,9 @@ func redrive(ctx context.Context, p *cli.Program, a *client.Admin, store string,
 	if err != nil {
 		return after(done.Letters, "sent", err)
 	}
+	if done.Letters == 0 && len(done.Lost) == 0 {
+		noLetters(p, store, which, output)
+	}
 	err = p.Printf(output, done, "%s sent\n", cli.CountOf(done.Letters, "letter"))
 	var lost []string
 	for _, l := range done.Lost {
@@ -481,7 +491,7 @@ func purgeLetters(ctx context.Context, p *cli.Program, a *client.Admin, store st
 			count(n)
 		}
 		if dryRun || n == 0 {
-			return reportPurged(p, output, purged{n, dryRun})
+			return reportPurged(p, store, which, output, purged{n, dryRun})
 		}
 		if p.Ask(fmt.Sprintf("Delete %s of store %s for good? [y/N]", cli.CountOf(n, "letter"), cli.Cell(store))) != "y" {
 			return errors.New("nothing was deleted")
@@ -494,10 +504,13 @@ func purgeLetters(ctx context.Context, p *cli.Program, a *client.Admin, store st
 	if err != nil {
 		return after(n, "deleted", err)
 	}
-	return reportPurged(p, output, purged{Letters: n})
+	return reportPurged(p, store, which, output, purged{Letters: n})
 }
 
-func reportPurged(p *cli.Program, output cli.Format, done purged) error {
+func reportPurged(p *cli.Program, store string, which client.Letters, output cli.Format, done purged) error {
+	if done.Letters == 0 {
+		noLetters(p, store, which, output)
+	}
 	verb := "deleted"
 	if done.DryRun {
 		verb = "would be deleted"
