@@ -88,7 +88,7 @@ func (rep *Reporter) clusterStatus(ctx context.Context, m *perdurepb.StatusReque
 	if led != nil {
 		addMatched(out, c, led)
 	}
-	out.Problems = slices.Clone(rep.unplaced(ctx, v, c))
+	out.Problems = slices.Clone(rep.unplaced(ctx, v, c, m.GetLedOnly()))
 	for _, h := range rep.Services.Of(c.ID) {
 		if h.Leads() {
 			out.Problems = slices.Concat(out.Problems, h.Stall.Problems(time.Now(), "its services"), h.Saved.Load().Problems())
@@ -394,8 +394,9 @@ func (rep *Reporter) addLevels(ctx context.Context, v *catalog.View, r *perdurep
 }
 
 // unplaced returns which durables of the definition a cluster lacks, and why. If the
-// leader runs a version that does not check this, a follower does.
-func (rep *Reporter) unplaced(ctx context.Context, v *catalog.View, c *catalog.ClusterView) (notes []string) {
+// leader runs a version that does not check this, a follower does. That takes long with many stores. So
+// with brief, the follower relies on the version that the leader has announced last.
+func (rep *Reporter) unplaced(ctx context.Context, v *catalog.View, c *catalog.ClusterView, brief bool) (notes []string) {
 	for _, h := range rep.Services.Of(c.ID) {
 		if !h.Running() {
 			continue
@@ -404,7 +405,7 @@ func (rep *Reporter) unplaced(ctx context.Context, v *catalog.View, c *catalog.C
 			return h.Unplaced()
 		}
 		leader, _ := h.Group.Leader()
-		if leader == 0 {
+		if leader == 0 || brief && len(rep.Peers.Lacking(ctx, peers.FeatureAdoptDurable, map[uint64]string{leader: ""}, peers.AskNever)) == 0 {
 			continue
 		}
 		var list []store.Unplaced
