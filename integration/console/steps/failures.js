@@ -69,6 +69,7 @@ export async function leaderIsKilled(user, servers) {
 
 export async function ownServerIsKilled(user, servers) {
   await servers.healthy();
+  await until('a history at s2, which has restarted', async () => (await (await fetch(`${servers.origin('s2')}/api/v1/history`)).json()).points.length > 0);
   await user.open('Stores');
   await user.follow('orders');
   await user.see('billing');

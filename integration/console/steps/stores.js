@@ -129,7 +129,8 @@ export async function incident(user, servers) {
   assert.deepEqual([await user.field('Given up by').inputValue(), await user.field('Of the store').inputValue()], ['refunds', 'returns']);
 
   await user.page.goBack();
-  await user.press('Browse');
+  await user.page.getByRole('link', {name: '31', exact: true}).click(); // the oldest pending message
+  await user.see('poison', rowsOf(user, 'Messages').first());
   const bodies = async () => (await servers.jsonLines('browse', 'returns')).map(message => message.body);
   await user.press('Delete message 31');
   await user.see('poison', user.dialog);

@@ -8,7 +8,7 @@ import {cannotAdminister} from '../lib/state.js';
 import {action, ask, done} from '../parts/dialog.js';
 import {loaded} from '../parts/problem.js';
 import {charts, watch} from '../parts/realm-charts.js';
-import {browseButton, purgeButton} from '../parts/store-actions.js';
+import {browseButton, messageLink, purgeButton} from '../parts/store-actions.js';
 import {Pages, table} from '../parts/table.js';
 import {badge, banner, card, empty, facts, field, heading, tiles} from '../parts/widgets.js';
 
@@ -36,7 +36,7 @@ export function durablePage({parameters: {store: storeName = '', name = ''}, liv
         actions: durable.data && store.data && actions(route, store.data, durable.data),
       }),
       loaded(durable, d => [
-        d.stuck_keys && stuck(d.stuck_keys),
+        d.stuck_keys && stuck(d, store.data),
         tiles(
           ['Pending', format.number(d.pending), format.bytes(d.bytes ?? 0) + (d.delayed ? `, ${format.number(d.delayed)} delayed` : '')],
           ['Unacknowledged', format.number(d.unacked), `held by ${format.count(d.subscribers, 'subscriber')}`],
@@ -44,7 +44,7 @@ export function durablePage({parameters: {store: storeName = '', name = ''}, liv
           ['Dropped', format.number(Object.values(d.dropped ?? {}).reduce((a, b) => a + b, 0)),
             d.rules?.dead_letter && d.dropped?.failed ? h('a', {href: lettersOf(d)}, `${format.number(d.dropped.failed)} as dead letters`) : 'by rules or by hand']),
         h('div.columns.three', charts(samples, ['turnover', 'backlog'])),
-        h('div.columns', rules(d), properties(d)),
+        h('div.columns', rules(d), properties(d, store.data)),
         subscribers(d, pages),
       ]),
     ],
@@ -73,18 +73,19 @@ function rules(d) {
 
 const keyed = d => ['map', 'last-value'].includes(d.type);
 
-function stuck({count, full, key, first_id: id, waiting, for_s: seconds = 0}) {
+function stuck({name, stuck_keys: {count, full, key, first_id: id, waiting, for_s: seconds = 0}}, store) {
   return banner('warning', count > 0 ? `${format.count(count, 'key is', 'keys are')} stuck` : 'Too many keys are unfinished',
-    count > 0 && h('p', `The key ${key} has waited ${format.duration(seconds)} for the acknowledgement of message ${format.messageID(id)}, with ${format.number(waiting ?? 0)} more behind it.`),
+    count > 0 && h('p', `The key ${key} has waited ${format.duration(seconds)} for the acknowledgement of `,
+      messageLink(`message ${format.messageID(id)}`, store, name, id), `, with ${format.number(waiting ?? 0)} more behind it.`),
     full && h('p', 'The durable serves no new key.'));
 }
 
-function properties(d) {
+function properties(d, store) {
   return card({title: 'Properties'}, h('div.padded', facts(
     ['Cluster', d.cluster],
     ['Created by', d.dynamic ? 'a client' : 'the definition'],
     ['Template', d.template],
-    ['Oldest pending id', d.pending > 0 && format.messageID(d.first_id)],
+    ['Oldest pending id', d.pending > 0 && messageLink(format.messageID(d.first_id), store, d.name, d.first_id)],
     ['Expires in', d.expires > 0 && format.duration(d.expires / 1e9)],
     ['Dropped', Object.entries(d.dropped ?? {}).map(([reason, n]) => `${format.number(n)} ${reason}`).join(', ')])));
 }

@@ -11,7 +11,7 @@ import {BRIEF, WHOLE, details, excerpt} from '../parts/message.js';
 import {loaded, problem} from '../parts/problem.js';
 import {publish} from '../parts/publish.js';
 import {table} from '../parts/table.js';
-import {banner, card, choices, empty, field, heading, nameField} from '../parts/widgets.js';
+import {badge, banner, card, choices, empty, field, heading, nameField} from '../parts/widgets.js';
 
 const LIMIT = 25;
 
@@ -105,9 +105,10 @@ const columns = (endpoint, durable, messages, deleteButton) => [
   {title: 'Message', kind: 'nowrap', cell: m => [
     action(`Message ${format.messageID(m.id)}`, () => show(endpoint, durable, m), {looks: 'link'}),
     h('small', format.dateTime(m.stamp)),
+    m.count > 0 && badge(m.count > 1 ? 'warning' : 'plain', format.count(m.count, 'delivery', 'deliveries')),
   ]},
   {title: 'Content', kind: 'text most bare', cell: excerpt},
-  messages.some(m => m.key) && {title: 'Key', cell: m => m.key && h('span.excerpt', m.key)},
+  messages.some(m => m.key) && {title: 'Key', cell: m => m.key && h('span.excerpt.key', m.key)},
   messages.some(m => m.body_bytes) && {title: 'Body', kind: 'number', cell: m => m.body_bytes > 0 && format.bytes(m.body_bytes)},
   {title: 'Actions', kind: 'actions', cell: m => h('div.row', deleteButton(m))},
 ];

@@ -59,8 +59,17 @@ function verdict(realm, health) {
       realm.read_only && h('p', format.sentence(realm.read_only.why)));
   }
   return banner(stopped.length > 0 ? 'bad' : 'warning', stopped.length > 0 ? `No leader in ${format.names(stopped)}` : 'The realm needs attention',
-    h('ul', problems.slice(0, MOST_PROBLEMS).map(text => h('li', format.sentence(text))),
+    h('ul', problems.slice(0, MOST_PROBLEMS).map(text => h('li', linked(format.sentence(text)))),
       problems.length > MOST_PROBLEMS && h('li', `And ${problems.length - MOST_PROBLEMS} more. "perdure status --check" lists all.`), waiting));
+}
+
+// Links a problem to its durable. The text escapes or quotes unusual names, so these lead to the list.
+function linked(text) {
+  if (!text.startsWith('durable ')) return text;
+  const [, name, store, rest] = /^durable ([\w.-]+) of store ([\w.-]+): (.*)$/s.exec(text) ?? [];
+  return h('p', name
+    ? ['The durable ', h('a', {href: href('durable', {store, name})}, name), ' of ', h('b', store), `: ${rest}`]
+    : [`The ${text} See `, h('a', {href: href('durables')}, 'all durables'), '.']);
 }
 
 function noticeItems({notices, more}) {

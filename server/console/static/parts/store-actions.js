@@ -3,7 +3,7 @@
 import * as api from '../lib/api.js';
 import {h} from '../lib/dom.js';
 import * as format from '../lib/format.js';
-import {go} from '../lib/route.js';
+import {go, href} from '../lib/route.js';
 import {cannotAdminister, cannotBrowse, cannotPublish} from '../lib/state.js';
 import {action, ask} from './dialog.js';
 import {publish} from './publish.js';
@@ -18,6 +18,12 @@ function through(store, cannot) {
 export function browseButton(store, durable) {
   const {endpoint, ...why} = through(store, cannotBrowse);
   return action('Browse', () => go('messages', {endpoint, durable}), why);
+}
+
+/** Links a text to a message of a durable, with those behind it. It stays text if the user cannot browse the store. */
+export function messageLink(text, store, durable, id) {
+  const {endpoint, denied} = store ? through(store, cannotBrowse) : {};
+  return endpoint && !denied ? h('a', {href: href('messages', {endpoint, durable, from: format.messageID(id), order: 'oldest'})}, text) : text;
 }
 
 export function publishButton(store) {
