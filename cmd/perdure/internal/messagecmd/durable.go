@@ -337,6 +337,10 @@ func durablePurgeCommand(p *cli.Program) *cobra.Command {
 	var which client.Selection
 	cmd.PreRunE = func(cmd *cobra.Command, _ []string) (err error) {
 		if !cmd.Flags().Changed("ids") {
+			// Other empty variables count as missing. This one would then delete all messages.
+			if name := cli.EnvName(cmd, "ids"); slices.ContainsFunc(p.Environ, func(kv string) bool { return strings.HasPrefix(kv, name+"=") }) {
+				return cli.Usagef(cmd, "environment: %s is empty; give ids, or unset the variable to delete all messages", name)
+			}
 			return notEmpty(cmd, "until-id")
 		}
 		if cmd.Flags().Changed("until-id") {
