@@ -68,7 +68,8 @@ var (
 	ofIDs         = sizes{first: 11 << 20} // maxIDs ids
 	ofSmallFrames = sizes{first: smallRequest, later: smallRequest}
 	ofBatches     = sizes{first: smallRequest, later: streaming.MaxReceive}
-	ofSettlements = sizes{first: 4 << 20, later: 18 << 20} // streaming.MaxHeldRanges ranges, and streaming.MaxSettled nacks with reasons
+	ofSettlements = sizes{first: 4 << 20, later: 18 << 20}      // streaming.MaxHeldRanges ranges, and streaming.MaxSettled nacks with reasons
+	ofReceipts    = sizes{first: smallRequest, later: 18 << 20} // streaming.MaxSettled settlements with reasons
 	ofState       = sizes{first: documentRequest, later: streaming.MaxReceive}
 )
 
@@ -86,6 +87,8 @@ var methods = map[string]method{
 	// To create a durable, the handler asks for realm.MayCreateDurables too.
 	perdurepb.Messages_Subscribe_FullMethodName:       {ofSettlements, onEndpoint(realm.MaySubscribe), unaudited | holding},
 	perdurepb.Messages_SubscribeInTurn_FullMethodName: {ofSettlements, onEndpoint(realm.MaySubscribe), unaudited | holding},
+
+	perdurepb.Messages_Take_FullMethodName: {ofReceipts, onEndpoint(realm.MaySubscribe), unaudited},
 
 	perdurepb.Messages_Join_FullMethodName:      {ofSmallFrames, onClusterOfEndpoint(realm.MayCoordinate), unaudited | holding},
 	perdurepb.Admin_ListRosters_FullMethodName:  {ofNames, onRealm(realm.MayReadRealm), unaudited},

@@ -138,7 +138,8 @@ func (m *PublishRequest) appendHead(b []byte) ([]byte, error) {
 	b = appendUint(b, 2, m.Sequence)
 	b = appendUint(b, 3, uint64(m.Attempt))
 	b = appendBool(b, 4, m.Heartbeat)
-	return appendBool(b, 5, m.Transaction), nil
+	b = appendBool(b, 5, m.Transaction)
+	return appendBool(b, 6, m.Close), nil
 }
 
 func (m *SubscribeResponse) appendHead(b []byte) ([]byte, error) {
@@ -212,6 +213,8 @@ func (m *PublishRequest) decode(b []byte) bool {
 			m.Heartbeat = protowire.DecodeBool(f.varint)
 		case 5 << 3:
 			m.Transaction = protowire.DecodeBool(f.varint)
+		case 6 << 3:
+			m.Close = protowire.DecodeBool(f.varint)
 		case batchTag:
 			m.Batch = f.bytes
 		default:

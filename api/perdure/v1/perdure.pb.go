@@ -423,6 +423,64 @@ func (WatchKeysRequest_Start) EnumDescriptor() ([]byte, []int) {
 	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{23, 0}
 }
 
+type LeaseSettlement_Verb int32
+
+const (
+	LeaseSettlement_VERB_UNSPECIFIED LeaseSettlement_Verb = 0
+	LeaseSettlement_VERB_ACK         LeaseSettlement_Verb = 1
+	LeaseSettlement_VERB_NACK        LeaseSettlement_Verb = 2 // the delivery has failed
+	LeaseSettlement_VERB_RELEASE     LeaseSettlement_Verb = 3 // no delivery is counted
+	LeaseSettlement_VERB_EXTEND      LeaseSettlement_Verb = 4
+	LeaseSettlement_VERB_REJECT      LeaseSettlement_Verb = 5 // see Reject
+)
+
+// Enum value maps for LeaseSettlement_Verb.
+var (
+	LeaseSettlement_Verb_name = map[int32]string{
+		0: "VERB_UNSPECIFIED",
+		1: "VERB_ACK",
+		2: "VERB_NACK",
+		3: "VERB_RELEASE",
+		4: "VERB_EXTEND",
+		5: "VERB_REJECT",
+	}
+	LeaseSettlement_Verb_value = map[string]int32{
+		"VERB_UNSPECIFIED": 0,
+		"VERB_ACK":         1,
+		"VERB_NACK":        2,
+		"VERB_RELEASE":     3,
+		"VERB_EXTEND":      4,
+		"VERB_REJECT":      5,
+	}
+)
+
+func (x LeaseSettlement_Verb) Enum() *LeaseSettlement_Verb {
+	p := new(LeaseSettlement_Verb)
+	*p = x
+	return p
+}
+
+func (x LeaseSettlement_Verb) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (LeaseSettlement_Verb) Descriptor() protoreflect.EnumDescriptor {
+	return file_api_perdure_v1_perdure_proto_enumTypes[4].Descriptor()
+}
+
+func (LeaseSettlement_Verb) Type() protoreflect.EnumType {
+	return &file_api_perdure_v1_perdure_proto_enumTypes[4]
+}
+
+func (x LeaseSettlement_Verb) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use LeaseSettlement_Verb.Descriptor instead.
+func (LeaseSettlement_Verb) EnumDescriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{53, 0}
+}
+
 // Error is attached to every gRPC status, and part of stream frames.
 type Error struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1233,6 +1291,7 @@ type PublishRequest struct {
 	Attempt       uint32                 `protobuf:"varint,3,opt,name=attempt,proto3" json:"attempt,omitempty"`   // of the session, from 1 on
 	Heartbeat     bool                   `protobuf:"varint,4,opt,name=heartbeat,proto3" json:"heartbeat,omitempty"`
 	Transaction   bool                   `protobuf:"varint,5,opt,name=transaction,proto3" json:"transaction,omitempty"`
+	Close         bool                   `protobuf:"varint,6,opt,name=close,proto3" json:"close,omitempty"` // with heartbeat, as the last frame: end the session after the batches before it
 	Batch         []byte                 `protobuf:"bytes,15,opt,name=batch,proto3" json:"batch,omitempty"` // see package message
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1303,6 +1362,13 @@ func (x *PublishRequest) GetTransaction() bool {
 	return false
 }
 
+func (x *PublishRequest) GetClose() bool {
+	if x != nil {
+		return x.Close
+	}
+	return false
+}
+
 func (x *PublishRequest) GetBatch() []byte {
 	if x != nil {
 		return x.Batch
@@ -1314,12 +1380,16 @@ func (x *PublishRequest) GetBatch() []byte {
 // lead to stores of one cluster. A refused transaction takes its sequence if last_sequence of
 // the error says so.
 type Transaction struct {
-	state         protoimpl.MessageState   `protogen:"open.v1"`
-	Posts         []*Transaction_Post      `protobuf:"bytes,1,rep,name=posts,proto3" json:"posts,omitempty"` // a batch each, in their order
-	Acked         []*Transaction_Acked     `protobuf:"bytes,2,rep,name=acked,proto3" json:"acked,omitempty"`
-	Conditions    []*Transaction_Condition `protobuf:"bytes,3,rep,name=conditions,proto3" json:"conditions,omitempty"`
-	Deletes       []*Transaction_Keys      `protobuf:"bytes,10,rep,name=deletes,proto3" json:"deletes,omitempty"`
-	Fences        []*Fence                 `protobuf:"bytes,11,rep,name=fences,proto3" json:"fences,omitempty"`
+	state      protoimpl.MessageState   `protogen:"open.v1"`
+	Posts      []*Transaction_Post      `protobuf:"bytes,1,rep,name=posts,proto3" json:"posts,omitempty"` // a batch each, in their order
+	Acked      []*Transaction_Acked     `protobuf:"bytes,2,rep,name=acked,proto3" json:"acked,omitempty"`
+	Conditions []*Transaction_Condition `protobuf:"bytes,3,rep,name=conditions,proto3" json:"conditions,omitempty"`
+	Deletes    []*Transaction_Keys      `protobuf:"bytes,10,rep,name=deletes,proto3" json:"deletes,omitempty"`
+	Fences     []*Fence                 `protobuf:"bytes,11,rep,name=fences,proto3" json:"fences,omitempty"`
+	// With a publish key, the store of the stream's endpoint carries the transaction out once. Send it only
+	// if PublishOpened.publish_keys is set: earlier servers would ignore it.
+	PublishKey    []byte `protobuf:"bytes,20,opt,name=publish_key,json=publishKey,proto3" json:"publish_key,omitempty"` // at most 256 bytes
+	Checksum      uint64 `protobuf:"fixed64,21,opt,name=checksum,proto3" json:"checksum,omitempty"`                     // of the content, as the client computes it; a repeat must have the same
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1387,6 +1457,20 @@ func (x *Transaction) GetFences() []*Fence {
 		return x.Fences
 	}
 	return nil
+}
+
+func (x *Transaction) GetPublishKey() []byte {
+	if x != nil {
+		return x.PublishKey
+	}
+	return nil
+}
+
+func (x *Transaction) GetChecksum() uint64 {
+	if x != nil {
+		return x.Checksum
+	}
+	return 0
 }
 
 type PublishOpen struct {
@@ -1615,6 +1699,8 @@ type PublishOpened struct {
 	Transactions  bool `protobuf:"varint,40,opt,name=transactions,proto3" json:"transactions,omitempty"`                  // this server knows transactions
 	Nonpersistent bool `protobuf:"varint,41,opt,name=nonpersistent,proto3" json:"nonpersistent,omitempty"`                // as asked for; earlier versions would store the messages
 	AnswersTime   bool `protobuf:"varint,50,opt,name=answers_time,json=answersTime,proto3" json:"answers_time,omitempty"` // see PublishRequest
+	PublishKeys   bool `protobuf:"varint,51,opt,name=publish_keys,json=publishKeys,proto3" json:"publish_keys,omitempty"` // this server knows Transaction.publish_key
+	Closes        bool `protobuf:"varint,52,opt,name=closes,proto3" json:"closes,omitempty"`                              // this server knows PublishRequest.close
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1785,6 +1871,20 @@ func (x *PublishOpened) GetNonpersistent() bool {
 func (x *PublishOpened) GetAnswersTime() bool {
 	if x != nil {
 		return x.AnswersTime
+	}
+	return false
+}
+
+func (x *PublishOpened) GetPublishKeys() bool {
+	if x != nil {
+		return x.PublishKeys
+	}
+	return false
+}
+
+func (x *PublishOpened) GetCloses() bool {
+	if x != nil {
+		return x.Closes
 	}
 	return false
 }
@@ -4874,6 +4974,588 @@ func (x *Settled) GetError() *Error {
 	return nil
 }
 
+// TakeRequest is a client's frame of Take. The first frame has only the first four fields. The server
+// carries out the lists of later frames in the order of their fields. Empty frames are heartbeats, in both
+// directions.
+type TakeRequest struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Endpoint string                 `protobuf:"bytes,1,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
+	Durable  string                 `protobuf:"bytes,2,opt,name=durable,proto3" json:"durable,omitempty"`  // must exist
+	Name     string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`        // of the client
+	Process  uint64                 `protobuf:"varint,4,opt,name=process,proto3" json:"process,omitempty"` // random, of the client process
+	// Leases of takes whose answers the client does not want, or has lost with an earlier stream. Such a take
+	// stops waiting, and its messages are released without a failed delivery.
+	Abandon     []uint64           `protobuf:"fixed64,5,rep,packed,name=abandon,proto3" json:"abandon,omitempty"`
+	Settlements []*LeaseSettlement `protobuf:"bytes,6,rep,name=settlements,proto3" json:"settlements,omitempty"` // of at most 16,384 messages together
+	Takes       []*Take            `protobuf:"bytes,7,rep,name=takes,proto3" json:"takes,omitempty"`
+	// Leases of takes that must not wait for new messages. They get what is deliverable after the settlements
+	// of this frame, or nothing.
+	Hurry         []uint64 `protobuf:"fixed64,8,rep,packed,name=hurry,proto3" json:"hurry,omitempty"`
+	Ticket        uint64   `protobuf:"varint,9,opt,name=ticket,proto3" json:"ticket,omitempty"` // not 0 if the frame has abandon or settlements; the result repeats it
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TakeRequest) Reset() {
+	*x = TakeRequest{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[51]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TakeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TakeRequest) ProtoMessage() {}
+
+func (x *TakeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[51]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TakeRequest.ProtoReflect.Descriptor instead.
+func (*TakeRequest) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{51}
+}
+
+func (x *TakeRequest) GetEndpoint() string {
+	if x != nil {
+		return x.Endpoint
+	}
+	return ""
+}
+
+func (x *TakeRequest) GetDurable() string {
+	if x != nil {
+		return x.Durable
+	}
+	return ""
+}
+
+func (x *TakeRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *TakeRequest) GetProcess() uint64 {
+	if x != nil {
+		return x.Process
+	}
+	return 0
+}
+
+func (x *TakeRequest) GetAbandon() []uint64 {
+	if x != nil {
+		return x.Abandon
+	}
+	return nil
+}
+
+func (x *TakeRequest) GetSettlements() []*LeaseSettlement {
+	if x != nil {
+		return x.Settlements
+	}
+	return nil
+}
+
+func (x *TakeRequest) GetTakes() []*Take {
+	if x != nil {
+		return x.Takes
+	}
+	return nil
+}
+
+func (x *TakeRequest) GetHurry() []uint64 {
+	if x != nil {
+		return x.Hurry
+	}
+	return nil
+}
+
+func (x *TakeRequest) GetTicket() uint64 {
+	if x != nil {
+		return x.Ticket
+	}
+	return 0
+}
+
+// Take asks for messages. It waits for the first one until the client hurries or abandons it.
+type Take struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Lease         uint64                 `protobuf:"fixed64,1,opt,name=lease,proto3" json:"lease,omitempty"`                               // names the take and its lease: random, with the highest bit set, and used once
+	MaxMessages   uint32                 `protobuf:"varint,2,opt,name=max_messages,json=maxMessages,proto3" json:"max_messages,omitempty"` // 1 to 10,000
+	MaxBytes      uint64                 `protobuf:"varint,3,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`          // 0: 4 MiB. One message always fits
+	LeaseMs       uint64                 `protobuf:"varint,4,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`             // 100 ms to 12 h; 0: the ack_timeout of the durable, or else 30 s
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Take) Reset() {
+	*x = Take{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[52]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Take) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Take) ProtoMessage() {}
+
+func (x *Take) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[52]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Take.ProtoReflect.Descriptor instead.
+func (*Take) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{52}
+}
+
+func (x *Take) GetLease() uint64 {
+	if x != nil {
+		return x.Lease
+	}
+	return 0
+}
+
+func (x *Take) GetMaxMessages() uint32 {
+	if x != nil {
+		return x.MaxMessages
+	}
+	return 0
+}
+
+func (x *Take) GetMaxBytes() uint64 {
+	if x != nil {
+		return x.MaxBytes
+	}
+	return 0
+}
+
+func (x *Take) GetLeaseMs() uint64 {
+	if x != nil {
+		return x.LeaseMs
+	}
+	return 0
+}
+
+// LeaseSettlement settles consecutive messages of one lease.
+type LeaseSettlement struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Verb          LeaseSettlement_Verb   `protobuf:"varint,1,opt,name=verb,proto3,enum=perdure.v1.LeaseSettlement_Verb" json:"verb,omitempty"`
+	Lineage       uint64                 `protobuf:"fixed64,2,opt,name=lineage,proto3" json:"lineage,omitempty"` // of the TakeOpened under which the messages came
+	Lease         uint64                 `protobuf:"fixed64,3,opt,name=lease,proto3" json:"lease,omitempty"`
+	First         uint64                 `protobuf:"varint,4,opt,name=first,proto3" json:"first,omitempty"`
+	Last          uint64                 `protobuf:"varint,5,opt,name=last,proto3" json:"last,omitempty"`
+	Ms            uint64                 `protobuf:"varint,6,opt,name=ms,proto3" json:"ms,omitempty"`        // NACK: the delay. EXTEND: as Take.lease_ms, from now on
+	Reason        string                 `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"` // NACK, REJECT: for a dead letter; at most 1024 bytes
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LeaseSettlement) Reset() {
+	*x = LeaseSettlement{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[53]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LeaseSettlement) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LeaseSettlement) ProtoMessage() {}
+
+func (x *LeaseSettlement) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[53]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LeaseSettlement.ProtoReflect.Descriptor instead.
+func (*LeaseSettlement) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{53}
+}
+
+func (x *LeaseSettlement) GetVerb() LeaseSettlement_Verb {
+	if x != nil {
+		return x.Verb
+	}
+	return LeaseSettlement_VERB_UNSPECIFIED
+}
+
+func (x *LeaseSettlement) GetLineage() uint64 {
+	if x != nil {
+		return x.Lineage
+	}
+	return 0
+}
+
+func (x *LeaseSettlement) GetLease() uint64 {
+	if x != nil {
+		return x.Lease
+	}
+	return 0
+}
+
+func (x *LeaseSettlement) GetFirst() uint64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *LeaseSettlement) GetLast() uint64 {
+	if x != nil {
+		return x.Last
+	}
+	return 0
+}
+
+func (x *LeaseSettlement) GetMs() uint64 {
+	if x != nil {
+		return x.Ms
+	}
+	return 0
+}
+
+func (x *LeaseSettlement) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+// TakeResponse is a server's frame of Take. The first frame has only opened.
+type TakeResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Opened        *TakeOpened            `protobuf:"bytes,1,opt,name=opened,proto3" json:"opened,omitempty"`
+	Batches       []*TakenBatch          `protobuf:"bytes,2,rep,name=batches,proto3" json:"batches,omitempty"`   // those of one take come in order, and not after its outcome
+	Outcomes      []*TakeOutcome         `protobuf:"bytes,3,rep,name=outcomes,proto3" json:"outcomes,omitempty"` // one for each take, also for an abandoned one
+	Results       []*SettleResult        `protobuf:"bytes,4,rep,name=results,proto3" json:"results,omitempty"`   // one for each ticket
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TakeResponse) Reset() {
+	*x = TakeResponse{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[54]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TakeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TakeResponse) ProtoMessage() {}
+
+func (x *TakeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[54]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TakeResponse.ProtoReflect.Descriptor instead.
+func (*TakeResponse) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{54}
+}
+
+func (x *TakeResponse) GetOpened() *TakeOpened {
+	if x != nil {
+		return x.Opened
+	}
+	return nil
+}
+
+func (x *TakeResponse) GetBatches() []*TakenBatch {
+	if x != nil {
+		return x.Batches
+	}
+	return nil
+}
+
+func (x *TakeResponse) GetOutcomes() []*TakeOutcome {
+	if x != nil {
+		return x.Outcomes
+	}
+	return nil
+}
+
+func (x *TakeResponse) GetResults() []*SettleResult {
+	if x != nil {
+		return x.Results
+	}
+	return nil
+}
+
+type TakeOpened struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Lineage       uint64                 `protobuf:"fixed64,1,opt,name=lineage,proto3" json:"lineage,omitempty"` // of all deliveries on this stream, never 0
+	HeartbeatMs   uint64                 `protobuf:"varint,2,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"`
+	TimeoutMs     uint64                 `protobuf:"varint,3,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TakeOpened) Reset() {
+	*x = TakeOpened{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[55]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TakeOpened) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TakeOpened) ProtoMessage() {}
+
+func (x *TakeOpened) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[55]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TakeOpened.ProtoReflect.Descriptor instead.
+func (*TakeOpened) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{55}
+}
+
+func (x *TakeOpened) GetLineage() uint64 {
+	if x != nil {
+		return x.Lineage
+	}
+	return 0
+}
+
+func (x *TakeOpened) GetHeartbeatMs() uint64 {
+	if x != nil {
+		return x.HeartbeatMs
+	}
+	return 0
+}
+
+func (x *TakeOpened) GetTimeoutMs() uint64 {
+	if x != nil {
+		return x.TimeoutMs
+	}
+	return 0
+}
+
+type TakenBatch struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Lease         uint64                 `protobuf:"fixed64,1,opt,name=lease,proto3" json:"lease,omitempty"`
+	Delivery      *Delivery              `protobuf:"bytes,2,opt,name=delivery,proto3" json:"delivery,omitempty"`
+	Batch         []byte                 `protobuf:"bytes,3,opt,name=batch,proto3" json:"batch,omitempty"` // see package message
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TakenBatch) Reset() {
+	*x = TakenBatch{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[56]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TakenBatch) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TakenBatch) ProtoMessage() {}
+
+func (x *TakenBatch) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[56]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TakenBatch.ProtoReflect.Descriptor instead.
+func (*TakenBatch) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{56}
+}
+
+func (x *TakenBatch) GetLease() uint64 {
+	if x != nil {
+		return x.Lease
+	}
+	return 0
+}
+
+func (x *TakenBatch) GetDelivery() *Delivery {
+	if x != nil {
+		return x.Delivery
+	}
+	return nil
+}
+
+func (x *TakenBatch) GetBatch() []byte {
+	if x != nil {
+		return x.Batch
+	}
+	return nil
+}
+
+// TakeOutcome completes the answer to a take.
+type TakeOutcome struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Lease         uint64                 `protobuf:"fixed64,1,opt,name=lease,proto3" json:"lease,omitempty"`
+	LeaseMs       uint64                 `protobuf:"varint,2,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"` // not 0: the log has recorded the lease. Without batches, its messages were deleted since
+	Error         *Error                 `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`                     // the take is refused
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TakeOutcome) Reset() {
+	*x = TakeOutcome{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[57]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TakeOutcome) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TakeOutcome) ProtoMessage() {}
+
+func (x *TakeOutcome) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[57]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TakeOutcome.ProtoReflect.Descriptor instead.
+func (*TakeOutcome) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{57}
+}
+
+func (x *TakeOutcome) GetLease() uint64 {
+	if x != nil {
+		return x.Lease
+	}
+	return 0
+}
+
+func (x *TakeOutcome) GetLeaseMs() uint64 {
+	if x != nil {
+		return x.LeaseMs
+	}
+	return 0
+}
+
+func (x *TakeOutcome) GetError() *Error {
+	if x != nil {
+		return x.Error
+	}
+	return nil
+}
+
+// SettleResult says that the log has recorded the settlements of a frame.
+type SettleResult struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Ticket uint64                 `protobuf:"varint,1,opt,name=ticket,proto3" json:"ticket,omitempty"`
+	// A byte for each message of the settlements, in their order: 0, or the number of the Reason why it was
+	// refused, NOT_OWNER or EPOCH_CHANGED. It is empty if none was refused.
+	Refusals      []byte `protobuf:"bytes,2,opt,name=refusals,proto3" json:"refusals,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SettleResult) Reset() {
+	*x = SettleResult{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[58]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SettleResult) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SettleResult) ProtoMessage() {}
+
+func (x *SettleResult) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[58]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SettleResult.ProtoReflect.Descriptor instead.
+func (*SettleResult) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{58}
+}
+
+func (x *SettleResult) GetTicket() uint64 {
+	if x != nil {
+		return x.Ticket
+	}
+	return 0
+}
+
+func (x *SettleResult) GetRefusals() []byte {
+	if x != nil {
+		return x.Refusals
+	}
+	return nil
+}
+
 type BrowseRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Endpoint  string                 `protobuf:"bytes,1,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
@@ -4897,7 +5579,7 @@ type BrowseRequest struct {
 
 func (x *BrowseRequest) Reset() {
 	*x = BrowseRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[51]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4909,7 +5591,7 @@ func (x *BrowseRequest) String() string {
 func (*BrowseRequest) ProtoMessage() {}
 
 func (x *BrowseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[51]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4922,7 +5604,7 @@ func (x *BrowseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrowseRequest.ProtoReflect.Descriptor instead.
 func (*BrowseRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{51}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *BrowseRequest) GetEndpoint() string {
@@ -5022,7 +5704,7 @@ type BrowseResponse struct {
 
 func (x *BrowseResponse) Reset() {
 	*x = BrowseResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[52]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5034,7 +5716,7 @@ func (x *BrowseResponse) String() string {
 func (*BrowseResponse) ProtoMessage() {}
 
 func (x *BrowseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[52]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5047,7 +5729,7 @@ func (x *BrowseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrowseResponse.ProtoReflect.Descriptor instead.
 func (*BrowseResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{52}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *BrowseResponse) GetOpened() *BrowseOpened {
@@ -5094,7 +5776,7 @@ type BrowseOpened struct {
 
 func (x *BrowseOpened) Reset() {
 	*x = BrowseOpened{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[53]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5106,7 +5788,7 @@ func (x *BrowseOpened) String() string {
 func (*BrowseOpened) ProtoMessage() {}
 
 func (x *BrowseOpened) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[53]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5119,7 +5801,7 @@ func (x *BrowseOpened) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrowseOpened.ProtoReflect.Descriptor instead.
 func (*BrowseOpened) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{53}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *BrowseOpened) GetServer() string {
@@ -5187,7 +5869,7 @@ type GetRealmRequest struct {
 
 func (x *GetRealmRequest) Reset() {
 	*x = GetRealmRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[54]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5199,7 +5881,7 @@ func (x *GetRealmRequest) String() string {
 func (*GetRealmRequest) ProtoMessage() {}
 
 func (x *GetRealmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[54]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5212,7 +5894,7 @@ func (x *GetRealmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRealmRequest.ProtoReflect.Descriptor instead.
 func (*GetRealmRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{54}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *GetRealmRequest) GetRevision() uint64 {
@@ -5235,7 +5917,7 @@ type GetRealmResponse struct {
 
 func (x *GetRealmResponse) Reset() {
 	*x = GetRealmResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[55]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5247,7 +5929,7 @@ func (x *GetRealmResponse) String() string {
 func (*GetRealmResponse) ProtoMessage() {}
 
 func (x *GetRealmResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[55]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5260,7 +5942,7 @@ func (x *GetRealmResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRealmResponse.ProtoReflect.Descriptor instead.
 func (*GetRealmResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{55}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *GetRealmResponse) GetRevision() uint64 {
@@ -5308,7 +5990,7 @@ type PlanRealmRequest struct {
 
 func (x *PlanRealmRequest) Reset() {
 	*x = PlanRealmRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[56]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5320,7 +6002,7 @@ func (x *PlanRealmRequest) String() string {
 func (*PlanRealmRequest) ProtoMessage() {}
 
 func (x *PlanRealmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[56]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5333,7 +6015,7 @@ func (x *PlanRealmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanRealmRequest.ProtoReflect.Descriptor instead.
 func (*PlanRealmRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{56}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *PlanRealmRequest) GetDocument() []byte {
@@ -5361,7 +6043,7 @@ type PlanRealmResponse struct {
 
 func (x *PlanRealmResponse) Reset() {
 	*x = PlanRealmResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[57]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5373,7 +6055,7 @@ func (x *PlanRealmResponse) String() string {
 func (*PlanRealmResponse) ProtoMessage() {}
 
 func (x *PlanRealmResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[57]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5386,7 +6068,7 @@ func (x *PlanRealmResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanRealmResponse.ProtoReflect.Descriptor instead.
 func (*PlanRealmResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{57}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *PlanRealmResponse) GetRevision() uint64 {
@@ -5423,7 +6105,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[58]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5435,7 +6117,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[58]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5448,7 +6130,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{58}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Change) GetPath() string {
@@ -5502,7 +6184,7 @@ type Held struct {
 
 func (x *Held) Reset() {
 	*x = Held{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[59]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5514,7 +6196,7 @@ func (x *Held) String() string {
 func (*Held) ProtoMessage() {}
 
 func (x *Held) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[59]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5527,7 +6209,7 @@ func (x *Held) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Held.ProtoReflect.Descriptor instead.
 func (*Held) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{59}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Held) GetMessages() uint64 {
@@ -5589,7 +6271,7 @@ type HeldDurable struct {
 
 func (x *HeldDurable) Reset() {
 	*x = HeldDurable{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[60]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5601,7 +6283,7 @@ func (x *HeldDurable) String() string {
 func (*HeldDurable) ProtoMessage() {}
 
 func (x *HeldDurable) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[60]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5614,7 +6296,7 @@ func (x *HeldDurable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldDurable.ProtoReflect.Descriptor instead.
 func (*HeldDurable) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{60}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *HeldDurable) GetName() string {
@@ -5647,7 +6329,7 @@ type ApplyRealmRequest struct {
 
 func (x *ApplyRealmRequest) Reset() {
 	*x = ApplyRealmRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[61]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5659,7 +6341,7 @@ func (x *ApplyRealmRequest) String() string {
 func (*ApplyRealmRequest) ProtoMessage() {}
 
 func (x *ApplyRealmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[61]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5672,7 +6354,7 @@ func (x *ApplyRealmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyRealmRequest.ProtoReflect.Descriptor instead.
 func (*ApplyRealmRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{61}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ApplyRealmRequest) GetDocument() []byte {
@@ -5742,7 +6424,7 @@ type ApplyRealmResponse struct {
 
 func (x *ApplyRealmResponse) Reset() {
 	*x = ApplyRealmResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[62]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5754,7 +6436,7 @@ func (x *ApplyRealmResponse) String() string {
 func (*ApplyRealmResponse) ProtoMessage() {}
 
 func (x *ApplyRealmResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[62]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5767,7 +6449,7 @@ func (x *ApplyRealmResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyRealmResponse.ProtoReflect.Descriptor instead.
 func (*ApplyRealmResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{62}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ApplyRealmResponse) GetRevision() uint64 {
@@ -5801,7 +6483,7 @@ type RealmHistoryRequest struct {
 
 func (x *RealmHistoryRequest) Reset() {
 	*x = RealmHistoryRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[63]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5813,7 +6495,7 @@ func (x *RealmHistoryRequest) String() string {
 func (*RealmHistoryRequest) ProtoMessage() {}
 
 func (x *RealmHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[63]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5826,7 +6508,7 @@ func (x *RealmHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RealmHistoryRequest.ProtoReflect.Descriptor instead.
 func (*RealmHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{63}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *RealmHistoryRequest) GetBefore() uint64 {
@@ -5853,7 +6535,7 @@ type RealmHistoryResponse struct {
 
 func (x *RealmHistoryResponse) Reset() {
 	*x = RealmHistoryResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[64]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5865,7 +6547,7 @@ func (x *RealmHistoryResponse) String() string {
 func (*RealmHistoryResponse) ProtoMessage() {}
 
 func (x *RealmHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[64]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5878,7 +6560,7 @@ func (x *RealmHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RealmHistoryResponse.ProtoReflect.Descriptor instead.
 func (*RealmHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{64}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *RealmHistoryResponse) GetRevisions() []*RealmRevision {
@@ -5908,7 +6590,7 @@ type RealmRevision struct {
 
 func (x *RealmRevision) Reset() {
 	*x = RealmRevision{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[65]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5920,7 +6602,7 @@ func (x *RealmRevision) String() string {
 func (*RealmRevision) ProtoMessage() {}
 
 func (x *RealmRevision) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[65]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5933,7 +6615,7 @@ func (x *RealmRevision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RealmRevision.ProtoReflect.Descriptor instead.
 func (*RealmRevision) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{65}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *RealmRevision) GetRevision() uint64 {
@@ -5982,7 +6664,7 @@ type LockRealmRequest struct {
 
 func (x *LockRealmRequest) Reset() {
 	*x = LockRealmRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[66]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5994,7 +6676,7 @@ func (x *LockRealmRequest) String() string {
 func (*LockRealmRequest) ProtoMessage() {}
 
 func (x *LockRealmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[66]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6007,7 +6689,7 @@ func (x *LockRealmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockRealmRequest.ProtoReflect.Descriptor instead.
 func (*LockRealmRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{66}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *LockRealmRequest) GetOwner() string {
@@ -6040,7 +6722,7 @@ type LockRealmResponse struct {
 
 func (x *LockRealmResponse) Reset() {
 	*x = LockRealmResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[67]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6052,7 +6734,7 @@ func (x *LockRealmResponse) String() string {
 func (*LockRealmResponse) ProtoMessage() {}
 
 func (x *LockRealmResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[67]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6065,7 +6747,7 @@ func (x *LockRealmResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockRealmResponse.ProtoReflect.Descriptor instead.
 func (*LockRealmResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{67}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *LockRealmResponse) GetLock() *RealmLock {
@@ -6086,7 +6768,7 @@ type RealmLock struct {
 
 func (x *RealmLock) Reset() {
 	*x = RealmLock{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[68]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6098,7 +6780,7 @@ func (x *RealmLock) String() string {
 func (*RealmLock) ProtoMessage() {}
 
 func (x *RealmLock) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[68]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6111,7 +6793,7 @@ func (x *RealmLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RealmLock.ProtoReflect.Descriptor instead.
 func (*RealmLock) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{68}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *RealmLock) GetOwner() string {
@@ -6145,7 +6827,7 @@ type UnlockRealmRequest struct {
 
 func (x *UnlockRealmRequest) Reset() {
 	*x = UnlockRealmRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[69]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6157,7 +6839,7 @@ func (x *UnlockRealmRequest) String() string {
 func (*UnlockRealmRequest) ProtoMessage() {}
 
 func (x *UnlockRealmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[69]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6170,7 +6852,7 @@ func (x *UnlockRealmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockRealmRequest.ProtoReflect.Descriptor instead.
 func (*UnlockRealmRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{69}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *UnlockRealmRequest) GetOwner() string {
@@ -6195,7 +6877,7 @@ type UnlockRealmResponse struct {
 
 func (x *UnlockRealmResponse) Reset() {
 	*x = UnlockRealmResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[70]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6207,7 +6889,7 @@ func (x *UnlockRealmResponse) String() string {
 func (*UnlockRealmResponse) ProtoMessage() {}
 
 func (x *UnlockRealmResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[70]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6220,7 +6902,7 @@ func (x *UnlockRealmResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockRealmResponse.ProtoReflect.Descriptor instead.
 func (*UnlockRealmResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{70}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{78}
 }
 
 type SuspendClusterRequest struct {
@@ -6232,7 +6914,7 @@ type SuspendClusterRequest struct {
 
 func (x *SuspendClusterRequest) Reset() {
 	*x = SuspendClusterRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[71]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6244,7 +6926,7 @@ func (x *SuspendClusterRequest) String() string {
 func (*SuspendClusterRequest) ProtoMessage() {}
 
 func (x *SuspendClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[71]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6257,7 +6939,7 @@ func (x *SuspendClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SuspendClusterRequest.ProtoReflect.Descriptor instead.
 func (*SuspendClusterRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{71}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *SuspendClusterRequest) GetCluster() string {
@@ -6276,7 +6958,7 @@ type SuspendClusterResponse struct {
 
 func (x *SuspendClusterResponse) Reset() {
 	*x = SuspendClusterResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[72]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6288,7 +6970,7 @@ func (x *SuspendClusterResponse) String() string {
 func (*SuspendClusterResponse) ProtoMessage() {}
 
 func (x *SuspendClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[72]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6301,7 +6983,7 @@ func (x *SuspendClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SuspendClusterResponse.ProtoReflect.Descriptor instead.
 func (*SuspendClusterResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{72}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *SuspendClusterResponse) GetRecalled() uint64 {
@@ -6320,7 +7002,7 @@ type ResumeClusterRequest struct {
 
 func (x *ResumeClusterRequest) Reset() {
 	*x = ResumeClusterRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[73]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6332,7 +7014,7 @@ func (x *ResumeClusterRequest) String() string {
 func (*ResumeClusterRequest) ProtoMessage() {}
 
 func (x *ResumeClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[73]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6345,7 +7027,7 @@ func (x *ResumeClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeClusterRequest.ProtoReflect.Descriptor instead.
 func (*ResumeClusterRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{73}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *ResumeClusterRequest) GetCluster() string {
@@ -6363,7 +7045,7 @@ type ResumeClusterResponse struct {
 
 func (x *ResumeClusterResponse) Reset() {
 	*x = ResumeClusterResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[74]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6375,7 +7057,7 @@ func (x *ResumeClusterResponse) String() string {
 func (*ResumeClusterResponse) ProtoMessage() {}
 
 func (x *ResumeClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[74]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6388,7 +7070,7 @@ func (x *ResumeClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeClusterResponse.ProtoReflect.Descriptor instead.
 func (*ResumeClusterResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{74}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{82}
 }
 
 type SetReadOnlyRequest struct {
@@ -6402,7 +7084,7 @@ type SetReadOnlyRequest struct {
 
 func (x *SetReadOnlyRequest) Reset() {
 	*x = SetReadOnlyRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[75]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6414,7 +7096,7 @@ func (x *SetReadOnlyRequest) String() string {
 func (*SetReadOnlyRequest) ProtoMessage() {}
 
 func (x *SetReadOnlyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[75]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6427,7 +7109,7 @@ func (x *SetReadOnlyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReadOnlyRequest.ProtoReflect.Descriptor instead.
 func (*SetReadOnlyRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{75}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *SetReadOnlyRequest) GetCluster() string {
@@ -6461,7 +7143,7 @@ type SetReadOnlyResponse struct {
 
 func (x *SetReadOnlyResponse) Reset() {
 	*x = SetReadOnlyResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[76]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6473,7 +7155,7 @@ func (x *SetReadOnlyResponse) String() string {
 func (*SetReadOnlyResponse) ProtoMessage() {}
 
 func (x *SetReadOnlyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[76]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6486,7 +7168,7 @@ func (x *SetReadOnlyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReadOnlyResponse.ProtoReflect.Descriptor instead.
 func (*SetReadOnlyResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{76}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *SetReadOnlyResponse) GetUntil() string {
@@ -6513,7 +7195,7 @@ type LeadClusterRequest struct {
 
 func (x *LeadClusterRequest) Reset() {
 	*x = LeadClusterRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[77]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6525,7 +7207,7 @@ func (x *LeadClusterRequest) String() string {
 func (*LeadClusterRequest) ProtoMessage() {}
 
 func (x *LeadClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[77]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6538,7 +7220,7 @@ func (x *LeadClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeadClusterRequest.ProtoReflect.Descriptor instead.
 func (*LeadClusterRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{77}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *LeadClusterRequest) GetCluster() string {
@@ -6565,7 +7247,7 @@ type LeadClusterResponse struct {
 
 func (x *LeadClusterResponse) Reset() {
 	*x = LeadClusterResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[78]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6577,7 +7259,7 @@ func (x *LeadClusterResponse) String() string {
 func (*LeadClusterResponse) ProtoMessage() {}
 
 func (x *LeadClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[78]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6590,7 +7272,7 @@ func (x *LeadClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeadClusterResponse.ProtoReflect.Descriptor instead.
 func (*LeadClusterResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{78}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *LeadClusterResponse) GetServer() string {
@@ -6624,7 +7306,7 @@ type SaveClusterRequest struct {
 
 func (x *SaveClusterRequest) Reset() {
 	*x = SaveClusterRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[79]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6636,7 +7318,7 @@ func (x *SaveClusterRequest) String() string {
 func (*SaveClusterRequest) ProtoMessage() {}
 
 func (x *SaveClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[79]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6649,7 +7331,7 @@ func (x *SaveClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveClusterRequest.ProtoReflect.Descriptor instead.
 func (*SaveClusterRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{79}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *SaveClusterRequest) GetCluster() string {
@@ -6713,7 +7395,7 @@ type SaveClusterResponse struct {
 
 func (x *SaveClusterResponse) Reset() {
 	*x = SaveClusterResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[80]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6725,7 +7407,7 @@ func (x *SaveClusterResponse) String() string {
 func (*SaveClusterResponse) ProtoMessage() {}
 
 func (x *SaveClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[80]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6738,7 +7420,7 @@ func (x *SaveClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveClusterResponse.ProtoReflect.Descriptor instead.
 func (*SaveClusterResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{80}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *SaveClusterResponse) GetProgress() *StateProgress {
@@ -6774,7 +7456,7 @@ type StateProgress struct {
 
 func (x *StateProgress) Reset() {
 	*x = StateProgress{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[81]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6786,7 +7468,7 @@ func (x *StateProgress) String() string {
 func (*StateProgress) ProtoMessage() {}
 
 func (x *StateProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[81]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6799,7 +7481,7 @@ func (x *StateProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateProgress.ProtoReflect.Descriptor instead.
 func (*StateProgress) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{81}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *StateProgress) GetBytes() uint64 {
@@ -6838,7 +7520,7 @@ type StateSaved struct {
 
 func (x *StateSaved) Reset() {
 	*x = StateSaved{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[82]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6850,7 +7532,7 @@ func (x *StateSaved) String() string {
 func (*StateSaved) ProtoMessage() {}
 
 func (x *StateSaved) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[82]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6863,7 +7545,7 @@ func (x *StateSaved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateSaved.ProtoReflect.Descriptor instead.
 func (*StateSaved) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{82}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *StateSaved) GetServer() string {
@@ -6927,7 +7609,7 @@ type LoadClusterRequest struct {
 
 func (x *LoadClusterRequest) Reset() {
 	*x = LoadClusterRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[83]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6939,7 +7621,7 @@ func (x *LoadClusterRequest) String() string {
 func (*LoadClusterRequest) ProtoMessage() {}
 
 func (x *LoadClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[83]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6952,7 +7634,7 @@ func (x *LoadClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadClusterRequest.ProtoReflect.Descriptor instead.
 func (*LoadClusterRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{83}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *LoadClusterRequest) GetOpen() *LoadOpen {
@@ -6990,7 +7672,7 @@ type LoadOpen struct {
 
 func (x *LoadOpen) Reset() {
 	*x = LoadOpen{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[84]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7002,7 +7684,7 @@ func (x *LoadOpen) String() string {
 func (*LoadOpen) ProtoMessage() {}
 
 func (x *LoadOpen) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[84]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7015,7 +7697,7 @@ func (x *LoadOpen) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadOpen.ProtoReflect.Descriptor instead.
 func (*LoadOpen) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{84}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *LoadOpen) GetCluster() string {
@@ -7072,7 +7754,7 @@ type LoadClusterResponse struct {
 
 func (x *LoadClusterResponse) Reset() {
 	*x = LoadClusterResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[85]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7084,7 +7766,7 @@ func (x *LoadClusterResponse) String() string {
 func (*LoadClusterResponse) ProtoMessage() {}
 
 func (x *LoadClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[85]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7097,7 +7779,7 @@ func (x *LoadClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadClusterResponse.ProtoReflect.Descriptor instead.
 func (*LoadClusterResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{85}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *LoadClusterResponse) GetProgress() *StateProgress {
@@ -7131,7 +7813,7 @@ type LoadVerified struct {
 
 func (x *LoadVerified) Reset() {
 	*x = LoadVerified{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[86]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7143,7 +7825,7 @@ func (x *LoadVerified) String() string {
 func (*LoadVerified) ProtoMessage() {}
 
 func (x *LoadVerified) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[86]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7156,7 +7838,7 @@ func (x *LoadVerified) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadVerified.ProtoReflect.Descriptor instead.
 func (*LoadVerified) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{86}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *LoadVerified) GetLoad() uint64 {
@@ -7187,7 +7869,7 @@ type StateLoaded struct {
 
 func (x *StateLoaded) Reset() {
 	*x = StateLoaded{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[87]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7199,7 +7881,7 @@ func (x *StateLoaded) String() string {
 func (*StateLoaded) ProtoMessage() {}
 
 func (x *StateLoaded) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[87]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7212,7 +7894,7 @@ func (x *StateLoaded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateLoaded.ProtoReflect.Descriptor instead.
 func (*StateLoaded) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{87}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *StateLoaded) GetStateHash() string {
@@ -7270,7 +7952,7 @@ type StoreLoaded struct {
 
 func (x *StoreLoaded) Reset() {
 	*x = StoreLoaded{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[88]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7282,7 +7964,7 @@ func (x *StoreLoaded) String() string {
 func (*StoreLoaded) ProtoMessage() {}
 
 func (x *StoreLoaded) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[88]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7295,7 +7977,7 @@ func (x *StoreLoaded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreLoaded.ProtoReflect.Descriptor instead.
 func (*StoreLoaded) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{88}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *StoreLoaded) GetName() string {
@@ -7342,7 +8024,7 @@ type ReadStateRequest struct {
 
 func (x *ReadStateRequest) Reset() {
 	*x = ReadStateRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[89]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7354,7 +8036,7 @@ func (x *ReadStateRequest) String() string {
 func (*ReadStateRequest) ProtoMessage() {}
 
 func (x *ReadStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[89]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7367,7 +8049,7 @@ func (x *ReadStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadStateRequest.ProtoReflect.Descriptor instead.
 func (*ReadStateRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{89}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *ReadStateRequest) GetName() string {
@@ -7386,7 +8068,7 @@ type ReadStateResponse struct {
 
 func (x *ReadStateResponse) Reset() {
 	*x = ReadStateResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[90]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7398,7 +8080,7 @@ func (x *ReadStateResponse) String() string {
 func (*ReadStateResponse) ProtoMessage() {}
 
 func (x *ReadStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[90]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7411,7 +8093,7 @@ func (x *ReadStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadStateResponse.ProtoReflect.Descriptor instead.
 func (*ReadStateResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{90}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *ReadStateResponse) GetChunk() []byte {
@@ -7430,7 +8112,7 @@ type MarkLoadedRequest struct {
 
 func (x *MarkLoadedRequest) Reset() {
 	*x = MarkLoadedRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[91]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7442,7 +8124,7 @@ func (x *MarkLoadedRequest) String() string {
 func (*MarkLoadedRequest) ProtoMessage() {}
 
 func (x *MarkLoadedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[91]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7455,7 +8137,7 @@ func (x *MarkLoadedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkLoadedRequest.ProtoReflect.Descriptor instead.
 func (*MarkLoadedRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{91}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *MarkLoadedRequest) GetName() string {
@@ -7474,7 +8156,7 @@ type MarkLoadedResponse struct {
 
 func (x *MarkLoadedResponse) Reset() {
 	*x = MarkLoadedResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[92]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7486,7 +8168,7 @@ func (x *MarkLoadedResponse) String() string {
 func (*MarkLoadedResponse) ProtoMessage() {}
 
 func (x *MarkLoadedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[92]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7499,7 +8181,7 @@ func (x *MarkLoadedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkLoadedResponse.ProtoReflect.Descriptor instead.
 func (*MarkLoadedResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{92}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *MarkLoadedResponse) GetName() string {
@@ -7518,7 +8200,7 @@ type DiscardStateRequest struct {
 
 func (x *DiscardStateRequest) Reset() {
 	*x = DiscardStateRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[93]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7530,7 +8212,7 @@ func (x *DiscardStateRequest) String() string {
 func (*DiscardStateRequest) ProtoMessage() {}
 
 func (x *DiscardStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[93]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7543,7 +8225,7 @@ func (x *DiscardStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardStateRequest.ProtoReflect.Descriptor instead.
 func (*DiscardStateRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{93}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *DiscardStateRequest) GetName() string {
@@ -7561,7 +8243,7 @@ type DiscardStateResponse struct {
 
 func (x *DiscardStateResponse) Reset() {
 	*x = DiscardStateResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[94]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7573,7 +8255,7 @@ func (x *DiscardStateResponse) String() string {
 func (*DiscardStateResponse) ProtoMessage() {}
 
 func (x *DiscardStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[94]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7586,7 +8268,7 @@ func (x *DiscardStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardStateResponse.ProtoReflect.Descriptor instead.
 func (*DiscardStateResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{94}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{102}
 }
 
 type ForceQuorumRequest struct {
@@ -7600,7 +8282,7 @@ type ForceQuorumRequest struct {
 
 func (x *ForceQuorumRequest) Reset() {
 	*x = ForceQuorumRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[95]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7612,7 +8294,7 @@ func (x *ForceQuorumRequest) String() string {
 func (*ForceQuorumRequest) ProtoMessage() {}
 
 func (x *ForceQuorumRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[95]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7625,7 +8307,7 @@ func (x *ForceQuorumRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceQuorumRequest.ProtoReflect.Descriptor instead.
 func (*ForceQuorumRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{95}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *ForceQuorumRequest) GetCluster() string {
@@ -7660,7 +8342,7 @@ type ForceQuorumResponse struct {
 
 func (x *ForceQuorumResponse) Reset() {
 	*x = ForceQuorumResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[96]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7672,7 +8354,7 @@ func (x *ForceQuorumResponse) String() string {
 func (*ForceQuorumResponse) ProtoMessage() {}
 
 func (x *ForceQuorumResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[96]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7685,7 +8367,7 @@ func (x *ForceQuorumResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceQuorumResponse.ProtoReflect.Descriptor instead.
 func (*ForceQuorumResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{96}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *ForceQuorumResponse) GetMembers() []*QuorumMember {
@@ -7722,7 +8404,7 @@ type QuorumMember struct {
 
 func (x *QuorumMember) Reset() {
 	*x = QuorumMember{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[97]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7734,7 +8416,7 @@ func (x *QuorumMember) String() string {
 func (*QuorumMember) ProtoMessage() {}
 
 func (x *QuorumMember) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[97]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7747,7 +8429,7 @@ func (x *QuorumMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuorumMember.ProtoReflect.Descriptor instead.
 func (*QuorumMember) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{97}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *QuorumMember) GetName() string {
@@ -7795,7 +8477,7 @@ type ListStoresRequest struct {
 
 func (x *ListStoresRequest) Reset() {
 	*x = ListStoresRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[98]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7807,7 +8489,7 @@ func (x *ListStoresRequest) String() string {
 func (*ListStoresRequest) ProtoMessage() {}
 
 func (x *ListStoresRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[98]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7820,7 +8502,7 @@ func (x *ListStoresRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStoresRequest.ProtoReflect.Descriptor instead.
 func (*ListStoresRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{98}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *ListStoresRequest) GetCluster() string {
@@ -7847,7 +8529,7 @@ type ListStoresResponse struct {
 
 func (x *ListStoresResponse) Reset() {
 	*x = ListStoresResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[99]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7859,7 +8541,7 @@ func (x *ListStoresResponse) String() string {
 func (*ListStoresResponse) ProtoMessage() {}
 
 func (x *ListStoresResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[99]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7872,7 +8554,7 @@ func (x *ListStoresResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStoresResponse.ProtoReflect.Descriptor instead.
 func (*ListStoresResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{99}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *ListStoresResponse) GetClusters() []string {
@@ -7915,7 +8597,7 @@ type StoreInfo struct {
 
 func (x *StoreInfo) Reset() {
 	*x = StoreInfo{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[100]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7927,7 +8609,7 @@ func (x *StoreInfo) String() string {
 func (*StoreInfo) ProtoMessage() {}
 
 func (x *StoreInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[100]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7940,7 +8622,7 @@ func (x *StoreInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreInfo.ProtoReflect.Descriptor instead.
 func (*StoreInfo) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{100}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *StoreInfo) GetCluster() string {
@@ -8083,7 +8765,7 @@ type ListDurablesRequest struct {
 
 func (x *ListDurablesRequest) Reset() {
 	*x = ListDurablesRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[101]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8095,7 +8777,7 @@ func (x *ListDurablesRequest) String() string {
 func (*ListDurablesRequest) ProtoMessage() {}
 
 func (x *ListDurablesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[101]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8108,7 +8790,7 @@ func (x *ListDurablesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDurablesRequest.ProtoReflect.Descriptor instead.
 func (*ListDurablesRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{101}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *ListDurablesRequest) GetCluster() string {
@@ -8164,7 +8846,7 @@ type ListDurablesResponse struct {
 
 func (x *ListDurablesResponse) Reset() {
 	*x = ListDurablesResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[102]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8176,7 +8858,7 @@ func (x *ListDurablesResponse) String() string {
 func (*ListDurablesResponse) ProtoMessage() {}
 
 func (x *ListDurablesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[102]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8189,7 +8871,7 @@ func (x *ListDurablesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDurablesResponse.ProtoReflect.Descriptor instead.
 func (*ListDurablesResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{102}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *ListDurablesResponse) GetDurables() []*DurableInfo {
@@ -8244,7 +8926,7 @@ type DurableInfo struct {
 
 func (x *DurableInfo) Reset() {
 	*x = DurableInfo{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[103]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8256,7 +8938,7 @@ func (x *DurableInfo) String() string {
 func (*DurableInfo) ProtoMessage() {}
 
 func (x *DurableInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[103]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8269,7 +8951,7 @@ func (x *DurableInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DurableInfo.ProtoReflect.Descriptor instead.
 func (*DurableInfo) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{103}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *DurableInfo) GetCluster() string {
@@ -8441,7 +9123,7 @@ type SubscriberInfo struct {
 
 func (x *SubscriberInfo) Reset() {
 	*x = SubscriberInfo{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[104]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8453,7 +9135,7 @@ func (x *SubscriberInfo) String() string {
 func (*SubscriberInfo) ProtoMessage() {}
 
 func (x *SubscriberInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[104]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8466,7 +9148,7 @@ func (x *SubscriberInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscriberInfo.ProtoReflect.Descriptor instead.
 func (*SubscriberInfo) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{104}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *SubscriberInfo) GetProcess() uint64 {
@@ -8522,7 +9204,7 @@ type DeleteDurableRequest struct {
 
 func (x *DeleteDurableRequest) Reset() {
 	*x = DeleteDurableRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[105]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8534,7 +9216,7 @@ func (x *DeleteDurableRequest) String() string {
 func (*DeleteDurableRequest) ProtoMessage() {}
 
 func (x *DeleteDurableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[105]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8547,7 +9229,7 @@ func (x *DeleteDurableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteDurableRequest.ProtoReflect.Descriptor instead.
 func (*DeleteDurableRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{105}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *DeleteDurableRequest) GetCluster() string {
@@ -8579,7 +9261,7 @@ type DeleteDurableResponse struct {
 
 func (x *DeleteDurableResponse) Reset() {
 	*x = DeleteDurableResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[106]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8591,7 +9273,7 @@ func (x *DeleteDurableResponse) String() string {
 func (*DeleteDurableResponse) ProtoMessage() {}
 
 func (x *DeleteDurableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[106]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8604,7 +9286,7 @@ func (x *DeleteDurableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteDurableResponse.ProtoReflect.Descriptor instead.
 func (*DeleteDurableResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{106}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{114}
 }
 
 type PurgeRequest struct {
@@ -8619,7 +9301,7 @@ type PurgeRequest struct {
 
 func (x *PurgeRequest) Reset() {
 	*x = PurgeRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[107]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8631,7 +9313,7 @@ func (x *PurgeRequest) String() string {
 func (*PurgeRequest) ProtoMessage() {}
 
 func (x *PurgeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[107]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8644,7 +9326,7 @@ func (x *PurgeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeRequest.ProtoReflect.Descriptor instead.
 func (*PurgeRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{107}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *PurgeRequest) GetCluster() string {
@@ -8684,7 +9366,7 @@ type PurgeResponse struct {
 
 func (x *PurgeResponse) Reset() {
 	*x = PurgeResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[108]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8696,7 +9378,7 @@ func (x *PurgeResponse) String() string {
 func (*PurgeResponse) ProtoMessage() {}
 
 func (x *PurgeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[108]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8709,7 +9391,7 @@ func (x *PurgeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeResponse.ProtoReflect.Descriptor instead.
 func (*PurgeResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{108}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *PurgeResponse) GetMessages() uint64 {
@@ -8732,7 +9414,7 @@ type PurgeMessagesRequest struct {
 
 func (x *PurgeMessagesRequest) Reset() {
 	*x = PurgeMessagesRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[109]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8744,7 +9426,7 @@ func (x *PurgeMessagesRequest) String() string {
 func (*PurgeMessagesRequest) ProtoMessage() {}
 
 func (x *PurgeMessagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[109]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8757,7 +9439,7 @@ func (x *PurgeMessagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeMessagesRequest.ProtoReflect.Descriptor instead.
 func (*PurgeMessagesRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{109}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *PurgeMessagesRequest) GetStore() string {
@@ -8805,7 +9487,7 @@ type PurgeMessagesResponse struct {
 
 func (x *PurgeMessagesResponse) Reset() {
 	*x = PurgeMessagesResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[110]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8817,7 +9499,7 @@ func (x *PurgeMessagesResponse) String() string {
 func (*PurgeMessagesResponse) ProtoMessage() {}
 
 func (x *PurgeMessagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[110]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8830,7 +9512,7 @@ func (x *PurgeMessagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeMessagesResponse.ProtoReflect.Descriptor instead.
 func (*PurgeMessagesResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{110}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *PurgeMessagesResponse) GetMessages() uint64 {
@@ -8859,7 +9541,7 @@ type PauseDurableRequest struct {
 
 func (x *PauseDurableRequest) Reset() {
 	*x = PauseDurableRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[111]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8871,7 +9553,7 @@ func (x *PauseDurableRequest) String() string {
 func (*PauseDurableRequest) ProtoMessage() {}
 
 func (x *PauseDurableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[111]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8884,7 +9566,7 @@ func (x *PauseDurableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseDurableRequest.ProtoReflect.Descriptor instead.
 func (*PauseDurableRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{111}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *PauseDurableRequest) GetCluster() string {
@@ -8923,7 +9605,7 @@ type PauseDurableResponse struct {
 
 func (x *PauseDurableResponse) Reset() {
 	*x = PauseDurableResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[112]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8935,7 +9617,7 @@ func (x *PauseDurableResponse) String() string {
 func (*PauseDurableResponse) ProtoMessage() {}
 
 func (x *PauseDurableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[112]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8948,7 +9630,7 @@ func (x *PauseDurableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseDurableResponse.ProtoReflect.Descriptor instead.
 func (*PauseDurableResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{112}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{120}
 }
 
 type RewindDurableRequest struct {
@@ -8963,7 +9645,7 @@ type RewindDurableRequest struct {
 
 func (x *RewindDurableRequest) Reset() {
 	*x = RewindDurableRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[113]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8975,7 +9657,7 @@ func (x *RewindDurableRequest) String() string {
 func (*RewindDurableRequest) ProtoMessage() {}
 
 func (x *RewindDurableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[113]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8988,7 +9670,7 @@ func (x *RewindDurableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RewindDurableRequest.ProtoReflect.Descriptor instead.
 func (*RewindDurableRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{113}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *RewindDurableRequest) GetCluster() string {
@@ -9028,7 +9710,7 @@ type RewindDurableResponse struct {
 
 func (x *RewindDurableResponse) Reset() {
 	*x = RewindDurableResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[114]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9040,7 +9722,7 @@ func (x *RewindDurableResponse) String() string {
 func (*RewindDurableResponse) ProtoMessage() {}
 
 func (x *RewindDurableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[114]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9053,7 +9735,7 @@ func (x *RewindDurableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RewindDurableResponse.ProtoReflect.Descriptor instead.
 func (*RewindDurableResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{114}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *RewindDurableResponse) GetFromId() uint64 {
@@ -9078,7 +9760,7 @@ type UnsubscribeRequest struct {
 
 func (x *UnsubscribeRequest) Reset() {
 	*x = UnsubscribeRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[115]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9090,7 +9772,7 @@ func (x *UnsubscribeRequest) String() string {
 func (*UnsubscribeRequest) ProtoMessage() {}
 
 func (x *UnsubscribeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[115]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9103,7 +9785,7 @@ func (x *UnsubscribeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsubscribeRequest.ProtoReflect.Descriptor instead.
 func (*UnsubscribeRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{115}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *UnsubscribeRequest) GetEndpoint() string {
@@ -9163,7 +9845,7 @@ type UnsubscribeResponse struct {
 
 func (x *UnsubscribeResponse) Reset() {
 	*x = UnsubscribeResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[116]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9175,7 +9857,7 @@ func (x *UnsubscribeResponse) String() string {
 func (*UnsubscribeResponse) ProtoMessage() {}
 
 func (x *UnsubscribeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[116]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9188,7 +9870,7 @@ func (x *UnsubscribeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsubscribeResponse.ProtoReflect.Descriptor instead.
 func (*UnsubscribeResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{116}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{124}
 }
 
 type EnsureEndpointRequest struct {
@@ -9208,7 +9890,7 @@ type EnsureEndpointRequest struct {
 
 func (x *EnsureEndpointRequest) Reset() {
 	*x = EnsureEndpointRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[117]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9220,7 +9902,7 @@ func (x *EnsureEndpointRequest) String() string {
 func (*EnsureEndpointRequest) ProtoMessage() {}
 
 func (x *EnsureEndpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[117]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9233,7 +9915,7 @@ func (x *EnsureEndpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnsureEndpointRequest.ProtoReflect.Descriptor instead.
 func (*EnsureEndpointRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{117}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *EnsureEndpointRequest) GetName() string {
@@ -9310,7 +9992,7 @@ type EnsureEndpointResponse struct {
 
 func (x *EnsureEndpointResponse) Reset() {
 	*x = EnsureEndpointResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[118]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9322,7 +10004,7 @@ func (x *EnsureEndpointResponse) String() string {
 func (*EnsureEndpointResponse) ProtoMessage() {}
 
 func (x *EnsureEndpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[118]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9335,7 +10017,7 @@ func (x *EnsureEndpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnsureEndpointResponse.ProtoReflect.Descriptor instead.
 func (*EnsureEndpointResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{118}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *EnsureEndpointResponse) GetRevision() uint64 {
@@ -9367,7 +10049,7 @@ type ListClientsRequest struct {
 
 func (x *ListClientsRequest) Reset() {
 	*x = ListClientsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[119]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9379,7 +10061,7 @@ func (x *ListClientsRequest) String() string {
 func (*ListClientsRequest) ProtoMessage() {}
 
 func (x *ListClientsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[119]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9392,7 +10074,7 @@ func (x *ListClientsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListClientsRequest.ProtoReflect.Descriptor instead.
 func (*ListClientsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{119}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{127}
 }
 
 type ListClientsResponse struct {
@@ -9406,7 +10088,7 @@ type ListClientsResponse struct {
 
 func (x *ListClientsResponse) Reset() {
 	*x = ListClientsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[120]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9418,7 +10100,7 @@ func (x *ListClientsResponse) String() string {
 func (*ListClientsResponse) ProtoMessage() {}
 
 func (x *ListClientsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[120]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9431,7 +10113,7 @@ func (x *ListClientsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListClientsResponse.ProtoReflect.Descriptor instead.
 func (*ListClientsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{120}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *ListClientsResponse) GetServer() string {
@@ -9469,7 +10151,7 @@ type ClientInfo struct {
 
 func (x *ClientInfo) Reset() {
 	*x = ClientInfo{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[121]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9481,7 +10163,7 @@ func (x *ClientInfo) String() string {
 func (*ClientInfo) ProtoMessage() {}
 
 func (x *ClientInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[121]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9494,7 +10176,7 @@ func (x *ClientInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientInfo.ProtoReflect.Descriptor instead.
 func (*ClientInfo) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{121}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *ClientInfo) GetProcess() uint64 {
@@ -9553,7 +10235,7 @@ type ClientStream struct {
 
 func (x *ClientStream) Reset() {
 	*x = ClientStream{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[122]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9565,7 +10247,7 @@ func (x *ClientStream) String() string {
 func (*ClientStream) ProtoMessage() {}
 
 func (x *ClientStream) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[122]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9578,7 +10260,7 @@ func (x *ClientStream) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientStream.ProtoReflect.Descriptor instead.
 func (*ClientStream) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{122}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *ClientStream) GetWhat() string {
@@ -9633,7 +10315,7 @@ type DisconnectClientRequest struct {
 
 func (x *DisconnectClientRequest) Reset() {
 	*x = DisconnectClientRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[123]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9645,7 +10327,7 @@ func (x *DisconnectClientRequest) String() string {
 func (*DisconnectClientRequest) ProtoMessage() {}
 
 func (x *DisconnectClientRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[123]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9658,7 +10340,7 @@ func (x *DisconnectClientRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectClientRequest.ProtoReflect.Descriptor instead.
 func (*DisconnectClientRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{123}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *DisconnectClientRequest) GetClient() string {
@@ -9684,7 +10366,7 @@ type DisconnectClientResponse struct {
 
 func (x *DisconnectClientResponse) Reset() {
 	*x = DisconnectClientResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[124]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9696,7 +10378,7 @@ func (x *DisconnectClientResponse) String() string {
 func (*DisconnectClientResponse) ProtoMessage() {}
 
 func (x *DisconnectClientResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[124]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9709,7 +10391,7 @@ func (x *DisconnectClientResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectClientResponse.ProtoReflect.Descriptor instead.
 func (*DisconnectClientResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{124}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *DisconnectClientResponse) GetStreams() uint64 {
@@ -9727,7 +10409,7 @@ type CoreServersRequest struct {
 
 func (x *CoreServersRequest) Reset() {
 	*x = CoreServersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[125]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9739,7 +10421,7 @@ func (x *CoreServersRequest) String() string {
 func (*CoreServersRequest) ProtoMessage() {}
 
 func (x *CoreServersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[125]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9752,7 +10434,7 @@ func (x *CoreServersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoreServersRequest.ProtoReflect.Descriptor instead.
 func (*CoreServersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{125}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{133}
 }
 
 type CoreServersResponse struct {
@@ -9766,7 +10448,7 @@ type CoreServersResponse struct {
 
 func (x *CoreServersResponse) Reset() {
 	*x = CoreServersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[126]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9778,7 +10460,7 @@ func (x *CoreServersResponse) String() string {
 func (*CoreServersResponse) ProtoMessage() {}
 
 func (x *CoreServersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[126]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9791,7 +10473,7 @@ func (x *CoreServersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoreServersResponse.ProtoReflect.Descriptor instead.
 func (*CoreServersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{126}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *CoreServersResponse) GetRevision() uint64 {
@@ -9827,7 +10509,7 @@ type CoreServer struct {
 
 func (x *CoreServer) Reset() {
 	*x = CoreServer{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[127]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9839,7 +10521,7 @@ func (x *CoreServer) String() string {
 func (*CoreServer) ProtoMessage() {}
 
 func (x *CoreServer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[127]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9852,7 +10534,7 @@ func (x *CoreServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoreServer.ProtoReflect.Descriptor instead.
 func (*CoreServer) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{127}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *CoreServer) GetName() string {
@@ -9894,7 +10576,7 @@ type ChangeCoreServersRequest struct {
 
 func (x *ChangeCoreServersRequest) Reset() {
 	*x = ChangeCoreServersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[128]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9906,7 +10588,7 @@ func (x *ChangeCoreServersRequest) String() string {
 func (*ChangeCoreServersRequest) ProtoMessage() {}
 
 func (x *ChangeCoreServersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[128]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9919,7 +10601,7 @@ func (x *ChangeCoreServersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeCoreServersRequest.ProtoReflect.Descriptor instead.
 func (*ChangeCoreServersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{128}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *ChangeCoreServersRequest) GetServers() []string {
@@ -9952,7 +10634,7 @@ type ChangeCoreServersResponse struct {
 
 func (x *ChangeCoreServersResponse) Reset() {
 	*x = ChangeCoreServersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[129]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9964,7 +10646,7 @@ func (x *ChangeCoreServersResponse) String() string {
 func (*ChangeCoreServersResponse) ProtoMessage() {}
 
 func (x *ChangeCoreServersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[129]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9977,7 +10659,7 @@ func (x *ChangeCoreServersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeCoreServersResponse.ProtoReflect.Descriptor instead.
 func (*ChangeCoreServersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{129}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *ChangeCoreServersResponse) GetRevision() uint64 {
@@ -9998,7 +10680,7 @@ type RemoveServerRequest struct {
 
 func (x *RemoveServerRequest) Reset() {
 	*x = RemoveServerRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[130]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10010,7 +10692,7 @@ func (x *RemoveServerRequest) String() string {
 func (*RemoveServerRequest) ProtoMessage() {}
 
 func (x *RemoveServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[130]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10023,7 +10705,7 @@ func (x *RemoveServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServerRequest.ProtoReflect.Descriptor instead.
 func (*RemoveServerRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{130}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *RemoveServerRequest) GetServer() string {
@@ -10056,7 +10738,7 @@ type RemoveServerResponse struct {
 
 func (x *RemoveServerResponse) Reset() {
 	*x = RemoveServerResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[131]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10068,7 +10750,7 @@ func (x *RemoveServerResponse) String() string {
 func (*RemoveServerResponse) ProtoMessage() {}
 
 func (x *RemoveServerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[131]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10081,7 +10763,7 @@ func (x *RemoveServerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServerResponse.ProtoReflect.Descriptor instead.
 func (*RemoveServerResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{131}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *RemoveServerResponse) GetRemoved() bool {
@@ -10100,7 +10782,7 @@ type RaiseLevelRequest struct {
 
 func (x *RaiseLevelRequest) Reset() {
 	*x = RaiseLevelRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[132]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10112,7 +10794,7 @@ func (x *RaiseLevelRequest) String() string {
 func (*RaiseLevelRequest) ProtoMessage() {}
 
 func (x *RaiseLevelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[132]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10125,7 +10807,7 @@ func (x *RaiseLevelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseLevelRequest.ProtoReflect.Descriptor instead.
 func (*RaiseLevelRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{132}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *RaiseLevelRequest) GetCluster() string {
@@ -10145,7 +10827,7 @@ type RaiseLevelResponse struct {
 
 func (x *RaiseLevelResponse) Reset() {
 	*x = RaiseLevelResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[133]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10157,7 +10839,7 @@ func (x *RaiseLevelResponse) String() string {
 func (*RaiseLevelResponse) ProtoMessage() {}
 
 func (x *RaiseLevelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[133]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10170,7 +10852,7 @@ func (x *RaiseLevelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseLevelResponse.ProtoReflect.Descriptor instead.
 func (*RaiseLevelResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{133}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *RaiseLevelResponse) GetBefore() uint32 {
@@ -10199,7 +10881,7 @@ type PutUserRequest struct {
 
 func (x *PutUserRequest) Reset() {
 	*x = PutUserRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[134]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10211,7 +10893,7 @@ func (x *PutUserRequest) String() string {
 func (*PutUserRequest) ProtoMessage() {}
 
 func (x *PutUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[134]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10224,7 +10906,7 @@ func (x *PutUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutUserRequest.ProtoReflect.Descriptor instead.
 func (*PutUserRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{134}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *PutUserRequest) GetName() string {
@@ -10264,7 +10946,7 @@ type PutUserResponse struct {
 
 func (x *PutUserResponse) Reset() {
 	*x = PutUserResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[135]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10276,7 +10958,7 @@ func (x *PutUserResponse) String() string {
 func (*PutUserResponse) ProtoMessage() {}
 
 func (x *PutUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[135]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10289,7 +10971,7 @@ func (x *PutUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutUserResponse.ProtoReflect.Descriptor instead.
 func (*PutUserResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{135}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *PutUserResponse) GetDefined() bool {
@@ -10308,7 +10990,7 @@ type RemoveUserRequest struct {
 
 func (x *RemoveUserRequest) Reset() {
 	*x = RemoveUserRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[136]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10320,7 +11002,7 @@ func (x *RemoveUserRequest) String() string {
 func (*RemoveUserRequest) ProtoMessage() {}
 
 func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[136]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10333,7 +11015,7 @@ func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserRequest.ProtoReflect.Descriptor instead.
 func (*RemoveUserRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{136}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *RemoveUserRequest) GetName() string {
@@ -10351,7 +11033,7 @@ type RemoveUserResponse struct {
 
 func (x *RemoveUserResponse) Reset() {
 	*x = RemoveUserResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[137]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10363,7 +11045,7 @@ func (x *RemoveUserResponse) String() string {
 func (*RemoveUserResponse) ProtoMessage() {}
 
 func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[137]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10376,7 +11058,7 @@ func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserResponse.ProtoReflect.Descriptor instead.
 func (*RemoveUserResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{137}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{145}
 }
 
 type ListUsersRequest struct {
@@ -10387,7 +11069,7 @@ type ListUsersRequest struct {
 
 func (x *ListUsersRequest) Reset() {
 	*x = ListUsersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10399,7 +11081,7 @@ func (x *ListUsersRequest) String() string {
 func (*ListUsersRequest) ProtoMessage() {}
 
 func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10412,7 +11094,7 @@ func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersRequest.ProtoReflect.Descriptor instead.
 func (*ListUsersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{138}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{146}
 }
 
 type ListUsersResponse struct {
@@ -10425,7 +11107,7 @@ type ListUsersResponse struct {
 
 func (x *ListUsersResponse) Reset() {
 	*x = ListUsersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10437,7 +11119,7 @@ func (x *ListUsersResponse) String() string {
 func (*ListUsersResponse) ProtoMessage() {}
 
 func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10450,7 +11132,7 @@ func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersResponse.ProtoReflect.Descriptor instead.
 func (*ListUsersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{139}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *ListUsersResponse) GetUsers() []*User {
@@ -10478,7 +11160,7 @@ type User struct {
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10490,7 +11172,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10503,7 +11185,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{140}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *User) GetName() string {
@@ -10535,7 +11217,7 @@ type ExportUsersRequest struct {
 
 func (x *ExportUsersRequest) Reset() {
 	*x = ExportUsersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10547,7 +11229,7 @@ func (x *ExportUsersRequest) String() string {
 func (*ExportUsersRequest) ProtoMessage() {}
 
 func (x *ExportUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10560,7 +11242,7 @@ func (x *ExportUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportUsersRequest.ProtoReflect.Descriptor instead.
 func (*ExportUsersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{141}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{149}
 }
 
 type ExportUsersResponse struct {
@@ -10572,7 +11254,7 @@ type ExportUsersResponse struct {
 
 func (x *ExportUsersResponse) Reset() {
 	*x = ExportUsersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10584,7 +11266,7 @@ func (x *ExportUsersResponse) String() string {
 func (*ExportUsersResponse) ProtoMessage() {}
 
 func (x *ExportUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10597,7 +11279,7 @@ func (x *ExportUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportUsersResponse.ProtoReflect.Descriptor instead.
 func (*ExportUsersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{142}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *ExportUsersResponse) GetUsers() []*UserHash {
@@ -10617,7 +11299,7 @@ type UserHash struct {
 
 func (x *UserHash) Reset() {
 	*x = UserHash{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10629,7 +11311,7 @@ func (x *UserHash) String() string {
 func (*UserHash) ProtoMessage() {}
 
 func (x *UserHash) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10642,7 +11324,7 @@ func (x *UserHash) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserHash.ProtoReflect.Descriptor instead.
 func (*UserHash) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{143}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *UserHash) GetName() string {
@@ -10668,7 +11350,7 @@ type StopServerRequest struct {
 
 func (x *StopServerRequest) Reset() {
 	*x = StopServerRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10680,7 +11362,7 @@ func (x *StopServerRequest) String() string {
 func (*StopServerRequest) ProtoMessage() {}
 
 func (x *StopServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10693,7 +11375,7 @@ func (x *StopServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopServerRequest.ProtoReflect.Descriptor instead.
 func (*StopServerRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{144}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *StopServerRequest) GetServer() string {
@@ -10711,7 +11393,7 @@ type StopServerResponse struct {
 
 func (x *StopServerResponse) Reset() {
 	*x = StopServerResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10723,7 +11405,7 @@ func (x *StopServerResponse) String() string {
 func (*StopServerResponse) ProtoMessage() {}
 
 func (x *StopServerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10736,7 +11418,7 @@ func (x *StopServerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopServerResponse.ProtoReflect.Descriptor instead.
 func (*StopServerResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{145}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{153}
 }
 
 type StatusRequest struct {
@@ -10750,7 +11432,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10762,7 +11444,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10775,7 +11457,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{146}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *StatusRequest) GetProcessOnly() bool {
@@ -10822,7 +11504,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10834,7 +11516,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10847,7 +11529,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{147}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *StatusResponse) GetRealm() string {
@@ -10966,7 +11648,7 @@ type ReadOnly struct {
 
 func (x *ReadOnly) Reset() {
 	*x = ReadOnly{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10978,7 +11660,7 @@ func (x *ReadOnly) String() string {
 func (*ReadOnly) ProtoMessage() {}
 
 func (x *ReadOnly) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10991,7 +11673,7 @@ func (x *ReadOnly) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOnly.ProtoReflect.Descriptor instead.
 func (*ReadOnly) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{148}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *ReadOnly) GetUntil() string {
@@ -11028,7 +11710,7 @@ type ProcessStatus struct {
 
 func (x *ProcessStatus) Reset() {
 	*x = ProcessStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11040,7 +11722,7 @@ func (x *ProcessStatus) String() string {
 func (*ProcessStatus) ProtoMessage() {}
 
 func (x *ProcessStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11053,7 +11735,7 @@ func (x *ProcessStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessStatus.ProtoReflect.Descriptor instead.
 func (*ProcessStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{149}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *ProcessStatus) GetIncarnation() uint64 {
@@ -11150,7 +11832,7 @@ type ServerStatus struct {
 
 func (x *ServerStatus) Reset() {
 	*x = ServerStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11162,7 +11844,7 @@ func (x *ServerStatus) String() string {
 func (*ServerStatus) ProtoMessage() {}
 
 func (x *ServerStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11175,7 +11857,7 @@ func (x *ServerStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServerStatus.ProtoReflect.Descriptor instead.
 func (*ServerStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{150}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *ServerStatus) GetId() uint64 {
@@ -11266,7 +11948,7 @@ type ClusterStatus struct {
 
 func (x *ClusterStatus) Reset() {
 	*x = ClusterStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11278,7 +11960,7 @@ func (x *ClusterStatus) String() string {
 func (*ClusterStatus) ProtoMessage() {}
 
 func (x *ClusterStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11291,7 +11973,7 @@ func (x *ClusterStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatus.ProtoReflect.Descriptor instead.
 func (*ClusterStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{151}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *ClusterStatus) GetId() uint64 {
@@ -11427,7 +12109,7 @@ type OldState struct {
 
 func (x *OldState) Reset() {
 	*x = OldState{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11439,7 +12121,7 @@ func (x *OldState) String() string {
 func (*OldState) ProtoMessage() {}
 
 func (x *OldState) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11452,7 +12134,7 @@ func (x *OldState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OldState.ProtoReflect.Descriptor instead.
 func (*OldState) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{152}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *OldState) GetFile() string {
@@ -11519,7 +12201,7 @@ type ServiceStatus struct {
 
 func (x *ServiceStatus) Reset() {
 	*x = ServiceStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11531,7 +12213,7 @@ func (x *ServiceStatus) String() string {
 func (*ServiceStatus) ProtoMessage() {}
 
 func (x *ServiceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11544,7 +12226,7 @@ func (x *ServiceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceStatus.ProtoReflect.Descriptor instead.
 func (*ServiceStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{153}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *ServiceStatus) GetName() string {
@@ -11663,7 +12345,7 @@ type StoreStatus struct {
 
 func (x *StoreStatus) Reset() {
 	*x = StoreStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11675,7 +12357,7 @@ func (x *StoreStatus) String() string {
 func (*StoreStatus) ProtoMessage() {}
 
 func (x *StoreStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11688,7 +12370,7 @@ func (x *StoreStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreStatus.ProtoReflect.Descriptor instead.
 func (*StoreStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{154}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *StoreStatus) GetName() string {
@@ -11772,7 +12454,7 @@ type StatsRequest struct {
 
 func (x *StatsRequest) Reset() {
 	*x = StatsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11784,7 +12466,7 @@ func (x *StatsRequest) String() string {
 func (*StatsRequest) ProtoMessage() {}
 
 func (x *StatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11797,7 +12479,7 @@ func (x *StatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsRequest.ProtoReflect.Descriptor instead.
 func (*StatsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{155}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *StatsRequest) GetDurables() uint32 {
@@ -11832,7 +12514,7 @@ type StatsResponse struct {
 
 func (x *StatsResponse) Reset() {
 	*x = StatsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11844,7 +12526,7 @@ func (x *StatsResponse) String() string {
 func (*StatsResponse) ProtoMessage() {}
 
 func (x *StatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11857,7 +12539,7 @@ func (x *StatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse.ProtoReflect.Descriptor instead.
 func (*StatsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{156}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *StatsResponse) GetServer() string {
@@ -11897,7 +12579,7 @@ type ClusterStats struct {
 
 func (x *ClusterStats) Reset() {
 	*x = ClusterStats{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11909,7 +12591,7 @@ func (x *ClusterStats) String() string {
 func (*ClusterStats) ProtoMessage() {}
 
 func (x *ClusterStats) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11922,7 +12604,7 @@ func (x *ClusterStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStats.ProtoReflect.Descriptor instead.
 func (*ClusterStats) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{157}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *ClusterStats) GetName() string {
@@ -11994,7 +12676,7 @@ type ServiceLag struct {
 
 func (x *ServiceLag) Reset() {
 	*x = ServiceLag{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12006,7 +12688,7 @@ func (x *ServiceLag) String() string {
 func (*ServiceLag) ProtoMessage() {}
 
 func (x *ServiceLag) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12019,7 +12701,7 @@ func (x *ServiceLag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceLag.ProtoReflect.Descriptor instead.
 func (*ServiceLag) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{158}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *ServiceLag) GetName() string {
@@ -12066,7 +12748,7 @@ type StoreStats struct {
 
 func (x *StoreStats) Reset() {
 	*x = StoreStats{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[159]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12078,7 +12760,7 @@ func (x *StoreStats) String() string {
 func (*StoreStats) ProtoMessage() {}
 
 func (x *StoreStats) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[159]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12091,7 +12773,7 @@ func (x *StoreStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreStats.ProtoReflect.Descriptor instead.
 func (*StoreStats) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{159}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *StoreStats) GetName() string {
@@ -12161,7 +12843,7 @@ type DurableStats struct {
 
 func (x *DurableStats) Reset() {
 	*x = DurableStats{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[160]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12173,7 +12855,7 @@ func (x *DurableStats) String() string {
 func (*DurableStats) ProtoMessage() {}
 
 func (x *DurableStats) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[160]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12186,7 +12868,7 @@ func (x *DurableStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DurableStats.ProtoReflect.Descriptor instead.
 func (*DurableStats) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{160}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *DurableStats) GetName() string {
@@ -12230,7 +12912,7 @@ type Flow struct {
 
 func (x *Flow) Reset() {
 	*x = Flow{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[161]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12242,7 +12924,7 @@ func (x *Flow) String() string {
 func (*Flow) ProtoMessage() {}
 
 func (x *Flow) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[161]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12255,7 +12937,7 @@ func (x *Flow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flow.ProtoReflect.Descriptor instead.
 func (*Flow) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{161}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *Flow) GetPending() uint64 {
@@ -12350,7 +13032,7 @@ type LetterFilter struct {
 
 func (x *LetterFilter) Reset() {
 	*x = LetterFilter{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[162]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12362,7 +13044,7 @@ func (x *LetterFilter) String() string {
 func (*LetterFilter) ProtoMessage() {}
 
 func (x *LetterFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[162]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12375,7 +13057,7 @@ func (x *LetterFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LetterFilter.ProtoReflect.Descriptor instead.
 func (*LetterFilter) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{162}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *LetterFilter) GetStore() string {
@@ -12432,7 +13114,7 @@ type DeadLettersRequest struct {
 
 func (x *DeadLettersRequest) Reset() {
 	*x = DeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[163]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12444,7 +13126,7 @@ func (x *DeadLettersRequest) String() string {
 func (*DeadLettersRequest) ProtoMessage() {}
 
 func (x *DeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[163]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12457,7 +13139,7 @@ func (x *DeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*DeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{163}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *DeadLettersRequest) GetStore() string {
@@ -12500,7 +13182,7 @@ type DeadLettersResponse struct {
 
 func (x *DeadLettersResponse) Reset() {
 	*x = DeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12512,7 +13194,7 @@ func (x *DeadLettersResponse) String() string {
 func (*DeadLettersResponse) ProtoMessage() {}
 
 func (x *DeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12525,7 +13207,7 @@ func (x *DeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*DeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{164}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *DeadLettersResponse) GetLetters() []*DeadLetter {
@@ -12575,7 +13257,7 @@ type DeadLetter struct {
 
 func (x *DeadLetter) Reset() {
 	*x = DeadLetter{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12587,7 +13269,7 @@ func (x *DeadLetter) String() string {
 func (*DeadLetter) ProtoMessage() {}
 
 func (x *DeadLetter) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12600,7 +13282,7 @@ func (x *DeadLetter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetter.ProtoReflect.Descriptor instead.
 func (*DeadLetter) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{165}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *DeadLetter) GetId() uint64 {
@@ -12691,7 +13373,7 @@ type RedriveDeadLettersRequest struct {
 
 func (x *RedriveDeadLettersRequest) Reset() {
 	*x = RedriveDeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12703,7 +13385,7 @@ func (x *RedriveDeadLettersRequest) String() string {
 func (*RedriveDeadLettersRequest) ProtoMessage() {}
 
 func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12716,7 +13398,7 @@ func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{166}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *RedriveDeadLettersRequest) GetStore() string {
@@ -12752,7 +13434,7 @@ type RedriveDeadLettersResponse struct {
 
 func (x *RedriveDeadLettersResponse) Reset() {
 	*x = RedriveDeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12764,7 +13446,7 @@ func (x *RedriveDeadLettersResponse) String() string {
 func (*RedriveDeadLettersResponse) ProtoMessage() {}
 
 func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12777,7 +13459,7 @@ func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{167}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *RedriveDeadLettersResponse) GetLetters() uint64 {
@@ -12820,7 +13502,7 @@ type LostOrigin struct {
 
 func (x *LostOrigin) Reset() {
 	*x = LostOrigin{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12832,7 +13514,7 @@ func (x *LostOrigin) String() string {
 func (*LostOrigin) ProtoMessage() {}
 
 func (x *LostOrigin) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12845,7 +13527,7 @@ func (x *LostOrigin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostOrigin.ProtoReflect.Descriptor instead.
 func (*LostOrigin) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{168}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *LostOrigin) GetStore() string {
@@ -12879,7 +13561,7 @@ type PurgeDeadLettersRequest struct {
 
 func (x *PurgeDeadLettersRequest) Reset() {
 	*x = PurgeDeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12891,7 +13573,7 @@ func (x *PurgeDeadLettersRequest) String() string {
 func (*PurgeDeadLettersRequest) ProtoMessage() {}
 
 func (x *PurgeDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12904,7 +13586,7 @@ func (x *PurgeDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*PurgeDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{169}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *PurgeDeadLettersRequest) GetStore() string {
@@ -12932,7 +13614,7 @@ type PurgeDeadLettersResponse struct {
 
 func (x *PurgeDeadLettersResponse) Reset() {
 	*x = PurgeDeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12944,7 +13626,7 @@ func (x *PurgeDeadLettersResponse) String() string {
 func (*PurgeDeadLettersResponse) ProtoMessage() {}
 
 func (x *PurgeDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12957,7 +13639,7 @@ func (x *PurgeDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*PurgeDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{170}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *PurgeDeadLettersResponse) GetLetters() uint64 {
@@ -13005,7 +13687,7 @@ type DurableStatus struct {
 
 func (x *DurableStatus) Reset() {
 	*x = DurableStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13017,7 +13699,7 @@ func (x *DurableStatus) String() string {
 func (*DurableStatus) ProtoMessage() {}
 
 func (x *DurableStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13030,7 +13712,7 @@ func (x *DurableStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DurableStatus.ProtoReflect.Descriptor instead.
 func (*DurableStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{171}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *DurableStatus) GetName() string {
@@ -13160,7 +13842,7 @@ type StuckKeys struct {
 
 func (x *StuckKeys) Reset() {
 	*x = StuckKeys{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13172,7 +13854,7 @@ func (x *StuckKeys) String() string {
 func (*StuckKeys) ProtoMessage() {}
 
 func (x *StuckKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13185,7 +13867,7 @@ func (x *StuckKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StuckKeys.ProtoReflect.Descriptor instead.
 func (*StuckKeys) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{172}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *StuckKeys) GetCount() uint64 {
@@ -13242,7 +13924,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13254,7 +13936,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13267,7 +13949,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{173}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *EventsRequest) GetIncarnation() uint64 {
@@ -13312,7 +13994,7 @@ type EventsResponse struct {
 
 func (x *EventsResponse) Reset() {
 	*x = EventsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13324,7 +14006,7 @@ func (x *EventsResponse) String() string {
 func (*EventsResponse) ProtoMessage() {}
 
 func (x *EventsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13337,7 +14019,7 @@ func (x *EventsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsResponse.ProtoReflect.Descriptor instead.
 func (*EventsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{174}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *EventsResponse) GetServer() string {
@@ -13397,7 +14079,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13409,7 +14091,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13422,7 +14104,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{175}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *Event) GetSequence() uint64 {
@@ -13482,7 +14164,7 @@ type LogLevelsRequest struct {
 
 func (x *LogLevelsRequest) Reset() {
 	*x = LogLevelsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13494,7 +14176,7 @@ func (x *LogLevelsRequest) String() string {
 func (*LogLevelsRequest) ProtoMessage() {}
 
 func (x *LogLevelsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13507,7 +14189,7 @@ func (x *LogLevelsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevelsRequest.ProtoReflect.Descriptor instead.
 func (*LogLevelsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{176}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{184}
 }
 
 type SetLogLevelsRequest struct {
@@ -13521,7 +14203,7 @@ type SetLogLevelsRequest struct {
 
 func (x *SetLogLevelsRequest) Reset() {
 	*x = SetLogLevelsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13533,7 +14215,7 @@ func (x *SetLogLevelsRequest) String() string {
 func (*SetLogLevelsRequest) ProtoMessage() {}
 
 func (x *SetLogLevelsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13546,7 +14228,7 @@ func (x *SetLogLevelsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLogLevelsRequest.ProtoReflect.Descriptor instead.
 func (*SetLogLevelsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{177}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *SetLogLevelsRequest) GetLevels() string {
@@ -13580,7 +14262,7 @@ type LogLevelsResponse struct {
 
 func (x *LogLevelsResponse) Reset() {
 	*x = LogLevelsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13592,7 +14274,7 @@ func (x *LogLevelsResponse) String() string {
 func (*LogLevelsResponse) ProtoMessage() {}
 
 func (x *LogLevelsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13605,7 +14287,7 @@ func (x *LogLevelsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevelsResponse.ProtoReflect.Descriptor instead.
 func (*LogLevelsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{178}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *LogLevelsResponse) GetServer() string {
@@ -13634,7 +14316,7 @@ type LogLevel struct {
 
 func (x *LogLevel) Reset() {
 	*x = LogLevel{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13646,7 +14328,7 @@ func (x *LogLevel) String() string {
 func (*LogLevel) ProtoMessage() {}
 
 func (x *LogLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13659,7 +14341,7 @@ func (x *LogLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevel.ProtoReflect.Descriptor instead.
 func (*LogLevel) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{179}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *LogLevel) GetComponent() string {
@@ -13698,7 +14380,7 @@ type DiagnoseRequest struct {
 
 func (x *DiagnoseRequest) Reset() {
 	*x = DiagnoseRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13710,7 +14392,7 @@ func (x *DiagnoseRequest) String() string {
 func (*DiagnoseRequest) ProtoMessage() {}
 
 func (x *DiagnoseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13723,7 +14405,7 @@ func (x *DiagnoseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnoseRequest.ProtoReflect.Descriptor instead.
 func (*DiagnoseRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{180}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{188}
 }
 
 type DiagnoseResponse struct {
@@ -13751,7 +14433,7 @@ type DiagnoseResponse struct {
 
 func (x *DiagnoseResponse) Reset() {
 	*x = DiagnoseResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13763,7 +14445,7 @@ func (x *DiagnoseResponse) String() string {
 func (*DiagnoseResponse) ProtoMessage() {}
 
 func (x *DiagnoseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13776,7 +14458,7 @@ func (x *DiagnoseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnoseResponse.ProtoReflect.Descriptor instead.
 func (*DiagnoseResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{181}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *DiagnoseResponse) GetServer() string {
@@ -13910,7 +14592,7 @@ type DiagnosedListener struct {
 
 func (x *DiagnosedListener) Reset() {
 	*x = DiagnosedListener{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13922,7 +14604,7 @@ func (x *DiagnosedListener) String() string {
 func (*DiagnosedListener) ProtoMessage() {}
 
 func (x *DiagnosedListener) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13935,7 +14617,7 @@ func (x *DiagnosedListener) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnosedListener.ProtoReflect.Descriptor instead.
 func (*DiagnosedListener) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{182}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *DiagnosedListener) GetName() string {
@@ -13976,7 +14658,7 @@ type DiagnosedCertificate struct {
 
 func (x *DiagnosedCertificate) Reset() {
 	*x = DiagnosedCertificate{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13988,7 +14670,7 @@ func (x *DiagnosedCertificate) String() string {
 func (*DiagnosedCertificate) ProtoMessage() {}
 
 func (x *DiagnosedCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14001,7 +14683,7 @@ func (x *DiagnosedCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnosedCertificate.ProtoReflect.Descriptor instead.
 func (*DiagnosedCertificate) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{183}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *DiagnosedCertificate) GetFile() string {
@@ -14032,7 +14714,7 @@ type DiagnosedPeer struct {
 
 func (x *DiagnosedPeer) Reset() {
 	*x = DiagnosedPeer{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14044,7 +14726,7 @@ func (x *DiagnosedPeer) String() string {
 func (*DiagnosedPeer) ProtoMessage() {}
 
 func (x *DiagnosedPeer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14057,7 +14739,7 @@ func (x *DiagnosedPeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnosedPeer.ProtoReflect.Descriptor instead.
 func (*DiagnosedPeer) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{184}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *DiagnosedPeer) GetName() string {
@@ -14114,7 +14796,7 @@ type Transaction_Post struct {
 
 func (x *Transaction_Post) Reset() {
 	*x = Transaction_Post{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14126,7 +14808,7 @@ func (x *Transaction_Post) String() string {
 func (*Transaction_Post) ProtoMessage() {}
 
 func (x *Transaction_Post) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14172,14 +14854,14 @@ type Transaction_Acked struct {
 	Ranges    []uint64               `protobuf:"varint,4,rep,packed,name=ranges,proto3" json:"ranges,omitempty"` // first and last id of each, ascending
 	// These two find the durable after its store has moved.
 	Durable        string `protobuf:"bytes,5,opt,name=durable,proto3" json:"durable,omitempty"`
-	LastingLineage uint64 `protobuf:"fixed64,6,opt,name=lasting_lineage,json=lastingLineage,proto3" json:"lasting_lineage,omitempty"` // from SubscribeOpened
+	LastingLineage uint64 `protobuf:"fixed64,6,opt,name=lasting_lineage,json=lastingLineage,proto3" json:"lasting_lineage,omitempty"` // from SubscribeOpened; for taken messages, the lineage of TakeOpened
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Transaction_Acked) Reset() {
 	*x = Transaction_Acked{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14191,7 +14873,7 @@ func (x *Transaction_Acked) String() string {
 func (*Transaction_Acked) ProtoMessage() {}
 
 func (x *Transaction_Acked) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14261,7 +14943,7 @@ type Transaction_Keys struct {
 
 func (x *Transaction_Keys) Reset() {
 	*x = Transaction_Keys{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14273,7 +14955,7 @@ func (x *Transaction_Keys) String() string {
 func (*Transaction_Keys) ProtoMessage() {}
 
 func (x *Transaction_Keys) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14327,7 +15009,7 @@ type Transaction_Condition struct {
 
 func (x *Transaction_Condition) Reset() {
 	*x = Transaction_Condition{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14339,7 +15021,7 @@ func (x *Transaction_Condition) String() string {
 func (*Transaction_Condition) ProtoMessage() {}
 
 func (x *Transaction_Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14476,14 +15158,15 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x06ticket\x18\x01 \x01(\x04R\x06ticket\x12\x1a\n" +
 	"\breceived\x18\x02 \x01(\bR\breceived\x12\x14\n" +
 	"\x05again\x18\x03 \x01(\bR\x05again\x12'\n" +
-	"\x05error\x18\x04 \x01(\v2\x11.perdure.v1.ErrorR\x05error\"\xc9\x01\n" +
+	"\x05error\x18\x04 \x01(\v2\x11.perdure.v1.ErrorR\x05error\"\xdf\x01\n" +
 	"\x0ePublishRequest\x12+\n" +
 	"\x04open\x18\x01 \x01(\v2\x17.perdure.v1.PublishOpenR\x04open\x12\x1a\n" +
 	"\bsequence\x18\x02 \x01(\x04R\bsequence\x12\x18\n" +
 	"\aattempt\x18\x03 \x01(\rR\aattempt\x12\x1c\n" +
 	"\theartbeat\x18\x04 \x01(\bR\theartbeat\x12 \n" +
 	"\vtransaction\x18\x05 \x01(\bR\vtransaction\x12\x14\n" +
-	"\x05batch\x18\x0f \x01(\fR\x05batch\"\xa1\x06\n" +
+	"\x05close\x18\x06 \x01(\bR\x05close\x12\x14\n" +
+	"\x05batch\x18\x0f \x01(\fR\x05batch\"\xde\x06\n" +
 	"\vTransaction\x122\n" +
 	"\x05posts\x18\x01 \x03(\v2\x1c.perdure.v1.Transaction.PostR\x05posts\x123\n" +
 	"\x05acked\x18\x02 \x03(\v2\x1d.perdure.v1.Transaction.AckedR\x05acked\x12A\n" +
@@ -14492,7 +15175,10 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"conditions\x126\n" +
 	"\adeletes\x18\n" +
 	" \x03(\v2\x1c.perdure.v1.Transaction.KeysR\adeletes\x12)\n" +
-	"\x06fences\x18\v \x03(\v2\x11.perdure.v1.FenceR\x06fences\x1aR\n" +
+	"\x06fences\x18\v \x03(\v2\x11.perdure.v1.FenceR\x06fences\x12\x1f\n" +
+	"\vpublish_key\x18\x14 \x01(\fR\n" +
+	"publishKey\x12\x1a\n" +
+	"\bchecksum\x18\x15 \x01(\x06R\bchecksum\x1aR\n" +
 	"\x04Post\x12\x1a\n" +
 	"\bendpoint\x18\x01 \x01(\tR\bendpoint\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\rR\x05bytes\x12\x18\n" +
@@ -14536,7 +15222,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x04done\x18\x04 \x01(\x04R\x04done\x12\x12\n" +
 	"\x04time\x18\x05 \x01(\x03R\x04time\x12\x1d\n" +
 	"\n" +
-	"asked_time\x182 \x01(\x03R\taskedTime\"\x85\x05\n" +
+	"asked_time\x182 \x01(\x03R\taskedTime\"\xc0\x05\n" +
 	"\rPublishOpened\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x19\n" +
 	"\bstore_id\x18\x02 \x01(\x04R\astoreId\x12\x14\n" +
@@ -14561,7 +15247,9 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\acrossed\x18\x11 \x01(\bR\acrossed\x12\"\n" +
 	"\ftransactions\x18( \x01(\bR\ftransactions\x12$\n" +
 	"\rnonpersistent\x18) \x01(\bR\rnonpersistent\x12!\n" +
-	"\fanswers_time\x182 \x01(\bR\vanswersTime\"5\n" +
+	"\fanswers_time\x182 \x01(\bR\vanswersTime\x12!\n" +
+	"\fpublish_keys\x183 \x01(\bR\vpublishKeys\x12\x16\n" +
+	"\x06closes\x184 \x01(\bR\x06closes\"5\n" +
 	"\x04Fork\x12\x17\n" +
 	"\alast_id\x18\x01 \x01(\x04R\x06lastId\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\rR\x05epoch\"\xa4\x02\n" +
@@ -14841,7 +15529,60 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"messageTtl\"H\n" +
 	"\aSettled\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x04R\x05token\x12'\n" +
-	"\x05error\x18\x02 \x01(\v2\x11.perdure.v1.ErrorR\x05error\"\xbf\x02\n" +
+	"\x05error\x18\x02 \x01(\v2\x11.perdure.v1.ErrorR\x05error\"\xa0\x02\n" +
+	"\vTakeRequest\x12\x1a\n" +
+	"\bendpoint\x18\x01 \x01(\tR\bendpoint\x12\x18\n" +
+	"\adurable\x18\x02 \x01(\tR\adurable\x12\x12\n" +
+	"\x04name\x18\x03 \x01(\tR\x04name\x12\x18\n" +
+	"\aprocess\x18\x04 \x01(\x04R\aprocess\x12\x18\n" +
+	"\aabandon\x18\x05 \x03(\x06R\aabandon\x12=\n" +
+	"\vsettlements\x18\x06 \x03(\v2\x1b.perdure.v1.LeaseSettlementR\vsettlements\x12&\n" +
+	"\x05takes\x18\a \x03(\v2\x10.perdure.v1.TakeR\x05takes\x12\x14\n" +
+	"\x05hurry\x18\b \x03(\x06R\x05hurry\x12\x16\n" +
+	"\x06ticket\x18\t \x01(\x04R\x06ticket\"w\n" +
+	"\x04Take\x12\x14\n" +
+	"\x05lease\x18\x01 \x01(\x06R\x05lease\x12!\n" +
+	"\fmax_messages\x18\x02 \x01(\rR\vmaxMessages\x12\x1b\n" +
+	"\tmax_bytes\x18\x03 \x01(\x04R\bmaxBytes\x12\x19\n" +
+	"\blease_ms\x18\x04 \x01(\x04R\aleaseMs\"\xb8\x02\n" +
+	"\x0fLeaseSettlement\x124\n" +
+	"\x04verb\x18\x01 \x01(\x0e2 .perdure.v1.LeaseSettlement.VerbR\x04verb\x12\x18\n" +
+	"\alineage\x18\x02 \x01(\x06R\alineage\x12\x14\n" +
+	"\x05lease\x18\x03 \x01(\x06R\x05lease\x12\x14\n" +
+	"\x05first\x18\x04 \x01(\x04R\x05first\x12\x12\n" +
+	"\x04last\x18\x05 \x01(\x04R\x04last\x12\x0e\n" +
+	"\x02ms\x18\x06 \x01(\x04R\x02ms\x12\x16\n" +
+	"\x06reason\x18\a \x01(\tR\x06reason\"m\n" +
+	"\x04Verb\x12\x14\n" +
+	"\x10VERB_UNSPECIFIED\x10\x00\x12\f\n" +
+	"\bVERB_ACK\x10\x01\x12\r\n" +
+	"\tVERB_NACK\x10\x02\x12\x10\n" +
+	"\fVERB_RELEASE\x10\x03\x12\x0f\n" +
+	"\vVERB_EXTEND\x10\x04\x12\x0f\n" +
+	"\vVERB_REJECT\x10\x05\"\xd9\x01\n" +
+	"\fTakeResponse\x12.\n" +
+	"\x06opened\x18\x01 \x01(\v2\x16.perdure.v1.TakeOpenedR\x06opened\x120\n" +
+	"\abatches\x18\x02 \x03(\v2\x16.perdure.v1.TakenBatchR\abatches\x123\n" +
+	"\boutcomes\x18\x03 \x03(\v2\x17.perdure.v1.TakeOutcomeR\boutcomes\x122\n" +
+	"\aresults\x18\x04 \x03(\v2\x18.perdure.v1.SettleResultR\aresults\"h\n" +
+	"\n" +
+	"TakeOpened\x12\x18\n" +
+	"\alineage\x18\x01 \x01(\x06R\alineage\x12!\n" +
+	"\fheartbeat_ms\x18\x02 \x01(\x04R\vheartbeatMs\x12\x1d\n" +
+	"\n" +
+	"timeout_ms\x18\x03 \x01(\x04R\ttimeoutMs\"j\n" +
+	"\n" +
+	"TakenBatch\x12\x14\n" +
+	"\x05lease\x18\x01 \x01(\x06R\x05lease\x120\n" +
+	"\bdelivery\x18\x02 \x01(\v2\x14.perdure.v1.DeliveryR\bdelivery\x12\x14\n" +
+	"\x05batch\x18\x03 \x01(\fR\x05batch\"g\n" +
+	"\vTakeOutcome\x12\x14\n" +
+	"\x05lease\x18\x01 \x01(\x06R\x05lease\x12\x19\n" +
+	"\blease_ms\x18\x02 \x01(\x04R\aleaseMs\x12'\n" +
+	"\x05error\x18\x03 \x01(\v2\x11.perdure.v1.ErrorR\x05error\"B\n" +
+	"\fSettleResult\x12\x16\n" +
+	"\x06ticket\x18\x01 \x01(\x04R\x06ticket\x12\x1a\n" +
+	"\brefusals\x18\x02 \x01(\fR\brefusals\"\xbf\x02\n" +
 	"\rBrowseRequest\x12\x1a\n" +
 	"\bendpoint\x18\x01 \x01(\tR\bendpoint\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -15669,12 +16410,13 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\rKIND_STANDARD\x10\x01\x12\x0f\n" +
 	"\vKIND_SHARED\x10\x02\x12\x13\n" +
 	"\x0fKIND_LAST_VALUE\x10\x03\x12\f\n" +
-	"\bKIND_MAP\x10\x042\xd6\x05\n" +
+	"\bKIND_MAP\x10\x042\x95\x06\n" +
 	"\bMessages\x12B\n" +
 	"\aResolve\x12\x1a.perdure.v1.ResolveRequest\x1a\x1b.perdure.v1.ResolveResponse\x12F\n" +
 	"\aPublish\x12\x1a.perdure.v1.PublishRequest\x1a\x1b.perdure.v1.PublishResponse(\x010\x01\x12L\n" +
 	"\tSubscribe\x12\x1c.perdure.v1.SubscribeRequest\x1a\x1d.perdure.v1.SubscribeResponse(\x010\x01\x12R\n" +
 	"\x0fSubscribeInTurn\x12\x1c.perdure.v1.SubscribeRequest\x1a\x1d.perdure.v1.SubscribeResponse(\x010\x01\x12=\n" +
+	"\x04Take\x12\x17.perdure.v1.TakeRequest\x1a\x18.perdure.v1.TakeResponse(\x010\x01\x12=\n" +
 	"\x04Join\x12\x17.perdure.v1.JoinRequest\x1a\x18.perdure.v1.JoinResponse(\x010\x01\x12D\n" +
 	"\x05Inbox\x12\x1a.perdure.v1.RepliesRequest\x1a\x1b.perdure.v1.RepliesResponse(\x010\x01\x12D\n" +
 	"\x05Reply\x12\x1a.perdure.v1.RepliesRequest\x1a\x1b.perdure.v1.RepliesResponse(\x010\x01\x12A\n" +
@@ -15750,452 +16492,472 @@ func file_api_perdure_v1_perdure_proto_rawDescGZIP() []byte {
 	return file_api_perdure_v1_perdure_proto_rawDescData
 }
 
-var file_api_perdure_v1_perdure_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_api_perdure_v1_perdure_proto_msgTypes = make([]protoimpl.MessageInfo, 192)
+var file_api_perdure_v1_perdure_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
+var file_api_perdure_v1_perdure_proto_msgTypes = make([]protoimpl.MessageInfo, 200)
 var file_api_perdure_v1_perdure_proto_goTypes = []any{
 	(Reason)(0),                        // 0: perdure.v1.Reason
 	(Durability)(0),                    // 1: perdure.v1.Durability
 	(Kind)(0),                          // 2: perdure.v1.Kind
 	(WatchKeysRequest_Start)(0),        // 3: perdure.v1.WatchKeysRequest.Start
-	(*Error)(nil),                      // 4: perdure.v1.Error
-	(*Problem)(nil),                    // 5: perdure.v1.Problem
-	(*Leader)(nil),                     // 6: perdure.v1.Leader
-	(*ResolveRequest)(nil),             // 7: perdure.v1.ResolveRequest
-	(*ResolveResponse)(nil),            // 8: perdure.v1.ResolveResponse
-	(*StoreState)(nil),                 // 9: perdure.v1.StoreState
-	(*RepliesRequest)(nil),             // 10: perdure.v1.RepliesRequest
-	(*RepliesResponse)(nil),            // 11: perdure.v1.RepliesResponse
-	(*Reply)(nil),                      // 12: perdure.v1.Reply
-	(*ReplyOutcome)(nil),               // 13: perdure.v1.ReplyOutcome
-	(*PublishRequest)(nil),             // 14: perdure.v1.PublishRequest
-	(*Transaction)(nil),                // 15: perdure.v1.Transaction
-	(*PublishOpen)(nil),                // 16: perdure.v1.PublishOpen
-	(*PublishResponse)(nil),            // 17: perdure.v1.PublishResponse
-	(*PublishOpened)(nil),              // 18: perdure.v1.PublishOpened
-	(*Fork)(nil),                       // 19: perdure.v1.Fork
-	(*PublishOutcome)(nil),             // 20: perdure.v1.PublishOutcome
-	(*SubscribeRequest)(nil),           // 21: perdure.v1.SubscribeRequest
-	(*Begun)(nil),                      // 22: perdure.v1.Begun
-	(*KeyedValue)(nil),                 // 23: perdure.v1.KeyedValue
-	(*KeysOpened)(nil),                 // 24: perdure.v1.KeysOpened
-	(*GetKeysRequest)(nil),             // 25: perdure.v1.GetKeysRequest
-	(*GetKeysResponse)(nil),            // 26: perdure.v1.GetKeysResponse
-	(*WatchKeysRequest)(nil),           // 27: perdure.v1.WatchKeysRequest
-	(*WatchKeysResponse)(nil),          // 28: perdure.v1.WatchKeysResponse
-	(*SubscribeOpen)(nil),              // 29: perdure.v1.SubscribeOpen
-	(*Holder)(nil),                     // 30: perdure.v1.Holder
-	(*HeldRange)(nil),                  // 31: perdure.v1.HeldRange
-	(*Turn)(nil),                       // 32: perdure.v1.Turn
-	(*JoinRequest)(nil),                // 33: perdure.v1.JoinRequest
-	(*JoinResponse)(nil),               // 34: perdure.v1.JoinResponse
-	(*Place)(nil),                      // 35: perdure.v1.Place
-	(*RosterMember)(nil),               // 36: perdure.v1.RosterMember
-	(*Fence)(nil),                      // 37: perdure.v1.Fence
-	(*ListRostersRequest)(nil),         // 38: perdure.v1.ListRostersRequest
-	(*ListRostersResponse)(nil),        // 39: perdure.v1.ListRostersResponse
-	(*Roster)(nil),                     // 40: perdure.v1.Roster
-	(*GroupWork)(nil),                  // 41: perdure.v1.GroupWork
-	(*ReleaseGroupRequest)(nil),        // 42: perdure.v1.ReleaseGroupRequest
-	(*ReleaseGroupResponse)(nil),       // 43: perdure.v1.ReleaseGroupResponse
-	(*From)(nil),                       // 44: perdure.v1.From
-	(*Settle)(nil),                     // 45: perdure.v1.Settle
-	(*Reject)(nil),                     // 46: perdure.v1.Reject
-	(*Nack)(nil),                       // 47: perdure.v1.Nack
-	(*Extension)(nil),                  // 48: perdure.v1.Extension
-	(*Credit)(nil),                     // 49: perdure.v1.Credit
-	(*SubscribeResponse)(nil),          // 50: perdure.v1.SubscribeResponse
-	(*SubscribeOpened)(nil),            // 51: perdure.v1.SubscribeOpened
-	(*Delivery)(nil),                   // 52: perdure.v1.Delivery
-	(*Lifetime)(nil),                   // 53: perdure.v1.Lifetime
-	(*Settled)(nil),                    // 54: perdure.v1.Settled
-	(*BrowseRequest)(nil),              // 55: perdure.v1.BrowseRequest
-	(*BrowseResponse)(nil),             // 56: perdure.v1.BrowseResponse
-	(*BrowseOpened)(nil),               // 57: perdure.v1.BrowseOpened
-	(*GetRealmRequest)(nil),            // 58: perdure.v1.GetRealmRequest
-	(*GetRealmResponse)(nil),           // 59: perdure.v1.GetRealmResponse
-	(*PlanRealmRequest)(nil),           // 60: perdure.v1.PlanRealmRequest
-	(*PlanRealmResponse)(nil),          // 61: perdure.v1.PlanRealmResponse
-	(*Change)(nil),                     // 62: perdure.v1.Change
-	(*Held)(nil),                       // 63: perdure.v1.Held
-	(*HeldDurable)(nil),                // 64: perdure.v1.HeldDurable
-	(*ApplyRealmRequest)(nil),          // 65: perdure.v1.ApplyRealmRequest
-	(*ApplyRealmResponse)(nil),         // 66: perdure.v1.ApplyRealmResponse
-	(*RealmHistoryRequest)(nil),        // 67: perdure.v1.RealmHistoryRequest
-	(*RealmHistoryResponse)(nil),       // 68: perdure.v1.RealmHistoryResponse
-	(*RealmRevision)(nil),              // 69: perdure.v1.RealmRevision
-	(*LockRealmRequest)(nil),           // 70: perdure.v1.LockRealmRequest
-	(*LockRealmResponse)(nil),          // 71: perdure.v1.LockRealmResponse
-	(*RealmLock)(nil),                  // 72: perdure.v1.RealmLock
-	(*UnlockRealmRequest)(nil),         // 73: perdure.v1.UnlockRealmRequest
-	(*UnlockRealmResponse)(nil),        // 74: perdure.v1.UnlockRealmResponse
-	(*SuspendClusterRequest)(nil),      // 75: perdure.v1.SuspendClusterRequest
-	(*SuspendClusterResponse)(nil),     // 76: perdure.v1.SuspendClusterResponse
-	(*ResumeClusterRequest)(nil),       // 77: perdure.v1.ResumeClusterRequest
-	(*ResumeClusterResponse)(nil),      // 78: perdure.v1.ResumeClusterResponse
-	(*SetReadOnlyRequest)(nil),         // 79: perdure.v1.SetReadOnlyRequest
-	(*SetReadOnlyResponse)(nil),        // 80: perdure.v1.SetReadOnlyResponse
-	(*LeadClusterRequest)(nil),         // 81: perdure.v1.LeadClusterRequest
-	(*LeadClusterResponse)(nil),        // 82: perdure.v1.LeadClusterResponse
-	(*SaveClusterRequest)(nil),         // 83: perdure.v1.SaveClusterRequest
-	(*SaveClusterResponse)(nil),        // 84: perdure.v1.SaveClusterResponse
-	(*StateProgress)(nil),              // 85: perdure.v1.StateProgress
-	(*StateSaved)(nil),                 // 86: perdure.v1.StateSaved
-	(*LoadClusterRequest)(nil),         // 87: perdure.v1.LoadClusterRequest
-	(*LoadOpen)(nil),                   // 88: perdure.v1.LoadOpen
-	(*LoadClusterResponse)(nil),        // 89: perdure.v1.LoadClusterResponse
-	(*LoadVerified)(nil),               // 90: perdure.v1.LoadVerified
-	(*StateLoaded)(nil),                // 91: perdure.v1.StateLoaded
-	(*StoreLoaded)(nil),                // 92: perdure.v1.StoreLoaded
-	(*ReadStateRequest)(nil),           // 93: perdure.v1.ReadStateRequest
-	(*ReadStateResponse)(nil),          // 94: perdure.v1.ReadStateResponse
-	(*MarkLoadedRequest)(nil),          // 95: perdure.v1.MarkLoadedRequest
-	(*MarkLoadedResponse)(nil),         // 96: perdure.v1.MarkLoadedResponse
-	(*DiscardStateRequest)(nil),        // 97: perdure.v1.DiscardStateRequest
-	(*DiscardStateResponse)(nil),       // 98: perdure.v1.DiscardStateResponse
-	(*ForceQuorumRequest)(nil),         // 99: perdure.v1.ForceQuorumRequest
-	(*ForceQuorumResponse)(nil),        // 100: perdure.v1.ForceQuorumResponse
-	(*QuorumMember)(nil),               // 101: perdure.v1.QuorumMember
-	(*ListStoresRequest)(nil),          // 102: perdure.v1.ListStoresRequest
-	(*ListStoresResponse)(nil),         // 103: perdure.v1.ListStoresResponse
-	(*StoreInfo)(nil),                  // 104: perdure.v1.StoreInfo
-	(*ListDurablesRequest)(nil),        // 105: perdure.v1.ListDurablesRequest
-	(*ListDurablesResponse)(nil),       // 106: perdure.v1.ListDurablesResponse
-	(*DurableInfo)(nil),                // 107: perdure.v1.DurableInfo
-	(*SubscriberInfo)(nil),             // 108: perdure.v1.SubscriberInfo
-	(*DeleteDurableRequest)(nil),       // 109: perdure.v1.DeleteDurableRequest
-	(*DeleteDurableResponse)(nil),      // 110: perdure.v1.DeleteDurableResponse
-	(*PurgeRequest)(nil),               // 111: perdure.v1.PurgeRequest
-	(*PurgeResponse)(nil),              // 112: perdure.v1.PurgeResponse
-	(*PurgeMessagesRequest)(nil),       // 113: perdure.v1.PurgeMessagesRequest
-	(*PurgeMessagesResponse)(nil),      // 114: perdure.v1.PurgeMessagesResponse
-	(*PauseDurableRequest)(nil),        // 115: perdure.v1.PauseDurableRequest
-	(*PauseDurableResponse)(nil),       // 116: perdure.v1.PauseDurableResponse
-	(*RewindDurableRequest)(nil),       // 117: perdure.v1.RewindDurableRequest
-	(*RewindDurableResponse)(nil),      // 118: perdure.v1.RewindDurableResponse
-	(*UnsubscribeRequest)(nil),         // 119: perdure.v1.UnsubscribeRequest
-	(*UnsubscribeResponse)(nil),        // 120: perdure.v1.UnsubscribeResponse
-	(*EnsureEndpointRequest)(nil),      // 121: perdure.v1.EnsureEndpointRequest
-	(*EnsureEndpointResponse)(nil),     // 122: perdure.v1.EnsureEndpointResponse
-	(*ListClientsRequest)(nil),         // 123: perdure.v1.ListClientsRequest
-	(*ListClientsResponse)(nil),        // 124: perdure.v1.ListClientsResponse
-	(*ClientInfo)(nil),                 // 125: perdure.v1.ClientInfo
-	(*ClientStream)(nil),               // 126: perdure.v1.ClientStream
-	(*DisconnectClientRequest)(nil),    // 127: perdure.v1.DisconnectClientRequest
-	(*DisconnectClientResponse)(nil),   // 128: perdure.v1.DisconnectClientResponse
-	(*CoreServersRequest)(nil),         // 129: perdure.v1.CoreServersRequest
-	(*CoreServersResponse)(nil),        // 130: perdure.v1.CoreServersResponse
-	(*CoreServer)(nil),                 // 131: perdure.v1.CoreServer
-	(*ChangeCoreServersRequest)(nil),   // 132: perdure.v1.ChangeCoreServersRequest
-	(*ChangeCoreServersResponse)(nil),  // 133: perdure.v1.ChangeCoreServersResponse
-	(*RemoveServerRequest)(nil),        // 134: perdure.v1.RemoveServerRequest
-	(*RemoveServerResponse)(nil),       // 135: perdure.v1.RemoveServerResponse
-	(*RaiseLevelRequest)(nil),          // 136: perdure.v1.RaiseLevelRequest
-	(*RaiseLevelResponse)(nil),         // 137: perdure.v1.RaiseLevelResponse
-	(*PutUserRequest)(nil),             // 138: perdure.v1.PutUserRequest
-	(*PutUserResponse)(nil),            // 139: perdure.v1.PutUserResponse
-	(*RemoveUserRequest)(nil),          // 140: perdure.v1.RemoveUserRequest
-	(*RemoveUserResponse)(nil),         // 141: perdure.v1.RemoveUserResponse
-	(*ListUsersRequest)(nil),           // 142: perdure.v1.ListUsersRequest
-	(*ListUsersResponse)(nil),          // 143: perdure.v1.ListUsersResponse
-	(*User)(nil),                       // 144: perdure.v1.User
-	(*ExportUsersRequest)(nil),         // 145: perdure.v1.ExportUsersRequest
-	(*ExportUsersResponse)(nil),        // 146: perdure.v1.ExportUsersResponse
-	(*UserHash)(nil),                   // 147: perdure.v1.UserHash
-	(*StopServerRequest)(nil),          // 148: perdure.v1.StopServerRequest
-	(*StopServerResponse)(nil),         // 149: perdure.v1.StopServerResponse
-	(*StatusRequest)(nil),              // 150: perdure.v1.StatusRequest
-	(*StatusResponse)(nil),             // 151: perdure.v1.StatusResponse
-	(*ReadOnly)(nil),                   // 152: perdure.v1.ReadOnly
-	(*ProcessStatus)(nil),              // 153: perdure.v1.ProcessStatus
-	(*ServerStatus)(nil),               // 154: perdure.v1.ServerStatus
-	(*ClusterStatus)(nil),              // 155: perdure.v1.ClusterStatus
-	(*OldState)(nil),                   // 156: perdure.v1.OldState
-	(*ServiceStatus)(nil),              // 157: perdure.v1.ServiceStatus
-	(*StoreStatus)(nil),                // 158: perdure.v1.StoreStatus
-	(*StatsRequest)(nil),               // 159: perdure.v1.StatsRequest
-	(*StatsResponse)(nil),              // 160: perdure.v1.StatsResponse
-	(*ClusterStats)(nil),               // 161: perdure.v1.ClusterStats
-	(*ServiceLag)(nil),                 // 162: perdure.v1.ServiceLag
-	(*StoreStats)(nil),                 // 163: perdure.v1.StoreStats
-	(*DurableStats)(nil),               // 164: perdure.v1.DurableStats
-	(*Flow)(nil),                       // 165: perdure.v1.Flow
-	(*LetterFilter)(nil),               // 166: perdure.v1.LetterFilter
-	(*DeadLettersRequest)(nil),         // 167: perdure.v1.DeadLettersRequest
-	(*DeadLettersResponse)(nil),        // 168: perdure.v1.DeadLettersResponse
-	(*DeadLetter)(nil),                 // 169: perdure.v1.DeadLetter
-	(*RedriveDeadLettersRequest)(nil),  // 170: perdure.v1.RedriveDeadLettersRequest
-	(*RedriveDeadLettersResponse)(nil), // 171: perdure.v1.RedriveDeadLettersResponse
-	(*LostOrigin)(nil),                 // 172: perdure.v1.LostOrigin
-	(*PurgeDeadLettersRequest)(nil),    // 173: perdure.v1.PurgeDeadLettersRequest
-	(*PurgeDeadLettersResponse)(nil),   // 174: perdure.v1.PurgeDeadLettersResponse
-	(*DurableStatus)(nil),              // 175: perdure.v1.DurableStatus
-	(*StuckKeys)(nil),                  // 176: perdure.v1.StuckKeys
-	(*EventsRequest)(nil),              // 177: perdure.v1.EventsRequest
-	(*EventsResponse)(nil),             // 178: perdure.v1.EventsResponse
-	(*Event)(nil),                      // 179: perdure.v1.Event
-	(*LogLevelsRequest)(nil),           // 180: perdure.v1.LogLevelsRequest
-	(*SetLogLevelsRequest)(nil),        // 181: perdure.v1.SetLogLevelsRequest
-	(*LogLevelsResponse)(nil),          // 182: perdure.v1.LogLevelsResponse
-	(*LogLevel)(nil),                   // 183: perdure.v1.LogLevel
-	(*DiagnoseRequest)(nil),            // 184: perdure.v1.DiagnoseRequest
-	(*DiagnoseResponse)(nil),           // 185: perdure.v1.DiagnoseResponse
-	(*DiagnosedListener)(nil),          // 186: perdure.v1.DiagnosedListener
-	(*DiagnosedCertificate)(nil),       // 187: perdure.v1.DiagnosedCertificate
-	(*DiagnosedPeer)(nil),              // 188: perdure.v1.DiagnosedPeer
-	(*Transaction_Post)(nil),           // 189: perdure.v1.Transaction.Post
-	(*Transaction_Acked)(nil),          // 190: perdure.v1.Transaction.Acked
-	(*Transaction_Keys)(nil),           // 191: perdure.v1.Transaction.Keys
-	(*Transaction_Condition)(nil),      // 192: perdure.v1.Transaction.Condition
-	nil,                                // 193: perdure.v1.LoadOpen.RenameEntry
-	nil,                                // 194: perdure.v1.DurableInfo.DroppedEntry
-	nil,                                // 195: perdure.v1.DurableStatus.DroppedEntry
+	(LeaseSettlement_Verb)(0),          // 4: perdure.v1.LeaseSettlement.Verb
+	(*Error)(nil),                      // 5: perdure.v1.Error
+	(*Problem)(nil),                    // 6: perdure.v1.Problem
+	(*Leader)(nil),                     // 7: perdure.v1.Leader
+	(*ResolveRequest)(nil),             // 8: perdure.v1.ResolveRequest
+	(*ResolveResponse)(nil),            // 9: perdure.v1.ResolveResponse
+	(*StoreState)(nil),                 // 10: perdure.v1.StoreState
+	(*RepliesRequest)(nil),             // 11: perdure.v1.RepliesRequest
+	(*RepliesResponse)(nil),            // 12: perdure.v1.RepliesResponse
+	(*Reply)(nil),                      // 13: perdure.v1.Reply
+	(*ReplyOutcome)(nil),               // 14: perdure.v1.ReplyOutcome
+	(*PublishRequest)(nil),             // 15: perdure.v1.PublishRequest
+	(*Transaction)(nil),                // 16: perdure.v1.Transaction
+	(*PublishOpen)(nil),                // 17: perdure.v1.PublishOpen
+	(*PublishResponse)(nil),            // 18: perdure.v1.PublishResponse
+	(*PublishOpened)(nil),              // 19: perdure.v1.PublishOpened
+	(*Fork)(nil),                       // 20: perdure.v1.Fork
+	(*PublishOutcome)(nil),             // 21: perdure.v1.PublishOutcome
+	(*SubscribeRequest)(nil),           // 22: perdure.v1.SubscribeRequest
+	(*Begun)(nil),                      // 23: perdure.v1.Begun
+	(*KeyedValue)(nil),                 // 24: perdure.v1.KeyedValue
+	(*KeysOpened)(nil),                 // 25: perdure.v1.KeysOpened
+	(*GetKeysRequest)(nil),             // 26: perdure.v1.GetKeysRequest
+	(*GetKeysResponse)(nil),            // 27: perdure.v1.GetKeysResponse
+	(*WatchKeysRequest)(nil),           // 28: perdure.v1.WatchKeysRequest
+	(*WatchKeysResponse)(nil),          // 29: perdure.v1.WatchKeysResponse
+	(*SubscribeOpen)(nil),              // 30: perdure.v1.SubscribeOpen
+	(*Holder)(nil),                     // 31: perdure.v1.Holder
+	(*HeldRange)(nil),                  // 32: perdure.v1.HeldRange
+	(*Turn)(nil),                       // 33: perdure.v1.Turn
+	(*JoinRequest)(nil),                // 34: perdure.v1.JoinRequest
+	(*JoinResponse)(nil),               // 35: perdure.v1.JoinResponse
+	(*Place)(nil),                      // 36: perdure.v1.Place
+	(*RosterMember)(nil),               // 37: perdure.v1.RosterMember
+	(*Fence)(nil),                      // 38: perdure.v1.Fence
+	(*ListRostersRequest)(nil),         // 39: perdure.v1.ListRostersRequest
+	(*ListRostersResponse)(nil),        // 40: perdure.v1.ListRostersResponse
+	(*Roster)(nil),                     // 41: perdure.v1.Roster
+	(*GroupWork)(nil),                  // 42: perdure.v1.GroupWork
+	(*ReleaseGroupRequest)(nil),        // 43: perdure.v1.ReleaseGroupRequest
+	(*ReleaseGroupResponse)(nil),       // 44: perdure.v1.ReleaseGroupResponse
+	(*From)(nil),                       // 45: perdure.v1.From
+	(*Settle)(nil),                     // 46: perdure.v1.Settle
+	(*Reject)(nil),                     // 47: perdure.v1.Reject
+	(*Nack)(nil),                       // 48: perdure.v1.Nack
+	(*Extension)(nil),                  // 49: perdure.v1.Extension
+	(*Credit)(nil),                     // 50: perdure.v1.Credit
+	(*SubscribeResponse)(nil),          // 51: perdure.v1.SubscribeResponse
+	(*SubscribeOpened)(nil),            // 52: perdure.v1.SubscribeOpened
+	(*Delivery)(nil),                   // 53: perdure.v1.Delivery
+	(*Lifetime)(nil),                   // 54: perdure.v1.Lifetime
+	(*Settled)(nil),                    // 55: perdure.v1.Settled
+	(*TakeRequest)(nil),                // 56: perdure.v1.TakeRequest
+	(*Take)(nil),                       // 57: perdure.v1.Take
+	(*LeaseSettlement)(nil),            // 58: perdure.v1.LeaseSettlement
+	(*TakeResponse)(nil),               // 59: perdure.v1.TakeResponse
+	(*TakeOpened)(nil),                 // 60: perdure.v1.TakeOpened
+	(*TakenBatch)(nil),                 // 61: perdure.v1.TakenBatch
+	(*TakeOutcome)(nil),                // 62: perdure.v1.TakeOutcome
+	(*SettleResult)(nil),               // 63: perdure.v1.SettleResult
+	(*BrowseRequest)(nil),              // 64: perdure.v1.BrowseRequest
+	(*BrowseResponse)(nil),             // 65: perdure.v1.BrowseResponse
+	(*BrowseOpened)(nil),               // 66: perdure.v1.BrowseOpened
+	(*GetRealmRequest)(nil),            // 67: perdure.v1.GetRealmRequest
+	(*GetRealmResponse)(nil),           // 68: perdure.v1.GetRealmResponse
+	(*PlanRealmRequest)(nil),           // 69: perdure.v1.PlanRealmRequest
+	(*PlanRealmResponse)(nil),          // 70: perdure.v1.PlanRealmResponse
+	(*Change)(nil),                     // 71: perdure.v1.Change
+	(*Held)(nil),                       // 72: perdure.v1.Held
+	(*HeldDurable)(nil),                // 73: perdure.v1.HeldDurable
+	(*ApplyRealmRequest)(nil),          // 74: perdure.v1.ApplyRealmRequest
+	(*ApplyRealmResponse)(nil),         // 75: perdure.v1.ApplyRealmResponse
+	(*RealmHistoryRequest)(nil),        // 76: perdure.v1.RealmHistoryRequest
+	(*RealmHistoryResponse)(nil),       // 77: perdure.v1.RealmHistoryResponse
+	(*RealmRevision)(nil),              // 78: perdure.v1.RealmRevision
+	(*LockRealmRequest)(nil),           // 79: perdure.v1.LockRealmRequest
+	(*LockRealmResponse)(nil),          // 80: perdure.v1.LockRealmResponse
+	(*RealmLock)(nil),                  // 81: perdure.v1.RealmLock
+	(*UnlockRealmRequest)(nil),         // 82: perdure.v1.UnlockRealmRequest
+	(*UnlockRealmResponse)(nil),        // 83: perdure.v1.UnlockRealmResponse
+	(*SuspendClusterRequest)(nil),      // 84: perdure.v1.SuspendClusterRequest
+	(*SuspendClusterResponse)(nil),     // 85: perdure.v1.SuspendClusterResponse
+	(*ResumeClusterRequest)(nil),       // 86: perdure.v1.ResumeClusterRequest
+	(*ResumeClusterResponse)(nil),      // 87: perdure.v1.ResumeClusterResponse
+	(*SetReadOnlyRequest)(nil),         // 88: perdure.v1.SetReadOnlyRequest
+	(*SetReadOnlyResponse)(nil),        // 89: perdure.v1.SetReadOnlyResponse
+	(*LeadClusterRequest)(nil),         // 90: perdure.v1.LeadClusterRequest
+	(*LeadClusterResponse)(nil),        // 91: perdure.v1.LeadClusterResponse
+	(*SaveClusterRequest)(nil),         // 92: perdure.v1.SaveClusterRequest
+	(*SaveClusterResponse)(nil),        // 93: perdure.v1.SaveClusterResponse
+	(*StateProgress)(nil),              // 94: perdure.v1.StateProgress
+	(*StateSaved)(nil),                 // 95: perdure.v1.StateSaved
+	(*LoadClusterRequest)(nil),         // 96: perdure.v1.LoadClusterRequest
+	(*LoadOpen)(nil),                   // 97: perdure.v1.LoadOpen
+	(*LoadClusterResponse)(nil),        // 98: perdure.v1.LoadClusterResponse
+	(*LoadVerified)(nil),               // 99: perdure.v1.LoadVerified
+	(*StateLoaded)(nil),                // 100: perdure.v1.StateLoaded
+	(*StoreLoaded)(nil),                // 101: perdure.v1.StoreLoaded
+	(*ReadStateRequest)(nil),           // 102: perdure.v1.ReadStateRequest
+	(*ReadStateResponse)(nil),          // 103: perdure.v1.ReadStateResponse
+	(*MarkLoadedRequest)(nil),          // 104: perdure.v1.MarkLoadedRequest
+	(*MarkLoadedResponse)(nil),         // 105: perdure.v1.MarkLoadedResponse
+	(*DiscardStateRequest)(nil),        // 106: perdure.v1.DiscardStateRequest
+	(*DiscardStateResponse)(nil),       // 107: perdure.v1.DiscardStateResponse
+	(*ForceQuorumRequest)(nil),         // 108: perdure.v1.ForceQuorumRequest
+	(*ForceQuorumResponse)(nil),        // 109: perdure.v1.ForceQuorumResponse
+	(*QuorumMember)(nil),               // 110: perdure.v1.QuorumMember
+	(*ListStoresRequest)(nil),          // 111: perdure.v1.ListStoresRequest
+	(*ListStoresResponse)(nil),         // 112: perdure.v1.ListStoresResponse
+	(*StoreInfo)(nil),                  // 113: perdure.v1.StoreInfo
+	(*ListDurablesRequest)(nil),        // 114: perdure.v1.ListDurablesRequest
+	(*ListDurablesResponse)(nil),       // 115: perdure.v1.ListDurablesResponse
+	(*DurableInfo)(nil),                // 116: perdure.v1.DurableInfo
+	(*SubscriberInfo)(nil),             // 117: perdure.v1.SubscriberInfo
+	(*DeleteDurableRequest)(nil),       // 118: perdure.v1.DeleteDurableRequest
+	(*DeleteDurableResponse)(nil),      // 119: perdure.v1.DeleteDurableResponse
+	(*PurgeRequest)(nil),               // 120: perdure.v1.PurgeRequest
+	(*PurgeResponse)(nil),              // 121: perdure.v1.PurgeResponse
+	(*PurgeMessagesRequest)(nil),       // 122: perdure.v1.PurgeMessagesRequest
+	(*PurgeMessagesResponse)(nil),      // 123: perdure.v1.PurgeMessagesResponse
+	(*PauseDurableRequest)(nil),        // 124: perdure.v1.PauseDurableRequest
+	(*PauseDurableResponse)(nil),       // 125: perdure.v1.PauseDurableResponse
+	(*RewindDurableRequest)(nil),       // 126: perdure.v1.RewindDurableRequest
+	(*RewindDurableResponse)(nil),      // 127: perdure.v1.RewindDurableResponse
+	(*UnsubscribeRequest)(nil),         // 128: perdure.v1.UnsubscribeRequest
+	(*UnsubscribeResponse)(nil),        // 129: perdure.v1.UnsubscribeResponse
+	(*EnsureEndpointRequest)(nil),      // 130: perdure.v1.EnsureEndpointRequest
+	(*EnsureEndpointResponse)(nil),     // 131: perdure.v1.EnsureEndpointResponse
+	(*ListClientsRequest)(nil),         // 132: perdure.v1.ListClientsRequest
+	(*ListClientsResponse)(nil),        // 133: perdure.v1.ListClientsResponse
+	(*ClientInfo)(nil),                 // 134: perdure.v1.ClientInfo
+	(*ClientStream)(nil),               // 135: perdure.v1.ClientStream
+	(*DisconnectClientRequest)(nil),    // 136: perdure.v1.DisconnectClientRequest
+	(*DisconnectClientResponse)(nil),   // 137: perdure.v1.DisconnectClientResponse
+	(*CoreServersRequest)(nil),         // 138: perdure.v1.CoreServersRequest
+	(*CoreServersResponse)(nil),        // 139: perdure.v1.CoreServersResponse
+	(*CoreServer)(nil),                 // 140: perdure.v1.CoreServer
+	(*ChangeCoreServersRequest)(nil),   // 141: perdure.v1.ChangeCoreServersRequest
+	(*ChangeCoreServersResponse)(nil),  // 142: perdure.v1.ChangeCoreServersResponse
+	(*RemoveServerRequest)(nil),        // 143: perdure.v1.RemoveServerRequest
+	(*RemoveServerResponse)(nil),       // 144: perdure.v1.RemoveServerResponse
+	(*RaiseLevelRequest)(nil),          // 145: perdure.v1.RaiseLevelRequest
+	(*RaiseLevelResponse)(nil),         // 146: perdure.v1.RaiseLevelResponse
+	(*PutUserRequest)(nil),             // 147: perdure.v1.PutUserRequest
+	(*PutUserResponse)(nil),            // 148: perdure.v1.PutUserResponse
+	(*RemoveUserRequest)(nil),          // 149: perdure.v1.RemoveUserRequest
+	(*RemoveUserResponse)(nil),         // 150: perdure.v1.RemoveUserResponse
+	(*ListUsersRequest)(nil),           // 151: perdure.v1.ListUsersRequest
+	(*ListUsersResponse)(nil),          // 152: perdure.v1.ListUsersResponse
+	(*User)(nil),                       // 153: perdure.v1.User
+	(*ExportUsersRequest)(nil),         // 154: perdure.v1.ExportUsersRequest
+	(*ExportUsersResponse)(nil),        // 155: perdure.v1.ExportUsersResponse
+	(*UserHash)(nil),                   // 156: perdure.v1.UserHash
+	(*StopServerRequest)(nil),          // 157: perdure.v1.StopServerRequest
+	(*StopServerResponse)(nil),         // 158: perdure.v1.StopServerResponse
+	(*StatusRequest)(nil),              // 159: perdure.v1.StatusRequest
+	(*StatusResponse)(nil),             // 160: perdure.v1.StatusResponse
+	(*ReadOnly)(nil),                   // 161: perdure.v1.ReadOnly
+	(*ProcessStatus)(nil),              // 162: perdure.v1.ProcessStatus
+	(*ServerStatus)(nil),               // 163: perdure.v1.ServerStatus
+	(*ClusterStatus)(nil),              // 164: perdure.v1.ClusterStatus
+	(*OldState)(nil),                   // 165: perdure.v1.OldState
+	(*ServiceStatus)(nil),              // 166: perdure.v1.ServiceStatus
+	(*StoreStatus)(nil),                // 167: perdure.v1.StoreStatus
+	(*StatsRequest)(nil),               // 168: perdure.v1.StatsRequest
+	(*StatsResponse)(nil),              // 169: perdure.v1.StatsResponse
+	(*ClusterStats)(nil),               // 170: perdure.v1.ClusterStats
+	(*ServiceLag)(nil),                 // 171: perdure.v1.ServiceLag
+	(*StoreStats)(nil),                 // 172: perdure.v1.StoreStats
+	(*DurableStats)(nil),               // 173: perdure.v1.DurableStats
+	(*Flow)(nil),                       // 174: perdure.v1.Flow
+	(*LetterFilter)(nil),               // 175: perdure.v1.LetterFilter
+	(*DeadLettersRequest)(nil),         // 176: perdure.v1.DeadLettersRequest
+	(*DeadLettersResponse)(nil),        // 177: perdure.v1.DeadLettersResponse
+	(*DeadLetter)(nil),                 // 178: perdure.v1.DeadLetter
+	(*RedriveDeadLettersRequest)(nil),  // 179: perdure.v1.RedriveDeadLettersRequest
+	(*RedriveDeadLettersResponse)(nil), // 180: perdure.v1.RedriveDeadLettersResponse
+	(*LostOrigin)(nil),                 // 181: perdure.v1.LostOrigin
+	(*PurgeDeadLettersRequest)(nil),    // 182: perdure.v1.PurgeDeadLettersRequest
+	(*PurgeDeadLettersResponse)(nil),   // 183: perdure.v1.PurgeDeadLettersResponse
+	(*DurableStatus)(nil),              // 184: perdure.v1.DurableStatus
+	(*StuckKeys)(nil),                  // 185: perdure.v1.StuckKeys
+	(*EventsRequest)(nil),              // 186: perdure.v1.EventsRequest
+	(*EventsResponse)(nil),             // 187: perdure.v1.EventsResponse
+	(*Event)(nil),                      // 188: perdure.v1.Event
+	(*LogLevelsRequest)(nil),           // 189: perdure.v1.LogLevelsRequest
+	(*SetLogLevelsRequest)(nil),        // 190: perdure.v1.SetLogLevelsRequest
+	(*LogLevelsResponse)(nil),          // 191: perdure.v1.LogLevelsResponse
+	(*LogLevel)(nil),                   // 192: perdure.v1.LogLevel
+	(*DiagnoseRequest)(nil),            // 193: perdure.v1.DiagnoseRequest
+	(*DiagnoseResponse)(nil),           // 194: perdure.v1.DiagnoseResponse
+	(*DiagnosedListener)(nil),          // 195: perdure.v1.DiagnosedListener
+	(*DiagnosedCertificate)(nil),       // 196: perdure.v1.DiagnosedCertificate
+	(*DiagnosedPeer)(nil),              // 197: perdure.v1.DiagnosedPeer
+	(*Transaction_Post)(nil),           // 198: perdure.v1.Transaction.Post
+	(*Transaction_Acked)(nil),          // 199: perdure.v1.Transaction.Acked
+	(*Transaction_Keys)(nil),           // 200: perdure.v1.Transaction.Keys
+	(*Transaction_Condition)(nil),      // 201: perdure.v1.Transaction.Condition
+	nil,                                // 202: perdure.v1.LoadOpen.RenameEntry
+	nil,                                // 203: perdure.v1.DurableInfo.DroppedEntry
+	nil,                                // 204: perdure.v1.DurableStatus.DroppedEntry
 }
 var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	0,   // 0: perdure.v1.Error.reason:type_name -> perdure.v1.Reason
-	6,   // 1: perdure.v1.Error.leader:type_name -> perdure.v1.Leader
-	5,   // 2: perdure.v1.Error.problems:type_name -> perdure.v1.Problem
-	62,  // 3: perdure.v1.Error.deletes:type_name -> perdure.v1.Change
-	6,   // 4: perdure.v1.ResolveResponse.leader:type_name -> perdure.v1.Leader
-	6,   // 5: perdure.v1.ResolveResponse.candidates:type_name -> perdure.v1.Leader
+	7,   // 1: perdure.v1.Error.leader:type_name -> perdure.v1.Leader
+	6,   // 2: perdure.v1.Error.problems:type_name -> perdure.v1.Problem
+	71,  // 3: perdure.v1.Error.deletes:type_name -> perdure.v1.Change
+	7,   // 4: perdure.v1.ResolveResponse.leader:type_name -> perdure.v1.Leader
+	7,   // 5: perdure.v1.ResolveResponse.candidates:type_name -> perdure.v1.Leader
 	1,   // 6: perdure.v1.ResolveResponse.durability:type_name -> perdure.v1.Durability
-	9,   // 7: perdure.v1.ResolveResponse.state:type_name -> perdure.v1.StoreState
-	12,  // 8: perdure.v1.RepliesRequest.reply:type_name -> perdure.v1.Reply
-	12,  // 9: perdure.v1.RepliesResponse.reply:type_name -> perdure.v1.Reply
-	13,  // 10: perdure.v1.RepliesResponse.outcomes:type_name -> perdure.v1.ReplyOutcome
-	4,   // 11: perdure.v1.ReplyOutcome.error:type_name -> perdure.v1.Error
-	16,  // 12: perdure.v1.PublishRequest.open:type_name -> perdure.v1.PublishOpen
-	189, // 13: perdure.v1.Transaction.posts:type_name -> perdure.v1.Transaction.Post
-	190, // 14: perdure.v1.Transaction.acked:type_name -> perdure.v1.Transaction.Acked
-	192, // 15: perdure.v1.Transaction.conditions:type_name -> perdure.v1.Transaction.Condition
-	191, // 16: perdure.v1.Transaction.deletes:type_name -> perdure.v1.Transaction.Keys
-	37,  // 17: perdure.v1.Transaction.fences:type_name -> perdure.v1.Fence
-	18,  // 18: perdure.v1.PublishResponse.opened:type_name -> perdure.v1.PublishOpened
-	20,  // 19: perdure.v1.PublishResponse.outcomes:type_name -> perdure.v1.PublishOutcome
+	10,  // 7: perdure.v1.ResolveResponse.state:type_name -> perdure.v1.StoreState
+	13,  // 8: perdure.v1.RepliesRequest.reply:type_name -> perdure.v1.Reply
+	13,  // 9: perdure.v1.RepliesResponse.reply:type_name -> perdure.v1.Reply
+	14,  // 10: perdure.v1.RepliesResponse.outcomes:type_name -> perdure.v1.ReplyOutcome
+	5,   // 11: perdure.v1.ReplyOutcome.error:type_name -> perdure.v1.Error
+	17,  // 12: perdure.v1.PublishRequest.open:type_name -> perdure.v1.PublishOpen
+	198, // 13: perdure.v1.Transaction.posts:type_name -> perdure.v1.Transaction.Post
+	199, // 14: perdure.v1.Transaction.acked:type_name -> perdure.v1.Transaction.Acked
+	201, // 15: perdure.v1.Transaction.conditions:type_name -> perdure.v1.Transaction.Condition
+	200, // 16: perdure.v1.Transaction.deletes:type_name -> perdure.v1.Transaction.Keys
+	38,  // 17: perdure.v1.Transaction.fences:type_name -> perdure.v1.Fence
+	19,  // 18: perdure.v1.PublishResponse.opened:type_name -> perdure.v1.PublishOpened
+	21,  // 19: perdure.v1.PublishResponse.outcomes:type_name -> perdure.v1.PublishOutcome
 	1,   // 20: perdure.v1.PublishOpened.durability:type_name -> perdure.v1.Durability
-	19,  // 21: perdure.v1.PublishOpened.forks:type_name -> perdure.v1.Fork
-	4,   // 22: perdure.v1.PublishOutcome.error:type_name -> perdure.v1.Error
-	29,  // 23: perdure.v1.SubscribeRequest.open:type_name -> perdure.v1.SubscribeOpen
-	45,  // 24: perdure.v1.SubscribeRequest.settle:type_name -> perdure.v1.Settle
-	49,  // 25: perdure.v1.SubscribeRequest.credit:type_name -> perdure.v1.Credit
-	22,  // 26: perdure.v1.SubscribeRequest.begun:type_name -> perdure.v1.Begun
+	20,  // 21: perdure.v1.PublishOpened.forks:type_name -> perdure.v1.Fork
+	5,   // 22: perdure.v1.PublishOutcome.error:type_name -> perdure.v1.Error
+	30,  // 23: perdure.v1.SubscribeRequest.open:type_name -> perdure.v1.SubscribeOpen
+	46,  // 24: perdure.v1.SubscribeRequest.settle:type_name -> perdure.v1.Settle
+	50,  // 25: perdure.v1.SubscribeRequest.credit:type_name -> perdure.v1.Credit
+	23,  // 26: perdure.v1.SubscribeRequest.begun:type_name -> perdure.v1.Begun
 	2,   // 27: perdure.v1.KeysOpened.kind:type_name -> perdure.v1.Kind
 	2,   // 28: perdure.v1.GetKeysRequest.kind:type_name -> perdure.v1.Kind
-	23,  // 29: perdure.v1.GetKeysResponse.values:type_name -> perdure.v1.KeyedValue
-	24,  // 30: perdure.v1.GetKeysResponse.opened:type_name -> perdure.v1.KeysOpened
+	24,  // 29: perdure.v1.GetKeysResponse.values:type_name -> perdure.v1.KeyedValue
+	25,  // 30: perdure.v1.GetKeysResponse.opened:type_name -> perdure.v1.KeysOpened
 	2,   // 31: perdure.v1.WatchKeysRequest.kind:type_name -> perdure.v1.Kind
 	3,   // 32: perdure.v1.WatchKeysRequest.start:type_name -> perdure.v1.WatchKeysRequest.Start
-	24,  // 33: perdure.v1.WatchKeysResponse.opened:type_name -> perdure.v1.KeysOpened
-	23,  // 34: perdure.v1.WatchKeysResponse.values:type_name -> perdure.v1.KeyedValue
+	25,  // 33: perdure.v1.WatchKeysResponse.opened:type_name -> perdure.v1.KeysOpened
+	24,  // 34: perdure.v1.WatchKeysResponse.values:type_name -> perdure.v1.KeyedValue
 	2,   // 35: perdure.v1.SubscribeOpen.kind:type_name -> perdure.v1.Kind
-	44,  // 36: perdure.v1.SubscribeOpen.from:type_name -> perdure.v1.From
-	32,  // 37: perdure.v1.SubscribeOpen.turn:type_name -> perdure.v1.Turn
-	30,  // 38: perdure.v1.SubscribeOpen.holder:type_name -> perdure.v1.Holder
-	31,  // 39: perdure.v1.Holder.held:type_name -> perdure.v1.HeldRange
-	35,  // 40: perdure.v1.JoinResponse.place:type_name -> perdure.v1.Place
-	36,  // 41: perdure.v1.Place.members:type_name -> perdure.v1.RosterMember
-	40,  // 42: perdure.v1.ListRostersResponse.rosters:type_name -> perdure.v1.Roster
-	36,  // 43: perdure.v1.Roster.members:type_name -> perdure.v1.RosterMember
-	41,  // 44: perdure.v1.Roster.work:type_name -> perdure.v1.GroupWork
-	47,  // 45: perdure.v1.Settle.nacks:type_name -> perdure.v1.Nack
-	48,  // 46: perdure.v1.Settle.extensions:type_name -> perdure.v1.Extension
-	46,  // 47: perdure.v1.Settle.rejects:type_name -> perdure.v1.Reject
-	51,  // 48: perdure.v1.SubscribeResponse.opened:type_name -> perdure.v1.SubscribeOpened
-	54,  // 49: perdure.v1.SubscribeResponse.settled:type_name -> perdure.v1.Settled
-	4,   // 50: perdure.v1.SubscribeResponse.error:type_name -> perdure.v1.Error
-	52,  // 51: perdure.v1.SubscribeResponse.delivery:type_name -> perdure.v1.Delivery
+	45,  // 36: perdure.v1.SubscribeOpen.from:type_name -> perdure.v1.From
+	33,  // 37: perdure.v1.SubscribeOpen.turn:type_name -> perdure.v1.Turn
+	31,  // 38: perdure.v1.SubscribeOpen.holder:type_name -> perdure.v1.Holder
+	32,  // 39: perdure.v1.Holder.held:type_name -> perdure.v1.HeldRange
+	36,  // 40: perdure.v1.JoinResponse.place:type_name -> perdure.v1.Place
+	37,  // 41: perdure.v1.Place.members:type_name -> perdure.v1.RosterMember
+	41,  // 42: perdure.v1.ListRostersResponse.rosters:type_name -> perdure.v1.Roster
+	37,  // 43: perdure.v1.Roster.members:type_name -> perdure.v1.RosterMember
+	42,  // 44: perdure.v1.Roster.work:type_name -> perdure.v1.GroupWork
+	48,  // 45: perdure.v1.Settle.nacks:type_name -> perdure.v1.Nack
+	49,  // 46: perdure.v1.Settle.extensions:type_name -> perdure.v1.Extension
+	47,  // 47: perdure.v1.Settle.rejects:type_name -> perdure.v1.Reject
+	52,  // 48: perdure.v1.SubscribeResponse.opened:type_name -> perdure.v1.SubscribeOpened
+	55,  // 49: perdure.v1.SubscribeResponse.settled:type_name -> perdure.v1.Settled
+	5,   // 50: perdure.v1.SubscribeResponse.error:type_name -> perdure.v1.Error
+	53,  // 51: perdure.v1.SubscribeResponse.delivery:type_name -> perdure.v1.Delivery
 	2,   // 52: perdure.v1.SubscribeOpened.kind:type_name -> perdure.v1.Kind
-	53,  // 53: perdure.v1.Delivery.lifetime:type_name -> perdure.v1.Lifetime
-	4,   // 54: perdure.v1.Settled.error:type_name -> perdure.v1.Error
-	57,  // 55: perdure.v1.BrowseResponse.opened:type_name -> perdure.v1.BrowseOpened
-	52,  // 56: perdure.v1.BrowseResponse.delivery:type_name -> perdure.v1.Delivery
-	19,  // 57: perdure.v1.BrowseOpened.forks:type_name -> perdure.v1.Fork
-	72,  // 58: perdure.v1.GetRealmResponse.lock:type_name -> perdure.v1.RealmLock
-	62,  // 59: perdure.v1.PlanRealmResponse.changes:type_name -> perdure.v1.Change
-	5,   // 60: perdure.v1.PlanRealmResponse.warnings:type_name -> perdure.v1.Problem
-	63,  // 61: perdure.v1.Change.holds:type_name -> perdure.v1.Held
-	64,  // 62: perdure.v1.Held.dynamic:type_name -> perdure.v1.HeldDurable
-	62,  // 63: perdure.v1.ApplyRealmResponse.changes:type_name -> perdure.v1.Change
-	5,   // 64: perdure.v1.ApplyRealmResponse.warnings:type_name -> perdure.v1.Problem
-	69,  // 65: perdure.v1.RealmHistoryResponse.revisions:type_name -> perdure.v1.RealmRevision
-	72,  // 66: perdure.v1.LockRealmResponse.lock:type_name -> perdure.v1.RealmLock
-	85,  // 67: perdure.v1.SaveClusterResponse.progress:type_name -> perdure.v1.StateProgress
-	86,  // 68: perdure.v1.SaveClusterResponse.saved:type_name -> perdure.v1.StateSaved
-	88,  // 69: perdure.v1.LoadClusterRequest.open:type_name -> perdure.v1.LoadOpen
-	193, // 70: perdure.v1.LoadOpen.rename:type_name -> perdure.v1.LoadOpen.RenameEntry
-	85,  // 71: perdure.v1.LoadClusterResponse.progress:type_name -> perdure.v1.StateProgress
-	90,  // 72: perdure.v1.LoadClusterResponse.verified:type_name -> perdure.v1.LoadVerified
-	91,  // 73: perdure.v1.LoadClusterResponse.loaded:type_name -> perdure.v1.StateLoaded
-	92,  // 74: perdure.v1.StateLoaded.stores:type_name -> perdure.v1.StoreLoaded
-	101, // 75: perdure.v1.ForceQuorumResponse.members:type_name -> perdure.v1.QuorumMember
-	104, // 76: perdure.v1.ListStoresResponse.stores:type_name -> perdure.v1.StoreInfo
-	152, // 77: perdure.v1.StoreInfo.read_only:type_name -> perdure.v1.ReadOnly
-	107, // 78: perdure.v1.ListDurablesResponse.durables:type_name -> perdure.v1.DurableInfo
-	2,   // 79: perdure.v1.DurableInfo.kind:type_name -> perdure.v1.Kind
-	194, // 80: perdure.v1.DurableInfo.dropped:type_name -> perdure.v1.DurableInfo.DroppedEntry
-	108, // 81: perdure.v1.DurableInfo.subscribed:type_name -> perdure.v1.SubscriberInfo
-	176, // 82: perdure.v1.DurableInfo.stuck_keys:type_name -> perdure.v1.StuckKeys
-	44,  // 83: perdure.v1.RewindDurableRequest.from:type_name -> perdure.v1.From
-	5,   // 84: perdure.v1.EnsureEndpointResponse.warnings:type_name -> perdure.v1.Problem
-	125, // 85: perdure.v1.ListClientsResponse.clients:type_name -> perdure.v1.ClientInfo
-	126, // 86: perdure.v1.ClientInfo.streams:type_name -> perdure.v1.ClientStream
-	131, // 87: perdure.v1.CoreServersResponse.servers:type_name -> perdure.v1.CoreServer
-	144, // 88: perdure.v1.ListUsersResponse.users:type_name -> perdure.v1.User
-	147, // 89: perdure.v1.ExportUsersResponse.users:type_name -> perdure.v1.UserHash
-	154, // 90: perdure.v1.StatusResponse.servers:type_name -> perdure.v1.ServerStatus
-	155, // 91: perdure.v1.StatusResponse.clusters:type_name -> perdure.v1.ClusterStatus
-	153, // 92: perdure.v1.StatusResponse.process:type_name -> perdure.v1.ProcessStatus
-	156, // 93: perdure.v1.StatusResponse.set_aside:type_name -> perdure.v1.OldState
-	152, // 94: perdure.v1.StatusResponse.read_only:type_name -> perdure.v1.ReadOnly
-	1,   // 95: perdure.v1.ClusterStatus.durability:type_name -> perdure.v1.Durability
-	157, // 96: perdure.v1.ClusterStatus.services:type_name -> perdure.v1.ServiceStatus
-	158, // 97: perdure.v1.ClusterStatus.stores:type_name -> perdure.v1.StoreStatus
-	156, // 98: perdure.v1.ClusterStatus.old_states:type_name -> perdure.v1.OldState
-	152, // 99: perdure.v1.ClusterStatus.read_only:type_name -> perdure.v1.ReadOnly
-	175, // 100: perdure.v1.StoreStatus.durables:type_name -> perdure.v1.DurableStatus
-	152, // 101: perdure.v1.StoreStatus.read_only:type_name -> perdure.v1.ReadOnly
-	161, // 102: perdure.v1.StatsResponse.clusters:type_name -> perdure.v1.ClusterStats
-	154, // 103: perdure.v1.StatsResponse.servers:type_name -> perdure.v1.ServerStatus
-	162, // 104: perdure.v1.ClusterStats.services:type_name -> perdure.v1.ServiceLag
-	163, // 105: perdure.v1.ClusterStats.stores:type_name -> perdure.v1.StoreStats
-	165, // 106: perdure.v1.StoreStats.flow:type_name -> perdure.v1.Flow
-	164, // 107: perdure.v1.StoreStats.durables:type_name -> perdure.v1.DurableStats
-	165, // 108: perdure.v1.DurableStats.flow:type_name -> perdure.v1.Flow
-	166, // 109: perdure.v1.DeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	169, // 110: perdure.v1.DeadLettersResponse.letters:type_name -> perdure.v1.DeadLetter
-	166, // 111: perdure.v1.RedriveDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	172, // 112: perdure.v1.RedriveDeadLettersResponse.lost:type_name -> perdure.v1.LostOrigin
-	166, // 113: perdure.v1.PurgeDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	195, // 114: perdure.v1.DurableStatus.dropped:type_name -> perdure.v1.DurableStatus.DroppedEntry
-	176, // 115: perdure.v1.DurableStatus.stuck_keys:type_name -> perdure.v1.StuckKeys
-	179, // 116: perdure.v1.EventsResponse.events:type_name -> perdure.v1.Event
-	154, // 117: perdure.v1.EventsResponse.servers:type_name -> perdure.v1.ServerStatus
-	183, // 118: perdure.v1.LogLevelsResponse.components:type_name -> perdure.v1.LogLevel
-	186, // 119: perdure.v1.DiagnoseResponse.listeners:type_name -> perdure.v1.DiagnosedListener
-	187, // 120: perdure.v1.DiagnoseResponse.certificates:type_name -> perdure.v1.DiagnosedCertificate
-	188, // 121: perdure.v1.DiagnoseResponse.peers:type_name -> perdure.v1.DiagnosedPeer
-	7,   // 122: perdure.v1.Messages.Resolve:input_type -> perdure.v1.ResolveRequest
-	14,  // 123: perdure.v1.Messages.Publish:input_type -> perdure.v1.PublishRequest
-	21,  // 124: perdure.v1.Messages.Subscribe:input_type -> perdure.v1.SubscribeRequest
-	21,  // 125: perdure.v1.Messages.SubscribeInTurn:input_type -> perdure.v1.SubscribeRequest
-	33,  // 126: perdure.v1.Messages.Join:input_type -> perdure.v1.JoinRequest
-	10,  // 127: perdure.v1.Messages.Inbox:input_type -> perdure.v1.RepliesRequest
-	10,  // 128: perdure.v1.Messages.Reply:input_type -> perdure.v1.RepliesRequest
-	55,  // 129: perdure.v1.Messages.Browse:input_type -> perdure.v1.BrowseRequest
-	25,  // 130: perdure.v1.Messages.GetKeys:input_type -> perdure.v1.GetKeysRequest
-	27,  // 131: perdure.v1.Messages.WatchKeys:input_type -> perdure.v1.WatchKeysRequest
-	58,  // 132: perdure.v1.Admin.GetRealm:input_type -> perdure.v1.GetRealmRequest
-	60,  // 133: perdure.v1.Admin.PlanRealm:input_type -> perdure.v1.PlanRealmRequest
-	65,  // 134: perdure.v1.Admin.ApplyRealm:input_type -> perdure.v1.ApplyRealmRequest
-	65,  // 135: perdure.v1.Admin.ApplyRealmKeeping:input_type -> perdure.v1.ApplyRealmRequest
-	38,  // 136: perdure.v1.Admin.ListRosters:input_type -> perdure.v1.ListRostersRequest
-	42,  // 137: perdure.v1.Admin.ReleaseGroup:input_type -> perdure.v1.ReleaseGroupRequest
-	67,  // 138: perdure.v1.Admin.RealmHistory:input_type -> perdure.v1.RealmHistoryRequest
-	70,  // 139: perdure.v1.Admin.LockRealm:input_type -> perdure.v1.LockRealmRequest
-	73,  // 140: perdure.v1.Admin.UnlockRealm:input_type -> perdure.v1.UnlockRealmRequest
-	75,  // 141: perdure.v1.Admin.SuspendCluster:input_type -> perdure.v1.SuspendClusterRequest
-	77,  // 142: perdure.v1.Admin.ResumeCluster:input_type -> perdure.v1.ResumeClusterRequest
-	79,  // 143: perdure.v1.Admin.SetReadOnly:input_type -> perdure.v1.SetReadOnlyRequest
-	81,  // 144: perdure.v1.Admin.LeadCluster:input_type -> perdure.v1.LeadClusterRequest
-	167, // 145: perdure.v1.Admin.DeadLetters:input_type -> perdure.v1.DeadLettersRequest
-	170, // 146: perdure.v1.Admin.RedriveDeadLetters:input_type -> perdure.v1.RedriveDeadLettersRequest
-	173, // 147: perdure.v1.Admin.PurgeDeadLetters:input_type -> perdure.v1.PurgeDeadLettersRequest
-	83,  // 148: perdure.v1.Admin.SaveCluster:input_type -> perdure.v1.SaveClusterRequest
-	87,  // 149: perdure.v1.Admin.LoadCluster:input_type -> perdure.v1.LoadClusterRequest
-	93,  // 150: perdure.v1.Admin.ReadState:input_type -> perdure.v1.ReadStateRequest
-	95,  // 151: perdure.v1.Admin.MarkLoaded:input_type -> perdure.v1.MarkLoadedRequest
-	97,  // 152: perdure.v1.Admin.DiscardState:input_type -> perdure.v1.DiscardStateRequest
-	99,  // 153: perdure.v1.Admin.ForceQuorum:input_type -> perdure.v1.ForceQuorumRequest
-	102, // 154: perdure.v1.Admin.ListStores:input_type -> perdure.v1.ListStoresRequest
-	105, // 155: perdure.v1.Admin.ListDurables:input_type -> perdure.v1.ListDurablesRequest
-	29,  // 156: perdure.v1.Admin.EnsureDurable:input_type -> perdure.v1.SubscribeOpen
-	109, // 157: perdure.v1.Admin.DeleteDurable:input_type -> perdure.v1.DeleteDurableRequest
-	111, // 158: perdure.v1.Admin.Purge:input_type -> perdure.v1.PurgeRequest
-	113, // 159: perdure.v1.Admin.PurgeMessages:input_type -> perdure.v1.PurgeMessagesRequest
-	115, // 160: perdure.v1.Admin.PauseDurable:input_type -> perdure.v1.PauseDurableRequest
-	117, // 161: perdure.v1.Admin.RewindDurable:input_type -> perdure.v1.RewindDurableRequest
-	119, // 162: perdure.v1.Admin.Unsubscribe:input_type -> perdure.v1.UnsubscribeRequest
-	121, // 163: perdure.v1.Admin.EnsureEndpoint:input_type -> perdure.v1.EnsureEndpointRequest
-	123, // 164: perdure.v1.Admin.ListClients:input_type -> perdure.v1.ListClientsRequest
-	127, // 165: perdure.v1.Admin.DisconnectClient:input_type -> perdure.v1.DisconnectClientRequest
-	129, // 166: perdure.v1.Admin.CoreServers:input_type -> perdure.v1.CoreServersRequest
-	132, // 167: perdure.v1.Admin.ChangeCoreServers:input_type -> perdure.v1.ChangeCoreServersRequest
-	134, // 168: perdure.v1.Admin.RemoveServer:input_type -> perdure.v1.RemoveServerRequest
-	136, // 169: perdure.v1.Admin.RaiseLevel:input_type -> perdure.v1.RaiseLevelRequest
-	138, // 170: perdure.v1.Admin.PutUser:input_type -> perdure.v1.PutUserRequest
-	140, // 171: perdure.v1.Admin.RemoveUser:input_type -> perdure.v1.RemoveUserRequest
-	142, // 172: perdure.v1.Admin.ListUsers:input_type -> perdure.v1.ListUsersRequest
-	145, // 173: perdure.v1.Admin.ExportUsers:input_type -> perdure.v1.ExportUsersRequest
-	148, // 174: perdure.v1.Admin.StopServer:input_type -> perdure.v1.StopServerRequest
-	150, // 175: perdure.v1.Admin.Status:input_type -> perdure.v1.StatusRequest
-	159, // 176: perdure.v1.Admin.Stats:input_type -> perdure.v1.StatsRequest
-	177, // 177: perdure.v1.Admin.Events:input_type -> perdure.v1.EventsRequest
-	180, // 178: perdure.v1.Admin.LogLevels:input_type -> perdure.v1.LogLevelsRequest
-	181, // 179: perdure.v1.Admin.SetLogLevels:input_type -> perdure.v1.SetLogLevelsRequest
-	184, // 180: perdure.v1.Admin.Diagnose:input_type -> perdure.v1.DiagnoseRequest
-	8,   // 181: perdure.v1.Messages.Resolve:output_type -> perdure.v1.ResolveResponse
-	17,  // 182: perdure.v1.Messages.Publish:output_type -> perdure.v1.PublishResponse
-	50,  // 183: perdure.v1.Messages.Subscribe:output_type -> perdure.v1.SubscribeResponse
-	50,  // 184: perdure.v1.Messages.SubscribeInTurn:output_type -> perdure.v1.SubscribeResponse
-	34,  // 185: perdure.v1.Messages.Join:output_type -> perdure.v1.JoinResponse
-	11,  // 186: perdure.v1.Messages.Inbox:output_type -> perdure.v1.RepliesResponse
-	11,  // 187: perdure.v1.Messages.Reply:output_type -> perdure.v1.RepliesResponse
-	56,  // 188: perdure.v1.Messages.Browse:output_type -> perdure.v1.BrowseResponse
-	26,  // 189: perdure.v1.Messages.GetKeys:output_type -> perdure.v1.GetKeysResponse
-	28,  // 190: perdure.v1.Messages.WatchKeys:output_type -> perdure.v1.WatchKeysResponse
-	59,  // 191: perdure.v1.Admin.GetRealm:output_type -> perdure.v1.GetRealmResponse
-	61,  // 192: perdure.v1.Admin.PlanRealm:output_type -> perdure.v1.PlanRealmResponse
-	66,  // 193: perdure.v1.Admin.ApplyRealm:output_type -> perdure.v1.ApplyRealmResponse
-	66,  // 194: perdure.v1.Admin.ApplyRealmKeeping:output_type -> perdure.v1.ApplyRealmResponse
-	39,  // 195: perdure.v1.Admin.ListRosters:output_type -> perdure.v1.ListRostersResponse
-	43,  // 196: perdure.v1.Admin.ReleaseGroup:output_type -> perdure.v1.ReleaseGroupResponse
-	68,  // 197: perdure.v1.Admin.RealmHistory:output_type -> perdure.v1.RealmHistoryResponse
-	71,  // 198: perdure.v1.Admin.LockRealm:output_type -> perdure.v1.LockRealmResponse
-	74,  // 199: perdure.v1.Admin.UnlockRealm:output_type -> perdure.v1.UnlockRealmResponse
-	76,  // 200: perdure.v1.Admin.SuspendCluster:output_type -> perdure.v1.SuspendClusterResponse
-	78,  // 201: perdure.v1.Admin.ResumeCluster:output_type -> perdure.v1.ResumeClusterResponse
-	80,  // 202: perdure.v1.Admin.SetReadOnly:output_type -> perdure.v1.SetReadOnlyResponse
-	82,  // 203: perdure.v1.Admin.LeadCluster:output_type -> perdure.v1.LeadClusterResponse
-	168, // 204: perdure.v1.Admin.DeadLetters:output_type -> perdure.v1.DeadLettersResponse
-	171, // 205: perdure.v1.Admin.RedriveDeadLetters:output_type -> perdure.v1.RedriveDeadLettersResponse
-	174, // 206: perdure.v1.Admin.PurgeDeadLetters:output_type -> perdure.v1.PurgeDeadLettersResponse
-	84,  // 207: perdure.v1.Admin.SaveCluster:output_type -> perdure.v1.SaveClusterResponse
-	89,  // 208: perdure.v1.Admin.LoadCluster:output_type -> perdure.v1.LoadClusterResponse
-	94,  // 209: perdure.v1.Admin.ReadState:output_type -> perdure.v1.ReadStateResponse
-	96,  // 210: perdure.v1.Admin.MarkLoaded:output_type -> perdure.v1.MarkLoadedResponse
-	98,  // 211: perdure.v1.Admin.DiscardState:output_type -> perdure.v1.DiscardStateResponse
-	100, // 212: perdure.v1.Admin.ForceQuorum:output_type -> perdure.v1.ForceQuorumResponse
-	103, // 213: perdure.v1.Admin.ListStores:output_type -> perdure.v1.ListStoresResponse
-	106, // 214: perdure.v1.Admin.ListDurables:output_type -> perdure.v1.ListDurablesResponse
-	51,  // 215: perdure.v1.Admin.EnsureDurable:output_type -> perdure.v1.SubscribeOpened
-	110, // 216: perdure.v1.Admin.DeleteDurable:output_type -> perdure.v1.DeleteDurableResponse
-	112, // 217: perdure.v1.Admin.Purge:output_type -> perdure.v1.PurgeResponse
-	114, // 218: perdure.v1.Admin.PurgeMessages:output_type -> perdure.v1.PurgeMessagesResponse
-	116, // 219: perdure.v1.Admin.PauseDurable:output_type -> perdure.v1.PauseDurableResponse
-	118, // 220: perdure.v1.Admin.RewindDurable:output_type -> perdure.v1.RewindDurableResponse
-	120, // 221: perdure.v1.Admin.Unsubscribe:output_type -> perdure.v1.UnsubscribeResponse
-	122, // 222: perdure.v1.Admin.EnsureEndpoint:output_type -> perdure.v1.EnsureEndpointResponse
-	124, // 223: perdure.v1.Admin.ListClients:output_type -> perdure.v1.ListClientsResponse
-	128, // 224: perdure.v1.Admin.DisconnectClient:output_type -> perdure.v1.DisconnectClientResponse
-	130, // 225: perdure.v1.Admin.CoreServers:output_type -> perdure.v1.CoreServersResponse
-	133, // 226: perdure.v1.Admin.ChangeCoreServers:output_type -> perdure.v1.ChangeCoreServersResponse
-	135, // 227: perdure.v1.Admin.RemoveServer:output_type -> perdure.v1.RemoveServerResponse
-	137, // 228: perdure.v1.Admin.RaiseLevel:output_type -> perdure.v1.RaiseLevelResponse
-	139, // 229: perdure.v1.Admin.PutUser:output_type -> perdure.v1.PutUserResponse
-	141, // 230: perdure.v1.Admin.RemoveUser:output_type -> perdure.v1.RemoveUserResponse
-	143, // 231: perdure.v1.Admin.ListUsers:output_type -> perdure.v1.ListUsersResponse
-	146, // 232: perdure.v1.Admin.ExportUsers:output_type -> perdure.v1.ExportUsersResponse
-	149, // 233: perdure.v1.Admin.StopServer:output_type -> perdure.v1.StopServerResponse
-	151, // 234: perdure.v1.Admin.Status:output_type -> perdure.v1.StatusResponse
-	160, // 235: perdure.v1.Admin.Stats:output_type -> perdure.v1.StatsResponse
-	178, // 236: perdure.v1.Admin.Events:output_type -> perdure.v1.EventsResponse
-	182, // 237: perdure.v1.Admin.LogLevels:output_type -> perdure.v1.LogLevelsResponse
-	182, // 238: perdure.v1.Admin.SetLogLevels:output_type -> perdure.v1.LogLevelsResponse
-	185, // 239: perdure.v1.Admin.Diagnose:output_type -> perdure.v1.DiagnoseResponse
-	181, // [181:240] is the sub-list for method output_type
-	122, // [122:181] is the sub-list for method input_type
-	122, // [122:122] is the sub-list for extension type_name
-	122, // [122:122] is the sub-list for extension extendee
-	0,   // [0:122] is the sub-list for field type_name
+	54,  // 53: perdure.v1.Delivery.lifetime:type_name -> perdure.v1.Lifetime
+	5,   // 54: perdure.v1.Settled.error:type_name -> perdure.v1.Error
+	58,  // 55: perdure.v1.TakeRequest.settlements:type_name -> perdure.v1.LeaseSettlement
+	57,  // 56: perdure.v1.TakeRequest.takes:type_name -> perdure.v1.Take
+	4,   // 57: perdure.v1.LeaseSettlement.verb:type_name -> perdure.v1.LeaseSettlement.Verb
+	60,  // 58: perdure.v1.TakeResponse.opened:type_name -> perdure.v1.TakeOpened
+	61,  // 59: perdure.v1.TakeResponse.batches:type_name -> perdure.v1.TakenBatch
+	62,  // 60: perdure.v1.TakeResponse.outcomes:type_name -> perdure.v1.TakeOutcome
+	63,  // 61: perdure.v1.TakeResponse.results:type_name -> perdure.v1.SettleResult
+	53,  // 62: perdure.v1.TakenBatch.delivery:type_name -> perdure.v1.Delivery
+	5,   // 63: perdure.v1.TakeOutcome.error:type_name -> perdure.v1.Error
+	66,  // 64: perdure.v1.BrowseResponse.opened:type_name -> perdure.v1.BrowseOpened
+	53,  // 65: perdure.v1.BrowseResponse.delivery:type_name -> perdure.v1.Delivery
+	20,  // 66: perdure.v1.BrowseOpened.forks:type_name -> perdure.v1.Fork
+	81,  // 67: perdure.v1.GetRealmResponse.lock:type_name -> perdure.v1.RealmLock
+	71,  // 68: perdure.v1.PlanRealmResponse.changes:type_name -> perdure.v1.Change
+	6,   // 69: perdure.v1.PlanRealmResponse.warnings:type_name -> perdure.v1.Problem
+	72,  // 70: perdure.v1.Change.holds:type_name -> perdure.v1.Held
+	73,  // 71: perdure.v1.Held.dynamic:type_name -> perdure.v1.HeldDurable
+	71,  // 72: perdure.v1.ApplyRealmResponse.changes:type_name -> perdure.v1.Change
+	6,   // 73: perdure.v1.ApplyRealmResponse.warnings:type_name -> perdure.v1.Problem
+	78,  // 74: perdure.v1.RealmHistoryResponse.revisions:type_name -> perdure.v1.RealmRevision
+	81,  // 75: perdure.v1.LockRealmResponse.lock:type_name -> perdure.v1.RealmLock
+	94,  // 76: perdure.v1.SaveClusterResponse.progress:type_name -> perdure.v1.StateProgress
+	95,  // 77: perdure.v1.SaveClusterResponse.saved:type_name -> perdure.v1.StateSaved
+	97,  // 78: perdure.v1.LoadClusterRequest.open:type_name -> perdure.v1.LoadOpen
+	202, // 79: perdure.v1.LoadOpen.rename:type_name -> perdure.v1.LoadOpen.RenameEntry
+	94,  // 80: perdure.v1.LoadClusterResponse.progress:type_name -> perdure.v1.StateProgress
+	99,  // 81: perdure.v1.LoadClusterResponse.verified:type_name -> perdure.v1.LoadVerified
+	100, // 82: perdure.v1.LoadClusterResponse.loaded:type_name -> perdure.v1.StateLoaded
+	101, // 83: perdure.v1.StateLoaded.stores:type_name -> perdure.v1.StoreLoaded
+	110, // 84: perdure.v1.ForceQuorumResponse.members:type_name -> perdure.v1.QuorumMember
+	113, // 85: perdure.v1.ListStoresResponse.stores:type_name -> perdure.v1.StoreInfo
+	161, // 86: perdure.v1.StoreInfo.read_only:type_name -> perdure.v1.ReadOnly
+	116, // 87: perdure.v1.ListDurablesResponse.durables:type_name -> perdure.v1.DurableInfo
+	2,   // 88: perdure.v1.DurableInfo.kind:type_name -> perdure.v1.Kind
+	203, // 89: perdure.v1.DurableInfo.dropped:type_name -> perdure.v1.DurableInfo.DroppedEntry
+	117, // 90: perdure.v1.DurableInfo.subscribed:type_name -> perdure.v1.SubscriberInfo
+	185, // 91: perdure.v1.DurableInfo.stuck_keys:type_name -> perdure.v1.StuckKeys
+	45,  // 92: perdure.v1.RewindDurableRequest.from:type_name -> perdure.v1.From
+	6,   // 93: perdure.v1.EnsureEndpointResponse.warnings:type_name -> perdure.v1.Problem
+	134, // 94: perdure.v1.ListClientsResponse.clients:type_name -> perdure.v1.ClientInfo
+	135, // 95: perdure.v1.ClientInfo.streams:type_name -> perdure.v1.ClientStream
+	140, // 96: perdure.v1.CoreServersResponse.servers:type_name -> perdure.v1.CoreServer
+	153, // 97: perdure.v1.ListUsersResponse.users:type_name -> perdure.v1.User
+	156, // 98: perdure.v1.ExportUsersResponse.users:type_name -> perdure.v1.UserHash
+	163, // 99: perdure.v1.StatusResponse.servers:type_name -> perdure.v1.ServerStatus
+	164, // 100: perdure.v1.StatusResponse.clusters:type_name -> perdure.v1.ClusterStatus
+	162, // 101: perdure.v1.StatusResponse.process:type_name -> perdure.v1.ProcessStatus
+	165, // 102: perdure.v1.StatusResponse.set_aside:type_name -> perdure.v1.OldState
+	161, // 103: perdure.v1.StatusResponse.read_only:type_name -> perdure.v1.ReadOnly
+	1,   // 104: perdure.v1.ClusterStatus.durability:type_name -> perdure.v1.Durability
+	166, // 105: perdure.v1.ClusterStatus.services:type_name -> perdure.v1.ServiceStatus
+	167, // 106: perdure.v1.ClusterStatus.stores:type_name -> perdure.v1.StoreStatus
+	165, // 107: perdure.v1.ClusterStatus.old_states:type_name -> perdure.v1.OldState
+	161, // 108: perdure.v1.ClusterStatus.read_only:type_name -> perdure.v1.ReadOnly
+	184, // 109: perdure.v1.StoreStatus.durables:type_name -> perdure.v1.DurableStatus
+	161, // 110: perdure.v1.StoreStatus.read_only:type_name -> perdure.v1.ReadOnly
+	170, // 111: perdure.v1.StatsResponse.clusters:type_name -> perdure.v1.ClusterStats
+	163, // 112: perdure.v1.StatsResponse.servers:type_name -> perdure.v1.ServerStatus
+	171, // 113: perdure.v1.ClusterStats.services:type_name -> perdure.v1.ServiceLag
+	172, // 114: perdure.v1.ClusterStats.stores:type_name -> perdure.v1.StoreStats
+	174, // 115: perdure.v1.StoreStats.flow:type_name -> perdure.v1.Flow
+	173, // 116: perdure.v1.StoreStats.durables:type_name -> perdure.v1.DurableStats
+	174, // 117: perdure.v1.DurableStats.flow:type_name -> perdure.v1.Flow
+	175, // 118: perdure.v1.DeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	178, // 119: perdure.v1.DeadLettersResponse.letters:type_name -> perdure.v1.DeadLetter
+	175, // 120: perdure.v1.RedriveDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	181, // 121: perdure.v1.RedriveDeadLettersResponse.lost:type_name -> perdure.v1.LostOrigin
+	175, // 122: perdure.v1.PurgeDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	204, // 123: perdure.v1.DurableStatus.dropped:type_name -> perdure.v1.DurableStatus.DroppedEntry
+	185, // 124: perdure.v1.DurableStatus.stuck_keys:type_name -> perdure.v1.StuckKeys
+	188, // 125: perdure.v1.EventsResponse.events:type_name -> perdure.v1.Event
+	163, // 126: perdure.v1.EventsResponse.servers:type_name -> perdure.v1.ServerStatus
+	192, // 127: perdure.v1.LogLevelsResponse.components:type_name -> perdure.v1.LogLevel
+	195, // 128: perdure.v1.DiagnoseResponse.listeners:type_name -> perdure.v1.DiagnosedListener
+	196, // 129: perdure.v1.DiagnoseResponse.certificates:type_name -> perdure.v1.DiagnosedCertificate
+	197, // 130: perdure.v1.DiagnoseResponse.peers:type_name -> perdure.v1.DiagnosedPeer
+	8,   // 131: perdure.v1.Messages.Resolve:input_type -> perdure.v1.ResolveRequest
+	15,  // 132: perdure.v1.Messages.Publish:input_type -> perdure.v1.PublishRequest
+	22,  // 133: perdure.v1.Messages.Subscribe:input_type -> perdure.v1.SubscribeRequest
+	22,  // 134: perdure.v1.Messages.SubscribeInTurn:input_type -> perdure.v1.SubscribeRequest
+	56,  // 135: perdure.v1.Messages.Take:input_type -> perdure.v1.TakeRequest
+	34,  // 136: perdure.v1.Messages.Join:input_type -> perdure.v1.JoinRequest
+	11,  // 137: perdure.v1.Messages.Inbox:input_type -> perdure.v1.RepliesRequest
+	11,  // 138: perdure.v1.Messages.Reply:input_type -> perdure.v1.RepliesRequest
+	64,  // 139: perdure.v1.Messages.Browse:input_type -> perdure.v1.BrowseRequest
+	26,  // 140: perdure.v1.Messages.GetKeys:input_type -> perdure.v1.GetKeysRequest
+	28,  // 141: perdure.v1.Messages.WatchKeys:input_type -> perdure.v1.WatchKeysRequest
+	67,  // 142: perdure.v1.Admin.GetRealm:input_type -> perdure.v1.GetRealmRequest
+	69,  // 143: perdure.v1.Admin.PlanRealm:input_type -> perdure.v1.PlanRealmRequest
+	74,  // 144: perdure.v1.Admin.ApplyRealm:input_type -> perdure.v1.ApplyRealmRequest
+	74,  // 145: perdure.v1.Admin.ApplyRealmKeeping:input_type -> perdure.v1.ApplyRealmRequest
+	39,  // 146: perdure.v1.Admin.ListRosters:input_type -> perdure.v1.ListRostersRequest
+	43,  // 147: perdure.v1.Admin.ReleaseGroup:input_type -> perdure.v1.ReleaseGroupRequest
+	76,  // 148: perdure.v1.Admin.RealmHistory:input_type -> perdure.v1.RealmHistoryRequest
+	79,  // 149: perdure.v1.Admin.LockRealm:input_type -> perdure.v1.LockRealmRequest
+	82,  // 150: perdure.v1.Admin.UnlockRealm:input_type -> perdure.v1.UnlockRealmRequest
+	84,  // 151: perdure.v1.Admin.SuspendCluster:input_type -> perdure.v1.SuspendClusterRequest
+	86,  // 152: perdure.v1.Admin.ResumeCluster:input_type -> perdure.v1.ResumeClusterRequest
+	88,  // 153: perdure.v1.Admin.SetReadOnly:input_type -> perdure.v1.SetReadOnlyRequest
+	90,  // 154: perdure.v1.Admin.LeadCluster:input_type -> perdure.v1.LeadClusterRequest
+	176, // 155: perdure.v1.Admin.DeadLetters:input_type -> perdure.v1.DeadLettersRequest
+	179, // 156: perdure.v1.Admin.RedriveDeadLetters:input_type -> perdure.v1.RedriveDeadLettersRequest
+	182, // 157: perdure.v1.Admin.PurgeDeadLetters:input_type -> perdure.v1.PurgeDeadLettersRequest
+	92,  // 158: perdure.v1.Admin.SaveCluster:input_type -> perdure.v1.SaveClusterRequest
+	96,  // 159: perdure.v1.Admin.LoadCluster:input_type -> perdure.v1.LoadClusterRequest
+	102, // 160: perdure.v1.Admin.ReadState:input_type -> perdure.v1.ReadStateRequest
+	104, // 161: perdure.v1.Admin.MarkLoaded:input_type -> perdure.v1.MarkLoadedRequest
+	106, // 162: perdure.v1.Admin.DiscardState:input_type -> perdure.v1.DiscardStateRequest
+	108, // 163: perdure.v1.Admin.ForceQuorum:input_type -> perdure.v1.ForceQuorumRequest
+	111, // 164: perdure.v1.Admin.ListStores:input_type -> perdure.v1.ListStoresRequest
+	114, // 165: perdure.v1.Admin.ListDurables:input_type -> perdure.v1.ListDurablesRequest
+	30,  // 166: perdure.v1.Admin.EnsureDurable:input_type -> perdure.v1.SubscribeOpen
+	118, // 167: perdure.v1.Admin.DeleteDurable:input_type -> perdure.v1.DeleteDurableRequest
+	120, // 168: perdure.v1.Admin.Purge:input_type -> perdure.v1.PurgeRequest
+	122, // 169: perdure.v1.Admin.PurgeMessages:input_type -> perdure.v1.PurgeMessagesRequest
+	124, // 170: perdure.v1.Admin.PauseDurable:input_type -> perdure.v1.PauseDurableRequest
+	126, // 171: perdure.v1.Admin.RewindDurable:input_type -> perdure.v1.RewindDurableRequest
+	128, // 172: perdure.v1.Admin.Unsubscribe:input_type -> perdure.v1.UnsubscribeRequest
+	130, // 173: perdure.v1.Admin.EnsureEndpoint:input_type -> perdure.v1.EnsureEndpointRequest
+	132, // 174: perdure.v1.Admin.ListClients:input_type -> perdure.v1.ListClientsRequest
+	136, // 175: perdure.v1.Admin.DisconnectClient:input_type -> perdure.v1.DisconnectClientRequest
+	138, // 176: perdure.v1.Admin.CoreServers:input_type -> perdure.v1.CoreServersRequest
+	141, // 177: perdure.v1.Admin.ChangeCoreServers:input_type -> perdure.v1.ChangeCoreServersRequest
+	143, // 178: perdure.v1.Admin.RemoveServer:input_type -> perdure.v1.RemoveServerRequest
+	145, // 179: perdure.v1.Admin.RaiseLevel:input_type -> perdure.v1.RaiseLevelRequest
+	147, // 180: perdure.v1.Admin.PutUser:input_type -> perdure.v1.PutUserRequest
+	149, // 181: perdure.v1.Admin.RemoveUser:input_type -> perdure.v1.RemoveUserRequest
+	151, // 182: perdure.v1.Admin.ListUsers:input_type -> perdure.v1.ListUsersRequest
+	154, // 183: perdure.v1.Admin.ExportUsers:input_type -> perdure.v1.ExportUsersRequest
+	157, // 184: perdure.v1.Admin.StopServer:input_type -> perdure.v1.StopServerRequest
+	159, // 185: perdure.v1.Admin.Status:input_type -> perdure.v1.StatusRequest
+	168, // 186: perdure.v1.Admin.Stats:input_type -> perdure.v1.StatsRequest
+	186, // 187: perdure.v1.Admin.Events:input_type -> perdure.v1.EventsRequest
+	189, // 188: perdure.v1.Admin.LogLevels:input_type -> perdure.v1.LogLevelsRequest
+	190, // 189: perdure.v1.Admin.SetLogLevels:input_type -> perdure.v1.SetLogLevelsRequest
+	193, // 190: perdure.v1.Admin.Diagnose:input_type -> perdure.v1.DiagnoseRequest
+	9,   // 191: perdure.v1.Messages.Resolve:output_type -> perdure.v1.ResolveResponse
+	18,  // 192: perdure.v1.Messages.Publish:output_type -> perdure.v1.PublishResponse
+	51,  // 193: perdure.v1.Messages.Subscribe:output_type -> perdure.v1.SubscribeResponse
+	51,  // 194: perdure.v1.Messages.SubscribeInTurn:output_type -> perdure.v1.SubscribeResponse
+	59,  // 195: perdure.v1.Messages.Take:output_type -> perdure.v1.TakeResponse
+	35,  // 196: perdure.v1.Messages.Join:output_type -> perdure.v1.JoinResponse
+	12,  // 197: perdure.v1.Messages.Inbox:output_type -> perdure.v1.RepliesResponse
+	12,  // 198: perdure.v1.Messages.Reply:output_type -> perdure.v1.RepliesResponse
+	65,  // 199: perdure.v1.Messages.Browse:output_type -> perdure.v1.BrowseResponse
+	27,  // 200: perdure.v1.Messages.GetKeys:output_type -> perdure.v1.GetKeysResponse
+	29,  // 201: perdure.v1.Messages.WatchKeys:output_type -> perdure.v1.WatchKeysResponse
+	68,  // 202: perdure.v1.Admin.GetRealm:output_type -> perdure.v1.GetRealmResponse
+	70,  // 203: perdure.v1.Admin.PlanRealm:output_type -> perdure.v1.PlanRealmResponse
+	75,  // 204: perdure.v1.Admin.ApplyRealm:output_type -> perdure.v1.ApplyRealmResponse
+	75,  // 205: perdure.v1.Admin.ApplyRealmKeeping:output_type -> perdure.v1.ApplyRealmResponse
+	40,  // 206: perdure.v1.Admin.ListRosters:output_type -> perdure.v1.ListRostersResponse
+	44,  // 207: perdure.v1.Admin.ReleaseGroup:output_type -> perdure.v1.ReleaseGroupResponse
+	77,  // 208: perdure.v1.Admin.RealmHistory:output_type -> perdure.v1.RealmHistoryResponse
+	80,  // 209: perdure.v1.Admin.LockRealm:output_type -> perdure.v1.LockRealmResponse
+	83,  // 210: perdure.v1.Admin.UnlockRealm:output_type -> perdure.v1.UnlockRealmResponse
+	85,  // 211: perdure.v1.Admin.SuspendCluster:output_type -> perdure.v1.SuspendClusterResponse
+	87,  // 212: perdure.v1.Admin.ResumeCluster:output_type -> perdure.v1.ResumeClusterResponse
+	89,  // 213: perdure.v1.Admin.SetReadOnly:output_type -> perdure.v1.SetReadOnlyResponse
+	91,  // 214: perdure.v1.Admin.LeadCluster:output_type -> perdure.v1.LeadClusterResponse
+	177, // 215: perdure.v1.Admin.DeadLetters:output_type -> perdure.v1.DeadLettersResponse
+	180, // 216: perdure.v1.Admin.RedriveDeadLetters:output_type -> perdure.v1.RedriveDeadLettersResponse
+	183, // 217: perdure.v1.Admin.PurgeDeadLetters:output_type -> perdure.v1.PurgeDeadLettersResponse
+	93,  // 218: perdure.v1.Admin.SaveCluster:output_type -> perdure.v1.SaveClusterResponse
+	98,  // 219: perdure.v1.Admin.LoadCluster:output_type -> perdure.v1.LoadClusterResponse
+	103, // 220: perdure.v1.Admin.ReadState:output_type -> perdure.v1.ReadStateResponse
+	105, // 221: perdure.v1.Admin.MarkLoaded:output_type -> perdure.v1.MarkLoadedResponse
+	107, // 222: perdure.v1.Admin.DiscardState:output_type -> perdure.v1.DiscardStateResponse
+	109, // 223: perdure.v1.Admin.ForceQuorum:output_type -> perdure.v1.ForceQuorumResponse
+	112, // 224: perdure.v1.Admin.ListStores:output_type -> perdure.v1.ListStoresResponse
+	115, // 225: perdure.v1.Admin.ListDurables:output_type -> perdure.v1.ListDurablesResponse
+	52,  // 226: perdure.v1.Admin.EnsureDurable:output_type -> perdure.v1.SubscribeOpened
+	119, // 227: perdure.v1.Admin.DeleteDurable:output_type -> perdure.v1.DeleteDurableResponse
+	121, // 228: perdure.v1.Admin.Purge:output_type -> perdure.v1.PurgeResponse
+	123, // 229: perdure.v1.Admin.PurgeMessages:output_type -> perdure.v1.PurgeMessagesResponse
+	125, // 230: perdure.v1.Admin.PauseDurable:output_type -> perdure.v1.PauseDurableResponse
+	127, // 231: perdure.v1.Admin.RewindDurable:output_type -> perdure.v1.RewindDurableResponse
+	129, // 232: perdure.v1.Admin.Unsubscribe:output_type -> perdure.v1.UnsubscribeResponse
+	131, // 233: perdure.v1.Admin.EnsureEndpoint:output_type -> perdure.v1.EnsureEndpointResponse
+	133, // 234: perdure.v1.Admin.ListClients:output_type -> perdure.v1.ListClientsResponse
+	137, // 235: perdure.v1.Admin.DisconnectClient:output_type -> perdure.v1.DisconnectClientResponse
+	139, // 236: perdure.v1.Admin.CoreServers:output_type -> perdure.v1.CoreServersResponse
+	142, // 237: perdure.v1.Admin.ChangeCoreServers:output_type -> perdure.v1.ChangeCoreServersResponse
+	144, // 238: perdure.v1.Admin.RemoveServer:output_type -> perdure.v1.RemoveServerResponse
+	146, // 239: perdure.v1.Admin.RaiseLevel:output_type -> perdure.v1.RaiseLevelResponse
+	148, // 240: perdure.v1.Admin.PutUser:output_type -> perdure.v1.PutUserResponse
+	150, // 241: perdure.v1.Admin.RemoveUser:output_type -> perdure.v1.RemoveUserResponse
+	152, // 242: perdure.v1.Admin.ListUsers:output_type -> perdure.v1.ListUsersResponse
+	155, // 243: perdure.v1.Admin.ExportUsers:output_type -> perdure.v1.ExportUsersResponse
+	158, // 244: perdure.v1.Admin.StopServer:output_type -> perdure.v1.StopServerResponse
+	160, // 245: perdure.v1.Admin.Status:output_type -> perdure.v1.StatusResponse
+	169, // 246: perdure.v1.Admin.Stats:output_type -> perdure.v1.StatsResponse
+	187, // 247: perdure.v1.Admin.Events:output_type -> perdure.v1.EventsResponse
+	191, // 248: perdure.v1.Admin.LogLevels:output_type -> perdure.v1.LogLevelsResponse
+	191, // 249: perdure.v1.Admin.SetLogLevels:output_type -> perdure.v1.LogLevelsResponse
+	194, // 250: perdure.v1.Admin.Diagnose:output_type -> perdure.v1.DiagnoseResponse
+	191, // [191:251] is the sub-list for method output_type
+	131, // [131:191] is the sub-list for method input_type
+	131, // [131:131] is the sub-list for extension type_name
+	131, // [131:131] is the sub-list for extension extendee
+	0,   // [0:131] is the sub-list for field type_name
 }
 
 func init() { file_api_perdure_v1_perdure_proto_init() }
@@ -16208,8 +16970,8 @@ func file_api_perdure_v1_perdure_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_perdure_v1_perdure_proto_rawDesc), len(file_api_perdure_v1_perdure_proto_rawDesc)),
-			NumEnums:      4,
-			NumMessages:   192,
+			NumEnums:      5,
+			NumMessages:   200,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

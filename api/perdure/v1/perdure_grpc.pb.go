@@ -26,6 +26,7 @@ const (
 	Messages_Publish_FullMethodName         = "/perdure.v1.Messages/Publish"
 	Messages_Subscribe_FullMethodName       = "/perdure.v1.Messages/Subscribe"
 	Messages_SubscribeInTurn_FullMethodName = "/perdure.v1.Messages/SubscribeInTurn"
+	Messages_Take_FullMethodName            = "/perdure.v1.Messages/Take"
 	Messages_Join_FullMethodName            = "/perdure.v1.Messages/Join"
 	Messages_Inbox_FullMethodName           = "/perdure.v1.Messages/Inbox"
 	Messages_Reply_FullMethodName           = "/perdure.v1.Messages/Reply"
@@ -53,6 +54,10 @@ type MessagesClient interface {
 	// SubscribeInTurn is Subscribe with SubscribeOpen.turn. It is a call of its own, because earlier
 	// servers would ignore the field, and let the subscriber take over.
 	SubscribeInTurn(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[SubscribeRequest, SubscribeResponse], error)
+	// Take hands out messages of a standard or shared durable under leases, and settles leased messages.
+	// It needs the leader. One stream carries the calls of many callers. A lease does not end with the
+	// stream. See TakeRequest.
+	Take(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[TakeRequest, TakeResponse], error)
 	// Join keeps a client in a group, or at a lock. The server sends its place, and again after each
 	// change of a group, or when the client gets the lock. Empty frames are heartbeats. If the stream
 	// breaks while the server leads, the client has left. A new leader keeps its place for the lease.
@@ -129,9 +134,22 @@ func (c *messagesClient) SubscribeInTurn(ctx context.Context, opts ...grpc.CallO
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Messages_SubscribeInTurnClient = grpc.BidiStreamingClient[SubscribeRequest, SubscribeResponse]
 
+func (c *messagesClient) Take(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[TakeRequest, TakeResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Messages_ServiceDesc.Streams[3], Messages_Take_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[TakeRequest, TakeResponse]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Messages_TakeClient = grpc.BidiStreamingClient[TakeRequest, TakeResponse]
+
 func (c *messagesClient) Join(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[JoinRequest, JoinResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Messages_ServiceDesc.Streams[3], Messages_Join_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Messages_ServiceDesc.Streams[4], Messages_Join_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -144,7 +162,7 @@ type Messages_JoinClient = grpc.BidiStreamingClient[JoinRequest, JoinResponse]
 
 func (c *messagesClient) Inbox(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[RepliesRequest, RepliesResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Messages_ServiceDesc.Streams[4], Messages_Inbox_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Messages_ServiceDesc.Streams[5], Messages_Inbox_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -157,7 +175,7 @@ type Messages_InboxClient = grpc.BidiStreamingClient[RepliesRequest, RepliesResp
 
 func (c *messagesClient) Reply(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[RepliesRequest, RepliesResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Messages_ServiceDesc.Streams[5], Messages_Reply_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Messages_ServiceDesc.Streams[6], Messages_Reply_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -170,7 +188,7 @@ type Messages_ReplyClient = grpc.BidiStreamingClient[RepliesRequest, RepliesResp
 
 func (c *messagesClient) Browse(ctx context.Context, in *BrowseRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[BrowseResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Messages_ServiceDesc.Streams[6], Messages_Browse_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Messages_ServiceDesc.Streams[7], Messages_Browse_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -199,7 +217,7 @@ func (c *messagesClient) GetKeys(ctx context.Context, in *GetKeysRequest, opts .
 
 func (c *messagesClient) WatchKeys(ctx context.Context, in *WatchKeysRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchKeysResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Messages_ServiceDesc.Streams[7], Messages_WatchKeys_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Messages_ServiceDesc.Streams[8], Messages_WatchKeys_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -235,6 +253,10 @@ type MessagesServer interface {
 	// SubscribeInTurn is Subscribe with SubscribeOpen.turn. It is a call of its own, because earlier
 	// servers would ignore the field, and let the subscriber take over.
 	SubscribeInTurn(grpc.BidiStreamingServer[SubscribeRequest, SubscribeResponse]) error
+	// Take hands out messages of a standard or shared durable under leases, and settles leased messages.
+	// It needs the leader. One stream carries the calls of many callers. A lease does not end with the
+	// stream. See TakeRequest.
+	Take(grpc.BidiStreamingServer[TakeRequest, TakeResponse]) error
 	// Join keeps a client in a group, or at a lock. The server sends its place, and again after each
 	// change of a group, or when the client gets the lock. Empty frames are heartbeats. If the stream
 	// breaks while the server leads, the client has left. A new leader keeps its place for the lease.
@@ -273,6 +295,9 @@ func (UnimplementedMessagesServer) Subscribe(grpc.BidiStreamingServer[SubscribeR
 }
 func (UnimplementedMessagesServer) SubscribeInTurn(grpc.BidiStreamingServer[SubscribeRequest, SubscribeResponse]) error {
 	return status.Error(codes.Unimplemented, "method SubscribeInTurn not implemented")
+}
+func (UnimplementedMessagesServer) Take(grpc.BidiStreamingServer[TakeRequest, TakeResponse]) error {
+	return status.Error(codes.Unimplemented, "method Take not implemented")
 }
 func (UnimplementedMessagesServer) Join(grpc.BidiStreamingServer[JoinRequest, JoinResponse]) error {
 	return status.Error(codes.Unimplemented, "method Join not implemented")
@@ -351,6 +376,13 @@ func _Messages_SubscribeInTurn_Handler(srv interface{}, stream grpc.ServerStream
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Messages_SubscribeInTurnServer = grpc.BidiStreamingServer[SubscribeRequest, SubscribeResponse]
+
+func _Messages_Take_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(MessagesServer).Take(&grpc.GenericServerStream[TakeRequest, TakeResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Messages_TakeServer = grpc.BidiStreamingServer[TakeRequest, TakeResponse]
 
 func _Messages_Join_Handler(srv interface{}, stream grpc.ServerStream) error {
 	return srv.(MessagesServer).Join(&grpc.GenericServerStream[JoinRequest, JoinResponse]{ServerStream: stream})
@@ -445,6 +477,12 @@ var Messages_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "SubscribeInTurn",
 			Handler:       _Messages_SubscribeInTurn_Handler,
+			ServerStreams: true,
+			ClientStreams: true,
+		},
+		{
+			StreamName:    "Take",
+			Handler:       _Messages_Take_Handler,
 			ServerStreams: true,
 			ClientStreams: true,
 		},

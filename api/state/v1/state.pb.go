@@ -1884,6 +1884,7 @@ type Transact struct {
 	Load          *uint64                `protobuf:"varint,4,opt,name=load,proto3,oneof" json:"load,omitempty"` // the last load when the ids of settles were checked: a later one gives them to other messages
 	Removes       []*RemoveKeys          `protobuf:"bytes,10,rep,name=removes,proto3" json:"removes,omitempty"`
 	Fences        []*Fence               `protobuf:"bytes,11,rep,name=fences,proto3" json:"fences,omitempty"`
+	Key           *PublishKey            `protobuf:"bytes,20,opt,name=key,proto3" json:"key,omitempty"` // needs level 1
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1960,6 +1961,82 @@ func (x *Transact) GetFences() []*Fence {
 	return nil
 }
 
+func (x *Transact) GetKey() *PublishKey {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+// PublishKey makes a store remember a transaction, and answer a repeat as it answered the first.
+type PublishKey struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Store         uint64                 `protobuf:"varint,1,opt,name=store,proto3" json:"store,omitempty"`
+	Digest        []byte                 `protobuf:"bytes,2,opt,name=digest,proto3" json:"digest,omitempty"`                            // 16 bytes, of the user's name and the key
+	Checksum      uint64                 `protobuf:"fixed64,3,opt,name=checksum,proto3" json:"checksum,omitempty"`                      // of the content
+	OnlyRepeat    bool                   `protobuf:"varint,4,opt,name=only_repeat,json=onlyRepeat,proto3" json:"only_repeat,omitempty"` // the leader has refused the transaction, unless it is a repeat
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PublishKey) Reset() {
+	*x = PublishKey{}
+	mi := &file_api_state_v1_state_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PublishKey) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PublishKey) ProtoMessage() {}
+
+func (x *PublishKey) ProtoReflect() protoreflect.Message {
+	mi := &file_api_state_v1_state_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PublishKey.ProtoReflect.Descriptor instead.
+func (*PublishKey) Descriptor() ([]byte, []int) {
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *PublishKey) GetStore() uint64 {
+	if x != nil {
+		return x.Store
+	}
+	return 0
+}
+
+func (x *PublishKey) GetDigest() []byte {
+	if x != nil {
+		return x.Digest
+	}
+	return nil
+}
+
+func (x *PublishKey) GetChecksum() uint64 {
+	if x != nil {
+		return x.Checksum
+	}
+	return 0
+}
+
+func (x *PublishKey) GetOnlyRepeat() bool {
+	if x != nil {
+		return x.OnlyRepeat
+	}
+	return false
+}
+
 // Post stores the next batch.
 type Post struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1972,7 +2049,7 @@ type Post struct {
 
 func (x *Post) Reset() {
 	*x = Post{}
-	mi := &file_api_state_v1_state_proto_msgTypes[30]
+	mi := &file_api_state_v1_state_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1984,7 +2061,7 @@ func (x *Post) String() string {
 func (*Post) ProtoMessage() {}
 
 func (x *Post) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[30]
+	mi := &file_api_state_v1_state_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1997,7 +2074,7 @@ func (x *Post) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Post.ProtoReflect.Descriptor instead.
 func (*Post) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{30}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Post) GetStore() uint64 {
@@ -2035,7 +2112,7 @@ type SettleIn struct {
 
 func (x *SettleIn) Reset() {
 	*x = SettleIn{}
-	mi := &file_api_state_v1_state_proto_msgTypes[31]
+	mi := &file_api_state_v1_state_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2047,7 +2124,7 @@ func (x *SettleIn) String() string {
 func (*SettleIn) ProtoMessage() {}
 
 func (x *SettleIn) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[31]
+	mi := &file_api_state_v1_state_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2060,7 +2137,7 @@ func (x *SettleIn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleIn.ProtoReflect.Descriptor instead.
 func (*SettleIn) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{31}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SettleIn) GetDurable() uint64 {
@@ -2111,7 +2188,7 @@ type NoLocal struct {
 
 func (x *NoLocal) Reset() {
 	*x = NoLocal{}
-	mi := &file_api_state_v1_state_proto_msgTypes[32]
+	mi := &file_api_state_v1_state_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2123,7 +2200,7 @@ func (x *NoLocal) String() string {
 func (*NoLocal) ProtoMessage() {}
 
 func (x *NoLocal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[32]
+	mi := &file_api_state_v1_state_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2136,7 +2213,7 @@ func (x *NoLocal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoLocal.ProtoReflect.Descriptor instead.
 func (*NoLocal) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{32}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *NoLocal) GetDurable() uint64 {
@@ -2174,7 +2251,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_api_state_v1_state_proto_msgTypes[33]
+	mi := &file_api_state_v1_state_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2186,7 +2263,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[33]
+	mi := &file_api_state_v1_state_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2199,7 +2276,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{33}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Condition) GetStore() uint64 {
@@ -2248,7 +2325,7 @@ type RemoveKeys struct {
 
 func (x *RemoveKeys) Reset() {
 	*x = RemoveKeys{}
-	mi := &file_api_state_v1_state_proto_msgTypes[34]
+	mi := &file_api_state_v1_state_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2260,7 +2337,7 @@ func (x *RemoveKeys) String() string {
 func (*RemoveKeys) ProtoMessage() {}
 
 func (x *RemoveKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[34]
+	mi := &file_api_state_v1_state_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2273,7 +2350,7 @@ func (x *RemoveKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveKeys.ProtoReflect.Descriptor instead.
 func (*RemoveKeys) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{34}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RemoveKeys) GetDurable() uint64 {
@@ -2302,7 +2379,7 @@ type Rewind struct {
 
 func (x *Rewind) Reset() {
 	*x = Rewind{}
-	mi := &file_api_state_v1_state_proto_msgTypes[35]
+	mi := &file_api_state_v1_state_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2314,7 +2391,7 @@ func (x *Rewind) String() string {
 func (*Rewind) ProtoMessage() {}
 
 func (x *Rewind) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[35]
+	mi := &file_api_state_v1_state_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2327,7 +2404,7 @@ func (x *Rewind) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rewind.ProtoReflect.Descriptor instead.
 func (*Rewind) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{35}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Rewind) GetDurable() uint64 {
@@ -2355,7 +2432,7 @@ type Start struct {
 
 func (x *Start) Reset() {
 	*x = Start{}
-	mi := &file_api_state_v1_state_proto_msgTypes[36]
+	mi := &file_api_state_v1_state_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2367,7 +2444,7 @@ func (x *Start) String() string {
 func (*Start) ProtoMessage() {}
 
 func (x *Start) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[36]
+	mi := &file_api_state_v1_state_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2380,7 +2457,7 @@ func (x *Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Start.ProtoReflect.Descriptor instead.
 func (*Start) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{36}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Start) GetId() uint64 {
@@ -2408,7 +2485,7 @@ type CreateDurableFrom struct {
 
 func (x *CreateDurableFrom) Reset() {
 	*x = CreateDurableFrom{}
-	mi := &file_api_state_v1_state_proto_msgTypes[37]
+	mi := &file_api_state_v1_state_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2420,7 +2497,7 @@ func (x *CreateDurableFrom) String() string {
 func (*CreateDurableFrom) ProtoMessage() {}
 
 func (x *CreateDurableFrom) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[37]
+	mi := &file_api_state_v1_state_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2433,7 +2510,7 @@ func (x *CreateDurableFrom) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateDurableFrom.ProtoReflect.Descriptor instead.
 func (*CreateDurableFrom) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{37}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *CreateDurableFrom) GetCreate() *CreateDurable {
@@ -2465,7 +2542,7 @@ type Backfill struct {
 
 func (x *Backfill) Reset() {
 	*x = Backfill{}
-	mi := &file_api_state_v1_state_proto_msgTypes[38]
+	mi := &file_api_state_v1_state_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2477,7 +2554,7 @@ func (x *Backfill) String() string {
 func (*Backfill) ProtoMessage() {}
 
 func (x *Backfill) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[38]
+	mi := &file_api_state_v1_state_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2490,7 +2567,7 @@ func (x *Backfill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backfill.ProtoReflect.Descriptor instead.
 func (*Backfill) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{38}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Backfill) GetDurable() uint64 {
@@ -2550,7 +2627,7 @@ type Join struct {
 
 func (x *Join) Reset() {
 	*x = Join{}
-	mi := &file_api_state_v1_state_proto_msgTypes[39]
+	mi := &file_api_state_v1_state_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2562,7 +2639,7 @@ func (x *Join) String() string {
 func (*Join) ProtoMessage() {}
 
 func (x *Join) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[39]
+	mi := &file_api_state_v1_state_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2575,7 +2652,7 @@ func (x *Join) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Join.ProtoReflect.Descriptor instead.
 func (*Join) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{39}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Join) GetLock() bool {
@@ -2682,7 +2759,7 @@ type Leave struct {
 
 func (x *Leave) Reset() {
 	*x = Leave{}
-	mi := &file_api_state_v1_state_proto_msgTypes[40]
+	mi := &file_api_state_v1_state_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2694,7 +2771,7 @@ func (x *Leave) String() string {
 func (*Leave) ProtoMessage() {}
 
 func (x *Leave) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[40]
+	mi := &file_api_state_v1_state_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2707,7 +2784,7 @@ func (x *Leave) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leave.ProtoReflect.Descriptor instead.
 func (*Leave) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{40}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Leave) GetLock() bool {
@@ -2750,7 +2827,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_api_state_v1_state_proto_msgTypes[41]
+	mi := &file_api_state_v1_state_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2762,7 +2839,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[41]
+	mi := &file_api_state_v1_state_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2775,7 +2852,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{41}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Fence) GetLock() bool {
@@ -2811,7 +2888,7 @@ type Assign struct {
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_api_state_v1_state_proto_msgTypes[42]
+	mi := &file_api_state_v1_state_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2823,7 +2900,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[42]
+	mi := &file_api_state_v1_state_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2836,7 +2913,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{42}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Assign) GetDurable() uint64 {
@@ -2871,7 +2948,7 @@ type Seal struct {
 
 func (x *Seal) Reset() {
 	*x = Seal{}
-	mi := &file_api_state_v1_state_proto_msgTypes[43]
+	mi := &file_api_state_v1_state_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2883,7 +2960,7 @@ func (x *Seal) String() string {
 func (*Seal) ProtoMessage() {}
 
 func (x *Seal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[43]
+	mi := &file_api_state_v1_state_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2896,7 +2973,7 @@ func (x *Seal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Seal.ProtoReflect.Descriptor instead.
 func (*Seal) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{43}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Seal) GetStore() uint64 {
@@ -2925,7 +3002,7 @@ type Fork struct {
 
 func (x *Fork) Reset() {
 	*x = Fork{}
-	mi := &file_api_state_v1_state_proto_msgTypes[44]
+	mi := &file_api_state_v1_state_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2937,7 +3014,7 @@ func (x *Fork) String() string {
 func (*Fork) ProtoMessage() {}
 
 func (x *Fork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[44]
+	mi := &file_api_state_v1_state_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2950,7 +3027,7 @@ func (x *Fork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fork.ProtoReflect.Descriptor instead.
 func (*Fork) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{44}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Fork) GetDefinition() []byte {
@@ -2985,7 +3062,7 @@ type EpochFloor struct {
 
 func (x *EpochFloor) Reset() {
 	*x = EpochFloor{}
-	mi := &file_api_state_v1_state_proto_msgTypes[45]
+	mi := &file_api_state_v1_state_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2997,7 +3074,7 @@ func (x *EpochFloor) String() string {
 func (*EpochFloor) ProtoMessage() {}
 
 func (x *EpochFloor) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[45]
+	mi := &file_api_state_v1_state_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3010,7 +3087,7 @@ func (x *EpochFloor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EpochFloor.ProtoReflect.Descriptor instead.
 func (*EpochFloor) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{45}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *EpochFloor) GetStore() uint64 {
@@ -3169,7 +3246,7 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\x04last\x18\x03 \x01(\x04R\x04last\"9\n" +
 	"\x05Pause\x12\x18\n" +
 	"\adurable\x18\x01 \x01(\x04R\adurable\x12\x16\n" +
-	"\x06paused\x18\x02 \x01(\bR\x06paused\"\xb6\x02\n" +
+	"\x06paused\x18\x02 \x01(\bR\x06paused\"\xe6\x02\n" +
 	"\bTransact\x12,\n" +
 	"\x05posts\x18\x01 \x03(\v2\x16.perdure.state.v1.PostR\x05posts\x124\n" +
 	"\asettles\x18\x02 \x03(\v2\x1a.perdure.state.v1.SettleInR\asettles\x12;\n" +
@@ -3179,8 +3256,16 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\x04load\x18\x04 \x01(\x04H\x00R\x04load\x88\x01\x01\x126\n" +
 	"\aremoves\x18\n" +
 	" \x03(\v2\x1c.perdure.state.v1.RemoveKeysR\aremoves\x12/\n" +
-	"\x06fences\x18\v \x03(\v2\x17.perdure.state.v1.FenceR\x06fencesB\a\n" +
-	"\x05_load\"L\n" +
+	"\x06fences\x18\v \x03(\v2\x17.perdure.state.v1.FenceR\x06fences\x12.\n" +
+	"\x03key\x18\x14 \x01(\v2\x1c.perdure.state.v1.PublishKeyR\x03keyB\a\n" +
+	"\x05_load\"w\n" +
+	"\n" +
+	"PublishKey\x12\x14\n" +
+	"\x05store\x18\x01 \x01(\x04R\x05store\x12\x16\n" +
+	"\x06digest\x18\x02 \x01(\fR\x06digest\x12\x1a\n" +
+	"\bchecksum\x18\x03 \x01(\x06R\bchecksum\x12\x1f\n" +
+	"\vonly_repeat\x18\x04 \x01(\bR\n" +
+	"onlyRepeat\"L\n" +
 	"\x04Post\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\x04R\x05store\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\rR\x05bytes\x12\x18\n" +
@@ -3278,7 +3363,7 @@ func file_api_state_v1_state_proto_rawDescGZIP() []byte {
 	return file_api_state_v1_state_proto_rawDescData
 }
 
-var file_api_state_v1_state_proto_msgTypes = make([]protoimpl.MessageInfo, 46)
+var file_api_state_v1_state_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
 var file_api_state_v1_state_proto_goTypes = []any{
 	(*OpenSession)(nil),       // 0: perdure.state.v1.OpenSession
 	(*CloseSession)(nil),      // 1: perdure.state.v1.CloseSession
@@ -3310,22 +3395,23 @@ var file_api_state_v1_state_proto_goTypes = []any{
 	(*Purge)(nil),             // 27: perdure.state.v1.Purge
 	(*Pause)(nil),             // 28: perdure.state.v1.Pause
 	(*Transact)(nil),          // 29: perdure.state.v1.Transact
-	(*Post)(nil),              // 30: perdure.state.v1.Post
-	(*SettleIn)(nil),          // 31: perdure.state.v1.SettleIn
-	(*NoLocal)(nil),           // 32: perdure.state.v1.NoLocal
-	(*Condition)(nil),         // 33: perdure.state.v1.Condition
-	(*RemoveKeys)(nil),        // 34: perdure.state.v1.RemoveKeys
-	(*Rewind)(nil),            // 35: perdure.state.v1.Rewind
-	(*Start)(nil),             // 36: perdure.state.v1.Start
-	(*CreateDurableFrom)(nil), // 37: perdure.state.v1.CreateDurableFrom
-	(*Backfill)(nil),          // 38: perdure.state.v1.Backfill
-	(*Join)(nil),              // 39: perdure.state.v1.Join
-	(*Leave)(nil),             // 40: perdure.state.v1.Leave
-	(*Fence)(nil),             // 41: perdure.state.v1.Fence
-	(*Assign)(nil),            // 42: perdure.state.v1.Assign
-	(*Seal)(nil),              // 43: perdure.state.v1.Seal
-	(*Fork)(nil),              // 44: perdure.state.v1.Fork
-	(*EpochFloor)(nil),        // 45: perdure.state.v1.EpochFloor
+	(*PublishKey)(nil),        // 30: perdure.state.v1.PublishKey
+	(*Post)(nil),              // 31: perdure.state.v1.Post
+	(*SettleIn)(nil),          // 32: perdure.state.v1.SettleIn
+	(*NoLocal)(nil),           // 33: perdure.state.v1.NoLocal
+	(*Condition)(nil),         // 34: perdure.state.v1.Condition
+	(*RemoveKeys)(nil),        // 35: perdure.state.v1.RemoveKeys
+	(*Rewind)(nil),            // 36: perdure.state.v1.Rewind
+	(*Start)(nil),             // 37: perdure.state.v1.Start
+	(*CreateDurableFrom)(nil), // 38: perdure.state.v1.CreateDurableFrom
+	(*Backfill)(nil),          // 39: perdure.state.v1.Backfill
+	(*Join)(nil),              // 40: perdure.state.v1.Join
+	(*Leave)(nil),             // 41: perdure.state.v1.Leave
+	(*Fence)(nil),             // 42: perdure.state.v1.Fence
+	(*Assign)(nil),            // 43: perdure.state.v1.Assign
+	(*Seal)(nil),              // 44: perdure.state.v1.Seal
+	(*Fork)(nil),              // 45: perdure.state.v1.Fork
+	(*EpochFloor)(nil),        // 46: perdure.state.v1.EpochFloor
 }
 var file_api_state_v1_state_proto_depIdxs = []int32{
 	7,  // 0: perdure.state.v1.Deploy.stores:type_name -> perdure.state.v1.Store
@@ -3340,20 +3426,21 @@ var file_api_state_v1_state_proto_depIdxs = []int32{
 	25, // 9: perdure.state.v1.StoreRules.all:type_name -> perdure.state.v1.Rules
 	25, // 10: perdure.state.v1.StoreRules.durables:type_name -> perdure.state.v1.Rules
 	25, // 11: perdure.state.v1.StoreRules.templates:type_name -> perdure.state.v1.Rules
-	30, // 12: perdure.state.v1.Transact.posts:type_name -> perdure.state.v1.Post
-	31, // 13: perdure.state.v1.Transact.settles:type_name -> perdure.state.v1.SettleIn
-	33, // 14: perdure.state.v1.Transact.conditions:type_name -> perdure.state.v1.Condition
-	34, // 15: perdure.state.v1.Transact.removes:type_name -> perdure.state.v1.RemoveKeys
-	41, // 16: perdure.state.v1.Transact.fences:type_name -> perdure.state.v1.Fence
-	36, // 17: perdure.state.v1.Rewind.start:type_name -> perdure.state.v1.Start
-	2,  // 18: perdure.state.v1.CreateDurableFrom.create:type_name -> perdure.state.v1.CreateDurable
-	36, // 19: perdure.state.v1.CreateDurableFrom.start:type_name -> perdure.state.v1.Start
-	45, // 20: perdure.state.v1.Fork.floors:type_name -> perdure.state.v1.EpochFloor
-	21, // [21:21] is the sub-list for method output_type
-	21, // [21:21] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	31, // 12: perdure.state.v1.Transact.posts:type_name -> perdure.state.v1.Post
+	32, // 13: perdure.state.v1.Transact.settles:type_name -> perdure.state.v1.SettleIn
+	34, // 14: perdure.state.v1.Transact.conditions:type_name -> perdure.state.v1.Condition
+	35, // 15: perdure.state.v1.Transact.removes:type_name -> perdure.state.v1.RemoveKeys
+	42, // 16: perdure.state.v1.Transact.fences:type_name -> perdure.state.v1.Fence
+	30, // 17: perdure.state.v1.Transact.key:type_name -> perdure.state.v1.PublishKey
+	37, // 18: perdure.state.v1.Rewind.start:type_name -> perdure.state.v1.Start
+	2,  // 19: perdure.state.v1.CreateDurableFrom.create:type_name -> perdure.state.v1.CreateDurable
+	37, // 20: perdure.state.v1.CreateDurableFrom.start:type_name -> perdure.state.v1.Start
+	46, // 21: perdure.state.v1.Fork.floors:type_name -> perdure.state.v1.EpochFloor
+	22, // [22:22] is the sub-list for method output_type
+	22, // [22:22] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_api_state_v1_state_proto_init() }
@@ -3362,14 +3449,14 @@ func file_api_state_v1_state_proto_init() {
 		return
 	}
 	file_api_state_v1_state_proto_msgTypes[29].OneofWrappers = []any{}
-	file_api_state_v1_state_proto_msgTypes[31].OneofWrappers = []any{}
+	file_api_state_v1_state_proto_msgTypes[32].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_state_v1_state_proto_rawDesc), len(file_api_state_v1_state_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   46,
+			NumMessages:   47,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
