@@ -113,8 +113,9 @@ var layers = []layer{
 	{"bench", of("client", "message", "bench/internal/chart", "bench/internal/delay", "internal/fleet", "internal/certs")},
 	{"perduretest", of("server", "client", "api/perdure/v1")},
 
-	// The API over HTTP is a client of its own server. The program gives it to package server.
-	{"server/httpapi", of("server", "server/access", "server/fault", "server/history", "server/states", "client", "client/backup", "client/health", "realm", "message", "api/perdure/v1", "internal/usertext", "internal/wholefile")},
+	// The APIs over HTTP are clients of their own server. The program gives them to package server.
+	{"gateway/httpjson", of("server/fault", "client", "client/backup", "realm", "message", "api/perdure/v1", "internal/usertext")},
+	{"server/httpapi", of("gateway/httpjson", "server", "server/access", "server/fault", "server/history", "server/states", "client", "client/backup", "client/health", "realm", "message", "api/perdure/v1", "internal/usertext", "internal/wholefile")},
 
 	// The command line. The kit comes first, then the groups of commands.
 	{"cmd/perdure/internal/contexts", of("client", "realm", "internal/usertext", "internal/wholefile")},

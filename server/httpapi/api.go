@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/httpjson"
 	"github.com/perdure/perdure/server"
 	"github.com/perdure/perdure/server/access"
 )
@@ -32,7 +33,6 @@ type API struct {
 	server    *server.Gateway
 	options   Options
 	mux       *http.ServeMux
-	origins   *http.CrossOriginProtection
 	slots     *slots
 	sessions  *sessions
 	rates     *storeRates
@@ -42,7 +42,7 @@ type API struct {
 // New returns the API of a server. It starts no goroutine that outlives a request.
 func New(g *server.Gateway, o Options) *API {
 	a := &API{
-		server: g, options: o, mux: http.NewServeMux(), origins: http.NewCrossOriginProtection(),
+		server: g, options: o, mux: http.NewServeMux(),
 		slots: newSlots(min(maxRequests, max(1, g.Connections()/2))), sessions: newSessions(), rates: new(storeRates),
 	}
 	methods := map[string][]string{} // by path
@@ -56,11 +56,11 @@ func New(g *server.Gateway, o Options) *API {
 		allowed := strings.Join(list, ", ")
 		a.mux.HandleFunc(prefix+path, func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Allow", allowed)
-			writeFailure(w, invalid("this path takes %s, not %.20s", allowed, r.Method).withStatus(http.StatusMethodNotAllowed))
+			httpjson.WriteFailure(w, httpjson.Invalid("this path takes %s, not %.20s", allowed, r.Method).WithStatus(http.StatusMethodNotAllowed))
 		})
 	}
 	a.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		writeFailure(w, failuref("NOT_FOUND", "the API has no path %.200q; docs/http-api.md lists the paths, such as %s/status", r.URL.Path, prefix))
+		httpjson.WriteFailure(w, httpjson.Failuref("NOT_FOUND", "the API has no path %.200q; docs/http-api.md lists the paths, such as %s/status", r.URL.Path, prefix))
 	})
 	return a
 }
@@ -69,13 +69,11 @@ func New(g *server.Gateway, o Options) *API {
 func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Cache-Control", "no-store")
 	if err := a.server.CheckHost(r); err != nil {
-		writeFailure(w, describe(err))
+		httpjson.WriteFailure(w, httpjson.Describe(err))
 		return
 	}
-	site := r.Header.Get("Sec-Fetch-Site")
-	embedded := (site == "cross-site" || site == "same-site") && r.Header.Get("Sec-Fetch-Dest") != "document"
-	if embedded || a.origins.Check(r) != nil {
-		writeFailure(w, failuref("PERMISSION_DENIED", "a page of another origin sent this request; open the console of this server, or use a program such as curl"))
+	if httpjson.FromOtherOrigin(r) {
+		httpjson.WriteFailure(w, httpjson.Failuref("PERMISSION_DENIED", "a page of another origin sent this request; open the console of this server, or use a program such as curl"))
 		return
 	}
 	a.mux.ServeHTTP(w, r)
@@ -83,7 +81,7 @@ func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // call is one request.
 type call struct {
-	params
+	httpjson.Params
 	api    *API
 	route  *route
 	w      http.ResponseWriter
@@ -103,8 +101,8 @@ func (a *API) serve(route *route, w http.ResponseWriter, r *http.Request) {
 		c.finish(nil, err)
 		return
 	}
-	if name := r.Header.Get("Content-Encoding"); name != "" && name != "identity" {
-		c.finish(nil, invalid("the body has the encoding %.40q; send it without compression", name).withStatus(http.StatusUnsupportedMediaType))
+	if err := httpjson.CheckEncoding(r); err != nil {
+		c.finish(nil, err)
 		return
 	}
 	if route.open {
@@ -131,7 +129,7 @@ func (c *call) guarded(run func() (any, error)) (answer any, err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			c.api.options.Logger.Error("panic while serving an operator", "where", c.route.pattern, "panic", p, "stack", string(debug.Stack()))
-			err = failuref("INTERNAL", "internal error; see the server's log")
+			err = httpjson.Failuref("INTERNAL", "internal error; see the server's log")
 		}
 	}()
 	return run()
@@ -145,7 +143,7 @@ func (c *call) refused(err error) error {
 
 // runOpen serves a route that needs no login, and makes no calls.
 func (c *call) runOpen() (_ any, err error) {
-	if c.params, err = readParams(c.route, c.w, c.r); err != nil {
+	if c.Params, err = readParams(c.route, c.w, c.r); err != nil {
 		return nil, err
 	}
 	return c.route.serve(c.r.Context(), c)
@@ -157,16 +155,16 @@ func (c *call) run() (_ any, err error) {
 			return nil, c.refused(err)
 		}
 	}
-	if c.params, err = readParams(c.route, c.w, c.r); err != nil {
+	if c.Params, err = readParams(c.route, c.w, c.r); err != nil {
 		return nil, err
 	}
 	if err := c.api.server.Stopping(); err != nil {
 		return nil, err
 	}
-	ctx, timeout := c.r.Context(), valueOr(c.params, "timeout", defaultTimeout)
+	ctx, timeout := c.r.Context(), httpjson.ValueOr(c.Params, "timeout", httpjson.DefaultTimeout)
 	if !c.route.long {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, timeout+timeoutGrace)
+		ctx, cancel = context.WithTimeout(ctx, timeout+httpjson.TimeoutGrace)
 		defer cancel()
 	}
 	if err := c.connect(ctx, timeout); err != nil {
@@ -195,35 +193,35 @@ func (c *call) connect(ctx context.Context, retry time.Duration) (err error) {
 }
 
 // name returns a name of the path. readParams has checked it.
-func (c *call) name(key string) string { return pathName(c.r, key) }
+func (c *call) name(key string) string { return httpjson.PathName(c.r, key) }
 
 // finish sends the answer.
 func (c *call) finish(answer any, err error) {
 	var body []byte
 	if err == nil {
-		body, err = encode(answer)
+		body, err = httpjson.Encode(answer)
 	}
-	var f *failure
+	var f *httpjson.Failure
 	if err != nil {
-		f = describe(err)
-		if stopping := c.api.server.Stopping(); stopping != nil && f.Outcome == notDone && f.Retryable {
-			f = describe(stopping)
+		f = httpjson.Describe(err)
+		if stopping := c.api.server.Stopping(); stopping != nil && f.Outcome == httpjson.NotDone && f.Retryable {
+			f = httpjson.Describe(stopping)
 		}
 		if f.Reason == "INTERNAL" && c.r.Method != http.MethodGet {
-			f.Outcome = unknown
+			f.Outcome = httpjson.Unknown
 		}
-		if c.params == nil && c.r.ContentLength != 0 {
+		if c.Params == nil && c.r.ContentLength != 0 {
 			c.w.Header().Set("Connection", "close") // otherwise net/http waits for the body before it answers
 		}
 	}
 	switch {
 	case c.lines.begun && f != nil:
-		_ = writeLine(c.w, f.encode()) // the caller may have disconnected
+		_ = writeLine(c.w, f.Encode()) // the caller may have disconnected
 	case c.lines.begun || f == nil && c.lines.wanted:
 		_ = writeLine(c.w, []byte(`{"result":`+string(body)+`}`)) // the same
 	case f != nil:
-		writeFailure(c.w, f)
+		httpjson.WriteFailure(c.w, f)
 	default:
-		write(c.w, http.StatusOK, body)
+		httpjson.Write(c.w, http.StatusOK, body)
 	}
 }

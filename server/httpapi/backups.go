@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client/backup"
+	"github.com/perdure/perdure/gateway/httpjson"
 	"github.com/perdure/perdure/internal/wholefile"
 	"github.com/perdure/perdure/server/states"
 )
@@ -37,15 +38,15 @@ func (a *API) backupNamed(name string) *storedBackup {
 }
 
 func createBackup(ctx context.Context, c *call) (any, error) {
-	name := c.text("name")
+	name := c.Text("name")
 	if name == "" {
 		name = time.Now().UTC().Format("2006-01-02T150405.000Z")
 	}
 	if !backupName.MatchString(name) {
-		return nil, failuref("INVALID_NAME", "%.100q is not a name for a backup; use up to 64 letters, digits, dots, hyphens and underscores, and begin with a letter or digit", name)
+		return nil, httpjson.Failuref("INVALID_NAME", "%.100q is not a name for a backup; use up to 64 letters, digits, dots, hyphens and underscores, and begin with a letter or digit", name)
 	}
 	if !c.api.backingUp.CompareAndSwap(false, true) {
-		return nil, failuref("OVERLOADED", "this server writes another backup; wait until that has ended")
+		return nil, httpjson.Failuref("OVERLOADED", "this server writes another backup; wait until that has ended")
 	}
 	defer c.api.backingUp.Store(false)
 	b := c.api.backupNamed(name)
@@ -53,7 +54,7 @@ func createBackup(ctx context.Context, c *call) (any, error) {
 		return nil, err
 	}
 	if _, err := os.Lstat(b.Directory); err == nil {
-		return nil, failuref(string(backup.Occupied), "%s exists on server %s; choose another name", b.Directory, b.Server)
+		return nil, httpjson.Failuref(string(backup.Occupied), "%s exists on server %s; choose another name", b.Directory, b.Server)
 	}
 	part := filepath.Join(c.api.backupsDir(), unfinished)
 	if err := errors.Join(os.RemoveAll(part), os.Mkdir(part, 0o700)); err != nil {
@@ -67,7 +68,7 @@ func createBackup(ctx context.Context, c *call) (any, error) {
 	}
 	if b.Manifest == nil {
 		err = errors.Join(err, os.RemoveAll(part))
-		c.api.server.RecordFailure(c.who, "Backup", "backup "+name, describe(err).Reason)
+		c.api.server.RecordFailure(c.who, "Backup", "backup "+name, httpjson.Describe(err).Reason)
 		return nil, err
 	}
 	if err != nil {
@@ -95,7 +96,7 @@ func (c *call) writeBackup(ctx context.Context, b *storedBackup, dir string) (er
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	hasRoom := states.WatchRoom(dir)
-	full := failuref("FILE_FAILED", "the disk of %s on server %s is nearly full; make room, or run perdure backup on another machine", c.api.backupsDir(), b.Server)
+	full := httpjson.Failuref("FILE_FAILED", "the disk of %s on server %s is nearly full; make room, or run perdure backup on another machine", c.api.backupsDir(), b.Server)
 	b.Manifest, err = backup.Create(ctx, c.client, dir, backup.WithVersion(c.api.options.Version), backup.WithProgress(func(p backup.Progress) {
 		c.lines.set(progress{p.Cluster, p.Bytes, p.Messages, p.TotalMessages})
 		if !hasRoom() {
@@ -123,5 +124,5 @@ func listBackups(_ context.Context, c *call) (any, error) {
 	}
 	slices.Reverse(list) // of the same second, the later name first
 	slices.SortStableFunc(list, func(a, b *storedBackup) int { return b.Manifest.Made.Compare(a.Manifest.Made) })
-	return object{"backups": listOf(list[:min(len(list), maxLimit)])}, nil
+	return object{"backups": httpjson.ListOf(list[:min(len(list), httpjson.MaxLimit)])}, nil
 }

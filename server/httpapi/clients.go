@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/httpjson"
 	"github.com/perdure/perdure/realm"
 )
 
@@ -21,9 +22,9 @@ func listClients(ctx context.Context, c *call) (any, error) {
 }
 
 func disconnectClient(ctx context.Context, c *call) (any, error) {
-	streams, err := c.admin.DisconnectClient(ctx, c.name("client"), value[time.Duration](c.params, "keep_out"))
+	streams, err := c.admin.DisconnectClient(ctx, c.name("client"), httpjson.Value[time.Duration](c.Params, "keep_out"))
 	if err != nil {
-		return nil, after(doubtful(err), object{"streams": streams}, streams > 0)
+		return nil, after(httpjson.Doubtful(err), object{"streams": streams}, streams > 0)
 	}
 	return object{"streams": streams}, nil
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/httpjson"
 	"github.com/perdure/perdure/realm"
 )
 
@@ -18,7 +19,7 @@ func resumeCluster(ctx context.Context, c *call) (any, error) {
 }
 
 func leadCluster(ctx context.Context, c *call) (any, error) {
-	return c.admin.LeadCluster(ctx, c.name("cluster"), c.text("service"))
+	return c.admin.LeadCluster(ctx, c.name("cluster"), c.Text("service"))
 }
 
 // savedFile is a state file on a server.
@@ -37,18 +38,18 @@ func saveCluster(ctx context.Context, c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	parts, err := partsToSave(defined.Split(), c.name("cluster"), value[[]string](c.params, "stores"))
+	parts, err := partsToSave(defined.Split(), c.name("cluster"), httpjson.Value[[]string](c.Params, "stores"))
 	if err != nil {
 		return nil, err
 	}
 	files := []savedFile{}
 	for _, part := range parts {
 		saved, err := c.admin.SaveCluster(ctx, part.name, client.SaveRequest{
-			Service: c.text("service"), Stores: part.stores, Online: c.flag("online"),
+			Service: c.Text("service"), Stores: part.stores, Online: c.Flag("online"),
 			Progress: func(p client.StateProgress) { c.lines.set(progress{part.name, p.Bytes, p.Messages, p.TotalMessages}) },
 		})
 		if err != nil {
-			return nil, after(doubtful(err), object{"files": files}, len(files) > 0)
+			return nil, after(httpjson.Doubtful(err), object{"files": files}, len(files) > 0)
 		}
 		files = append(files, savedFile{part.name, saved.Server, saved.Service, saved.File, saved.Bytes, hex.EncodeToString(saved.SHA256), saved.Doubt})
 	}
@@ -81,7 +82,7 @@ func partsToSave(split *realm.Realm, cluster string, stores []string) (list []pa
 		}
 	}
 	if len(missing) > 0 {
-		return nil, failuref("NO_SUCH_STORE", "cluster %s has no store %.300q", cluster, missing[0])
+		return nil, httpjson.Failuref("NO_SUCH_STORE", "cluster %s has no store %.300q", cluster, missing[0])
 	}
 	return list, nil
 }

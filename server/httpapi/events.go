@@ -6,32 +6,33 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/httpjson"
 )
 
 func listEvents(ctx context.Context, c *call) (any, error) {
 	page, err := c.admin.Events(ctx, client.EventsRequest{
-		Cursor: c.text("after"), Since: value[time.Time](c.params, "since"), Limit: c.limit(), Severity: c.text("severity"),
-		Kinds: strings.FieldsFunc(c.text("kinds"), func(r rune) bool { return r == ',' || r == ' ' }), Server: c.text("server"), Cluster: c.text("cluster"),
+		Cursor: c.Text("after"), Since: httpjson.Value[time.Time](c.Params, "since"), Limit: c.Limit(), Severity: c.Text("severity"),
+		Kinds: strings.FieldsFunc(c.Text("kinds"), func(r rune) bool { return r == ',' || r == ' ' }), Server: c.Text("server"), Cluster: c.Text("cluster"),
 	})
 	if err != nil {
 		return nil, err
 	}
-	return object{"events": listOf(page.Events), "next": page.Cursor, "unreachable": listOf(page.Unreachable)}, nil
+	return object{"events": httpjson.ListOf(page.Events), "next": page.Cursor, "unreachable": httpjson.ListOf(page.Unreachable)}, nil
 }
 
 func getLogLevels(ctx context.Context, c *call) (any, error) {
-	return c.admin.LogLevels(ctx, c.text("server"))
+	return c.admin.LogLevels(ctx, c.Text("server"))
 }
 
 func setLogLevels(ctx context.Context, c *call) (any, error) {
-	if c.flag("reset") == (c.text("levels") != "") {
-		return nil, invalid("give either levels, such as raft=debug, or reset")
+	if c.Flag("reset") == (c.Text("levels") != "") {
+		return nil, httpjson.Invalid("give either levels, such as raft=debug, or reset")
 	}
 	levels, err := c.admin.SetLogLevels(ctx, client.LogLevelsChange{
-		Server: c.text("server"), Levels: c.text("levels"), For: value[time.Duration](c.params, "for"), Reset: c.flag("reset"),
+		Server: c.Text("server"), Levels: c.Text("levels"), For: httpjson.Value[time.Duration](c.Params, "for"), Reset: c.Flag("reset"),
 	})
 	if err != nil {
-		return nil, doubtful(err)
+		return nil, httpjson.Doubtful(err)
 	}
 	return levels, nil
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/httpjson"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server/access"
 )
@@ -50,7 +51,7 @@ func TestWrongRequestsChangeNothing(t *testing.T) {
 		{"POST /endpoints/orders/messages", "{\"messages\": [{\"body\": \"gr\xf6\xdfer\"}]}", "UTF-8"},
 		{"POST /endpoints/orders/messages", `{"messages": [{"fields": "{},\"key\":\"k\""}]}`, "fields is not"},
 		{"POST /endpoints/orders/messages", `{"messages": [{"body": "gr", "truncated": true}]}`, "max_body"},
-		{"POST /endpoints/orders/messages", `{"messages": [` + strings.Repeat("{},", maxLimit) + `{}]}`, "more than 1000"},
+		{"POST /endpoints/orders/messages", `{"messages": [` + strings.Repeat("{},", httpjson.MaxLimit) + `{}]}`, "more than 1000"},
 		{"POST /endpoints/orders/messages", `{"messages": [{"fields": {"_id": 1}}]}`, "published as a body"},
 		{"POST /endpoints/orders/messages", `{"messages": [{"order": 7}]}`, "published as a body"},
 		{"POST /endpoints/orders/messages", `{"messages": [{"headers": {"n": 7}}]}`, "text in quotes"},
@@ -79,7 +80,7 @@ func TestBodyIsBounded(t *testing.T) {
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", strings.NewReader(strings.Repeat(" ", maxBody+1)))
 		r.Header.Set("Content-Type", "application/json")
 		r.ContentLength = length
-		if _, err := readParams(&route{}, httptest.NewRecorder(), r); err == nil || describe(err).httpStatus() != http.StatusRequestEntityTooLarge {
+		if _, err := readParams(&route{}, httptest.NewRecorder(), r); err == nil || httpjson.Describe(err).Status() != http.StatusRequestEntityTooLarge {
 			t.Errorf("Content-Length %d: %v", length, err)
 		}
 	}
@@ -166,11 +167,11 @@ func TestThreeOutcomes(t *testing.T) {
 		{after(noLeader, object{}, true), "409 NO_LEADER partial"},
 		{after(client.ErrOutcomeUnknown, object{}, true), "504 OUTCOME_UNKNOWN unknown"},
 		{context.DeadlineExceeded, "503 TIMEOUT not_done"},
-		{doubtful(context.DeadlineExceeded), "504 OUTCOME_UNKNOWN unknown"},
-		{doubtful(&client.Error{Reason: "PERMISSION_DENIED"}), "403 PERMISSION_DENIED not_done"},
+		{httpjson.Doubtful(context.DeadlineExceeded), "504 OUTCOME_UNKNOWN unknown"},
+		{httpjson.Doubtful(&client.Error{Reason: "PERMISSION_DENIED"}), "403 PERMISSION_DENIED not_done"},
 	} {
-		f := describe(c.err)
-		if got := fmt.Sprint(f.httpStatus(), " ", f.Reason, " ", f.Outcome); got != c.want {
+		f := httpjson.Describe(c.err)
+		if got := fmt.Sprint(f.Status(), " ", f.Reason, " ", f.Outcome); got != c.want {
 			t.Errorf("%v: %s, want %s", c.err, got, c.want)
 		}
 	}
@@ -183,7 +184,7 @@ func FuzzEncode(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string, n uint64) {
 		var got, want any
 		if err := errors.Join(
-			json.Unmarshal(must(encode(object{"a": text, "id": n, "last_id": n, "token": n, "valid": 1, "realm_id": text})), &got),
+			json.Unmarshal(must(httpjson.Encode(object{"a": text, "id": n, "last_id": n, "token": n, "valid": 1, "realm_id": text})), &got),
 			json.Unmarshal(must(json.Marshal(object{"a": text, "id": fmt.Sprint(n), "last_id": fmt.Sprint(n), "token": fmt.Sprint(n), "valid": 1, "realm_id": text})), &want),
 		); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%v, want %v: %v", got, want, err)
@@ -203,7 +204,7 @@ func FuzzReadParams(f *testing.F) {
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", strings.NewReader(body))
 		r.URL = &url.URL{RawQuery: query}
 		r.Header.Set("Content-Type", "application/json")
-		if _, err := readParams(all, httptest.NewRecorder(), r); err != nil && describe(err).Reason != "INVALID_ARGUMENT" {
+		if _, err := readParams(all, httptest.NewRecorder(), r); err != nil && httpjson.Describe(err).Reason != "INVALID_ARGUMENT" {
 			t.Error(err)
 		}
 	})

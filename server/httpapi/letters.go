@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/httpjson"
 	"github.com/perdure/perdure/message"
 )
 
@@ -21,14 +22,14 @@ func listLetterStores(_ context.Context, c *call) (any, error) {
 		}
 	}
 	slices.Sort(names)
-	return object{"stores": listOf(slices.DeleteFunc(slices.Compact(names), func(name string) bool { return name == "" }))}, nil
+	return object{"stores": httpjson.ListOf(slices.DeleteFunc(slices.Compact(names), func(name string) bool { return name == "" }))}, nil
 }
 
 // letters returns the dead letters that the parameters select.
 func (c *call) letters() client.Letters {
 	return client.Letters{
-		Store: c.text("origin_store"), Durable: c.text("durable"), Matcher: c.text("matcher"),
-		IDs: value[[]message.ID](c.params, "ids"), From: c.id("from_id"), Until: c.id("until_id"),
+		Store: c.Text("origin_store"), Durable: c.Text("durable"), Matcher: c.Text("matcher"),
+		IDs: httpjson.Value[[]message.ID](c.Params, "ids"), From: c.ID("from_id"), Until: c.ID("until_id"),
 		Progress: func(letters uint64) { c.lines.set(progress{Messages: letters}) },
 	}
 }
@@ -38,28 +39,28 @@ type shownLetter struct {
 	ID       message.ID `json:"id,string"`
 	OriginID message.ID `json:"origin_id,string"`
 	client.DeadLetter
-	Content *content `json:"message,omitempty"`
+	Content *httpjson.Content `json:"message,omitempty"`
 }
 
 func listLetters(ctx context.Context, c *call) (any, error) {
-	p, which := &page{limit: c.limit()}, c.letters()
+	p, which := &httpjson.Page{Limit: c.Limit()}, c.letters()
 	which.Content = true
 	for l, err := range c.admin.DeadLetters(ctx, c.name("store"), which) {
 		if err != nil {
 			return nil, err
 		}
-		if p.full() {
-			return p.answer("letters", l.ID), nil
+		if p.Full() {
+			return p.Answer("letters", l.ID), nil
 		}
 		shown := shownLetter{ID: l.ID, OriginID: l.OriginID, DeadLetter: l}
 		if l.Message != nil {
-			shown.Content = new(c.show(l.Message))
+			shown.Content = new(c.Show(l.Message))
 		}
-		if err := p.add(shown); err != nil {
+		if err := p.Add(shown); err != nil {
 			return nil, err
 		}
 	}
-	return p.answer("letters", 0), nil
+	return p.Answer("letters", 0), nil
 }
 
 // countLetters answers a dry run.
@@ -78,10 +79,10 @@ func countLetters(ctx context.Context, c *call) (any, error) {
 }
 
 func redriveLetters(ctx context.Context, c *call) (any, error) {
-	if c.flag("dry_run") {
+	if c.Flag("dry_run") {
 		return countLetters(ctx, c)
 	}
-	moved, err := c.admin.RedriveDeadLetters(ctx, c.name("store"), c.letters(), c.text("endpoint"))
+	moved, err := c.admin.RedriveDeadLetters(ctx, c.name("store"), c.letters(), c.Text("endpoint"))
 	if err != nil {
 		return nil, after(err, moved, moved.Letters > 0)
 	}
@@ -89,7 +90,7 @@ func redriveLetters(ctx context.Context, c *call) (any, error) {
 }
 
 func purgeLetters(ctx context.Context, c *call) (any, error) {
-	if c.flag("dry_run") {
+	if c.Flag("dry_run") {
 		return countLetters(ctx, c)
 	}
 	n, err := c.admin.PurgeDeadLetters(ctx, c.name("store"), c.letters())

@@ -4,7 +4,7 @@ import "time"
 
 // Limits of requests.
 const (
-	// maxRequests bounds the requests that a server works on, and with maxBody and maxPage their
+	// maxRequests bounds the requests that a server works on, and with maxBody and httpjson.MaxPage their
 	// memory. A further one waits for slotPatience, and then gets OVERLOADED. One user who has logged
 	// in gets at most half.
 	maxRequests  = 32
@@ -14,29 +14,12 @@ const (
 	// maxLogin bounds the body of a request whose sender is not known yet.
 	maxLogin = 16 << 10
 
-	// defaultTimeout and maxTimeout bound the retries of a request.
-	defaultTimeout = 10 * time.Second
-	maxTimeout     = 2 * time.Minute
-	// timeoutGrace lets the client give up first, because its error says more.
-	timeoutGrace = 2 * time.Second
-	// writePatience is how long a caller may take to read an answer, or a line of progress.
-	writePatience = 30 * time.Second
 	// progressEvery is the time between two lines of progress.
 	progressEvery = time.Second
 )
 
 // Limits of answers.
 const (
-	defaultLimit = 100
-	maxLimit     = 1000
-	// maxPage ends a page of messages.
-	maxPage = 4 << 20
-	// defaultShown and maxShown bound what a page shows of one body. maxShown also bounds the fields
-	// and headers of a message.
-	defaultShown = 64 << 10
-	maxShown     = 1 << 20
-	// maxSearched ends a page for which the API searches a text in the messages.
-	maxSearched = 100_000
 	// maxSorted bounds the durables that one request filters and sorts.
 	maxSorted = 100_000
 	// The rates of stores are averages over a time between ratesLeast and ratesMost.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/client/health"
+	"github.com/perdure/perdure/gateway/httpjson"
 )
 
 // The lists of stores and durables may be long. The API searches, sorts and pages them, so that a browser gets
@@ -25,11 +26,11 @@ func by[T any, K cmp.Ordered](key func(T) K) func(a, b T) int {
 }
 
 // chosen returns the order that a request asks for. Equal rows are sorted by name.
-func (o orders[T]) chosen(p params) (func(a, b T) int, error) {
-	key, descending := strings.CutPrefix(valueOr(p, "sort", "name"), "-")
+func (o orders[T]) chosen(p httpjson.Params) (func(a, b T) int, error) {
+	key, descending := strings.CutPrefix(httpjson.ValueOr(p, "sort", "name"), "-")
 	order, byName := o[key], o["name"]
 	if order == nil {
-		return nil, invalid("parameter sort: %.40q is not one of %s, with or without - before it", p.text("sort"), strings.Join(slices.Sorted(maps.Keys(o)), ", "))
+		return nil, httpjson.Invalid("parameter sort: %.40q is not one of %s, with or without - before it", p.Text("sort"), strings.Join(slices.Sorted(maps.Keys(o)), ", "))
 	}
 	return func(a, b T) int {
 		n := order(a, b)
@@ -44,8 +45,8 @@ func (o orders[T]) chosen(p params) (func(a, b T) int, error) {
 }
 
 // finder returns a function that reports whether one of some names has the text of the parameter search.
-func (p params) finder() func(names ...string) bool {
-	search := strings.ToLower(p.text("search"))
+func (c *call) finder() func(names ...string) bool {
+	search := strings.ToLower(c.Text("search"))
 	return func(names ...string) bool {
 		return search == "" || slices.ContainsFunc(names, func(name string) bool { return strings.Contains(strings.ToLower(name), search) })
 	}
@@ -70,12 +71,12 @@ var storeOrders = orders[storeRow]{
 var noRates client.Rates
 
 func listStores(ctx context.Context, c *call) (any, error) {
-	order, err := storeOrders.chosen(c.params)
+	order, err := storeOrders.chosen(c.Params)
 	if err != nil {
 		return nil, err
 	}
 	var rates map[string]*client.Rates
-	if key := strings.TrimPrefix(c.text("sort"), "-"); c.flag("rates") || key == "published" || key == "delivered" {
+	if key := strings.TrimPrefix(c.Text("sort"), "-"); c.Flag("rates") || key == "published" || key == "delivered" {
 		if rates, err = c.api.rates.get(ctx, c.admin); err != nil {
 			return nil, err
 		}
@@ -86,15 +87,15 @@ func listStores(ctx context.Context, c *call) (any, error) {
 	}
 	list, found := []storeRow{}, c.finder()
 	for i := range stores {
-		if s := &stores[i]; found(s.Name, s.Cluster) && (!c.has("endpoint") || slices.Contains(s.Endpoints, c.text("endpoint"))) {
+		if s := &stores[i]; found(s.Name, s.Cluster) && (!c.Has("endpoint") || slices.Contains(s.Endpoints, c.Text("endpoint"))) {
 			list = append(list, storeRow{s, rates[s.Name]})
 		}
 	}
 	total := len(list)
-	if c.has("sort") {
+	if c.Has("sort") {
 		slices.SortFunc(list, order)
 	}
-	if c.has("limit") || c.has("offset") {
+	if c.Has("limit") || c.Has("offset") {
 		list = pageOf(c, list)
 	}
 	return object{"stores": list, "total": total, "warnings": warningsOf(err)}, nil
@@ -156,19 +157,19 @@ var durableOrders = orders[*client.DurableInfo]{
 
 // listDurables lists the durables of one store.
 func listDurables(ctx context.Context, c *call) (any, error) {
-	order, err := durableOrders.chosen(c.params)
+	order, err := durableOrders.chosen(c.Params)
 	if err != nil {
 		return nil, err
 	}
 	var list []*client.DurableInfo
 	found := c.finder()
-	for d, err := range c.admin.Durables(ctx, c.name("store"), c.text("prefix")) {
+	for d, err := range c.admin.Durables(ctx, c.name("store"), c.Text("prefix")) {
 		switch {
 		case err != nil:
 			return nil, err
 		case !found(d.Name):
 		case len(list) == maxSorted:
-			return nil, invalid("more than %d durables match; narrow the list with the parameter prefix or search", maxSorted)
+			return nil, httpjson.Invalid("more than %d durables match; narrow the list with the parameter prefix or search", maxSorted)
 		default:
 			list = append(list, &d)
 		}
@@ -198,7 +199,7 @@ var rowOrders = orders[durableRow]{
 
 // listAllDurables lists the durables of all stores.
 func listAllDurables(ctx context.Context, c *call) (any, error) {
-	order, err := rowOrders.chosen(c.params)
+	order, err := rowOrders.chosen(c.Params)
 	if err != nil {
 		return nil, err
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/perdure/perdure/gateway/httpjson"
 	"github.com/perdure/perdure/server"
 	"github.com/perdure/perdure/server/access"
 )
@@ -64,7 +65,7 @@ func (c *call) sessionView(who *access.Principal, inSession bool) *sessionView {
 	v := &sessionView{
 		Server: g.Name(), Version: c.api.options.Version, Secured: g.Secured(), LoginRequired: who == nil, Session: inSession,
 	}
-	if valueOr(c.params, "endpoints", true) {
+	if httpjson.ValueOr(c.Params, "endpoints", true) {
 		v.Standing = g.Standing(c.r, who)
 	} else {
 		v.Standing = g.BriefStanding(c.r, who)
@@ -89,27 +90,27 @@ func getSession(_ context.Context, c *call) (_ any, err error) {
 }
 
 func logIn(_ context.Context, c *call) (any, error) {
-	g, user := c.api.server, c.text("user")
+	g, user := c.api.server, c.Text("user")
 	var authorization string
 	switch {
 	case !g.Secured():
-		return nil, invalid("the realm definition has no section security, so there are no users to log in")
-	case c.text("token") != "" && user == "" && c.text("password") == "":
-		authorization = "Bearer " + c.text("token")
-	case c.text("token") == "" && user != "" && !strings.Contains(user, ":"):
-		authorization = "Basic " + base64.StdEncoding.EncodeToString([]byte(user+":"+c.text("password")))
+		return nil, httpjson.Invalid("the realm definition has no section security, so there are no users to log in")
+	case c.Text("token") != "" && user == "" && c.Text("password") == "":
+		authorization = "Bearer " + c.Text("token")
+	case c.Text("token") == "" && user != "" && !strings.Contains(user, ":"):
+		authorization = "Basic " + base64.StdEncoding.EncodeToString([]byte(user+":"+c.Text("password")))
 	default:
-		return nil, invalid("give either a user, whose name has no colon, and a password, or a token")
+		return nil, httpjson.Invalid("give either a user, whose name has no colon, and a password, or a token")
 	}
 	who, err := g.Identify(c.r, []string{authorization})
 	if err == nil && !c.api.sessions.mayBegin(who.Name, time.Now()) {
-		return nil, failuref("THROTTLED", "user %q has logged in %d times within a minute; keep the cookie, or send the header Authorization", who.Name, maxLogins)
+		return nil, httpjson.Failuref("THROTTLED", "user %q has logged in %d times within a minute; keep the cookie, or send the header Authorization", who.Name, maxLogins)
 	}
 	if g.Record(who, "LogIn", "session", err); err != nil {
 		return nil, err
 	}
 	if who.Method != access.Password && who.Method != access.Token {
-		return nil, invalid("the section security was removed from the realm definition meanwhile")
+		return nil, httpjson.Invalid("the section security was removed from the realm definition meanwhile")
 	}
 	c.api.sessions.end(c.api.cookieOf(c.r))
 	c.setCookie(c.api.sessions.begin(who, time.Now()), 0)

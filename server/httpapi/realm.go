@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/httpjson"
 	"github.com/perdure/perdure/realm"
 )
 
@@ -38,7 +39,7 @@ func getRealm(ctx context.Context, c *call) (_ any, err error) {
 	var revision uint64
 	if text := c.name("revision"); c.r.PathValue("revision") != "" {
 		if revision, err = strconv.ParseUint(text, 10, 64); err != nil || revision == 0 {
-			return nil, invalid("%.40q is not a revision; revisions begin with 1", text)
+			return nil, httpjson.Invalid("%.40q is not a revision; revisions begin with 1", text)
 		}
 	}
 	found, err := c.revision(ctx, revision)
@@ -52,16 +53,16 @@ func getRealm(ctx context.Context, c *call) (_ any, err error) {
 }
 
 func listRevisions(ctx context.Context, c *call) (any, error) {
-	list, err := c.admin.RealmHistory(ctx, c.limit())
-	return object{"revisions": listOf(list)}, err
+	list, err := c.admin.RealmHistory(ctx, c.Limit())
+	return object{"revisions": httpjson.ListOf(list)}, err
 }
 
-func (p params) file() string { return cmp.Or(p.text("file"), defaultFile) }
+func (c *call) file() string { return cmp.Or(c.Text("file"), defaultFile) }
 
 // document returns the definition of a request as servers take it, and its problems. It is nil if the
 // definition has errors.
-func (p params) document() (document []byte, problems []client.Problem) {
-	r, document, err := realm.ReadOffline(p.file(), []byte(p.text("document")))
+func (c *call) document() (document []byte, problems []client.Problem) {
+	r, document, err := realm.ReadOffline(c.file(), []byte(c.Text("document")))
 	var found []realm.Problem
 	var all *realm.Problems
 	switch {
@@ -70,19 +71,19 @@ func (p params) document() (document []byte, problems []client.Problem) {
 	case errors.As(err, &all):
 		document, found = nil, *all
 	default:
-		document, found = nil, []realm.Problem{{Path: "document", Message: plain(err)}}
+		document, found = nil, []realm.Problem{{Path: "document", Message: httpjson.Plain(err)}}
 	}
 	for _, p := range found {
 		problems = append(problems, client.Problem{Line: p.Line, Column: p.Column, Path: p.Path, Message: p.Message, Warning: p.Warning})
 	}
-	return document, listOf(problems)
+	return document, httpjson.ListOf(problems)
 }
 
 // validDocument is document for routes that refuse a definition with errors.
-func (p params) validDocument() ([]byte, error) {
-	document, problems := p.document()
+func (c *call) validDocument() ([]byte, error) {
+	document, problems := c.document()
 	if document == nil {
-		f := failuref("REALM_INVALID", "the definition is not valid; correct its problems")
+		f := httpjson.Failuref("REALM_INVALID", "the definition is not valid; correct its problems")
 		f.Problems = problems
 		return nil, f
 	}
@@ -107,17 +108,17 @@ func applyRealm(ctx context.Context, c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	options := []client.ApplyOption{client.AsOwner(c.text("owner"))}
-	if c.has("expected_revision") {
-		options = append(options, client.IfRevision(uint64(value[int](c.params, "expected_revision"))))
+	options := []client.ApplyOption{client.AsOwner(c.Text("owner"))}
+	if c.Has("expected_revision") {
+		options = append(options, client.IfRevision(uint64(httpjson.Value[int](c.Params, "expected_revision"))))
 	}
-	if !c.flag("allow_delete") {
+	if !c.Flag("allow_delete") {
 		options = append(options, client.KeepMessages())
 	}
-	if c.flag("allow_open") {
+	if c.Flag("allow_open") {
 		options = append(options, client.AllowOpen())
 	}
-	if c.flag("ignore_lock") {
+	if c.Flag("ignore_lock") {
 		options = append(options, client.IgnoreLock())
 	}
 	return shownPlan(c.admin.ApplyRealm(ctx, document, c.file(), options...))
@@ -127,13 +128,13 @@ func shownPlan(p *client.Plan, err error) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.Changes, p.Warnings = listOf(p.Changes), listOf(p.Warnings)
+	p.Changes, p.Warnings = httpjson.ListOf(p.Changes), httpjson.ListOf(p.Warnings)
 	return p, nil
 }
 
 func upgradeRealm(ctx context.Context, c *call) (any, error) {
 	done, err := c.admin.RaiseLevels(ctx)
-	result := object{"raised": listOf(done)}
+	result := object{"raised": httpjson.ListOf(done)}
 	if err != nil {
 		return nil, after(err, result, len(done) > 0)
 	}

@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"github.com/perdure/perdure/gateway/httpjson"
 )
 
 // A route that reports progress checks the permission of each step. It gets none of them done for a user
@@ -42,7 +44,7 @@ func TestLongRoutesAreReviewed(t *testing.T) {
 		_, _ = rest.Write([]byte("}")) // the server may have refused the request by now
 		_ = rest.Close()               // it cannot fail
 		lines := strings.Split(strings.TrimSpace(<-answered), "\n")
-		var last struct{ Error failure }
+		var last struct{ Error httpjson.Failure }
 		if err := json.Unmarshal([]byte(lines[len(lines)-1]), &last); err != nil || last.Error.Reason != "PERMISSION_DENIED" {
 			t.Errorf("%s: %v", route.pattern, lines)
 		}

@@ -21,6 +21,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/httpjson"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/server"
 	"github.com/perdure/perdure/server/console"
@@ -282,7 +283,7 @@ func (r reply) has(pairs ...string) reply {
 // refused checks that the request was not done.
 func (r reply) refused(status int, reason, says string) reply {
 	r.t.Helper()
-	if r.status != status || r.textAt("error.reason") != reason || r.textAt("error.outcome") != notDone || !strings.Contains(r.at("error.message"), says) {
+	if r.status != status || r.textAt("error.reason") != reason || r.textAt("error.outcome") != httpjson.NotDone || !strings.Contains(r.at("error.message"), says) {
 		r.t.Errorf("%.200s: %d %.1000s; want %d, %s and %q", r.request, r.status, r.text, status, reason, says)
 	}
 	return r

@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 
+	"github.com/perdure/perdure/gateway/httpjson"
 	"github.com/perdure/perdure/realm"
 )
 
@@ -66,7 +67,7 @@ var routes = []route{
 	{pattern: "POST " + durablePath + "/messages/purge", serve: purgeMessages, params: "ids! lineage dry_run"},
 	{pattern: "POST " + durablePath + "/rewind", serve: rewindDurable, params: "from_id from_time"},
 
-	{pattern: "GET /endpoints/{endpoint}/messages", serve: browse, params: "durable free matcher text newest_first from_id until_id from_time stale limit max_body fields"},
+	{pattern: "GET /endpoints/{endpoint}/messages", serve: browse, params: httpjson.BrowseParams},
 	{pattern: "POST /endpoints/{endpoint}/messages", serve: publish, params: "messages!"},
 
 	{pattern: "GET /dead-letters", serve: listLetterStores, needs: readRealm},

@@ -7,8 +7,8 @@ import (
 )
 
 func removeServer(ctx context.Context, c *call) (any, error) {
-	options := []client.EditOption{client.AsOwner(c.text("owner"))}
-	if c.flag("ignore_lock") {
+	options := []client.EditOption{client.AsOwner(c.Text("owner"))}
+	if c.Flag("ignore_lock") {
 		options = append(options, client.IgnoreLock())
 	}
 	name := c.name("server")

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/perdure/perdure/gateway/httpjson"
 )
 
 // slots bounds the requests that the API works on.
@@ -26,7 +28,7 @@ func newSlots(most int) *slots {
 func (s *slots) enter(ctx context.Context, user string) (leave func(), err error) {
 	if share := (cap(s.taken) + 1) / 2; s.count(user, 1) > share && user != "" {
 		s.count(user, -1)
-		return nil, failuref("OVERLOADED", "user %q has %d requests in progress at this server, which is the limit; wait for their answers", user, share)
+		return nil, httpjson.Failuref("OVERLOADED", "user %q has %d requests in progress at this server, which is the limit; wait for their answers", user, share)
 	}
 	patience := time.NewTimer(slotPatience)
 	defer patience.Stop()
@@ -40,7 +42,7 @@ func (s *slots) enter(ctx context.Context, user string) (leave func(), err error
 	case <-ctx.Done():
 	}
 	s.count(user, -1)
-	return nil, failuref("OVERLOADED", "the server works on %d requests of the admin API, which is the limit; try again soon, or ask another server", cap(s.taken))
+	return nil, httpjson.Failuref("OVERLOADED", "the server works on %d requests of the admin API, which is the limit; try again soon, or ask another server", cap(s.taken))
 }
 
 func (s *slots) count(user string, change int) int {

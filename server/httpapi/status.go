@@ -6,6 +6,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/client/health"
+	"github.com/perdure/perdure/gateway/httpjson"
 	"github.com/perdure/perdure/server/history"
 )
 
@@ -17,7 +18,7 @@ type clusterStatus struct {
 
 func getStatus(ctx context.Context, c *call) (_ any, err error) {
 	var s *client.Status
-	if c.flag("brief") {
+	if c.Flag("brief") {
 		s, err = c.admin.BriefStatus(ctx, true) // some warnings follow from the durables with messages
 	} else {
 		s, err = c.admin.Status(ctx)
@@ -25,10 +26,10 @@ func getStatus(ctx context.Context, c *call) (_ any, err error) {
 	if err != nil {
 		return nil, err
 	}
-	s.Servers = listOf(s.Servers)
-	most, clusters := valueOr(c.params, "durables", maxLimit), []clusterStatus{}
+	s.Servers = httpjson.ListOf(s.Servers)
+	most, clusters := httpjson.ValueOr(c.Params, "durables", httpjson.MaxLimit), []clusterStatus{}
 	for _, cluster := range s.Clusters {
-		if c.flag("brief") {
+		if c.Flag("brief") {
 			cluster.Stores = []client.StoreStatus{}
 		}
 		for i := range cluster.Stores {
@@ -51,13 +52,13 @@ func getHealth(ctx context.Context, c *call) (any, error) {
 }
 
 func getStats(ctx context.Context, c *call) (any, error) {
-	return c.admin.Stats(ctx, client.StatsRequest{Store: c.text("store"), Durables: value[int](c.params, "durables"), Sum: c.flag("sum")})
+	return c.admin.Stats(ctx, client.StatsRequest{Store: c.Text("store"), Durables: httpjson.Value[int](c.Params, "durables"), Sum: c.Flag("sum")})
 }
 
 func getHistory(_ context.Context, c *call) (any, error) {
-	if c.text("durable") != "" && c.text("store") == "" {
-		return nil, invalid("the parameter durable needs the parameter store")
+	if c.Text("durable") != "" && c.Text("store") == "" {
+		return nil, httpjson.Invalid("the parameter durable needs the parameter store")
 	}
-	points, err := c.api.server.History(c.text("store"), c.text("durable"), value[time.Time](c.params, "since"))
-	return verbatim{object{"now": time.Now().UTC(), "step": history.Step, "points": points}}, err
+	points, err := c.api.server.History(c.Text("store"), c.Text("durable"), httpjson.Value[time.Time](c.Params, "since"))
+	return httpjson.Verbatim{Value: object{"now": time.Now().UTC(), "step": history.Step, "points": points}}, err
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/httpjson"
 	"github.com/perdure/perdure/message"
 )
 
@@ -24,7 +25,7 @@ func purgeStore(ctx context.Context, c *call) (any, error) {
 	if err := c.mayPurge(); err != nil {
 		return nil, err
 	}
-	n, err := c.admin.PurgeStore(ctx, c.name("store"), c.id("until_id"))
+	n, err := c.admin.PurgeStore(ctx, c.name("store"), c.ID("until_id"))
 	return object{"messages": n}, err
 }
 
@@ -64,28 +65,15 @@ func purgeDurable(ctx context.Context, c *call) (any, error) {
 	if err := c.mayPurge(); err != nil {
 		return nil, err
 	}
-	n, err := c.admin.PurgeDurable(ctx, c.name("store"), c.name("durable"), c.id("until_id"))
+	n, err := c.admin.PurgeDurable(ctx, c.name("store"), c.name("durable"), c.ID("until_id"))
 	return object{"messages": n}, err
 }
 
-// starts returns what the parameters from_id and from_time say.
-func (p params) starts() (list []client.StartOption) {
-	if p.has("from_id") {
-		list = append(list, client.FromID(p.id("from_id")))
-	}
-	if at := value[time.Time](p, "from_time"); at.After(time.Unix(0, 0)) {
-		list = append(list, client.FromTime(at))
-	} else if p.has("from_time") && !p.has("from_id") {
-		list = append(list, client.FromEarliest())
-	}
-	return list
-}
-
 func rewindDurable(ctx context.Context, c *call) (any, error) {
-	if c.has("from_id") == c.has("from_time") {
-		return nil, invalid("give either from_id or from_time; the id 1 stands for the earliest message")
+	if c.Has("from_id") == c.Has("from_time") {
+		return nil, httpjson.Invalid("give either from_id or from_time; the id 1 stands for the earliest message")
 	}
-	id, err := c.admin.RewindDurable(ctx, c.name("store"), c.name("durable"), c.starts()[0])
+	id, err := c.admin.RewindDurable(ctx, c.name("store"), c.name("durable"), c.Starts()[0])
 	if id == message.ID(math.MaxUint64) {
 		return object{"from_id": nil}, err
 	}

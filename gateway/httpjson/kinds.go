@@ -1,0 +1,139 @@
+package httpjson
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/realm"
+)
+
+// Kind converts the JSON of a parameter, which is valid. A parameter of the query is a JSON string.
+type Kind func(json.RawMessage) (any, error)
+
+// ParseText returns a string.
+func ParseText(raw json.RawMessage) (any, error) {
+	if raw[0] == '"' && bytes.IndexByte(raw, '\\') < 0 {
+		return string(raw[1 : len(raw)-1]), nil
+	}
+	var s string
+	if raw[0] != '"' || json.Unmarshal(raw, &s) != nil {
+		return nil, errors.New("it must be a string") // the value may be a password
+	}
+	return s, nil
+}
+
+// Literal returns the content of a string, and the JSON of every other value.
+func Literal(raw json.RawMessage) string {
+	if s, err := ParseText(raw); err == nil {
+		return s.(string)
+	}
+	return string(raw)
+}
+
+// ParseMatcher takes the matcher as an object or as a string. Package client checks it.
+func ParseMatcher(raw json.RawMessage) (any, error) { return Literal(raw), nil }
+
+// ParseFlag returns a bool.
+func ParseFlag(raw json.RawMessage) (any, error) {
+	s := Literal(raw)
+	if s != "true" && s != "false" {
+		return nil, fmt.Errorf("%.40q is neither true nor false", s)
+	}
+	return s == "true", nil
+}
+
+// OneOf returns the kind of a string that is one of some words.
+func OneOf(words ...string) Kind {
+	return func(raw json.RawMessage) (any, error) {
+		s := Literal(raw)
+		if !slices.Contains(words, s) {
+			return nil, fmt.Errorf("%.40q is not one of %s", s, strings.Join(words, ", "))
+		}
+		return s, nil
+	}
+}
+
+// Number returns the kind of an int.
+func Number(least, most int) Kind {
+	return func(raw json.RawMessage) (any, error) {
+		n, err := strconv.Atoi(Literal(raw))
+		if err != nil || n < least || n > most {
+			return nil, fmt.Errorf("%.40q is not a whole number from %d to %d", Literal(raw), least, most)
+		}
+		return n, nil
+	}
+}
+
+// ParseID refuses 0, which package client would take for all messages.
+func ParseID(raw json.RawMessage) (any, error) {
+	s := strings.TrimSpace(Literal(raw))
+	id, err := message.ParseID(s)
+	if err != nil {
+		var n uint64
+		n, err = strconv.ParseUint(s, 10, 64)
+		id = message.ID(n)
+	}
+	if err != nil || id == 0 {
+		return nil, fmt.Errorf("%.40q is not the id of a message; ids begin with 1", s)
+	}
+	return id, nil
+}
+
+// Duration returns the kind of a time.Duration.
+func Duration(most time.Duration) Kind {
+	return func(raw json.RawMessage) (any, error) {
+		d, err := realm.ParseDuration(Literal(raw))
+		switch {
+		case err != nil || d < 0:
+			return nil, fmt.Errorf("%.40q is not a duration such as 30s", Literal(raw))
+		case d > most:
+			return nil, fmt.Errorf("%v is longer than the limit, %v", d, most)
+		}
+		return d, nil
+	}
+}
+
+// ParseTime returns a time.Time. A duration says how long ago.
+func ParseTime(raw json.RawMessage) (any, error) {
+	s := Literal(raw)
+	if ago, err := realm.ParseDuration(s); err == nil && ago >= 0 {
+		return time.Now().Add(-ago), nil
+	}
+	at, problem := message.ParseTime(s)
+	if problem != "" || at.After(time.Unix(0, math.MaxInt64)) {
+		return nil, fmt.Errorf("%.40q is neither a time, such as 2026-03-04T10:00:00Z, nor how long ago, such as 10m", s)
+	}
+	return at, nil
+}
+
+// List returns the kind of a []T. It refuses an empty list, which package client would take for everything.
+func List[T any](each Kind) Kind {
+	return func(raw json.RawMessage) (any, error) {
+		if raw[0] != '[' {
+			return nil, errors.New("it must be a JSON array in the body")
+		}
+		var items []T
+		for one := range parts(raw) {
+			if len(items) == MaxLimit {
+				return nil, fmt.Errorf("it has more than %d entries; send several requests", MaxLimit)
+			}
+			item, err := each(one)
+			if err != nil {
+				return nil, fmt.Errorf("entry %d: %w", len(items)+1, err)
+			}
+			items = append(items, item.(T))
+		}
+		if len(items) == 0 {
+			return nil, errors.New("it is empty; give at least one entry")
+		}
+		return items, nil
+	}
+}

@@ -1,0 +1,111 @@
+package httpjson
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"time"
+	"unicode/utf8"
+
+	"github.com/perdure/perdure/message"
+)
+
+// ParseMessage reads a message as message.FromRecord does. Its fields may also be a string with their JSON.
+func ParseMessage(raw json.RawMessage) (any, error) {
+	if m, err := message.FromRecord(raw); err == nil {
+		return m, nil
+	}
+	members, err := Members(raw)
+	if err != nil {
+		return nil, fmt.Errorf("it is not a JSON object: %w", err)
+	}
+	if string(members["truncated"]) == "true" {
+		return nil, errors.New("it is truncated; browse with a larger max_body")
+	}
+	delete(members, "body_bytes") // of a message that was browsed
+	if fields := members["fields"]; len(fields) > 0 && fields[0] == '"' {
+		if members["fields"] = json.RawMessage(Literal(fields)); !json.Valid(members["fields"]) {
+			return nil, errors.New(`fields is not a JSON object, such as {"origin":"LAS"}`)
+		}
+	}
+	record := []byte{'{'} // json.Marshal would change the text of a body that is JSON
+	for i, name := range slices.Sorted(maps.Keys(members)) {
+		if i > 0 {
+			record = append(record, ',')
+		}
+		record = append(append(message.AppendText(record, name), ':'), members[name]...)
+	}
+	m, err := message.FromRecord(append(record, '}'))
+	if err == nil {
+		return m, nil
+	}
+	_, ofFields := message.FromTyped(members["fields"])
+	if errors.Is(err, message.ErrForeign) || members["fields"] != nil && ofFields != nil {
+		return nil, fmt.Errorf(`%s; any JSON can be published as a body: {"body": {...}}`, Plain(err))
+	}
+	return nil, errors.New(Plain(err))
+}
+
+// IDText returns an id as answers have it.
+func IDText(id message.ID) string { return strconv.FormatUint(uint64(id), 10) }
+
+// Message is a message in an answer.
+type Message struct {
+	Key        string          `json:"key,omitempty"`
+	TTL        string          `json:"ttl,omitempty"`
+	DeliverAt  time.Time       `json:"deliver_at,omitzero"`
+	Fields     json.RawMessage `json:"fields"`
+	Headers    json.RawMessage `json:"headers"`
+	Body       *string         `json:"body"` // nil if it is not UTF-8
+	BodyBase64 []byte          `json:"body_base64,omitempty"`
+}
+
+// Content is what a page shows of a message.
+type Content struct {
+	Message
+	BodyBytes int  `json:"body_bytes"`
+	Truncated bool `json:"truncated,omitempty"`
+}
+
+// Whole converts a message as the parameter fields says.
+func (p Params) Whole(m *message.Message) Message { return p.cut(m, math.MaxInt, math.MaxInt).Message }
+
+// Show converts a message as the parameters max_body and fields say.
+func (p Params) Show(m *message.Message) Content {
+	return p.cut(m, ValueOr(p, "max_body", DefaultShown), MaxShown)
+}
+
+// cut converts a message. It shortens a body of more than body bytes, and omits fields and headers of more than rest.
+func (p Params) cut(m *message.Message, body, rest int) Content {
+	c := Content{BodyBytes: len(m.Body)}
+	c.Message = Message{Key: m.Key, DeliverAt: m.DeliverAt.UTC(), Fields: m.AppendTyped(nil), Headers: message.AppendHeaders(nil, m.Headers)}
+	if m.TTL != 0 {
+		c.TTL = m.TTL.String()
+	}
+	for _, part := range []*json.RawMessage{&c.Fields, &c.Headers} {
+		if len(*part) > rest {
+			*part, c.Truncated = json.RawMessage("{}"), true
+		}
+	}
+	if p.Text("fields") == "text" {
+		c.Fields = message.AppendText(nil, string(c.Fields))
+	}
+	end, isText := min(len(m.Body), body), utf8.Valid(m.Body)
+	c.Truncated = c.Truncated || end < len(m.Body)
+	if !isText {
+		c.BodyBase64 = m.Body[:end]
+		return c
+	}
+	for end < len(m.Body) && !utf8.RuneStart(m.Body[end]) {
+		end--
+	}
+	c.Body = new(string(m.Body[:end]))
+	return c
+}
+
+// LineageText returns a lineage as answers have it.
+func LineageText(lineage uint64) string { return fmt.Sprintf("%016x", lineage) }

@@ -1,0 +1,169 @@
+package httpjson
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"io"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/perdure/perdure/internal/usertext"
+	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/server/fault"
+)
+
+// Params are the checked parameters of a request, from its query and its body. The type of a value is
+// what its [Kind] returns.
+type Params map[string]any
+
+// Value returns a parameter, or the zero value if the request does not have it.
+func Value[T any](p Params, name string) T {
+	var zero T
+	return ValueOr(p, name, zero)
+}
+
+// ValueOr is Value with another default.
+func ValueOr[T any](p Params, name string, otherwise T) T {
+	if v, ok := p[name]; ok {
+		return v.(T)
+	}
+	return otherwise
+}
+
+// Text is Value for a string.
+func (p Params) Text(name string) string { return Value[string](p, name) }
+
+// Flag is Value for a bool.
+func (p Params) Flag(name string) bool { return Value[bool](p, name) }
+
+// ID is Value for the id of a message.
+func (p Params) ID(name string) message.ID { return Value[message.ID](p, name) }
+
+// Limit returns how many items a page may have.
+func (p Params) Limit() int { return ValueOr(p, "limit", DefaultLimit) }
+
+// Has reports whether the request has a parameter.
+func (p Params) Has(name string) bool {
+	_, ok := p[name]
+	return ok
+}
+
+// PathName returns a name of the path. No name begins with an underscore, so one can protect the names
+// that are special in paths.
+func PathName(r *http.Request, key string) string { return strings.TrimPrefix(r.PathValue(key), "_") }
+
+// Given is the JSON of parameters that are not checked yet.
+type Given map[string]json.RawMessage
+
+// AddQuery adds the parameters of a query.
+func (g Given) AddQuery(raw string) error {
+	query, err := url.ParseQuery(raw)
+	if err != nil {
+		return Invalid("the query cannot be read: %v; percent-encode its values", err)
+	}
+	for name, values := range query {
+		if len(values) > 1 || g[name] != nil {
+			return Invalid("parameter %.100q is given twice; remove one", name)
+		}
+		if !utf8.ValidString(values[0]) {
+			return Invalid("parameter %.100q is not UTF-8", name)
+		}
+		g[name] = message.AppendText(nil, values[0])
+	}
+	return nil
+}
+
+// Parse checks the parameters of what, such as a route. names has those that it takes, with spaces between
+// them, and a ! after each required one. A parameter without a kind is a text.
+func (g Given) Parse(what, names string, kinds map[string]Kind) (_ Params, err error) {
+	known, p := strings.Fields(strings.ReplaceAll(names, "!", "")), make(Params, len(g))
+	for _, name := range slices.Sorted(maps.Keys(g)) {
+		if !slices.Contains(known, name) {
+			return nil, Invalid("%s has no parameter %.100q%s", what, name, fault.Suggest(name[:min(len(name), 100)], known))
+		}
+		if string(g[name]) == "null" {
+			// A filter that a script failed to fill in must not select everything.
+			return nil, Invalid("parameter %s is null; give a value, or leave it out", name)
+		}
+		parse := kinds[name]
+		if parse == nil {
+			parse = ParseText
+		}
+		if p[name], err = parse(g[name]); err != nil {
+			return nil, Invalid("parameter %s: %v", name, err)
+		}
+	}
+	for name := range strings.FieldsSeq(names) {
+		if name, required := strings.CutSuffix(name, "!"); required && !p.Has(name) {
+			return nil, Invalid("%s needs the parameter %s", what, name)
+		}
+	}
+	return p, nil
+}
+
+// WrongType refuses a body with that header Content-Type.
+func WrongType(header string) *Failure {
+	return Invalid("the body has the type %.100q; send JSON with the header Content-Type: application/json", header).WithStatus(http.StatusUnsupportedMediaType)
+}
+
+// TooLarge refuses a body of more than most bytes.
+func TooLarge(most int64) *Failure {
+	return Invalid("the body has more than %d bytes; send less", most).WithStatus(http.StatusRequestEntityTooLarge)
+}
+
+// ReadBody returns a body of at most so many bytes. It does not read one whose announced length is larger.
+func ReadBody(w http.ResponseWriter, r *http.Request, most int64) (body []byte, err error) {
+	switch {
+	case r.ContentLength > most:
+		return nil, TooLarge(most)
+	case r.ContentLength >= 0:
+		body = make([]byte, r.ContentLength)
+		_, err = io.ReadFull(r.Body, body)
+	default:
+		body, err = io.ReadAll(http.MaxBytesReader(w, r.Body, most))
+	}
+	var refused *Failure
+	switch {
+	case err == nil:
+		return body, nil
+	case errors.As(err, &refused):
+		return nil, refused
+	case errors.As(err, new(*http.MaxBytesError)):
+		return nil, TooLarge(most)
+	}
+	return nil, Invalid("the body did not arrive: %v", err)
+}
+
+// AsText returns a body in UTF-8. It accepts what editors and shells save.
+func AsText(body []byte) (_ []byte, err error) {
+	if usual := len(body) > 1 && body[0] == '{' && body[1] != 0; !usual {
+		if body, err = usertext.Decode(body); err != nil {
+			return nil, Invalid("the body cannot be read: %v", err)
+		}
+	}
+	if !utf8.Valid(body) {
+		return nil, Invalid("the body is not UTF-8; %s", usertext.NotUTF8(body))
+	}
+	return body, nil
+}
+
+// ParseBody returns the members of a body, which is a JSON object or empty. They share its bytes.
+func ParseBody(text []byte) (Given, error) {
+	value := bytes.TrimSpace(text)
+	if len(value) == 0 {
+		return Given{}, nil
+	}
+	if syntax := (*json.SyntaxError)(nil); !json.Valid(text) && errors.As(json.Unmarshal(text, new(json.RawMessage)), &syntax) {
+		return nil, Invalid("the body is not a JSON object: %v, at byte %d", syntax, syntax.Offset)
+	}
+	given, err := Members(value)
+	if err != nil {
+		return nil, Invalid("the body is not a JSON object: %v", err)
+	}
+	return given, nil
+}
