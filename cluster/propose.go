@@ -27,7 +27,7 @@ func (g *Group[R]) Propose(ctx context.Context, p Proposal[R]) error {
 	if g.mu.admission.free(n) {
 		g.accept(p)
 		lone := g.mu.count == 1 && n <= inlineBytes
-		waits := g.gathers.Load() && g.mu.bytes < gatherBytes
+		waits := g.gathers.Load() && g.mu.bytes < gatherBytes && (p.Seldom || !g.lingers.Load())
 		g.mu.Unlock()
 		if lone {
 			g.runInline(false)

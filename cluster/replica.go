@@ -26,6 +26,9 @@ type Proposal[R any] struct {
 	// Term, if not 0, is the term in which the command was decided. The replica
 	// refuses the command in any other term, so a deposed leader cannot act.
 	Term uint64
+	// Seldom says that the proposer has been silent for at least [Silence], so a short wait hardly
+	// slows it down. See crowd.
+	Seldom bool
 	// Done, if not nil, runs once in a turn of the group and must not block. Its
 	// error is ErrNotLeader or ErrStopped if nothing happened, and ErrUnknownOutcome
 	// if the command may still be carried out.
@@ -99,7 +102,8 @@ type Replica[R any] struct {
 	queue       fifo[Proposal[R]] // not answered yet
 	inEntries   int               // of queue's first: those in sealed and held
 	unsealed    int               // bytes of the others, with their headers
-	sealed      fifo[sealed]      // sealed in sealedTerm
+	crowd       crowd
+	sealed      fifo[sealed] // sealed in sealedTerm
 	sealedTerm  uint64
 	held        held
 	uncommitted int // bytes sealed and not applied
@@ -375,6 +379,7 @@ func (r *Replica[R]) Propose(p Proposal[R]) {
 		r.wake()
 		r.queue.push(p)
 		r.unsealed += commandHeader + p.size()
+		r.crowd.add(p.Seldom)
 	}
 }
 
@@ -473,7 +478,7 @@ func (r *Replica[R]) unlead() {
 	}
 	queue := r.queue.all()
 	r.queue, r.inEntries, r.sealed, r.held = fifo[Proposal[R]]{}, 0, fifo[sealed]{}, held{}
-	r.uncommitted, r.unsealed, r.sealMono = 0, 0, 0
+	r.uncommitted, r.unsealed, r.sealMono, r.crowd = 0, 0, 0, crowd{}
 	for i, p := range queue {
 		if i < given {
 			p.finish(ErrUnknownOutcome)

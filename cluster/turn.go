@@ -44,6 +44,7 @@ func (g *Group[R]) pass(write bool) (waits, stop bool, err error) {
 	if err := g.replica.Advance(now, &g.effects); err != nil {
 		return false, false, err
 	}
+	g.lingers.Store(g.replica.crowd.lingers())
 	g.gathers.Store(g.replica.unsealed > 0 && g.replica.gathering(now) != 0)
 	waits = g.perform(&g.effects, write)
 	g.publish()

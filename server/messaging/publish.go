@@ -43,6 +43,7 @@ type publishStream struct {
 	frame      perdurepb.PublishFrame // used by the receiver, again and again
 	view       *catalog.View          // source of limit; used by the receiver
 	limit      int                    // on the size of one message, in bytes
+	proposed   time.Duration          // when the latest batch was, since the process began; used by the receiver
 	durability perdurepb.Durability   // that the client's receipts name
 	clock      clusterClock
 	trace      *publishTrace // nil while tracing is off
@@ -330,6 +331,7 @@ func (p *publishStream) submit(ctx context.Context, sequence uint64, attempt uin
 		return err
 	}
 	began := time.Since(p.messaging.Process.Began)
+	proposal.Seldom, p.proposed = began-p.proposed >= cluster.Silence, began
 	if p.session == 0 {
 		proposal.Done = func(r store.Result, err error) {
 			p.timed(began, r, err)
