@@ -94,6 +94,7 @@ func (m *Machine) advanceTo(c *statepb.Advance) (Result, error) {
 		if err := m.applyCalendars(s, &work); err != nil {
 			return Result{}, err
 		}
+		m.expireKeys(s, &work)
 	}
 	for _, d := range slices.Clone(m.durables) {
 		if d.store.sealed != 0 {

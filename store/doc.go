@@ -26,7 +26,8 @@
 // a command. Beside publishing and settling, commands do these things:
 //
 //   - A transaction publishes and settles under conditions, or does nothing
-//     ([AppendTransact]). Dead letters and changes of maps are transactions.
+//     ([AppendTransact]). Dead letters and changes of maps are transactions. A store remembers the
+//     publish key of one for [PublishKeyWindow], and answers a repeat as it answered the first.
 //   - A definition gives durables their rules, and stores their retention ([AppendDefine]).
 //     Last-value and map durables keep only the newest message of each key.
 //   - Messages expire, and delayed ones become due, only when the leader proposes

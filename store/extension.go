@@ -27,6 +27,7 @@ type storeExtensions struct {
 	clock   clock
 	expiry  durable.Calendar // by the store's time: when messages expire
 	delayed waits            // by T: when messages may be delivered
+	keys    publishKeys
 }
 
 func (x *storeExtensions) each(yield func(kind byte, p extension)) {
@@ -34,6 +35,7 @@ func (x *storeExtensions) each(yield func(kind byte, p extension)) {
 		yield(pageClock, &x.clock)
 		yield(pageExpiry, &x.expiry)
 		yield(pageDelayed, &x.delayed)
+		yield(pagePublishKeys, &x.keys)
 	}
 }
 

@@ -24,10 +24,11 @@ const (
 	pageRoster  = 11
 
 	// Kinds of extensions of stores; see storeExtensions.
-	pagesOfStores = 16
-	pageClock     = 16
-	pageExpiry    = 17
-	pageDelayed   = 18
+	pagesOfStores   = 16
+	pageClock       = 16
+	pageExpiry      = 17
+	pageDelayed     = 18
+	pagePublishKeys = 19
 
 	// Kinds of extensions of durables; see durableExtensions.
 	pagesOfDurables = 32

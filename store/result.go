@@ -94,6 +94,9 @@ const (
 	Fenced
 	// Sealed means that the store has moved to another group. Nothing changed.
 	Sealed
+	// Declined means that the leader has refused a transaction unless it is a repeat, and that its publish
+	// key is new. Nothing changed.
+	Declined
 )
 
 var codeNames = [...]string{
@@ -102,7 +105,7 @@ var codeNames = [...]string{
 	"kind mismatch", "matcher mismatch", "invalid matcher", "invalid name", "durable limit",
 	"static durable", "detached", "stale", "name taken", "diverged", "suspended",
 	"not suspended", "loading", "no such load", "not empty", "load refused",
-	"read-only", "conflict", "no retention", "fenced", "sealed",
+	"read-only", "conflict", "no retention", "fenced", "sealed", "declined",
 }
 
 // String returns the code in words.

@@ -98,6 +98,7 @@ func (m *Machine) sealedFor(c []byte) (found *storeState) {
 		if x := m.sessions.byID[le.Uint64(c[9:])]; x != nil {
 			is(m.store(x.store)) // the session moves with its store
 		}
+		named(t.Key)
 		eachOf(t.Posts, named)
 		eachOf(t.Settles, named)
 		eachOf(t.Conditions, named)

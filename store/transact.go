@@ -70,7 +70,11 @@ func decodeTransact(c []byte) (t transaction, ok bool) {
 	if !ok {
 		return t, false
 	}
-	t.Transact, t.sum = head, xxhash.Sum64(c[transactHeader:])
+	if t.Transact = head; t.Key != nil {
+		t.sum = keySum(t.Key)
+	} else {
+		t.sum = xxhash.Sum64(c[transactHeader:])
+	}
 	at := uint32(len(c) - len(rest))
 	for _, p := range t.Posts {
 		if uint64(at)+uint64(p.Bytes) > uint64(len(c)) {
@@ -103,7 +107,7 @@ func (m *Machine) transact(c []byte, index uint64, offset uint32) (Result, error
 		return invalid("transaction is cut off or does not decode"), nil
 	}
 	if p.session == 0 {
-		return m.carryOut(&t, index, offset)
+		return m.carryOutOnce(&t, index, offset)
 	}
 	t.session = p.session
 	x := m.sessions.byID[p.session]
@@ -139,7 +143,7 @@ func (m *Machine) transactIn(x *session, t *transaction, p publication, index ui
 		return Result{Code: SequenceGap, Detail: fmt.Sprintf("sequence %d follows %d", p.sequence, x.last)}, nil
 	}
 	x.attempt, x.closed = p.attempt, false
-	r, err := m.carryOut(t, index, offset)
+	r, err := m.carryOutOnce(t, index, offset)
 	if m.suspended {
 		x.closed = true // nothing was decided, and a copy that comes later must not be carried out
 		return r, err

@@ -45,6 +45,7 @@ var resultReasons = map[store.Code]perdurepb.Reason{
 	store.Suspended:        perdurepb.Reason_REASON_SUSPENDED,
 	store.ReadOnly:         perdurepb.Reason_REASON_READ_ONLY,
 	store.Sealed:           perdurepb.Reason_REASON_NOT_LEADER,
+	store.Declined:         perdurepb.Reason_REASON_OVERLOADED, // the reason was lost with a stream; the next try gets it again
 	store.Fenced:           perdurepb.Reason_REASON_FENCED,
 	store.NoRetention:      perdurepb.Reason_REASON_NO_RETENTION,
 	store.Loading:          perdurepb.Reason_REASON_LOADING,
