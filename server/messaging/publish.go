@@ -45,6 +45,7 @@ type publishStream struct {
 	limit      int                    // on the size of one message, in bytes
 	proposed   time.Duration          // when the latest batch was, since the process began; used by the receiver
 	durability perdurepb.Durability   // that the client's receipts name
+	leveled    bool                   // the cluster has the level of publish keys; used by the receiver
 	clock      clusterClock
 	trace      *publishTrace // nil while tracing is off
 
@@ -116,7 +117,8 @@ func (p *publishStream) open(ctx context.Context, open *perdurepb.PublishOpen) (
 	t := p.target
 	opened := &perdurepb.PublishOpened{
 		StoreId: t.Store.ID, Store: t.Store.Name, MaxMessageSize: uint64(t.Store.MaxMessageSize), Durability: translate.Durability(t.Cluster.Durability),
-		Transactions: true, AnswersTime: true, Noconfirm: t.Noconfirm() && !open.GetConfirm() && !open.GetNonpersistent(), Nonpersistent: open.GetNonpersistent(), HeartbeatMs: uint64(p.liveness.Heartbeat.Milliseconds()), TimeoutMs: uint64(p.liveness.Timeout.Milliseconds()),
+		Transactions: true, AnswersTime: true, PublishKeys: true, Closes: true,
+		Noconfirm: t.Noconfirm() && !open.GetConfirm() && !open.GetNonpersistent(), Nonpersistent: open.GetNonpersistent(), HeartbeatMs: uint64(p.liveness.Heartbeat.Milliseconds()), TimeoutMs: uint64(p.liveness.Timeout.Milliseconds()),
 	}
 	p.durability = opened.Durability
 	opened.ReportsDone = opened.Noconfirm
@@ -248,12 +250,28 @@ func (p *publishStream) take(ctx context.Context, m *perdurepb.PublishFrame) err
 			return p.pass(ctx, m)
 		}
 		return p.propose(ctx, m)
+	case m.GetHeartbeat() && m.GetClose():
+		return p.endSession(ctx)
 	case m.GetHeartbeat() && m.GetSequence() != 0:
 		return p.answerTime(ctx)
 	case m.GetHeartbeat():
 		return nil
 	}
 	return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "publish frame %d has no batch; send a heartbeat frame to keep the stream open", m.GetSequence())
+}
+
+// endSession ends the session after the batches before, and then the stream. In a suspended cluster the
+// session stays, so that the state does not change between two saves.
+func (p *publishStream) endSession(ctx context.Context) error {
+	if p.session != 0 && p.target.Suspended() == nil {
+		if err := p.liveness.Hold(func() error {
+			_, err := p.target.Propose(ctx, store.AppendCloseSession(nil, p.session))
+			return err
+		}); err != nil {
+			return err
+		}
+	}
+	return p.liveness.Settled(ctx, p.window)
 }
 
 // answerTime tells the client the time of the cluster, from which its delays count. The answer takes
@@ -462,8 +480,8 @@ func (p *published) outcome(o *perdurepb.PublishOutcome) {
 	}
 	f := fault.OfResult(*r)
 	switch {
-	case p.refused == nil || r.Code != store.Corrupt:
-	case r.Last < p.sequence:
+	case p.refused == nil || r.Code != store.Corrupt && r.Code != store.Declined:
+	case r.Last < p.sequence || r.Code == store.Declined:
 		f = p.refused
 	default:
 		// An earlier stream of the session had proposed the batch, and it is stored.

@@ -92,9 +92,10 @@ func (t *publishTrace) ending(done func(store.Result, error), refused *fault.Fau
 		switch {
 		case err != nil:
 			failure = fault.Of(err)
+		case r.Code == store.OK: // also a repeat that this server would have refused
 		case refused != nil:
 			failure = refused
-		case r.Code != store.OK:
+		default:
 			failure = fault.OfResult(r)
 		}
 		firsts := r.Posts.IDs()

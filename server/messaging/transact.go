@@ -31,7 +31,7 @@ const (
 )
 
 // transact proposes a transaction. It shares its session, window and outcomes with batches. If
-// this server refuses it, that closes the attempt, as with a batch.
+// this server refuses it, that closes the attempt, as with a batch, unless it may be a repeat.
 func (p *publishStream) transact(ctx context.Context, m *perdurepb.PublishFrame) error {
 	sequence, attempt, data := m.GetSequence(), m.GetAttempt(), m.GetBatch()
 	memory, release := m.Take()
@@ -40,24 +40,29 @@ func (p *publishStream) transact(ctx context.Context, m *perdurepb.PublishFrame)
 	}
 	decided := sequence <= p.last.Load()
 	t, refused := p.transaction(ctx, data)
-	switch {
-	case refused != nil && refused.Reason == perdurepb.Reason_REASON_NOT_LEADER:
-		// The session has moved with its store, and only the new part can decide.
-		if p.unresolved.Load() > 0 || decided {
-			return fault.Newf(perdurepb.Reason_REASON_OUTCOME_UNKNOWN, "%s", refused.Text)
-		}
-		return refused
-	case refused != nil && decided:
-		// It is not possible any more, but it was carried out or refused before. The state machine
-		// says which, or that it cannot tell.
-		t, refused, memory, release = &transaction{head: new(statepb.Transact)}, nil, nil, nil
-	case refused == nil && !decided:
+	if refused == nil && !decided {
 		var err error
 		if refused, err = p.checkPosts(ctx, t); err != nil {
 			return err
 		}
 	}
-	if refused != nil {
+	switch {
+	case refused == nil:
+	case refused.Reason == perdurepb.Reason_REASON_NOT_LEADER:
+		// The session has moved with its store, and only the new part can decide.
+		if p.unresolved.Load() > 0 || decided {
+			return fault.Newf(perdurepb.Reason_REASON_OUTCOME_UNKNOWN, "%s", refused.Text)
+		}
+		return refused
+	case t != nil && t.head.Key != nil && (decided || sparesRepeats(refused)):
+		if t, memory, release = t.onlyRepeat(), nil, nil; !sparesRepeats(refused) {
+			refused = nil
+		}
+	case decided:
+		// It is not possible any more, but it was carried out or refused before. The state machine
+		// says which, or that it cannot tell.
+		t, refused, memory, release = &transaction{head: new(statepb.Transact)}, nil, nil, nil
+	default:
 		return p.refuse(ctx, sequence, attempt, refused)
 	}
 	head := store.AppendTransact(nil, p.session, attempt, sequence, t.head)
@@ -65,7 +70,7 @@ func (p *publishStream) transact(ctx context.Context, m *perdurepb.PublishFrame)
 	for i, into := range t.into {
 		stores[i] = into.Store.Name
 	}
-	return p.submit(ctx, sequence, attempt, nil, stores, cluster.Proposal[store.Result]{Command: head, Body: t.body, Memory: memory, Release: release})
+	return p.submit(ctx, sequence, attempt, refused, stores, cluster.Proposal[store.Result]{Command: head, Body: t.body, Memory: memory, Release: release})
 }
 
 // transaction is a transaction of a client in the terms of the state machine.
@@ -76,7 +81,8 @@ type transaction struct {
 }
 
 // transaction translates a transaction, and checks that the client may do all of it. The result
-// is the same each time, so that the session recognises a transaction that is sent again.
+// is the same each time, so that the session recognises a transaction that is sent again. With a refusal,
+// it is nil or incomplete.
 func (p *publishStream) transaction(ctx context.Context, data []byte) (*transaction, *fault.Fault) {
 	if len(data) < 4 || uint64(binary.LittleEndian.Uint32(data)) > uint64(len(data)-4) {
 		return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "the transaction is cut off")
@@ -99,9 +105,9 @@ func (p *publishStream) transaction(ctx context.Context, data []byte) (*transact
 		return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "cluster %s can carry out transactions when %s", p.target.Cluster.Name, why)
 	}
 	t := &transaction{head: new(statepb.Transact), body: data[n:]}
-	for _, part := range []func(context.Context, *perdurepb.Transaction, *transaction) error{p.posts, p.acked, p.conditions, p.keys} {
+	for _, part := range []func(context.Context, *perdurepb.Transaction, *transaction) error{p.posts, p.publishKey, p.acked, p.conditions, p.keys} {
 		if err := part(ctx, &m, t); err != nil {
-			return nil, fault.Of(err)
+			return t, fault.Of(err)
 		}
 	}
 	return t, nil
