@@ -19,6 +19,7 @@
 // # The rest
 //
 //   - Many messages at once: [Publisher.PublishAsync], [Publisher.Flush], [Publisher.PublishBatch].
+//   - Repeating a publish safely, also after a restart: [Publisher.PublishOnce], [Client.TxOnce].
 //   - Receiving without a handler: [Subscription.Receive], [Subscription.Fetch], [Subscription.All].
 //   - Requests: [Client.Request] waits for the [Delivery.Reply] of a subscriber.
 //   - Reading a store without changing it: [Client.Browse].

@@ -53,6 +53,7 @@ type Publisher struct {
 		rejections retries       // of the oldest batch
 		space      chan struct{} // closed when there may be room; nil if nobody waits
 		flush      bool          // the open batch is to go as soon as there is room
+		named      bool          // the program knows the session, and may continue it elsewhere
 		closed     bool
 		err        error // set when the publisher has ended
 		firstErr   error // of a batch, since the last Flush
@@ -173,14 +174,19 @@ func (p *Publisher) PublishBatch(ctx context.Context, ms []*message.Message) ([]
 	if err != nil {
 		return nil, err
 	}
-	receipts := make([]Receipt, len(ms))
+	return receiptsFrom(first, len(ms)), nil
+}
+
+// receiptsFrom returns the receipts of a batch of n messages.
+func receiptsFrom(first Receipt, n int) []Receipt {
+	receipts := make([]Receipt, n)
 	for i := range receipts {
 		receipts[i] = first
 		if first.ID != 0 {
 			receipts[i].ID += message.ID(i)
 		}
 	}
-	return receipts, nil
+	return receipts
 }
 
 func (p *Publisher) encodeBatch(ms []*message.Message) (*batch, error) {
@@ -285,6 +291,8 @@ func (p *Publisher) last() *batch {
 // reason; those that were sent end with ErrOutcomeUnknown. They always get at least
 // one second, even if ctx has already ended. Further calls wait for the first.
 //
+// The session stays for another publisher if the program has used WithSession, or has called Session.
+//
 // If the endpoint confirms nothing, Close returns ErrOutcomeUnknown if the connection
 // broke before the server had reported the last message.
 func (p *Publisher) Close(ctx context.Context) error {
@@ -299,7 +307,7 @@ func (p *Publisher) Close(ctx context.Context) error {
 	switch {
 	case err != nil:
 	case first:
-		err = p.drain(ctx)
+		err = p.finish(ctx)
 	default:
 		select {
 		case <-p.done:

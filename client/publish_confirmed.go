@@ -60,6 +60,8 @@ func (p *Publisher) remember(o *perdurepb.PublishOutcome) {
 	case p.c.events == nil:
 	case p.cfg.confirm:
 		p.mu.confirmed.add(o.Sequence, 1)
+	case o.Duplicate && len(p.mu.confirmed.runs) > 0 && o.FirstId <= p.mu.confirmed.runs[len(p.mu.confirmed.runs)-1].last:
+		// A repeat under a publish key has ids from before.
 	case o.FirstId != 0 && o.Count > 0:
 		p.mu.confirmed.add(o.FirstId, uint64(o.Count))
 	}

@@ -21,7 +21,8 @@ type Receipt struct {
 	// or if the store had already forgotten the ids when a resent batch asked for
 	// them.
 	ID message.ID
-	// Duplicate says that the message was sent again and had already been stored.
+	// Duplicate says that the message had already been stored: under the same publish key, or
+	// because the client had to send it again.
 	Duplicate bool
 	// Interested says that at least one durable wants some message of the batch. It is
 	// false if the endpoint confirms nothing, because then it is unknown.
@@ -83,6 +84,7 @@ type batch struct {
 	asked  bool     // the publisher has asked for the time since the batch came into the window
 
 	transaction bool     // data has the head and the batches of a transaction
+	keyed       bool     // which has a publish key
 	posts       []uint64 // the first id of each of them, when done is closed
 	stores      []string // and the store of each, unless the server runs an earlier version
 

@@ -56,6 +56,10 @@ func (p *Publisher) sendNext(l *publishLink) {
 		p.seal()
 		p.wakeWaiting()
 	}
+	if l.opened.Noconfirm && p.mu.win.handed == 0 && p.mu.win.batches[0].transaction {
+		p.settle(p.mu.win.pop(), Receipt{}, errLostSession)
+		return
+	}
 	if p.mu.win.needsTime() && l.opened.AnswersTime {
 		if !l.asking {
 			p.askTime(l)
@@ -70,7 +74,9 @@ func (p *Publisher) sendNext(l *publishLink) {
 		p.mu.unheard.add(sequence, b.count)
 	}
 	l.request.Sequence, l.request.Attempt, l.request.Batch = sequence, attempt, b.data
-	l.request.Transaction = b.transaction
+	if l.request.Transaction = b.transaction; l.withholds(b) {
+		l.request.Batch = withheld
+	}
 	l.owe()
 	p.mu.Unlock()
 	err := l.stream.Send(&l.request)
@@ -249,7 +255,9 @@ func (p *Publisher) outcome(l *publishLink, o *perdurepb.PublishOutcome) error {
 			return err // not this server, or not now: find the leader again
 		}
 		w.reject()
-		if !l.opened.Transactions && w.batches[0].controls() {
+		if l.withholds(w.batches[0]) {
+			err = errNoPublishKeys(l.address)
+		} else if !l.opened.Transactions && w.batches[0].controls() {
 			err.Message = "server " + l.address + " leads the store and runs an earlier version, which knows no time to live, delivery time or key; upgrade all servers first"
 		}
 	}

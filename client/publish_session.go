@@ -14,7 +14,7 @@ const sessionDoubt = 2 * time.Second
 
 // Session identifies a publisher session. The store remembers which batches of a
 // session it has stored, so that it stores none twice. It forgets the session when
-// nobody has used it for an hour, or when the store is replaced.
+// its publisher closes, when nobody has used it for an hour, or when the store is replaced.
 type Session struct {
 	ID, Epoch, Store uint64 // ID 0: none
 	Last             uint64 // number of the last batch that is known to be stored
@@ -37,10 +37,11 @@ func WithSession(s Session) PublisherOption {
 }
 
 // Session returns the publisher's session. Its ID is 0 if the endpoint confirms
-// nothing.
+// nothing. After this call, Close leaves the session open.
 func (p *Publisher) Session() Session {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.mu.named = true
 	w := &p.mu.win
 	return Session{ID: w.session, Epoch: w.epoch, Store: w.store, Last: w.first - 1}
 }

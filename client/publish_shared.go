@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"time"
 )
@@ -39,11 +40,17 @@ func (s *sharedPublisher) get(ctx context.Context, open func() (*Publisher, erro
 	return p, err
 }
 
-// stop ends the publisher for a reason. No caller opens another.
+// stop ends the publisher for a reason. No caller opens another. If the client closes, and no batch is on its
+// way, the publisher can still end its session.
 func (s *sharedPublisher) stop(ctx context.Context, why error) {
 	s.opening <- struct{}{}
 	if p := s.current.Load(); p != nil {
-		p.stop(why)
+		p.mu.Lock()
+		idle := p.last() == nil
+		p.mu.Unlock()
+		if !idle || !errors.Is(why, ErrClosed) {
+			p.stop(why)
+		}
 		_ = p.Close(ctx) // its callers have the reason
 	}
 }

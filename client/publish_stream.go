@@ -119,13 +119,27 @@ func (p *Publisher) openLink(ctx context.Context, to *link) (*publishLink, error
 	return l, nil
 }
 
-// drain is for endpoints that confirm nothing. It tells the server that no more
-// batches follow, and waits until the server has received all of them. Without
-// this, cutting the stream could lose batches that were not sent yet.
-func (p *Publisher) drain(ctx context.Context) error {
+// finish ends the stream after the last outcome. If the endpoint confirms nothing, it waits until the
+// server has received all batches: cutting the stream could lose some. Otherwise it ends the session. If that
+// fails, the session expires by itself.
+func (p *Publisher) finish(ctx context.Context) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for l := p.mu.link; l != nil && l.opened.Noconfirm; l = p.mu.link {
+	if err := p.hangUp(ctx, func(l *publishLink) bool { return l.opened.Noconfirm }, (*publishLink).closeSend); err != nil {
+		return errors.Join(ErrOutcomeUnknown, err)
+	}
+	if !p.bound() && !p.mu.named {
+		ctx, cancel := context.WithTimeout(ctx, closeGrace)
+		defer cancel()
+		_ = p.hangUp(ctx, func(l *publishLink) bool { return l.opened.Closes && l.opened.Session != 0 }, (*publishLink).closeSession)
+	}
+	return p.mu.cut
+}
+
+// hangUp sends the last frame if the link needs one, and waits until the server has ended the stream, or
+// ctx ends. The lock is held, but not meanwhile.
+func (p *Publisher) hangUp(ctx context.Context, needs func(*publishLink) bool, send func(*publishLink)) error {
+	for l := p.mu.link; l != nil && needs(l); l = p.mu.link {
 		changed, last := make(chan struct{}), !l.sending
 		if last {
 			l.sending, l.drained = true, changed // no one else sends from here on
@@ -134,17 +148,25 @@ func (p *Publisher) drain(ctx context.Context) error {
 		}
 		p.mu.Unlock()
 		if last {
-			_ = l.stream.CloseSend() // receive finds out why it failed
+			send(l)
 		}
 		select {
 		case <-changed:
 		case <-ctx.Done():
 			p.mu.Lock()
-			return errors.Join(ErrOutcomeUnknown, context.Cause(ctx))
+			return context.Cause(ctx)
 		}
 		p.mu.Lock()
 	}
-	return p.mu.cut
+	return nil
+}
+
+// If one of these fails, receive finds out why.
+
+func (l *publishLink) closeSend() { _ = l.stream.CloseSend() }
+
+func (l *publishLink) closeSession() {
+	_ = l.stream.Send(&perdurepb.PublishRequest{Heartbeat: true, Close: true})
 }
 
 // forgetSession gives up the session and the batches that were sent under it.
@@ -192,7 +214,7 @@ func (p *Publisher) attach(l *publishLink) error {
 
 // detach records why the stream ended. It returns the channel on which Close waits for that, or nil.
 func (p *Publisher) detach(l *publishLink, err error) (drained chan struct{}) {
-	if p.ctx.Err() == nil {
+	if p.ctx.Err() == nil && !l.over {
 		p.c.cfg.log.Info("publisher's stream ended", "endpoint", p.endpoint, "err", err)
 	}
 	p.mu.Lock()

@@ -32,6 +32,8 @@ type Tx struct {
 	committed  bool // Commit was called
 	done       bool // carried out
 	receipts   []Receipt
+	key        string // the publish key; empty: none
+	duplicate  bool
 }
 
 // txPost is a batch of a transaction.
@@ -39,8 +41,9 @@ type txPost struct {
 	endpoint string
 	keeper   *Map // that must keep the messages; nil for those of Publish
 	builder  message.Builder
-	delayed  []int  // the positions of the messages that have a delay
-	data     []byte // encoded, from the first Commit on
+	delayed  []int   // the positions of the messages that have a delay
+	data     []byte  // encoded, from the first Commit on
+	content  content // only with a publish key
 }
 
 // txPlace says where a message is.
@@ -79,6 +82,9 @@ func (t *Tx) post(endpoint string, keeper *Map, ms ...*message.Message) *Tx {
 		}
 		if err != nil {
 			return t.fail(encodingError(err))
+		}
+		if t.key != "" {
+			t.into[at].content.add(m)
 		}
 		t.order = append(t.order, txPlace{at, t.into[at].builder.Len() - 1})
 	}
@@ -198,7 +204,7 @@ func (t *Tx) try(ctx context.Context) ([]Receipt, error) {
 		}
 		return nil, during(err, "transaction")
 	}
-	t.done = true
+	t.done, t.duplicate = true, r.Duplicate
 	for _, d := range t.deliveries {
 		d.c.sub.committed(d)
 	}
@@ -243,14 +249,18 @@ func (t *Tx) prepare(ctx context.Context) error {
 	}
 	var batches [][]byte
 	var delayed [][]int
+	var contents []*content
 	for _, p := range t.into {
 		head.Posts = append(head.Posts, &perdurepb.Transaction_Post{Endpoint: p.endpoint, Durable: p.keeper.durable()})
 		if p.data == nil {
 			p.data, _ = p.builder.Finish(message.Options{}, nil)
 		}
-		batches, delayed = append(batches, p.data), append(delayed, p.delayed)
+		batches, delayed, contents = append(batches, p.data), append(delayed, p.delayed), append(contents, &p.content)
 	}
-	under := &transacting{c: t.c, endpoint: names[0]}
+	under := &transacting{c: t.c, endpoint: names[0], keyed: t.key != ""}
+	if under.keyed {
+		head.PublishKey, head.Checksum = []byte(t.key), checksumOf(names[0], head, contents...)
+	}
 	if under.data, err = encodeTransaction(head, batches); err != nil {
 		return err
 	}
@@ -406,7 +416,7 @@ func (p *Publisher) PublishIfLast(ctx context.Context, last message.ID, m *messa
 	return p.publishIf(ctx, &perdurepb.Transaction{Conditions: []*perdurepb.Transaction_Condition{{Endpoint: p.endpoint, LastId: uint64(last)}}}, m)
 }
 
-// publishIf publishes a batch under the conditions in head.
+// publishIf publishes a batch under the conditions or the publish key in head.
 func (p *Publisher) publishIf(ctx context.Context, head *perdurepb.Transaction, ms ...*message.Message) (Receipt, error) {
 	if err := ctx.Err(); err != nil {
 		return Receipt{}, context.Cause(ctx)
@@ -416,15 +426,19 @@ func (p *Publisher) publishIf(ctx context.Context, head *perdurepb.Transaction, 
 		return Receipt{}, err
 	}
 	if p.cfg.nonpersistent {
-		return Receipt{}, refusal(ErrInvalidArgument, nil, "a condition needs a message that is stored, and this publisher's are not")
+		return Receipt{}, refusal(ErrInvalidArgument, nil, "a condition or a publish key needs a message that is stored, and this publisher's are not")
 	}
 	if !p.transactional() {
 		return Receipt{}, errNoTransactions
 	}
 	head.Posts = []*perdurepb.Transaction_Post{{Endpoint: p.endpoint}}
-	t := transacting{c: p.c, endpoint: p.endpoint, through: p}
-	if p.Session().ID == 0 {
-		t.through = nil // the endpoint confirms nothing, but it confirms transactions
+	t := transacting{c: p.c, endpoint: p.endpoint, through: p, keyed: head.PublishKey != nil}
+	if t.keyed {
+		var all content
+		for _, m := range ms {
+			all.add(m)
+		}
+		head.Checksum = checksumOf(p.endpoint, head, &all)
 	}
 	if t.data, err = encodeTransaction(head, [][]byte{b.data}); err != nil {
 		return Receipt{}, err
@@ -433,5 +447,8 @@ func (p *Publisher) publishIf(ctx context.Context, head *perdurepb.Transaction, 
 		t.delays = append(t.delays, delays{len(t.data) - len(b.data), len(t.data), d.positions})
 	}
 	r, err := t.wait(ctx)
+	if len(r.stores) > 0 {
+		r.Store = r.stores[0] // the endpoint may lead elsewhere by now
+	}
 	return r.Receipt, err
 }

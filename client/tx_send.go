@@ -70,6 +70,7 @@ type transacting struct {
 	c        *Client
 	endpoint string
 	through  *Publisher // nil: the txPublisher of the endpoint
+	keyed    bool       // it has a publish key
 	data     []byte
 	delays   []delays // in data
 	sent     *batch   // in the window of the publisher; nil if it must be sent
@@ -109,13 +110,13 @@ func (t *transacting) wait(ctx context.Context) (transacted, error) {
 
 func (t *transacting) send(ctx context.Context) error {
 	p, err := t.through, error(nil)
-	if p == nil {
+	if p == nil || p.lacksSession() {
 		if p, err = t.c.txPublisher(ctx, t.endpoint); err != nil {
 			return err
 		}
 	}
 	b := newBatch()
-	b.data, b.count, b.transaction = t.data, 1, true
+	b.data, b.count, b.transaction, b.keyed = t.data, 1, true, t.keyed
 	if t.delays != nil { // after a refusal, they count from the next try
 		b.data, b.delays = slices.Clone(t.data), t.delays
 	}
@@ -125,6 +126,18 @@ func (t *transacting) send(ctx context.Context) error {
 	t.sent = b
 	return nil
 }
+
+// lacksSession reports whether the publisher is in use, and its endpoint confirms nothing. Such an endpoint
+// confirms transactions on another stream.
+func (p *Publisher) lacksSession() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return !p.mu.receipt.Confirmed && p.mu.err == nil && !p.mu.closed
+}
+
+// errLostSession is the error of a transaction that waited in a publisher while its endpoint ceased to confirm.
+// The next try takes another stream.
+var errLostSession = refusal(ErrOverloaded, nil, "the publisher_mode of the store has changed; nothing was sent; try again")
 
 // transactionEnded settles the oldest transaction if o says that the store has decided: then it
 // has taken its sequence, and those behind it are not affected.

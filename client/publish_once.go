@@ -1,0 +1,73 @@
+package client
+
+import (
+	"context"
+	"time"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/message"
+)
+
+const (
+	// MaxPublishKeyLen is the longest publish key, in bytes.
+	MaxPublishKeyLen = 256
+	// PublishKeyWindow is how long a store remembers a publish key. Time in which the cluster is suspended or
+	// down does not count.
+	PublishKeyWindow = 10 * time.Minute
+)
+
+// PublishOnce is PublishBatch under a publish key, which is an idempotency key of 1 to 256 bytes. If the same
+// user has published the same messages to the store under this key within PublishKeyWindow, it stores nothing,
+// and returns the first receipts with Duplicate. So a program may repeat the call after ErrOutcomeUnknown, or
+// after a restart. The order of fields and headers does not matter, nor do the headers of tracing. Other
+// messages under the same key give ErrConflict. A refused call leaves no key.
+//
+// A store remembers at most 1,000,000 keys, and then counts as full for new ones. Many goroutines may call
+// PublishOnce at once, and a refusal concerns only its own call. An endpoint that confirms nothing confirms these
+// messages all the same. If the leader runs an earlier version, the error is ErrUnsupported.
+func (p *Publisher) PublishOnce(ctx context.Context, key string, ms ...*message.Message) ([]Receipt, error) {
+	if err := checkPublishKey(key); err != nil {
+		return nil, err
+	}
+	if len(ms) == 0 {
+		return nil, refusal(ErrInvalidArgument, nil, "there is no message to publish")
+	}
+	first, err := p.publishIf(ctx, &perdurepb.Transaction{PublishKey: []byte(key)}, ms...)
+	if err != nil {
+		return nil, err
+	}
+	return receiptsFrom(first, len(ms)), nil
+}
+
+// TxOnce begins a transaction under a publish key; see Publisher.PublishOnce. The key belongs to the store of
+// the transaction's first endpoint. A repeat must publish, delete and acknowledge the same. It succeeds even if
+// its conditions and fences no longer hold.
+func (c *Client) TxOnce(key string) *Tx {
+	t := &Tx{c: c, key: key}
+	if err := checkPublishKey(key); err != nil {
+		return t.fail(err)
+	}
+	return t
+}
+
+// Duplicate reports whether Commit has found that the transaction was carried out before: under its publish
+// key, or because the client had to send it again.
+func (t *Tx) Duplicate() bool { return t.duplicate }
+
+func checkPublishKey(key string) error {
+	if key == "" || len(key) > MaxPublishKeyLen {
+		return refusal(ErrInvalidArgument, nil, "the publish key has %d bytes; give 1 to %d", len(key), MaxPublishKeyLen)
+	}
+	return nil
+}
+
+// withheld is sent in place of a transaction with a publish key if the server would ignore the key. Every
+// version refuses it, so the session continues as after any other refusal.
+var withheld = []byte{0}
+
+// withholds reports whether the server must not get the content of b.
+func (l *publishLink) withholds(b *batch) bool { return b.keyed && !l.opened.PublishKeys }
+
+func errNoPublishKeys(address string) *Error {
+	return refusal(ErrUnsupported, nil, "server %s leads the store and runs an earlier version, which knows no publish keys; nothing was stored; upgrade all servers first", address)
+}
