@@ -103,7 +103,7 @@ func (m *Machine) advanceTo(c *statepb.Advance) (Result, error) {
 		if d.ext != nil && d.ext.held.Len() > 0 { // else its store may have no clock
 			m.endHolds(d, &work)
 		}
-		if d.rules == nil {
+		if m.keepTime(d); d.rules == nil {
 			continue
 		}
 		if err := m.expire(d, &work); err != nil {

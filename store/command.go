@@ -283,6 +283,8 @@ func Command(c []byte) string {
 		return fmt.Sprintf("holder durable=%d id=%016x holds=%d", le.Uint64(c[1:]), le.Uint64(c[9:]), c[17])
 	case c[0] == kindMark && len(c) == markLen:
 		return fmt.Sprintf("mark durable=%d id=%v", le.Uint64(c[1:]), message.ID(le.Uint64(c[9:])))
+	case c[0] == kindLease && len(c) >= leaseHeader:
+		return fmt.Sprintf("lease durable=%d rewinds=%d runs=%d", le.Uint64(c[1:]), le.Uint64(c[9:]), (len(c)-leaseHeader)/leaseRunLen)
 	case c[0] == kindCompact:
 		if list, ok := decodeCompact(c); ok {
 			return fmt.Sprintf("compact batches=%d bytes=%d", len(list), len(c))

@@ -145,8 +145,8 @@
 //
 // # What this package does not do
 //
-// It knows which subscribers may hold messages, but not which messages; package
-// durable/dispatch does. It does not check permissions or message sizes; the server
+// It knows the messages of each lease. Of subscribers it knows only which ones may hold messages;
+// package durable/dispatch knows the rest. It does not check permissions or message sizes; the server
 // does, before it proposes. It writes nothing to disk; package cluster does.
 //
 // Nothing here is safe for concurrent use. A Machine belongs to the turns of its

@@ -48,6 +48,7 @@ type durableExtensions struct {
 	local   localSessions
 	owners  owners
 	holders holders
+	leases  leases
 }
 
 func (x *durableExtensions) each(yield func(kind byte, p extension)) {
@@ -58,6 +59,7 @@ func (x *durableExtensions) each(yield func(kind byte, p extension)) {
 		yield(pageLocal, &x.local)
 		yield(pageOwners, &x.owners)
 		yield(pageHolders, &x.holders)
+		yield(pageLeases, &x.leases)
 	}
 }
 

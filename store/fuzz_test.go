@@ -31,6 +31,7 @@ func FuzzApply(f *testing.F) {
 		fuzzRules(f),
 		fuzzRules(f, AppendHold(nil, 11, 5e9, []Range{{1, 9}}), AppendSuspend(nil, 0), AppendTick(nil, nil), AppendResume(nil), AppendAdvance(nil, []uint64{dynamicBit | 1})),
 		fuzzRules(f, AppendSettle(nil, 10, []Range{{1, 2}}), AppendRewind(nil, 10, &statepb.Start{Id: 1}), AppendBackfill(nil, &statepb.Backfill{Durable: 10, Next: 1, End: 2, All: true})),
+		fuzzRules(f, AppendRaise(nil, LevelLeases), AppendLease(nil, 11, 0, []Lease{{Range{1, 9}, leaseA, 5e9}, {Range{2, 2}, 0, 0}}), AppendSettle(nil, 11, []Range{{1, 1}})),
 		fuzzRules(f, AppendPurge(nil, &statepb.Purge{Store: 1, Last: 2}), AppendPurge(nil, &statepb.Purge{Durable: 12}), AppendPause(nil, 10, true)),
 		fuzzRules(f, AppendAttach(nil, 10, 1, 2), AppendNoLocal(nil, &statepb.NoLocal{Durable: 10, Process: 1, Sessions: []uint64{1}}), AppendPublish(nil, 1, 1, 1, 1, batch)),
 		fuzzRules(f, AppendTransact(nil, 1, 1, 1, &statepb.Transact{

@@ -101,7 +101,7 @@ func (m *Machine) applyMark(c []byte) Result {
 	return Result{Durable: d.id}
 }
 
-// subjectOf returns the durable and the number that a Holder or a Mark names, or else why it is refused.
+// subjectOf returns the durable and the number that a Holder, a Mark or a Lease names, or else why it is refused.
 func (m *Machine) subjectOf(c []byte, whole bool) (*durableState, uint64, Result) {
 	switch kind := &commandKinds[c[0]]; {
 	case m.level < kind.level:

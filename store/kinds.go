@@ -21,6 +21,7 @@ const (
 	kindHolder         = 10 // durable u64, holder u64, holds u8; see holders.go
 	kindMark           = 11 // durable u64, id u64
 	kindCompact        = 12 // see AppendCompact
+	kindLease          = 13 // see leases.go
 
 	// Protobuf commands, of api/state/v1.
 	kindOpenSession       = 16
@@ -99,6 +100,7 @@ func init() {
 		kindHolder:         {feature: extendedState, subject: aDurable, level: LevelHolders, what: "a holder"},
 		kindMark:           {feature: extendedState, subject: aDurable, level: LevelHolders, what: "a mark"},
 		kindCompact:        {feature: extendedState, level: LevelCompact, what: "a compaction"},
+		kindLease:          {feature: extendedState, subject: aDurable, level: LevelLeases, what: "a lease"},
 
 		kindOpenSession:       {feature: firstRelease, proto: applying((*Machine).openSession)},
 		kindCloseSession:      {feature: firstRelease, proto: applying((*Machine).closeSession)},

@@ -194,6 +194,8 @@ func (m *Machine) apply(c []byte, index uint64, offset uint32) (Result, error) {
 		return m.applyHolder(c), nil
 	case kindMark:
 		return m.applyMark(c), nil
+	case kindLease:
+		return m.applyLease(c), nil
 	case kindCompact:
 		return m.compact(c, index, offset), nil
 	case kindHold:

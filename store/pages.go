@@ -38,6 +38,7 @@ const (
 	pageLocal       = 45
 	pageOwners      = 46
 	pageHolders     = 47
+	pageLeases      = 48
 
 	// pageStaged is added to the kinds of the pages of a state that is being loaded.
 	pageStaged = 64

@@ -37,6 +37,7 @@ func (m *Machine) rewind(c *statepb.Rewind) Result {
 	r := &d.extend().record
 	r.touch()
 	r.replay.number++
+	d.ext.leases.remove(0, ^message.ID(0)) // their receipts are of an earlier lineage now
 	switch some := from <= d.store.last(); {
 	case m.level < LevelRewind && some:
 		r.replay.next, r.replay.end = from, d.store.last()
@@ -205,6 +206,9 @@ func (m *Machine) Replays() (list []Replay) {
 	}
 	return list
 }
+
+// Replaying reports whether a replay of the durable is under way.
+func (v Durable) Replaying() bool { return v.d.replaying() }
 
 // Rewinds returns how often the durable was rewound.
 func (v Durable) Rewinds() uint64 { return v.d.extensions().record.replay.number }

@@ -119,6 +119,7 @@ func (m *Machine) remove(d *durableState, first, last message.ID) (uint64, error
 		if d.ext != nil {
 			d.ext.held.set.Delete(first, last)
 			d.ext.owners.remove(first, last)
+			d.ext.leases.remove(first, last)
 		}
 		d.unsort(first, last)
 	}
