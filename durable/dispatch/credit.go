@@ -35,6 +35,8 @@ type subscriber struct {
 	at       int32      // its position in the ready heap
 	group    int32      // nowhere if it is in none
 	attached bool
+	take     bool // see AttachTake
+	lease    bool // see Lend
 	paused   bool // see Pause
 	trial    bool // has a suspect on trial
 	tight    bool // waits for bytes of credit
@@ -80,12 +82,16 @@ func (d *Dispatcher) grant(slot int32, c Credit) {
 }
 
 // rank moves a subscriber to its place in the ready heap. Call it after any change that
-// affects the order.
+// affects the order. It removes a lease that holds nothing.
 func (d *Dispatcher) rank(slot int32) {
 	s := &d.subs[slot]
 	if s.held == 0 {
 		s.tight = false // one message fits now
-		d.endTrial(s)
+		if d.endTrial(s); s.lease {
+			s.lease = false
+			d.leases--
+			d.vacate(slot)
+		}
 	}
 	switch {
 	case s.open() && !s.tight:

@@ -49,7 +49,9 @@ func (d *Dispatcher) expire(now int64) {
 		d.takeClaim(c.first, c.last)
 		if c.state == held {
 			d.trials.acquit(c.first, c.last)
-			d.fail(c)
+			if d.fail(c); d.subs[c.slot].lease {
+				d.lapsed = appendRun(d.lapsed, 0, c.first, c.last)
+			}
 			d.rank(c.slot)
 			d.late = appendRun(d.late, 0, c.first, c.last)
 		} else {

@@ -147,6 +147,9 @@ type Dispatcher struct {
 	credit uint64           // messages of credit of all subscribers
 	burst  burst
 
+	leases int   // of slots
+	lapsed []Run // see Lapsed
+
 	rules Rules
 	late  []Run  // see Overdue
 	order *order // nil if the order of keys does not matter
@@ -184,10 +187,15 @@ func New(kind Kind, src Source) *Dispatcher {
 // subscriber is attached already, or if the durable is standard and has another
 // subscriber.
 func (d *Dispatcher) Attach(sub uint64, credit Credit) error {
-	if _, ok := d.slots[sub]; ok || (d.kind == Standard && len(d.slots) > 0) {
+	if _, ok := d.slots[sub]; ok || (d.kind == Standard && len(d.slots) > d.leases) {
 		return fmt.Errorf("%w: cannot attach %d", ErrAttached, sub)
 	}
-	var slot int32
+	d.grant(d.occupy(sub), credit)
+	return nil
+}
+
+// occupy gives a slot to a subscriber.
+func (d *Dispatcher) occupy(sub uint64) (slot int32) {
 	if n := len(d.vacant); n > 0 {
 		slot = d.vacant[n-1]
 		d.vacant = d.vacant[:n-1]
@@ -198,8 +206,16 @@ func (d *Dispatcher) Attach(sub uint64, credit Credit) error {
 	listed := d.subs[slot].listed
 	d.subs[slot] = subscriber{id: sub, attached: true, listed: listed, at: nowhere, group: nowhere, served: d.serves}
 	d.slots[sub] = slot
-	d.grant(slot, credit)
-	return nil
+	return slot
+}
+
+// vacate frees the slot of a subscriber that holds nothing. The caller ranks it.
+func (d *Dispatcher) vacate(slot int32) {
+	s := &d.subs[slot]
+	delete(d.slots, s.id)
+	d.credit -= uint64(s.messages)
+	s.messages, s.bytes, s.attached = 0, 0, false
+	d.vacant = append(d.vacant, slot)
 }
 
 // Grant adds to the credit of a subscriber. It ignores a subscriber that is no longer
@@ -210,7 +226,7 @@ func (d *Dispatcher) Grant(sub uint64, credit Credit) {
 	}
 }
 
-// Detach removes a subscriber. Its messages can be handed out again at once. Detach
+// Detach removes a subscriber or a take, but not a lease. Its messages can be handed out again at once. Detach
 // appends their ids to dst in ascending order. The caller proposes their release, and
 // calls Released when it was applied.
 func (d *Dispatcher) Detach(sub uint64, dst []Run) []Run {
@@ -224,16 +240,13 @@ func (d *Dispatcher) Detach(sub uint64, dst []Run) []Run {
 		d.fail(c)
 		dst = appendRun(dst, from, c.first, c.last)
 	})
-	d.trials.waived = false
+	d.trials.waived = d.trials.waived && s.take
 	if s.group != nowhere {
 		g := &d.groups[s.group]
 		g.subs = slices.DeleteFunc(g.subs, func(o int32) bool { return o == slot })
 	}
-	delete(d.slots, sub)
-	d.credit -= uint64(s.messages)
-	s.messages, s.bytes, s.attached = 0, 0, false
+	d.vacate(slot)
 	d.rank(slot)
-	d.vacant = append(d.vacant, slot)
 	return dst
 }
 

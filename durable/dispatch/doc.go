@@ -48,6 +48,7 @@
 //   - Messages that the subscribers of an earlier Dispatcher may still have wait for them: see holders.go.
 //   - The loss of a subscriber fails only a message that it held alone: see suspects.go.
 //   - A message that belongs to a group goes only to subscribers of that group: see group.go.
+//   - A standard durable hands out nothing while a lease holds messages: see lease.go.
 //   - Otherwise Next leaves nothing behind that a subscriber has credit for.
 //   - Losing a Dispatcher loses no message and acknowledges none: a new one
 //     starts from the record.

@@ -31,6 +31,9 @@ type pass struct {
 func (d *Dispatcher) Next(now int64, dst []Delivery) []Delivery {
 	d.expire(now)
 	d.adjourn(now)
+	if d.kind == Standard && d.leases > 0 {
+		return dst
+	}
 	p := &d.pass
 	p.spans = p.spans[:0]
 	p.head = span{first: 1, last: 0}
@@ -194,14 +197,14 @@ func (d *Dispatcher) closeDelivery(dst []Delivery) {
 // handOut moves the head's ids up to last into the open delivery.
 func (d *Dispatcher) handOut(to *Delivery, last message.ID) {
 	p := &d.pass
-	c := span{first: p.head.first, last: last, slot: p.slot, due: p.due, ended: p.head.ended, state: held}
+	s := &d.subs[p.slot]
+	c := span{first: p.head.first, last: last, slot: p.slot, due: s.due(p.due), ended: p.head.ended, state: held}
 	d.takeHead(last)
 	d.addClaim(c)
 
 	n := int64(c.size())
 	p.left -= n
 	d.burst.left -= n
-	s := &d.subs[p.slot]
 	if s.group != nowhere {
 		d.own(c, s.group)
 	}

@@ -29,6 +29,13 @@ func (d *Dispatcher) Ack(sub uint64, first, last message.ID, dst []Run) ([]Run, 
 	if !ok {
 		return dst, NotOwner
 	}
+	dst, verdict := d.ack(slot, first, last, dst)
+	d.rank(slot)
+	return dst, verdict
+}
+
+// ack is Ack for the subscriber in a slot, which may be nowhere.
+func (d *Dispatcher) ack(slot int32, first, last message.ID, dst []Run) ([]Run, Verdict) {
 	verdict, from := OK, len(dst)
 	last = min(last, lastID)
 	for at := first; at <= last; {
@@ -57,7 +64,6 @@ func (d *Dispatcher) Ack(sub uint64, first, last message.ID, dst []Run) ([]Run, 
 		}
 		at = end + 1
 	}
-	d.rank(slot)
 	return dst, verdict
 }
 

@@ -28,7 +28,18 @@ func (r *Rules) due(now int64) int64 {
 	if r.Timeout <= 0 {
 		return 0
 	}
-	return (now + r.Timeout + TimeoutStep - 1) / TimeoutStep * TimeoutStep
+	return timeoutAt(now + r.Timeout)
+}
+
+// timeoutAt rounds a time up to a multiple of TimeoutStep.
+func timeoutAt(t int64) int64 { return (t + TimeoutStep - 1) / TimeoutStep * TimeoutStep }
+
+// due returns when s must settle a message for which the rules give a time.
+func (s *subscriber) due(byRules int64) int64 {
+	if s.take {
+		return 0
+	}
+	return byRules
 }
 
 // fail ends the delivery of c without success.
@@ -128,8 +139,8 @@ func (d *Dispatcher) Release(sub uint64, first, last message.ID) Verdict {
 // the clock of Next. It changes nothing if the subscriber has for ever. The result is as for Nack.
 func (d *Dispatcher) Extend(sub uint64, first, last message.ID, until int64) Verdict {
 	return d.each(sub, first, last, func(c span) {
-		if c.due != 0 {
-			c.due = (until + TimeoutStep - 1) / TimeoutStep * TimeoutStep
+		if c.due != 0 || d.subs[c.slot].lease {
+			c.due = timeoutAt(until)
 		}
 		d.addClaim(c)
 	})

@@ -51,7 +51,7 @@ func New(ctx context.Context, name string, logger *slog.Logger, levels string) (
 		}
 	}
 	pr := &Process{Name: name, Incarnation: Random64(), Began: time.Now(), Events: new(eventlog.Ring), asked: make(chan struct{})}
-	pr.ids.Store(Random64())
+	pr.ids.Store(Random64() >> 2) // the highest bit marks a lease: see store.IsLease
 	pr.running, pr.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	pr.Levels = loglevel.New(loglimit.New(logger.Handler()), start.Own, pr.noteReverted)
 	pr.Logger = pr.Levels.Logger().With("server", name)
@@ -63,7 +63,7 @@ func New(ctx context.Context, name string, logger *slog.Logger, levels string) (
 func (pr *Process) ServerID() uint64 { return pr.ID.Load() }
 
 // NextID returns an id for a stream. The ids start at a random number, so two processes
-// hardly ever use the same id.
+// hardly ever use the same id. Their highest bit is never set.
 func (pr *Process) NextID() uint64 { return pr.ids.Add(1) }
 
 // AskToStop records that a client wants the server to stop.

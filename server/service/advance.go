@@ -48,9 +48,11 @@ func (s *Service) advance(dst [][]byte, now cluster.Now) [][]byte {
 	}
 	used := a.unused
 	for _, id := range sorted(s.durables) {
-		if t := s.durables[id]; len(t.subs)+len(t.standbys) > 0 && s.expires(id) {
+		t := s.durables[id]
+		if (len(t.subs)+len(t.standbys)+len(t.taking.takes)+t.d.Leases() > 0 || t.taking.used) && s.expires(id) {
 			used = append(used, id)
 		}
+		t.taking.used = false
 	}
 	used = s.usedKeys(used)
 	slices.Sort(used)

@@ -79,7 +79,7 @@ func (s *Service) take(t *durableDispatch, dst [][]byte) [][]byte {
 		dst = append(dst, store.AppendSettle(nil, t.id, s.storeRanges(ranges)))
 		last = s.issued.push(issued{durable: t, settled: ranges})
 	}
-	if last != nil {
+	if dst, last = s.issueLeases(t, dst, last); last != nil {
 		last.waiters = t.waiters // they are answered when the last command is applied
 		t.waiters = nil
 	}
@@ -137,7 +137,8 @@ func (s *Service) due(t *durableDispatch) int64 {
 	if s.Machine.Paused(t.id) || s.outdated[t.id] > 0 {
 		return t.holding.deadline() // handOut looks at the rest when the durable continues
 	}
-	return earliest(earliest(t.d.Deadline(), t.holding.deadline()), earliest(t.until, t.owners.due))
+	due := earliest(earliest(t.d.Deadline(), t.holding.deadline()), earliest(t.until, t.owners.due))
+	return earliest(due, t.taking.deadline())
 }
 
 func earliest(a, b int64) int64 {
@@ -184,16 +185,19 @@ func (s *Service) handOut(t *durableDispatch, now cluster.Now) {
 	}
 	s.expire(t, now)
 	s.promote(t, now)
+	s.startLeases(t)
+	s.callTake(t)
 	if !s.Machine.Paused(t.id) && s.outdated[t.id] == 0 {
 		s.deliver(t, now)
 	}
+	s.answerHurried(t)
 	if !t.delays && s.due(t) != 0 {
 		t.delays = true
 		s.delayed = append(s.delayed, t)
 	}
 }
 
-// deliver hands out what the subscribers of a durable have credit for.
+// deliver hands out what the subscribers and takes of a durable have credit for.
 func (s *Service) deliver(t *durableDispatch, now cluster.Now) {
 	s.follow(t)
 	s.limitDeliveries(t)
@@ -205,11 +209,15 @@ func (s *Service) deliver(t *durableDispatch, now cluster.Now) {
 	s.overdue(t) // also without a timeout: earlier rules may have had one
 	for i := range s.next {
 		d := &s.next[i]
+		out := s.delivery(t, d)
+		s.Machine.TallyDelivered(t.id, d.Messages, uint64(len(out.Counts)))
+		if store.IsLease(d.Sub) {
+			t.fill(d.Sub, out)
+			continue
+		}
 		sub := s.subs[d.Sub]
 		sub.left -= min(d.Messages, sub.left)
 		sub.Dispatched = d.Spans[len(d.Spans)-1].Last
-		out := s.delivery(t, d)
-		s.Machine.TallyDelivered(t.id, d.Messages, uint64(len(out.Counts)))
 		if t.assigns(sub) {
 			s.deliverOwned(t, sub, out)
 		} else {
@@ -217,6 +225,7 @@ func (s *Service) deliver(t *durableDispatch, now cluster.Now) {
 		}
 	}
 	clear(s.next)
+	s.lend(t)
 	s.readAhead(t)
 	if id, ok := t.d.WantWatermark(); ok {
 		t.mark = uint64(id)

@@ -94,12 +94,20 @@ func (s *Service) Relocate(subscription uint64, d Delivery) (_ Delivery, ok bool
 	if sub == nil {
 		return d, false
 	}
-	was, ranges := d.Messages(), d.Ranges
-	if ranges == nil {
-		ranges = []Range{{First: d.Batch.First, Last: d.Batch.Last()}}
-	}
+	was := d.Messages()
+	d = s.StillPending(sub.Durable, d)
+	gone := dispatch.Credit{Messages: was - d.Messages()}
+	gone.Bytes = d.Bytes / was * gone.Messages
+	d.Bytes -= gone.Bytes
+	s.Grant(subscription, gone)
+	return d, len(d.Ranges) > 0
+}
+
+// StillPending returns a delivery of those messages of d that a durable still has, at their present place.
+func (s *Service) StillPending(durable uint64, d Delivery) Delivery {
+	ranges := d.runs()
 	d.Ranges = []Range{}
-	if v, there := s.Machine.Durable(sub.Durable); there {
+	if v, there := s.Machine.Durable(durable); there {
 		for _, r := range ranges {
 			v.Pending().Runs(r.First, r.Last, func(id message.ID, n uint64) bool {
 				d.Ranges = append(d.Ranges, Range{First: id, Last: id + message.ID(n-1)})
@@ -110,9 +118,5 @@ func (s *Service) Relocate(subscription uint64, d Delivery) (_ Delivery, ok bool
 		b, _ := s.Machine.Batch(v.Store(), d.Batch.First)
 		d.Batch = dispatch.Batch(b)
 	}
-	gone := dispatch.Credit{Messages: was - d.Messages()}
-	gone.Bytes = d.Bytes / was * gone.Messages
-	d.Bytes -= gone.Bytes
-	s.Grant(subscription, gone)
-	return d, len(d.Ranges) > 0
+	return d
 }

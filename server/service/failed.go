@@ -5,6 +5,7 @@ import (
 	"github.com/perdure/perdure/durable"
 	"github.com/perdure/perdure/durable/dispatch"
 	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/store"
 )
 
 // minHold is the least delay after a nack that is replicated for a subscriber without a holder id, in
@@ -98,7 +99,7 @@ func (s *Service) giveBack(t *durableDispatch, from *Subscription, n Nack, now c
 // subscribers could name the message to the next leader, which would not know whose delivery has ended.
 func (s *Service) mayHold(sub *Subscription, delay int64) bool {
 	wanted := sub.listed || sub.Holder != 0 && delay > 0 || delay >= minHold && s.Machine.Extended()
-	return wanted && (s.MayHold == nil || s.MayHold())
+	return wanted && (store.IsLease(sub.ID) || s.MayHold == nil || s.MayHold())
 }
 
 // overdue proposes the end of the deliveries that subscribers did not settle in time.
@@ -107,6 +108,7 @@ func (s *Service) overdue(t *durableDispatch) {
 	if len(late) == 0 {
 		return
 	}
+	t.leasing.end(t.d.Lapsed(nil)...)
 	if t.rules.Backoff {
 		t.hold(0, late)
 	} else {

@@ -12,7 +12,7 @@ import (
 // The dispatchers park failed messages. Package upkeep takes them from here, and proposes
 // transactions that move them to a dead-letter store or delete them. If that is not possible, they
 // stay parked and are tried again. The next leader finds those that have had too many deliveries
-// in the replicated record; a message that was rejected is delivered once more.
+// in the replicated record; a message that a stream has rejected is delivered once more.
 
 const (
 	// MaxReason is the longest reason of a rejected message, in bytes.
@@ -75,13 +75,13 @@ func (t *durableDispatch) explain(n Nack, failed uint64) {
 }
 
 // seek starts the dispatch of durables that need one even without a subscriber: those with failed
-// messages, and those with holders.
+// messages, holders or leases.
 func (s *Service) seek() {
 	if s.sought == s.Machine.Revision() {
 		return
 	}
 	s.sought = s.Machine.Revision()
-	for _, id := range append(s.Machine.Failing(), s.Machine.WithHolders()...) {
+	for _, id := range slices.Concat(s.Machine.Failing(), s.Machine.WithHolders(), s.Machine.WithLeases()) {
 		if t, err := s.dispatchOf(id); err == nil {
 			s.markReady(t)
 		}

@@ -211,7 +211,7 @@ func (f *Flow) date(st store.Store, o oldest, now cluster.Now) {
 func (s *Service) addFlow(f *Flow, o *oldest, d store.Durable) {
 	if t := s.durables[d.ID()]; t != nil {
 		f.Unacked += t.d.Held().Held
-		f.Subscribers += uint64(len(t.subs))
+		f.Subscribers += t.users()
 		for _, id := range t.subs {
 			f.Credit += s.subs[id].left
 		}

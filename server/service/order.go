@@ -62,7 +62,7 @@ func (s *Service) reorder() {
 // readAhead asks for the keys of the next messages, if a durable will soon need them.
 func (s *Service) readAhead(t *durableDispatch) {
 	t.d.Clock(s.now)
-	if !t.ordered || t.unread || len(t.subs) == 0 {
+	if !t.ordered || t.unread || len(t.subs)+len(t.taking.takes) == 0 {
 		return
 	}
 	if d, ok := s.Machine.Durable(t.id); !ok || !t.d.WantsKeys(d.Complete()) {
@@ -94,7 +94,9 @@ func (s *Service) unreadOf(t *durableDispatch) (Unread, bool) {
 		return Unread{}, false
 	}
 	found := s.inBatches(d.Store(), t.d.Unlearned(d.Complete(), unreadMessages))
-	t.unread = len(found) > 0
+	if t.unread = len(found) > 0; !t.unread && len(t.taking.hurried) > 0 {
+		s.markReady(t)
+	}
 	return Unread{Durable: d.Name(), Field: t.field, Found: found, of: t}, t.unread
 }
 

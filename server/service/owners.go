@@ -62,10 +62,7 @@ func (t *durableDispatch) assigns(sub *Subscription) bool { return t.owners.on &
 
 // deliverOwned delivers messages to a subscriber of a group when the log has recorded their owner.
 func (s *Service) deliverOwned(t *durableDispatch, sub *Subscription, d Delivery) {
-	a := assigned{to: sub, delivery: d, ids: d.Ranges, applied: new(bool)}
-	if a.ids == nil {
-		a.ids = []Range{{First: d.Batch.First, Last: d.Batch.Last()}}
-	}
+	a := assigned{to: sub, delivery: d, ids: d.runs(), applied: new(bool)}
 	s.assigned = append(s.assigned, a)
 	s.assign(t, sub.Group, a.ids, func(store.Result) { *a.applied = true })
 }

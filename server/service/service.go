@@ -125,6 +125,8 @@ type durableDispatch struct {
 	bench
 	owners  ownership
 	holding holding
+	taking  taking
+	leasing leasing
 
 	acks     []dispatch.Run // accepted, not in a command yet
 	compact  int            // length of acks at which they are merged
@@ -143,6 +145,15 @@ type durableDispatch struct {
 	delays   bool
 	missed   uint64 // messages that were not stored
 }
+
+// dismiss ends the streams of the standbys and the takers.
+func (t *durableDispatch) dismiss(why perdurepb.Reason) {
+	t.bench.dismiss(why)
+	t.taking.dismiss(why)
+}
+
+// users returns how many subscribers and takers have a stream.
+func (t *durableDispatch) users() uint64 { return uint64(len(t.subs) + len(t.taking.takers)) }
 
 type waiter struct {
 	owner bool
@@ -344,6 +355,7 @@ func (s *Service) caughtUp(durable uint64) {
 	delete(s.outdated, durable)
 	s.sought = 0
 	if t := s.durables[durable]; t != nil {
+		s.restoreLeases(t)
 		s.markReady(t)
 	}
 }
@@ -356,7 +368,7 @@ func (s *Service) drop(t *durableDispatch) []waiter {
 	s.delayed = slices.DeleteFunc(s.delayed, func(o *durableDispatch) bool { return o == t })
 	s.queued = slices.DeleteFunc(s.queued, func(q queued) bool { return q.durable == t })
 	waiters := t.waiters
-	t.holds = nil
+	t.holds, t.leasing = nil, leasing{}
 	t.acks, t.releases, t.mark, t.detached, t.waiters = nil, nil, 0, nil, nil
 	return waiters
 }
@@ -405,7 +417,14 @@ func (s *Service) restart() {
 	s.dismiss()
 	on := s.issued.all()
 	for i := range on {
-		on[i] = issued{upkeep: on[i].upkeep, advance: on[i].advance, then: on[i].then}
+		id := on[i].outdated
+		if on[i].durable != nil {
+			id = on[i].durable.id
+		}
+		if id != 0 {
+			s.outdated[id]++
+		}
+		on[i] = issued{upkeep: on[i].upkeep, advance: on[i].advance, then: on[i].then, outdated: id}
 	}
 	// Groups and locks continue.
 	s.queued = slices.DeleteFunc(s.queued, func(q queued) bool { return q.durable != nil })
@@ -475,6 +494,7 @@ func (s *Service) Attach(sub *Subscription, credit dispatch.Credit) error {
 			}
 			s.end(other, perdurepb.Reason_REASON_FORCE_CLOSED)
 		}
+		t.refuseTakes()
 	}
 	s.welcome(t, sub)
 	credit.Messages = min(credit.Messages, MaxCredit)
@@ -518,6 +538,7 @@ func (s *Service) dispatchOf(durable uint64) (*durableDispatch, error) {
 	s.follow(t)
 	s.order(t)
 	s.withhold(t)
+	s.restoreLeases(t)
 	s.durables[durable] = t
 	return t, nil
 }
@@ -644,11 +665,11 @@ func (t *durableDispatch) join() {
 	}
 }
 
-// Unacked returns how many unsettled messages the subscribers of a durable hold, and
-// how many subscribers there are.
+// Unacked returns how many unsettled messages the subscribers and leases of a durable hold, and
+// how many subscribers and takers there are.
 func (s *Service) Unacked(durable uint64) (held, subscribers uint64) {
 	if t := s.durables[durable]; t != nil {
-		return t.d.Held().Held, uint64(len(t.subs))
+		return t.d.Held().Held, t.users()
 	}
 	return 0, 0
 }

@@ -36,6 +36,14 @@ func (d *Delivery) Messages() uint64 {
 	return n
 }
 
+// runs returns the ids that d hands out.
+func (d *Delivery) runs() []Range {
+	if d.Ranges == nil {
+		return []Range{{First: d.Batch.First, Last: d.Batch.Last()}}
+	}
+	return d.Ranges
+}
+
 // Count is how often a message may have been delivered before.
 type Count struct {
 	ID       message.ID
@@ -205,7 +213,7 @@ func (s *Service) Unheld(durable uint64, found []store.Found) []store.Found {
 func (s *Service) Users(yield func(store, unacked, subscribers uint64)) {
 	for id, t := range s.durables {
 		if d, ok := s.Machine.Durable(id); ok {
-			yield(d.Store(), t.d.Held().Held, uint64(len(t.subs)))
+			yield(d.Store(), t.d.Held().Held, t.users())
 		}
 	}
 }

@@ -3,6 +3,7 @@ package service
 import (
 	"errors"
 
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
 )
 
@@ -15,7 +16,7 @@ var ErrResumed = errors.New("service: the cluster was resumed meanwhile")
 
 // suspension is the leader's part in suspending the cluster. It hands out nothing.
 // Subscribers can settle the messages that they hold during a grace period. Then the
-// leader waits no longer. Subscribers with a holder id keep the rest. The leader takes it
+// leader waits no longer. Leases, and subscribers with a holder id, keep the rest. The leader takes it
 // back from the others, without counting a delivery. Times are in Now.Mono.
 type suspension struct {
 	since    int64  // when the leader saw the suspension; 0 if not suspended
@@ -60,6 +61,7 @@ func (s *Service) suspended(now cluster.Now) bool {
 					t.d.Recall(sub.ID)
 				}
 			}
+			t.taking.dismiss(perdurepb.Reason_REASON_SUSPENDED)
 			s.markReady(t) // to hand out after the cluster is resumed
 		}
 	}

@@ -1,0 +1,161 @@
+package dispatch
+
+import (
+	"math"
+
+	"github.com/perdure/perdure/message"
+)
+
+// A take is a subscriber that is served once. Then it becomes a lease: it has no credit, keeps its messages
+// until a time of its own, and leaves the Dispatcher with the last of them. Everything else treats it as any
+// other subscriber, so takes and streams share keys, failures and limits. A standard durable hands out
+// nothing while it has a lease.
+
+// AttachTake is Attach for a take. The rules do not time its messages. It keeps its turn until it is full, so
+// that its ids are few runs, and few other takes wake.
+func (d *Dispatcher) AttachTake(sub uint64, credit Credit) error {
+	err := d.Attach(sub, credit)
+	if err == nil {
+		s := &d.subs[d.slots[sub]]
+		s.take, s.burst, s.window = true, s.messages, 2*s.messages // a turn has at most half of the window
+	}
+	return err
+}
+
+// Lend turns a take that Next has served into a lease. The lease does not end before Start is called.
+func (d *Dispatcher) Lend(sub uint64) {
+	slot := d.slots[sub]
+	s := &d.subs[slot]
+	d.credit -= uint64(s.messages)
+	s.messages, s.bytes, s.lease = 0, 0, true
+	d.leases++
+	d.rank(slot)
+}
+
+// Restore tells a new Dispatcher that a lease has messages, as Lend has done for an earlier one. Call it and
+// RestoreParked with ascending ids.
+func (d *Dispatcher) Restore(lease uint64, r Run) {
+	if !d.Has(lease) {
+		s := &d.subs[d.occupy(lease)]
+		s.take, s.lease = true, true
+		d.leases++
+	}
+	d.Claim(lease, Held{Run: r, Failed: math.MaxUint32}, 0)
+	if from := d.cursor; d.kind == Standard && from <= r.Last {
+		// Returned ids come before new ones. So the lower ids count as returned, too, and keep their place.
+		d.cursor = r.Last + 1
+		d.Ripe(from, r.Last)
+	}
+}
+
+// RestoreParked tells a new Dispatcher that messages were rejected.
+func (d *Dispatcher) RestoreParked(r Run) {
+	for r := range runsOf(d.src.NextRun, r.First, r.Last) {
+		for r.First <= r.Last {
+			c, claimed := d.placeOf(r.First, r.Last)
+			if r.First = c.last + 1; !claimed {
+				d.takeFree(c.first, c.last)
+				d.addClaim(span{first: c.first, last: c.last, ended: c.ended, state: parked})
+			}
+		}
+	}
+}
+
+// Start sets the end of a lease for those of its messages that have none yet, in the clock of Next.
+func (d *Dispatcher) Start(lease uint64, r Run, until int64) {
+	d.each(lease, r.First, r.Last, func(c span) {
+		if c.due == 0 {
+			c.due = timeoutAt(max(1, until))
+		}
+		d.addClaim(c)
+	})
+}
+
+// Has reports whether a subscriber, a take or a lease has this number.
+func (d *Dispatcher) Has(sub uint64) bool {
+	_, ok := d.slots[sub]
+	return ok
+}
+
+// Leases returns how many leases hold messages.
+func (d *Dispatcher) Leases() int { return d.leases }
+
+// Lapsed appends to dst those ids of [Dispatcher.Overdue] that a lease had, and forgets them.
+func (d *Dispatcher) Lapsed(dst []Run) []Run {
+	dst = append(dst, d.lapsed...)
+	d.lapsed = d.lapsed[:0]
+	return dst
+}
+
+// Blocked reports whether messages wait for the watermark that WantWatermark has asked for.
+func (d *Dispatcher) Blocked() bool { return !d.done && d.asked > d.src.Limit() }
+
+// Standing says what a lease may do with messages.
+type Standing uint8
+
+const (
+	Leased  Standing = iota // the lease holds them
+	Foreign                 // a subscriber or another lease holds them, or they were never delivered
+	Loose                   // they are pending, and have no holder
+	Over                    // they are settled, or have failed for good
+)
+
+// Standing returns the standing of the first id of r, and the last id up to which it is the same.
+func (d *Dispatcher) Standing(lease uint64, r Run) (Standing, message.ID) {
+	c, claimed := d.placeOf(r.First, min(r.Last, lastID))
+	switch {
+	case claimed && c.state == held && d.subs[c.slot].id == lease:
+		return Leased, c.last
+	case claimed && c.state == held:
+		return Foreign, c.last
+	case claimed && (c.state == settling || c.state == parked):
+		return Over, c.last
+	}
+	switch first, n, ok := d.src.NextRun(c.first); {
+	case !ok || first > c.last:
+		return Over, c.last
+	case first > c.first:
+		return Over, first - 1
+	case first > d.src.Watermark():
+		return Foreign, min(c.last, lastOf(first, n))
+	default:
+		return Loose, min(c.last, lastOf(first, n), d.src.Watermark())
+	}
+}
+
+// AckLeased is Ack for a lease, which may have ended.
+func (d *Dispatcher) AckLeased(lease uint64, r Run, dst []Run) []Run {
+	if d.Has(lease) {
+		dst, _ = d.Ack(lease, r.First, r.Last, dst)
+	} else {
+		dst, _ = d.ack(nowhere, r.First, r.Last, dst)
+	}
+	return dst
+}
+
+// Return is Release for a lease, and appends the ids to dst. On a shared durable they then wait for Recorded.
+// Otherwise a subscriber could have them, and the next leader would still find them in the lease.
+func (d *Dispatcher) Return(lease uint64, r Run, dst []Run) []Run {
+	slot, ok := d.slots[lease]
+	if !ok {
+		return dst
+	}
+	from := len(dst)
+	back := func(c span) {
+		if d.kind == Standard {
+			d.setFree(c)
+		} else {
+			d.addClaim(span{first: c.first, last: c.last, ended: c.ended, state: delayed})
+		}
+		dst = appendRun(dst, from, c.first, c.last)
+	}
+	if r == All {
+		d.eachHeld(slot, back)
+	} else {
+		d.each(lease, r.First, r.Last, back)
+	}
+	return dst
+}
+
+// All is the run of all ids.
+var All = Run{0, lastID}

@@ -1,0 +1,200 @@
+package service
+
+import (
+	"cmp"
+	"slices"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/durable/dispatch"
+	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/store"
+)
+
+// The dispatcher has the leases, and decides. Each change also goes into a Lease command, in the entry that has the
+// acknowledgement or the failure that belongs to it. A new dispatch restores the leases from the record before
+// a subscriber can claim their messages.
+
+// Verb says what a client does with leased messages.
+type Verb = perdurepb.LeaseSettlement_Verb
+
+// Receipts settle consecutive messages of one lease.
+type Receipts struct {
+	Range
+	Lease  uint64
+	Verb   Verb
+	Time   int64  // nanoseconds: the delay of a nack, or the time of an extension as in Take.For
+	Reason string // of a nack or a rejection
+	// Foreign means that the receipts are of another lineage. They count only if the lease holds the messages,
+	// because then a saved state has brought both along.
+	Foreign bool
+}
+
+// leasing is what the dispatch of a durable has to tell the record about leases, or to learn from it.
+type leasing struct {
+	restored  bool
+	rewinds   uint64
+	changes   []store.Lease  // not in a command yet
+	returned  []dispatch.Run // of these, the ids that wait in the dispatcher until the command is applied
+	wanted    bool           // waiters need a command, even without changes
+	unstarted []dispatch.Run // the record says when their leases end, and the dispatcher does not know it yet
+}
+
+// record adds a change for the next command.
+func (l *leasing) record(x store.Lease) {
+	if n := len(l.changes); n > 0 {
+		if last := &l.changes[n-1]; last.Last+1 == x.First && last.ID == x.ID && last.For == x.For {
+			last.Last = x.Last
+			return
+		}
+	}
+	l.changes = append(l.changes, x)
+}
+
+// end records that messages have no lease any more.
+func (l *leasing) end(runs ...dispatch.Run) {
+	for _, r := range runs {
+		l.record(store.Lease{Range: store.Range(r)})
+	}
+}
+
+// whenRecorded calls f when the changes of a durable that were made so far are applied, unless the dispatch ends first.
+func (s *Service) whenRecorded(t *durableDispatch, f func()) {
+	t.leasing.wanted = true
+	t.waiters = append(t.waiters, waiter{done: func(_, lost bool) {
+		if !lost {
+			f()
+		}
+	}})
+	s.want(t, true)
+}
+
+// issueLeases appends the commands for the changes of leases. It returns the last one that is issued for the
+// durable now, which is last if there are no changes.
+func (s *Service) issueLeases(t *durableDispatch, dst [][]byte, last *issued) ([][]byte, *issued) {
+	l := &t.leasing
+	for rest := l.changes; len(rest) > 0 || l.wanted && last == nil; {
+		n := min(len(rest), maxRanges/2)
+		dst, rest = append(dst, store.AppendLease(nil, t.id, l.rewinds, rest[:n])), rest[n:]
+		last = s.issued.push(issued{durable: t})
+	}
+	if l.returned != nil {
+		last.held = l.returned
+	}
+	l.changes, l.returned, l.wanted = l.changes[:0], nil, false
+	return dst, last
+}
+
+// restoreLeases gives a new dispatch the leases of the record, once no command of an earlier dispatch can change them.
+func (s *Service) restoreLeases(t *durableDispatch) {
+	d, ok := s.Machine.Durable(t.id)
+	if !ok || t.leasing.restored || s.outdated[t.id] > 0 {
+		return
+	}
+	t.leasing.restored, t.leasing.rewinds = true, d.Rewinds()
+	s.Machine.Leases(d, 0, ^message.ID(0), func(x store.Lease) {
+		if r := dispatch.Run(x.Range); x.ID == store.Rejected {
+			t.d.RestoreParked(r)
+			t.failing.reasons.set(r, "")
+		} else {
+			t.d.Restore(x.ID, r)
+		}
+	})
+	if t.d.Leases() > 0 {
+		// The store's time is that of the last entry, which may be old. A new entry tells what is left of each lease.
+		s.whenRecorded(t, func() { t.leasing.unstarted = append(t.leasing.unstarted, dispatch.All) })
+	}
+}
+
+// startLeases tells the dispatcher when the leases end that the log has just recorded.
+func (s *Service) startLeases(t *durableDispatch) {
+	if len(t.leasing.unstarted) == 0 {
+		return
+	}
+	d, _ := s.Machine.Durable(t.id)
+	for _, r := range t.leasing.unstarted {
+		s.Machine.Leases(d, r.First, r.Last, func(x store.Lease) {
+			if x.ID != store.Rejected {
+				t.d.Start(x.ID, dispatch.Run(x.Range), s.now+x.For)
+			}
+		})
+	}
+	t.leasing.unstarted = t.leasing.unstarted[:0]
+}
+
+// leaseTime returns how long a lease runs for which a client has asked with a time, or with 0.
+func (s *Service) leaseTime(t *durableDispatch, asked int64) int64 {
+	d, _ := s.Machine.Durable(t.id)
+	return cmp.Or(asked, d.Rules().GetAckTimeout(), DefaultLease)
+}
+
+// releaseLeased gives messages of a lease back without a failed delivery, and reports whether it had any.
+func (s *Service) releaseLeased(t *durableDispatch, lease uint64, r dispatch.Run) bool {
+	runs := t.d.Return(lease, r, nil)
+	if len(runs) == 0 {
+		return false
+	}
+	if t.leasing.end(runs...); !t.standard {
+		t.leasing.returned = append(t.leasing.returned, runs...)
+	}
+	s.want(t, true)
+	return true
+}
+
+// settleReceipts carries out settlements, and returns the refusals as Call.Done gets them.
+func (s *Service) settleReceipts(t *durableDispatch, list []Receipts, now cluster.Now) (refusals []byte) {
+	done := 0 // messages
+	for i := range list {
+		for x := list[i]; x.First <= list[i].Last; x.First = x.Last + 1 {
+			var standing dispatch.Standing
+			standing, x.Last = t.d.Standing(x.Lease, Range{First: x.First, Last: list[i].Last})
+			n := int(x.Last-x.First) + 1
+			if why := s.settleAs(t, standing, &x, now); why != 0 || refusals != nil {
+				refusals = append(refusals, make([]byte, done-len(refusals))...)
+				refusals = append(refusals, slices.Repeat([]byte{byte(why)}, n)...)
+			}
+			done += n
+		}
+	}
+	t.join()
+	return refusals
+}
+
+// settleAs settles messages that have one standing. It returns why it refuses them, or 0.
+func (s *Service) settleAs(t *durableDispatch, standing dispatch.Standing, x *Receipts, now cluster.Now) perdurepb.Reason {
+	switch {
+	case standing == dispatch.Leased:
+		s.settleLeased(t, x, now)
+	case x.Foreign:
+		return perdurepb.Reason_REASON_EPOCH_CHANGED
+	case standing == dispatch.Foreign, x.Verb == perdurepb.LeaseSettlement_VERB_EXTEND,
+		standing == dispatch.Loose && x.Verb == perdurepb.LeaseSettlement_VERB_REJECT:
+		return perdurepb.Reason_REASON_NOT_OWNER
+	case x.Verb == perdurepb.LeaseSettlement_VERB_ACK:
+		t.acks = t.d.AckLeased(x.Lease, x.Range, t.acks)
+	}
+	return 0
+}
+
+// settleLeased settles messages that the lease holds.
+func (s *Service) settleLeased(t *durableDispatch, x *Receipts, now cluster.Now) {
+	switch x.Verb {
+	case perdurepb.LeaseSettlement_VERB_ACK:
+		t.acks = t.d.AckLeased(x.Lease, x.Range, t.acks)
+	case perdurepb.LeaseSettlement_VERB_NACK:
+		// A lease is a holder, and on a shared durable the record lists it.
+		lease := Subscription{ID: x.Lease, Holder: x.Lease, listed: !t.standard}
+		s.giveBack(t, &lease, Nack{Range: x.Range, Delay: x.Time, Reason: x.Reason}, now)
+		t.leasing.end(x.Range)
+	case perdurepb.LeaseSettlement_VERB_RELEASE:
+		s.releaseLeased(t, x.Lease, x.Range)
+	case perdurepb.LeaseSettlement_VERB_EXTEND:
+		time := s.leaseTime(t, x.Time)
+		t.d.Extend(x.Lease, x.First, x.Last, s.clock(now)+time)
+		t.leasing.record(store.Lease{Range: store.Range(x.Range), ID: x.Lease, For: time})
+	case perdurepb.LeaseSettlement_VERB_REJECT:
+		t.releases, _ = t.d.Reject(x.Lease, x.First, x.Last, t.releases)
+		t.failing.reasons.set(x.Range, x.Reason)
+		t.leasing.record(store.Lease{Range: store.Range(x.Range), ID: store.Rejected})
+	}
+}
