@@ -34,10 +34,11 @@ type Client struct {
 		txPublishers map[string]*sharedPublisher // of transactions, by endpoint
 		routes       map[string]knownRoute       // for transactions, by endpoint
 		replyStreams map[replyKey]*replyStream   // for requests and replies
+		takeStreams  map[takeKey]*takeStream
 	}
 }
 
-// child is a publisher, a subscription, a membership or a replyStream.
+// child is a publisher, a subscription, a membership, a replyStream or a takeStream.
 type child interface {
 	Close(ctx context.Context) error
 	uses() string // the endpoint
@@ -67,6 +68,7 @@ func Connect(ctx context.Context, addrs string, opts ...Option) (*Client, error)
 	}
 	c.ctx, c.stop = context.WithCancelCause(context.Background())
 	c.mu.children, c.mu.replyStreams = map[child]struct{}{}, map[replyKey]*replyStream{}
+	c.mu.takeStreams = map[takeKey]*takeStream{}
 	c.mu.txPublishers, c.mu.routes = map[string]*sharedPublisher{}, map[string]knownRoute{}
 	if err := c.router.reach(ctx); err != nil {
 		return nil, errors.Join(err, c.Close(context.Background()))

@@ -21,6 +21,7 @@
 //   - Many messages at once: [Publisher.PublishAsync], [Publisher.Flush], [Publisher.PublishBatch].
 //   - Repeating a publish safely, also after a restart: [Publisher.PublishOnce], [Client.TxOnce].
 //   - Receiving without a handler: [Subscription.Receive], [Subscription.Fetch], [Subscription.All].
+//   - Receiving without a subscription: [Client.Take] leases messages, and [Client.Settle] settles them from any client.
 //   - Requests: [Client.Request] waits for the [Delivery.Reply] of a subscriber.
 //   - Reading a store without changing it: [Client.Browse].
 //   - The newest message of each key: [LastValue] follows it, and [Client.Table] keeps it in memory.
@@ -78,8 +79,8 @@
 //
 // # Where the code is
 //
-// The prefix of a file names its family: publish, subscribe, request, keys, group, tx,
-// table, events and admin. All of them stand on the route files, which know nothing of
+// The prefix of a file names its family: publish, subscribe, take, request, keys, group,
+// tx, table, events and admin. All of them stand on the route files, which know nothing of
 // messages. There, router owns the connections and finds servers, resumable keeps a
 // stream open, ask repeats a call, and retries measures the retry duration.
 package client

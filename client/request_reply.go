@@ -26,6 +26,11 @@ func (d Delivery) replyTo() (inbox []byte, request uint64, ok bool) {
 		return nil, 0, false
 	}
 	text, _ := m.Header(replyHeader)
+	return parseReplyTo(text)
+}
+
+// parseReplyTo reads the header of a request.
+func parseReplyTo(text string) (inbox []byte, request uint64, ok bool) {
 	b, err := hex.DecodeString(text)
 	if err != nil || len(b) != perdurepb.InboxAddressSize+8 {
 		return nil, 0, false
@@ -48,10 +53,30 @@ func (d Delivery) Reply(ctx context.Context, m *message.Message) (confirmed bool
 	switch {
 	case d.c == nil:
 		return false, errNoDelivery
-	case m == nil:
+	case m != nil && !ok:
+		return false, notARequest(d.id, d.Durable())
+	}
+	return d.c.sub.c.reply(ctx, d.c.sub.endpoint, d.id, inbox, request, m)
+}
+
+// Reply is [Delivery.Reply] for a request that was taken, by this client or by another one. It does not settle
+// the message, and does not depend on its lease.
+func (c *Client) Reply(ctx context.Context, r LeaseReceipt, m *message.Message) (confirmed bool, err error) {
+	if !r.IsRequest() {
+		return false, notARequest(r.ID, r.Durable)
+	}
+	b := []byte(r.replyTo)
+	return c.reply(ctx, r.Endpoint, r.ID, b[:perdurepb.InboxAddressSize], binary.BigEndian.Uint64(b[perdurepb.InboxAddressSize:]), m)
+}
+
+func notARequest(id message.ID, durable string) error {
+	return refusal(ErrInvalidArgument, nil, "message %v of durable %s is not a request; check IsRequest before Reply", id, durable)
+}
+
+// reply answers the request in message id.
+func (c *Client) reply(ctx context.Context, endpoint string, id message.ID, inbox []byte, request uint64, m *message.Message) (confirmed bool, err error) {
+	if m == nil {
 		return false, errNilMessage
-	case !ok:
-		return false, refusal(ErrInvalidArgument, nil, "message %v of durable %s is not a request; check IsRequest before Reply", d.id, d.Durable())
 	}
 	var b message.Builder
 	b.SetMaxMessageSize(message.HardMaxMessageSize) // the server checks the limit of the store
@@ -59,14 +84,14 @@ func (d Delivery) Reply(ctx context.Context, m *message.Message) (confirmed bool
 		return false, encodingError(err)
 	}
 	batch, _ := b.Finish(message.Options{}, nil)
-	s, err := d.c.sub.c.replyStream(replyKey{endpoint: d.c.sub.endpoint})
+	s, err := c.replyStream(replyKey{endpoint: endpoint})
 	if err != nil {
 		return false, err
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, replyTimeout, ErrTimeout)
 	defer cancel()
 	if confirmed, err = s.reply(ctx, inbox, &perdurepb.Reply{Request: request, Batch: batch}); err != nil {
-		return false, during(err, "reply to message %v of %q", d.id, s.endpoint)
+		return false, during(err, "reply to message %v of %q", id, s.endpoint)
 	}
 	return confirmed, nil
 }

@@ -79,6 +79,13 @@ func streamKinds() map[string]streamKind {
 				return err
 			},
 		},
+		"take": {
+			method: "Take", always: true, tooOld: client.ErrUnsupported, opened: &perdurepb.TakeResponse{Opened: &perdurepb.TakeOpened{Lineage: 1}},
+			use: func(ctx context.Context, c *client.Client) error {
+				_, err := c.Take(ctx, "flights", "audit", client.TakeOptions{Wait: time.Hour})
+				return err
+			},
+		},
 		"watch": {
 			method: "WatchKeys", opened: keys, tooOld: client.ErrInternal,
 			use: func(ctx context.Context, c *client.Client) error {

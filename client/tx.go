@@ -21,6 +21,7 @@ type Tx struct {
 	err        error // of the first method that failed
 	into       []*txPost
 	deliveries []Delivery
+	leased     []LeaseReceipt
 	expected   []*perdurepb.Transaction_Condition
 	deletes    []*perdurepb.Transaction_Keys
 	deleted    map[string][]*Map // by key: the maps in deletes
@@ -185,7 +186,7 @@ func (t *Tx) try(ctx context.Context) ([]Receipt, error) {
 		if err := ctx.Err(); err != nil {
 			return nil, context.Cause(ctx)
 		}
-		if len(t.into)+len(t.deliveries)+len(t.expected)+len(t.deletes) == 0 {
+		if len(t.into)+len(t.deliveries)+len(t.leased)+len(t.expected)+len(t.deletes) == 0 {
 			if len(t.fences) > 0 {
 				return nil, refusal(ErrInvalidArgument, nil, "the transaction has a fence, and nothing to publish or acknowledge")
 			}
@@ -232,6 +233,9 @@ func (t *Tx) endpoints() (names []string) {
 	for _, d := range t.deliveries {
 		add(d.c.sub.endpoint)
 	}
+	for _, r := range t.leased {
+		add(r.Endpoint)
+	}
 	return names
 }
 
@@ -244,7 +248,7 @@ func (t *Tx) prepare(ctx context.Context) error {
 		return err
 	}
 	head := &perdurepb.Transaction{Conditions: t.expected, Deletes: t.deletes, Fences: fencesProto(t.fences...)}
-	if head.Acked, err = acknowledged(t.deliveries); err != nil {
+	if head.Acked, err = acknowledged(t.deliveries, t.leased); err != nil {
 		return err
 	}
 	var batches [][]byte
@@ -287,8 +291,8 @@ func (t *Tx) receiptsOf(r transacted) []Receipt {
 	return receipts
 }
 
-// acknowledged groups deliveries by durable. They must belong to the program, and not be settled.
-func acknowledged(deliveries []Delivery) (list []*perdurepb.Transaction_Acked, err error) {
+// acknowledged groups deliveries and receipts by durable. The deliveries must belong to the program, and not be settled.
+func acknowledged(deliveries []Delivery, leased []LeaseReceipt) (list []*perdurepb.Transaction_Acked, err error) {
 	ids := map[*perdurepb.Transaction_Acked]*idRanges{}
 	for _, d := range deliveries {
 		if err := d.c.sub.holds(d); err != nil {
@@ -302,6 +306,17 @@ func acknowledged(deliveries []Delivery) (list []*perdurepb.Transaction_Acked, e
 			ids[list[i]] = new(idRanges)
 		}
 		ids[list[i]].add(d.id)
+	}
+	for _, r := range leased {
+		i := slices.IndexFunc(list, func(a *perdurepb.Transaction_Acked) bool {
+			return a.LastingLineage == r.lineage && a.Durable == r.Durable && a.Endpoint == r.Endpoint
+		})
+		if i < 0 {
+			i = len(list)
+			list = append(list, &perdurepb.Transaction_Acked{Endpoint: r.Endpoint, Durable: r.Durable, LastingLineage: r.lineage})
+			ids[list[i]] = new(idRanges)
+		}
+		ids[list[i]].add(r.ID)
 	}
 	for _, a := range list {
 		named, distinct := ids[a].messages(), ids[a].normal()

@@ -25,10 +25,10 @@ type Notice struct {
 	Age time.Duration `json:"age"`
 }
 
-// Unread reports whether a durable has messages to deliver, and no subscriber. Delayed messages and the values
+// Unread reports whether a durable has messages to deliver, and no subscriber. Delayed or leased messages and the values
 // of keys do not count, nor does a durable that an operator has paused. Only the leader knows the subscribers.
 func Unread(d *client.DurableStatus) bool {
-	return (d.Type == "standard" || d.Type == "shared") && !d.Paused && d.Subscribers == 0 && d.Pending > d.Delayed
+	return (d.Type == "standard" || d.Type == "shared") && !d.Paused && d.Subscribers == 0 && d.Pending > d.Delayed+d.Unacked
 }
 
 // notices returns the first notices of a status, and the number of the others. Dead letters come first, and then

@@ -17,6 +17,7 @@ func TestNoticesNameNewLettersAndUnreadBacklogs(t *testing.T) {
 			{Name: "read", Type: "shared", Pending: 9, Subscribers: 1},
 			{Name: "paused", Type: "shared", Pending: 9, Paused: true},
 			{Name: "later", Type: "shared", Pending: 9, Delayed: 9},
+			{Name: "leased", Type: "shared", Pending: 9, Unacked: 9},
 			{Name: "values", Type: "map", Pending: 9},
 			{Name: "small", Type: "standard", Pending: 9, Delayed: 8, OldestDueAge: time.Second},
 			{Name: "large", Type: "shared", Pending: 500},

@@ -113,6 +113,8 @@ func (adm *Admin) streamOf(c guard.Stream) *perdurepb.ClientStream {
 			return nil
 		}
 		out.What, out.Endpoint, out.Durable = "subscribe", m.GetOpen().GetEndpoint(), p.Durable
+	case *perdurepb.TakeRequest:
+		out.What, out.Endpoint, out.Durable = "take", m.GetEndpoint(), m.GetDurable()
 	case *perdurepb.JoinRequest:
 		if out.What, out.Endpoint = "group", m.GetEndpoint(); m.GetLock() {
 			out.What = "lock"

@@ -30,6 +30,8 @@ func selfOf(request any) Client {
 		return Client{m.GetOpen().GetName(), m.GetOpen().GetProcess()}
 	case *perdurepb.SubscribeRequest:
 		return Client{m.GetOpen().GetName(), m.GetOpen().GetProcess()}
+	case *perdurepb.TakeRequest:
+		return Client{m.GetName(), m.GetProcess()}
 	case *perdurepb.JoinRequest:
 		return Client{m.GetClient(), m.GetProcess()}
 	case *perdurepb.BrowseRequest:

@@ -224,6 +224,8 @@ func opening(request any) any {
 		return &perdurepb.SubscribeRequest{Open: &perdurepb.SubscribeOpen{
 			Endpoint: o.GetEndpoint(), Durable: o.GetDurable(), Subscriber: o.GetSubscriber(), Name: o.GetName(), Process: o.GetProcess(),
 		}}
+	case *perdurepb.TakeRequest:
+		shorten(&m.Name)
 	case *perdurepb.JoinRequest:
 		shorten(&m.Client)
 	case *perdurepb.BrowseRequest:

@@ -32,6 +32,8 @@ var longTexts = map[protoreflect.Name]int{"matcher": 2 * message.MaxMatcherSize,
 // longLists are the fields that may have more entries than maxEntries.
 var longLists = map[protoreflect.FullName]int{
 	"perdure.v1.Settle.acks":              2 * streaming.MaxSettled,
+	"perdure.v1.TakeRequest.abandon":      2 * streaming.MaxSettled,
+	"perdure.v1.TakeRequest.hurry":        2 * streaming.MaxSettled,
 	"perdure.v1.Begun.ids":                2 * streaming.MaxSettled,
 	"perdure.v1.Holder.held":              streaming.MaxHeldRanges,
 	"perdure.v1.LetterFilter.ids":         maxIDs,

@@ -40,6 +40,7 @@ type cutter struct {
 	log   *raftlog.Log
 	cache *cutCache
 	entry raftlog.EntryReader
+	at    []int // scratch
 }
 
 // whole returns a stored batch as it is.

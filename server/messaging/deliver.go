@@ -8,11 +8,13 @@ import (
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/meter"
+	"github.com/perdure/perdure/server/route"
 	"github.com/perdure/perdure/server/service"
 )
 
 func (p *subscribeStream) send(items []delivered) error {
-	read := cutter{log: p.target.Service.Log, cache: &p.messaging.cuts}
+	read := cutter{log: p.target.Service.Log, cache: &p.messaging.cuts, at: p.at}
+	defer func() { p.at = read.at }()
 	for i := range items {
 		if items[i].settled != nil {
 			if err := p.stream.Send(&perdurepb.SubscribeResponse{Settled: items[i].settled}); err != nil {
@@ -47,27 +49,37 @@ func (p *subscribeStream) deliver(read *cutter, d *service.Delivery) error {
 	if d.Passed != nil {
 		return p.deliverPassed(d)
 	}
-	batch, ids, err := p.load(read, d)
+	described, batch, err := load(p.target, read, d)
 	if errors.Is(err, cluster.ErrCollected) {
 		return p.deliverMoved(read, d)
 	}
 	if err != nil {
 		return err
 	}
-	r := &perdurepb.SubscribeResponse{Delivery: &perdurepb.Delivery{Ids: ids, Stamp: d.Batch.Stamp, Bytes: d.Bytes, AckTimeoutMs: uint64(d.Timeout / 1e6), Awaited: d.Awaited}, Batch: batch}
-	if l := d.Lifetime; l.Mortal && (l.TTL != 0 || hasControl(r.Batch)) {
-		r.Delivery.Lifetime = &perdurepb.Lifetime{Age: p.target.Service.Group.Mono() - l.Born, MessageTtl: l.TTL}
-	}
-	for _, c := range d.Counts {
-		r.Delivery.Counted = append(r.Delivery.Counted, position(d, c.ID))
-		r.Delivery.Ended = append(r.Delivery.Ended, c.Ended)
-		r.Delivery.Possible = append(r.Delivery.Possible, c.Possible)
-	}
-	p.sent.Store(ids[len(ids)-1])
+	r := &perdurepb.SubscribeResponse{Delivery: described, Batch: batch}
+	p.sent.Store(described.Ids[len(described.Ids)-1])
 	if p.messaging.Tracing != nil {
 		return p.sendTraced(r)
 	}
 	return p.stream.Send(r)
+}
+
+// load returns a delivery as a client gets it, and its batch.
+func load(t *route.Target, read *cutter, d *service.Delivery) (*perdurepb.Delivery, []byte, error) {
+	batch, ids, err := read.delivery(d)
+	if err != nil {
+		return nil, nil, err
+	}
+	out := &perdurepb.Delivery{Ids: ids, Stamp: d.Batch.Stamp, Bytes: d.Bytes, AckTimeoutMs: uint64(d.Timeout / 1e6), Awaited: d.Awaited}
+	if l := d.Lifetime; l.Mortal && (l.TTL != 0 || hasControl(batch)) {
+		out.Lifetime = &perdurepb.Lifetime{Age: t.Service.Group.Mono() - l.Born, MessageTtl: l.TTL}
+	}
+	for _, c := range d.Counts {
+		out.Counted = append(out.Counted, position(d, c.ID))
+		out.Ended = append(out.Ended, c.Ended)
+		out.Possible = append(out.Possible, c.Possible)
+	}
+	return out, batch, nil
 }
 
 // corrupt reports damage in what this server has stored, which is not the client's
@@ -76,20 +88,20 @@ func corrupt(d *service.Delivery, err error) *fault.Fault {
 	return fault.Newf(perdurepb.Reason_REASON_CORRUPT, "the batch of message %v in log entry %d is damaged on this server: %v; stop this server, and another one takes over", d.Batch.First, d.Batch.Index, err)
 }
 
-// load returns the batch that a delivery sends, and the first and last id of each run in it.
-func (p *subscribeStream) load(read *cutter, d *service.Delivery) (batch []byte, ids []uint64, err error) {
+// delivery returns the batch that a delivery sends, and the first and last id of each run in it.
+func (c *cutter) delivery(d *service.Delivery) (batch []byte, ids []uint64, err error) {
 	if d.Ranges == nil {
 		ids = []uint64{uint64(d.Batch.First), uint64(d.Batch.Last())}
-		batch, err = read.whole(d.Batch)
+		batch, err = c.whole(d.Batch)
 	} else {
-		p.at, ids = p.at[:0], make([]uint64, 0, 2*len(d.Ranges))
+		c.at, ids = c.at[:0], make([]uint64, 0, 2*len(d.Ranges))
 		for _, run := range d.Ranges {
 			ids = append(ids, uint64(run.First), uint64(run.Last))
 			for id := run.First; id <= run.Last; id++ {
-				p.at = append(p.at, int(id-d.Batch.First))
+				c.at = append(c.at, int(id-d.Batch.First))
 			}
 		}
-		batch, err = read.some(d.Batch, p.at)
+		batch, err = c.some(d.Batch, c.at)
 	}
 	if bad, ok := errors.AsType[damage](err); ok {
 		return nil, nil, corrupt(d, bad.error)

@@ -23,6 +23,7 @@ var endings = map[perdurepb.Reason]string{
 	perdurepb.Reason_REASON_NOT_LEADER:      "this server does not lead any more",
 	perdurepb.Reason_REASON_STOPPING:        "this server is stopping",
 	perdurepb.Reason_REASON_OUTCOME_UNKNOWN: "this server does not lead any more; what was on its way may or may not be stored",
+	perdurepb.Reason_REASON_SUSPENDED:       "the cluster is suspended; perdure cluster resume ends that",
 	perdurepb.Reason_REASON_FENCED:          "another member of the group is active",
 	perdurepb.Reason_REASON_FORCE_CLOSED:    "a newer subscriber took the durable",
 	perdurepb.Reason_REASON_DURABLE_DELETED: "the durable was deleted",

@@ -197,7 +197,7 @@ func (p *publishStream) acked(ctx context.Context, m *perdurepb.Transaction, t *
 			same := ok && from[i].Lineage(svc, d.ID()) == a.GetLineage()
 			if !same && a.GetDurable() != "" { // its store may have moved, and then it has another id
 				d, ok = svc.DurableByName(from[i].Store.ID, a.GetDurable())
-				same = ok && svc.LastingLineage(from[i].Place(), d) == a.GetLastingLineage()
+				same = ok && (d.Leasing() && svc.LeaseLineage(from[i].Place(), d) == a.GetLastingLineage() || svc.LastingLineage(from[i].Place(), d) == a.GetLastingLineage())
 			}
 			switch {
 			case !ok || d.Store() != from[i].Store.ID:
