@@ -25,11 +25,13 @@ type follower struct {
 	recreates func(context.Context, error) bool
 
 	// known are the keys that the application has. It is nil if the application asked for the
-	// changes after a revision: then it knows them itself.
+	// changes after a revision, or for new snapshots: then it knows them itself.
 	known    map[string]knownKey
 	round    uint32 // counts the times that all values were sent
 	complete bool   // the application was told that it has all values
 	anew     bool   // the next event begins a snapshot that the application has not asked for
+
+	snapshots bool // see WithNewSnapshots
 }
 
 type knownKey struct {
@@ -73,9 +75,10 @@ func tooOldForKeys(err error, address string) error {
 
 // keyEvent is what a follower tells the application.
 type keyEvent struct {
-	*perdurepb.KeyedValue        // nil at the end of the snapshot
-	missed                uint64 // updates that this one replaces
-	anew                  bool   // see Delivery.NewSnapshot
+	*perdurepb.KeyedValue            // nil at the end of the snapshot
+	missed                uint64     // updates that this one replaces
+	anew                  bool       // see Delivery.NewSnapshot
+	until                 message.ID // at the end of the snapshot: the application has everything up to it
 }
 
 // follow returns a follower that ends with life. The caller sets take, and runs its stream.
@@ -97,11 +100,14 @@ func follow(life context.Context, to target, r *perdurepb.WatchKeysRequest) *fol
 // reports whether it did so. If the store was replaced, ids have another meaning.
 func (f *follower) again(err error) bool {
 	replaced := errors.Is(err, ErrEpochChanged)
-	if f.known == nil || !replaced && !errors.Is(err, ErrCompacted) {
+	if f.known == nil && !f.snapshots || !replaced && !errors.Is(err, ErrCompacted) {
 		return false
 	}
 	f.request.AfterId, f.request.UntilId, f.request.Lineage, f.request.Complete = 0, 0, 0, false
 	f.round++
+	if f.snapshots {
+		f.complete, f.anew = false, true
+	}
 	if replaced {
 		for key, k := range f.known {
 			f.known[key] = knownKey{updates: math.MaxUint64, round: k.round}
@@ -117,14 +123,16 @@ func (f *follower) openLink(ctx context.Context, to *link) (*keysLink, error) {
 	case f.recreates != nil && f.recreates(ctx, err):
 		f.request.Complete = false // the new durable lacks the keys
 		return nil, reopening{err}
-	case f.opened != nil && f.again(err):
+	case (f.opened != nil || f.snapshots) && f.again(err):
 		return nil, reopening{err}
 	case err != nil:
 		return nil, err
 	}
 	f.opened, f.request.Start = l.opened, perdurepb.WatchKeysRequest_START_UNSPECIFIED
 	if f.opened.GetNewSnapshot() {
-		f.request.AfterId, f.known, f.complete, f.anew = 0, map[string]knownKey{}, false, true
+		if f.request.AfterId, f.complete, f.anew = 0, false, true; !f.snapshots {
+			f.known = map[string]knownKey{}
+		}
 	}
 	if f.request.AfterId == 0 || f.request.UntilId != 0 {
 		f.request.UntilId = f.opened.GetLastId()
@@ -185,11 +193,11 @@ func (f *follower) events(r *perdurepb.WatchKeysResponse) (events []keyEvent) {
 	if !r.GetPresent() {
 		return events
 	}
-	if !f.complete {
+	if events = append(events, f.gone()...); !f.complete {
 		f.complete = true
-		return append(events, keyEvent{})
+		events = append(events, keyEvent{until: message.ID(r.GetNextId())})
 	}
-	return append(events, f.gone()...)
+	return events
 }
 
 // gone returns the deletion of the keys that were not among all present values.

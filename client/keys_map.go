@@ -137,13 +137,14 @@ func (m *Map) transact(ctx context.Context, head *perdurepb.Transaction, batches
 }
 
 // ReadOption configures the reads of a Map. With Stale, any server with a service of the map's cluster can
-// answer. FromKey, MaxKeys and Buffered concern only Range.
+// answer. FromKey, MaxKeys, MaxValueBytes and Buffered concern only Range.
 type ReadOption interface{ applyRead(*readConfig) }
 
 type readConfig struct {
 	stale    uint64
 	from     string
 	limit    int
+	bytes    int
 	buffered bool
 	err      error
 }
@@ -253,17 +254,26 @@ func (m *Map) Len(ctx context.Context, opts ...ReadOption) (int, error) {
 }
 
 // WatchOption configures Watch.
-type WatchOption interface {
-	applyWatch(*perdurepb.WatchKeysRequest)
+type WatchOption interface{ applyWatch(*watchConfig) }
+
+type watchConfig struct {
+	*perdurepb.WatchKeysRequest
+	snapshots bool
 }
 
-type watchOption func(*perdurepb.WatchKeysRequest)
+type watchOption func(*watchConfig)
 
-func (f watchOption) applyWatch(r *perdurepb.WatchKeysRequest) { f(r) }
+func (f watchOption) applyWatch(c *watchConfig) { f(c) }
+
+// WithNewSnapshots makes Watch send all present values again whenever it cannot continue. NewSnapshot is true for the
+// first of them. The client then keeps no list of the keys, and never fails with ErrCompacted or ErrEpochChanged.
+func WithNewSnapshots() WatchOption {
+	return watchOption(func(c *watchConfig) { c.snapshots = true })
+}
 
 // WithPrefix watches only the keys that begin with a prefix.
 func WithPrefix(prefix string) WatchOption {
-	return watchOption(func(r *perdurepb.WatchKeysRequest) { r.Prefix = prefix })
+	return watchOption(func(w *watchConfig) { w.Prefix = prefix })
 }
 
 // AfterRevision watches only the changes after a revision: the ID of the last delivery that was
@@ -274,7 +284,7 @@ func WithPrefix(prefix string) WatchOption {
 // restored from a backup that ends before the revision. Then all present values come first, and
 // NewSnapshot is true for the first delivery. AfterVersion spares you needless snapshots after a restore.
 func AfterRevision(r message.ID) WatchOption {
-	return watchOption(func(w *perdurepb.WatchKeysRequest) {
+	return watchOption(func(w *watchConfig) {
 		w.AfterId, w.Start = uint64(r), perdurepb.WatchKeysRequest_START_REVISION
 	})
 }
@@ -287,10 +297,14 @@ func (m *Map) Watch(ctx context.Context, opts ...WatchOption) iter.Seq2[Delivery
 		ctx, cancel := until(ctx, m.c.ctx)
 		defer cancel()
 		r := &perdurepb.WatchKeysRequest{Durable: m.opened.GetDurable()}
+		cfg := watchConfig{WatchKeysRequest: r}
 		for _, o := range opts {
-			o.applyWatch(r)
+			o.applyWatch(&cfg)
 		}
 		f := follow(ctx, m.c.router.leaderOf(m.endpoint), r)
+		if f.snapshots = cfg.snapshots; f.snapshots {
+			f.known = nil
+		}
 		if f.complete = r.AfterId != 0; f.complete && r.Start == perdurepb.WatchKeysRequest_START_REVISION {
 			r.Lineage = m.seen.watched.Load()
 		}

@@ -23,6 +23,9 @@ func FromKey(key string) ReadOption { return readOption(func(c *readConfig) { c.
 // MaxKeys ends Range after some keys. 0 means no limit.
 func MaxKeys(n int) ReadOption { return readOption(func(c *readConfig) { c.limit = n }) }
 
+// MaxValueBytes ends Range with the key at which the values have reached a size together. 0 means no limit.
+func MaxValueBytes(n int) ReadOption { return readOption(func(c *readConfig) { c.bytes = n }) }
+
 // Buffered makes Range read all keys before it yields the first. So it never fails after that.
 func Buffered() ReadOption { return readOption(func(c *readConfig) { c.buffered = true }) }
 
@@ -83,6 +86,7 @@ type ranging struct {
 // keyTally identifies the first keys of a range. Within one lineage, an id stands for a key and its value.
 type keyTally struct {
 	count int
+	bytes int // of the values
 	last  string
 	hash  uint64 // of the ids
 }
@@ -90,6 +94,12 @@ type keyTally struct {
 func (t *keyTally) add(v *perdurepb.KeyedValue) {
 	h := (t.hash ^ v.GetId()) * 0x9e3779b97f4a7c15
 	t.count, t.last, t.hash = t.count+1, v.GetKey(), h^h>>32
+	t.bytes += len(v.GetBody()) + len(v.GetMessage())
+}
+
+// same ignores the sizes, because servers may encode a value differently.
+func (t keyTally) same(o keyTally) bool {
+	return t.count == o.count && t.last == o.last && t.hash == o.hash
 }
 
 func (r *ranging) run(ctx context.Context, opts []ReadOption) (err error) {
@@ -175,7 +185,7 @@ func (r *ranging) serve(l *keysLink) error {
 // pass takes the next key of a stream, unless the program has it already. early allows to yield it at once.
 func (r *ranging) pass(l *keysLink, v *perdurepb.KeyedValue, early bool) error {
 	if r.passed.add(v); r.passed.count <= r.yielded.count {
-		if r.passed.count == r.yielded.count && (r.passed != r.yielded || l.opened.GetLineage() != r.moment.GetLineage()) {
+		if r.passed.count == r.yielded.count && (!r.passed.same(r.yielded) || l.opened.GetLineage() != r.moment.GetLineage()) {
 			return r.changed()
 		}
 		return nil
@@ -187,7 +197,7 @@ func (r *ranging) pass(l *keysLink, v *perdurepb.KeyedValue, early bool) error {
 	} else {
 		r.rest = append(r.rest, e)
 	}
-	if r.passed.count == r.limit {
+	if r.passed.count == r.limit || r.bytes > 0 && r.passed.bytes >= r.bytes {
 		return errEnough
 	}
 	return nil

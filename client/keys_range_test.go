@@ -63,6 +63,7 @@ func TestRangeNeverMixesTwoMoments(t *testing.T) {
 		"only later keys of a long range change": {servers: []rangeServer{{keys: early + "a1 b2 c3", breaks: 18}, {keys: early + "a5 c6"}}, want: early + "a5 c6"},
 		"buffered":                               {servers: []rangeServer{first, {keys: "a5 d6"}}, opts: []client.ReadOption{client.Buffered()}, want: "a5 d6"},
 		"a page":                                 {servers: []rangeServer{{keys: first.keys, breaks: 1}, {keys: first.keys, resumes: true}}, opts: page, want: "b2 c3"},
+		"a page of some bytes":                   {servers: []rangeServer{first, {keys: first.keys, resumes: true}}, opts: []client.ReadOption{client.MaxValueBytes(5)}, want: "a1 b2 c3"},
 		"a page of an old server":                {servers: []rangeServer{{keys: first.keys, old: true}}, opts: page, want: "b2 c3"},
 	} {
 		inWorld(t, func(t *testing.T, w *world) {

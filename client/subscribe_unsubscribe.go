@@ -1,10 +1,12 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/message"
 )
 
 // Unsubscribe closes the subscription, and deletes its durable with all messages that it still has.
@@ -29,6 +31,23 @@ func (s *Subscription) Unsubscribe(ctx context.Context) error {
 		return err
 	}
 	return s.Close(ctx)
+}
+
+// Unsubscribe is [Subscription.Unsubscribe] without a subscription. Unlike DeleteDurable, it needs only the permission
+// create-durables on the endpoint. The error is ErrNoSuchDurable if there is no such durable.
+func (a *Admin) Unsubscribe(ctx context.Context, endpoint, durable string) error {
+	if err := cmp.Or(message.ValidName(endpoint), message.ValidName(durable)); err != nil {
+		return refusal(ErrInvalidName, err, "%v", err)
+	}
+	found, err := ask(ctx, a.c.router, "unsubscribe", repeats,
+		rpc(perdurepb.AdminClient.EnsureDurable, &perdurepb.SubscribeOpen{Endpoint: endpoint, Durable: durable, MustExist: true}))
+	if err != nil {
+		return err
+	}
+	_, err = ask(ctx, a.c.router, "unsubscribe", repeats, rpc(perdurepb.AdminClient.Unsubscribe, &perdurepb.UnsubscribeRequest{
+		Endpoint: endpoint, Durable: durable, DurableId: found.GetDurableId(), Store: found.GetStore(), Process: a.c.process, Holders: a.c.closedHolders(),
+	}))
+	return err
 }
 
 // unsubscribed reports whether a stream ended because of Unsubscribe.

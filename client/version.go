@@ -53,16 +53,17 @@ func (v Version) check() error {
 func (e Entry) Version() Version { return Version{e.lineage, e.Revision} }
 
 // Version returns the ID with the lineage of its store. Only the deliveries of last-value and map durables
-// have one. That of the end of a snapshot has revision 0.
+// have one. That of the end of a snapshot has the revision up to which the snapshot is complete.
 func (d Delivery) Version() Version {
-	if d.event() == nil {
+	e := d.event()
+	if e == nil {
 		return Version{}
 	}
-	return Version{d.c.link.opened.GetLineage(), d.ID()}
+	return Version{d.c.link.opened.GetLineage(), max(d.ID(), e.until)}
 }
 
 // NewSnapshot reports whether the delivery is the first of a snapshot that the watcher has not asked for:
-// see AfterRevision. Delete your copy of the map before you process this delivery.
+// see AfterRevision and WithNewSnapshots. Delete your copy of the map before you process this delivery.
 func (d Delivery) NewSnapshot() bool {
 	e := d.event()
 	return e != nil && e.anew
@@ -71,7 +72,7 @@ func (d Delivery) NewSnapshot() bool {
 // AfterVersion is AfterRevision with a lineage: the Version of the last delivery that was processed. If the
 // store has another lineage, the error is ErrEpochChanged. Watch without the option then.
 func AfterVersion(v Version) WatchOption {
-	return watchOption(func(w *perdurepb.WatchKeysRequest) {
+	return watchOption(func(w *watchConfig) {
 		// No store has the lineage of a version without one.
 		w.AfterId, w.Lineage, w.Start = uint64(v.Revision), v.Lineage, perdurepb.WatchKeysRequest_START_VERSION
 		if v.Lineage == 0 && v.Revision != 0 {
