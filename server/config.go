@@ -38,6 +38,8 @@ type Config struct {
 	ListenClient    string `mapstructure:"listen_client"`
 	ListenPeer      string `mapstructure:"listen_peer"`
 	ListenOps       string `mapstructure:"listen_ops"`
+	ListenHTTP      string `mapstructure:"listen_http"`
+	HTTPOrigins     string `mapstructure:"http_origins"`
 	AdvertiseClient string `mapstructure:"advertise_client"`
 	AdvertisePeer   string `mapstructure:"advertise_peer"`
 	Core            string `mapstructure:"core"`
@@ -71,7 +73,9 @@ func Flags(f *pflag.FlagSet) {
 	f.String("listen-client", "127.0.0.1:7400", "address for clients (gRPC)")
 	f.String("listen-peer", "127.0.0.1:7401", "address for other servers")
 	f.String("listen-ops", "127.0.0.1:7402", "address for operators (HTTP)")
-	f.String("ops-hosts", "", "further names of this server for the admin API and console without TLS: NAME,*.DOMAIN,...")
+	f.String("listen-http", "", "address for clients (HTTP data API), such as 127.0.0.1:7403; off unless given")
+	f.String("http-origins", "", "web pages that may use the data API: https://HOST,...")
+	f.String("ops-hosts", "", "further names of this server for HTTP without TLS: NAME,*.DOMAIN,...")
 	f.Bool("open-admin-api", false, "let anonymous users on other machines use the admin API and the console")
 	f.Bool("no-admin-api", false, "serve neither the admin API nor the console on --listen-ops, only probes and metrics")
 	f.String("advertise-client", "", "address that clients are told, where it differs from --listen-client")
@@ -154,10 +158,7 @@ func (c *Config) validate(source func(key string) string) []error {
 		}
 	}
 	errs = append(errs, c.validateTLS(source)...)
-	for _, l := range []struct {
-		key, addr string
-		cert      string
-	}{{"listen_client", c.ListenClient, c.TLSCert}, {"listen_peer", c.ListenPeer, c.PeerTLSCert}, {"listen_ops", c.ListenOps, c.TLSCert}} {
+	for _, l := range c.listeners() {
 		host, err := splitAddress(l.addr)
 		if err != nil {
 			bad(l.key, "%w", err)
@@ -177,6 +178,9 @@ func (c *Config) validate(source func(key string) string) []error {
 	if err := ops.ValidHosts(c.OpsHosts); err != nil {
 		bad("ops_hosts", "%w", err)
 	}
+	if err := ops.ValidOrigins(c.HTTPOrigins); err != nil {
+		bad("http_origins", "%w", err)
+	}
 	if err := validLogLevel(c.LogLevel); err != nil {
 		bad("log_level", "%w", err)
 	}
@@ -187,6 +191,18 @@ func (c *Config) validate(source func(key string) string) []error {
 		bad("log_format", "%q is neither text nor json", c.LogFormat)
 	}
 	return errs
+}
+
+// listening is a listener of the configuration, with the file of its certificate.
+type listening struct{ key, addr, cert string }
+
+// listeners returns those for clients, peers and operators, and that of the data API if there is one.
+func (c *Config) listeners() []listening {
+	list := []listening{{"listen_client", c.ListenClient, c.TLSCert}, {"listen_peer", c.ListenPeer, c.PeerTLSCert}, {"listen_ops", c.ListenOps, c.TLSCert}}
+	if c.ListenHTTP != "" {
+		list = append(list, listening{"listen_http", c.ListenHTTP, c.TLSCert})
+	}
+	return list
 }
 
 // checkOwn refuses a core list with an address for this server at which the other
@@ -376,7 +392,7 @@ func validTraceEndpoint(endpoint string) error {
 // opsHosts returns the names of this server.
 func (c *Config) opsHosts() []string {
 	names := append(ops.GivenHosts(c.OpsHosts), "localhost", "*.localhost")
-	addresses := []string{c.ListenOps, c.ListenClient, c.AdvertiseClient, c.AdvertisePeer}
+	addresses := []string{c.ListenOps, c.ListenHTTP, c.ListenClient, c.AdvertiseClient, c.AdvertisePeer}
 	core, _ := parseCore(c.Core) // OpenOn has checked it
 	for _, s := range core {
 		if s.Name == c.Name {

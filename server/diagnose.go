@@ -36,6 +36,9 @@ func (c *Config) describe(t *listeners.TLS) *perdurepb.DiagnoseResponse {
 		{Name: "peer", Address: c.ListenPeer, Advertised: cmp.Or(c.AdvertisePeer, c.ListenPeer), Plain: c.Insecure || c.PeerTLSCert == ""},
 		{Name: "ops", Address: c.ListenOps, Plain: c.Insecure || c.TLSCert == ""},
 	}}
+	if c.ListenHTTP != "" {
+		r.Listeners = append(r.Listeners, &perdurepb.DiagnosedListener{Name: "http", Address: c.ListenHTTP, Plain: c.Insecure || c.TLSCert == ""})
+	}
 	r.OpenFiles, _ = listeners.OpenFiles()
 	r.OneAuthority = t.OneAuthority()
 	for _, k := range []*certs.Keeper{t.Own, t.Peer} {

@@ -7,15 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"google.golang.org/grpc/credentials"
-	"google.golang.org/grpc/metadata"
-	grpcpeer "google.golang.org/grpc/peer"
-
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server/access"
 	"github.com/perdure/perdure/server/fault"
-	"github.com/perdure/perdure/server/guard"
 	"github.com/perdure/perdure/server/history"
 	"github.com/perdure/perdure/server/ops"
 )
@@ -29,7 +24,7 @@ type Gateway struct{ s *Server }
 func (g *Gateway) Name() string { return g.s.config.Name }
 
 // Address returns the address under which servers name this one to clients.
-func (g *Gateway) Address() string { return g.s.realm.Registration().Client }
+func (g *Gateway) Address() string { return g.s.host.Address() }
 
 // StateDir returns the directory of saved states.
 func (g *Gateway) StateDir() string { return g.s.config.stateDir() }
@@ -47,34 +42,7 @@ func (g *Gateway) Encrypted(r *http.Request) bool { return ops.TLSOf(r) != nil }
 // any, of the certificate. The user may be anonymous. With an error, the principal has what the audit
 // log may say.
 func (g *Gateway) Identify(r *http.Request, authorization []string) (access.Principal, error) {
-	s, remote := g.s, &grpcpeer.Peer{Addr: guard.OperatorAddress(access.Principal{Address: r.RemoteAddr})}
-	var invalid error // why the certificate does not count
-	if state := ops.TLSOf(r); state != nil {
-		if len(state.PeerCertificates) > 0 {
-			if invalid = s.tls.Verify(*state); invalid != nil {
-				state.PeerCertificates = nil
-			}
-		}
-		remote.AuthInfo = credentials.TLSInfo{State: *state}
-	}
-	ctx := metadata.NewIncomingContext(grpcpeer.NewContext(r.Context(), remote), metadata.MD{"authorization": authorization})
-	who, err := s.guard.Access.Identify(ctx)
-	who.Private = access.Private(ctx)
-	switch {
-	case err == nil && who.Method != access.Anonymous:
-		return who, s.guard.Access.Still(who)
-	case invalid != nil && (len(authorization) == 0 || !s.guard.Secured()):
-		return who, unauthenticated("the certificate of the client is not accepted: %v", invalid)
-	case err != nil && s.realm.Forming() != nil:
-		return who, unauthenticated("this server accepts only clients with a certificate from its --tls-ca, because it does not know its realm and users yet; show one")
-	case err != nil && !s.guard.Secured():
-		return who, unauthenticated("this server accepts only clients with a certificate from its --tls-ca, because the realm definition has no section security; show one")
-	}
-	return who, err
-}
-
-func unauthenticated(format string, args ...any) *fault.Fault {
-	return fault.Newf(perdurepb.Reason_REASON_UNAUTHENTICATED, format, args...)
+	return g.s.host.Identify(r, authorization)
 }
 
 // Resume returns a user who logged in earlier as the sender of a request. It fails if the password or
@@ -82,7 +50,7 @@ func unauthenticated(format string, args ...any) *fault.Fault {
 func (g *Gateway) Resume(r *http.Request, who access.Principal) (access.Principal, error) {
 	who.Address, who.Private = r.RemoteAddr, ops.TLSOf(r) != nil || ops.FromThisMachine(r)
 	if !who.Private {
-		return who, unauthenticated("the browser sent its session over a connection without TLS, on which others can read it; connect with TLS, and log in again")
+		return who, fault.Newf(perdurepb.Reason_REASON_UNAUTHENTICATED, "the browser sent its session over a connection without TLS, on which others can read it; connect with TLS, and log in again")
 	}
 	return who, g.s.guard.Access.Still(who)
 }
@@ -119,7 +87,7 @@ func (g *Gateway) PermitStore(who access.Principal, store string) error {
 
 // Record writes to the audit log what the API did or refused itself.
 func (g *Gateway) Record(who access.Principal, action, object string, err error) {
-	g.s.guard.RecordAction(who, action, object, err)
+	g.s.host.Record(who, action, object, err)
 }
 
 // RecordFailure is Record for work that has failed, with a reason that a server may not have.
@@ -230,18 +198,11 @@ func (g *Gateway) standing(r *http.Request, who *access.Principal, endpoints boo
 }
 
 // Stopping returns an error if the server takes no more calls.
-func (g *Gateway) Stopping() error {
-	if g.s.process.Stopping() {
-		return g.s.process.StoppingFault()
-	}
-	return nil
-}
+func (g *Gateway) Stopping() error { return g.s.host.Stopping() }
 
 // Dial returns a connection to the gRPC services of the server, within the process. All calls on it
 // are those of who. The server relays them to other servers as it does for every client.
-func (g *Gateway) Dial(who access.Principal) net.Conn {
-	return g.s.relay.Dial(who)
-}
+func (g *Gateway) Dial(who access.Principal) net.Conn { return g.s.host.Dial(who) }
 
 // CheckHost returns an error if a request names a host that is not known as this server.
 func (g *Gateway) CheckHost(r *http.Request) error { return g.s.ops.CheckHost(r) }

@@ -6,6 +6,8 @@ import (
 	"net"
 	"net/http"
 	"time"
+
+	"github.com/perdure/perdure/server/inproc"
 )
 
 // Network is how a server is reached and reaches other servers. A nil function stands
@@ -24,6 +26,8 @@ type Network struct {
 	API func(*Gateway) http.Handler
 	// Console serves all other paths, to everyone. It needs API.
 	Console http.Handler
+	// DataAPI opens the gateway that serves Config.ListenHTTP: see package dataapi.
+	DataAPI func(*inproc.Host, inproc.Web) inproc.Gateway
 
 	// tuned has what the tests of this package change. Zero values mean the usual ones.
 	tuned struct {

@@ -14,6 +14,7 @@ import (
 	"github.com/perdure/perdure/server/guard"
 	"github.com/perdure/perdure/server/history"
 	"github.com/perdure/perdure/server/hosted"
+	"github.com/perdure/perdure/server/inproc"
 	"github.com/perdure/perdure/server/leaders"
 	"github.com/perdure/perdure/server/listeners"
 	"github.com/perdure/perdure/server/messaging"
@@ -56,6 +57,7 @@ type parts struct {
 	readOnly   *readonly.Switcher
 	reconciler *reconcile.Reconciler
 	relay      *relay.Relay
+	host       *inproc.Host
 	report     *report.Reporter
 	history    *history.History
 
@@ -147,6 +149,7 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 		AfterPass: func() { s.report.Health.Refresh() },
 	})
 	s.relay = relay.New(relay.Options{Process: pr, Streams: s.streams, Peers: s.peers, Guard: s.guard, Realm: s.realm})
+	s.host = inproc.New(pr, s.tls, s.guard, s.realm, s.relay)
 	s.history = history.New(history.Options{Peers: s.peers, Realm: s.realm, Services: s.services, Step: cmp.Or(network.tuned.step, history.Step)})
 
 	h := &handlers{Switcher: s.readOnly, Repairer: s.repair, Node: s.realm}

@@ -1,9 +1,13 @@
 package server
 
 import (
+	"cmp"
+	"net"
 	"net/http"
 
 	"github.com/perdure/perdure/realm"
+	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/inproc"
 	"github.com/perdure/perdure/server/ops"
 )
 
@@ -41,6 +45,27 @@ func (s *Server) webRoutes(network Network) http.Handler {
 var probes = map[string]func(*Server) (problems []string){
 	"GET /livez":  func(*Server) []string { return nil },
 	"GET /readyz": func(s *Server) []string { return s.report.Unready() },
+}
+
+// serveData serves the data API on l. Its /readyz tells a load balancer only whether this server accepts requests,
+// because the server relays them to leaders that its own services do not concern.
+func (s *Server) serveData(network Network, l net.Listener) {
+	s.httpAddr, s.http = l.Addr().String(), ops.New(s.process, 0, s.config.opsHosts())
+	s.data = network.DataAPI(s.host, inproc.Web{Address: s.httpAddr, Origins: ops.GivenOrigins(s.config.HTTPOrigins), CheckHost: s.http.CheckHost})
+	s.http.ServePrograms(s.clients.Beside(s.tls.Programs(l)), http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var problems []string
+		switch r.URL.Path {
+		case "/readyz":
+			if err := cmp.Or(s.host.Stopping(), s.host.Forming()); err != nil {
+				problems = append(problems, fault.Of(err).Text)
+			}
+		case "/livez":
+		default:
+			s.data.ServeHTTP(w, r)
+			return
+		}
+		ops.Reply(w, problems)
+	}))
 }
 
 // mayScrape returns why a request may not read the metrics, or nil.

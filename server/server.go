@@ -22,6 +22,7 @@ import (
 	"github.com/perdure/perdure/server/datadir"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/guard"
+	"github.com/perdure/perdure/server/inproc"
 	"github.com/perdure/perdure/server/listeners"
 	"github.com/perdure/perdure/server/ops"
 	"github.com/perdure/perdure/server/process"
@@ -47,6 +48,11 @@ type Server struct {
 	ops                 *ops.Listener
 	clientAddr, opsAddr string
 
+	// Of the data API; zero without Config.ListenHTTP.
+	http     *ops.Listener
+	data     inproc.Gateway
+	httpAddr string
+
 	closer sync.Once
 	done   chan struct{}
 	err    error // of Close
@@ -63,6 +69,9 @@ func OpenOn(ctx context.Context, network Network, config Config, logger *slog.Lo
 	core, err := config.CoreServers()
 	if err != nil {
 		return nil, err
+	}
+	if config.ListenHTTP != "" && network.DataAPI == nil {
+		return nil, errors.New("listen_http: this program has no data API; set Network.DataAPI, or leave the address out")
 	}
 	if err := datadir.Prepare("data", config.Data); err != nil {
 		return nil, err
@@ -89,9 +98,7 @@ func OpenOn(ctx context.Context, network Network, config Config, logger *slog.Lo
 	if err := s.openFiles(); err != nil {
 		return nil, err
 	}
-	for _, l := range []struct{ key, addr string }{
-		{"listen_client", config.ListenClient}, {"listen_peer", config.ListenPeer}, {"listen_ops", config.ListenOps},
-	} {
+	for _, l := range config.listeners() {
 		ln, err := network.listen(l.addr)
 		if err != nil {
 			return nil, fmt.Errorf("%s: cannot listen on %s: %w; stop what uses the port, or choose another", l.key, l.addr, err)
@@ -100,6 +107,10 @@ func OpenOn(ctx context.Context, network Network, config Config, logger *slog.Lo
 	}
 	if err := s.start(ctx, network, core, open[0], open[1], open[2]); err != nil {
 		return nil, err
+	}
+	if config.ListenHTTP != "" {
+		s.serveData(network, open[3])
+		s.process.Logger.Info("serving the data API", "http", s.httpAddr)
 	}
 	return s, nil
 }
@@ -174,6 +185,9 @@ func (s *Server) PeerAddr() string { return s.peers.Transport.Addr().String() }
 // OpsAddr returns the address on which it listens for operators.
 func (s *Server) OpsAddr() string { return s.opsAddr }
 
+// HTTPAddr returns the address on which it serves the data API, or "".
+func (s *Server) HTTPAddr() string { return s.httpAddr }
+
 // Close stops the server: it hands leadership over, ends streams with a leader hint,
 // and closes everything in the reverse order of opening. ctx bounds the handover and
 // the wait for streams; remaining streams are then cut off. Calling Close again is
@@ -200,7 +214,13 @@ func (s *Server) close(ctx context.Context) error {
 	if s.grpc != nil {
 		pr.Events.Add(eventlog.ServerStopping, "", "%s is stopping", pr.Name)
 		s.report.Health.Shutdown()
+		if s.data != nil {
+			s.data.Stop() // its clients release their messages while their streams still work
+		}
 		s.leaders.HandOver(ctx)
+		if s.http != nil {
+			errs = append(errs, s.http.Close())
+		}
 		s.report.EndWaits()
 		s.streams.EndAll(fault.Newf(perdurepb.Reason_REASON_STOPPING, "server %s is stopping; reconnect to another", pr.Name))
 		s.stopGRPC(ctx, s.grpc, s.relay.Trusting)

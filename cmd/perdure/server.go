@@ -12,6 +12,7 @@ import (
 
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/cmd/perdure/internal/clustercmd"
+	"github.com/perdure/perdure/gateway/dataapi"
 	"github.com/perdure/perdure/internal/heap"
 	"github.com/perdure/perdure/server"
 	"github.com/perdure/perdure/server/console"
@@ -75,9 +76,9 @@ func serve(ctx context.Context, p *cli.Program, cfg server.Config) error {
 	return err
 }
 
-// webPages returns the plain network, with the admin API and the console.
+// webPages returns the plain network, with the data API, the admin API and the console.
 func webPages(log *slog.Logger) server.Network {
-	return server.Network{Console: console.Handler(), API: func(g *server.Gateway) http.Handler {
+	return server.Network{DataAPI: dataapi.Open, Console: console.Handler(), API: func(g *server.Gateway) http.Handler {
 		return httpapi.New(g, httpapi.Options{Logger: log, Version: server.BuildVersion()})
 	}}
 }
@@ -92,8 +93,12 @@ func announce(ctx context.Context, p *cli.Program, cfg server.Config, ready func
 			if cfg.TLSCert != "" {
 				scheme = "https"
 			}
-			fmt.Fprintf(p.Stdout, "server %s is ready: clients %s, peers %s, operators %s://%s\n",
-				cfg.Name, cfg.ListenClient, cfg.ListenPeer, scheme, cfg.ListenOps)
+			data := ""
+			if cfg.ListenHTTP != "" {
+				data = fmt.Sprintf(", data API %s://%s", scheme, cfg.ListenHTTP)
+			}
+			fmt.Fprintf(p.Stdout, "server %s is ready: clients %s, peers %s, operators %s://%s%s\n",
+				cfg.Name, cfg.ListenClient, cfg.ListenPeer, scheme, cfg.ListenOps, data)
 			return
 		}
 		select {

@@ -1,6 +1,10 @@
 package httpjson
 
-import "net/http"
+import (
+	"net/http"
+
+	"github.com/perdure/perdure/client"
+)
 
 // FromOtherOrigin reports whether a browser sends a request for a page of another origin. It does not count
 // a link that the user follows.
@@ -18,9 +22,6 @@ func CheckEncoding(r *http.Request) error {
 	return nil
 }
 
-// maxKey is the longest publish key.
-const maxKey = 256
-
 // IdempotencyKey returns the header Idempotency-Key, or "" if the request has none.
 func IdempotencyKey(r *http.Request) (string, error) {
 	switch given := r.Header.Values("Idempotency-Key"); {
@@ -28,8 +29,8 @@ func IdempotencyKey(r *http.Request) (string, error) {
 		return "", nil
 	case len(given) > 1:
 		return "", Invalid("the header Idempotency-Key is given twice; remove one")
-	case given[0] == "" || len(given[0]) > maxKey:
-		return "", Invalid("the header Idempotency-Key has %d bytes; give 1 to %d, or leave it out", len(given[0]), maxKey)
+	case given[0] == "" || len(given[0]) > client.MaxPublishKeyLen:
+		return "", Invalid("the header Idempotency-Key has %d bytes; give 1 to %d, or leave it out", len(given[0]), client.MaxPublishKeyLen)
 	default:
 		return given[0], nil
 	}

@@ -94,9 +94,10 @@ var layers = []layer{
 	{"server/realmedit", part("internal/passwords", "server/guard", "server/hosted", "server/peers", "server/process", "server/realmnode", "server/report", "server/transfer", "server/translate")},
 	{"server/admin", part("server/guard", "server/hosted", "server/leaders", "server/peers", "server/process", "server/realmnode", "server/relay", "server/route", "server/states", "server/stored", "server/submit", "server/transfer", "server/translate")},
 	{"server/ops", part("server/listeners", "server/process", "server/streaming")},
+	{"server/inproc", part("server/access", "server/guard", "server/listeners", "server/ops", "server/process", "server/realmnode", "server/relay")},
 	{"server", part(
 		"cluster/peer", "internal/certs", "internal/version", "server/access", "server/admin", "server/datadir", "server/guard",
-		"server/history", "server/hosted", "server/leaders", "server/listeners", "server/messaging", "server/meter", "server/ops", "server/peers",
+		"server/history", "server/hosted", "server/inproc", "server/leaders", "server/listeners", "server/messaging", "server/meter", "server/ops", "server/peers",
 		"server/placement", "server/process", "server/readonly", "server/realmedit", "server/realmnode", "server/reconcile",
 		"server/relay", "server/repair", "server/report", "server/route", "server/spans", "server/states", "server/streaming",
 		"server/traces", "server/transfer", "server/upkeep",
@@ -111,10 +112,11 @@ var layers = []layer{
 	{"bench/internal/chart", nil},
 	{"bench/internal/delay", nil},
 	{"bench", of("client", "message", "bench/internal/chart", "bench/internal/delay", "internal/fleet", "internal/certs")},
-	{"perduretest", of("server", "client", "api/perdure/v1")},
+	{"perduretest", of("gateway/dataapi", "server", "client", "api/perdure/v1")},
 
 	// The APIs over HTTP are clients of their own server. The program gives them to package server.
 	{"gateway/httpjson", of("server/fault", "client", "client/backup", "realm", "message", "api/perdure/v1", "internal/usertext")},
+	{"gateway/dataapi", of("gateway/httpjson", "server/inproc", "server/access", "server/fault", "client", "realm", "message", "api/perdure/v1", "internal/usertext")},
 	{"server/httpapi", of("gateway/httpjson", "server", "server/access", "server/fault", "server/history", "server/states", "client", "client/backup", "client/health", "realm", "message", "api/perdure/v1", "internal/usertext", "internal/wholefile")},
 
 	// The command line. The kit comes first, then the groups of commands.
@@ -134,10 +136,10 @@ var layers = []layer{
 	{"examples/...", of("client", "message", "internal/fleet")},
 	{"cmd/perdure/internal/democmd", of("cmd/perdure/internal/cli", "client", "message", "internal/fleet", "internal/flights")},
 	{"cmd/perdure/internal/benchcmd", of("cmd/perdure/internal/cli", "client", "bench", "realm", "internal/usertext")},
-	{"cmd/perdure", of("cmd/perdure/internal/...", "server", "server/console", "server/httpapi", "internal/fleet", "internal/heap", "internal/loglevel")},
+	{"cmd/perdure", of("cmd/perdure/internal/...", "gateway/dataapi", "server", "server/console", "server/httpapi", "internal/fleet", "internal/heap", "internal/loglevel")},
 
 	{"integration/...", of("api/...", "message", "realm/...", "durable/...", "store/...", "cluster/...", "server/...",
-		"client", "bench", "internal/flights", "internal/heap", "integration/...")},
+		"client", "bench", "gateway/dataapi", "internal/flights", "internal/heap", "integration/...")},
 }
 
 // testOnly packages hold harnesses. Only tests and integration import them, so

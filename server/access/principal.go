@@ -61,6 +61,31 @@ func ParsePrincipal(text string) (p Principal, err error) {
 	return p, nil
 }
 
+// Login is comparable. Principals with equal logins have the same rights, and lose them together unless they expire.
+type Login struct {
+	name, roles   string
+	method        Method
+	private, bare bool
+	proof         sum
+	issuer        realm.Issuer
+}
+
+// Login returns what the principal has in common with others that have shown the same identity.
+func (p Principal) Login() Login {
+	l := Login{name: p.Name, method: p.Method, private: p.Private, bare: p.bare, proof: p.proof, issuer: p.issuer}
+	if len(p.Roles) > 0 {
+		l.roles = fmt.Sprintf("%q", p.Roles)
+	}
+	return l
+}
+
+// Shared returns a principal that stands for all with the same Login. It never expires, so the caller must check
+// the expiry of each of them.
+func (p Principal) Shared(address string) Principal {
+	p.Address, p.Expires, p.login = address, time.Time{}, sum{}
+	return p
+}
+
 // connection is what the connection of a call says about the client.
 type connection struct {
 	Principal

@@ -46,3 +46,8 @@ func (a *Authenticator) Expiry(p Principal) time.Time {
 	}
 	return p.Expires
 }
+
+// Left returns for how long Still accepts a certificate or token that is not renewed.
+func (a *Authenticator) Left(p Principal) time.Duration {
+	return a.Expiry(p).Add(leeway).Sub(a.options.Now())
+}

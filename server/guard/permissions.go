@@ -209,6 +209,11 @@ func (gd *Guard) PermitAll(who access.Principal, p realm.Permission) error {
 	return gd.permits(who, func(*catalog.View) need { return n })
 }
 
+// PermitOn returns why a user does not have a permission on an endpoint.
+func (gd *Guard) PermitOn(who access.Principal, p realm.Permission, endpoint string) error {
+	return gd.permits(who, func(v *catalog.View) need { return needOn(v, endpoint, p) })
+}
+
 // PermitStore returns why a user may not administer the cluster of a store.
 func (gd *Guard) PermitStore(who access.Principal, store string) error {
 	return gd.permits(who, func(v *catalog.View) need { return onStore(v, &perdurepb.PurgeRequest{Store: store}) })

@@ -62,9 +62,22 @@ func NewBounded(l net.Listener, most int, logger *slog.Logger) *Bounded {
 }
 
 // Accept implements [net.Listener].
-func (l *Bounded) Accept() (net.Conn, error) {
+func (l *Bounded) Accept() (net.Conn, error) { return l.accept(l.Listener) }
+
+// Beside returns a listener for the connections of other. They share the limit of l.
+func (l *Bounded) Beside(other net.Listener) net.Listener { return beside{other, l} }
+
+type beside struct {
+	net.Listener
+	bound *Bounded
+}
+
+// Accept implements [net.Listener].
+func (b beside) Accept() (net.Conn, error) { return b.bound.accept(b.Listener) }
+
+func (l *Bounded) accept(from net.Listener) (net.Conn, error) {
 	for {
-		conn, err := l.Listener.Accept()
+		conn, err := from.Accept()
 		if err != nil {
 			return nil, err
 		}

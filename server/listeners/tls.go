@@ -37,16 +37,30 @@ func (t *TLS) Clients(secured func() bool) credentials.TransportCredentials {
 }
 
 // Operators returns the operators' listener. It asks for a certificate, but the handshake does not
-// check it: a probe needs none, and Gateway.Identify checks the certificate of other requests.
+// check it: a probe needs none, and inproc.Host.Identify checks the certificate of other requests.
 func (t *TLS) Operators(l net.Listener) net.Listener {
 	if t.Own == nil {
 		return l
 	}
+	return secure.Listen(l, t.web(), t.Plain)
+}
+
+// Programs is Operators for the listener of the data API, which also offers HTTP/2.
+func (t *TLS) Programs(l net.Listener) net.Listener {
+	if t.Own == nil {
+		return l
+	}
+	config := t.web()
+	config.NextProtos = []string{"h2", "http/1.1"}
+	return secure.ListenFrugally(l, config, t.Plain)
+}
+
+func (t *TLS) web() *tls.Config {
 	config := t.Own.Server(false)
 	if t.Members {
 		config.ClientAuth = tls.RequestClientCert
 	}
-	return secure.Listen(l, config, t.Plain)
+	return config
 }
 
 // Verify returns an error if the certificate of a client is not valid now, or is of another authority.

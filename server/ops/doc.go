@@ -1,3 +1,3 @@
-// Package ops is the operators' HTTP listener. It bounds and ends requests, gives every answer its
-// protective headers, and checks the host that a request names. Package server gives it the routes.
+// Package ops has the HTTP listeners: that of operators, and that of the data API. A listener bounds and ends requests, gives
+// every answer its protective headers, and checks the host that a request names. Package server gives it the routes.
 package ops

@@ -26,9 +26,16 @@ const (
 	transferTimeout = 30 * time.Second
 	// answerTimeout is how long a stopping server lets requests send their last answer.
 	answerTimeout = time.Second
+
+	// programsIdle is longer than the time for which the usual load balancers keep an unused connection.
+	programsIdle = 2 * time.Minute
+	// programsStreams bounds the requests of one connection with HTTP/2.
+	programsStreams = 1024
+	// programsTrust is how long the data API relies on a check of a connection's certificate, which costs more than a request.
+	programsTrust = time.Second
 )
 
-// Listener serves the requests of operators.
+// Listener serves the requests of operators, or of programs.
 type Listener struct {
 	Most int // connections
 
@@ -50,22 +57,43 @@ func New(pr *process.Process, most int, hosts []string) *Listener {
 	return &Listener{Most: most, process: pr, hosts: hosts}
 }
 
-// Serve passes the requests on l to routes, until Close. It does not block.
+// Serve passes the requests of operators on l to routes, until Close. It does not block.
 func (b *Listener) Serve(l net.Listener, routes http.Handler) {
-	base, cancel := context.WithCancelCause(context.Background())
-	b.cancel = cancel
+	b.server = &http.Server{Handler: b.wrap(routes), WriteTimeout: transferTimeout, IdleTimeout: time.Minute, ConnState: b.count}
+	b.serve(listeners.NewBounded(l, b.Most, b.process.LimitLog(b.process.ClientLog.With("listener", "operators"))), "operators", 0)
+}
+
+// ServePrograms is Serve for the data API. The caller bounds the connections of l. routes sets the deadlines for
+// writing, and refuses requests when the server stops.
+func (b *Listener) ServePrograms(l net.Listener, routes http.Handler) {
 	b.server = &http.Server{
-		Handler: b.wrap(routes), MaxHeaderBytes: streaming.MaxHeaderList,
-		ReadHeaderTimeout: streaming.ConnectionTimeout, ReadTimeout: transferTimeout, WriteTimeout: transferTimeout, IdleTimeout: time.Minute,
-		ErrorLog:    slog.NewLogLogger(b.process.Logger.With("listener", "operators").Handler(), slog.LevelWarn),
-		BaseContext: func(net.Listener) context.Context { return base },
-		ConnContext: func(ctx context.Context, c net.Conn) context.Context { return context.WithValue(ctx, connKey{}, c) },
-		ConnState:   b.count,
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if b.begin() {
+				defer b.requests.Done()
+			}
+			routes.ServeHTTP(w, r)
+		}),
+		IdleTimeout: programsIdle, Protocols: new(http.Protocols),
+		HTTP2: &http.HTTP2Config{MaxConcurrentStreams: programsStreams, MaxReadFrameSize: 16 << 10, WriteByteTimeout: transferTimeout},
 	}
-	l = listeners.NewBounded(l, b.Most, b.process.LimitLog(b.process.ClientLog.With("listener", "operators")))
+	b.server.Protocols.SetHTTP1(true)
+	b.server.Protocols.SetUnencryptedHTTP2(true) // also with TLS, because l hides that from net/http
+	b.serve(l, "http", programsTrust)
+}
+
+func (b *Listener) serve(l net.Listener, name string, trust time.Duration) {
+	base, cancel := context.WithCancelCause(context.Background())
+	s, logger := b.server, b.process.Logger.With("listener", name)
+	b.cancel = cancel
+	s.MaxHeaderBytes, s.ReadHeaderTimeout, s.ReadTimeout = streaming.MaxHeaderList, streaming.ConnectionTimeout, transferTimeout
+	s.ErrorLog = slog.NewLogLogger(logger.Handler(), slog.LevelWarn)
+	s.BaseContext = func(net.Listener) context.Context { return base }
+	s.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
+		return context.WithValue(ctx, connKey{}, &connection{Conn: c, trust: trust})
+	}
 	b.process.Go(func() {
-		if err := b.server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
-			b.process.Logger.Error("operators' listener", "err", err)
+		if err := s.Serve(l); !errors.Is(err, http.ErrServerClosed) {
+			logger.Error("the listener has failed", "err", err)
 		}
 	})
 }
@@ -92,6 +120,25 @@ func (b *Listener) Close() error {
 
 // connKey is the key of a request's connection in its context.
 type connKey struct{}
+
+type connection struct {
+	net.Conn
+	trust    time.Duration             // for how long a check of its certificate counts
+	verified atomic.Pointer[time.Time] // when the last check succeeded
+}
+
+// Verified calls verify, which checks the certificate of a request's connection, unless it has just succeeded.
+func Verified(r *http.Request, verify func() error) error {
+	c := r.Context().Value(connKey{}).(*connection)
+	if at := c.verified.Load(); at != nil && time.Since(*at) < c.trust {
+		return nil
+	}
+	err := verify()
+	if err == nil {
+		c.verified.Store(new(time.Now()))
+	}
+	return err
+}
 
 // Refuse answers a request outside the admin API that is not permitted.
 func Refuse(w http.ResponseWriter, err error) {
@@ -163,8 +210,10 @@ func Reply(w http.ResponseWriter, problems []string) {
 
 // TLSOf returns the state of a request's connection, or nil if it has no TLS.
 func TLSOf(r *http.Request) *tls.ConnectionState {
-	conn, _ := r.Context().Value(connKey{}).(net.Conn)
-	return listeners.TLSOf(conn)
+	if c, ok := r.Context().Value(connKey{}).(*connection); ok {
+		return listeners.TLSOf(c.Conn)
+	}
+	return nil
 }
 
 // FromThisMachine reports whether a request comes from a loopback address.

@@ -103,12 +103,18 @@ type Listener struct {
 	net.Listener
 	config *tls.Config
 	plain  bool
+	ahead  int
 }
 
 // Listen puts TLS on a listener. If plain is true, the listener also accepts connections
 // without TLS.
 func Listen(l net.Listener, config *tls.Config, plain bool) *Listener {
-	return &Listener{l, config, plain}
+	return &Listener{l, config, plain, readAhead}
+}
+
+// ListenFrugally is Listen for thousands of connections. They keep no buffer for reading ahead.
+func ListenFrugally(l net.Listener, config *tls.Config, plain bool) *Listener {
+	return &Listener{l, config, plain, 0}
 }
 
 // Accept returns a [Conn].
@@ -117,5 +123,5 @@ func (l *Listener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Conn{Conn: c, config: l.config, plain: l.plain, ahead: readAhead}, nil
+	return &Conn{Conn: c, config: l.config, plain: l.plain, ahead: l.ahead}, nil
 }

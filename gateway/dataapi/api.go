@@ -1,0 +1,115 @@
+package dataapi
+
+import (
+	"context"
+	"net/http"
+	"path"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/perdure/perdure/gateway/httpjson"
+	"github.com/perdure/perdure/server/inproc"
+)
+
+// api is the gateway of one server. Its methods may be called concurrently.
+type api struct {
+	host    *inproc.Host
+	web     inproc.Web
+	mux     *http.ServeMux
+	clients *clients
+
+	working, waiting, memory *room
+
+	running  context.Context // ends in Stop
+	stop     context.CancelCauseFunc
+	starting sync.RWMutex   // Stop locks it, so that requests counts none afterwards
+	requests sync.WaitGroup // that were admitted
+}
+
+// Open returns the data API of a server. It is the value for server.Network.DataAPI.
+func Open(host *inproc.Host, web inproc.Web) inproc.Gateway {
+	a := &api{
+		host: host, web: web, mux: http.NewServeMux(),
+		working: newRoom(maxWorking, maxWorking/2), waiting: newRoom(maxWaiting, maxWaiting), memory: newRoom(maxMemory, maxMemory/2),
+	}
+	a.running, a.stop = context.WithCancelCause(context.Background())
+	a.clients = openClients(a.running, host, web.Address)
+	var patterns []string
+	for i := range routes {
+		// The key of a map is the rest of the path, so curl need not encode its slashes.
+		route, pattern := &routes[i], strings.Replace(routes[i].pattern, "{key}", "{key...}", 1)
+		a.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { a.serve(route, w, r) })
+		patterns = append(patterns, pattern)
+	}
+	httpjson.RefuseOthers(a.mux, patterns, "docs/http.md lists the paths, such as /v1/endpoints/default/messages")
+	return a
+}
+
+// Values of headers that every answer has. Nothing changes them.
+var noStore, noSniffing = []string{"no-store"}, []string{"nosniff"}
+
+// ServeHTTP implements [http.Handler].
+func (a *api) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	h := w.Header()
+	h["Cache-Control"], h["X-Content-Type-Options"] = noStore, noSniffing
+	err := a.web.CheckHost(r)
+	if err == nil {
+		err = a.checkOrigin(h, r)
+	}
+	switch given := r.URL.EscapedPath(); {
+	case err != nil:
+		httpjson.WriteFailure(w, httpjson.Describe(err))
+	case path.Clean(given) != given: // the mux would redirect the request to another name
+		httpjson.WriteFailure(w, httpjson.Invalid("the path %.200q has an empty part, . or ..; give each name, percent-encode it, and put _ before . and ..", given))
+	case r.Method == http.MethodOptions && h.Get("Access-Control-Allow-Origin") != "":
+		h.Set("Access-Control-Allow-Methods", "GET, POST, PUT, DELETE")
+		h.Set("Access-Control-Allow-Headers", "Accept, Authorization, Content-Type, Idempotency-Key, If-Match, If-None-Match, Last-Event-ID")
+		h.Set("Access-Control-Max-Age", "600")
+		w.WriteHeader(http.StatusNoContent)
+	default:
+		a.mux.ServeHTTP(w, r)
+	}
+}
+
+// checkOrigin refuses the request of a web page, unless the operator has listed its origin. Then it sets the headers of CORS.
+func (a *api) checkOrigin(answer http.Header, r *http.Request) error {
+	switch origin := r.Header.Get("Origin"); {
+	case slices.Contains(a.web.Origins, origin):
+		answer.Set("Access-Control-Allow-Origin", origin)
+		answer.Set("Access-Control-Expose-Headers", "ETag, Retry-After")
+		answer.Set("Vary", "Origin")
+	case httpjson.FromOtherOrigin(r):
+		return httpjson.Failuref("PERMISSION_DENIED", "a page of another origin, %.100q, sent this request; add that origin to --http-origins", origin)
+	}
+	return nil
+}
+
+// begin counts a request, unless the server stops. The caller then calls requests.Done.
+func (a *api) begin() error {
+	a.starting.RLock()
+	defer a.starting.RUnlock()
+	if err := a.host.Stopping(); err != nil {
+		return err
+	}
+	a.requests.Add(1)
+	return nil
+}
+
+// Stop implements [inproc.Gateway].
+func (a *api) Stop() {
+	a.starting.Lock()
+	a.stop(a.host.Stopping())
+	a.starting.Unlock()
+	ended := make(chan struct{})
+	go func() { // it ends at the latest when the server closes the connections
+		a.requests.Wait()
+		close(ended)
+	}()
+	select {
+	case <-ended:
+	case <-time.After(stopPatience):
+	}
+	a.clients.close()
+}

@@ -1,0 +1,242 @@
+package dataapi
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"runtime/debug"
+	"strings"
+	"time"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/httpjson"
+	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/realm"
+	"github.com/perdure/perdure/server/access"
+	"github.com/perdure/perdure/server/fault"
+)
+
+// call is one request.
+type call struct {
+	httpjson.Params
+	api      *api
+	route    *route
+	w        http.ResponseWriter
+	r        *http.Request
+	who      access.Principal
+	endpoint string        // of the path
+	client   *sharedClient // acts in the name of who; nil for an audited route
+	admin    *client.Admin // of an audited route
+
+	read   bool   // the body was read
+	raw    []byte // a body that is not JSON; nil if it is
+	held   int64  // of the API's memory
+	unsent func() // if it is set, finish calls it when the answer does not reach the caller
+}
+
+// A handler returns a value for json.Marshal, or one of these.
+type (
+	encoded  []byte   // the JSON of the answer
+	answered struct{} // the handler has sent the answer
+)
+
+func (a *api) serve(route *route, w http.ResponseWriter, r *http.Request) {
+	c := &call{api: a, route: route, w: w, r: r, endpoint: httpjson.PathName(r, "endpoint")}
+	if route.open {
+		c.finish(route.serve(r.Context(), c))
+		return
+	}
+	err := c.admit()
+	if err == nil {
+		err = a.begin()
+	}
+	if err != nil {
+		c.finish(nil, err)
+		return
+	}
+	defer a.requests.Done()
+	place, weight, what := a.working, int64(1), "in progress"
+	if route.waits > 0 {
+		place, weight, what = a.waiting, route.waits, "that wait"
+	}
+	if !place.take(r.Context(), c.who.Name, weight, 0) {
+		c.finish(nil, httpjson.Failuref("OVERLOADED", "the server has too many requests %s; try again soon, or ask another server", what))
+		return
+	}
+	defer c.leave(place, weight)
+	c.finish(c.run())
+}
+
+// leave gives back what a request has taken. The answer needs it until the caller has read it.
+func (c *call) leave(place *room, weight int64) {
+	if c.client != nil {
+		c.api.clients.put(c.client)
+	}
+	c.api.memory.give(c.who.Name, c.held)
+	place.give(c.who.Name, weight)
+}
+
+// admit decides from the headers whether the server reads the request.
+func (c *call) admit() (err error) {
+	host := c.api.host
+	if err := cmp.Or(host.Forming(), httpjson.CheckEncoding(c.r)); err != nil {
+		return err
+	}
+	if c.who, err = host.Identify(c.r, c.r.Header["Authorization"]); err == nil {
+		err = host.Admit(c.who)
+	}
+	if err != nil {
+		return c.refused(err)
+	}
+	if err := c.checkNames(); err != nil {
+		return err
+	}
+	for _, p := range c.route.needs {
+		if err := c.permit(p, c.endpoint); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *call) permit(p realm.Permission, endpoint string) error {
+	if err := c.api.host.Permit(c.who, p, endpoint); err != nil {
+		return c.refused(err)
+	}
+	return nil
+}
+
+// refused records a refusal in the audit log, with the address of the caller.
+func (c *call) refused(err error) error {
+	object := c.route.pattern
+	if message.ValidName(c.endpoint) == nil {
+		object = strings.Replace(object, "{endpoint}", c.endpoint, 1)
+	}
+	c.api.host.Record(c.who, "HTTP", object, err)
+	return err
+}
+
+// hold counts memory of the request, until its end. One request never counts more than a user may have.
+func (c *call) hold(n int64) error {
+	if n = min(n, c.api.memory.share-c.held); n <= 0 {
+		return nil
+	}
+	if !c.api.memory.take(c.r.Context(), c.who.Name, n, memoryPatience) {
+		return httpjson.Failuref("OVERLOADED", "the server holds too many large requests and answers; try again soon, or ask another server")
+	}
+	c.held += n
+	return nil
+}
+
+func (c *call) timeout() time.Duration {
+	return httpjson.ValueOr(c.Params, "timeout", httpjson.DefaultTimeout)
+}
+
+// bounded returns a context that ends a moment after the client has stopped to retry.
+func (c *call) bounded(ctx context.Context, wait time.Duration) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(ctx, wait+c.timeout()+httpjson.TimeoutGrace)
+}
+
+func (c *call) run() (_ any, err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			c.api.host.Logger().Error("panic while serving the data API", "where", c.route.pattern, "panic", p, "stack", string(debug.Stack()))
+			err = &httpjson.Failure{Reason: "INTERNAL", Message: "internal error; see the server's log", Outcome: httpjson.Unknown}
+		}
+	}()
+	if err := c.readParams(); err != nil {
+		return nil, err
+	}
+	if c.route.audited {
+		return c.runAudited()
+	}
+	if c.client, err = c.api.clients.get(c.who, c.timeout()); err != nil {
+		return nil, err
+	}
+	if c.route.waits == 0 {
+		ctx, cancel := c.bounded(c.r.Context(), 0)
+		defer cancel()
+		return c.route.serve(ctx, c)
+	}
+	// The guard ends the streams of a user who loses a permission or a password, but it does not know this caller's expiry.
+	ctx, cancel := context.WithCancelCause(c.r.Context())
+	defer cancel(nil)
+	defer c.api.host.OnExpiry(c.who, cancel)()
+	defer context.AfterFunc(c.api.running, func() { cancel(context.Cause(c.api.running)) })()
+	return c.route.serve(ctx, c)
+}
+
+// runAudited gives the request a client of its own, so that the audit log has the address of the caller.
+func (c *call) runAudited() (any, error) {
+	if err := c.hold(workBytes); err != nil {
+		return nil, err
+	}
+	own, err := c.api.clients.connect(c.who, c.timeout())
+	if err != nil {
+		return nil, err
+	}
+	defer closeNow(own)
+	ctx, cancel := c.bounded(c.r.Context(), 0)
+	defer cancel()
+	c.admin = own.Admin()
+	answer, err := c.route.serve(ctx, c)
+	return answer, httpjson.Doubtful(err) // package client repeats these changes like reads
+}
+
+// describe returns an error as the caller sees it.
+func (c *call) describe(err error) *httpjson.Failure {
+	if own, ok := err.(*httpjson.Failure); ok {
+		return own
+	}
+	f := httpjson.Describe(err)
+	switch stopping := c.api.host.Stopping(); {
+	case f.Outcome != httpjson.NotDone:
+	case stopping != nil && (f.Retryable || errors.Is(err, client.ErrClosed)):
+		return httpjson.Describe(stopping)
+	case errors.Is(err, client.ErrWindowFull):
+		f.Reason, f.Retryable = "OVERLOADED", true
+	case errors.Is(err, client.ErrPermissionDenied) && !c.route.audited: // the guard has recorded only the shared client
+		_ = c.refused(fault.Newf(perdurepb.Reason_REASON_PERMISSION_DENIED, "%s", f.Message))
+	case f.Reason == "INTERNAL" && c.r.Method != http.MethodGet:
+		f.Outcome = httpjson.Unknown
+	}
+	return f
+}
+
+// finish sends the answer.
+func (c *call) finish(answer any, err error) {
+	if _, sent := answer.(answered); sent {
+		return
+	}
+	var body []byte
+	if err == nil {
+		body, err = c.encode(answer)
+	}
+	if c.api.running.Err() != nil || !c.read && c.r.ContentLength != 0 && c.r.ProtoMajor == 1 {
+		c.w.Header().Set("Connection", "close") // otherwise net/http waits for the body before it answers
+	}
+	if err != nil {
+		httpjson.WriteFailure(c.w, c.describe(err))
+	} else if err = c.r.Context().Err(); err == nil || c.unsent == nil {
+		err = httpjson.Answer(c.w, http.StatusOK, body)
+	}
+	if err != nil && c.unsent != nil {
+		c.unsent()
+	}
+}
+
+func (c *call) encode(answer any) (body []byte, err error) {
+	switch a := answer.(type) {
+	case encoded:
+		return a, nil
+	case httpjson.Verbatim:
+		answer = a.Value
+	}
+	if body, err = json.Marshal(answer); err == nil && c.r.Method == http.MethodGet {
+		err = c.hold(int64(len(body)) - freeBytes - c.held)
+	}
+	return body, err
+}

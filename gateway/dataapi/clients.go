@@ -1,0 +1,169 @@
+package dataapi
+
+import (
+	"context"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/httpjson"
+	"github.com/perdure/perdure/server/access"
+	"github.com/perdure/perdure/server/inproc"
+)
+
+// clientName is the name under which operators see the clients of the API.
+const clientName = "http-data-api"
+
+// clients has the clients that requests share.
+type clients struct {
+	host    *inproc.Host
+	address string          // of the listener; it stands for the addresses of the callers
+	running context.Context // ends when the server stops
+	closing sync.WaitGroup  // of clients, and the goroutine that looks for unused ones
+
+	mu struct {
+		sync.Mutex
+		open map[clientKey]*sharedClient // nil after close
+	}
+}
+
+type clientKey struct {
+	login access.Login
+	retry time.Duration
+}
+
+// sharedClient is the client of all requests with one clientKey.
+type sharedClient struct {
+	*client.Client               // nil if err is not
+	err            error         // of Connect
+	ready          chan struct{} // closed when both are set
+	maps           openMaps
+
+	// The lock of clients guards these.
+	requests int
+	used     bool // since the last sweep
+}
+
+func openClients(running context.Context, host *inproc.Host, address string) *clients {
+	p := &clients{host: host, address: address, running: running}
+	p.mu.open = map[clientKey]*sharedClient{}
+	p.closing.Go(func() {
+		for tick := time.Tick(clientIdle); ; {
+			select {
+			case <-tick:
+				p.sweep()
+			case <-running.Done():
+				return
+			}
+		}
+	})
+	return p
+}
+
+// connect opens a client in the name of a user. It reaches other servers only through this one.
+func (p *clients) connect(who access.Principal, retry time.Duration) (*client.Client, error) {
+	return client.Connect(p.running, p.host.Address(), client.WithName(clientName), client.WithRetry(retry), client.WithProxy(client.ProxyAlways),
+		client.WithDialer(func(context.Context, string) (net.Conn, error) { return p.host.Dial(who), nil }))
+}
+
+// get returns the client for a request. The caller passes it to put afterwards.
+func (p *clients) get(who access.Principal, timeout time.Duration) (*sharedClient, error) {
+	key := clientKey{who.Login(), retryDurations[0]}
+	for _, d := range retryDurations {
+		if d <= timeout {
+			key.retry = d
+		}
+	}
+	s, first, err := p.find(key)
+	if err != nil {
+		return nil, err
+	}
+	if first {
+		if s.Client, s.err = p.connect(who.Shared(p.address), key.retry); s.err != nil {
+			p.mu.Lock()
+			delete(p.mu.open, key)
+			p.mu.Unlock()
+		}
+		close(s.ready)
+	}
+	if <-s.ready; s.err != nil {
+		return nil, s.err
+	}
+	return s, nil
+}
+
+// find counts a request of a client. first says that the caller must connect it.
+func (p *clients) find(key clientKey) (s *sharedClient, first bool, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.mu.open == nil {
+		return nil, false, client.ErrClosed
+	}
+	if s = p.mu.open[key]; s == nil {
+		if len(p.mu.open) >= maxClients && !p.evict() {
+			return nil, false, httpjson.Failuref("OVERLOADED", "the server has requests of %d logins in progress, which is the limit; try again soon, or ask another server", maxClients)
+		}
+		s, first = &sharedClient{ready: make(chan struct{})}, true
+		p.mu.open[key] = s
+	}
+	s.requests++
+	return s, first, nil
+}
+
+func (p *clients) put(s *sharedClient) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	s.requests, s.used = s.requests-1, true
+}
+
+// evict closes a client without requests, and reports whether there was one. The lock is held.
+func (p *clients) evict() bool {
+	for key, s := range p.mu.open {
+		if s.requests == 0 {
+			p.drop(key, s)
+			return true
+		}
+	}
+	return false
+}
+
+// sweep closes the clients that had no request since the last sweep.
+func (p *clients) sweep() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for key, s := range p.mu.open {
+		if s.requests == 0 && !s.used {
+			p.drop(key, s)
+		}
+		s.used = false
+	}
+}
+
+// drop begins to close a client. The lock is held.
+func (p *clients) drop(key clientKey, s *sharedClient) {
+	delete(p.mu.open, key)
+	p.closing.Go(func() {
+		if <-s.ready; s.err == nil {
+			closeNow(s.Client)
+		}
+	})
+}
+
+// close closes all clients, which ends their calls. running has ended.
+func (p *clients) close() {
+	p.mu.Lock()
+	for key, s := range p.mu.open {
+		p.drop(key, s)
+	}
+	p.mu.open = nil
+	p.mu.Unlock()
+	p.closing.Wait()
+}
+
+// closeNow gives the calls of a client only the second that Close always gives them.
+func closeNow(c *client.Client) {
+	ended, cancel := context.WithCancel(context.Background())
+	cancel()
+	_ = c.Close(ended) // each request has its own outcome
+}

@@ -1,0 +1,131 @@
+package dataapi
+
+import (
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/perdure/perdure/client"
+)
+
+func manual() string {
+	return strings.NewReplacer("\r\n", "\n").Replace(string(must(os.ReadFile("../../docs/http.md"))))
+}
+
+func TestEveryRouteIsDocumented(t *testing.T) {
+	rows := map[string][]string{}
+	for _, m := range regexp.MustCompile("(?m)^\\| `([A-Z]+ [E/][^`]*)` \\|([^|]*)\\|([^|]*)\\|").FindAllStringSubmatch(manual(), -1) {
+		rows[strings.Replace(m[1], " E/", " "+endpointPath+"/", 1)] = m[2:]
+	}
+	for _, route := range routes {
+		row := rows[route.pattern]
+		if delete(rows, route.pattern); row == nil {
+			t.Errorf("docs/http.md has no row for %s", route.pattern)
+			continue
+		}
+		for _, p := range route.needs {
+			if !strings.Contains(row[0], "`"+p.String()+"`") {
+				t.Errorf("docs/http.md: %s needs %v", route.pattern, p)
+			}
+		}
+		for name := range strings.FieldsSeq(route.params + " " + route.headers) {
+			name, required := strings.CutSuffix(name, "!")
+			if !strings.Contains(row[1], "`"+name+"`") || required != strings.Contains(row[1], "**`"+name+"`**") {
+				t.Errorf("docs/http.md: %s takes %s; required: %v", route.pattern, name, required)
+			}
+		}
+	}
+	for pattern := range rows {
+		t.Errorf("docs/http.md has %s, and the API does not", pattern)
+	}
+}
+
+// devRealm is the realm of perdure dev, with the endpoint that the page adds.
+const devRealm = `realm: dev
+clusters:
+  - name: main
+    services: [{name: main-1, server: s1}]
+    stores: [{name: default}, {name: cinema}]
+endpoints:
+  - {name: default, store: default, templates: [ftl.standard.template, ftl.shared.template]}
+  - {name: cinema, store: cinema, templates: [ftl.map.template]}
+`
+
+// The test reads the options of curl itself. If the machine has curl, it also runs that. In the printed answers,
+// ... stands for any text, and RECEIPT and VERSION for texts that later commands use.
+func TestCurlExamples(t *testing.T) {
+	t.Parallel()
+	programs := map[string]func(visitor, []string) string{"without curl": likeCurl}
+	if curl, err := exec.LookPath("curl"); err == nil {
+		programs["curl"] = func(v visitor, args []string) string {
+			out, err := exec.CommandContext(v.ctx, curl, append([]string{"-q", "-sS", "--noproxy", "*"}, args...)...).CombinedOutput()
+			if err != nil {
+				v.t.Errorf("curl %q: %v", args, err)
+			}
+			return string(out)
+		}
+	}
+	page := strings.ReplaceAll(manual(), "\\\n", "")
+	examples := regexp.MustCompile(`(?m)^\$ curl (.*)\n(.*)`).FindAllStringSubmatch(page, -1)
+	if len(examples) < 3 || len(examples) != strings.Count(page, "\n$ ") {
+		t.Fatalf("%d examples", len(examples))
+	}
+	for name, run := range programs {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			n := start(t, 1, nil)[0]
+			n.apply(devRealm)
+			must(n.connect().Admin().EnsureDurable(t.Context(), "default", "work", client.Shared()))
+			v := n.visit(nil)
+			known := map[string]string{"http://127.0.0.1:7403": v.origin}
+			for _, e := range examples {
+				args := regexp.MustCompile(`'[^']*'|\S+`).FindAllString(e[1], -1)
+				for i := range args {
+					args[i] = strings.Trim(args[i], "'")
+					for name, value := range known {
+						args[i] = strings.ReplaceAll(args[i], name, value)
+					}
+				}
+				want := regexp.MustCompile("^" + strings.NewReplacer(`\.\.\.`, ".*", "RECEIPT", `(?P<RECEIPT>[\w-]+)`, "VERSION", `(?P<VERSION>[\w@]+)`).Replace(regexp.QuoteMeta(e[2])) + "\n$")
+				got := run(v, args)
+				found := want.FindStringSubmatch(got)
+				if found == nil {
+					t.Fatalf("curl %s\nprints %s\nnot    %s", e[1], got, e[2])
+				}
+				for i, name := range want.SubexpNames()[1:] {
+					known[name] = found[i+1]
+				}
+			}
+		})
+	}
+}
+
+// likeCurl sends the request that curl sends for the options of the examples.
+func likeCurl(v visitor, args []string) string {
+	method, path, body := "", "", any(nil)
+	for ; len(args) > 0; args = args[1:] {
+		switch option := args[0]; option {
+		case "-X":
+			method, args = args[1], args[1:]
+		case "-H":
+			name, value, _ := strings.Cut(args[1], ": ")
+			v, args = v.with(name, value), args[1:]
+		case "-d":
+			body, args = args[1], args[1:]
+		default:
+			var ours bool
+			if path, ours = strings.CutPrefix(option, v.origin); !ours {
+				v.t.Fatalf("the test does not know the argument %s", option)
+			}
+		}
+	}
+	if body != nil && v.header.Get("Content-Type") == "" {
+		v = v.with("Content-Type", formType)
+	}
+	if method == "" {
+		method = map[bool]string{true: "GET", false: "POST"}[body == nil]
+	}
+	return v.ask(method+" "+path, body).text
+}

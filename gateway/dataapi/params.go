@@ -1,0 +1,258 @@
+package dataapi
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"mime"
+	"time"
+	"unicode/utf8"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/httpjson"
+	"github.com/perdure/perdure/message"
+)
+
+const (
+	jsonType  = "application/json"
+	bytesType = "application/octet-stream"
+	formType  = "application/x-www-form-urlencoded"
+)
+
+// name returns a name of the path. checkNames has checked it.
+func (c *call) name(of string) string { return httpjson.PathName(c.r, of) }
+
+func (c *call) checkNames() error {
+	for _, of := range [...]string{"endpoint", "durable", "map"} {
+		if c.r.PathValue(of) == "" {
+			continue
+		}
+		if err := message.ValidName(c.name(of)); err != nil {
+			return httpjson.Failuref("INVALID_NAME", "the name of the %s: %.400s", of, httpjson.Plain(err))
+		}
+	}
+	if key := c.name("key"); c.r.PathValue("key") != "" && (key == "" || len(key) > message.MaxNameLen || !utf8.ValidString(key)) {
+		return httpjson.Invalid("the key %.40q has %d bytes; give 1 to %d bytes of UTF-8", key, len(key), message.MaxNameLen)
+	}
+	return nil
+}
+
+// readParams reads the body and the query.
+func (c *call) readParams() error {
+	given, err := c.readBody()
+	if err != nil {
+		return err
+	}
+	if query := c.r.URL.RawQuery; query != "" {
+		if err := given.AddQuery(query); err != nil {
+			return err
+		}
+	}
+	names := c.route.params
+	if c.raw != nil {
+		names = c.route.raw
+	}
+	c.Params, err = given.Parse(c.route.pattern, names+" timeout", kinds)
+	return err
+}
+
+// readBody returns the members of the body, or sets c.raw.
+func (c *call) readBody() (_ httpjson.Given, err error) {
+	header := c.r.Header.Get("Content-Type")
+	kind := header
+	if kind != jsonType && kind != "" {
+		kind, _, _ = mime.ParseMediaType(header) // empty if it cannot be read
+	}
+	// curl calls every body a form. A browser sends a form to other origins without asking them, but it names itself.
+	likeCurl := (kind == formType || header == "") && c.r.Header["Origin"] == nil && c.r.Header["Sec-Fetch-Site"] == nil
+	switch {
+	case kind == bytesType && c.route.raw != "":
+		c.raw, err = c.readAll(c.api.host.LargestMessage(c.endpoint))
+		return httpjson.Given{}, err
+	case c.r.ContentLength == 0:
+		return httpjson.Given{}, nil
+	case kind != jsonType && !likeCurl:
+		return nil, c.orBytes(httpjson.WrongType(header))
+	}
+	most := int64(maxBody)
+	if c.route.large && (c.r.ContentLength > most || c.r.ContentLength < 0) {
+		most = max(most, c.api.host.LargestMessage(c.endpoint)/3*4+aroundMessage)
+	}
+	body, err := c.readAll(most)
+	if err != nil {
+		return nil, err
+	}
+	if body, err = httpjson.AsText(body); err != nil {
+		return nil, c.orBytes(err)
+	}
+	given, err := httpjson.ParseBody(body)
+	if err != nil {
+		return nil, c.orBytes(err)
+	}
+	return given, nil
+}
+
+// orBytes adds to the refusal of a body how the route takes bytes, if it does.
+func (c *call) orBytes(err error) error {
+	f := httpjson.Describe(err)
+	if c.route.raw != "" {
+		f.Message += "; to store the bytes as they are, send Content-Type: " + bytesType
+	}
+	return f
+}
+
+// readAll returns a body of at most so many bytes, and counts its memory.
+func (c *call) readAll(most int64) ([]byte, error) {
+	r := c.r
+	if r.ContentLength < 0 {
+		r = r.WithContext(r.Context()) // net/http must still see its own body
+		r.Body = &countedBody{ReadCloser: r.Body, c: c}
+	} else if r.ContentLength <= most {
+		if err := c.hold(r.ContentLength - freeBytes); err != nil {
+			return nil, err
+		}
+	}
+	body, err := httpjson.ReadBody(c.w, r, most)
+	c.read = err == nil
+	return body, err
+}
+
+// countedBody is a body of unknown length.
+type countedBody struct {
+	io.ReadCloser
+	c    *call
+	read int64
+}
+
+func (b *countedBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	b.read += int64(n)
+	if full := b.c.hold(b.read - freeBytes - b.c.held); full != nil {
+		return n, full
+	}
+	return n, err
+}
+
+var (
+	messageList = httpjson.List[*message.Message](httpjson.ParseMessage)
+	receiptList = optional[client.LeaseReceipt](parseReceipt)
+)
+
+// kinds has all parameters that are not texts.
+var kinds = map[string]httpjson.Kind{
+	"timeout": httpjson.Duration(httpjson.MaxTimeout), "fields": httpjson.OneOf("json", "text"), "stale": httpjson.Duration(math.MaxInt64),
+
+	"messages": messageList, "message": httpjson.ParseMessage, "delay": httpjson.Duration(maxDelay), "if_last": parseLast, "ttl": parseTTL,
+	"publish": optional[post](parsePost), "expect_last": optional[expectation](parseExpectation),
+
+	"kind": httpjson.OneOf("standard", "shared", "last-value", "map"), "matcher": httpjson.ParseMatcher,
+
+	"max": httpjson.Number(1, httpjson.MaxLimit), "wait": httpjson.Duration(maxWait), "lease": parseLease, "receipt": parseReceipt,
+	"ack": receiptList, "nack": receiptList, "release": receiptList, "extend": receiptList, "reject": receiptList,
+
+	"body": parseValue, "body_base64": parseBase64, "from": parseFrom,
+
+	"limit": httpjson.Number(1, httpjson.MaxLimit), "max_body": httpjson.Number(0, httpjson.MaxShown), "free": httpjson.ParseFlag,
+	"newest_first": httpjson.ParseFlag, "from_id": httpjson.ParseID, "until_id": httpjson.ParseID, "from_time": httpjson.ParseTime,
+}
+
+// optional returns the kind of a list that may be empty.
+func optional[T any](each httpjson.Kind) httpjson.Kind {
+	list := httpjson.List[T](each)
+	return func(raw json.RawMessage) (any, error) {
+		if raw[0] == '[' && len(bytes.TrimSpace(raw[1:len(raw)-1])) == 0 {
+			return []T{}, nil
+		}
+		return list(raw)
+	}
+}
+
+func parseReceipt(raw json.RawMessage) (any, error) {
+	var r client.LeaseReceipt
+	if raw[0] != '"' || r.UnmarshalText(raw[1:len(raw)-1]) != nil {
+		return nil, fmt.Errorf("%.40s is not a receipt; give the receipt of a received message, unchanged", raw)
+	}
+	return r, nil
+}
+
+// parseLast returns the id of a store's newest message, which is 0 before the first one.
+func parseLast(raw json.RawMessage) (any, error) {
+	if httpjson.Literal(raw) == "0" {
+		return message.ID(0), nil
+	}
+	return httpjson.ParseID(raw)
+}
+
+func parseTTL(raw json.RawMessage) (any, error) {
+	ttl, problem := message.ParseTTL(httpjson.Literal(raw))
+	if problem != "" {
+		return nil, errors.New(problem)
+	}
+	return ttl, nil
+}
+
+func parseLease(raw json.RawMessage) (any, error) {
+	d, err := httpjson.Duration(client.MaxLease)(raw)
+	if err == nil && d.(time.Duration) < minLease {
+		return nil, fmt.Errorf("%v is shorter than the shortest lease, %v", d, minLease)
+	}
+	return d, err
+}
+
+// parseValue returns the content of a string, and the JSON of every other value, as bytes.
+func parseValue(raw json.RawMessage) (any, error) { return []byte(httpjson.Literal(raw)), nil }
+
+func parseBase64(raw json.RawMessage) (any, error) {
+	value, err := base64.StdEncoding.DecodeString(httpjson.Literal(raw))
+	if err != nil || raw[0] != '"' {
+		return nil, errors.New("it must be a string in standard Base64, with padding")
+	}
+	return value, nil
+}
+
+// parseFrom returns a text: a key, or where a durable begins. An id may be a number.
+func parseFrom(raw json.RawMessage) (any, error) { return httpjson.Literal(raw), nil }
+
+// post is an entry of the parameter publish.
+type post struct {
+	endpoint string
+	messages []*message.Message
+}
+
+// expectation is an entry of the parameter expect_last.
+type expectation struct {
+	endpoint string
+	id       message.ID
+}
+
+// entryKinds are the kinds in the entries of a transaction.
+var entryKinds = map[string]httpjson.Kind{"messages": messageList, "id": parseLast}
+
+func parseEntry(raw json.RawMessage, names string) (httpjson.Params, error) {
+	given, err := httpjson.Members(raw)
+	if err != nil {
+		return nil, fmt.Errorf("it is not a JSON object: %w", err)
+	}
+	p, err := given.Parse("it", names, entryKinds)
+	if err != nil {
+		return nil, err
+	}
+	if err := message.ValidName(p.Text("endpoint")); err != nil {
+		return nil, fmt.Errorf("the name of the endpoint: %.400s", httpjson.Plain(err))
+	}
+	return p, nil
+}
+
+func parsePost(raw json.RawMessage) (any, error) {
+	p, err := parseEntry(raw, "endpoint! messages!")
+	return post{p.Text("endpoint"), httpjson.Value[[]*message.Message](p, "messages")}, err
+}
+
+func parseExpectation(raw json.RawMessage) (any, error) {
+	p, err := parseEntry(raw, "endpoint! id!")
+	return expectation{p.Text("endpoint"), p.ID("id")}, err
+}

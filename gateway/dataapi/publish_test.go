@@ -1,0 +1,62 @@
+package dataapi
+
+import (
+	"io"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestPublishOnceAndIfLast(t *testing.T) {
+	t.Parallel()
+	_, v := single(t)
+	const publish = "POST " + orders + "/messages"
+	once := v.with("Idempotency-Key", "order 1")
+	once.do(publish+"?if_last=0&delay=1h", bodies("a", "b")).has("ids", `["1","2"]`, "duplicate", "false")
+	once.do(publish+"?if_last=0&delay=1h", bodies("a", "b")).has("ids", `["1","2"]`, "duplicate", "true")
+	once.ask(publish, bodies("other")).refused(409, "CONFLICT", "key")
+	v.ask(publish+"?if_last=1", bodies("c")).refused(409, "CONFLICT", "")
+	v.do(publish+"?if_last=2", io.MultiReader(strings.NewReader(`{"messages":[{"body":"of unknown length"}]}`))).has("ids", `["3"]`)
+	if m := v.take(1)[0]; m.ID != "3" {
+		t.Errorf("message %s came before its delay", m.ID)
+	}
+	if at := must(time.Parse(time.RFC3339, v.do("GET "+orders+"/messages", nil).textAt("messages.0.deliver_at"))); at.Year() < 2020 {
+		t.Errorf("the delayed message is due at %v", at)
+	}
+}
+
+func TestTransaction(t *testing.T) {
+	t.Parallel()
+	_, v := single(t)
+	v.do("POST "+orders+"/messages", bodies("soup"))
+	tx := object{
+		"ack":         []string{v.take(1)[0].Receipt},
+		"publish":     []object{{"endpoint": "bills", "messages": []object{{}, {}}}, {"endpoint": "orders", "messages": []object{{"body": "dessert"}}}},
+		"expect_last": []object{{"endpoint": "bills", "id": 7}},
+	}
+	const commit = "POST /v1/transactions"
+	v.ask(commit, tx).refused(409, "CONFLICT", "")
+	tx["expect_last"] = []object{{"endpoint": "bills", "id": "0"}}
+	once := v.with("Idempotency-Key", "tx 1")
+	once.do(commit, tx).has("ids", `["1","2","2"]`, "duplicate", "false")
+	once.do(commit, tx).has("ids", `["1","2","2"]`, "duplicate", "true")
+	delete(tx, "expect_last")
+	v.ask(commit, tx).refused(409, "CONFLICT", "") // the message is acknowledged
+	v.do(commit, object{"ack": []string{v.take(1)[0].Receipt}}).has("ids", "[]")
+}
+
+// A suspended cluster stores nothing, and the answer says so.
+func TestTimeoutOfASuspendedCluster(t *testing.T) {
+	t.Parallel()
+	n, v := single(t)
+	admin := n.connect().Admin()
+	v.do("POST "+orders+"/messages?timeout=1m", bodies("before"))
+	must(admin.SuspendCluster(t.Context(), "main"))
+	if r := v.ask("POST "+orders+"/messages?timeout=1s", bodies("meanwhile")); r.status != 503 {
+		t.Fatalf("%d %s", r.status, r.text)
+	}
+	if err := admin.ResumeCluster(t.Context(), "main"); err != nil {
+		t.Fatal(err)
+	}
+	v.do("POST "+orders+"/messages", bodies("after")).has("ids", `["2"]`)
+}

@@ -1,0 +1,223 @@
+package dataapi
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/httpjson"
+	"github.com/perdure/perdure/message"
+)
+
+// received describes the answer of a receive. For speed, receive writes that JSON itself.
+type received struct {
+	Messages []leased `json:"messages"`
+	LeaseMS  int64    `json:"lease_ms"`
+	Ack      []string `json:"ack,omitzero"`
+}
+
+// leased is a message of a receive.
+type leased struct {
+	ID               string    `json:"id"`
+	Stamp            time.Time `json:"stamp"`
+	Receipt          string    `json:"receipt"`
+	DeliveryCount    int       `json:"delivery_count"`
+	FailedDeliveries int       `json:"failed_deliveries"`
+	Request          bool      `json:"request,omitempty"`
+	httpjson.Message
+}
+
+func receive(ctx context.Context, c *call) (any, error) {
+	o := client.TakeOptions{
+		Max: httpjson.ValueOr(c.Params, "max", 1), MaxBytes: takeBytes,
+		Wait: httpjson.ValueOr(c.Params, "wait", defaultWait), Lease: httpjson.Value[time.Duration](c.Params, "lease"),
+	}
+	acks, err := c.settlements(nil, "ack", client.Ack)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := c.bounded(ctx, o.Wait)
+	defer cancel()
+	results, taken, err := c.client.SettleAndTake(ctx, c.endpoint, c.name("durable"), acks, o)
+	if err == nil {
+		var answer encoded
+		if answer, err = c.encodeReceived(taken, results); err == nil {
+			return answer, nil
+		}
+	}
+	return nil, c.receiveFailed(err, len(results) > 0)
+}
+
+// receiveFailed returns the failure of a receive. Its acknowledgements change the outcome but not the status, because
+// the caller may always repeat them.
+func (c *call) receiveFailed(err error, acknowledged bool) error {
+	f, outcome := c.describe(err), httpjson.Partial
+	if stopping := c.api.host.Stopping(); stopping != nil && f.Outcome == httpjson.Unknown {
+		f, outcome = httpjson.Describe(stopping), httpjson.Unknown
+	} else if !acknowledged {
+		return f
+	}
+	f.WithStatus(f.Status()).Outcome = outcome
+	return f
+}
+
+// encodeReceived returns the answer with taken messages. Those that do not fit go back to the durable.
+func (c *call) encodeReceived(taken []client.Taken, acks []error) (encoded, error) {
+	sent, lease := taken, time.Duration(0)
+	c.unsent = func() { c.release(sent) }
+	out, asText := append(make([]byte, 0, 512), `{"messages":[`...), c.Text("fields") == "text"
+	for i, t := range taken {
+		m, err := t.Message()
+		if err != nil { // its lease ends, and that counts as a failed delivery
+			c.api.host.Logger().Warn("a message cannot be read", "endpoint", c.endpoint, "id", t.ID(), "err", err)
+			continue
+		}
+		before := len(out)
+		if lease != 0 {
+			out = append(out, ',')
+		}
+		if out, err = c.appendLeased(out, t, &m, asText); err != nil {
+			return nil, err
+		}
+		if lease == 0 { // the others are probably as large as the first
+			out = slices.Grow(out, min((len(taken)-1)*(len(out)-before+8), httpjson.MaxPage)+5*len(acks)+64)
+		} else if len(out) > httpjson.MaxPage {
+			out, sent = out[:before], taken[:i]
+			c.release(taken[i:])
+			break
+		}
+		lease = t.Lease()
+	}
+	out = strconv.AppendInt(append(out, `],"lease_ms":`...), lease.Milliseconds(), 10)
+	if c.Has("ack") {
+		out = append(out, `,"ack":[`...)
+		for i, err := range acks {
+			if i > 0 {
+				out = append(out, ',')
+			}
+			out = append(append(append(out, '"'), resultOf(err)...), '"')
+		}
+		out = append(out, ']')
+	}
+	return append(out, '}'), c.hold(int64(len(out)) - freeBytes)
+}
+
+// appendLeased appends the JSON of a [leased].
+func (c *call) appendLeased(out []byte, t client.Taken, m *message.Message, asText bool) ([]byte, error) {
+	receipt := t.Receipt()
+	out = strconv.AppendUint(append(out, `{"id":"`...), uint64(t.ID()), 10)
+	out = t.Stamp().UTC().AppendFormat(append(out, `","stamp":"`...), time.RFC3339Nano)
+	out, err := receipt.AppendText(append(out, `","receipt":"`...))
+	out = strconv.AppendInt(append(out, `","delivery_count":`...), int64(t.DeliveryCount()), 10)
+	out = strconv.AppendInt(append(out, `,"failed_deliveries":`...), int64(t.FailedDeliveries()), 10)
+	if receipt.IsRequest() {
+		out = append(out, `,"request":true`...)
+	}
+	if out = append(out, ','); !asText {
+		return append(m.AppendMembers(out), '}'), err
+	}
+	whole, unfit := json.Marshal(c.Whole(m))
+	if unfit != nil {
+		return nil, unfit
+	}
+	return append(out, whole[1:]...), err
+}
+
+// release gives messages back that the caller does not get, without a failed delivery.
+func (c *call) release(taken []client.Taken) {
+	list := make([]client.Settlement, len(taken))
+	for i, t := range taken {
+		list[i] = client.Release(t.Receipt())
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.r.Context()), releasePatience)
+	defer cancel()
+	_, _ = c.client.Settle(ctx, c.endpoint, c.name("durable"), list...) // otherwise their lease ends by itself
+}
+
+func (c *call) receipts(verb string) []client.LeaseReceipt {
+	return httpjson.Value[[]client.LeaseReceipt](c.Params, verb)
+}
+
+// settlements appends a settlement for each receipt of a parameter.
+func (c *call) settlements(list []client.Settlement, verb string, how func(client.LeaseReceipt) client.Settlement) ([]client.Settlement, error) {
+	receipts, durable := c.receipts(verb), c.name("durable")
+	list = slices.Grow(list, len(receipts))
+	for i, r := range receipts {
+		if r.Durable != durable {
+			return nil, httpjson.Invalid("parameter %s: entry %d is a receipt of durable %q; settle it there", verb, i+1, r.Durable)
+		}
+		list = append(list, how(r))
+	}
+	return list, nil
+}
+
+// resultOf returns the result of one settlement.
+func resultOf(err error) string {
+	if err == nil {
+		return "OK"
+	}
+	refusal, _ := errors.AsType[*client.Error](err)
+	return cmp.Or(refusal, &client.Error{Reason: "FAILED"}).Reason
+}
+
+type settled struct {
+	Ack     []string `json:"ack,omitzero"`
+	Nack    []string `json:"nack,omitzero"`
+	Release []string `json:"release,omitzero"`
+	Extend  []string `json:"extend,omitzero"`
+	Reject  []string `json:"reject,omitzero"`
+	Failed  int      `json:"failed"`
+}
+
+func settle(ctx context.Context, c *call) (_ any, err error) {
+	delay, lease, reason := httpjson.Value[time.Duration](c.Params, "delay"), httpjson.Value[time.Duration](c.Params, "lease"), c.Text("reason")
+	var answer settled
+	verbs := [...]struct {
+		name    string
+		how     func(client.LeaseReceipt) client.Settlement
+		results *[]string
+	}{
+		{"ack", client.Ack, &answer.Ack},
+		{"nack", func(r client.LeaseReceipt) client.Settlement { return client.Nack(r, delay, reason) }, &answer.Nack},
+		{"release", client.Release, &answer.Release},
+		{"extend", func(r client.LeaseReceipt) client.Settlement { return client.Extend(r, lease) }, &answer.Extend},
+		{"reject", func(r client.LeaseReceipt) client.Settlement { return client.Reject(r, reason) }, &answer.Reject},
+	}
+	var list []client.Settlement
+	seen := make(map[client.LeaseReceipt]bool, len(c.receipts("ack")))
+	for _, v := range verbs {
+		if list, err = c.settlements(list, v.name, v.how); err != nil {
+			return nil, err
+		}
+		for i, r := range c.receipts(v.name) {
+			if seen[r] {
+				return nil, httpjson.Invalid("parameter %s: the receipt in entry %d is given twice; settle each message in one way", v.name, i+1)
+			}
+			seen[r] = true
+		}
+	}
+	if len(list) == 0 || len(list) > httpjson.MaxLimit {
+		return nil, httpjson.Invalid("the request has %d receipts; give 1 to %d in ack, nack, release, extend or reject", len(list), httpjson.MaxLimit)
+	}
+	results, err := c.client.Settle(ctx, c.endpoint, c.name("durable"), list...)
+	if err != nil {
+		return nil, err
+	}
+	for _, v := range verbs {
+		if c.Has(v.name) {
+			*v.results = make([]string, len(c.receipts(v.name)))
+		}
+		for i := range *v.results {
+			if (*v.results)[i] = resultOf(results[0]); results[0] != nil {
+				answer.Failed++
+			}
+			results = results[1:]
+		}
+	}
+	return answer, nil
+}

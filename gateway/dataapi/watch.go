@@ -1,0 +1,140 @@
+package dataapi
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/httpjson"
+	"github.com/perdure/perdure/internal/usertext"
+)
+
+// deleted is the data of the event delete.
+type deleted struct {
+	Key string `json:"key"`
+	written
+}
+
+// resetEvent has an empty id, so that a caller does not resume from the copy that it forgets.
+const resetEvent = "event: reset\nid:\ndata: {}\n\n"
+
+// events is the answer of a watch, in server-sent events.
+type events struct {
+	*call
+	end     context.CancelCauseFunc
+	ready   bool       // the caller has all present values, so it can resume after each event
+	writing sync.Mutex // comments come from another goroutine
+}
+
+func watch(ctx context.Context, c *call) (any, error) {
+	s := &events{call: c}
+	options := []client.WatchOption{client.WithPrefix(c.Text("prefix")), client.WithNewSnapshots()}
+	// A browser keeps the URL when it reconnects, so the header is newer.
+	if after := cmp.Or(c.r.Header.Get("Last-Event-ID"), c.Text("after")); after != "" {
+		v, err := client.ParseVersion(after)
+		if err != nil {
+			return nil, httpjson.Invalid("%.60q is not the id of an event; give one such as 17@5d41402abc4b2a76, or none for all present values", after)
+		}
+		if s.ready = v.Revision != 0; s.ready {
+			options = append(options, client.AfterVersion(v))
+		}
+	}
+	opening, cancel := c.bounded(ctx, 0)
+	m, _, err := c.confirmMap(opening)
+	if cancel(); err != nil {
+		return nil, err
+	}
+	c.w.Header().Set("Content-Type", "text/event-stream")
+	c.w.Header().Set("X-Accel-Buffering", "no") // for nginx
+	if c.r.Method == http.MethodHead {
+		return answered{}, nil
+	}
+	var commenting sync.WaitGroup
+	defer commenting.Wait()
+	ctx, s.end = context.WithCancelCause(ctx)
+	defer s.end(nil)
+	if s.ready {
+		s.send([]byte(":\n\n"), true)
+	} else {
+		s.send([]byte(resetEvent), true)
+	}
+	commenting.Go(func() { s.comment(ctx) })
+	for d, err := range m.Watch(ctx, options...) {
+		if err == nil {
+			err = s.pass(d)
+		}
+		if err != nil {
+			s.send(event("error", "", c.describe(cmp.Or(context.Cause(ctx), err)).Encode()), true)
+			break
+		}
+	}
+	return answered{}, nil
+}
+
+// comment sends comments until ctx ends.
+func (s *events) comment(ctx context.Context) {
+	for tick := time.Tick(commentEvery); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick:
+		}
+		s.send([]byte(":\n\n"), true)
+		if err := s.api.host.Still(s.who); err != nil { // a certificate may have expired before the realm was secured
+			s.end(err)
+		}
+	}
+}
+
+// pass sends the event of a delivery.
+func (s *events) pass(d client.Delivery) (err error) {
+	if d.NewSnapshot() {
+		s.ready = false
+		s.send([]byte(resetEvent), true)
+	}
+	name, id, data := "put", "", any(nil)
+	switch {
+	case d.EndOfSnapshot():
+		name, data, s.ready = "ready", done{}, true
+	case d.Deleted():
+		name, data = "delete", deleted{d.Key(), writtenAt(d.Version())}
+	default:
+		if data, err = s.entry(d.Key(), d.Version(), d.Stamp(), d.Message); err != nil {
+			return err
+		}
+	}
+	if v := d.Version(); s.ready && v.Revision != 0 {
+		id = v.String()
+	}
+	text, err := json.Marshal(data)
+	if err == nil {
+		err = s.hold(int64(len(text)) - freeBytes)
+	}
+	if err != nil {
+		return err
+	}
+	s.send(event(name, id, text), s.ready)
+	s.api.memory.give(s.who.Name, s.held)
+	s.held = 0
+	return nil
+}
+
+func event(name, id string, data []byte) []byte {
+	if id != "" {
+		name += "\nid: " + id
+	}
+	return append(append([]byte("event: "+name+"\ndata: "), usertext.Harmless(data)...), "\n\n"...)
+}
+
+// send sends text. If that fails, it ends the watch.
+func (s *events) send(text []byte, flush bool) {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	if err := s.write(text, flush); err != nil {
+		s.end(err)
+	}
+}

@@ -1,0 +1,156 @@
+package inproc
+
+import (
+	"cmp"
+	"log/slog"
+	"net"
+	"net/http"
+	"time"
+
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/metadata"
+	grpcpeer "google.golang.org/grpc/peer"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/realm"
+	"github.com/perdure/perdure/server/access"
+	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/guard"
+	"github.com/perdure/perdure/server/listeners"
+	"github.com/perdure/perdure/server/ops"
+	"github.com/perdure/perdure/server/process"
+	"github.com/perdure/perdure/server/realmnode"
+	"github.com/perdure/perdure/server/relay"
+)
+
+// Host is a server as a gateway sees it. Its errors are of type *fault.Fault. Its methods may be called concurrently.
+type Host struct {
+	process *process.Process
+	tls     *listeners.TLS
+	guard   *guard.Guard
+	realm   *realmnode.Node
+	relay   *relay.Relay
+}
+
+// New returns the Host of a server with these parts.
+func New(pr *process.Process, tls *listeners.TLS, gd *guard.Guard, node *realmnode.Node, r *relay.Relay) *Host {
+	return &Host{pr, tls, gd, node, r}
+}
+
+// Web describes the HTTP listener of a gateway.
+type Web struct {
+	Address   string
+	Origins   []string                  // of the web pages that may send requests
+	CheckHost func(*http.Request) error // refuses a request that names a host which is not known as this server
+}
+
+// Gateway serves the requests of an HTTP listener.
+type Gateway interface {
+	http.Handler
+	// Stop ends the requests within about two seconds, and closes the gateway's clients. Later requests get a refusal.
+	// The server calls it once, after it has begun to stop and while it still serves open streams.
+	Stop()
+}
+
+// Address returns the address under which servers name this one to clients.
+func (h *Host) Address() string { return h.realm.Registration().Client }
+
+// Logger returns the logger for matters of clients.
+func (h *Host) Logger() *slog.Logger { return h.process.ClientLog }
+
+// Dial returns a connection to the gRPC services of the server. All calls on it are those of who.
+func (h *Host) Dial(who access.Principal) net.Conn { return h.relay.Dial(who) }
+
+// Forming returns an error while the server does not know its realm, and so does not know who may do what.
+func (h *Host) Forming() error { return h.guard.Closed(false) }
+
+// Stopping returns an error if the server takes no more calls.
+func (h *Host) Stopping() error {
+	if h.process.Stopping() {
+		return h.process.StoppingFault()
+	}
+	return nil
+}
+
+// Identify returns who sent a request: the user of the values of a header Authorization or, without
+// any, of the certificate. The user may be anonymous. With an error, the principal has what the audit
+// log may say.
+func (h *Host) Identify(r *http.Request, authorization []string) (access.Principal, error) {
+	remote := &grpcpeer.Peer{Addr: guard.OperatorAddress(access.Principal{Address: r.RemoteAddr})}
+	var invalid error // why the certificate does not count
+	if state := ops.TLSOf(r); state != nil {
+		if len(state.PeerCertificates) > 0 {
+			if invalid = ops.Verified(r, func() error { return h.tls.Verify(*state) }); invalid != nil {
+				state.PeerCertificates = nil
+			}
+		}
+		remote.AuthInfo = credentials.TLSInfo{State: *state}
+	}
+	ctx := metadata.NewIncomingContext(grpcpeer.NewContext(r.Context(), remote), metadata.MD{"authorization": authorization})
+	who, err := h.guard.Access.Identify(ctx)
+	who.Private = access.Private(ctx)
+	switch {
+	case err == nil && who.Method != access.Anonymous:
+		return who, h.guard.Access.Still(who)
+	case invalid != nil && (len(authorization) == 0 || !h.guard.Secured()):
+		return who, unauthenticated("the certificate of the client is not accepted: %v", invalid)
+	case err != nil && h.realm.Forming() != nil:
+		return who, unauthenticated("this server accepts only clients with a certificate from its --tls-ca, because it does not know its realm and users yet; show one")
+	case err != nil && !h.guard.Secured():
+		return who, unauthenticated("this server accepts only clients with a certificate from its --tls-ca, because the realm definition has no section security; show one")
+	}
+	return who, err
+}
+
+func unauthenticated(format string, args ...any) *fault.Fault {
+	return fault.Newf(perdurepb.Reason_REASON_UNAUTHENTICATED, format, args...)
+}
+
+// Still returns an error if a user must log in again.
+func (h *Host) Still(who access.Principal) error { return h.guard.Access.Still(who) }
+
+// OnExpiry calls end if the token or certificate of a user expires before the caller has called stop.
+func (h *Host) OnExpiry(who access.Principal, end func(error)) (stop func() bool) {
+	if who.Expires.IsZero() {
+		return func() bool { return true }
+	}
+	return time.AfterFunc(h.guard.Access.Left(who)+expirySlack, func() {
+		if err := h.Still(who); err != nil {
+			end(err)
+		}
+	}).Stop
+}
+
+// expirySlack lets the wall clock pass an expiry before a timer asks about it.
+const expirySlack = 100 * time.Millisecond
+
+// Admit returns why a user may make no call at all, or nil.
+func (h *Host) Admit(who access.Principal) error { return h.guard.PermitUser(who) }
+
+// Permit returns why a user does not have a permission on an endpoint. The server checks each call itself, so Permit
+// only lets a gateway refuse a request before it reads it.
+func (h *Host) Permit(who access.Principal, p realm.Permission, endpoint string) error {
+	return h.guard.PermitOn(who, p, endpoint)
+}
+
+// Record writes to the audit log what a gateway did or refused itself.
+func (h *Host) Record(who access.Principal, action, object string, err error) {
+	h.guard.RecordAction(who, action, object, err)
+}
+
+// LargestMessage returns the max_message_size of an endpoint's store. If the server knows no such endpoint, it
+// returns the largest one of all stores, or the default if there are none.
+func (h *Host) LargestMessage(endpoint string) (largest int64) {
+	if v := h.realm.View(); v != nil {
+		e := v.Endpoints[endpoint]
+		if c := v.ClusterByID(e.ClusterID); c != nil && c.StoreByName(e.Store) != nil {
+			return c.StoreByName(e.Store).MaxMessageSize
+		}
+		for i := range v.Clusters {
+			for k := range v.Clusters[i].Stores {
+				largest = max(largest, v.Clusters[i].Stores[k].MaxMessageSize)
+			}
+		}
+	}
+	return cmp.Or(largest, realm.DefaultMaxMessageSize)
+}
