@@ -1,6 +1,6 @@
 # Few verbs. What each check does stands in .ci/run.
 
-.PHONY: check ci cross lint test long short race watermill chaos members fuzz sim soak long-soak poison fencing takeover greedy bench proto fmt demo release deploy-check deploy-all
+.PHONY: check ci cross lint test long short race watermill chaos members fuzz sim soak long-soak poison fencing takeover greedy polls bench proto fmt demo release deploy-check deploy-all
 
 SEED ?= 1
 SEEDS ?= 1
@@ -72,7 +72,11 @@ takeover: ## how long standbys and members of groups need to take over
 
 greedy: ## what one greedy client with 10,000 connections costs the others, and the memory of the servers
 	go build -o $(GREEDY) ./cmd/perdure
-	go test -tags long ./integration/greedy -v -count 1 -program $(GREEDY) -connections 10000 -lasting 10s; status=$$?; rm -f $(GREEDY); exit $$status
+	go test -tags long ./integration/greedy -run GreedyClient -v -count 1 -program $(GREEDY) -connections 10000 -lasting 10s; status=$$?; rm -f $(GREEDY); exit $$status
+
+polls: ## the memory and the processor time of 10,000 waiting receives of the data API
+	go build -o $(GREEDY) ./cmd/perdure
+	go test -tags long ./integration/greedy -run WaitingPolls -v -count 1 -program $(GREEDY) -polls 10000 -lasting 20s; status=$$?; rm -f $(GREEDY); exit $$status
 
 bench:
 	go run ./cmd/perdure bench publish

@@ -42,6 +42,7 @@ type Option func(*options)
 type options struct {
 	realm  string
 	onDisk bool
+	http   bool
 }
 
 // Realm replaces the default definition by another, as in the file for
@@ -52,6 +53,9 @@ func Realm(definition string) Option { return func(o *options) { o.realm = defin
 // OnDisk keeps the servers' files in the test's temporary directory, and not in memory:
 // for tests that publish gigabytes.
 func OnDisk() Option { return func(o *options) { o.onDisk = true } }
+
+// HTTP makes the servers serve the data API of docs/http.md. [Cluster.URLs] says where.
+func HTTP() Option { return func(o *options) { o.http = true } }
 
 // Cluster is a set of servers: s1, s2 and so on. Its methods may be called by several
 // goroutines. A method that fails ends the test that started the cluster.
@@ -85,7 +89,7 @@ func StartCluster(t TB, servers int, opts ...Option) *Cluster {
 	var core []string
 	for i := range servers {
 		name := fmt.Sprintf("s%d", i+1)
-		m, err := newMember(name, filepath.Join(dir, name), c.network)
+		m, err := newMember(name, filepath.Join(dir, name), c.network, o.http)
 		if err != nil {
 			t.Fatalf("perduretest: %v", err)
 		}
@@ -175,6 +179,20 @@ func (c *Cluster) Addresses() string {
 		list[i] = m.config.ListenClient
 	}
 	return strings.Join(list, ",")
+}
+
+// URLs returns where s1, s2 and so on serve the data API, such as http://127.0.0.1:41234. It needs the option HTTP.
+// The URLs stay the same while servers are killed and restarted.
+func (c *Cluster) URLs() []string {
+	c.t.Helper()
+	list := make([]string, len(c.members))
+	for i, m := range c.members {
+		if m.config.ListenHTTP == "" {
+			c.t.Fatalf("perduretest: the servers have no data API; start them with the option HTTP")
+		}
+		list[i] = "http://" + m.config.ListenHTTP
+	}
+	return list
 }
 
 // Connect returns a client, which the end of t closes.

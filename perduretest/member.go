@@ -31,9 +31,13 @@ type member struct {
 	}
 }
 
-func newMember(name, dir string, n *network) (*member, error) {
+func newMember(name, dir string, n *network, http bool) (*member, error) {
 	m := &member{name: name, network: n, log: &tail{}, config: server.Config{Name: name, Data: dir}}
-	for _, address := range []*string{&m.config.ListenClient, &m.config.ListenPeer, &m.config.ListenOps} {
+	addresses := []*string{&m.config.ListenClient, &m.config.ListenPeer, &m.config.ListenOps}
+	if http {
+		addresses = append(addresses, &m.config.ListenHTTP)
+	}
+	for _, address := range addresses {
 		p, err := n.open(name)
 		if err != nil {
 			return nil, errors.Join(err, m.end())

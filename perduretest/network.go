@@ -7,6 +7,7 @@ import (
 	"net"
 	"sync"
 
+	"github.com/perdure/perdure/gateway/dataapi"
 	"github.com/perdure/perdure/server"
 )
 
@@ -121,6 +122,7 @@ func (n *network) locate(server, address string) {
 // of is the network as a server sees it.
 func (n *network) of(name string) server.Network {
 	return server.Network{
+		DataAPI: dataapi.Open,
 		Listen: func(address string) (net.Listener, error) {
 			n.mu.Lock()
 			defer n.mu.Unlock()

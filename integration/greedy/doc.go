@@ -7,4 +7,5 @@
 //
 //	go test -tags long ./integration/greedy        a small form, in seconds
 //	make greedy                                    10,000 connections
+//	make polls                                     10,000 waiting receives of the data API
 package greedy

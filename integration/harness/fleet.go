@@ -71,13 +71,13 @@ func (f *Fleet) Add(name string) *Node {
 	var region *Region
 	if i := len(f.Nodes); i < len(f.regions) {
 		region = f.regions[i]
-		addrs = []string{region.inside + ":7400", region.outside + ":7401", region.inside + ":7402"}
+		addrs = []string{region.inside + ":7400", region.outside + ":7401", region.inside + ":7402", region.inside + ":7403"}
 	} else {
-		addrs = FreeAddresses(f.t, 3)
+		addrs = FreeAddresses(f.t, 4)
 	}
 	n := &Node{
 		Region: region,
-		Name:   name, Client: addrs[0], Peer: addrs[1], Ops: addrs[2], core: f.core, t: f.t,
+		Name:   name, Client: addrs[0], Peer: addrs[1], Ops: addrs[2], HTTP: addrs[3], core: f.core, t: f.t,
 		Data: filepath.Join(f.dir, name), Log: filepath.Join(f.dir, name+".log"),
 	}
 	if f.links != nil {
@@ -132,6 +132,13 @@ func (f *Fleet) StopBy(request func(), servers ...*Node) {
 	request()
 	for i, n := range servers {
 		n.awaitStop(ended[i])
+	}
+}
+
+// ServeHTTP gives the present servers the data API from their next start on.
+func (f *Fleet) ServeHTTP() {
+	for _, n := range f.Nodes {
+		n.ServesHTTP = true
 	}
 }
 

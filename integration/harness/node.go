@@ -27,6 +27,7 @@ type Node struct {
 	Client string // addresses of the listeners
 	Peer   string
 	Ops    string
+	HTTP   string
 	Data   string // the data directory
 	Log    string // the log file, which all processes of the server append to
 	// Program is the file of the program perdure that runs the server from its next
@@ -34,6 +35,8 @@ type Node struct {
 	Program string
 	Region  *Region  // nil: that of this process
 	Flags   []string // additional arguments of each start
+	// ServesHTTP says that the server has the data API at the address HTTP, from its next start on.
+	ServesHTTP bool
 	// TLS is how Readyz connects to a server whose Flags give it a certificate.
 	TLS *tls.Config
 
@@ -60,11 +63,17 @@ func (n *Node) Args() []string {
 	if n.Region != nil {
 		args = append(args, "--region", n.Region.Name, "--insecure")
 	}
+	if n.ServesHTTP {
+		args = append(args, "--listen-http", n.HTTP)
+	}
 	if n.behind != "" {
 		args = append(args, "--listen-peer", n.behind, "--advertise-peer", n.Peer)
 	}
 	return append(args, n.Flags...)
 }
+
+// URL returns where the data API of a server without TLS is.
+func (n *Node) URL() string { return "http://" + n.HTTP }
 
 // Start starts the server. It does not wait until the server is ready.
 func (n *Node) Start() {

@@ -45,6 +45,19 @@ func New(binary string, environ []string, dir string, ports []int) *Fleet {
 	return f
 }
 
+// ServeHTTP gives the servers the data API from their next start on. ports has one port for each; nil picks free ones.
+func (f *Fleet) ServeHTTP(ports []int) (err error) {
+	if ports == nil {
+		if ports, err = FreePorts((len(f.Nodes) + 2) / 3); err != nil {
+			return err
+		}
+	}
+	for i, n := range f.Nodes {
+		n.HTTP = fmt.Sprintf("127.0.0.1:%d", ports[i])
+	}
+	return nil
+}
+
 // core returns the value of --core for every server.
 func (f *Fleet) core() string {
 	list := make([]string, len(f.Nodes))

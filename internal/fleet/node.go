@@ -39,6 +39,7 @@ type Node struct {
 	Client string // addresses of the listeners
 	Peer   string
 	Ops    string
+	HTTP   string // of the data API; empty: the server has none
 	Data   string // directory
 	Log    string // file that its output is appended to
 	// More are additional arguments of this server. TLS is for asking it whether it is ready; nil: it
@@ -73,6 +74,9 @@ func (n *Node) start(binary string, environ []string, core string, more []string
 	}
 	args := []string{"server", "--name", n.Name, "--data", n.Data,
 		"--listen-client", n.Client, "--listen-peer", n.Peer, "--listen-ops", n.Ops, "--core", core}
+	if n.HTTP != "" {
+		args = append(args, "--listen-http", n.HTTP)
+	}
 	cmd := exec.Command(binary, slices.Concat(args, more, n.More)...)
 	cmd.Args[0] = "perdure" // the name of the program, whatever the name of its file is
 	cmd.Env = environ

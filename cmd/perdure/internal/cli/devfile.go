@@ -30,6 +30,7 @@ type DevServer struct {
 	Client string `json:"client"`
 	Peer   string `json:"peer"`
 	Ops    string `json:"ops"`
+	HTTP   string `json:"http"` // of the data API
 	Data   string `json:"data"`
 	Log    string `json:"log"`
 }

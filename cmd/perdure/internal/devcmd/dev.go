@@ -61,7 +61,7 @@ func Command(p *cli.Program) *cobra.Command {
 	realmcmd.AllowDeleteFlag(cmd, &o.allow)
 	f.BoolVar(&o.load, "load", false, "servers load the newest saved states into clusters that hold nothing")
 	f.BoolVar(&o.secure, "secure", false, "servers use TLS, and clients log in")
-	f.IntVar(&o.portBase, "port-base", 7400, "first port; server n has base+10(n-1) and the two above, 0 picks free ones")
+	f.IntVar(&o.portBase, "port-base", 7400, "first port; server n has base+10(n-1) and the three above, 0 picks free ones")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if o.servers != 1 && o.servers != 3 && o.servers != 5 {
 			return cli.Usagef(cmd, "--servers %d: it must be 1, 3 or 5", o.servers)
@@ -107,17 +107,15 @@ func run(ctx context.Context, p *cli.Program, o devOptions) error {
 	if err := devVacant(ctx, dir, o.servers); err != nil {
 		return err
 	}
-	ports := fleet.FixedPorts(o.portBase, o.servers)
-	if o.portBase == 0 {
-		ports, err = fleet.FreePorts(o.servers)
-	} else {
-		err = checkPorts(ports)
-	}
+	ports, web, err := choosePorts(o)
 	if err != nil {
 		return err
 	}
 	d := &dev{p: p, dir: dir, allowDelete: o.allow}
 	if d.fleet, err = p.NewFleet(dir, ports); err != nil {
+		return err
+	}
+	if err := d.fleet.ServeHTTP(web); err != nil {
 		return err
 	}
 	if _, err := os.Stat(securityDir(dir)); o.secure || err == nil {
@@ -152,6 +150,19 @@ func devVacant(ctx context.Context, dir string, servers int) error {
 		return fmt.Errorf("%s belongs to a cluster of %s; give --servers %d, choose another --data, or remove it", dir, cli.CountOf(n, "server"), n)
 	}
 	return nil
+}
+
+// choosePorts returns the arguments of fleet.New and Fleet.ServeHTTP.
+func choosePorts(o devOptions) (ports, web []int, err error) {
+	if o.portBase == 0 {
+		ports, err = fleet.FreePorts(o.servers)
+		return ports, nil, err
+	}
+	ports = fleet.FixedPorts(o.portBase, o.servers)
+	for own := range slices.Chunk(ports, 3) {
+		web = append(web, own[2]+1)
+	}
+	return ports, web, checkPorts(slices.Concat(ports, web))
 }
 
 // checkPorts returns an error if a port is in use. A server would only write that to its log.
@@ -240,7 +251,7 @@ func (d *dev) state() cli.DevState {
 		state, pid := n.State()
 		s.Servers = append(s.Servers, cli.DevServer{
 			Name: n.Name, State: state, PID: pid,
-			Client: n.Client, Peer: n.Peer, Ops: n.Ops, Data: n.Data, Log: n.Log,
+			Client: n.Client, Peer: n.Peer, Ops: n.Ops, HTTP: n.HTTP, Data: n.Data, Log: n.Log,
 		})
 	}
 	return s
@@ -309,18 +320,20 @@ func (d *dev) welcome(w io.Writer, r *realm.Realm, list []clusterHealth) {
 	if connect == cli.DefaultConnect && d.otherContext() == "" {
 		connect = ""
 	}
-	fmt.Fprintf(w, "\n%s%s\nThe web console is at %s\nCtrl-C stops all servers; their files stay in %s\n",
-		readiness(list), hints(r, list, connect, d.dir, d.security), d.consoleURL(), d.dir)
+	console, data := d.urls()
+	fmt.Fprintf(w, "\n%s%s\nThe web console is at %s\nThe HTTP data API is at %s\nCtrl-C stops all servers; their files stay in %s\n",
+		readiness(list), hints(r, list, connect, d.dir, d.security), console, data, d.dir)
 }
 
-// consoleURL returns the address of the web console on the first server that runs. Every server has it.
-func (d *dev) consoleURL() string {
+// urls returns the addresses of the web console and the data API on the first server that runs. Every server has them.
+func (d *dev) urls() (console, data string) {
 	servers := d.state().Servers
 	first := servers[max(slices.IndexFunc(servers, func(s cli.DevServer) bool { return s.State == "running" }), 0)]
+	scheme := "http://"
 	if d.security != nil {
-		return "https://" + first.Ops + "/"
+		scheme = "https://"
 	}
-	return "http://" + first.Ops + "/"
+	return scheme + first.Ops + "/", scheme + first.HTTP
 }
 
 // otherContext returns the name of the context that the user's commands would use, or "".
