@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http/httptest"
 	"net/http/httputil"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -11,7 +12,7 @@ import (
 )
 
 // A reverse proxy gives the requests to the servers in turn. Each server publishes, also after the
-// leader has ended. The API has no idempotency key, so it stores each repetition of a request.
+// leader has ended. A request with an Idempotency-Key is stored once, whichever servers get its repeats.
 func TestBehindALoadBalancer(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
@@ -28,12 +29,17 @@ func TestBehindALoadBalancer(t *testing.T) {
 	eventually(t, "s3 leads", func() bool {
 		return v.ask("POST /clusters/main/lead", object{"service": "main-3"}).at("server") == `"s3"`
 	})
+	const route, pizza = "POST /endpoints/orders/messages", `{"messages": [{"body": "pizza"}]}`
 	for id := 1; id <= 5; id++ {
 		if id == 4 {
 			up.Store(2)
 			nodes[2].kill()
 		}
-		v.do("POST /endpoints/orders/messages", `{"messages": [{"body": "pizza"}]}`).has("ids.0", fmt.Sprintf(`"%d"`, id))
+		v.with("Idempotency-Key", fmt.Sprint("order-", id)).do(route, pizza).has("ids.0", fmt.Sprintf(`"%d"`, id), "duplicate", "false")
+		v.with("Idempotency-Key", "order-1").do(route, pizza).has("ids.0", `"1"`, "duplicate", "true")
 	}
-	v.do("GET /endpoints/orders/messages", nil).has("messages.#", "5")
+	v.with("Idempotency-Key", "order-1").ask(route, `{"messages": [{"body": "pasta"}]}`).refused(409, "CONFLICT", "publish key")
+	v.with("Idempotency-Key", strings.Repeat("k", 257)).ask(route, pizza).refused(400, "INVALID_ARGUMENT", "Idempotency-Key")
+	v.do(route, pizza).has("ids.0", `"6"`, "duplicate", "false")
+	v.do("GET /endpoints/orders/messages", nil).has("messages.#", "6")
 }

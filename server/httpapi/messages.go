@@ -10,11 +10,20 @@ import (
 )
 
 func publish(ctx context.Context, c *call) (any, error) {
+	key, err := httpjson.IdempotencyKey(c.r)
+	if err != nil {
+		return nil, err
+	}
 	p, err := c.client.Publisher(ctx, c.name("endpoint"))
 	if err != nil {
 		return nil, err
 	}
-	receipts, err := p.PublishBatch(ctx, httpjson.Value[[]*message.Message](c.Params, "messages"))
+	var receipts []client.Receipt
+	if ms := httpjson.Value[[]*message.Message](c.Params, "messages"); key != "" {
+		receipts, err = p.PublishOnce(ctx, key, ms...)
+	} else {
+		receipts, err = p.PublishBatch(ctx, ms)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -26,7 +35,7 @@ func publish(ctx context.Context, c *call) (any, error) {
 	for i, r := range receipts {
 		ids[i] = httpjson.IDText(r.ID)
 	}
-	return object{"ids": ids, "store": receipts[0].Store, "confirmed": confirmed, "interested": receipts[0].Interested}, nil
+	return object{"ids": ids, "store": receipts[0].Store, "confirmed": confirmed, "interested": receipts[0].Interested, "duplicate": receipts[0].Duplicate}, nil
 }
 
 func browse(ctx context.Context, c *call) (any, error) {
