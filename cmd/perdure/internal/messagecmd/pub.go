@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
+	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/message"
@@ -48,7 +50,9 @@ func PubCommand(p *cli.Program) *cobra.Command {
 			"names the line. Without --jsonl, a line of any JSON becomes a body, which matchers do not see.\n\n" +
 			"If the command stops early, it lists the lines that are confirmed, the lines that may or may\n" +
 			"not be stored, and the command to continue. Within one run each message is stored once. A\n" +
-			"second run does not know what the first one stored.\n\n" +
+			"second run does not know what the first one stored, unless both have the same --publish-key.\n" +
+			"The whole input is then one batch of at most 1 MiB, which is stored once, however often the\n" +
+			"command is repeated within 10 minutes. Other messages under the same key are refused.\n\n" +
 			"With --ttl nobody gets a message that was not delivered in time. With --at or --delay a\n" +
 			"message waits in the store, and later messages overtake it.\n\n" +
 			"--timeout also limits how long a message is retried while no leader accepts it.",
@@ -56,6 +60,7 @@ func PubCommand(p *cli.Program) *cobra.Command {
 			"  perdure pub default one two three --header source=shell\n" +
 			"  seq 100 | perdure pub default\n" +
 			"  perdure pub default 'call back' --delay 30m --ttl 2h\n" +
+			"  perdure pub default 'one pizza' --publish-key order-17\n" +
 			"  perdure pub flights --jsonl flights.jsonl -o json",
 		Args: cli.AtLeastArgs(1, "no ENDPOINT given"),
 	}
@@ -64,8 +69,12 @@ func PubCommand(p *cli.Program) *cobra.Command {
 	jsonl := cmd.Flags().String("jsonl", "", "publish the JSON objects of a file, one a line; - is standard input")
 	headers := cmd.Flags().StringArray("header", nil, "header NAME=VALUE of every message; may be repeated")
 	fields := cmd.Flags().StringArray("field", nil, "field NAME=TEXT of every message, or with a type, as in delay:int64=12; may be repeated")
+	publishKey := cmd.Flags().String("publish-key", "", "idempotency key: a repeat of the command within 10 minutes stores nothing")
 	timing := timingFlags(cmd)
 	return conn.Run(func(cmd *cobra.Command, args []string) error {
+		if n := len(*publishKey); cmd.Flags().Changed("publish-key") && (n == 0 || n > client.MaxPublishKeyLen) {
+			return cli.Usagef(cmd, "--publish-key has %d bytes; give 1 to %d, or omit the flag", n, client.MaxPublishKeyLen)
+		}
 		if *jsonl != "" && len(args) > 1 {
 			return cli.Usagef(cmd, "both BODY and --jsonl given; one of them is enough")
 		}
@@ -86,7 +95,7 @@ func PubCommand(p *cli.Program) *cobra.Command {
 			return err
 		}
 		defer in.close()
-		in.timing, in.fields = common, typed
+		in.timing, in.fields, in.publishKey = common, typed, *publishKey
 		in.headers, in.flags = list, sameFlags(cmd, *headers)
 		return pub(cmd.Context(), p, conn, args[0], in, *output)
 	})
@@ -132,8 +141,7 @@ func parseFields(cmd *cobra.Command, given []string) ([]message.Field, error) {
 	return list, nil
 }
 
-// pub publishes all messages of the input and prints the result. After a failure, its error says how
-// far it came.
+// pub publishes all messages of the input and prints the result.
 func pub(ctx context.Context, p *cli.Program, conn *cli.Connection, endpoint string, in *pubInput, output cli.Format) error {
 	c, err := conn.Open(ctx, "pub")
 	if err != nil {
@@ -144,6 +152,26 @@ func pub(ctx context.Context, p *cli.Program, conn *cli.Connection, endpoint str
 	if err != nil {
 		return err
 	}
+	var t *tally
+	if in.publishKey != "" {
+		t, err = pubOnce(ctx, pub, in, conn.Timeout)
+	} else {
+		t, err = pubEach(ctx, p, pub, endpoint, in, conn.Timeout)
+	}
+	if err != nil {
+		return err
+	}
+	if in.odd != "" && output != cli.FormatJSON {
+		fmt.Fprintln(p.Stderr, "perdure: "+in.odd)
+	}
+	if in.publishKey != "" && t.duplicates > 0 && output != cli.FormatJSON {
+		fmt.Fprintln(p.Stderr, "perdure: the store knows this publish key, so it stored nothing again; the ids are those of the first time")
+	}
+	return printPublished(p, endpoint, t, output)
+}
+
+// pubEach publishes the messages as it reads them. After a failure, its error says how far it came.
+func pubEach(ctx context.Context, p *cli.Program, pub *client.Publisher, endpoint string, in *pubInput, timeout time.Duration) (_ *tally, err error) {
 	var meter *cli.Meter
 	if in.lines != p.Stdin || !p.Interactive() { // a meter would overwrite what the user types
 		meter = p.Meter(cli.Step{What: "publishing", Noun: "line"})
@@ -157,7 +185,7 @@ func pub(ctx context.Context, p *cli.Program, conn *cli.Connection, endpoint str
 	defer stop(nil)
 	way := make(chan sent, pubWaiting)
 	counted := make(chan *tally, 1)
-	go func() { counted <- awaitOutcomes(ctx, way, conn.Timeout, stop, meter) }()
+	go func() { counted <- awaitOutcomes(ctx, way, timeout, stop, meter) }()
 	stopped := in.each(publishing, func(line int, m *message.Message) error {
 		f := pub.PublishAsync(publishing, m)
 		if err := f.Refused(); err != nil {
@@ -176,12 +204,9 @@ func pub(ctx context.Context, p *cli.Program, conn *cli.Connection, endpoint str
 		err = errors.Join(err, stopped)
 	}
 	if err != nil {
-		return &cli.PartialError{Err: err, Progress: in.progress(endpoint, t)}
+		return nil, &cli.PartialError{Err: err, Progress: in.progress(endpoint, t)}
 	}
-	if in.odd != "" && output != cli.FormatJSON {
-		fmt.Fprintln(p.Stderr, "perdure: "+in.odd)
-	}
-	return printPublished(p, endpoint, t, output)
+	return t, nil
 }
 
 // printPublished prints the result of a successful run.

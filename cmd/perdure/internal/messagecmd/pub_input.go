@@ -28,6 +28,8 @@ type pubInput struct {
 	timing  message.Message // its TTL, times of delivery and Key are those of every message
 	flags   string          // the flags that the command to continue needs
 
+	publishKey string // of the whole input; empty: none
+
 	// each sets these:
 	encoding string // the original encoding of lines that were converted to UTF-8
 	odd      string // the first body that the user may not have meant, and why
