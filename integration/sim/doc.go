@@ -29,7 +29,7 @@
 // another durable may have only so many.
 //
 // All that is the workload [Streams]. The workload [Kinds] has other clients, with the same
-// replicas and faults: ordering by key, dead letters, replays, transactions, last values and a map.
+// replicas and faults: ordering by key, dead letters, replays, transactions, publish keys, last values and a map.
 // In two of three seeds, its workers keep their messages from one stream to the next (kinds_holder.go).
 // Its files begin with "kinds". The workload [Groups] builds on it, with a lock, groups and standbys.
 //

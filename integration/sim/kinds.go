@@ -39,6 +39,7 @@ type kinds struct {
 
 	ledger
 	table     table
+	repeater  repeater
 	producers []*caller
 	callers   []*caller // all
 	watchers  []*watcher
@@ -56,6 +57,7 @@ func (k *kinds) open() {
 		k.producers = append(k.producers, k.newCaller())
 	}
 	k.table.open(k)
+	k.repeater.open(k)
 	for _, d := range []uint64{auditDurable, orderedDurable, orderedDurable, orderedDurable, workDurable, workDurable} {
 		k.hire(&worker{durable: d})
 	}
@@ -129,6 +131,7 @@ func (k *kinds) define() {
 func (k *kinds) act() {
 	k.actOnJobs()
 	k.table.act()
+	k.repeater.act()
 }
 
 // actOnJobs lets the producers and the operator act.

@@ -28,6 +28,7 @@ type ledger struct {
 	durables map[uint64]*account
 	decided  map[[2]uint64]store.Result // transactions, by session and sequence
 	results  map[uint64]int             // by number of the job; all jobs of the durable work are there
+	book     keyBook
 }
 
 type place struct {
@@ -72,7 +73,7 @@ func (k *kinds) openLedger() {
 	k.w.batches, k.w.ledger = map[uint64]*model.Batch{}, &k.ledger
 	k.ledger = ledger{
 		messages: map[place]*item{}, last: map[uint64]message.ID{}, assigned: map[uint64]message.ID{}, durables: map[uint64]*account{},
-		decided: map[[2]uint64]store.Result{}, results: map[uint64]int{},
+		decided: map[[2]uint64]store.Result{}, results: map[uint64]int{}, book: keyBook{used: map[string]usedKey{}},
 	}
 	open := func(in, id uint64, matcher string) *account {
 		k.durables[id] = &account{
@@ -109,6 +110,7 @@ func (k *kinds) learn(_ *machine, e cluster.Entry, results []store.Result) {
 func (k *kinds) tell(t *told, index uint64) {
 	w := k.w
 	w.time = max(w.time, t.stamp)
+	k.book.advance(t.stamp)
 	for i, c := range t.commands {
 		r := t.results[i]
 		if w.opts.Verbose && !w.again {
@@ -253,8 +255,14 @@ func (k *kinds) learnTransaction(c []byte, r store.Result) {
 	w, le := k.w, binary.LittleEndian
 	name := [2]uint64{le.Uint64(c[9:]), le.Uint64(c[21:])}
 	_, before := k.decided[name]
+	var t statepb.Transact
+	head := c[store.PublishHeaderLen+4:][:le.Uint32(c[store.PublishHeaderLen:])]
+	w.judge.Check(proto.Unmarshal(head, &t))
 	switch {
 	case r.Code == store.SessionUnknown || r.Code == store.Suspended || r.Code == store.Aborted:
+		return
+	case !before && k.answeredByKey(&t, r):
+		k.decided[name] = r
 		return
 	case before != r.Duplicate:
 		w.judge.Failf("transaction %v: decided before is %v, and the result is %+v", name, before, r)
@@ -265,9 +273,6 @@ func (k *kinds) learnTransaction(c []byte, r store.Result) {
 	case name[0] != 0:
 		k.decided[name] = r
 	}
-	var t statepb.Transact
-	head := c[store.PublishHeaderLen+4:][:le.Uint32(c[store.PublishHeaderLen:])]
-	w.judge.Check(proto.Unmarshal(head, &t))
 	rest := c[store.PublishHeaderLen+4+len(head):]
 	posts := make([][]*item, len(t.Posts))
 	for i, p := range t.Posts {
@@ -284,6 +289,7 @@ func (k *kinds) learnTransaction(c []byte, r store.Result) {
 		w.seen.hit(LettersFull)
 	default:
 		k.carryOut(&t, posts, r.Posts.IDs())
+		k.useKey(t.Key, r)
 	}
 }
 

@@ -53,6 +53,7 @@ const (
 	SkipReplayed    Mutant = "skip-replayed"    // a replay with a matcher skips a batch
 	LoseLetter      Mutant = "lose-letter"      // a failed message is removed without its dead letter
 	LaxTransaction  Mutant = "lax-transaction"  // a transaction may acknowledge messages that are not pending
+	KeyOfSession    Mutant = "key-of-session"   // a publish key counts only within its session
 	WatchBehind     Mutant = "watch-behind"     // a watcher continues at an earlier position
 	StaleGet        Mutant = "stale-get"        // a replica reads the map without asking the leader
 	ForgetHeld      Mutant = "forget-held"      // a holder that returns names no messages
@@ -65,7 +66,7 @@ const (
 	AnyGroup Mutant = "any-group" // unfinished jobs go to any group
 )
 
-var kindsMutants = []Mutant{ForgetKey, SkipReplayed, LoseLetter, LaxTransaction, WatchBehind, StaleGet, ForgetHeld, DropInterrupted}
+var kindsMutants = []Mutant{ForgetKey, SkipReplayed, LoseLetter, LaxTransaction, KeyOfSession, WatchBehind, StaleGet, ForgetHeld, DropInterrupted}
 
 // Workload returns the workload that finds the bug.
 func (m Mutant) Workload() Workload {
