@@ -3,6 +3,7 @@ package bench
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/perdure/perdure/client"
@@ -41,6 +42,9 @@ func (b *ownBroker) Publisher(ctx context.Context, queue int) (func([]byte) erro
 	if err != nil {
 		return nil, err
 	}
+	if n := b.r.load.Together; n > 0 {
+		return b.batches(ctx, pub, n), nil
+	}
 	return func(body []byte) error {
 		receipt, err := pub.Publish(ctx, &message.Message{Body: body})
 		if err == nil {
@@ -48,6 +52,20 @@ func (b *ownBroker) Publisher(ctx context.Context, queue int) (func([]byte) erro
 		}
 		return err
 	}, nil
+}
+
+// batches returns a function that publishes a body n times, in one batch.
+func (b *ownBroker) batches(ctx context.Context, pub *client.Publisher, n int) func([]byte) error {
+	m := &message.Message{}
+	batch := slices.Repeat([]*message.Message{m}, n)
+	return func(body []byte) error {
+		m.Body = body
+		receipts, err := pub.PublishBatch(ctx, batch)
+		if err == nil {
+			b.first.Do(func() { b.receipt = receipts[0] })
+		}
+		return err
+	}
 }
 
 func (b *ownBroker) Worker(ctx context.Context, queue, prefetch int, handle func([]byte)) (func() error, error) {

@@ -39,10 +39,11 @@ const (
 
 // Load describes a run. Zero values become the defaults that the comments name. A
 // scenario ignores fields that it does not need. The scenario everyday has defaults of its
-// own: see EverydayClients.
+// own: see EverydayClients. So has http: see HTTPClients.
 type Load struct {
 	Scenario string // one of Scenarios
 	Endpoint string // "bench", or "shared" where Workers share a durable
+	Protocol string // of the clients in the scenario http; ProtocolHTTP
 
 	Size       int // bytes of a body; at least 8 if the scenario times receiving
 	Publishers int // each with a client of its own; 1
@@ -217,6 +218,13 @@ func (l Load) Validate() error {
 	if l.Keys > 0 && l.Together > l.Keys {
 		errs = append(errs, fmt.Errorf("together %d: the map has only %d keys", l.Together, l.Keys))
 	}
+	if l.Scenario == "http" {
+		check("together", l.Together, 0, maxReceive)
+		check("prefetch", l.Prefetch, 1, maxReceive)
+		if !slices.Contains([]string{ProtocolGRPC, ProtocolHTTP, ProtocolHTTPKeys}, l.Protocol) {
+			errs = append(errs, fmt.Errorf("protocol %q: it must be %s, %s or %s", l.Protocol, ProtocolGRPC, ProtocolHTTP, ProtocolHTTPKeys))
+		}
+	}
 	if l.Broker != nil && l.Scenario != "everyday" {
 		errs = append(errs, fmt.Errorf("broker: only everyday runs on other systems, and %s does not", l.Scenario))
 	}
@@ -247,6 +255,12 @@ func (l Load) withDefaults() Load {
 		set(&l.Workers, EverydayClients)
 		set(&l.Prefetch, EverydayPrefetch)
 		set(&l.Backlog, EverydayBound)
+	case "http":
+		l.Sync, l.Protocol = l.Together == 0, cmp.Or(l.Protocol, ProtocolHTTP)
+		set(&l.Publishers, HTTPClients)
+		set(&l.Workers, HTTPClients)
+		set(&l.Prefetch, HTTPPrefetch)
+		set(&l.Backlog, max(EverydayBound, boundBatches*l.Together))
 	case "backup":
 		set(&l.Rate, DefaultBackupRate)
 	case "rejoin", "resize":

@@ -27,6 +27,8 @@ func TestValidate(t *testing.T) {
 		{"everyday needs no rate", Load{Scenario: "everyday", Size: 8}, ""},
 		{"a queue without a worker", Load{Scenario: "everyday", Size: 8, Queues: 3, Workers: 2}, "queues 3: each needs a publisher and a worker"},
 		{"bulk on a broker", Load{Scenario: "publish", Broker: &channels{}}, "only everyday runs on other systems"},
+		{"a batch that HTTP refuses", Load{Scenario: "http", Size: 8, Together: 1001}, "together 1001: it must be 0 to 1000"},
+		{"another protocol", Load{Scenario: "http", Size: 8, Protocol: "amqp"}, `protocol "amqp": it must be grpc, http or http-keys`},
 		{"too far", Load{Scenario: "publish", RoundTrip: time.Second}, "round-trip 1s: it must be 0 to 100ms"},
 		{"too long", Load{Scenario: "publish", Duration: 25 * time.Hour}, "24 hours"},
 	} {

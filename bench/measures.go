@@ -51,7 +51,7 @@ var measures = []measure{
 // isCount reports whether a key counts the work of a run, and not its cost or speed.
 func isCount(key string) bool {
 	return slices.Contains([]string{"messages", "seconds", "measured", "receive_measured", "fsyncs", "settled_s", "kills", RateReached,
-		"busy_missed_messages"}, key)
+		"busy_missed_messages", "messages_per_receive"}, key)
 }
 
 // zeroIsUnknown reports whether 0 means unknown for a number: the server was on
@@ -65,7 +65,7 @@ func zeroIsUnknown(key string) bool {
 }
 
 // Higher reports whether a higher number is better.
-func Higher(key string) bool { return strings.HasSuffix(key, "_per_s") }
+func Higher(key string) bool { return strings.HasSuffix(key, "_per_s") || key == ShareOfGRPC }
 
 // Numbers returns all measured numbers by key, including those of single scenarios.
 func (f *Figures) Numbers() map[string]float64 {

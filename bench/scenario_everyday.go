@@ -1,7 +1,6 @@
 package bench
 
 import (
-	"cmp"
 	"context"
 	"encoding/binary"
 	"fmt"
@@ -27,8 +26,22 @@ const (
 // everyday is the load of most services. Each publisher and each worker has a connection. A
 // publisher sends one message at a time, and a worker handles and acknowledges each.
 func everyday(r *run) (*Figures, error) {
-	l, own := &r.load, &ownBroker{r: r}
-	t := &traffic{r: r, broker: cmp.Or[Broker](l.Broker, own), toConfirm: newTimes(), toHandle: newTimes()}
+	if r.load.Broker != nil {
+		return carry(r, r.load.Broker)
+	}
+	own := &ownBroker{r: r}
+	f, err := carry(r, own)
+	if err != nil {
+		return nil, err
+	}
+	f.Interested, f.Durability = own.receipt.Interested, own.receipt.Durability.String()
+	return f, nil
+}
+
+// carry puts the load of everyday on a broker.
+func carry(r *run, broker Broker) (*Figures, error) {
+	l := &r.load
+	t := &traffic{r: r, broker: broker, toConfirm: newTimes(), toHandle: newTimes()}
 	connected, disconnect := context.WithCancel(r.ctx)
 	defer disconnect()
 	sending, stop := context.WithCancel(r.ctx)
@@ -55,10 +68,7 @@ func everyday(r *run) (*Figures, error) {
 	r.consuming.Wait()
 
 	f := r.windowFigures(from, to)
-	f.Rate, f.Backlog, f.Queues = l.Rate, l.Backlog, l.Queues
-	if l.Broker == nil {
-		f.Interested, f.Durability = own.receipt.Interested, own.receipt.Durability.String()
-	}
+	f.Rate, f.Backlog, f.Queues, f.Protocol = l.Rate, l.Backlog, l.Queues, l.Protocol
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	f.Times, f.ReceiveTimes = t.toConfirm, t.toHandle
@@ -107,11 +117,14 @@ func (t *traffic) handle(body []byte) {
 		t.r.fail(fmt.Errorf("a message has a body of %d bytes, not %d; is the endpoint used by others?", len(body), t.r.load.Size))
 		return
 	}
-	if t.time(t.toHandle, body) {
+	// Of batches, one message in each is timed. Timing all would slow the faster protocol more.
+	if t.handled.Add(1)%t.together() == 0 && t.time(t.toHandle, body) {
 		t.r.received.Store(true)
 	}
-	t.handled.Add(1)
 }
+
+// together returns how many messages one call publishes.
+func (t *traffic) together() int64 { return int64(max(1, t.r.load.Together)) }
 
 // time records the age of a body, and reports whether the measurement is running.
 func (t *traffic) time(h *hdrhistogram.Histogram, body []byte) bool {
@@ -166,7 +179,7 @@ func (t *traffic) send(ctx context.Context, number int, publish func([]byte) err
 			return err
 		}
 		t.time(t.toConfirm, body)
-		t.confirmed.Add(1)
+		t.confirmed.Add(t.together())
 	}
 	return nil
 }

@@ -5,6 +5,7 @@ package bench
 func scenarios() map[string]scenario {
 	return map[string]scenario{
 		"everyday":  {about: "Publish single messages on many connections, and handle each", times: true, takes: true, run: everyday},
+		"http":      {about: "Put the same load on the HTTP data API and on gRPC", times: true, takes: true, own: true, run: protocols},
 		"publish":   {about: "Publish equal messages as fast as they are confirmed", run: publish},
 		"stream":    {about: "Publish and consume together, closed loop", times: true, takes: true, run: stream},
 		"latency":   {about: "Publish and consume at a fixed rate, open loop", times: true, takes: true, run: latency},

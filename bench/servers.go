@@ -33,6 +33,7 @@ type ServerOptions struct {
 	Dir     string   // for the files; the system's directory of temporary files unless set
 	Realm   []byte   // the definition; Realm{Durability, Servers}.Document() unless set
 	TLS     bool     // all connections use it
+	HTTP    bool     // the servers also serve the data API
 	Environ []string // of the servers, but for PERDURE_ variables; that of this process unless set
 
 	// RoundTrip is added between the servers, as between zones. Clients have no delay.
@@ -46,6 +47,8 @@ type Servers struct {
 	dir   workDir
 	tls   *tls.Config    // of clients; nil: none
 	apart *delay.Proxies // nil without a round trip
+
+	durability string // as StartServers was told
 
 	mu   sync.Mutex
 	past Usage // of the processes that were killed
@@ -80,6 +83,11 @@ func StartServers(ctx context.Context, binary string, servers int, durability st
 			return nil, errors.Join(err, s.Stop())
 		}
 	}
+	if s.durability = durability; o.HTTP {
+		if err := s.fleet.ServeHTTP(nil); err != nil {
+			return nil, errors.Join(err, s.Stop())
+		}
+	}
 	if o.RoundTrip > 0 {
 		if err := s.separate(o.RoundTrip); err != nil {
 			return nil, errors.Join(err, s.Stop())
@@ -105,6 +113,20 @@ func newServers(binary string, environ []string, dir workDir, ports []int) *Serv
 		}
 	}
 	return s
+}
+
+// urls returns where the servers serve the data API, or nil if they do not.
+func (s *Servers) urls() (list []string) {
+	scheme := "http://"
+	if s.tls != nil {
+		scheme = "https://"
+	}
+	for _, n := range s.fleet.Nodes {
+		if n.HTTP != "" {
+			list = append(list, scheme+n.HTTP)
+		}
+	}
+	return list
 }
 
 // separate lets the servers reach each other only through proxies that add a round trip.

@@ -123,6 +123,9 @@ func (f *Figures) parts() []string {
 			parts = append(parts, fmt.Sprintf("%d %s", n, many))
 		}
 	}
+	if f.Protocol != "" {
+		parts = append(parts, f.Protocol)
+	}
 	if f.Durability != "" && f.Durability != "unknown" {
 		parts = append(parts, f.Durability)
 	}
@@ -245,7 +248,7 @@ func WriteCSV(w io.Writer, list []*Summary) error {
 			header = append(header, name+"_min", name+"_max")
 		}
 	}
-	header = append(header, "queues", "round_trip_us") // last, so that the columns of earlier versions keep their places
+	header = append(header, "queues", "round_trip_us", "protocol") // last, so that the columns of earlier versions keep their places
 	out := csv.NewWriter(w)
 	_ = out.Write(header) // Flush returns its error
 	for _, s := range list {
@@ -263,7 +266,7 @@ func WriteCSV(w io.Writer, list []*Summary) error {
 				line = append(line, cell(s.Min, name), cell(s.Max, name))
 			}
 		}
-		_ = out.Write(append(line, strconv.Itoa(s.Queues), strconv.FormatInt(s.RoundTrip, 10)))
+		_ = out.Write(append(line, strconv.Itoa(s.Queues), strconv.FormatInt(s.RoundTrip, 10), s.Protocol))
 	}
 	out.Flush()
 	return out.Error()

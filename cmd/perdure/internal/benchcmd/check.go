@@ -78,7 +78,7 @@ func flagErrors(err error) string {
 // a bench.Load such a 0 would mean the default.
 func (o *benchOptions) checkZeros(cmd *cobra.Command, v benchVerb) error {
 	positive := []string{"count", "publishers", "window", "batch", "rate", "durables", "matchers", "clusters", "backlog", "kills"}
-	if v.name == "everyday" {
+	if v.clients > 0 {
 		positive = []string{"publishers", "workers", "queues", "prefetch", "backlog"}
 	}
 	for _, name := range positive {

@@ -22,6 +22,8 @@ type benchOptions struct {
 	servers    numbers
 	durability []string
 	tls        []string // off, on
+	protocols  []string
+	batches    numbers
 	roundTrips []time.Duration
 	workers    numbers
 	queues     numbers
@@ -101,6 +103,11 @@ func (o *benchOptions) ownFlags(cmd *cobra.Command, v benchVerb) {
 		case "atomic-batch":
 			f.IntVar(&o.load.Together, name, 0, "messages that one call publishes as a unit and waits for; 0 for single messages")
 			cli.Alias(cmd, name, "together")
+		case "atomic-batches":
+			o.batches = numbers{bench.HTTPBatch, 0}
+			f.Var(&o.batches, "atomic-batch", "messages that one call publishes as a unit and waits for; 0 for single messages")
+		case "protocol":
+			f.StringSliceVar(&o.protocols, name, []string{bench.ProtocolGRPC, bench.ProtocolHTTP}, "how clients talk to the servers: grpc, http or http-keys")
 		case "rate":
 			rate, usage := bench.DefaultRate, "messages a second, of all publishers"
 			switch v.name {
@@ -124,7 +131,9 @@ func (o *benchOptions) ownFlags(cmd *cobra.Command, v benchVerb) {
 			numbersFlag(f, &o.durables, name, 1, "durables that consume, each with a subscriber")
 		case "prefetch":
 			prefetch, usage := bench.EverydayPrefetch, "messages that a subscriber holds unacknowledged"
-			if v.name != "everyday" {
+			if v.name == "http" {
+				prefetch = bench.HTTPPrefetch
+			} else if v.name != "everyday" {
 				prefetch, usage = 0, usage+"; 0 for the durable's limit"
 			}
 			f.IntVar(&o.load.Prefetch, name, prefetch, usage)

@@ -38,7 +38,9 @@ func (o *benchOptions) points() []benchPoint {
 	points = spread(points, o.durables, func(p *benchPoint, n int) { p.load.Durables = n })
 	points = spread(points, o.matchers, func(p *benchPoint, n int) { p.load.Matchers = n })
 	points = spread(points, o.clusters, func(p *benchPoint, n int) { p.load.Clusters = n })
-	return spread(points, o.backlogs, func(p *benchPoint, n int) { p.load.Backlog = n })
+	points = spread(points, o.backlogs, func(p *benchPoint, n int) { p.load.Backlog = n })
+	points = spread(points, o.batches, func(p *benchPoint, n int) { p.load.Together = n })
+	return spread(points, o.protocols, func(p *benchPoint, s string) { p.load.Protocol = s })
 }
 
 // spread returns each point once for each value. Without values it returns the points unchanged.
@@ -70,14 +72,16 @@ func runScenario(p *cli.Program, cmd *cobra.Command, o *benchOptions) (err error
 	results := make([][]*bench.Figures, len(points))
 	shown := newProgress(p, o.runs*len(points))
 	for range o.runs {
+		var turn []*bench.Figures
 		for i, pt := range points {
 			f, err := benchOnce(cmd.Context(), p, o, pt, shown)
 			shown.finish()
 			if err != nil {
 				return err
 			}
-			results[i] = append(results[i], f)
+			results[i], turn = append(results[i], f), append(turn, f)
 		}
+		bench.SetShares(turn)
 	}
 	version, host, now := cli.ReadVersion(), bench.ThisHost(), time.Now().UTC().Truncate(time.Second)
 	var list []*bench.Summary
@@ -104,6 +108,7 @@ func benchOnce(ctx context.Context, p *cli.Program, o *benchOptions, pt benchPoi
 		realm := pt.load.Realm(pt.durability, pt.servers)
 		servers, err := bench.StartServers(ctx, self, pt.servers, pt.durability, bench.ServerOptions{
 			Dir: o.dir, Realm: realm.Document(), Environ: p.Environ, TLS: pt.load.TLS, RoundTrip: pt.load.RoundTrip,
+			HTTP: pt.load.Protocol != "",
 		})
 		if err != nil {
 			return nil, err

@@ -30,6 +30,17 @@ var benchVerbs = []benchVerb{{
 		"  perdure bench everyday --queues 100 --publishers 100 --workers 100\n" +
 		"  perdure bench everyday --round-trip 0,1ms --runs 3",
 }, {
+	name: "http", flags: []string{"protocol", "atomic-batches", "workers", "prefetch", "backlog"}, lacks: []string{"window", "batch"},
+	clients: bench.HTTPClients,
+	long: "The load is that of everyday, in batches and in single messages. Each publisher and each worker\n" +
+		"has a connection, and a worker holds at most --prefetch messages. With grpc, they connect to the\n" +
+		"leader, and a worker has a stream. With http, they are dealt to all servers, and a worker\n" +
+		"acknowledges the messages of each receive with the next one. With http-keys, each publish also has\n" +
+		"an Idempotency-Key. share_of_grpc is the rate of a load, divided by its rate with grpc.",
+	example: "  perdure bench http\n" +
+		"  perdure bench http --atomic-batch 0 --prefetch 1 --runs 3\n" +
+		"  perdure bench http --protocol grpc,http,http-keys --tls on",
+}, {
 	name: "publish", flags: []string{"count", "atomic-batch", "wait-each"}, counts: true,
 	long: "Before the measurement the command publishes 5 % of --count, at least one message, to warm up. A\n" +
 		"running cluster stores these messages, too. With --duration the load runs for that time, and not\n" +

@@ -1,0 +1,30 @@
+package bench
+
+import "testing"
+
+func TestSharesCompareEqualLoads(t *testing.T) {
+	load := func(protocol string, together int, rate float64) *Figures {
+		return &Figures{Scenario: "http", Protocol: protocol, Together: together, MsgsPerSec: rate, More: map[string]float64{}}
+	}
+	list := []*Figures{
+		load(ProtocolGRPC, 100, 1000), load(ProtocolHTTP, 100, 250), load(ProtocolHTTPKeys, 100, 200),
+		load(ProtocolHTTP, 0, 6), load(ProtocolGRPC, 0, 10), load(ProtocolHTTP, 5, 50),
+	}
+	SetShares(list)
+	for i, want := range []float64{0, 0.25, 0.2, 0.6, 0, 0} {
+		if got := list[i].More[ShareOfGRPC]; got != want {
+			t.Errorf("%s has the share %v, want %v", list[i].Describe(), got, want)
+		}
+	}
+}
+
+func TestRefusedAcknowledgementsEndTheRun(t *testing.T) {
+	if err := allAcknowledged([]string{"OK", "OK"}, 2); err != nil {
+		t.Error(err)
+	}
+	for _, results := range [][]string{nil, {"OK"}, {"OK", "NOT_OWNER"}} {
+		if allAcknowledged(results, 2) == nil {
+			t.Errorf("%q pass as the results of two acknowledgements", results)
+		}
+	}
+}
