@@ -2,6 +2,7 @@ package dataapi
 
 import (
 	"context"
+	"encoding/json"
 	"net/http"
 	"path"
 	"slices"
@@ -15,10 +16,11 @@ import (
 
 // api is the gateway of one server. Its methods may be called concurrently.
 type api struct {
-	host    *inproc.Host
-	web     inproc.Web
-	mux     *http.ServeMux
-	clients *clients
+	host     *inproc.Host
+	web      inproc.Web
+	mux      *http.ServeMux
+	clients  *clients
+	document func() (json.RawMessage, error) // OpenAPI
 
 	working, waiting, memory *room
 
@@ -31,7 +33,7 @@ type api struct {
 // Open returns the data API of a server. It is the value for server.Network.DataAPI.
 func Open(host *inproc.Host, web inproc.Web) inproc.Gateway {
 	a := &api{
-		host: host, web: web, mux: http.NewServeMux(),
+		host: host, web: web, mux: http.NewServeMux(), document: sync.OnceValues(describe),
 		working: newRoom(maxWorking, maxWorking/2), waiting: newRoom(maxWaiting, maxWaiting), memory: newRoom(maxMemory, maxMemory/2),
 	}
 	a.running, a.stop = context.WithCancelCause(context.Background())

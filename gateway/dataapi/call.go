@@ -229,11 +229,8 @@ func (c *call) finish(answer any, err error) {
 }
 
 func (c *call) encode(answer any) (body []byte, err error) {
-	switch a := answer.(type) {
-	case encoded:
-		return a, nil
-	case httpjson.Verbatim:
-		answer = a.Value
+	if text, ok := answer.(encoded); ok {
+		return text, nil
 	}
 	if body, err = json.Marshal(answer); err == nil && c.r.Method == http.MethodGet {
 		err = c.hold(int64(len(body)) - freeBytes - c.held)

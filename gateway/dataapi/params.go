@@ -18,9 +18,10 @@ import (
 )
 
 const (
-	jsonType  = "application/json"
-	bytesType = "application/octet-stream"
-	formType  = "application/x-www-form-urlencoded"
+	jsonType   = "application/json"
+	bytesType  = "application/octet-stream"
+	eventsType = "text/event-stream"
+	formType   = "application/x-www-form-urlencoded"
 )
 
 // name returns a name of the path. checkNames has checked it.
@@ -138,37 +139,48 @@ func (b *countedBody) Read(p []byte) (int, error) {
 }
 
 var (
-	messageList = httpjson.List[*message.Message](httpjson.ParseMessage)
-	receiptList = optional[client.LeaseReceipt](parseReceipt)
+	messageList = httpjson.List[*message.Message](httpjson.Record)
+	receiptKind = textKind(parseReceipt, "The receipt of a received message.")
+	receiptList = optional[client.LeaseReceipt](receiptKind)
+	lastKind    = httpjson.Kind{Parse: parseLast, Schema: httpjson.Schema{"type": httpjson.ID.Schema["type"], "description": "The id of the store's newest message, or 0."}}
 )
 
 // kinds has all parameters that are not texts.
 var kinds = map[string]httpjson.Kind{
 	"timeout": httpjson.Duration(httpjson.MaxTimeout), "fields": httpjson.OneOf("json", "text"), "stale": httpjson.Duration(math.MaxInt64),
 
-	"messages": messageList, "message": httpjson.ParseMessage, "delay": httpjson.Duration(maxDelay), "if_last": parseLast, "ttl": parseTTL,
-	"publish": optional[post](parsePost), "expect_last": optional[expectation](parseExpectation),
+	"messages": messageList, "message": httpjson.Record, "delay": httpjson.Duration(maxDelay), "if_last": lastKind, "ttl": textKind(parseTTL, "A duration, such as 1h30m."),
+	"publish": optional[post](entryKind("endpoint! messages!", postOf)), "expect_last": optional[expectation](entryKind("endpoint! id!", expectationOf)),
 
-	"kind": httpjson.OneOf("standard", "shared", "last-value", "map"), "matcher": httpjson.ParseMatcher,
+	"kind": httpjson.OneOf("standard", "shared", "last-value", "map"), "matcher": httpjson.Matcher,
 
-	"max": httpjson.Number(1, httpjson.MaxLimit), "wait": httpjson.Duration(maxWait), "lease": parseLease, "receipt": parseReceipt,
-	"ack": receiptList, "nack": receiptList, "release": receiptList, "extend": receiptList, "reject": receiptList,
+	"max": httpjson.Number(1, httpjson.MaxLimit), "wait": httpjson.Duration(maxWait), "receipt": receiptKind,
+	"lease": textKind(parseLease, fmt.Sprintf("A duration from %v to %v.", minLease, client.MaxLease)),
+	"ack":   receiptList, "nack": receiptList, "release": receiptList, "extend": receiptList, "reject": receiptList,
 
-	"body": parseValue, "body_base64": parseBase64, "from": parseFrom,
+	"body":        {Parse: parseValue, Schema: httpjson.Schema{"description": "A text. Another value is stored as its JSON."}},
+	"body_base64": textKind(parseBase64, "Bytes in Base64."),
+	"from":        {Parse: parseFrom, Schema: httpjson.Schema{"type": httpjson.ID.Schema["type"], "description": "The first key of a page. For a durable: new, earliest, the id of a message, or a time."}},
 
-	"limit": httpjson.Number(1, httpjson.MaxLimit), "max_body": httpjson.Number(0, httpjson.MaxShown), "free": httpjson.ParseFlag,
-	"newest_first": httpjson.ParseFlag, "from_id": httpjson.ParseID, "until_id": httpjson.ParseID, "from_time": httpjson.ParseTime,
+	"limit": httpjson.Number(1, httpjson.MaxLimit), "max_body": httpjson.Number(0, httpjson.MaxShown), "free": httpjson.Flag,
+	"newest_first": httpjson.Flag, "from_id": httpjson.ID, "until_id": httpjson.ID, "from_time": httpjson.Time,
+}
+
+// textKind returns the kind of a string with a form of its own.
+func textKind(parse func(json.RawMessage) (any, error), description string) httpjson.Kind {
+	return httpjson.Kind{Parse: parse, Schema: httpjson.Schema{"type": "string", "description": description}}
 }
 
 // optional returns the kind of a list that may be empty.
 func optional[T any](each httpjson.Kind) httpjson.Kind {
 	list := httpjson.List[T](each)
-	return func(raw json.RawMessage) (any, error) {
+	delete(list.Schema, "minItems")
+	return httpjson.Kind{Schema: list.Schema, Parse: func(raw json.RawMessage) (any, error) {
 		if raw[0] == '[' && len(bytes.TrimSpace(raw[1:len(raw)-1])) == 0 {
 			return []T{}, nil
 		}
-		return list(raw)
-	}
+		return list.Parse(raw)
+	}}
 }
 
 func parseReceipt(raw json.RawMessage) (any, error) {
@@ -196,7 +208,7 @@ func parseTTL(raw json.RawMessage) (any, error) {
 }
 
 func parseLease(raw json.RawMessage) (any, error) {
-	d, err := httpjson.Duration(client.MaxLease)(raw)
+	d, err := httpjson.Duration(client.MaxLease).Parse(raw)
 	if err == nil && d.(time.Duration) < minLease {
 		return nil, fmt.Errorf("%v is shorter than the shortest lease, %v", d, minLease)
 	}
@@ -230,29 +242,28 @@ type expectation struct {
 }
 
 // entryKinds are the kinds in the entries of a transaction.
-var entryKinds = map[string]httpjson.Kind{"messages": messageList, "id": parseLast}
+var entryKinds = map[string]httpjson.Kind{"messages": messageList, "id": lastKind}
 
-func parseEntry(raw json.RawMessage, names string) (httpjson.Params, error) {
-	given, err := httpjson.Members(raw)
-	if err != nil {
-		return nil, fmt.Errorf("it is not a JSON object: %w", err)
-	}
-	p, err := given.Parse("it", names, entryKinds)
-	if err != nil {
-		return nil, err
-	}
-	if err := message.ValidName(p.Text("endpoint")); err != nil {
-		return nil, fmt.Errorf("the name of the endpoint: %.400s", httpjson.Plain(err))
-	}
-	return p, nil
+// entryKind returns the kind of an entry with these parameters.
+func entryKind[T any](names string, convert func(httpjson.Params) T) httpjson.Kind {
+	return httpjson.Kind{Schema: httpjson.ObjectSchema(names, entryKinds), Parse: func(raw json.RawMessage) (any, error) {
+		given, err := httpjson.Members(raw)
+		if err != nil {
+			return nil, fmt.Errorf("it is not a JSON object: %w", err)
+		}
+		p, err := given.Parse("it", names, entryKinds)
+		if err != nil {
+			return nil, err
+		}
+		if err := message.ValidName(p.Text("endpoint")); err != nil {
+			return nil, fmt.Errorf("the name of the endpoint: %.400s", httpjson.Plain(err))
+		}
+		return convert(p), nil
+	}}
 }
 
-func parsePost(raw json.RawMessage) (any, error) {
-	p, err := parseEntry(raw, "endpoint! messages!")
-	return post{p.Text("endpoint"), httpjson.Value[[]*message.Message](p, "messages")}, err
+func postOf(p httpjson.Params) post {
+	return post{p.Text("endpoint"), httpjson.Value[[]*message.Message](p, "messages")}
 }
 
-func parseExpectation(raw json.RawMessage) (any, error) {
-	p, err := parseEntry(raw, "endpoint! id!")
-	return expectation{p.Text("endpoint"), p.ID("id")}, err
-}
+func expectationOf(p httpjson.Params) expectation { return expectation{p.Text("endpoint"), p.ID("id")} }

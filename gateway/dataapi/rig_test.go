@@ -234,12 +234,14 @@ func (v visitor) prepare(request string, body any) *http.Request {
 type result struct {
 	t       *testing.T
 	request string
+	route   string // its name, after a success
 	status  int
 	proto   int
 	header  http.Header
 	text    string
 }
 
+// send also compares the request and its answer with the OpenAPI document.
 func (v visitor) send(r *http.Request) result {
 	got := result{t: v.t, request: r.Method + " " + r.URL.Path}
 	answer, err := v.client.Do(r)
@@ -249,6 +251,9 @@ func (v visitor) send(r *http.Request) result {
 	}
 	defer func() { _ = answer.Body.Close() }() // it is read
 	got.status, got.proto, got.header, got.text = answer.StatusCode, answer.ProtoMajor, answer.Header, string(must(io.ReadAll(answer.Body)))
+	if got.route, err = contract().Check(answer, []byte(got.text)); err != nil {
+		v.t.Error(err)
+	}
 	return got
 }
 

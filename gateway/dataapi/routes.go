@@ -2,6 +2,7 @@ package dataapi
 
 import (
 	"context"
+	"encoding/json"
 
 	"github.com/perdure/perdure/gateway/httpjson"
 	"github.com/perdure/perdure/realm"
@@ -10,12 +11,15 @@ import (
 // route is one operation of the API.
 type route struct {
 	pattern string
+	name    string // in OpenAPI; it never changes
 	serve   func(context.Context, *call) (any, error)
 	needs   []realm.Permission // all of them, on the endpoint of the path
 	params  string             // as for httpjson.Given.Parse; every route that is not open also takes timeout
 	raw     string             // the parameters if the body is application/octet-stream; empty: it may not be
 	headers string             // of the request, with spaces between them
-	answer  any                // a value of the type that describes the answer; nil if the API does not define it
+	answer  any                // a value of the type that describes its JSON; nil if it has none
+	gives   string             // the media type of an answer that is not JSON
+	tagged  bool               // the answer has an ETag
 
 	open    bool  // it needs no login, and reads nothing
 	large   bool  // the body may have the largest message
@@ -37,31 +41,33 @@ var (
 	toChangeMap = []realm.Permission{realm.MayPublish, realm.MaySubscribe}
 )
 
-// routes has all operations. docs/http.md has a row for each.
+// routes has all operations. The OpenAPI document comes from them, and docs/http.md has a row for each.
 var routes = []route{
+	{pattern: "GET /v1/openapi.json", name: "getOpenAPI", serve: getOpenAPI, answer: json.RawMessage{}, open: true},
+
 	{
-		pattern: "POST " + endpointPath + "/messages", serve: publish, needs: toPublish, answer: published{}, large: true,
+		pattern: "POST " + endpointPath + "/messages", name: "publish", serve: publish, needs: toPublish, answer: published{}, large: true,
 		params: "messages! delay if_last", raw: "key ttl delay if_last", headers: "Idempotency-Key",
 	},
-	{pattern: "GET " + endpointPath + "/messages", serve: browse, needs: toBrowse, params: httpjson.BrowseParams},
+	{pattern: "GET " + endpointPath + "/messages", name: "browse", serve: browse, needs: toBrowse, answer: httpjson.Browsed{}, params: httpjson.BrowseParams},
 
-	{pattern: "PUT " + durablePath, serve: createDurable, needs: toCreate, answer: created{}, audited: true, params: "kind matcher from"},
-	{pattern: "DELETE " + durablePath, serve: deleteDurable, needs: toCreate, answer: done{}, audited: true},
-	{pattern: "POST " + durablePath + "/receive", serve: receive, needs: toSubscribe, answer: received{}, waits: 1, params: "max wait lease ack fields"},
-	{pattern: "POST " + durablePath + "/settle", serve: settle, needs: toSubscribe, answer: settled{}, params: "ack nack release extend reject delay lease reason"},
+	{pattern: "PUT " + durablePath, name: "createDurable", serve: createDurable, needs: toCreate, answer: created{}, audited: true, params: "kind matcher from"},
+	{pattern: "DELETE " + durablePath, name: "deleteDurable", serve: deleteDurable, needs: toCreate, answer: done{}, audited: true},
+	{pattern: "POST " + durablePath + "/receive", name: "receive", serve: receive, needs: toSubscribe, answer: received{}, waits: 1, params: "max wait lease ack fields"},
+	{pattern: "POST " + durablePath + "/settle", name: "settle", serve: settle, needs: toSubscribe, answer: settled{}, params: "ack nack release extend reject delay lease reason"},
 
-	{pattern: "GET " + mapPath + "/keys/{key}", serve: getKey, needs: toSubscribe, answer: entry{}, params: "fields stale", headers: "If-None-Match"},
+	{pattern: "GET " + mapPath + "/keys/{key}", name: "getKey", serve: getKey, needs: toSubscribe, answer: entry{}, gives: bytesType, tagged: true, params: "fields stale", headers: "If-None-Match"},
 	{
-		pattern: "PUT " + mapPath + "/keys/{key}", serve: putKey, needs: toChangeMap, answer: written{}, large: true,
+		pattern: "PUT " + mapPath + "/keys/{key}", name: "putKey", serve: putKey, needs: toChangeMap, answer: written{}, tagged: true, large: true,
 		params: "body body_base64 ttl", raw: "ttl", headers: "If-Match If-None-Match Idempotency-Key",
 	},
-	{pattern: "DELETE " + mapPath + "/keys/{key}", serve: deleteKey, needs: toChangeMap, answer: done{}, headers: "If-Match Idempotency-Key"},
-	{pattern: "GET " + mapPath + "/keys", serve: listKeys, needs: toSubscribe, answer: entries{}, params: "prefix from limit fields stale"},
-	{pattern: "GET " + mapPath + "/watch", serve: watch, needs: toSubscribe, waits: watchWeight, params: "prefix after fields", headers: "Last-Event-ID"},
+	{pattern: "DELETE " + mapPath + "/keys/{key}", name: "deleteKey", serve: deleteKey, needs: toChangeMap, answer: done{}, headers: "If-Match Idempotency-Key"},
+	{pattern: "GET " + mapPath + "/keys", name: "listKeys", serve: listKeys, needs: toSubscribe, answer: entries{}, params: "prefix from limit fields stale"},
+	{pattern: "GET " + mapPath + "/watch", name: "watchKeys", serve: watch, needs: toSubscribe, gives: eventsType, waits: watchWeight, params: "prefix after fields", headers: "Last-Event-ID"},
 
-	{pattern: "POST " + endpointPath + "/requests", serve: request, needs: toPublish, answer: response{}, large: true, waits: 1, params: "message! fields"},
-	{pattern: "POST " + endpointPath + "/replies", serve: reply, needs: toSubscribe, answer: replied{}, large: true, params: "receipt! message!"},
-	{pattern: "POST /v1/transactions", serve: transact, answer: committed{}, large: true, params: "publish ack expect_last", headers: "Idempotency-Key"},
+	{pattern: "POST " + endpointPath + "/requests", name: "request", serve: request, needs: toPublish, answer: response{}, large: true, waits: 1, params: "message! fields"},
+	{pattern: "POST " + endpointPath + "/replies", name: "reply", serve: reply, needs: toSubscribe, answer: replied{}, large: true, params: "receipt! message!"},
+	{pattern: "POST /v1/transactions", name: "transact", serve: transact, answer: committed{}, large: true, params: "publish ack expect_last", headers: "Idempotency-Key"},
 }
 
 // done is the answer of a change that has no result.

@@ -48,7 +48,7 @@ func watch(ctx context.Context, c *call) (any, error) {
 	if cancel(); err != nil {
 		return nil, err
 	}
-	c.w.Header().Set("Content-Type", "text/event-stream")
+	c.w.Header().Set("Content-Type", eventsType)
 	c.w.Header().Set("X-Accel-Buffering", "no") // for nginx
 	if c.r.Method == http.MethodHead {
 		return answered{}, nil

@@ -4,26 +4,37 @@ import (
 	"bytes"
 	"encoding/json"
 	"net/http"
+	"slices"
 	"strconv"
 	"time"
 
 	"github.com/perdure/perdure/internal/usertext"
 )
 
-// Verbatim is an answer with keys that users have chosen. It writes its ids as strings itself.
-type Verbatim struct{ Value any }
+// Verbatim marks the answer that embeds it as one with keys that users have chosen. Such an answer writes its
+// ids as strings itself.
+type Verbatim struct{}
+
+func (Verbatim) verbatim() {}
 
 // Encode returns the JSON of an answer, with ids as strings.
 func Encode(answer any) ([]byte, error) {
-	if v, ok := answer.(Verbatim); ok {
-		return json.Marshal(v.Value)
-	}
 	text, err := json.Marshal(answer)
+	if _, ok := answer.(interface{ verbatim() }); ok {
+		return text, err
+	}
 	return quoteIDs(text), err
 }
 
 // idKeys are the endings of the keys whose numbers can exceed 2^53.
 var idKeys = [][]byte{[]byte(`"id`), []byte(`_id`), []byte(`"token`), []byte(`"incarnation`)}
+
+// IsID reports whether answers have the number of this key as a string.
+func IsID(key string) bool { return endsInID([]byte(`"` + key)) }
+
+func endsInID(text []byte) bool {
+	return slices.ContainsFunc(idKeys, func(key []byte) bool { return bytes.HasSuffix(text, key) })
+}
 
 // quoteIDs turns the numbers of idKeys into strings. The text must come from json.Marshal. A quote in a
 // string follows a backslash, so only real keys match.
@@ -36,11 +47,8 @@ func quoteIDs(text []byte) []byte {
 		}
 		out, text = append(out, `":`...), after
 		digits := len(after) - len(bytes.TrimLeft(after, "0123456789"))
-		for _, key := range idKeys {
-			if digits > 0 && bytes.HasSuffix(before, key) {
-				out, text = append(append(append(out, '"'), after[:digits]...), '"'), after[digits:]
-				break
-			}
+		if digits > 0 && endsInID(before) {
+			out, text = append(append(append(out, '"'), after[:digits]...), '"'), after[digits:]
 		}
 	}
 }

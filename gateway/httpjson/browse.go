@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"reflect"
 	"slices"
 	"time"
 
@@ -12,34 +13,41 @@ import (
 	"github.com/perdure/perdure/message"
 )
 
-// Page collects messages or dead letters, up to the limit and to MaxPage.
-type Page struct {
-	Limit   int
-	items   []json.RawMessage
-	bytes   int
-	lineage uint64 // of the messages' store
+// Encoded is the JSON of a T.
+type Encoded[T any] []byte
+
+// MarshalJSON implements [json.Marshaler].
+func (e Encoded[T]) MarshalJSON() ([]byte, error) { return e, nil }
+
+// StandsFor tells package openapi the type.
+func (Encoded[T]) StandsFor() reflect.Type { return reflect.TypeFor[T]() }
+
+// Page collects messages or dead letters, up to a limit and to MaxPage.
+type Page[T any] struct {
+	Items []Encoded[T]
+	limit int
+	bytes int
 }
 
+// NewPage returns an empty page for so many items.
+func NewPage[T any](limit int) *Page[T] { return &Page[T]{Items: []Encoded[T]{}, limit: limit} }
+
 // Full reports whether the page takes no more.
-func (p *Page) Full() bool { return len(p.items) >= p.Limit || p.bytes >= MaxPage }
+func (p *Page[T]) Full() bool { return len(p.Items) >= p.limit || p.bytes >= MaxPage }
 
 // Add adds an item, which writes its ids as strings itself.
-func (p *Page) Add(item any) error {
+func (p *Page[T]) Add(item T) error {
 	text, err := json.Marshal(item)
-	p.items, p.bytes = append(p.items, text), p.bytes+len(text)
+	p.Items, p.bytes = append(p.Items, text), p.bytes+len(text)
 	return err
 }
 
-// Answer returns the page. next is the id with which the next page begins, or 0 after the last page.
-func (p *Page) Answer(key string, next message.ID) any {
-	answer := map[string]any{key: ListOf(p.items)}
-	if next != 0 {
-		answer["next"] = IDText(next)
-	}
-	if p.lineage != 0 {
-		answer["lineage"] = LineageText(p.lineage)
-	}
-	return Verbatim{answer}
+// Browsed is a page of messages.
+type Browsed struct {
+	Verbatim
+	Lineage  string                   `json:"lineage,omitempty"` // of the messages' store
+	Messages []Encoded[storedMessage] `json:"messages" types:"array"`
+	Next     message.ID               `json:"next,string,omitempty"` // where the next page begins
 }
 
 // storedMessage is a message of a page.
@@ -55,20 +63,27 @@ type storedMessage struct {
 const BrowseParams = "durable free matcher text newest_first from_id until_id from_time stale limit max_body fields"
 
 // Browse answers a request for a page of messages.
-func (p Params) Browse(ctx context.Context, c *client.Client, endpoint string) (any, error) {
-	page, text := &Page{Limit: p.Limit()}, bytes.ToLower([]byte(p.Text("text")))
-	searched, next := 0, message.ID(0)
+func (p Params) Browse(ctx context.Context, c *client.Client, endpoint string) (*Browsed, error) {
+	page, text := NewPage[storedMessage](p.Limit()), bytes.ToLower([]byte(p.Text("text")))
+	searched, next, lineage := 0, message.ID(0), uint64(0)
+	answer := func(next message.ID) *Browsed {
+		b := &Browsed{Messages: page.Items, Next: next}
+		if lineage != 0 {
+			b.Lineage = LineageText(lineage)
+		}
+		return b
+	}
 	if p.Has("until_id") && !p.Flag("newest_first") {
 		return nil, Invalid("the parameter until_id needs newest_first=true")
 	}
 	for stored, err := range c.Browse(ctx, endpoint, p.browseOptions()...) {
 		switch {
 		case err != nil && next != 0 && errors.Is(ctx.Err(), context.DeadlineExceeded):
-			return page.Answer("messages", next), nil // the caller continues the search
+			return answer(next), nil // the caller continues the search
 		case err != nil:
 			return nil, err
 		case page.Full() || searched == MaxSearched:
-			return page.Answer("messages", stored.ID()), nil
+			return answer(stored.ID()), nil
 		}
 		m, err := stored.Message()
 		if err == nil && contains(&m, text) {
@@ -77,12 +92,12 @@ func (p Params) Browse(ctx context.Context, c *client.Client, endpoint string) (
 		if err != nil {
 			return nil, Failuref("CORRUPT", "message %v cannot be read: %s", stored.ID(), Plain(err))
 		}
-		searched, next, page.lineage = searched+1, stored.ID()+1, stored.Version().Lineage
+		searched, next, lineage = searched+1, stored.ID()+1, stored.Version().Lineage
 		if p.Flag("newest_first") {
 			next = stored.ID() - 1
 		}
 	}
-	return page.Answer("messages", 0), nil
+	return answer(0), nil
 }
 
 func (p Params) browseOptions() []client.BrowseOption {

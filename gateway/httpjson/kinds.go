@@ -15,8 +15,49 @@ import (
 	"github.com/perdure/perdure/realm"
 )
 
-// Kind converts the JSON of a parameter, which is valid. A parameter of the query is a JSON string.
-type Kind func(json.RawMessage) (any, error)
+// Kind is a type of parameter.
+type Kind struct {
+	// Parse converts the JSON of a parameter, which is valid. A parameter of the query is a JSON string.
+	Parse func(json.RawMessage) (any, error)
+	// Schema has the values that the OpenAPI document offers. Parse may accept more, such as a number in a string.
+	Schema Schema
+}
+
+// Schema is a JSON Schema. Nobody changes it after it is built.
+type Schema = map[string]any
+
+// The kinds that need no arguments.
+var (
+	Text    = Kind{ParseText, Schema{"type": "string"}}
+	Flag    = Kind{ParseFlag, Schema{"type": "boolean"}}
+	ID      = Kind{ParseID, Schema{"type": []string{"string", "integer"}, "description": "The id of a message.", "examples": []any{"17"}}}
+	Matcher = Kind{ParseMatcher, Schema{"type": []string{"object", "string"}, "description": "Fields and their values, as JSON.", "examples": []any{`{"origin":"LAS"}`}}}
+	Time    = Kind{ParseTime, Schema{"type": "string", "description": "A time, or how long ago.", "examples": []any{"2026-03-04T10:00:00Z", "10m"}}}
+)
+
+// KindOf returns the kind of a parameter. One that is not among kinds is a text.
+func KindOf(name string, kinds map[string]Kind) Kind {
+	if kind, ok := kinds[name]; ok {
+		return kind
+	}
+	return Text
+}
+
+// ObjectSchema returns the schema of the objects that [Given.Parse] accepts with these names and kinds.
+func ObjectSchema(names string, kinds map[string]Kind) Schema {
+	properties, required := map[string]Schema{}, []string(nil)
+	for name := range strings.FieldsSeq(names) {
+		name, needed := strings.CutSuffix(name, "!")
+		if properties[name] = KindOf(name, kinds).Schema; needed {
+			required = append(required, name)
+		}
+	}
+	s := Schema{"type": "object", "properties": properties, "additionalProperties": false}
+	if required != nil {
+		s["required"] = required
+	}
+	return s
+}
 
 // ParseText returns a string.
 func ParseText(raw json.RawMessage) (any, error) {
@@ -52,24 +93,24 @@ func ParseFlag(raw json.RawMessage) (any, error) {
 
 // OneOf returns the kind of a string that is one of some words.
 func OneOf(words ...string) Kind {
-	return func(raw json.RawMessage) (any, error) {
+	return Kind{Schema: Schema{"type": "string", "enum": words}, Parse: func(raw json.RawMessage) (any, error) {
 		s := Literal(raw)
 		if !slices.Contains(words, s) {
 			return nil, fmt.Errorf("%.40q is not one of %s", s, strings.Join(words, ", "))
 		}
 		return s, nil
-	}
+	}}
 }
 
 // Number returns the kind of an int.
 func Number(least, most int) Kind {
-	return func(raw json.RawMessage) (any, error) {
+	return Kind{Schema: Schema{"type": "integer", "minimum": least, "maximum": most}, Parse: func(raw json.RawMessage) (any, error) {
 		n, err := strconv.Atoi(Literal(raw))
 		if err != nil || n < least || n > most {
 			return nil, fmt.Errorf("%.40q is not a whole number from %d to %d", Literal(raw), least, most)
 		}
 		return n, nil
-	}
+	}}
 }
 
 // ParseID refuses 0, which package client would take for all messages.
@@ -89,7 +130,11 @@ func ParseID(raw json.RawMessage) (any, error) {
 
 // Duration returns the kind of a time.Duration.
 func Duration(most time.Duration) Kind {
-	return func(raw json.RawMessage) (any, error) {
+	about := "A duration, such as 30s."
+	if most < math.MaxInt64 {
+		about += fmt.Sprintf(" At most %v.", most)
+	}
+	return Kind{Schema: Schema{"type": "string", "description": about}, Parse: func(raw json.RawMessage) (any, error) {
 		d, err := realm.ParseDuration(Literal(raw))
 		switch {
 		case err != nil || d < 0:
@@ -98,7 +143,7 @@ func Duration(most time.Duration) Kind {
 			return nil, fmt.Errorf("%v is longer than the limit, %v", d, most)
 		}
 		return d, nil
-	}
+	}}
 }
 
 // ParseTime returns a time.Time. A duration says how long ago.
@@ -116,7 +161,7 @@ func ParseTime(raw json.RawMessage) (any, error) {
 
 // List returns the kind of a []T. It refuses an empty list, which package client would take for everything.
 func List[T any](each Kind) Kind {
-	return func(raw json.RawMessage) (any, error) {
+	return Kind{Schema: Schema{"type": "array", "items": each.Schema, "minItems": 1, "maxItems": MaxLimit}, Parse: func(raw json.RawMessage) (any, error) {
 		if raw[0] != '[' {
 			return nil, errors.New("it must be a JSON array in the body")
 		}
@@ -125,7 +170,7 @@ func List[T any](each Kind) Kind {
 			if len(items) == MaxLimit {
 				return nil, fmt.Errorf("it has more than %d entries; send several requests", MaxLimit)
 			}
-			item, err := each(one)
+			item, err := each.Parse(one)
 			if err != nil {
 				return nil, fmt.Errorf("entry %d: %w", len(items)+1, err)
 			}
@@ -135,5 +180,5 @@ func List[T any](each Kind) Kind {
 			return nil, errors.New("it is empty; give at least one entry")
 		}
 		return items, nil
-	}
+	}}
 }

@@ -14,6 +14,21 @@ import (
 	"github.com/perdure/perdure/message"
 )
 
+// Record is the kind of a message in a request. It takes other keys, because a browsed message can be published again.
+var Record = Kind{ParseMessage, Schema{
+	"title": "NewMessage", "type": "object", "additionalProperties": true,
+	"properties": map[string]Schema{
+		"key":         Text.Schema,
+		"ttl":         {"type": "string", "description": "A duration, such as 1h30m."},
+		"deliver_at":  {"type": "string", "format": "date-time"},
+		"fields":      {"type": []string{"object", "string"}, "description": "An object, or a string with its JSON."},
+		"headers":     {"type": "object", "additionalProperties": Text.Schema},
+		"body":        {"description": "A text. Another value is stored as its JSON."},
+		"body_base64": {"type": "string", "contentEncoding": "base64"},
+	},
+	"examples": []any{Schema{"key": "ada", "fields": Schema{"table": 7}, "body": "one pizza"}},
+}}
+
 // ParseMessage reads a message as message.FromRecord does. Its fields may also be a string with their JSON.
 func ParseMessage(raw json.RawMessage) (any, error) {
 	if m, err := message.FromRecord(raw); err == nil {
@@ -58,8 +73,8 @@ type Message struct {
 	Key        string          `json:"key,omitempty"`
 	TTL        string          `json:"ttl,omitempty"`
 	DeliverAt  time.Time       `json:"deliver_at,omitzero"`
-	Fields     json.RawMessage `json:"fields"`
-	Headers    json.RawMessage `json:"headers"`
+	Fields     json.RawMessage `json:"fields" types:"object string"`
+	Headers    json.RawMessage `json:"headers" types:"object"`
 	Body       *string         `json:"body"` // nil if it is not UTF-8
 	BodyBase64 []byte          `json:"body_base64,omitempty"`
 }

@@ -90,11 +90,7 @@ func (g Given) Parse(what, names string, kinds map[string]Kind) (_ Params, err e
 			// A filter that a script failed to fill in must not select everything.
 			return nil, Invalid("parameter %s is null; give a value, or leave it out", name)
 		}
-		parse := kinds[name]
-		if parse == nil {
-			parse = ParseText
-		}
-		if p[name], err = parse(g[name]); err != nil {
+		if p[name], err = KindOf(name, kinds).Parse(g[name]); err != nil {
 			return nil, Invalid("parameter %s: %v", name, err)
 		}
 	}

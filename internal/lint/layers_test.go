@@ -116,8 +116,10 @@ var layers = []layer{
 
 	// The APIs over HTTP are clients of their own server. The program gives them to package server.
 	{"gateway/httpjson", of("server/fault", "client", "client/backup", "realm", "message", "api/perdure/v1", "internal/usertext")},
-	{"gateway/dataapi", of("gateway/httpjson", "server/inproc", "server/access", "server/fault", "client", "realm", "message", "api/perdure/v1", "internal/usertext")},
-	{"server/httpapi", of("gateway/httpjson", "server", "server/access", "server/fault", "server/history", "server/states", "client", "client/backup", "client/health", "realm", "message", "api/perdure/v1", "internal/usertext", "internal/wholefile")},
+	{"gateway/openapi", of("gateway/httpjson")},
+	{"gateway/openapi/openapitest", nil},
+	{"gateway/dataapi", of("gateway/httpjson", "gateway/openapi", "server/inproc", "server/access", "server/fault", "client", "realm", "message", "api/perdure/v1", "internal/usertext")},
+	{"server/httpapi", of("gateway/httpjson", "gateway/openapi", "server", "server/access", "server/fault", "server/history", "server/states", "client", "client/backup", "client/health", "realm", "message", "api/perdure/v1", "internal/usertext", "internal/wholefile")},
 
 	// The command line. The kit comes first, then the groups of commands.
 	{"cmd/perdure/internal/contexts", of("client", "realm", "internal/usertext", "internal/wholefile")},
@@ -144,7 +146,7 @@ var layers = []layer{
 
 // testOnly packages hold harnesses. Only tests and integration import them, so
 // that no testing code is linked into the program.
-var testOnly = []string{"cluster/clustertest", "internal/testtier", "perduretest"}
+var testOnly = []string{"cluster/clustertest", "gateway/openapi/openapitest", "internal/testtier", "perduretest"}
 
 type layer struct {
 	dir string

@@ -14,8 +14,14 @@ import (
 // linesType is the media type of an answer with progress.
 const linesType = "application/x-ndjson"
 
-// object is an answer with a few keys.
-type object = map[string]any
+// nothing is the answer {}.
+type nothing = struct{}
+
+// listing is the end of an answer with a page of a list.
+type listing struct {
+	Total    int      `json:"total"`
+	Warnings []string `json:"warnings"` // about parts of the list that are missing
+}
 
 // pageOf returns the part of a list that the parameters offset and limit select.
 func pageOf[T any](c *call, list []T) []T {
@@ -63,7 +69,7 @@ func (l *progressLines) start(w http.ResponseWriter) (stop func()) {
 			case <-tick.C:
 			}
 			l.begun = true
-			if line, err := json.Marshal(object{"progress": l.now.Load()}); err != nil || writeLine(w, line) != nil {
+			if line, err := json.Marshal(map[string]*progress{"progress": l.now.Load()}); err != nil || writeLine(w, line) != nil {
 				return
 			}
 		}

@@ -2,12 +2,14 @@ package httpapi
 
 import (
 	"context"
+	"encoding/json"
 	"log/slog"
 	"net"
 	"net/http"
 	"runtime/debug"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -37,6 +39,7 @@ type API struct {
 	sessions  *sessions
 	rates     *storeRates
 	backingUp atomic.Bool
+	document  func() (json.RawMessage, error) // OpenAPI
 }
 
 // New returns the API of a server. It starts no goroutine that outlives a request.
@@ -44,24 +47,15 @@ func New(g *server.Gateway, o Options) *API {
 	a := &API{
 		server: g, options: o, mux: http.NewServeMux(),
 		slots: newSlots(min(maxRequests, max(1, g.Connections()/2))), sessions: newSessions(), rates: new(storeRates),
+		document: sync.OnceValues(describe),
 	}
-	methods := map[string][]string{} // by path
+	var patterns []string
 	for i := range routes {
 		route := &routes[i]
-		method, path, _ := strings.Cut(route.pattern, " ")
-		methods[path] = append(methods[path], method)
-		a.mux.HandleFunc(method+" "+prefix+path, func(w http.ResponseWriter, r *http.Request) { a.serve(route, w, r) })
+		a.mux.HandleFunc(route.fullPattern(), func(w http.ResponseWriter, r *http.Request) { a.serve(route, w, r) })
+		patterns = append(patterns, route.fullPattern())
 	}
-	for path, list := range methods {
-		allowed := strings.Join(list, ", ")
-		a.mux.HandleFunc(prefix+path, func(w http.ResponseWriter, r *http.Request) {
-			w.Header().Set("Allow", allowed)
-			httpjson.WriteFailure(w, httpjson.Invalid("this path takes %s, not %.20s", allowed, r.Method).WithStatus(http.StatusMethodNotAllowed))
-		})
-	}
-	a.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		httpjson.WriteFailure(w, httpjson.Failuref("NOT_FOUND", "the API has no path %.200q; docs/http-api.md lists the paths, such as %s/status", r.URL.Path, prefix))
-	})
+	httpjson.RefuseOthers(a.mux, patterns, "docs/http-api.md lists the paths, such as "+prefix+"/status")
 	return a
 }
 
@@ -137,7 +131,7 @@ func (c *call) guarded(run func() (any, error)) (answer any, err error) {
 
 // refused records a refusal that no call has recorded.
 func (c *call) refused(err error) error {
-	c.api.server.Record(c.who, "HTTP", strings.Replace(c.route.pattern, " ", " "+prefix, 1), err)
+	c.api.server.Record(c.who, "HTTP", c.route.fullPattern(), err)
 	return err
 }
 
@@ -146,7 +140,7 @@ func (c *call) runOpen() (_ any, err error) {
 	if c.Params, err = readParams(c.route, c.w, c.r); err != nil {
 		return nil, err
 	}
-	return c.route.serve(c.r.Context(), c)
+	return c.route.serve.run(c.r.Context(), c)
 }
 
 func (c *call) run() (_ any, err error) {
@@ -178,7 +172,7 @@ func (c *call) run() (_ any, err error) {
 	if c.route.long && strings.Contains(c.r.Header.Get("Accept"), linesType) {
 		defer c.lines.start(c.w)()
 	}
-	return c.route.serve(ctx, c)
+	return c.route.serve.run(ctx, c)
 }
 
 // connect opens a client in the name of the user. It reaches other servers only through this one.

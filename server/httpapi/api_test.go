@@ -37,9 +37,15 @@ func TestFollowerAnswersEverything(t *testing.T) {
 		run  func(*testing.T, visitor, *client.Client)
 	}{
 		{"messages", testMessages}, {"durables", testDurables}, {"dead letters", testDeadLetters}, {"clients", testClients},
-		{"states", testStates}, {"realm", testRealm}, {"events", testEvents},
+		{"states", testStates}, {"realm", testRealm}, {"events", testEvents}, {"the rest", testRest},
 	} {
 		t.Run(part.name, func(t *testing.T) { part.run(t, nodes[0].visit(t, nil), c) })
+	}
+	for _, name := range contract().Names() {
+		// A login needs users. The tests of security compare it with the document.
+		if _, ok := nodes[0].served.Load(name); !ok && name != "logIn" {
+			t.Errorf("no answer of %s was compared with the OpenAPI document; use the route in this test", name)
+		}
 	}
 	eventually(t, "the audit log has the purge", func() bool {
 		return audited(nodes, `"address":"127.0.0.1:`, `"action":"Purge"`, "store orders", `"done"`)
@@ -246,6 +252,14 @@ func testEvents(t *testing.T, v visitor, _ *client.Client) {
 	if r := v.do("POST /log-levels", `{"reset": true}`); strings.Contains(r.text, debug) {
 		t.Errorf("levels after the reset: %s", r.text)
 	}
+}
+
+func testRest(_ *testing.T, v visitor, _ *client.Client) {
+	v.do("GET /session", nil).has("secured", "false")
+	v.do("DELETE /session", nil)
+	v.raw("GET "+prefix+"/openapi.json", nil).has("openapi", `"3.1.0"`)
+	v.do("GET /history?store=orders", nil).has("step", "10000000000")
+	v.do("POST /realm/upgrade", nil).has("raised.#", "2")
 }
 
 // single returns a server with the realm shop.

@@ -37,7 +37,7 @@ func (a *API) backupNamed(name string) *storedBackup {
 	return &storedBackup{Server: a.server.Name(), Name: name, Directory: filepath.Join(a.backupsDir(), name)}
 }
 
-func createBackup(ctx context.Context, c *call) (any, error) {
+func createBackup(ctx context.Context, c *call) (*storedBackup, error) {
 	name := c.Text("name")
 	if name == "" {
 		name = time.Now().UTC().Format("2006-01-02T150405.000Z")
@@ -109,7 +109,11 @@ func (c *call) writeBackup(ctx context.Context, b *storedBackup, dir string) (er
 	return err
 }
 
-func listBackups(_ context.Context, c *call) (any, error) {
+type backupList struct {
+	Backups []*storedBackup `json:"backups"`
+}
+
+func listBackups(_ context.Context, c *call) (*backupList, error) {
 	entries, err := os.ReadDir(c.api.backupsDir())
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
@@ -124,5 +128,5 @@ func listBackups(_ context.Context, c *call) (any, error) {
 	}
 	slices.Reverse(list) // of the same second, the later name first
 	slices.SortStableFunc(list, func(a, b *storedBackup) int { return b.Manifest.Made.Compare(a.Manifest.Made) })
-	return object{"backups": httpjson.ListOf(list[:min(len(list), httpjson.MaxLimit)])}, nil
+	return &backupList{httpjson.ListOf(list[:min(len(list), httpjson.MaxLimit)])}, nil
 }

@@ -13,20 +13,29 @@ import (
 	"github.com/perdure/perdure/realm"
 )
 
-func listClients(ctx context.Context, c *call) (any, error) {
+type clientList struct {
+	Clients []client.ClientInfo `json:"clients"`
+	listing
+}
+
+func listClients(ctx context.Context, c *call) (*clientList, error) {
 	list, err := c.admin.Clients(ctx)
 	if _, some := err.(interface{ Unwrap() []error }); err != nil && !some { // no server was asked
 		return nil, err
 	}
-	return object{"clients": pageOf(c, list), "total": len(list), "warnings": warningsOf(err)}, nil
+	return &clientList{pageOf(c, list), listing{len(list), warningsOf(err)}}, nil
 }
 
-func disconnectClient(ctx context.Context, c *call) (any, error) {
+type disconnection struct {
+	Streams uint64 `json:"streams"`
+}
+
+func disconnectClient(ctx context.Context, c *call) (*disconnection, error) {
 	streams, err := c.admin.DisconnectClient(ctx, c.name("client"), httpjson.Value[time.Duration](c.Params, "keep_out"))
 	if err != nil {
-		return nil, after(httpjson.Doubtful(err), object{"streams": streams}, streams > 0)
+		return nil, after(httpjson.Doubtful(err), &disconnection{streams}, streams > 0)
 	}
-	return object{"streams": streams}, nil
+	return &disconnection{streams}, nil
 }
 
 // roster is a group or a lock.
@@ -69,16 +78,28 @@ func rosterOf(cluster string, r client.Roster) roster {
 	return shown
 }
 
-func listGroups(ctx context.Context, c *call) (any, error) {
-	return listRosters(ctx, c, "groups", c.admin.Groups)
+type groupList struct {
+	Groups []roster `json:"groups"`
+	listing
 }
 
-func listLocks(ctx context.Context, c *call) (any, error) {
-	return listRosters(ctx, c, "locks", c.admin.Locks)
+func listGroups(ctx context.Context, c *call) (*groupList, error) {
+	page, all, err := listRosters(ctx, c, c.admin.Groups)
+	return &groupList{page, all}, err
+}
+
+type lockList struct {
+	Locks []roster `json:"locks"`
+	listing
+}
+
+func listLocks(ctx context.Context, c *call) (*lockList, error) {
+	page, all, err := listRosters(ctx, c, c.admin.Locks)
+	return &lockList{page, all}, err
 }
 
 // listRosters asks all clusters at once, so that one without a leader does not use up the time of the others.
-func listRosters(ctx context.Context, c *call, key string, ask func(ctx context.Context, endpoint string) ([]client.Roster, error)) (any, error) {
+func listRosters(ctx context.Context, c *call, ask func(ctx context.Context, endpoint string) ([]client.Roster, error)) ([]roster, listing, error) {
 	clusters, endpoints := reachedClusters(c.api.server.Definition().Split())
 	answers, errs := make([][]roster, len(clusters)), make([]error, len(clusters))
 	var asking sync.WaitGroup
@@ -96,10 +117,10 @@ func listRosters(ctx context.Context, c *call, key string, ask func(ctx context.
 	asking.Wait()
 	err := errors.Join(errs...)
 	if err != nil && !slices.Contains(errs, nil) {
-		return nil, err
+		return nil, listing{}, err
 	}
 	list := slices.Concat(answers...)
-	return object{key: pageOf(c, list), "total": len(list), "warnings": warningsOf(err)}, nil
+	return pageOf(c, list), listing{len(list), warningsOf(err)}, nil
 }
 
 // reachedClusters returns the clusters that have endpoints, and one endpoint of each.

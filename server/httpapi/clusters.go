@@ -10,15 +10,15 @@ import (
 	"github.com/perdure/perdure/realm"
 )
 
-func suspendCluster(ctx context.Context, c *call) (any, error) {
+func suspendCluster(ctx context.Context, c *call) (*client.Suspension, error) {
 	return c.admin.SuspendCluster(ctx, c.name("cluster"))
 }
 
-func resumeCluster(ctx context.Context, c *call) (any, error) {
-	return object{}, c.admin.ResumeCluster(ctx, c.name("cluster"))
+func resumeCluster(ctx context.Context, c *call) (nothing, error) {
+	return nothing{}, c.admin.ResumeCluster(ctx, c.name("cluster"))
 }
 
-func leadCluster(ctx context.Context, c *call) (any, error) {
+func leadCluster(ctx context.Context, c *call) (*client.Leadership, error) {
 	return c.admin.LeadCluster(ctx, c.name("cluster"), c.Text("service"))
 }
 
@@ -33,7 +33,11 @@ type savedFile struct {
 	Doubt   string `json:"doubt,omitempty"` // why the file may lack confirmed messages
 }
 
-func saveCluster(ctx context.Context, c *call) (any, error) {
+type savedFiles struct {
+	Files []savedFile `json:"files"`
+}
+
+func saveCluster(ctx context.Context, c *call) (*savedFiles, error) {
 	defined, err := c.definition(ctx)
 	if err != nil {
 		return nil, err
@@ -49,11 +53,11 @@ func saveCluster(ctx context.Context, c *call) (any, error) {
 			Progress: func(p client.StateProgress) { c.lines.set(progress{part.name, p.Bytes, p.Messages, p.TotalMessages}) },
 		})
 		if err != nil {
-			return nil, after(httpjson.Doubtful(err), object{"files": files}, len(files) > 0)
+			return nil, after(httpjson.Doubtful(err), &savedFiles{files}, len(files) > 0)
 		}
 		files = append(files, savedFile{part.name, saved.Server, saved.Service, saved.File, saved.Bytes, hex.EncodeToString(saved.SHA256), saved.Doubt})
 	}
-	return object{"files": files}, nil
+	return &savedFiles{files}, nil
 }
 
 // partToSave is a storage class of a cluster, which has a state file of its own.

@@ -9,7 +9,13 @@ import (
 	"github.com/perdure/perdure/gateway/httpjson"
 )
 
-func listEvents(ctx context.Context, c *call) (any, error) {
+type eventList struct {
+	Events      []client.RealmEvent    `json:"events"`
+	Next        string                 `json:"next"`
+	Unreachable []client.ServerProblem `json:"unreachable"`
+}
+
+func listEvents(ctx context.Context, c *call) (*eventList, error) {
 	page, err := c.admin.Events(ctx, client.EventsRequest{
 		Cursor: c.Text("after"), Since: httpjson.Value[time.Time](c.Params, "since"), Limit: c.Limit(), Severity: c.Text("severity"),
 		Kinds: strings.FieldsFunc(c.Text("kinds"), func(r rune) bool { return r == ',' || r == ' ' }), Server: c.Text("server"), Cluster: c.Text("cluster"),
@@ -17,14 +23,14 @@ func listEvents(ctx context.Context, c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return object{"events": httpjson.ListOf(page.Events), "next": page.Cursor, "unreachable": httpjson.ListOf(page.Unreachable)}, nil
+	return &eventList{httpjson.ListOf(page.Events), page.Cursor, httpjson.ListOf(page.Unreachable)}, nil
 }
 
-func getLogLevels(ctx context.Context, c *call) (any, error) {
+func getLogLevels(ctx context.Context, c *call) (*client.LogLevels, error) {
 	return c.admin.LogLevels(ctx, c.Text("server"))
 }
 
-func setLogLevels(ctx context.Context, c *call) (any, error) {
+func setLogLevels(ctx context.Context, c *call) (*client.LogLevels, error) {
 	if c.Flag("reset") == (c.Text("levels") != "") {
 		return nil, httpjson.Invalid("give either levels, such as raft=debug, or reset")
 	}

@@ -9,7 +9,11 @@ import (
 	"github.com/perdure/perdure/message"
 )
 
-func listLetterStores(_ context.Context, c *call) (any, error) {
+type letterStores struct {
+	Stores []string `json:"stores"`
+}
+
+func listLetterStores(_ context.Context, c *call) (*letterStores, error) {
 	var names []string
 	for _, cluster := range c.api.server.Definition().Clusters {
 		for _, store := range cluster.Stores {
@@ -22,7 +26,7 @@ func listLetterStores(_ context.Context, c *call) (any, error) {
 		}
 	}
 	slices.Sort(names)
-	return object{"stores": httpjson.ListOf(slices.DeleteFunc(slices.Compact(names), func(name string) bool { return name == "" }))}, nil
+	return &letterStores{httpjson.ListOf(slices.DeleteFunc(slices.Compact(names), func(name string) bool { return name == "" }))}, nil
 }
 
 // letters returns the dead letters that the parameters select.
@@ -42,15 +46,21 @@ type shownLetter struct {
 	Content *httpjson.Content `json:"message,omitempty"`
 }
 
-func listLetters(ctx context.Context, c *call) (any, error) {
-	p, which := &httpjson.Page{Limit: c.Limit()}, c.letters()
+type letterPage struct {
+	httpjson.Verbatim
+	Letters []httpjson.Encoded[shownLetter] `json:"letters"`
+	Next    message.ID                      `json:"next,string,omitempty"`
+}
+
+func listLetters(ctx context.Context, c *call) (*letterPage, error) {
+	p, which := httpjson.NewPage[shownLetter](c.Limit()), c.letters()
 	which.Content = true
 	for l, err := range c.admin.DeadLetters(ctx, c.name("store"), which) {
 		if err != nil {
 			return nil, err
 		}
 		if p.Full() {
-			return p.Answer("letters", l.ID), nil
+			return &letterPage{Letters: p.Items, Next: l.ID}, nil
 		}
 		shown := shownLetter{ID: l.ID, OriginID: l.OriginID, DeadLetter: l}
 		if l.Message != nil {
@@ -60,15 +70,19 @@ func listLetters(ctx context.Context, c *call) (any, error) {
 			return nil, err
 		}
 	}
-	return p.Answer("letters", 0), nil
+	return &letterPage{Letters: p.Items}, nil
+}
+
+// letterCount says how many dead letters a request has moved or deleted, or a dry run has counted.
+type letterCount struct {
+	Letters uint64              `json:"letters"`
+	Lost    []client.LostOrigin `json:"lost,omitempty"`     // of a redrive
+	Until   message.ID          `json:"until_id,omitempty"` // of a dry run
 }
 
 // countLetters answers a dry run.
-func countLetters(ctx context.Context, c *call) (any, error) {
-	var counted struct {
-		Letters uint64     `json:"letters"`
-		Until   message.ID `json:"until_id,omitempty"`
-	}
+func countLetters(ctx context.Context, c *call) (*letterCount, error) {
+	counted := new(letterCount)
 	for l, err := range c.admin.DeadLetters(ctx, c.name("store"), c.letters()) {
 		if err != nil {
 			return nil, err
@@ -78,24 +92,25 @@ func countLetters(ctx context.Context, c *call) (any, error) {
 	return counted, nil
 }
 
-func redriveLetters(ctx context.Context, c *call) (any, error) {
+func redriveLetters(ctx context.Context, c *call) (*letterCount, error) {
 	if c.Flag("dry_run") {
 		return countLetters(ctx, c)
 	}
 	moved, err := c.admin.RedriveDeadLetters(ctx, c.name("store"), c.letters(), c.Text("endpoint"))
+	result := &letterCount{Letters: moved.Letters, Lost: moved.Lost}
 	if err != nil {
-		return nil, after(err, moved, moved.Letters > 0)
+		return nil, after(err, result, moved.Letters > 0)
 	}
-	return moved, nil
+	return result, nil
 }
 
-func purgeLetters(ctx context.Context, c *call) (any, error) {
+func purgeLetters(ctx context.Context, c *call) (*letterCount, error) {
 	if c.Flag("dry_run") {
 		return countLetters(ctx, c)
 	}
 	n, err := c.admin.PurgeDeadLetters(ctx, c.name("store"), c.letters())
 	if err != nil {
-		return nil, after(err, object{"letters": n}, n > 0)
+		return nil, after(err, &letterCount{Letters: n}, n > 0)
 	}
-	return object{"letters": n}, nil
+	return &letterCount{Letters: n}, nil
 }

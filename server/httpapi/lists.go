@@ -70,7 +70,12 @@ var storeOrders = orders[storeRow]{
 
 var noRates client.Rates
 
-func listStores(ctx context.Context, c *call) (any, error) {
+type storeList struct {
+	Stores []storeRow `json:"stores"`
+	listing
+}
+
+func listStores(ctx context.Context, c *call) (*storeList, error) {
 	order, err := storeOrders.chosen(c.Params)
 	if err != nil {
 		return nil, err
@@ -98,7 +103,7 @@ func listStores(ctx context.Context, c *call) (any, error) {
 	if c.Has("limit") || c.Has("offset") {
 		list = pageOf(c, list)
 	}
-	return object{"stores": list, "total": total, "warnings": warningsOf(err)}, nil
+	return &storeList{list, listing{total, warningsOf(err)}}, nil
 }
 
 // storeRates keeps the counters of all stores from one request to the next. It forgets them after ratesMost.
@@ -155,8 +160,13 @@ var durableOrders = orders[*client.DurableInfo]{
 	"subscribers": by(func(d *client.DurableInfo) uint64 { return d.Subscribers }),
 }
 
+type durableList struct {
+	Durables []*client.DurableInfo `json:"durables"`
+	Total    int                   `json:"total"`
+}
+
 // listDurables lists the durables of one store.
-func listDurables(ctx context.Context, c *call) (any, error) {
+func listDurables(ctx context.Context, c *call) (*durableList, error) {
 	order, err := durableOrders.chosen(c.Params)
 	if err != nil {
 		return nil, err
@@ -175,7 +185,7 @@ func listDurables(ctx context.Context, c *call) (any, error) {
 		}
 	}
 	slices.SortFunc(list, order)
-	return object{"durables": pageOf(c, list), "total": len(list)}, nil
+	return &durableList{pageOf(c, list), len(list)}, nil
 }
 
 // durableRow is a durable in the list of the whole realm.
@@ -197,8 +207,13 @@ var rowOrders = orders[durableRow]{
 	"failed":      by(func(d durableRow) uint64 { return d.Dropped.Failed }),
 }
 
+type realmDurableList struct {
+	Durables []durableRow `json:"durables"`
+	listing
+}
+
 // listAllDurables lists the durables of all stores.
-func listAllDurables(ctx context.Context, c *call) (any, error) {
+func listAllDurables(ctx context.Context, c *call) (*realmDurableList, error) {
 	order, err := rowOrders.chosen(c.Params)
 	if err != nil {
 		return nil, err
@@ -223,5 +238,5 @@ func listAllDurables(ctx context.Context, c *call) (any, error) {
 		}
 	}
 	slices.SortFunc(list, order)
-	return object{"durables": pageOf(c, list), "total": len(list), "warnings": warnings}, nil
+	return &realmDurableList{pageOf(c, list), listing{len(list), warnings}}, nil
 }

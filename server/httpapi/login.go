@@ -76,7 +76,7 @@ func (c *call) sessionView(who *access.Principal, inSession bool) *sessionView {
 	return v
 }
 
-func getSession(_ context.Context, c *call) (_ any, err error) {
+func getSession(_ context.Context, c *call) (_ *sessionView, err error) {
 	var inSession bool
 	switch c.who, inSession, err = c.api.admit(c.r); {
 	case err == nil:
@@ -89,7 +89,7 @@ func getSession(_ context.Context, c *call) (_ any, err error) {
 	return v, nil
 }
 
-func logIn(_ context.Context, c *call) (any, error) {
+func logIn(_ context.Context, c *call) (*sessionView, error) {
 	g, user := c.api.server, c.Text("user")
 	var authorization string
 	switch {
@@ -117,10 +117,10 @@ func logIn(_ context.Context, c *call) (any, error) {
 	return c.sessionView(&who, true), nil
 }
 
-func logOut(_ context.Context, c *call) (any, error) {
+func logOut(_ context.Context, c *call) (nothing, error) {
 	c.api.sessions.end(c.api.cookieOf(c.r))
 	c.setCookie("", -1)
-	return object{}, nil
+	return nothing{}, nil
 }
 
 // setCookie sets the cookie until the browser closes, or deletes it with a negative maxAge.

@@ -9,7 +9,15 @@ import (
 	"github.com/perdure/perdure/message"
 )
 
-func publish(ctx context.Context, c *call) (any, error) {
+type published struct {
+	Confirmed  bool     `json:"confirmed"`
+	Duplicate  bool     `json:"duplicate"`
+	IDs        []string `json:"ids"`
+	Interested bool     `json:"interested"`
+	Store      string   `json:"store"`
+}
+
+func publish(ctx context.Context, c *call) (*published, error) {
 	key, err := httpjson.IdempotencyKey(c.r)
 	if err != nil {
 		return nil, err
@@ -35,9 +43,9 @@ func publish(ctx context.Context, c *call) (any, error) {
 	for i, r := range receipts {
 		ids[i] = httpjson.IDText(r.ID)
 	}
-	return object{"ids": ids, "store": receipts[0].Store, "confirmed": confirmed, "interested": receipts[0].Interested, "duplicate": receipts[0].Duplicate}, nil
+	return &published{confirmed, receipts[0].Duplicate, ids, receipts[0].Interested, receipts[0].Store}, nil
 }
 
-func browse(ctx context.Context, c *call) (any, error) {
+func browse(ctx context.Context, c *call) (*httpjson.Browsed, error) {
 	return c.Browse(ctx, c.client, c.name("endpoint"))
 }

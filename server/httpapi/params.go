@@ -5,12 +5,14 @@ import (
 	"math"
 	"mime"
 	"net/http"
-	"slices"
 	"strings"
 
 	"github.com/perdure/perdure/gateway/httpjson"
 	"github.com/perdure/perdure/message"
 )
+
+// yamlType is the media type of a body that is a realm definition.
+const yamlType = "application/yaml"
 
 // readParams checks the names in the path, and reads the parameters.
 func readParams(route *route, w http.ResponseWriter, r *http.Request) (httpjson.Params, error) {
@@ -43,7 +45,7 @@ func readBody(route *route, w http.ResponseWriter, r *http.Request) (httpjson.Gi
 		return httpjson.Given{}, nil
 	}
 	kind, _, _ := mime.ParseMediaType(header) // empty if it cannot be read
-	definition := kind == "application/yaml" && slices.Contains(route.names(), "document")
+	definition := kind == yamlType && route.takesDefinition()
 	if kind != "application/json" && !definition {
 		return nil, httpjson.WrongType(header)
 	}
@@ -66,14 +68,16 @@ func readBody(route *route, w http.ResponseWriter, r *http.Request) (httpjson.Gi
 
 // kinds has all parameters that are not texts.
 var kinds = map[string]httpjson.Kind{
-	"online": httpjson.ParseFlag, "dry_run": httpjson.ParseFlag, "allow_delete": httpjson.ParseFlag, "allow_open": httpjson.ParseFlag, "ignore_lock": httpjson.ParseFlag, "reset": httpjson.ParseFlag,
-	"limit": httpjson.Number(1, httpjson.MaxLimit), "offset": httpjson.Number(0, math.MaxInt32), "max_body": httpjson.Number(0, httpjson.MaxShown), "durables": parseDurables,
-	"expected_revision": httpjson.Number(0, math.MaxInt32), "from_id": httpjson.ParseID, "until_id": httpjson.ParseID, "from_time": httpjson.ParseTime, "since": httpjson.ParseTime,
+	"online": httpjson.Flag, "dry_run": httpjson.Flag, "allow_delete": httpjson.Flag, "allow_open": httpjson.Flag, "ignore_lock": httpjson.Flag, "reset": httpjson.Flag,
+	"limit": httpjson.Number(1, httpjson.MaxLimit), "offset": httpjson.Number(0, math.MaxInt32), "max_body": httpjson.Number(0, httpjson.MaxShown), "durables": durablesKind,
+	"expected_revision": httpjson.Number(0, math.MaxInt32), "from_id": httpjson.ID, "until_id": httpjson.ID, "from_time": httpjson.Time, "since": httpjson.Time,
 	"timeout": httpjson.Duration(httpjson.MaxTimeout), "stale": httpjson.Duration(math.MaxInt64), "keep_out": httpjson.Duration(math.MaxInt64), "for": httpjson.Duration(math.MaxInt64),
-	"ids": httpjson.List[message.ID](httpjson.ParseID), "stores": httpjson.List[string](httpjson.ParseText), "messages": httpjson.List[*message.Message](httpjson.ParseMessage),
-	"matcher": httpjson.ParseMatcher, "fields": httpjson.OneOf("json", "text"), "free": httpjson.ParseFlag, "lineage": parseLineage,
-	"brief": httpjson.ParseFlag, "sum": httpjson.ParseFlag, "rates": httpjson.ParseFlag, "endpoints": httpjson.ParseFlag, "newest_first": httpjson.ParseFlag,
+	"ids": httpjson.List[message.ID](httpjson.ID), "stores": httpjson.List[string](httpjson.Text), "messages": httpjson.List[*message.Message](httpjson.Record),
+	"matcher": httpjson.Matcher, "fields": httpjson.OneOf("json", "text"), "free": httpjson.Flag, "lineage": lineageKind,
+	"brief": httpjson.Flag, "sum": httpjson.Flag, "rates": httpjson.Flag, "endpoints": httpjson.Flag, "newest_first": httpjson.Flag,
 }
+
+var durablesKind = httpjson.Kind{Parse: parseDurables, Schema: httpjson.Number(0, httpjson.MaxLimit).Schema}
 
 // parseDurables returns how many durables to list for each store.
 func parseDurables(raw json.RawMessage) (any, error) {
@@ -83,5 +87,5 @@ func parseDurables(raw json.RawMessage) (any, error) {
 	case "true":
 		return httpjson.MaxLimit, nil
 	}
-	return httpjson.Number(0, httpjson.MaxLimit)(raw)
+	return httpjson.Number(0, httpjson.MaxLimit).Parse(raw)
 }

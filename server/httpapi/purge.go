@@ -11,12 +11,19 @@ import (
 	"github.com/perdure/perdure/message"
 )
 
-func purgeMessages(ctx context.Context, c *call) (any, error) {
+type purgedMessages struct {
+	Lineage  string `json:"lineage"`
+	Messages uint64 `json:"messages"`
+}
+
+func purgeMessages(ctx context.Context, c *call) (purgedMessages, error) {
 	purged, err := c.admin.PurgeMessages(ctx, c.name("store"), c.name("durable"), client.Selection{
 		IDs: httpjson.Value[[]message.ID](c.Params, "ids"), Lineage: httpjson.Value[uint64](c.Params, "lineage"), DryRun: c.Flag("dry_run"),
 	})
-	return object{"messages": purged.Messages, "lineage": httpjson.LineageText(purged.Lineage)}, err
+	return purgedMessages{httpjson.LineageText(purged.Lineage), purged.Messages}, err
 }
+
+var lineageKind = httpjson.Kind{Parse: parseLineage, Schema: httpjson.Schema{"type": "string", "pattern": "^[0-9a-fA-F]{16}$"}}
 
 // parseLineage refuses 0, which package client would take for any lineage.
 func parseLineage(raw json.RawMessage) (any, error) {

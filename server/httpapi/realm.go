@@ -35,7 +35,13 @@ func (c *call) definition(ctx context.Context) (*realm.Realm, error) {
 	return realm.Parse(found.File, found.Document)
 }
 
-func getRealm(ctx context.Context, c *call) (_ any, err error) {
+// shownRealm has the document as text.
+type shownRealm struct {
+	*client.Realm
+	Document string `json:"document"`
+}
+
+func getRealm(ctx context.Context, c *call) (_ *shownRealm, err error) {
 	var revision uint64
 	if text := c.name("revision"); c.r.PathValue("revision") != "" {
 		if revision, err = strconv.ParseUint(text, 10, 64); err != nil || revision == 0 {
@@ -46,15 +52,16 @@ func getRealm(ctx context.Context, c *call) (_ any, err error) {
 	if err != nil {
 		return nil, err
 	}
-	return struct {
-		*client.Realm
-		Document string `json:"document"`
-	}{found, string(found.Document)}, nil
+	return &shownRealm{found, string(found.Document)}, nil
 }
 
-func listRevisions(ctx context.Context, c *call) (any, error) {
+type revisionList struct {
+	Revisions []client.RealmRevision `json:"revisions"`
+}
+
+func listRevisions(ctx context.Context, c *call) (revisionList, error) {
 	list, err := c.admin.RealmHistory(ctx, c.Limit())
-	return object{"revisions": httpjson.ListOf(list)}, err
+	return revisionList{httpjson.ListOf(list)}, err
 }
 
 func (c *call) file() string { return cmp.Or(c.Text("file"), defaultFile) }
@@ -90,12 +97,17 @@ func (c *call) validDocument() ([]byte, error) {
 	return document, nil
 }
 
-func validateRealm(_ context.Context, c *call) (any, error) {
-	document, problems := c.document()
-	return object{"valid": document != nil, "problems": problems}, nil
+type validation struct {
+	Problems []client.Problem `json:"problems"`
+	Valid    bool             `json:"valid"`
 }
 
-func planRealm(ctx context.Context, c *call) (any, error) {
+func validateRealm(_ context.Context, c *call) (validation, error) {
+	document, problems := c.document()
+	return validation{problems, document != nil}, nil
+}
+
+func planRealm(ctx context.Context, c *call) (*client.Plan, error) {
 	document, err := c.validDocument()
 	if err != nil {
 		return nil, err
@@ -103,7 +115,7 @@ func planRealm(ctx context.Context, c *call) (any, error) {
 	return shownPlan(c.admin.PlanRealm(ctx, document, c.file()))
 }
 
-func applyRealm(ctx context.Context, c *call) (any, error) {
+func applyRealm(ctx context.Context, c *call) (*client.Plan, error) {
 	document, err := c.validDocument()
 	if err != nil {
 		return nil, err
@@ -124,7 +136,7 @@ func applyRealm(ctx context.Context, c *call) (any, error) {
 	return shownPlan(c.admin.ApplyRealm(ctx, document, c.file(), options...))
 }
 
-func shownPlan(p *client.Plan, err error) (any, error) {
+func shownPlan(p *client.Plan, err error) (*client.Plan, error) {
 	if err != nil {
 		return nil, err
 	}
@@ -132,9 +144,13 @@ func shownPlan(p *client.Plan, err error) (any, error) {
 	return p, nil
 }
 
-func upgradeRealm(ctx context.Context, c *call) (any, error) {
+type raisedLevels struct {
+	Raised []client.Raised `json:"raised"`
+}
+
+func upgradeRealm(ctx context.Context, c *call) (*raisedLevels, error) {
 	done, err := c.admin.RaiseLevels(ctx)
-	result := object{"raised": httpjson.ListOf(done)}
+	result := &raisedLevels{httpjson.ListOf(done)}
 	if err != nil {
 		return nil, after(err, result, len(done) > 0)
 	}

@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -34,6 +35,9 @@ func TestMain(m *testing.M) {
 
 // patience bounds every wait of a test.
 const patience = 90 * time.Second
+
+// object is a JSON object.
+type object = map[string]any
 
 func must[T any](v T, err error) T {
 	if err != nil {
@@ -61,6 +65,7 @@ type node struct {
 	t      *testing.T
 	config server.Config
 	api    *API
+	served sync.Map    // the names of the routes that a visitor has used with success
 	afar   atomic.Bool // new connections of operators seem to come from another machine
 }
 
@@ -170,6 +175,7 @@ endpoints:
 // visitor sends requests to one server.
 type visitor struct {
 	t      *testing.T
+	node   *node
 	origin string
 	client *http.Client
 	header http.Header
@@ -183,7 +189,7 @@ func (n *node) visit(t *testing.T, config *tls.Config) visitor {
 	}
 	transport := &http.Transport{TLSClientConfig: config}
 	t.Cleanup(transport.CloseIdleConnections)
-	return visitor{t, scheme + n.OpsAddr(), &http.Client{Transport: transport, Timeout: 2 * patience}, http.Header{}}
+	return visitor{t, n, scheme + n.OpsAddr(), &http.Client{Transport: transport, Timeout: 2 * patience}, http.Header{}}
 }
 
 // with returns a visitor who also sends a header.
@@ -216,6 +222,7 @@ func (v visitor) open(request string, body any) (*http.Response, error) {
 	return v.client.Do(r)
 }
 
+// raw is open with the whole answer, which it compares with the OpenAPI document.
 func (v visitor) raw(request string, body any) reply {
 	v.t.Helper()
 	answer, err := v.open(request, body)
@@ -223,7 +230,12 @@ func (v visitor) raw(request string, body any) reply {
 		v.t.Fatalf("%s: %v", request, err)
 	}
 	defer answer.Body.Close()
-	return reply{v.t, request, answer.StatusCode, answer.Header, string(must(io.ReadAll(answer.Body)))}
+	text := must(io.ReadAll(answer.Body))
+	name, err := contract().Check(answer, text)
+	if v.node.served.Store(name, true); err != nil {
+		v.t.Error(err)
+	}
+	return reply{v.t, request, answer.StatusCode, answer.Header, string(text)}
 }
 
 // ask sends a request such as "GET /status" to the API, and gives a slow machine time.

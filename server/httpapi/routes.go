@@ -2,8 +2,11 @@ package httpapi
 
 import (
 	"context"
+	"reflect"
+	"slices"
 	"strings"
 
+	"github.com/perdure/perdure/client/health"
 	"github.com/perdure/perdure/gateway/httpjson"
 	"github.com/perdure/perdure/realm"
 )
@@ -11,14 +14,30 @@ import (
 // route is one method on one path.
 type route struct {
 	pattern string // as in http.ServeMux, without prefix
-	serve   func(context.Context, *call) (any, error)
+	name    string // in OpenAPI; it never changes
+	serve   handler
 	params  string // their names; a ! follows each required one
+	headers string // those that the handler reads
 
 	open bool // it needs no login
 	long bool // it has no time limit, and can report progress
 	// needs are the permissions for work that the route does itself. The server checks those of its calls.
 	needs []realm.Permission
 }
+
+// handler serves a route, and knows the type of its answer.
+type handler struct {
+	run    func(context.Context, *call) (any, error)
+	answer reflect.Type
+}
+
+// typed takes the type of the answer from the function, so that the two cannot differ.
+func typed[T any](serve func(context.Context, *call) (T, error)) handler {
+	return handler{func(ctx context.Context, c *call) (any, error) { return serve(ctx, c) }, reflect.TypeFor[T]()}
+}
+
+// fullPattern returns the pattern with prefix.
+func (r *route) fullPattern() string { return strings.Replace(r.pattern, " ", " "+prefix, 1) }
 
 // names returns the names of all parameters.
 func (r *route) names() []string {
@@ -29,6 +48,9 @@ func (r *route) names() []string {
 	return names
 }
 
+// takesDefinition reports whether the body may be a realm definition.
+func (r *route) takesDefinition() bool { return slices.Contains(r.names(), "document") }
+
 const (
 	durablePath  = "/stores/{store}/durables/{durable}"
 	letterFilter = "origin_store durable matcher "
@@ -36,61 +58,62 @@ const (
 
 var readRealm = []realm.Permission{realm.MayReadRealm}
 
-// routes are all routes. A test compares them with docs/http-api.md.
+// routes are all routes. The OpenAPI document comes from them, and a test compares them with docs/http-api.md.
 var routes = []route{
-	{pattern: "GET /session", serve: getSession, params: "endpoints", open: true},
-	{pattern: "POST /session", serve: logIn, params: "user password token", open: true},
-	{pattern: "DELETE /session", serve: logOut, open: true},
+	{pattern: "GET /session", name: "getSession", serve: typed(getSession), params: "endpoints", open: true},
+	{pattern: "POST /session", name: "logIn", serve: typed(logIn), params: "user password token", open: true},
+	{pattern: "DELETE /session", name: "logOut", serve: typed(logOut), open: true},
+	{pattern: "GET /openapi.json", name: "getOpenAPI", serve: typed(getOpenAPI), open: true},
 
-	{pattern: "GET /status", serve: getStatus, params: "durables brief"},
-	{pattern: "GET /health", serve: getHealth},
-	{pattern: "GET /stats", serve: getStats, params: "store durables sum"},
-	{pattern: "GET /history", serve: getHistory, params: "store durable since", needs: readRealm},
+	{pattern: "GET /status", name: "getStatus", serve: typed(getStatus), params: "durables brief"},
+	{pattern: "GET /health", name: "getHealth", serve: handler{getHealth, reflect.TypeFor[health.Examination]()}},
+	{pattern: "GET /stats", name: "getStats", serve: typed(getStats), params: "store durables sum"},
+	{pattern: "GET /history", name: "getHistory", serve: typed(getHistory), params: "store durable since", needs: readRealm},
 
-	{pattern: "POST /clusters/{cluster}/suspend", serve: suspendCluster, long: true},
-	{pattern: "POST /clusters/{cluster}/resume", serve: resumeCluster},
-	{pattern: "POST /clusters/{cluster}/lead", serve: leadCluster, params: "service!"},
-	{pattern: "POST /clusters/{cluster}/save", serve: saveCluster, params: "online service stores", long: true},
-	{pattern: "POST /backups", serve: createBackup, params: "name", long: true, needs: []realm.Permission{realm.MayAdminister, realm.MayWriteRealm}},
-	{pattern: "GET /backups", serve: listBackups, needs: []realm.Permission{realm.MayAdminister}},
+	{pattern: "POST /clusters/{cluster}/suspend", name: "suspendCluster", serve: typed(suspendCluster), long: true},
+	{pattern: "POST /clusters/{cluster}/resume", name: "resumeCluster", serve: typed(resumeCluster)},
+	{pattern: "POST /clusters/{cluster}/lead", name: "leadCluster", serve: typed(leadCluster), params: "service!"},
+	{pattern: "POST /clusters/{cluster}/save", name: "saveCluster", serve: typed(saveCluster), params: "online service stores", long: true},
+	{pattern: "POST /backups", name: "createBackup", serve: typed(createBackup), params: "name", long: true, needs: []realm.Permission{realm.MayAdminister, realm.MayWriteRealm}},
+	{pattern: "GET /backups", name: "listBackups", serve: typed(listBackups), needs: []realm.Permission{realm.MayAdminister}},
 
-	{pattern: "GET /durables", serve: listAllDurables, params: "search sort offset limit"},
-	{pattern: "GET /stores", serve: listStores, params: "search endpoint rates sort offset limit"},
-	{pattern: "GET /stores/{store}", serve: getStore},
-	{pattern: "POST /stores/{store}/purge", serve: purgeStore, params: "until_id"},
-	{pattern: "GET /stores/{store}/durables", serve: listDurables, params: "prefix search sort offset limit"},
-	{pattern: "GET " + durablePath, serve: getDurable},
-	{pattern: "DELETE " + durablePath, serve: deleteDurable},
-	{pattern: "POST " + durablePath + "/pause", serve: pauseDurable},
-	{pattern: "POST " + durablePath + "/resume", serve: resumeDurable},
-	{pattern: "POST " + durablePath + "/purge", serve: purgeDurable, params: "until_id"},
-	{pattern: "POST " + durablePath + "/messages/purge", serve: purgeMessages, params: "ids! lineage dry_run"},
-	{pattern: "POST " + durablePath + "/rewind", serve: rewindDurable, params: "from_id from_time"},
+	{pattern: "GET /durables", name: "listAllDurables", serve: typed(listAllDurables), params: "search sort offset limit"},
+	{pattern: "GET /stores", name: "listStores", serve: typed(listStores), params: "search endpoint rates sort offset limit"},
+	{pattern: "GET /stores/{store}", name: "getStore", serve: typed(getStore)},
+	{pattern: "POST /stores/{store}/purge", name: "purgeStore", serve: typed(purgeStore), params: "until_id"},
+	{pattern: "GET /stores/{store}/durables", name: "listDurables", serve: typed(listDurables), params: "prefix search sort offset limit"},
+	{pattern: "GET " + durablePath, name: "getDurable", serve: typed(getDurable)},
+	{pattern: "DELETE " + durablePath, name: "deleteDurable", serve: typed(deleteDurable)},
+	{pattern: "POST " + durablePath + "/pause", name: "pauseDurable", serve: typed(pauseDurable)},
+	{pattern: "POST " + durablePath + "/resume", name: "resumeDurable", serve: typed(resumeDurable)},
+	{pattern: "POST " + durablePath + "/purge", name: "purgeDurable", serve: typed(purgeDurable), params: "until_id"},
+	{pattern: "POST " + durablePath + "/messages/purge", name: "purgeMessages", serve: typed(purgeMessages), params: "ids! lineage dry_run"},
+	{pattern: "POST " + durablePath + "/rewind", name: "rewindDurable", serve: typed(rewindDurable), params: "from_id from_time"},
 
-	{pattern: "GET /endpoints/{endpoint}/messages", serve: browse, params: httpjson.BrowseParams},
-	{pattern: "POST /endpoints/{endpoint}/messages", serve: publish, params: "messages!"},
+	{pattern: "GET /endpoints/{endpoint}/messages", name: "browse", serve: typed(browse), params: httpjson.BrowseParams},
+	{pattern: "POST /endpoints/{endpoint}/messages", name: "publish", serve: typed(publish), params: "messages!", headers: "Idempotency-Key"},
 
-	{pattern: "GET /dead-letters", serve: listLetterStores, needs: readRealm},
-	{pattern: "GET /stores/{store}/dead-letters", serve: listLetters, params: letterFilter + "from_id limit max_body fields"},
-	{pattern: "POST /stores/{store}/dead-letters/redrive", serve: redriveLetters, params: letterFilter + "ids until_id dry_run endpoint", long: true},
-	{pattern: "POST /stores/{store}/dead-letters/purge", serve: purgeLetters, params: letterFilter + "ids until_id dry_run", long: true},
+	{pattern: "GET /dead-letters", name: "listDeadLetterStores", serve: typed(listLetterStores), needs: readRealm},
+	{pattern: "GET /stores/{store}/dead-letters", name: "listDeadLetters", serve: typed(listLetters), params: letterFilter + "from_id limit max_body fields"},
+	{pattern: "POST /stores/{store}/dead-letters/redrive", name: "redriveDeadLetters", serve: typed(redriveLetters), params: letterFilter + "ids until_id dry_run endpoint", long: true},
+	{pattern: "POST /stores/{store}/dead-letters/purge", name: "purgeDeadLetters", serve: typed(purgeLetters), params: letterFilter + "ids until_id dry_run", long: true},
 
-	{pattern: "GET /clients", serve: listClients, params: "offset limit"},
-	{pattern: "POST /clients/{client}/disconnect", serve: disconnectClient, params: "keep_out"},
-	{pattern: "GET /groups", serve: listGroups, params: "offset limit", needs: readRealm},
-	{pattern: "GET /locks", serve: listLocks, params: "offset limit", needs: readRealm},
+	{pattern: "GET /clients", name: "listClients", serve: typed(listClients), params: "offset limit"},
+	{pattern: "POST /clients/{client}/disconnect", name: "disconnectClient", serve: typed(disconnectClient), params: "keep_out"},
+	{pattern: "GET /groups", name: "listGroups", serve: typed(listGroups), params: "offset limit", needs: readRealm},
+	{pattern: "GET /locks", name: "listLocks", serve: typed(listLocks), params: "offset limit", needs: readRealm},
 
-	{pattern: "GET /realm", serve: getRealm},
-	{pattern: "GET /realm/revisions", serve: listRevisions, params: "limit"},
-	{pattern: "GET /realm/revisions/{revision}", serve: getRealm},
-	{pattern: "POST /realm/validate", serve: validateRealm, params: "document! file", needs: readRealm},
-	{pattern: "POST /realm/plan", serve: planRealm, params: "document! file", needs: readRealm},
-	{pattern: "POST /realm/apply", serve: applyRealm, params: "document! file expected_revision allow_delete allow_open owner ignore_lock", needs: readRealm},
-	{pattern: "POST /realm/upgrade", serve: upgradeRealm, needs: []realm.Permission{realm.MayAdminister, realm.MayWriteRealm}},
+	{pattern: "GET /realm", name: "getRealm", serve: typed(getRealm)},
+	{pattern: "GET /realm/revisions", name: "listRevisions", serve: typed(listRevisions), params: "limit"},
+	{pattern: "GET /realm/revisions/{revision}", name: "getRevision", serve: typed(getRealm)},
+	{pattern: "POST /realm/validate", name: "validateRealm", serve: typed(validateRealm), params: "document! file", needs: readRealm},
+	{pattern: "POST /realm/plan", name: "planRealm", serve: typed(planRealm), params: "document! file", needs: readRealm},
+	{pattern: "POST /realm/apply", name: "applyRealm", serve: typed(applyRealm), params: "document! file expected_revision allow_delete allow_open owner ignore_lock", needs: readRealm},
+	{pattern: "POST /realm/upgrade", name: "upgradeRealm", serve: typed(upgradeRealm), needs: []realm.Permission{realm.MayAdminister, realm.MayWriteRealm}},
 
-	{pattern: "DELETE /servers/{server}", serve: removeServer, params: "owner ignore_lock"},
+	{pattern: "DELETE /servers/{server}", name: "removeServer", serve: typed(removeServer), params: "owner ignore_lock"},
 
-	{pattern: "GET /events", serve: listEvents, params: "after since limit severity kinds server cluster"},
-	{pattern: "GET /log-levels", serve: getLogLevels, params: "server"},
-	{pattern: "POST /log-levels", serve: setLogLevels, params: "levels for reset server"},
+	{pattern: "GET /events", name: "listEvents", serve: typed(listEvents), params: "after since limit severity kinds server cluster"},
+	{pattern: "GET /log-levels", name: "getLogLevels", serve: typed(getLogLevels), params: "server"},
+	{pattern: "POST /log-levels", name: "setLogLevels", serve: typed(setLogLevels), params: "levels for reset server"},
 }

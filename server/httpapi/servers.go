@@ -6,12 +6,17 @@ import (
 	"github.com/perdure/perdure/client"
 )
 
-func removeServer(ctx context.Context, c *call) (any, error) {
+type removal struct {
+	Removed bool   `json:"removed"`
+	Server  string `json:"server"`
+}
+
+func removeServer(ctx context.Context, c *call) (removal, error) {
 	options := []client.EditOption{client.AsOwner(c.Text("owner"))}
 	if c.Flag("ignore_lock") {
 		options = append(options, client.IgnoreLock())
 	}
 	name := c.name("server")
 	removed, err := c.admin.RemoveServer(ctx, name, options...)
-	return object{"server": name, "removed": removed}, err
+	return removal{removed, name}, err
 }

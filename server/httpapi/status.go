@@ -16,7 +16,12 @@ type clusterStatus struct {
 	StoreCount int `json:"store_count"`
 }
 
-func getStatus(ctx context.Context, c *call) (_ any, err error) {
+type realmStatus struct {
+	*client.Status
+	Clusters []clusterStatus `json:"clusters"`
+}
+
+func getStatus(ctx context.Context, c *call) (_ *realmStatus, err error) {
 	var s *client.Status
 	if c.Flag("brief") {
 		s, err = c.admin.BriefStatus(ctx, true) // some warnings follow from the durables with messages
@@ -38,12 +43,10 @@ func getStatus(ctx context.Context, c *call) (_ any, err error) {
 		}
 		clusters = append(clusters, clusterStatus{cluster, c.api.server.StoreCount(cluster.ID)})
 	}
-	return struct {
-		*client.Status
-		Clusters []clusterStatus `json:"clusters"`
-	}{s, clusters}, nil
+	return &realmStatus{s, clusters}, nil
 }
 
+// getHealth has no typed answer, because Options.Health may replace it.
 func getHealth(ctx context.Context, c *call) (any, error) {
 	if examine := c.api.options.Health; examine != nil {
 		return examine(ctx, c.client)
@@ -51,14 +54,21 @@ func getHealth(ctx context.Context, c *call) (any, error) {
 	return health.Examine(ctx, c.client)
 }
 
-func getStats(ctx context.Context, c *call) (any, error) {
+func getStats(ctx context.Context, c *call) (*client.Stats, error) {
 	return c.admin.Stats(ctx, client.StatsRequest{Store: c.Text("store"), Durables: httpjson.Value[int](c.Params, "durables"), Sum: c.Flag("sum")})
 }
 
-func getHistory(_ context.Context, c *call) (any, error) {
+type lastHour struct {
+	httpjson.Verbatim
+	Now    time.Time       `json:"now"`
+	Points []history.Point `json:"points"`
+	Step   time.Duration   `json:"step"`
+}
+
+func getHistory(_ context.Context, c *call) (*lastHour, error) {
 	if c.Text("durable") != "" && c.Text("store") == "" {
 		return nil, httpjson.Invalid("the parameter durable needs the parameter store")
 	}
 	points, err := c.api.server.History(c.Text("store"), c.Text("durable"), httpjson.Value[time.Time](c.Params, "since"))
-	return httpjson.Verbatim{Value: object{"now": time.Now().UTC(), "step": history.Step, "points": points}}, err
+	return &lastHour{Now: time.Now().UTC(), Points: httpjson.ListOf(points), Step: history.Step}, err
 }

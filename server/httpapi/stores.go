@@ -10,7 +10,9 @@ import (
 	"github.com/perdure/perdure/message"
 )
 
-func getStore(ctx context.Context, c *call) (any, error) { return c.admin.Store(ctx, c.name("store")) }
+func getStore(ctx context.Context, c *call) (*client.StoreInfo, error) {
+	return c.admin.Store(ctx, c.name("store"))
+}
 
 // mayPurge checks the permission first, because package client makes no call to purge a store that was
 // never used.
@@ -21,61 +23,71 @@ func (c *call) mayPurge() error {
 	return nil
 }
 
-func purgeStore(ctx context.Context, c *call) (any, error) {
+type purgeCount struct {
+	Messages uint64 `json:"messages"`
+}
+
+func purgeStore(ctx context.Context, c *call) (*purgeCount, error) {
 	if err := c.mayPurge(); err != nil {
 		return nil, err
 	}
 	n, err := c.admin.PurgeStore(ctx, c.name("store"), c.ID("until_id"))
-	return object{"messages": n}, err
+	return &purgeCount{n}, err
 }
 
-func getDurable(ctx context.Context, c *call) (any, error) {
+type shownDurable struct {
+	*client.DurableInfo
+	Rules   map[string]any `json:"rules,omitzero"`
+	TTL     time.Duration  `json:"ttl,omitempty"`
+	Expires time.Duration  `json:"expires,omitempty"`
+}
+
+func getDurable(ctx context.Context, c *call) (*shownDurable, error) {
 	d, err := c.admin.Durable(ctx, c.name("store"), c.name("durable"))
 	if err != nil {
 		return nil, err
 	}
-	var rules object // nil if this server's definition lacks the durable
+	var rules map[string]any // nil if this server's definition lacks the durable
 	if r := c.api.server.Definition().RulesOf(d.Store, d.Name, d.Dynamic, d.Template); r != nil {
-		rules = object{}
+		rules = map[string]any{}
 		for _, rule := range r.InForce() {
 			rules[rule.Key] = rule.Value
 		}
 	}
-	return struct {
-		*client.DurableInfo
-		Rules   object        `json:"rules,omitzero"`
-		TTL     time.Duration `json:"ttl,omitempty"`
-		Expires time.Duration `json:"expires,omitempty"`
-	}{d, rules, d.TTL, d.Expires}, nil
+	return &shownDurable{d, rules, d.TTL, d.Expires}, nil
 }
 
-func deleteDurable(ctx context.Context, c *call) (any, error) {
-	return object{}, c.admin.DeleteDurable(ctx, c.name("store"), c.name("durable"))
+func deleteDurable(ctx context.Context, c *call) (nothing, error) {
+	return nothing{}, c.admin.DeleteDurable(ctx, c.name("store"), c.name("durable"))
 }
 
-func pauseDurable(ctx context.Context, c *call) (any, error) {
-	return object{}, c.admin.PauseDurable(ctx, c.name("store"), c.name("durable"))
+func pauseDurable(ctx context.Context, c *call) (nothing, error) {
+	return nothing{}, c.admin.PauseDurable(ctx, c.name("store"), c.name("durable"))
 }
 
-func resumeDurable(ctx context.Context, c *call) (any, error) {
-	return object{}, c.admin.ResumeDurable(ctx, c.name("store"), c.name("durable"))
+func resumeDurable(ctx context.Context, c *call) (nothing, error) {
+	return nothing{}, c.admin.ResumeDurable(ctx, c.name("store"), c.name("durable"))
 }
 
-func purgeDurable(ctx context.Context, c *call) (any, error) {
+func purgeDurable(ctx context.Context, c *call) (*purgeCount, error) {
 	if err := c.mayPurge(); err != nil {
 		return nil, err
 	}
 	n, err := c.admin.PurgeDurable(ctx, c.name("store"), c.name("durable"), c.ID("until_id"))
-	return object{"messages": n}, err
+	return &purgeCount{n}, err
 }
 
-func rewindDurable(ctx context.Context, c *call) (any, error) {
+type rewound struct {
+	From *message.ID `json:"from_id"` // nil if no message is that recent
+}
+
+func rewindDurable(ctx context.Context, c *call) (*rewound, error) {
 	if c.Has("from_id") == c.Has("from_time") {
 		return nil, httpjson.Invalid("give either from_id or from_time; the id 1 stands for the earliest message")
 	}
 	id, err := c.admin.RewindDurable(ctx, c.name("store"), c.name("durable"), c.Starts()[0])
 	if id == message.ID(math.MaxUint64) {
-		return object{"from_id": nil}, err
+		return &rewound{}, err
 	}
-	return object{"from_id": id}, err
+	return &rewound{&id}, err
 }

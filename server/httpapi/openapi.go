@@ -1,0 +1,35 @@
+package httpapi
+
+import (
+	"context"
+	"encoding/json"
+	"strings"
+
+	"github.com/perdure/perdure/gateway/openapi"
+)
+
+// describe returns the OpenAPI document of the routes.
+func describe() (json.RawMessage, error) {
+	api := openapi.API{
+		Title: "Perdure admin API", Kinds: kinds,
+		Description: "Administers a realm through any of its servers. docs/http-api.md explains the routes, and says which permission each needs.",
+	}
+	for _, r := range routes {
+		o := openapi.Operation{
+			Name: r.name, Pattern: r.fullPattern(), Params: r.params, Headers: r.headers, Open: r.open, Answer: r.serve.answer,
+		}
+		if !r.open {
+			o.Params += " timeout"
+		}
+		if r.takesDefinition() {
+			o.Takes, o.Beside = yamlType, strings.TrimPrefix(r.params, "document!")
+		}
+		if r.long {
+			o.Gives = linesType
+		}
+		api.Operations = append(api.Operations, o)
+	}
+	return api.Document()
+}
+
+func getOpenAPI(_ context.Context, c *call) (json.RawMessage, error) { return c.api.document() }
