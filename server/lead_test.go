@@ -297,7 +297,7 @@ func TestWeightsRankTheReplicas(t *testing.T) {
 				}
 				s, err := h.Group.Status(n.ctx())
 				if err != nil {
-					t.Fatal(err)
+					return false // new weights restart the group
 				}
 				ranks[h.Name] = s.Rank
 			}
