@@ -1,0 +1,281 @@
+"""Tests the installed package against real servers. TestScenarios in integration/clients starts them and this file.
+
+clients/typescript/test/scenarios.js has the same scenarios.
+"""
+
+import json
+import math
+import os
+import ssl
+import threading
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, contextmanager
+from datetime import UTC, datetime
+from types import SimpleNamespace
+
+from perdure import Client, Error, Message, NotDoneError, OutcomeUnknownError
+
+rig = SimpleNamespace(**json.loads(os.environ["RIG"]))
+ORDERS, BILLS, SEATS = "python-orders", "python-bills", "python-seats"
+
+
+class Scenarios(unittest.TestCase):
+    def setUp(self):
+        self.client = self.connect(rig.servers)
+        self.work = self.durable(ORDERS)
+
+    def connect(self, addresses, **options):
+        return self.enterContext(Client(addresses, **options))
+
+    def behind(self, *faults, **options):
+        """Returns a client whose first addresses have these faults, and whose last one works."""
+        return self.connect([f"{rig.proxy}/{fault}" for fault in faults] + rig.servers[:1], **options)
+
+    def durable(self, endpoint):
+        durable = self.client.durable(endpoint, self._testMethodName).create("shared")
+        self.addCleanup(durable.delete)
+        return durable
+
+    def drain(self, durable):
+        deliveries = durable.receive(1000, wait=0)
+        durable.settle("ack", deliveries)
+        return [d.text for d in deliveries]
+
+    @contextmanager
+    def fails(self, kind, reason):
+        with self.assertRaises(kind) as caught:
+            yield caught
+        self.assertEqual(caught.exception.reason, reason, caught.exception)
+
+    @contextmanager
+    def consuming(self, handler, stop, **options):
+        """Runs consume beside the block, and then until stop is set."""
+        with ThreadPoolExecutor() as pool:
+            ended = pool.submit(self.work.consume, handler, stop=stop, **{"wait": 0.1} | options)
+            try:
+                yield
+            except BaseException:
+                stop.set()
+                raise
+            ended.result()
+
+    def test_values_stay_exact(self):
+        fields = {
+            "most": 2**63 - 1,
+            "least": -(2**63),
+            "odd": [2**53 + 1, 0],
+            "floats": [0.5, 1e21, 2.0**63],
+            "infinite": -math.inf,
+            "text": 'say "12" \\ 34 ü😀',
+            "yes": True,
+            "bytes": b"\x00\xff",
+            "time": datetime(2001, 1, 2, 3, 4, 5, 678000, UTC),
+            "none": [],
+            "nested": {"n": 7},
+        }
+        [d] = self.client.durable("values", "python").create(start="earliest").receive()
+        self.assertEqual((d.id, d.key, d.headers, d.body), (1, "k", {"h": "v"}, b"\xff\x00"))
+        self.assertEqual(repr(d.fields), repr(fields))  # == takes 7.0 for 7
+        self.client.publish("values", Message(b"\xff\x00", key="k", fields=fields, headers={"h": "v"}))
+
+    def test_bad_input_changes_nothing(self):
+        with self.fails(NotDoneError, "NO_SUCH_ENDPOINT"):
+            self.client.publish("nowhere", "a")
+        with self.fails(NotDoneError, "INVALID_ARGUMENT"):
+            self.client.publish(ORDERS, "a", Message(fields={"n": 2**63}))
+        with self.fails(NotDoneError, "INVALID_ARGUMENT"):
+            self.client.publish(ORDERS, "a", idempotency_key="")
+        with self.fails(NotDoneError, "MESSAGE_TOO_LARGE"):
+            self.client.publish(ORDERS, bytes(100_000))
+        self.assertRaises(TypeError, self.client.publish, ORDERS, {"item": "pizza"})
+        self.assertRaises(ValueError, Client, "127.0.0.1:1")
+        self.assertRaises(ValueError, Client, rig.servers, timeout=600)
+        self.assertRaises(ValueError, Client, "http://perdure.invalid", token="secret")
+        self.assertEqual(self.drain(self.work), [])
+
+    def test_publish_once(self):
+        first = self.client.publish(ORDERS, "a", "b", idempotency_key="order 17")
+        again = self.connect(rig.servers[1]).publish(ORDERS, "a", "b", idempotency_key="order 17")
+        self.assertEqual((again.ids, again.interested, again.duplicate), (first.ids, True, True))
+        with self.fails(NotDoneError, "CONFLICT"):
+            self.client.publish(ORDERS, "c", idempotency_key="order 17")
+        with self.fails(NotDoneError, "CONFLICT"):
+            self.client.publish(ORDERS, "c", if_last=first.ids[0])
+        self.client.publish(ORDERS, "d", if_last=first.ids[1])
+        self.client.publish(ORDERS, "later", delay=3600)
+        self.client.publish(ORDERS, Message("later", ttl=3600, deliver_at=datetime(2200, 1, 1, tzinfo=UTC)))
+        self.assertEqual(self.drain(self.work), ["a", "b", "d"])
+
+    def test_failover_stores_once(self):
+        self.connect([rig.dead, *rig.servers], auto_keys=False).publish(ORDERS, "a")
+        self.behind("stopping", auto_keys=False).publish(ORDERS, "b")
+        self.assertTrue(self.behind("lose", "bad-gateway").publish(ORDERS, "c").duplicate)
+        self.assertTrue(self.behind("lose").transact(publish={ORDERS: "d"}).duplicate)
+        self.behind("lose").map(SEATS, "seats").put("failover", "e", if_absent=True)
+        self.assertEqual(self.drain(self.work), ["a", "b", "c", "d"])
+
+    def test_silent_server_is_left(self):
+        client = self.behind("silent", timeout=1.5)
+        while True:  # on a busy machine, the server that works can be too slow as well
+            try:
+                client.publish(ORDERS, "a", idempotency_key="silent")
+                break
+            except Error as e:
+                self.assertTrue(e.retryable, e)
+        self.assertEqual(self.drain(self.work), ["a"])
+
+    def test_outcomes_are_told_apart(self):
+        with self.fails(NotDoneError, "UNAVAILABLE"):
+            self.connect(rig.dead, timeout=0.1).publish(ORDERS, "never")
+        with self.fails(OutcomeUnknownError, "OUTCOME_UNKNOWN"):
+            self.behind("lose", auto_keys=False).publish(ORDERS, "a")
+        with self.fails(OutcomeUnknownError, "OUTCOME_UNKNOWN") as caught:
+            self.behind("lose", "denied").publish(ORDERS, "b")
+        self.assertTrue(self.client.publish(ORDERS, "b", idempotency_key=caught.exception.idempotency_key).duplicate)
+        self.assertEqual(self.drain(self.work), ["a", "b"])
+
+    def test_settle(self):
+        self.client.publish(ORDERS, "ack", "nack", "release", "reject")
+        acked, nacked, released, rejected = self.work.receive(10)
+        acked.extend()
+        self.assertEqual(self.behind("lose").durable(ORDERS, self.work.name).settle("ack", [acked.receipt]), ["OK"])
+        nacked.nack(0)
+        released.release()
+        rejected.reject("no")
+        again = self.work.receive(10)
+        self.assertEqual([(d.text, d.failed_deliveries) for d in again], [("nack", 1), ("release", 0)])
+        with self.fails(NotDoneError, "NOT_OWNER"):
+            released.ack()
+
+    def test_transaction(self):
+        bills = self.durable(BILLS)
+        self.client.publish(ORDERS, "a")
+        [d] = self.work.receive()
+        done = self.client.transact(publish={BILLS: ["1", "2"], ORDERS: "b"}, ack=[d], expect_last={ORDERS: d.id})
+        self.assertEqual((len(done.ids[BILLS]), done.ids[ORDERS], d.settled), (2, [d.id + 1], True))
+        with self.fails(NotDoneError, "CONFLICT"):
+            self.client.transact(publish={BILLS: "3"}, ack=[d.receipt])
+        self.assertEqual((self.drain(bills), self.drain(self.work)), (["1", "2"], ["b"]))
+
+    def test_map(self):
+        seats = self.client.map(SEATS, "seats").create()
+        for key in ("a/b c?%#+ü", "..", "_x"):
+            self.assertIsNone(seats.get(key))
+            version = seats.put(key, b"\xff", if_absent=True, ttl=3600)
+            entry = seats.get(key)
+            self.assertEqual((entry.key, entry.body, entry.version), (key, b"\xff", version))
+            newer = seats.put(key, "", if_version=version)
+            with self.fails(NotDoneError, "CONFLICT"):
+                seats.put(key, "c", if_absent=True)
+            with self.fails(NotDoneError, "CONFLICT"):
+                seats.delete(key, if_version=version)
+            seats.delete(key, if_version=newer)
+            self.assertIsNone(seats.get(key))
+        keys = [f"row+{i:03}" for i in range(101)]  # one more than a page
+        self.client.publish(SEATS, *(Message(key=key) for key in [*keys, "stage"]))
+        self.assertEqual([entry.key for entry in seats.entries("row+")], keys)
+
+    def test_watch_continues(self):
+        seats = self.client.map(SEATS, "seats")
+        seats.put("w1", "a")
+        # The proxy ends each stream after an event that has an id.
+        with closing(self.connect(f"{rig.proxy}/cut").map(SEATS, "seats").watch("w")) as watch:
+            seen = [next(watch) for _ in range(3)]
+            seats.put("w2", "b")
+            seen.append(next(watch))
+        seats.delete("w1")
+        with closing(seats.watch("w", position=seen[-1].position)) as watch:
+            seen.append(next(watch))
+        self.assertEqual(
+            [(c.kind, c.key, c.entry and c.entry.text) for c in seen],
+            [("reset", "", None), ("put", "w1", "a"), ("ready", "", None), ("put", "w2", "b"), ("delete", "w1", None)],
+        )
+
+    def test_request_and_reply(self):
+        stop = threading.Event()
+        with self.consuming(lambda d: d.reply(Message(d.text * 2, fields={"asked": d.is_request})), stop):
+            reply = self.client.request(ORDERS, "a")
+            stop.set()
+        self.assertEqual((reply.text, reply.fields), ("aa", {"asked": True}))
+        with self.fails(NotDoneError, "NO_REPLIER"):
+            self.client.request(BILLS, "a")
+
+    def test_consume_takes_one_message_for_each_worker(self):
+        self.client.publish(ORDERS, *"abcde")
+        stop, busy = threading.Event(), threading.Barrier(4)
+        with self.consuming(lambda _: (busy.wait(), stop.wait()), stop, workers=3):
+            busy.wait()
+            self.assertEqual(self.drain(self.work), ["d", "e"])
+            stop.set()
+
+    def test_consume_repeats_after_a_failure(self):
+        self.client.publish(ORDERS, "a")
+        stop, failures = threading.Event(), []
+
+        def handle(d):
+            failures.append(d.failed_deliveries)
+            if len(failures) == 1:
+                raise RuntimeError("no cheese")
+            stop.set()
+
+        with self.assertLogs("perdure") as logs:
+            self.work.consume(handle, stop=stop)
+        self.assertEqual(failures, [0, 1])
+        self.assertIn("no cheese", logs.output[0])
+
+    def test_consume_extends_the_lease(self):
+        self.client.publish(ORDERS, "a")
+        stop = threading.Event()
+
+        def handle(d):  # if a busy machine loses the lease, the message comes again
+            if not d.lost.wait(1.5):
+                d.extend()  # fails after the end of the lease
+                stop.set()
+
+        self.work.consume(handle, lease=1, stop=stop)
+
+    def test_consume_keeps_a_message_whose_lease_is_lost(self):
+        self.client.publish(ORDERS, "a")
+        stop = threading.Event()
+
+        def handle(d):
+            self.work.settle("release", [d.receipt])
+            d.lost.wait()
+            stop.set()
+
+        self.work.consume(handle, lease=1, stop=stop)
+        self.assertEqual(self.drain(self.work), ["a"])
+
+    def test_consume_stops_cleanly(self):
+        self.client.publish(ORDERS, "a")
+        stop, begun, finish, handled = threading.Event(), threading.Event(), threading.Event(), []
+        with self.consuming(lambda d: (handled.append(d), begun.set(), finish.wait()), stop, workers=2, wait=60):
+            begun.wait()
+            stop.set()
+            self.client.publish(ORDERS, "b")  # for the receive that still waits
+            finish.set()
+        self.assertEqual([(d.text, d.settled) for d in handled], [("a", True)])
+        self.assertEqual([(d.text, d.failed_deliveries) for d in self.work.receive(10, wait=0)], [("b", 0)])
+
+    def test_consume_ends_at_a_permanent_error(self):
+        with self.fails(NotDoneError, "NO_SUCH_DURABLE"):
+            self.client.durable(ORDERS, "missing").consume(print)
+
+    def test_logins(self):
+        tls = ssl.create_default_context(cafile=rig.ca)
+        with self.assertRaisesRegex(Error, "certificate"):  # a reset can overtake the alert, so the class varies
+            self.connect(rig.secured, tls=tls).publish("default", "a")
+        tls.load_cert_chain(rig.cert, rig.key)
+        with self.fails(NotDoneError, "TLS"):
+            self.connect(rig.secured).publish("default", "a")
+        with self.fails(NotDoneError, "PERMISSION_DENIED"):
+            self.connect(rig.secured, tls=tls).publish("default", "a")
+        with self.fails(NotDoneError, "UNAUTHENTICATED"):
+            self.connect(rig.secured, tls=tls, token="wrong").publish("default", "a")
+        self.connect(rig.secured, tls=tls, user="shop", password=rig.password).publish("default", "a")
+        self.connect(rig.secured, tls=tls, token=lambda: rig.token).publish("default", "a")
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2, warnings="error")

@@ -1,0 +1,98 @@
+import { type Delivery, Durable, receiptOf } from "./durable.js";
+import { KeyValueMap } from "./map.js";
+import { duration, encode, type MessageJson, Received, type Sendable } from "./message.js";
+import { type Abortable, type ClientOptions, path, Transport } from "./transport.js";
+
+export interface PublishOptions extends Abortable {
+  /** Give a key that your program finds again after a restart, such as the number of an order. */
+  idempotencyKey?: string;
+  delay?: number;
+  /** The newest message of the store must have this id. */
+  ifLast?: bigint;
+}
+
+export interface Published {
+  ids: bigint[];
+  /** A durable wants the messages. Otherwise the store has dropped them. */
+  interested: boolean;
+  /** An earlier request with the same idempotency key has stored them. */
+  duplicate: boolean;
+}
+
+export interface Transaction extends Abortable {
+  /** Messages by endpoint. */
+  publish?: Readonly<Record<string, Sendable | readonly Sendable[]>>;
+  ack?: readonly (Delivery | string)[];
+  /** The id of the newest message, by endpoint. */
+  expectLast?: Readonly<Record<string, bigint>>;
+  idempotencyKey?: string;
+}
+
+export interface Transacted {
+  /** By endpoint. */
+  ids: Record<string, bigint[]>;
+  duplicate: boolean;
+}
+
+interface PublishedJson {
+  ids: string[];
+  interested: boolean;
+  duplicate: boolean;
+}
+
+/** Talks to the servers of one realm. All durations are in milliseconds. */
+export class Client {
+  readonly #transport: Transport;
+
+  /** Takes URLs of servers or load balancers: a list, or a text with commas between. It uses one until it fails. */
+  constructor(addresses: string | readonly string[], options: ClientOptions = {}) {
+    this.#transport = new Transport(addresses, options);
+  }
+
+  /** Returns a handle, without asking a server. */
+  durable(endpoint: string, name: string): Durable {
+    return new Durable(this.#transport, endpoint, name);
+  }
+
+  /** Returns a handle, without asking a server. */
+  map(endpoint: string, name: string): KeyValueMap {
+    return new KeyValueMap(this.#transport, endpoint, name);
+  }
+
+  /** Stores up to 1,000 messages, all or none. */
+  async publish(endpoint: string, messages: Sendable | readonly Sendable[], options: PublishOptions = {}): Promise<Published> {
+    const body = { messages: [messages].flat().map(encode), delay: duration(options.delay), if_last: options.ifLast?.toString() };
+    const call = { method: "POST", path: path(endpoint, "messages"), body, signal: options.signal };
+    const { ids, interested, duplicate } = await this.#transport.change<PublishedJson>(call, options.idempotencyKey);
+    return { ids: ids.map(BigInt), interested, duplicate };
+  }
+
+  /** Publishes to endpoints and acknowledges deliveries in one step. After CONFLICT, nothing was done. */
+  async transact({ publish = {}, ack = [], expectLast = {}, idempotencyKey, signal }: Transaction): Promise<Transacted> {
+    const some = <T>(list: T[]) => (list.length > 0 ? list : undefined);
+    const batches = Object.entries(publish).map(([endpoint, messages]) => ({ endpoint, messages: [messages].flat().map(encode) }));
+    const body = {
+      publish: some(batches.filter((batch) => batch.messages.length > 0)),
+      ack: some(ack.map(receiptOf)),
+      expect_last: some(Object.entries(expectLast).map(([endpoint, id]) => ({ endpoint, id: id.toString() }))),
+    };
+    const call = { method: "POST", path: "/v1/transactions", body, signal };
+    const { ids, duplicate } = await this.#transport.change<PublishedJson>(call, idempotencyKey);
+    for (const delivery of ack) if (typeof delivery !== "string") delivery.settled = true;
+    return { ids: Object.fromEntries(batches.map((b) => [b.endpoint, ids.splice(0, b.messages.length).map(BigInt)])), duplicate };
+  }
+
+  /** Publishes a message, and waits for the first `Delivery.reply`. Without one, the outcome is unknown. */
+  async request(endpoint: string, message: Sendable, { wait = 30_000, signal }: Abortable & { wait?: number } = {}): Promise<Received> {
+    const answer = await this.#transport.call<{ message: MessageJson }>({
+      method: "POST",
+      path: path(endpoint, "requests"),
+      body: { message: encode(message), fields: "text" },
+      query: { timeout: duration(wait) },
+      repeat: "unsafe",
+      wait,
+      signal,
+    });
+    return new Received(answer.message);
+  }
+}

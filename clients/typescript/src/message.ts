@@ -1,0 +1,130 @@
+/** A bigint or a safe integer becomes an int64, any other number a float64. An int64 always arrives as a bigint. */
+export type Field = string | number | bigint | boolean | Uint8Array | Date | readonly Field[] | Fields;
+
+export interface Fields {
+  readonly [name: string]: Field | undefined;
+}
+
+/** A message to publish. Matchers see its fields, but not its body or headers. */
+export interface Message {
+  body?: string | Uint8Array;
+  key?: string;
+  fields?: Fields;
+  headers?: Readonly<Record<string, string>>;
+  ttl?: number;
+  deliverAt?: Date;
+}
+
+export type Sendable = Message | string | Uint8Array;
+
+/** The package asks for `fields` as text, because JSON.parse would round their integers. */
+export interface MessageJson {
+  key?: string;
+  fields: string;
+  headers: Record<string, string>;
+  body: string | null;
+  body_base64?: string;
+}
+
+const encoder = new TextEncoder();
+const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+
+/** A message that a server has sent. */
+export class Received {
+  readonly body: Uint8Array;
+  /** Empty if the message has none. */
+  readonly key: string;
+  readonly fields: Fields;
+  readonly headers: Record<string, string>;
+
+  constructor(json: MessageJson) {
+    this.body = json.body === null ? fromBase64(json.body_base64 ?? "") : encoder.encode(json.body);
+    this.key = json.key ?? "";
+    this.fields = decodeFields(json.fields);
+    this.headers = json.headers;
+  }
+
+  /** The body, decoded as UTF-8. */
+  get text(): string {
+    return decoder.decode(this.body);
+  }
+}
+
+export function duration(ms: number | undefined): string | undefined {
+  return ms === undefined ? undefined : `${Math.ceil(ms)}ms`;
+}
+
+export function toBase64(data: string | Uint8Array): string {
+  const bytes = typeof data === "string" ? encoder.encode(data) : data;
+  let text = "";
+  for (let i = 0; i < bytes.length; i += 8192) text += String.fromCharCode(...bytes.subarray(i, i + 8192));
+  return btoa(text);
+}
+
+function fromBase64(base64: string): Uint8Array {
+  const text = atob(base64);
+  return new Uint8Array(text.length).map((_, i) => text.charCodeAt(i));
+}
+
+const members = ["body", "key", "fields", "headers", "ttl", "deliverAt"];
+
+/** Reports whether the members of an object are its content, unlike those of a Map, a promise or an ArrayBuffer. */
+function isPlain(value: unknown): boolean {
+  return Object.prototype.toString.call(value) === "[object Object]";
+}
+
+export function encode(message: Sendable): object {
+  const m: Message = typeof message === "string" || message instanceof Uint8Array ? { body: message } : message;
+  // Otherwise publish("orders", order) would store an empty message.
+  if (!(message instanceof Received || (isPlain(m) && Object.keys(m).every((name) => members.includes(name))))) {
+    throw new TypeError(`a message has only ${members.join(", ")}; put your data into body or fields`);
+  }
+  // JSON.stringify would turn an ArrayBuffer or a Blob into {}.
+  if (!(m.body === undefined || typeof m.body === "string" || (m.body as unknown) instanceof Uint8Array)) {
+    throw new TypeError("a body is a string or a Uint8Array; use JSON.stringify, or fields");
+  }
+  return {
+    ...(m.body instanceof Uint8Array ? { body_base64: toBase64(m.body) } : { body: m.body }),
+    key: m.key,
+    fields: m.fields && encodeField(m.fields),
+    headers: m.headers,
+    ttl: duration(m.ttl),
+    deliver_at: m.deliverAt?.toISOString(),
+  };
+}
+
+/** Returns the JSON of a field. JSON.stringify refuses a bigint, and writes a large float like an integer. */
+export function encodeField(value: Field | null): string {
+  if (typeof value === "bigint") return value.toString();
+  if (typeof value === "number") {
+    if (Number.isSafeInteger(value)) return value.toString();
+    if (Number.isFinite(value)) return value.toExponential();
+    return `{"_float64":"${Number.isNaN(value) ? "NaN" : value > 0 ? "+Inf" : "-Inf"}"}`;
+  }
+  if (typeof value !== "object" || value === null) return JSON.stringify(value);
+  if (value instanceof Uint8Array) return `{"_bytes":"${toBase64(value)}"}`;
+  if (value instanceof Date) return `{"_time":"${value.toISOString()}"}`;
+  if (Array.isArray(value)) return `[${value.map(encodeField).join(",")}]`;
+  if (!isPlain(value)) throw new TypeError("a field cannot hold this object; use a plain object, an array or a Uint8Array");
+  const pairs = Object.entries(value as Fields).flatMap(([name, member]) =>
+    member === undefined ? [] : `${JSON.stringify(name)}:${encodeField(member)}`,
+  );
+  return `{${pairs.join(",")}}`;
+}
+
+function decodeFields(text: string): Fields {
+  let quoted = false;
+  const tagged = text.replace(/\\.|"|-?\d[\d.eE+-]*/g, (token) => {
+    if (token === '"') quoted = !quoted;
+    return !quoted && /^-?\d+$/.test(token) ? `{"_int64":"${token}"}` : token;
+  });
+  return JSON.parse(tagged, (_, value: unknown) => {
+    if (typeof value !== "object" || value === null) return value;
+    const { _int64, _bytes, _time, _float64, _empty } = value as Record<string, unknown>;
+    if (typeof _int64 === "string") return BigInt(_int64);
+    if (typeof _bytes === "string") return fromBase64(_bytes);
+    if (typeof _time === "string") return new Date(_time); // a time beyond the year 9999 is a list, and keeps that form
+    if (typeof _float64 === "string") return _float64 === "+Inf" ? Infinity : _float64 === "-Inf" ? -Infinity : NaN;
+    return _empty ? [] : value;
+  }) as Fields;
+}

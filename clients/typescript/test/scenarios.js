@@ -1,0 +1,275 @@
+// Tests the installed package against real servers. TestScenarios in integration/clients starts them and this file.
+//
+// clients/python/test/scenarios.py has the same scenarios, but for the last one.
+
+import { deepEqual as same, ok, rejects, throws } from "node:assert/strict";
+import { EventEmitter, once } from "node:events";
+import { readFileSync } from "node:fs";
+import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+import { Client, NotDoneError } from "perdure";
+import { Agent } from "undici";
+
+const rig = JSON.parse(process.env.RIG);
+const [orders, bills, seatStore] = ["typescript-orders", "typescript-bills", "typescript-seats"];
+const client = new Client(rig.servers);
+const hour = 3_600_000;
+
+/** Returns a client whose first addresses have these faults, and whose last one works. */
+const behind = (faults, options) => new Client([...faults.map((fault) => `${rig.proxy}/${fault}`), rig.servers[0]], options);
+const notDone = (promise, reason) => rejects(promise, { name: "NotDoneError", reason });
+const aborted = (signal) => (signal.aborted ? undefined : once(signal, "abort"));
+
+async function durable(t, endpoint) {
+  const created = await client.durable(endpoint, t.name).create({ kind: "shared" });
+  t.after(() => created.delete());
+  return created;
+}
+
+async function drain(durable) {
+  const deliveries = await durable.receive({ max: 1000, wait: 0 });
+  await durable.settle("ack", deliveries);
+  return deliveries.map((d) => d.text);
+}
+
+/** Runs a test with a new durable, and a controller that stops its consumers. */
+function scenario(name, run) {
+  test(name, async (t) => {
+    const stop = new AbortController();
+    try {
+      await run({ t, work: await durable(t, orders), stop, signal: stop.signal });
+    } finally {
+      stop.abort();
+    }
+  });
+}
+
+scenario("values stay exact", async () => {
+  const fields = {
+    most: 2n ** 63n - 1n,
+    least: -(2n ** 63n),
+    odd: [2n ** 53n + 1n, 0n],
+    floats: [0.5, 1e21, 2 ** 63],
+    infinite: -Infinity,
+    text: 'say "12" \\ 34 ü😀',
+    yes: true,
+    bytes: Uint8Array.of(0, 255),
+    time: new Date("2001-01-02T03:04:05.678Z"),
+    none: [],
+    nested: { n: 7n },
+  };
+  const body = Uint8Array.of(255, 0);
+  const [d] = await (await client.durable("values", "typescript").create({ from: "earliest" })).receive();
+  same([d.id, d.key, d.headers, d.body, d.fields], [1n, "k", { h: "v" }, body, fields]);
+  await client.publish("values", { body, key: "k", fields: { ...fields, nested: { n: 7 } }, headers: { h: "v" } });
+});
+
+scenario("bad input changes nothing", async ({ work }) => {
+  await notDone(client.publish("nowhere", "a"), "NO_SUCH_ENDPOINT");
+  await notDone(client.publish(orders, ["a", { fields: { n: 2n ** 63n } }]), "INVALID_ARGUMENT");
+  await notDone(client.publish(orders, "a", { idempotencyKey: "" }), "INVALID_ARGUMENT");
+  await notDone(client.publish(orders, new Uint8Array(100_000)), "MESSAGE_TOO_LARGE");
+  for (const wrong of [{ item: "pizza" }, 7, new ArrayBuffer(1), { body: new ArrayBuffer(1) }, { fields: { a: new Map() } }]) {
+    await rejects(client.publish(orders, wrong), TypeError);
+  }
+  throws(() => new Client("127.0.0.1:1"), TypeError);
+  throws(() => new Client(rig.servers, { timeout: 600_000 }), RangeError);
+  throws(() => new Client("http://perdure.invalid", { token: "secret" }), TypeError);
+  same(await drain(work), []);
+});
+
+scenario("publish once", async ({ work }) => {
+  const idempotencyKey = "order 17";
+  const { ids } = await client.publish(orders, ["a", "b"], { idempotencyKey });
+  same(await new Client(rig.servers[1]).publish(orders, ["a", "b"], { idempotencyKey }), { ids, interested: true, duplicate: true });
+  await notDone(client.publish(orders, "c", { idempotencyKey }), "CONFLICT");
+  await notDone(client.publish(orders, "c", { ifLast: ids[0] }), "CONFLICT");
+  await client.publish(orders, "d", { ifLast: ids[1] });
+  await client.publish(orders, "later", { delay: hour });
+  await client.publish(orders, { body: "later", ttl: hour, deliverAt: new Date("2200-01-01") });
+  same(await drain(work), ["a", "b", "d"]);
+});
+
+scenario("failover stores once", async ({ work }) => {
+  await new Client([rig.dead, ...rig.servers], { autoKeys: false }).publish(orders, "a");
+  await behind(["stopping"], { autoKeys: false }).publish(orders, "b");
+  ok((await behind(["lose", "bad-gateway"]).publish(orders, "c")).duplicate);
+  ok((await behind(["lose"]).transact({ publish: { [orders]: "d" } })).duplicate);
+  await behind(["lose"]).map(seatStore, "seats").put("failover", "e", { ifAbsent: true });
+  same(await drain(work), ["a", "b", "c", "d"]);
+});
+
+scenario("silent server is left", async ({ work }) => {
+  const hasty = behind(["silent"], { timeout: 1500 });
+  // On a busy machine, the server that works can be too slow as well.
+  while (!(await hasty.publish(orders, "a", { idempotencyKey: "silent" }).catch((error) => ok(error.retryable, error))));
+  same(await drain(work), ["a"]);
+});
+
+scenario("outcomes are told apart", async ({ work }) => {
+  // With a shorter timeout, a busy machine could end the attempt before Node.js reports the refusal.
+  await notDone(new Client([rig.dead, `${rig.proxy}/denied`]).publish(orders, "never"), "PERMISSION_DENIED");
+  await rejects(behind(["lose"], { autoKeys: false }).publish(orders, "a"), { name: "OutcomeUnknownError" });
+  const { name, idempotencyKey } = await behind(["lose", "denied"]).publish(orders, "b").catch((error) => error);
+  same(name, "OutcomeUnknownError");
+  ok((await client.publish(orders, "b", { idempotencyKey })).duplicate);
+  same(await drain(work), ["a", "b"]);
+});
+
+scenario("settle", async ({ work }) => {
+  await client.publish(orders, ["ack", "nack", "release", "reject"]);
+  const [acked, nacked, released, rejected] = await work.receive({ max: 10 });
+  await acked.extend();
+  same(await behind(["lose"]).durable(orders, work.name).settle("ack", [acked.receipt]), ["OK"]);
+  await nacked.nack(0);
+  await released.release();
+  await rejected.reject("no");
+  const again = await work.receive({ max: 10 });
+  same(again.map((d) => [d.text, d.failedDeliveries]), [["nack", 1], ["release", 0]]);
+  await notDone(released.ack(), "NOT_OWNER");
+});
+
+scenario("transaction", async ({ t, work }) => {
+  const billed = await durable(t, bills);
+  await client.publish(orders, "a");
+  const [d] = await work.receive();
+  const { ids } = await client.transact({ publish: { [bills]: ["1", "2"], [orders]: "b" }, ack: [d], expectLast: { [orders]: d.id } });
+  same([ids[bills].length, ids[orders], d.settled], [2, [d.id + 1n], true]);
+  await notDone(client.transact({ publish: { [bills]: "3" }, ack: [d.receipt] }), "CONFLICT");
+  same([await drain(billed), await drain(work)], [["1", "2"], ["b"]]);
+});
+
+scenario("map", async () => {
+  const seats = await client.map(seatStore, "seats").create();
+  for (const key of ["a/b c?%#+ü", "..", "_x"]) {
+    same(await seats.get(key), undefined);
+    const version = await seats.put(key, Uint8Array.of(255), { ifAbsent: true, ttl: hour });
+    const entry = await seats.get(key);
+    same([entry.key, entry.body, entry.version], [key, Uint8Array.of(255), version]);
+    const newer = await seats.put(key, "", { ifVersion: version });
+    await notDone(seats.put(key, "c", { ifAbsent: true }), "CONFLICT");
+    await notDone(seats.delete(key, { ifVersion: version }), "CONFLICT");
+    await seats.delete(key, { ifVersion: newer });
+    same(await seats.get(key), undefined);
+  }
+  const keys = Array.from({ length: 101 }, (_, i) => `row+${100 + i}`); // one more than a page
+  await client.publish(seatStore, [...keys, "stage"].map((key) => ({ key })));
+  const listed = [];
+  for await (const entry of seats.entries({ prefix: "row+" })) listed.push(entry.key);
+  same(listed, keys);
+});
+
+scenario("watch continues", async () => {
+  const seats = client.map(seatStore, "seats");
+  await seats.put("w1", "a");
+  const seen = [];
+  // The proxy ends each stream after an event that has an id.
+  for await (const change of new Client(`${rig.proxy}/cut`).map(seatStore, "seats").watch({ prefix: "w" })) {
+    if (seen.push(change) === 3) await seats.put("w2", "b");
+    if (seen.length === 4) break;
+  }
+  await seats.delete("w1");
+  for await (const change of seats.watch({ prefix: "w", position: seen[3].position })) {
+    seen.push(change);
+    break;
+  }
+  same(seen.map((c) => [c.kind, c.key, c.entry?.text].join(" ").trim()), ["reset", "put w1 a", "ready", "put w2 b", "delete w1"]);
+});
+
+scenario("request and reply", async ({ work, stop, signal }) => {
+  const consumed = work.consume((d) => d.reply({ body: d.text.repeat(2), fields: { asked: d.isRequest } }), { wait: 100, signal });
+  const reply = await client.request(orders, "a");
+  stop.abort();
+  await consumed;
+  same([reply.text, reply.fields], ["aa", { asked: true }]);
+  await notDone(client.request(bills, "a"), "NO_REPLIER");
+});
+
+scenario("consume takes one message for each worker", async ({ work, stop, signal }) => {
+  await client.publish(orders, [..."abcde"]);
+  const events = new EventEmitter();
+  let busy = 0;
+  const consumed = work.consume(() => (events.emit(`${++busy} busy`), aborted(signal)), { workers: 3, signal });
+  await once(events, "3 busy");
+  same(await drain(work), ["d", "e"]);
+  stop.abort();
+  await consumed;
+});
+
+scenario("consume repeats after a failure", async ({ work, stop, signal }) => {
+  await client.publish(orders, "a");
+  const [failures, reported] = [[], []];
+  const handle = (d) => {
+    if (failures.push(d.failedDeliveries) === 1) throw new Error("no cheese");
+    stop.abort();
+  };
+  await work.consume(handle, { signal, onError: (error, d) => reported.push([error.message, d.text]) });
+  same([failures, reported], [[0, 1], [["no cheese", "a"]]]);
+});
+
+scenario("consume extends the lease", async ({ work, stop, signal }) => {
+  await client.publish(orders, "a");
+  // If a busy machine loses the lease, the message comes again.
+  const handle = async (d, lost) => {
+    await sleep(1500, undefined, { signal: lost });
+    await d.extend(); // fails after the end of the lease
+    stop.abort();
+  };
+  await work.consume(handle, { lease: 1000, signal });
+});
+
+scenario("consume keeps a message whose lease is lost", async ({ work, stop, signal }) => {
+  await client.publish(orders, "a");
+  let why;
+  const handle = async (d, lost) => {
+    await work.settle("release", [d.receipt]);
+    await aborted(lost);
+    why = lost.reason;
+    stop.abort();
+  };
+  await work.consume(handle, { lease: 1000, signal });
+  ok(why instanceof NotDoneError);
+  same(await drain(work), ["a"]);
+});
+
+scenario("consume stops cleanly", async ({ work, stop, signal }) => {
+  await client.publish(orders, "a");
+  const [events, handled] = [new EventEmitter(), []];
+  const handle = (d) => (handled.push(d), events.emit("begun"), once(events, "finish"));
+  const consumed = work.consume(handle, { workers: 2, wait: 60_000, signal });
+  await once(events, "begun");
+  stop.abort();
+  await client.publish(orders, "b"); // for the receive that still waits
+  events.emit("finish");
+  await consumed;
+  same(handled.map((d) => [d.text, d.settled]), [["a", true]]);
+  same((await work.receive({ max: 10, wait: 0 })).map((d) => [d.text, d.failedDeliveries]), [["b", 0]]);
+});
+
+scenario("consume ends at a permanent error", async () => {
+  await notDone(client.durable(orders, "missing").consume(console.log), "NO_SUCH_DURABLE");
+});
+
+scenario("logins", async ({ t }) => {
+  const [ca, cert, key] = [rig.ca, rig.cert, rig.key].map((file) => readFileSync(file));
+  const publish = (connect, options) => {
+    const dispatcher = new Agent({ connect });
+    t.after(() => dispatcher.destroy());
+    return new Client(rig.secured, { fetch: (url, init) => fetch(url, { ...init, dispatcher }), ...options }).publish("default", "a");
+  };
+  await rejects(publish({ ca }), /certificate/); // a reset can overtake the alert, so the class varies
+  await notDone(new Client(rig.secured).publish("default", "a"), "TLS");
+  await notDone(publish({ ca, cert, key }), "PERMISSION_DENIED");
+  await notDone(publish({ ca, cert, key }, { token: "wrong" }), "UNAUTHENTICATED");
+  await publish({ ca, cert, key }, { user: "shop", password: rig.password });
+  await publish({ ca, cert, key }, { token: async () => rig.token });
+});
+
+scenario("a signal ends calls", async ({ work, stop, signal }) => {
+  const receiving = notDone(work.receive({ wait: 60_000, signal }), "INTERRUPTED");
+  for await (const change of (await client.map(seatStore, "seats").create()).watch({ prefix: "nothing", signal })) {
+    if (change.kind === "ready") stop.abort();
+  }
+  await receiving;
+  await notDone(client.publish(orders, "never", { signal }), "INTERRUPTED");
+});
