@@ -1,6 +1,6 @@
 # Few verbs. What each check does stands in .ci/run.
 
-.PHONY: check ci cross lint test long short race watermill chaos members fuzz sim soak long-soak poison fencing takeover greedy polls bench proto fmt demo release deploy-check deploy-all
+.PHONY: check ci cross lint test long short race watermill chaos members fuzz sim soak long-soak poison fencing takeover greedy flights polls bench proto fmt demo release deploy-check deploy-all
 
 SEED ?= 1
 SEEDS ?= 1
@@ -77,6 +77,9 @@ greedy: ## what one greedy client with 10,000 connections costs the others, and 
 polls: ## the memory and the processor time of 10,000 waiting receives of the data API
 	go build -o $(GREEDY) ./cmd/perdure
 	go test -tags long ./integration/greedy -run WaitingPolls -v -count 1 -program $(GREEDY) -polls 10000 -lasting 20s; status=$$?; rm -f $(GREEDY); exit $$status
+
+flights: ## workers in Python, TypeScript and Go process the 20,000 flights behind HAProxy, while processes are killed
+	integration/clients/run -run TestFlights -flights 20000 -timeout 30m -v
 
 bench:
 	go run ./cmd/perdure bench publish
