@@ -80,15 +80,12 @@ func (c *call) leave(place *room, weight int64) {
 }
 
 // admit decides from the headers whether the server reads the request.
-func (c *call) admit() (err error) {
+func (c *call) admit() error {
 	host := c.api.host
 	if err := cmp.Or(host.Forming(), httpjson.CheckEncoding(c.r)); err != nil {
 		return err
 	}
-	if c.who, err = host.Identify(c.r, c.r.Header["Authorization"]); err == nil {
-		err = host.Admit(c.who)
-	}
-	if err != nil {
+	if err := host.Login(c.r, &c.who); err != nil {
 		return c.refused(err)
 	}
 	if err := c.checkNames(); err != nil {

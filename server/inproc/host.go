@@ -5,6 +5,8 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"slices"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc/credentials"
@@ -80,7 +82,7 @@ func (h *Host) Identify(r *http.Request, authorization []string) (access.Princip
 	var invalid error // why the certificate does not count
 	if state := ops.TLSOf(r); state != nil {
 		if len(state.PeerCertificates) > 0 {
-			if invalid = ops.Verified(r, func() error { return h.tls.Verify(*state) }); invalid != nil {
+			if invalid = h.tls.Verify(*state); invalid != nil {
 				state.PeerCertificates = nil
 			}
 		}
@@ -100,6 +102,42 @@ func (h *Host) Identify(r *http.Request, authorization []string) (access.Princip
 		return who, unauthenticated("this server accepts only clients with a certificate from its --tls-ca, because the realm definition has no section security; show one")
 	}
 	return who, err
+}
+
+// login is the result of Identify for a request, and what it depended on besides the connection.
+type login struct {
+	who           access.Principal
+	authorization []string
+	secured       bool
+	at            time.Time
+}
+
+// loginAge is how long Login relies on a result of Identify. It bounds how long a withdrawn authority still counts.
+const loginAge = time.Second
+
+// Login returns why the sender of a request may make no call at all, or nil. It sets who as Identify does.
+//
+// It reuses the last result of the connection, because checking a certificate costs more than a request. Otherwise it
+// calls Identify on another goroutine: that call doubles a goroutine's stack, and a waiting request would keep it.
+func (h *Host) Login(r *http.Request, who *access.Principal) error {
+	note, authorization, secured := ops.Note(r), r.Header["Authorization"], h.guard.Secured()
+	if last, ok := note.Load().(*login); ok && time.Since(last.at) < loginAge && last.secured == secured && slices.Equal(last.authorization, authorization) {
+		if *who = last.who; h.Still(*who) == nil {
+			return h.guard.PermitUser(*who)
+		}
+	}
+	var err error
+	var identifying sync.WaitGroup
+	identifying.Go(func() {
+		defer h.process.Recovered("login", &err)
+		if *who, err = h.Identify(r, authorization); err == nil && secured == h.guard.Secured() {
+			note.Store(&login{*who, authorization, secured, time.Now()})
+		}
+	})
+	if identifying.Wait(); err != nil {
+		return err
+	}
+	return h.guard.PermitUser(*who)
 }
 
 func unauthenticated(format string, args ...any) *fault.Fault {
@@ -123,9 +161,6 @@ func (h *Host) OnExpiry(who access.Principal, end func(error)) (stop func() bool
 
 // expirySlack lets the wall clock pass an expiry before a timer asks about it.
 const expirySlack = 100 * time.Millisecond
-
-// Admit returns why a user may make no call at all, or nil.
-func (h *Host) Admit(who access.Principal) error { return h.guard.PermitUser(who) }
 
 // Permit returns why a user does not have a permission on an endpoint. The server checks each call itself, so Permit
 // only lets a gateway refuse a request before it reads it.

@@ -31,8 +31,6 @@ const (
 	programsIdle = 2 * time.Minute
 	// programsStreams bounds the requests of one connection with HTTP/2.
 	programsStreams = 1024
-	// programsTrust is how long the data API relies on a check of a connection's certificate, which costs more than a request.
-	programsTrust = time.Second
 )
 
 // Listener serves the requests of operators, or of programs.
@@ -60,7 +58,7 @@ func New(pr *process.Process, most int, hosts []string) *Listener {
 // Serve passes the requests of operators on l to routes, until Close. It does not block.
 func (b *Listener) Serve(l net.Listener, routes http.Handler) {
 	b.server = &http.Server{Handler: b.wrap(routes), WriteTimeout: transferTimeout, IdleTimeout: time.Minute, ConnState: b.count}
-	b.serve(listeners.NewBounded(l, b.Most, b.process.LimitLog(b.process.ClientLog.With("listener", "operators"))), "operators", 0)
+	b.serve(listeners.NewBounded(l, b.Most, b.process.LimitLog(b.process.ClientLog.With("listener", "operators"))), "operators")
 }
 
 // ServePrograms is Serve for the data API. The caller bounds the connections of l. routes sets the deadlines for
@@ -78,10 +76,10 @@ func (b *Listener) ServePrograms(l net.Listener, routes http.Handler) {
 	}
 	b.server.Protocols.SetHTTP1(true)
 	b.server.Protocols.SetUnencryptedHTTP2(true) // also with TLS, because l hides that from net/http
-	b.serve(l, "http", programsTrust)
+	b.serve(l, "http")
 }
 
-func (b *Listener) serve(l net.Listener, name string, trust time.Duration) {
+func (b *Listener) serve(l net.Listener, name string) {
 	base, cancel := context.WithCancelCause(context.Background())
 	s, logger := b.server, b.process.Logger.With("listener", name)
 	b.cancel = cancel
@@ -89,7 +87,7 @@ func (b *Listener) serve(l net.Listener, name string, trust time.Duration) {
 	s.ErrorLog = slog.NewLogLogger(logger.Handler(), slog.LevelWarn)
 	s.BaseContext = func(net.Listener) context.Context { return base }
 	s.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
-		return context.WithValue(ctx, connKey{}, &connection{Conn: c, trust: trust})
+		return context.WithValue(ctx, connKey{}, &connection{Conn: c})
 	}
 	b.process.Go(func() {
 		if err := s.Serve(l); !errors.Is(err, http.ErrServerClosed) {
@@ -123,21 +121,15 @@ type connKey struct{}
 
 type connection struct {
 	net.Conn
-	trust    time.Duration             // for how long a check of its certificate counts
-	verified atomic.Pointer[time.Time] // when the last check succeeded
+	note atomic.Value
 }
 
-// Verified calls verify, which checks the certificate of a request's connection, unless it has just succeeded.
-func Verified(r *http.Request, verify func() error) error {
-	c := r.Context().Value(connKey{}).(*connection)
-	if at := c.verified.Load(); at != nil && time.Since(*at) < c.trust {
-		return nil
+// Note returns a place that belongs to the connection of a request. Its owner is the handler of the listener.
+func Note(r *http.Request) *atomic.Value {
+	if c, ok := r.Context().Value(connKey{}).(*connection); ok {
+		return &c.note
 	}
-	err := verify()
-	if err == nil {
-		c.verified.Store(new(time.Now()))
-	}
-	return err
+	return new(atomic.Value)
 }
 
 // Refuse answers a request outside the admin API that is not permitted.
