@@ -11,7 +11,6 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/client/backup"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/server/fault"
 )
@@ -83,7 +82,6 @@ func Describe(err error) *Failure {
 	var own *Failure
 	var refusal *fault.Fault
 	var answered *client.Error
-	var reason backup.Reason
 	f := Failuref("FAILED", "%s", Plain(err))
 	switch {
 	case errors.Is(err, client.ErrOutcomeUnknown): // it matters more than its cause
@@ -94,8 +92,6 @@ func Describe(err error) *Failure {
 		f.Reason, f.Retryable, f.Problems, f.Deletes = answered.Reason, answered.Retryable, answered.Problems, answered.Deletes
 	case errors.As(err, &refusal):
 		return Failuref(strings.TrimPrefix(refusal.Reason.String(), "REASON_"), "%s", refusal.Text)
-	case errors.As(err, &reason):
-		f.Reason = string(reason)
 	case errors.As(err, new(*fs.PathError)):
 		f.Reason = "FILE_FAILED"
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled), errors.Is(err, client.ErrTimeout):

@@ -115,7 +115,7 @@ var layers = []layer{
 	{"perduretest", of("gateway/dataapi", "server", "client", "api/perdure/v1")},
 
 	// The APIs over HTTP are clients of their own server. The program gives them to package server.
-	{"gateway/httpjson", of("server/fault", "client", "client/backup", "realm", "message", "api/perdure/v1", "internal/usertext")},
+	{"gateway/httpjson", of("server/fault", "client", "realm", "message", "api/perdure/v1", "internal/usertext")},
 	{"gateway/openapi", of("gateway/httpjson")},
 	{"gateway/openapi/openapitest", nil},
 	{"gateway/dataapi", of("gateway/httpjson", "gateway/openapi", "server/inproc", "server/access", "server/fault", "client", "realm", "message", "api/perdure/v1", "internal/usertext")},

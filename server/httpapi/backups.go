@@ -106,6 +106,9 @@ func (c *call) writeBackup(ctx context.Context, b *storedBackup, dir string) (er
 	if b.Manifest == nil && errors.Is(context.Cause(ctx), full) {
 		return full
 	}
+	if reason, own := errors.AsType[backup.Reason](err); own && httpjson.Describe(err).Reason == "FAILED" {
+		return httpjson.Failuref(string(reason), "%s", httpjson.Plain(err))
+	}
 	return err
 }
 
