@@ -67,6 +67,8 @@ var settings = []struct {
 	{"log_level", func(c *Config) any { return c.LogLevel }, "info", "debug", "warn", "error"},
 	{"log_format", func(c *Config) any { return c.LogFormat }, "text", "json", "text", "json"},
 	{"trace_endpoint", func(c *Config) any { return c.TraceEndpoint }, "", "http://file:4318", "http://env:4318", "http://flag:4318"},
+	{"listen_http", func(c *Config) any { return c.ListenHTTP }, "", "127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3"},
+	{"http_origins", func(c *Config) any { return c.HTTPOrigins }, "", "https://file.example", "https://env.example", "https://flag.example"},
 	{"ops_hosts", func(c *Config) any { return c.OpsHosts }, "", "file.example", "env.example", "flag.example"},
 	{"open_admin_api", func(c *Config) any { return c.OpenAdminAPI }, "false", "true", "false", "true"},
 	{"no_admin_api", func(c *Config) any { return c.NoAdminAPI }, "false", "true", "false", "true"},
