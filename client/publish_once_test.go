@@ -75,6 +75,12 @@ func TestPublishOnce(t *testing.T) {
 	}
 	f.fails(client.ErrConflict, "another history")(c.TxOnce("new").ExpectVersion(seats, "a", version).Delete(seats, "a").Commit(ctx))
 
+	sure(c.Admin().EnsureDurable(ctx, "quiet", "taken"))(f)
+	sure(c.TxOnce("job").Publish("quiet", body("job")).Commit(ctx))(f)
+	job := sure(c.Take(ctx, "quiet", "taken", client.TakeOptions{Wait: time.Minute}))(f)[0].Receipt()
+	done := sure(c.TxOnce("done").Publish("orders", body("done")).AckReceipts(job).Commit(ctx))(f)
+	f.repeats(done)(c.TxOnce("done").Publish("orders", body("done")).AckReceipts(job).Commit(ctx))
+
 	sure(c.Admin().SetReadOnly(ctx, "main", "orders", true))(f)
 	f.fails(client.ErrReadOnly, "")(p.PublishOnce(ctx, "new", batch...))
 	f.repeats(first)(p.PublishOnce(ctx, "k", batch...))
@@ -194,6 +200,23 @@ func TestPublishKeyIsWithheldFromAnEarlierVersion(t *testing.T) {
 	})
 }
 
+// The next stream confirms nothing. It must not take a call that waits, and report it as sent.
+func TestPublishKeyIsNeverSentWithoutASession(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		c := w.connect()
+		defer closeAll(t, c)
+		p := publisher(t, c)
+		w.kill("s1")
+		w.with(func() { w.noconfirm = true })
+		pass(time.Second)
+		elected := time.AfterFunc(time.Second, func() { w.lead("s2") })
+		defer elected.Stop()
+		if _, err := p.PublishOnce(t.Context(), "k", text("keyed")); !errors.Is(err, client.ErrUnsupported) {
+			t.Errorf("%v, want %v", err, client.ErrUnsupported)
+		}
+	})
+}
+
 func TestCloseEndsTheSession(t *testing.T) {
 	t.Parallel()
 	f := newForking(t, 1, "memory", "{name: m1, server: s1}")
@@ -216,11 +239,22 @@ func TestCloseEndsTheSession(t *testing.T) {
 	sure(c.Tx().Publish("orders", body("a")).Commit(ctx))(f)
 	bound, named := sure(c.Publisher(ctx, "orders", client.WithSession(client.Session{})))(f), sure(c.Publisher(ctx, "orders"))(f)
 	session := named.Session()
-	wantSessions(5)
+	s := sure(f.c.Subscribe(ctx, "quiet", client.Durable("service")))(f)
+	replied := make(chan error, 1)
+	go func() {
+		d, err := s.Receive(ctx)
+		if err == nil {
+			_, err = d.Reply(ctx, body("answer"))
+		}
+		replied <- err
+	}()
+	sure(c.Request(ctx, "quiet", body("question")))(f)
+	f.check(<-replied)
+	wantSessions(6)
 	unanswered := p.PublishAsync(ctx, body("b"))
 	f.check(errors.Join(p.Close(ctx), bound.Close(ctx)))
 	sure(unanswered.Wait(ctx))(f)
-	wantSessions(4)
+	wantSessions(5)
 	f.check(c.Close(ctx))
 	wantSessions(2)
 	sure(f.c.Publisher(ctx, "orders", client.WithSession(session)))(f)

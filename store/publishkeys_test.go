@@ -3,6 +3,7 @@ package store
 import (
 	"bytes"
 	"encoding/binary"
+	"runtime"
 	"slices"
 	"testing"
 	"time"
@@ -239,5 +240,42 @@ func TestDamagedPageOfPublishKeys(t *testing.T) {
 	}
 	if k.LoadPage(0, page) == nil || k.LoadPage(1<<60, page) == nil {
 		t.Error("a page is loaded twice, or with a number that no store reaches")
+	}
+}
+
+// BenchmarkMillionPublishKeys measures the memory of a million keys, and the turns that could grow with them.
+func BenchmarkMillionPublishKeys(b *testing.B) {
+	for range b.N {
+		r := newRig(b)
+		r.deploy(&statepb.Store{})
+		r.want(OK, AppendRaise(nil, LevelPublishKeys))
+		longest := map[string]time.Duration{}
+		timed := func(name string, f func()) {
+			began := time.Now()
+			f()
+			longest[name] = max(longest[name], time.Since(began))
+		}
+		heap := func() float64 {
+			var m runtime.MemStats
+			runtime.GC()
+			runtime.ReadMemStats(&m)
+			return float64(m.HeapAlloc)
+		}
+		batch, pages, before := plainBatch(b, 1, 1), disk{}, heap()
+		for n := range MaxPublishKeys {
+			r.now -= 1e6 - 1e4
+			r.unchecked(once(n, 7, batch))
+		}
+		b.ReportMetric((heap()-before)/MaxPublishKeys, "B/key")
+		timed("checkpoint", func() { r.m.Changed(func(key, value []byte) { pages[string(key)] = value }) })
+		timed("load", func() { r.m = pages.load(b, r.index) })
+		timed("hash", func() { r.m.Hash() })
+		r.tickFor(PublishKeyWindow + PublishKeySlack)
+		for r.m.store(1).ext.keys.count > 0 {
+			timed("advance", func() { r.unchecked(AppendAdvance(nil, nil)) })
+		}
+		for name, d := range longest {
+			b.ReportMetric(d.Seconds()*1e3, "ms/"+name)
+		}
 	}
 }
