@@ -36,7 +36,7 @@ race: ## both tiers of the packages that have goroutines; .ci/run uses the race 
 	CGO_ENABLED=1 go test -race -tags long -timeout 1h ./client/... ./server/... ./cluster/...
 
 watermill: ## Watermill's own tests in all modes; those that restart servers run without the race detector
-	cd integration/watermill && CGO_ENABLED=1 go test -race -count 1 . && go test -count 1 -run 'Test/TestReconnect' .
+	cd integration/watermill && CGO_ENABLED=1 go test -race -count 1 . && go test -count 1 -run 'Test/TestReconnect' . && go test -count 1 -run OverHTTP . -whole
 
 chaos: ## all workloads under all faults, on real servers; TIME= for each seed, SEED= SEEDS= MODE=memory|async|sync ARGS=
 	go test ./integration/chaos -run 'TestChaos$$' -count 1 -timeout 0 -v -time $(TIME) -seed $(SEED) -seeds $(SEEDS) -mode '$(MODE)' $(ARGS)

@@ -115,12 +115,17 @@ func TestLog(t *testing.T) {
 // Subscribers share a group, and receive the messages of each key in order.
 func TestKeyOrdered(t *testing.T) {
 	suite(t, tests.Features{ConsumerGroups: true, Persistent: true, GuaranteedOrder: true}, func(_ *testing.T, c *watermill.Config) {
-		c.Store, c.Templates = "templates: [{name: by key, type: shared, key_order: true}]", []string{"by key"}
-		c.Prepare = func(_ string, from *wmmessage.Message, to *message.Message) {
-			// The suite expects an order among equal payloads, except for this one.
-			if to.Key = string(from.Payload); to.Key == "x" {
-				to.Key = from.UUID
-			}
-		}
+		c.Store, c.Templates = keyOrderedStore, []string{"by key"}
+		c.Prepare = func(_ string, from *wmmessage.Message, to *message.Message) { to.Key = orderKey(from) }
 	})
+}
+
+const keyOrderedStore = "templates: [{name: by key, type: shared, key_order: true}]"
+
+// orderKey returns the key of a message. The suite expects an order among equal payloads, except for "x".
+func orderKey(m *wmmessage.Message) string {
+	if string(m.Payload) == "x" {
+		return m.UUID
+	}
+	return string(m.Payload)
 }
