@@ -26,6 +26,7 @@ x-environment: &environment
   PERDURE_CORE: s1=s1:7401,s2=s2:7401,s3=s3:7401
   PERDURE_INSECURE: "true"
   PERDURE_LISTEN_OPS: "0.0.0.0:7402"
+  PERDURE_LISTEN_HTTP: "0.0.0.0:7403"
   PERDURE_OPEN_ADMIN_API: "true" # to a container, the host is another machine
   PERDURE_CONNECT: s1:7400,s2:7400,s3:7400 # for "docker compose exec"
 
@@ -37,7 +38,7 @@ services:
       PERDURE_NAME: s1
       PERDURE_ADVERTISE_CLIENT: s1:7400
       PERDURE_ADVERTISE_PEER: s1:7401
-    ports: ["127.0.0.1:7400:7400", "127.0.0.1:7402:7402"]
+    ports: ["127.0.0.1:7400:7400", "127.0.0.1:7402:7402", "127.0.0.1:7403:7403"]
     volumes: ["s1:/var/lib/perdure"]
   s2:
     <<: *server
@@ -46,7 +47,7 @@ services:
       PERDURE_NAME: s2
       PERDURE_ADVERTISE_CLIENT: s2:7400
       PERDURE_ADVERTISE_PEER: s2:7401
-    ports: ["127.0.0.1:7410:7400", "127.0.0.1:7412:7402"]
+    ports: ["127.0.0.1:7410:7400", "127.0.0.1:7412:7402", "127.0.0.1:7413:7403"]
     volumes: ["s2:/var/lib/perdure"]
   s3:
     <<: *server
@@ -55,7 +56,7 @@ services:
       PERDURE_NAME: s3
       PERDURE_ADVERTISE_CLIENT: s3:7400
       PERDURE_ADVERTISE_PEER: s3:7401
-    ports: ["127.0.0.1:7420:7400", "127.0.0.1:7422:7402"]
+    ports: ["127.0.0.1:7420:7400", "127.0.0.1:7422:7402", "127.0.0.1:7423:7403"]
     volumes: ["s3:/var/lib/perdure"]
 
 volumes:

@@ -9,7 +9,7 @@ spec:
   policyTypes: [Ingress]
   ingress:
     # Clients may come from anywhere. They need a certificate or credentials.
-    - ports: [{port: client}]
+    - ports: [{port: client}, {port: data}]
     - ports: [{port: peer}]
       from:
         - podSelector:

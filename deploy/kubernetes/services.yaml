@@ -13,6 +13,7 @@ spec:
     - {name: client, port: 7400, targetPort: client}
     - {name: peer, port: 7401, targetPort: peer}
     - {name: ops, port: 7402, targetPort: ops}
+    - {name: data, port: 7403, targetPort: data}
 ---
 # One address for clients. They learn the names of the pods from the first server that answers.
 apiVersion: v1
@@ -27,3 +28,4 @@ spec:
   selector: {app.kubernetes.io/name: perdure}
   ports:
     - {name: client, port: 7400, targetPort: client}
+    - {name: data, port: 7403, targetPort: data, appProtocol: https}

@@ -58,6 +58,8 @@ spec:
             - {name: PERDURE_ADVERTISE_PEER, value: "$(POD).$(DOMAIN):7401"}
             # For probes and metrics. The admin API there needs a client's certificate or credentials.
             - {name: PERDURE_LISTEN_OPS, value: "0.0.0.0:7402"}
+            # The data API. It accepts the same clients as port 7400.
+            - {name: PERDURE_LISTEN_HTTP, value: "0.0.0.0:7403"}
             - {name: PERDURE_LOG_FORMAT, value: json}
             - {name: PERDURE_TLS_CERT, value: "/run/tls/$(POD).server.crt"}
             - {name: PERDURE_TLS_KEY, value: "/run/tls/$(POD).server.key"}
@@ -69,6 +71,7 @@ spec:
             - {name: client, containerPort: 7400}
             - {name: peer, containerPort: 7401}
             - {name: ops, containerPort: 7402}
+            - {name: data, containerPort: 7403}
           # A server opens its data before it listens. It has ten minutes for that.
           startupProbe:
             httpGet: {path: /livez, port: ops, scheme: HTTPS}

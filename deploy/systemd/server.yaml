@@ -9,5 +9,6 @@ core: s1=127.0.0.1:7401
 listen_client: 127.0.0.1:7400
 listen_peer: 127.0.0.1:7401
 listen_ops: 127.0.0.1:7402
+# listen_http: 127.0.0.1:7403 # the data API
 log_level: info
 log_format: text

@@ -73,6 +73,12 @@ func TestCompose(t *testing.T) {
 	outside("pub", "default", "from the host")
 	_, err := get("http://127.0.0.1:7402/api/v1/status")
 	check(t, err)
+	for _, port := range []string{"7403", "7413", "7423"} {
+		_, err = get("http://127.0.0.1:" + port + "/readyz")
+		check(t, err)
+	}
+	_, err = get("http://127.0.0.1:7403/v1/endpoints/default/messages")
+	check(t, err)
 	containers["s1"].stop(t, services["s1"].Grace)
 	containers["s2"].client(t).expect(t, "from the host")
 }

@@ -198,6 +198,10 @@ func TestKubernetes(t *testing.T) {
 	if _, err := get("https://" + pods[0].address + ":7402/api/v1/status"); err == nil || !strings.Contains(err.Error(), "UNAUTHENTICATED") {
 		t.Errorf("the admin API without a certificate: %v", err)
 	}
+	// The data API is open to all networks, so it must demand a certificate.
+	if _, err := get("https://" + pods[0].address + ":7403/v1/endpoints/default/messages"); err == nil || !strings.Contains(err.Error(), "UNAUTHENTICATED") {
+		t.Errorf("the data API without a certificate: %v", err)
+	}
 
 	for _, pod := range slices.Backward(pods) {
 		awaitProbes(pods...)
