@@ -69,8 +69,24 @@ func readBlocks(text string) []block {
 func TestBlocksHaveKnownLanguages(t *testing.T) {
 	for _, p := range readPages(t) {
 		for _, b := range p.blocks {
-			if !slices.Contains([]string{"sh", "go", "yaml", "console", "text", ""}, b.lang) {
+			if !slices.Contains([]string{"sh", "go", "python", "yaml", "console", "text", ""}, b.lang) {
 				t.Errorf("%s:%d: no test runs a block of language %s; call commands sh", p.name, b.line, b.lang)
+			}
+		}
+	}
+}
+
+// TestPythonIsTheExampleOfItsPackage needs no Python, because integration/clients runs that example.
+func TestPythonIsTheExampleOfItsPackage(t *testing.T) {
+	text, err := os.ReadFile(checkout + "/clients/python/README.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	example := strings.ReplaceAll(readBlocks(string(text))[0].text, "\n\n", "\n")
+	for _, p := range readPages(t) {
+		for _, b := range p.blocks {
+			if b.lang == "python" && b.text != example {
+				t.Errorf("%s:%d: no test runs this Python; show the example of clients/python/README.md, without empty lines", p.name, b.line)
 			}
 		}
 	}
