@@ -91,7 +91,8 @@ func Describe(err error) *Failure {
 	case errors.As(err, &answered):
 		f.Reason, f.Retryable, f.Problems, f.Deletes = answered.Reason, answered.Retryable, answered.Problems, answered.Deletes
 	case errors.As(err, &refusal):
-		return Failuref(strings.TrimPrefix(refusal.Reason.String(), "REASON_"), "%s", refusal.Text)
+		f = Failuref(strings.TrimPrefix(refusal.Reason.String(), "REASON_"), "%s", refusal.Text)
+		f.Retryable = f.Retryable || refusal.Proto().GetRetryable()
 	case errors.As(err, new(*fs.PathError)):
 		f.Reason = "FILE_FAILED"
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled), errors.Is(err, client.ErrTimeout):

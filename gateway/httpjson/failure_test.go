@@ -14,3 +14,9 @@ func TestTroubleOfTheIssuerIsTemporary(t *testing.T) {
 		t.Errorf("%+v has the status %d", f, f.Status())
 	}
 }
+
+func TestTemporaryRefusalsOfTheServerAreRetryable(t *testing.T) {
+	if f := Describe(fault.Newf(perdurepb.Reason_REASON_MAY_HAVE_FORGOTTEN, "this server is empty")); !f.Retryable || f.Status() != 503 {
+		t.Errorf("%+v has status %d", f, f.Status())
+	}
+}
