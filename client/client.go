@@ -31,9 +31,9 @@ type Client struct {
 
 		closedHolders []uint64 // see noteClosed
 
-		txPublishers map[string]*sharedPublisher // of transactions, by endpoint
-		routes       map[string]knownRoute       // for transactions, by endpoint
-		replyStreams map[replyKey]*replyStream   // for requests and replies
+		publishers   map[sharedKey]*sharedPublisher // of Publish and of transactions
+		routes       map[string]knownRoute          // for transactions, by endpoint
+		replyStreams map[replyKey]*replyStream      // for requests and replies
 		takeStreams  map[takeKey]*takeStream
 	}
 }
@@ -69,7 +69,7 @@ func Connect(ctx context.Context, addrs string, opts ...Option) (*Client, error)
 	c.ctx, c.stop = context.WithCancelCause(context.Background())
 	c.mu.children, c.mu.replyStreams = map[child]struct{}{}, map[replyKey]*replyStream{}
 	c.mu.takeStreams = map[takeKey]*takeStream{}
-	c.mu.txPublishers, c.mu.routes = map[string]*sharedPublisher{}, map[string]knownRoute{}
+	c.mu.publishers, c.mu.routes = map[sharedKey]*sharedPublisher{}, map[string]knownRoute{}
 	if err := c.router.reach(ctx); err != nil {
 		return nil, errors.Join(err, c.Close(context.Background()))
 	}

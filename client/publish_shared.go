@@ -5,9 +5,44 @@ import (
 	"errors"
 	"sync/atomic"
 	"time"
+
+	"github.com/perdure/perdure/message"
 )
 
-// sharedPublisher is a publisher that the client opens for its own use: for the transactions or the
+// Publish stores a message without a Publisher, and waits for that, also if the endpoint confirms nothing. Many
+// goroutines may call it at once. Their messages share batches, as those of [Publisher.Publish] do. Unlike a
+// Publisher, it works again after a permanent error, such as a missing permission, has passed.
+func (c *Client) Publish(ctx context.Context, endpoint string, m *message.Message) (Receipt, error) {
+	if err := message.ValidName(endpoint); err != nil {
+		return Receipt{}, refusal(ErrInvalidName, err, "endpoint: %v", err)
+	}
+	if _, err := c.route(ctx, endpoint, false); err != nil { // the client keeps nothing for a wrong name
+		return Receipt{}, during(err, "publish to %q", endpoint)
+	}
+	p, err := c.shared(sharedKey{endpoint, false}).get(ctx, func() (*Publisher, error) { return c.confirmedPublisher(ctx, endpoint, c.cfg.retry) })
+	if err != nil {
+		return Receipt{}, err
+	}
+	return p.Publish(ctx, m)
+}
+
+// sharedKey names a sharedPublisher of a client. Transactions have their own, because a batch that waits for room
+// in the store would delay those that make room.
+type sharedKey struct {
+	endpoint     string
+	transactions bool
+}
+
+func (c *Client) shared(key sharedKey) *sharedPublisher {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.mu.publishers[key] == nil {
+		c.mu.publishers[key] = newSharedPublisher()
+	}
+	return c.mu.publishers[key]
+}
+
+// sharedPublisher is a publisher that the client opens for its own use: for the messages, the transactions or the
 // requests of an endpoint. One caller opens it, and the others wait. If it ends, the next caller opens
 // another.
 type sharedPublisher struct {
