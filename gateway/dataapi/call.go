@@ -1,7 +1,6 @@
 package dataapi
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -13,6 +12,7 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/gateway/httpjson"
+	"github.com/perdure/perdure/internal/recycle"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server/access"
@@ -31,10 +31,11 @@ type call struct {
 	client   *sharedClient // acts in the name of who; nil for an audited route
 	admin    *client.Admin // of an audited route
 
-	read   bool   // the body was read
-	raw    []byte // a body that is not JSON; nil if it is
-	held   int64  // of the API's memory
-	unsent func() // if it is set, finish calls it when the answer does not reach the caller
+	read   bool            // the body was read
+	raw    []byte          // a body that is not JSON; nil if it is
+	held   int64           // of the API's memory
+	buffer *recycle.Buffer // of the answer, or nil
+	unsent func()          // if it is set, finish calls it when the answer does not reach the caller
 }
 
 // A handler returns a value for json.Marshal, or one of these.
@@ -75,6 +76,9 @@ func (c *call) leave(place *room, weight int64) {
 	if c.client != nil {
 		c.api.clients.put(c.client)
 	}
+	if c.buffer != nil {
+		c.buffer.Release()
+	}
 	c.api.memory.give(c.who.Name, c.held)
 	place.give(c.who.Name, weight)
 }
@@ -82,7 +86,12 @@ func (c *call) leave(place *room, weight int64) {
 // admit decides from the headers whether the server reads the request.
 func (c *call) admit() error {
 	host := c.api.host
-	if err := cmp.Or(host.Forming(), httpjson.CheckEncoding(c.r)); err != nil {
+	if err := host.Forming(); err != nil {
+		f := httpjson.Describe(err)
+		f.Retryable = true // whatever the reason, another server may know the realm
+		return f.WithStatus(http.StatusServiceUnavailable)
+	}
+	if err := httpjson.CheckEncoding(c.r); err != nil {
 		return err
 	}
 	if err := host.Login(c.r, &c.who); err != nil {

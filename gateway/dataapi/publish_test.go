@@ -60,3 +60,27 @@ func TestTimeoutOfASuspendedCluster(t *testing.T) {
 	}
 	v.do("POST "+orders+"/messages", bodies("after")).has("ids", `["2"]`)
 }
+
+// Single messages share batches, unless such a batch could be too large for the store.
+func TestSingleMessagesOfManyCallers(t *testing.T) {
+	t.Parallel()
+	n := start(t, 1, nil)[0]
+	n.apply(strings.Replace(shop(1), "max_message_size: 1KiB", "message_limit: 1, publisher_mode: noconfirm", 1))
+	v, ids := n.visit(nil), map[string]bool{}
+	var answers []<-chan result
+	for range 32 {
+		answers = append(answers, v.later("POST "+orders+"/messages", bodies("soup")), v.later("POST "+bills+"/messages", bodies("bill")))
+	}
+	for _, answer := range answers {
+		r := (<-answer).has("confirmed", "true", "duplicate", "false")
+		ids[r.at("store")+r.at("ids")] = true
+	}
+	if len(ids) != len(answers) {
+		t.Errorf("%d requests got the ids %v", len(answers), ids)
+	}
+	n.apply(strings.Replace(shop(1), "max_message_size: 1KiB", "max_message_size: 1KiB, publisher_mode: noconfirm", 1))
+	v.do("POST "+bills+"/messages", bodies("bill")).has("confirmed", "true", "ids", `["33"]`)
+	v.ask("POST "+bills+"/messages", bodies(strings.Repeat("x", 2000))).refused(413, "MESSAGE_TOO_LARGE", "")
+	n.apply(strings.Replace(shop(1), "1KiB", "4KiB", 1))
+	v.do("POST "+bills+"/messages", bodies(strings.Repeat("x", 2000)))
+}

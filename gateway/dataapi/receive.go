@@ -11,6 +11,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/gateway/httpjson"
+	"github.com/perdure/perdure/internal/recycle"
 	"github.com/perdure/perdure/message"
 )
 
@@ -85,7 +86,11 @@ func (c *call) encodeReceived(taken []client.Taken, acks []error) (encoded, erro
 			return nil, err
 		}
 		if lease == 0 { // the others are probably as large as the first
-			out = slices.Grow(out, min((len(taken)-1)*(len(out)-before+8), httpjson.MaxPage)+5*len(acks)+64)
+			if size := len(out) + min((len(taken)-1)*(len(out)-before+8), httpjson.MaxPage) + 5*len(acks) + 64; size > cap(out) {
+				var room []byte
+				room, c.buffer = recycle.Get(size)
+				out = append(room[:0], out...)
+			}
 		} else if len(out) > httpjson.MaxPage {
 			out, sent = out[:before], taken[:i]
 			c.release(taken[i:])

@@ -174,6 +174,9 @@ func List[T any](each Kind) Kind {
 			if err != nil {
 				return nil, fmt.Errorf("entry %d: %w", len(items)+1, err)
 			}
+			if items == nil { // the others are probably as long as the first
+				items = make([]T, 0, min(len(raw)/(len(one)+1)+1, MaxLimit))
+			}
 			items = append(items, item.(T))
 		}
 		if len(items) == 0 {

@@ -118,7 +118,7 @@ var layers = []layer{
 	{"gateway/httpjson", of("server/fault", "client", "realm", "message", "api/perdure/v1", "internal/usertext")},
 	{"gateway/openapi", of("gateway/httpjson")},
 	{"gateway/openapi/openapitest", nil},
-	{"gateway/dataapi", of("gateway/httpjson", "gateway/openapi", "server/inproc", "server/access", "server/fault", "client", "realm", "message", "api/perdure/v1", "internal/usertext")},
+	{"gateway/dataapi", of("gateway/httpjson", "gateway/openapi", "server/inproc", "server/access", "server/fault", "client", "realm", "message", "api/perdure/v1", "internal/recycle", "internal/usertext")},
 	{"server/httpapi", of("gateway/httpjson", "gateway/openapi", "server", "server/access", "server/fault", "server/history", "server/states", "client", "client/backup", "client/health", "realm", "message", "api/perdure/v1", "internal/usertext", "internal/wholefile")},
 
 	// The command line. The kit comes first, then the groups of commands.

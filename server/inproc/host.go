@@ -15,6 +15,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/realm"
+	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/access"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/guard"
@@ -173,14 +174,24 @@ func (h *Host) Record(who access.Principal, action, object string, err error) {
 	h.guard.RecordAction(who, action, object, err)
 }
 
+// Store returns the definition of an endpoint's store, or nil if the server knows no such endpoint.
+func (h *Host) Store(endpoint string) *catalog.StoreView {
+	if v := h.realm.View(); v != nil {
+		e := v.Endpoints[endpoint]
+		if c := v.ClusterByID(e.ClusterID); c != nil {
+			return c.StoreByName(e.Store)
+		}
+	}
+	return nil
+}
+
 // LargestMessage returns the max_message_size of an endpoint's store. If the server knows no such endpoint, it
 // returns the largest one of all stores, or the default if there are none.
 func (h *Host) LargestMessage(endpoint string) (largest int64) {
+	if s := h.Store(endpoint); s != nil {
+		return s.MaxMessageSize
+	}
 	if v := h.realm.View(); v != nil {
-		e := v.Endpoints[endpoint]
-		if c := v.ClusterByID(e.ClusterID); c != nil && c.StoreByName(e.Store) != nil {
-			return c.StoreByName(e.Store).MaxMessageSize
-		}
 		for i := range v.Clusters {
 			for k := range v.Clusters[i].Stores {
 				largest = max(largest, v.Clusters[i].Stores[k].MaxMessageSize)
