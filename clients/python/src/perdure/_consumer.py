@@ -48,12 +48,14 @@ class Consumer:
 
     def run(self) -> None:
         # The caller's thread only waits, so Ctrl-C cannot interrupt a receive and lose its messages.
-        threading.Thread(target=self._supervise, name="perdure-receive").start()
+        supervisor = threading.Thread(target=self._supervise, name="perdure-receive")
         try:
+            supervisor.start()
             self._done.wait()
         except BaseException:
             self._stop.set()
-            self._done.wait()
+            if supervisor.is_alive():
+                self._done.wait()
             raise
         if self._failure:
             raise self._failure
