@@ -115,6 +115,8 @@ const (
 	HolderCrashed
 	StreamInterrupted
 	CustodyChecked
+	LeaseLapsed
+	LeaseInherited
 	TurnCame
 	JobStayed
 	LockStolen
@@ -154,6 +156,7 @@ var eventNames = [events]string{
 	"dead letter stored", "dead-letter store full", "dead letter redriven", "delivery timed out", "message waited for its key",
 	"deletion of a key watched", "values conflated", "map read", "epoch began with pending jobs",
 	"holder returned and kept messages", "holder returned late or never", "holder crashed", "stream interrupted by its server", "message checked against other holders",
+	"lease ended by its time", "lease ended under a later leader",
 	"turn of a waiting subscriber came", "job redelivered within its group", "lock stolen", "lock kept on another stream",
 	"write with a token stored", "write fenced",
 }

@@ -31,6 +31,7 @@
 // All that is the workload [Streams]. The workload [Kinds] has other clients, with the same
 // replicas and faults: ordering by key, dead letters, replays, transactions, publish keys, last values and a map.
 // In two of three seeds, its workers keep their messages from one stream to the next (kinds_holder.go).
+// In every other seed, some take messages under leases instead (kinds_taker.go).
 // Its files begin with "kinds". The workload [Groups] builds on it, with a lock, groups and standbys.
 //
 // Package model checks the run while it happens. The same seed gives the same run,

@@ -46,6 +46,7 @@ type kinds struct {
 
 	holders []*holder
 	crashed []*holder
+	takers  []*taker
 }
 
 func (k *kinds) open() {
@@ -58,8 +59,16 @@ func (k *kinds) open() {
 	}
 	k.table.open(k)
 	k.repeater.open(k)
+	w.takes = w.opts.Seed%4 == 1 || w.opts.Seed%4 == 2
 	for _, d := range []uint64{auditDurable, orderedDurable, orderedDurable, orderedDurable, workDurable, workDurable} {
-		k.hire(&worker{durable: d})
+		if w.takes && w.chance(0.6) {
+			k.hireTaker(d)
+		} else {
+			k.hire(&worker{durable: d})
+		}
+	}
+	if w.takes { // beside another taker, or beside a subscriber
+		k.hireTaker(auditDurable)
 	}
 	for _, d := range []uint64{latestDurable, latestDurable, tableDurable} {
 		x := &watcher{k: k, durable: d, values: map[string]store.Value{}}

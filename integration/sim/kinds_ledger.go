@@ -61,6 +61,7 @@ type account struct {
 	rejected  map[message.ID]bool
 	holders   map[tenure]holding
 	custodies map[message.ID]*custody
+	leasing
 }
 
 func (a *account) ids() []message.ID { return slices.Sorted(maps.Keys(a.pending)) }
@@ -79,6 +80,7 @@ func (k *kinds) openLedger() {
 		k.durables[id] = &account{
 			store: in, interest: interestOf(matcher), pending: map[message.ID]uint32{}, holders: map[tenure]holding{}, replayed: map[message.ID]uint64{},
 			unseen: map[message.ID]bool{}, acked: map[message.ID]bool{}, rejected: map[message.ID]bool{}, custodies: map[message.ID]*custody{},
+			leasing: leasing{map[message.ID]uint64{}, map[message.ID]*promise{}, map[uint64]bool{}},
 		}
 		return k.durables[id]
 	}
@@ -148,6 +150,7 @@ func (k *kinds) learnCommand(c []byte) {
 	fail := func(a *account, id message.ID) {
 		a.pending[id]++
 		k.checkFailure(a, id)
+		k.checkLapse(a, id)
 	}
 	switch c[0] {
 	case kindDefine:
@@ -172,6 +175,8 @@ func (k *kinds) learnCommand(c []byte) {
 		pending(10, fail)
 	case kindHold:
 		pending(17, fail)
+	case kindLease:
+		k.learnLease(c)
 	case kindPause:
 		var p statepb.Pause
 		w.judge.Check(proto.Unmarshal(c[1:], &p))
@@ -201,6 +206,7 @@ func (k *kinds) learnCommand(c []byte) {
 
 func (k *kinds) rewind(a *account, from message.ID) {
 	a.rewinds++
+	clear(a.leases)
 	if k.raised && a.next != 0 { // a replay that is under way continues
 		if from <= k.last[a.store] {
 			a.next, a.end = min(a.next, from), k.last[a.store]
@@ -244,6 +250,7 @@ func (k *kinds) assign(in uint64) message.ID {
 func (k *kinds) remove(a *account, id message.ID) {
 	delete(a.pending, id)
 	delete(a.custodies, id)
+	delete(a.leases, id)
 	if a.newest != nil {
 		delete(a.newest, k.messages[place{a.store, id}].Key)
 		k.assign(a.store)
@@ -429,6 +436,7 @@ func (k *kinds) compare(n *node) {
 			k.w.judge.Failf("replica %d: durable %d has %v; by the log it has %v", n.id, id, d.Pending(), a.ids())
 			return
 		}
+		k.compareLeases(n, d)
 		for _, m := range a.ids() {
 			if failed, _ := d.Counts(m); !d.Pending().Contains(m) || failed != a.pending[m] {
 				k.w.judge.Failf("replica %d: durable %d has %v, and %d failures of message %v; by the log it is pending with %d", n.id, id, d.Pending(), failed, m, a.pending[m])

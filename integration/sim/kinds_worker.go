@@ -191,6 +191,9 @@ func (x *worker) deliver(s *shift, d *service.Delivery) {
 		} else {
 			x.checkHolder(s, id, d.Timeout)
 		}
+		if s.epoch == w.epoch && s.rewinds == a.rewinds {
+			x.k.checkPromise(a, id, s.term, "delivers")
+		}
 		if s.rewinds >= a.replayed[id] {
 			delete(a.unseen, id)
 		}
@@ -253,7 +256,7 @@ func (k *kinds) checkDelivery(a *account, s *shift, id message.ID) {
 			if same := m.Key != "" && o.Key == m.Key; same {
 				overtaken, queued = min(overtaken, other), queued || other > id
 			}
-		} else if withholds := k.w.keeps && s.sub.Durable != auditDurable; !withholds && other < id && a.unseen[id] && a.unseen[other] && failed == 0 && o.DeliverAt.IsZero() {
+		} else if withholds := (k.w.keeps || k.w.takes) && s.sub.Durable != auditDurable; !withholds && other < id && a.unseen[id] && a.unseen[other] && failed == 0 && o.DeliverAt.IsZero() {
 			overtaken = min(overtaken, other)
 		}
 	}

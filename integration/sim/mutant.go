@@ -58,6 +58,8 @@ const (
 	StaleGet        Mutant = "stale-get"        // a replica reads the map without asking the leader
 	ForgetHeld      Mutant = "forget-held"      // a holder that returns names no messages
 	DropInterrupted Mutant = "drop-interrupted" // an interrupted stream loses its messages at once
+	ShortLease      Mutant = "short-lease"      // a lease has only a part of its time
+	LoseExtension   Mutant = "lose-extension"   // the extension of a lease is confirmed, and has no effect
 )
 
 // The bugs that can be planted in the workload Groups.
@@ -66,7 +68,7 @@ const (
 	AnyGroup Mutant = "any-group" // unfinished jobs go to any group
 )
 
-var kindsMutants = []Mutant{ForgetKey, SkipReplayed, LoseLetter, LaxTransaction, KeyOfSession, WatchBehind, StaleGet, ForgetHeld, DropInterrupted}
+var kindsMutants = []Mutant{ForgetKey, SkipReplayed, LoseLetter, LaxTransaction, KeyOfSession, WatchBehind, StaleGet, ForgetHeld, DropInterrupted, ShortLease, LoseExtension}
 
 // Workload returns the workload that finds the bug.
 func (m Mutant) Workload() Workload {

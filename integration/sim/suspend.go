@@ -44,7 +44,7 @@ func (w *world) operate() {
 }
 
 // wentQuiet checks that all messages delivered before the suspension are settled or
-// taken back. Holders keep theirs.
+// taken back. Holders and leases keep theirs.
 func (n *node) wentQuiet(recalled uint64, err error) {
 	if err != nil {
 		return
@@ -54,7 +54,7 @@ func (n *node) wentQuiet(recalled uint64, err error) {
 	if recalled > 0 {
 		n.w.seen.hit(DeliveriesRecalled)
 	}
-	if n.w.keeps {
+	if n.w.keeps || n.w.takes {
 		return
 	}
 	n.svc.Durables(0, func(d store.Durable) bool {

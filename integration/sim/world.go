@@ -47,6 +47,7 @@ type world struct {
 
 	work  workload
 	keeps bool // workers keep their messages from one stream to the next
+	takes bool // some workers take messages under leases
 	// compacts says that leaders raise the level, and compact.
 	compacts bool
 	ledger   *ledger // of the workloads that have one
