@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"slices"
 	"strings"
@@ -221,6 +222,30 @@ func TestLeasesOutlastServers(t *testing.T) {
 	}
 }
 
+// A receipt stays valid, also for a transaction, while the cluster is suspended and the store moves.
+func TestLeaseMovesWithItsStore(t *testing.T) {
+	t.Parallel()
+	r := room{t, txContext(t), perduretest.Start(t, perduretest.Realm(movingRealm("sync"))).Connect(t)}
+	admin, o := r.c.Admin(), client.TakeOptions{Max: 9, Lease: time.Hour}
+	_, err := admin.EnsureDurable(r.ctx, "b", "work", client.Shared())
+	r.check(err)
+	published(r.ctx, t, r.c, "b", 2)
+	taken, err := r.c.Take(r.ctx, "b", "work", o)
+	if r.check(err); len(taken) != 2 {
+		t.Fatalf("taken: %v", taken)
+	}
+	_, err = admin.SuspendCluster(r.ctx, "main")
+	r.check(err)
+	_, err = admin.ApplyRealm(r.ctx, []byte(movingRealm("async")), "async")
+	r.check(errors.Join(err, admin.ResumeCluster(r.ctx, "main")))
+	results, again, err := r.c.SettleAndTake(r.ctx, "b", "work", []client.Settlement{client.Extend(taken[0].Receipt(), 0)}, o)
+	if r.check(errors.Join(append(results, err)...)); len(again) > 0 {
+		t.Errorf("taken again: %v", again)
+	}
+	_, err = r.c.Tx().AckReceipts(taken[1].Receipt()).Commit(r.ctx)
+	r.check(err)
+}
+
 // Callers give up at all moments. No message stays with them, and no delivery fails.
 func TestManyTakers(t *testing.T) {
 	const messages = 600
@@ -294,4 +319,43 @@ func FuzzParseLeaseReceipt(f *testing.F) {
 			t.Errorf("%q gives %q: %v", text, r, err)
 		}
 	})
+}
+
+// BenchmarkTake takes and acknowledges a backlog of messages of 128 bytes, on three servers in this process.
+func BenchmarkTake(b *testing.B) {
+	for _, load := range []struct{ callers, most int }{{4, 100}, {64, 1}} {
+		b.Run(fmt.Sprintf("%dx%d", load.callers, load.most), func(b *testing.B) {
+			ctx, c := b.Context(), perduretest.StartCluster(b, 3, perduretest.Realm(txRealm)).Connect(b)
+			p, err := c.Publisher(ctx, "orders")
+			if err != nil {
+				b.Fatal(err)
+			}
+			m := &message.Message{Body: make([]byte, 128)}
+			for range b.N {
+				p.PublishAsync(ctx, m)
+			}
+			if err := p.Flush(ctx); err != nil {
+				b.Fatal(err)
+			}
+			b.ResetTimer()
+			var callers sync.WaitGroup
+			for range load.callers {
+				callers.Go(func() {
+					for acks := []client.Settlement{}; ; acks = acks[:0] {
+						taken, err := c.Take(ctx, "orders", "work", client.TakeOptions{Max: load.most})
+						for _, m := range taken {
+							acks = append(acks, client.Ack(m.Receipt()))
+						}
+						if _, failed := c.Settle(ctx, "orders", "work", acks...); err != nil || failed != nil {
+							b.Error(err, failed)
+						}
+						if len(taken) == 0 {
+							return
+						}
+					}
+				})
+			}
+			callers.Wait()
+		})
+	}
 }

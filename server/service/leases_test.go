@@ -300,6 +300,33 @@ func TestTakesFollowTheRules(t *testing.T) {
 	}
 }
 
+func TestTakesAndLeasesKeepADurable(t *testing.T) {
+	r := newRig(t)
+	r.run(store.AppendDefine(nil, &statepb.Deploy{Revision: 2, Stores: []*statepb.Store{{Id: flights, Name: "flights"}}},
+		&statepb.RuleSet{Stores: []*statepb.StoreRules{{Store: flights, Templates: []*statepb.Rules{{Template: "t", DurableTtl: 2e9}}}}}))
+	c := create("mine")
+	c.Template = "t"
+	id := r.run(store.AppendCreateDurable(nil, c)).Durable
+	exists := func(after time.Duration, want bool) {
+		t.Helper()
+		r.passBy(after)
+		if _, ok := r.s.Durable(id); ok != want {
+			t.Fatalf("the durable exists: %v", ok)
+		}
+	}
+	x := r.taker(id)
+	for range 5 {
+		x.take(1)
+		exists(time.Second, true)
+	}
+	x.ask(1)
+	exists(5*time.Second, true)
+	r.publish(1)
+	r.changeLeader()
+	exists(9*time.Second, true)
+	exists(5*time.Second, false)
+}
+
 func TestLeasedMessageShowsAsStuck(t *testing.T) {
 	r := newRig(t)
 	r.define(2, &statepb.Rules{KeyOrder: true})
