@@ -62,6 +62,7 @@ func checkLease(d time.Duration) error {
 //
 // An empty result means that the leader had nothing to deliver until the end of the wait. A standard durable
 // delivers nothing while one of its messages is leased, and refuses takes with ErrAlreadySubscribed while it has a subscriber.
+// If the durable is deleted during the wait, the error is ErrNoSuchDurable, unless a new one has its name by then.
 //
 // If ctx ends or the leader changes before the answer has arrived, the client releases the messages, so no delivery
 // fails. Many goroutines may call Take at once. Their calls share a stream, and entries of the log.

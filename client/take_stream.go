@@ -259,7 +259,7 @@ func (call *settleCall) fail(err error) {
 	if closed(call.done) {
 		return
 	}
-	if call.err, call.left = err, true; call.sent {
+	if call.err, call.left = err, true; call.sent && !errors.Is(err, ErrNoSuchDurable) {
 		call.err = unknown(err)
 	}
 	close(call.done)
@@ -373,6 +373,9 @@ func (s *takeStream) serve(l *takeLink) error {
 	}
 	clear(s.mu.flights)
 	s.mu.settles, s.mu.hurry = append(again, s.mu.settles...), nil
+	if errors.Is(err, ErrDurableDeleted) || errors.Is(err, ErrNoSuchStore) || errors.Is(err, ErrNoSuchEndpoint) {
+		return reopening{err} // some calls may be later than that, and mean a new durable of the same name
+	}
 	return err
 }
 

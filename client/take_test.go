@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/perduretest"
@@ -160,6 +161,18 @@ func TestRefusedTakes(t *testing.T) {
 	r.check(s.Close(r.ctx))
 	_, err = r.c.Take(r.ctx, "orders", "one", client.TakeOptions{Wait: time.Millisecond})
 	r.check(err)
+}
+
+// A call may reach the stream of a deleted durable. It still means the durable that has the name now.
+func TestTakeAfterADeletion(t *testing.T) {
+	inStreamRig(t, streamKinds()["take"], func(r *streamRig) {
+		r.connect().begin()
+		r.end(perdurepb.Reason_REASON_DURABLE_DELETED, "")
+		r.wantOpen("s1")
+		r.refuse(perdurepb.Reason_REASON_NO_SUCH_DURABLE)
+		r.end(perdurepb.Reason_REASON_DURABLE_DELETED, "")
+		r.wantEnd(client.ErrNoSuchDurable)
+	})
 }
 
 func TestReceiptsOfAnotherLineage(t *testing.T) {
