@@ -87,7 +87,7 @@ func TestTakeAndSettle(t *testing.T) {
 	r.take("many", 9)
 	r.publish(5)
 	taker := r.cluster.Connect(t)
-	taken, err := taker.Take(r.ctx, "orders", "many", client.TakeOptions{Max: 9})
+	taken, err := taker.Take(r.ctx, "orders", "many", client.TakeOptions{Max: 9, Wait: time.Minute})
 	r.check(errors.Join(err, taker.Close(r.ctx)))
 	if len(taken) != 5 || string(taken[4].Body()) != "job" || taken[4].Lease() != client.DefaultLease || taken[4].DeliveryCount() != 0 {
 		t.Fatalf("taken: %v", taken)
@@ -105,7 +105,7 @@ func TestTakeAndSettle(t *testing.T) {
 	results, again, err := r.c.SettleAndTake(r.ctx, "orders", "many", []client.Settlement{
 		client.Ack(receipt(0)), client.Ack(client.LeaseReceipt{}), client.Nack(receipt(1), 0, ""), client.Ack(other), client.Ack(forged),
 		client.Release(receipt(2)), client.Extend(receipt(3), time.Hour), client.Nack(receipt(4), time.Hour, ""),
-	}, client.TakeOptions{Max: 9})
+	}, client.TakeOptions{Max: 9, Wait: time.Minute})
 	r.check(err)
 	for i, want := range []error{nil, client.ErrInvalidArgument, nil, client.ErrInvalidArgument, client.ErrEpochChanged, nil, nil, nil} {
 		check(t, "settlement", results[i], want)
@@ -126,7 +126,7 @@ func TestTakeAndSettle(t *testing.T) {
 
 	// A rejection and the end of a lease both make dead letters.
 	r.settle("once", client.Reject(r.take("once", 1, 1)[0].Receipt(), "poison"), nil)
-	_, err = r.c.Take(r.ctx, "orders", "once", client.TakeOptions{Lease: client.MinLease})
+	_, err = r.c.Take(r.ctx, "orders", "once", client.TakeOptions{Wait: time.Minute, Lease: client.MinLease})
 	r.check(err)
 	r.await(func(s *client.Status) bool {
 		return slices.ContainsFunc(s.Clusters[0].Stores, func(s client.StoreStatus) bool { return s.DeadLetters == 2 })
@@ -159,7 +159,9 @@ func TestRefusedTakes(t *testing.T) {
 		check(t, c.endpoint+"/"+c.durable, err, c.want)
 	}
 	r.check(s.Close(r.ctx))
-	_, err = r.c.Take(r.ctx, "orders", "one", client.TakeOptions{Wait: time.Millisecond})
+	for err = client.ErrAlreadySubscribed; errors.Is(err, client.ErrAlreadySubscribed); { // Close may not wait for the server
+		_, err = r.c.Take(r.ctx, "orders", "one", client.TakeOptions{Wait: time.Millisecond})
+	}
 	r.check(err)
 }
 
@@ -239,11 +241,11 @@ func TestLeasesOutlastServers(t *testing.T) {
 func TestLeaseMovesWithItsStore(t *testing.T) {
 	t.Parallel()
 	r := room{t, txContext(t), perduretest.Start(t, perduretest.Realm(movingRealm("sync"))).Connect(t)}
-	admin, o := r.c.Admin(), client.TakeOptions{Max: 9, Lease: time.Hour}
+	admin := r.c.Admin()
 	_, err := admin.EnsureDurable(r.ctx, "b", "work", client.Shared())
 	r.check(err)
 	published(r.ctx, t, r.c, "b", 2)
-	taken, err := r.c.Take(r.ctx, "b", "work", o)
+	taken, err := r.c.Take(r.ctx, "b", "work", client.TakeOptions{Max: 9, Wait: time.Minute, Lease: time.Hour})
 	if r.check(err); len(taken) != 2 {
 		t.Fatalf("taken: %v", taken)
 	}
@@ -251,7 +253,7 @@ func TestLeaseMovesWithItsStore(t *testing.T) {
 	r.check(err)
 	_, err = admin.ApplyRealm(r.ctx, []byte(movingRealm("async")), "async")
 	r.check(errors.Join(err, admin.ResumeCluster(r.ctx, "main")))
-	results, again, err := r.c.SettleAndTake(r.ctx, "b", "work", []client.Settlement{client.Extend(taken[0].Receipt(), 0)}, o)
+	results, again, err := r.c.SettleAndTake(r.ctx, "b", "work", []client.Settlement{client.Extend(taken[0].Receipt(), 0)}, client.TakeOptions{})
 	if r.check(errors.Join(append(results, err)...)); len(again) > 0 {
 		t.Errorf("taken again: %v", again)
 	}

@@ -127,8 +127,11 @@ func (p *takeStream) open(ctx context.Context) error {
 	for {
 		var refused error
 		var id uint64
-		if err := t.Do(ctx, func(svc *service.Service) { id, refused = p.attach(svc) }); err != nil || refused != nil || p.lineage != 0 {
-			return errors.Join(err, refused)
+		if err := t.Do(ctx, func(svc *service.Service) { id, refused = p.attach(svc) }); err != nil {
+			return err // the turn may still come
+		}
+		if refused != nil || p.lineage != 0 {
+			return refused
 		}
 		// The first take of a durable gives it the lineage of its receipts.
 		if f := t.Suspended(); f != nil {
