@@ -57,7 +57,10 @@ func TestNonPersistent(t *testing.T) {
 					return
 				}
 				_ = d.Ack()
-				got <- string(d.Body())
+				select {
+				case got <- string(d.Body()):
+				default: // the test reads only the first messages
+				}
 			}
 		}()
 	}
