@@ -76,9 +76,6 @@ func (c *call) leave(place *room, weight int64) {
 	if c.client != nil {
 		c.api.clients.put(c.client)
 	}
-	if c.buffer != nil {
-		c.buffer.Release()
-	}
 	c.api.memory.give(c.who.Name, c.held)
 	place.give(c.who.Name, weight)
 }
@@ -229,7 +226,9 @@ func (c *call) finish(answer any, err error) {
 	} else if err = c.r.Context().Err(); err == nil || c.unsent == nil {
 		err = httpjson.Answer(c.w, http.StatusOK, body)
 	}
-	if err != nil && c.unsent != nil {
+	if err == nil && c.buffer != nil { // after an error, HTTP/2 may still read it
+		c.buffer.Release()
+	} else if err != nil && c.unsent != nil {
 		c.unsent()
 	}
 }

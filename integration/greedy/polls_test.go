@@ -27,12 +27,14 @@ func TestWaitingPolls(t *testing.T) {
 	n.Program, n.ServesHTTP = *program, true
 	f.StartAll()
 	f.Apply(strings.NewReplacer("      - {name: main-2, server: s2}\n", "", "      - {name: main-3, server: s3}\n", "").Replace(definition))
+	const body = `{"wait":"1m","lease":"1h"}`
 	conns, before := make([]net.Conn, min(max(*polls, 200), 10_000)), n.Memory()
 	for i := range conns {
 		c, err := net.Dial("tcp", n.HTTP)
 		if err == nil {
 			defer func() { _ = c.Close() }() // the server may have closed it
-			_, err = fmt.Fprintf(c, "POST /v1/endpoints/greedy/durables/everyone/receive?wait=1m&lease=1h HTTP/1.1\r\nHost: %s\r\nContent-Length: 0\r\n\r\n", n.HTTP)
+			_, err = fmt.Fprintf(c, "POST /v1/endpoints/greedy/durables/everyone/receive HTTP/1.1\r\nHost: %s\r\nContent-Type: application/json\r\n"+
+				"Content-Length: %d\r\n\r\n%s", n.HTTP, len(body), body)
 		}
 		if conns[i] = c; err != nil {
 			t.Fatalf("connection %d: %v", i+1, err)
