@@ -1,5 +1,5 @@
-// Package chaos tests the whole product: five server processes, about fifty clients of the public
-// package client, and the program's commands. All workloads run together, while faults and the
+// Package chaos tests the whole product: five server processes, about sixty clients of the public
+// package client and of the HTTP data API, and the program's commands. All workloads run together, while faults and the
 // actions of an operator overlap.
 //
 //	make chaos TIME=2m SEED=7

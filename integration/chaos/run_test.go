@@ -141,6 +141,7 @@ func (r *run) startServers(f *harness.Fleet, program, logPrefix string) {
 	f.Add("s5")
 	for _, n := range f.Nodes {
 		n.Program, n.Log = program, filepath.Join(r.dir, logPrefix+n.Name+".log")
+		n.ServesHTTP = program == r.program // the previous release lacks the flag
 		r.security.equip(n)
 	}
 	f.StartAll()

@@ -71,14 +71,15 @@ func (s *security) token(life time.Duration) string {
 	return text + "." + encode(ed25519.Sign(s.key, []byte(text)))
 }
 
-// equip gives a server a certificate for clients and operators.
+// equip gives a server a certificate for clients, operators and the data API.
 func (s *security) equip(n *harness.Node) {
 	if s == nil {
 		return
 	}
 	clients, _, _ := net.SplitHostPort(n.Client)
 	operators, _, _ := net.SplitHostPort(n.Ops)
-	pair, err := s.authority.Issue(certs.Subject{Name: n.Name, Hosts: []string{clients, operators}}, time.Now(), 100*24*time.Hour)
+	data, _, _ := net.SplitHostPort(n.HTTP)
+	pair, err := s.authority.Issue(certs.Subject{Name: n.Name, Hosts: []string{clients, operators, data}}, time.Now(), 100*24*time.Hour)
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -86,22 +87,28 @@ func (s *security) equip(n *harness.Node) {
 	n.TLS = s.config
 }
 
-// options returns those of a client whose tokens work for life. It gets a new one after a quarter of that.
-func (s *security) options(life time.Duration) []client.Option {
-	if s == nil {
-		return nil
-	}
+// tokens returns a source of tokens that work for life. It makes a new one after a quarter of that.
+func (s *security) tokens(life time.Duration) func() string {
 	var mu sync.Mutex
 	var token string
 	var made time.Time
-	return []client.Option{client.WithTLS(s.config), client.WithCredentials(client.TokenSource(func(context.Context) (string, error) {
+	return func() string {
 		mu.Lock()
 		defer mu.Unlock()
 		if time.Since(made) > life/4 {
 			token, made = s.token(life), time.Now()
 		}
-		return token, nil
-	}))}
+		return token
+	}
+}
+
+// options returns those of a client whose tokens work for life.
+func (s *security) options(life time.Duration) []client.Option {
+	if s == nil {
+		return nil
+	}
+	next := s.tokens(life)
+	return []client.Option{client.WithTLS(s.config), client.WithCredentials(client.TokenSource(func(context.Context) (string, error) { return next(), nil }))}
 }
 
 // environ returns the variables with which a command logs in.

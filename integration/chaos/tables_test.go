@@ -2,6 +2,7 @@ package chaos
 
 var workloads = []workload{
 	plain, pipeline, bank, registers, keyed, jobs, fenced, timed, history, values, requests, rows, steps, steady, sparse, purged,
+	leased, once, overHTTP,
 }
 
 var faults = []fault{
@@ -53,6 +54,9 @@ var (
 	sumIsZero        = promise("sum-is-zero")
 	linearizable     = promise("linearizable")
 	keyOrder         = promise("key-order")
+	leaseHolds       = promise("lease-holds")
+	receiptWorks     = promise("receipt-works")
+	keyIsKept        = promise("key-is-kept")
 	doneOrDead       = promise("done-or-dead")
 	tokensRise       = promise("tokens-rise")
 	noFork           = promise("no-fork")

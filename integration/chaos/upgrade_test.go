@@ -61,7 +61,7 @@ func (r *run) upgradeOne(share float64) bool {
 func (u *turn) install(n *harness.Node) {
 	u.cycle(func(n *harness.Node) {
 		n.Stop()
-		n.Program = u.program
+		n.Program, n.ServesHTTP = u.program, true
 		u.hazards.mu.Lock()
 		defer u.hazards.mu.Unlock()
 		u.hazards.upgraded = append(u.hazards.upgraded, n)

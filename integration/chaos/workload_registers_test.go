@@ -95,13 +95,17 @@ func (h *calls) record(key string, called time.Time, a access, err error) error 
 	return err
 }
 
+// key returns one of the two keys that the callers use at present.
+func (h *calls) key(l *life) string {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return fmt.Sprintf("k%d", h.total/100+l.rng.IntN(2))
+}
+
 func (h *calls) caller(l *life) error {
 	m, err := l.c.Map(l.ctx, "registers", "map")
 	for n := 0; err == nil && l.every(100*time.Millisecond); n++ {
-		h.mu.Lock()
-		key := fmt.Sprintf("k%d", h.total/100+l.rng.IntN(2))
-		h.mu.Unlock()
-		called := time.Now()
+		key, called := h.key(l), time.Now()
 		e, failed := m.Get(l.ctx, key)
 		read := access{expects: true, was: string(e.Value)}
 		if err = h.record(key, called, read, failed); err != nil || !l.every(20*time.Millisecond) {

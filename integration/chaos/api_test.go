@@ -1,0 +1,140 @@
+package chaos
+
+import (
+	"context"
+	"time"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/message"
+)
+
+// api is one way to leases and publish keys. So the same actors and checks work with package client and over
+// HTTP. Errors are those of package client.
+type api interface {
+	// publish stores messages under a key. With a receipt, it also acknowledges that in the same transaction.
+	publish(ctx context.Context, store, key, receipt string, ms ...*message.Message) (published, error)
+	take(ctx context.Context, store, durable string, most int, lease time.Duration) ([]taken, error)
+	// settle returns the result of the receipt, or the error of the call. lease is for extend.
+	settle(ctx context.Context, store, durable string, v verb, receipt string, lease time.Duration) error
+}
+
+type published struct {
+	ids       []message.ID
+	duplicate bool
+}
+
+type taken struct {
+	id            message.ID
+	body, receipt string
+}
+
+// verb is a settlement, with its name in the data API.
+type verb string
+
+const (
+	ack     verb = "ack"
+	nack    verb = "nack"
+	release verb = "release"
+	extend  verb = "extend"
+)
+
+// takeWait is how long a take waits for a message.
+const takeWait = 500 * time.Millisecond
+
+// goAPI is package client. One client may take, and another one settle.
+type goAPI struct{ c, settler *client.Client }
+
+func throughGo(l *life) api {
+	return goAPI{l.c, pick(l.rng, []*client.Client{l.c, l.cast.auditor})}
+}
+
+func (g goAPI) publish(ctx context.Context, store, key, receipt string, ms ...*message.Message) (published, error) {
+	tx := g.c.TxOnce(key).Publish(store, ms...)
+	if receipt != "" {
+		parsed, err := client.ParseLeaseReceipt(receipt)
+		if err != nil {
+			return published{}, err
+		}
+		tx.AckReceipts(parsed)
+	}
+	return publishedOf(tx.Commit(ctx))
+}
+
+// publisherAPI is goAPI with a Publisher for the publishes to one store.
+type publisherAPI struct {
+	api
+	p *client.Publisher
+}
+
+func (p publisherAPI) publish(ctx context.Context, _, key, _ string, ms ...*message.Message) (published, error) {
+	return publishedOf(p.p.PublishOnce(ctx, key, ms...))
+}
+
+func publishedOf(receipts []client.Receipt, err error) (p published, _ error) {
+	for _, r := range receipts {
+		p.ids, p.duplicate = append(p.ids, r.ID), r.Duplicate
+	}
+	return p, err
+}
+
+func (g goAPI) take(ctx context.Context, store, durable string, most int, lease time.Duration) (list []taken, err error) {
+	got, err := g.c.Take(ctx, store, durable, client.TakeOptions{Max: most, Wait: takeWait, Lease: lease})
+	for _, t := range got {
+		list = append(list, taken{t.ID(), string(t.Body()), t.Receipt().String()})
+	}
+	return list, err
+}
+
+func (g goAPI) settle(ctx context.Context, store, durable string, v verb, receipt string, lease time.Duration) error {
+	r, err := client.ParseLeaseReceipt(receipt)
+	if err != nil {
+		return err
+	}
+	s := map[verb]client.Settlement{ack: client.Ack(r), nack: client.Nack(r, 0, "chaos"), release: client.Release(r), extend: client.Extend(r, lease)}[v]
+	results, err := g.settler.Settle(ctx, store, durable, s)
+	if err != nil {
+		return err
+	}
+	return results[0]
+}
+
+// hasty returns the context of one call. Some end so soon that the call is under way, as when a program crashes.
+func (l *life) hasty() (context.Context, context.CancelFunc) {
+	if l.rng.IntN(8) == 0 {
+		return context.WithTimeout(l.ctx, time.Duration(l.rng.Int64N(int64(5*time.Millisecond))))
+	}
+	if len(l.oldServers()) > 0 {
+		return context.WithTimeout(l.ctx, 2*takeWait)
+	}
+	return context.WithCancel(l.ctx)
+}
+
+// oldServers returns the servers that still run the previous release.
+func (r *run) oldServers() []*harness.Node {
+	if r.old == "" {
+		return nil
+	}
+	return r.hazards.stillOld(r.fleet.Nodes)
+}
+
+// endure returns nil for an error after which the actor continues with its next call. While servers run the
+// previous release, the cluster refuses leases and publish keys. If a server is down then, a call may wait instead,
+// because that server might be a leader that knows the call. Both count as progress.
+func (l *life) endure(err error) error {
+	switch {
+	case err == nil || l.ctx.Err() != nil:
+		return err
+	case l.old != "" && is(err, client.ErrUnsupported, client.ErrInvalidArgument):
+		l.expect(false, clientsContinue, oldRelease, time.Now(), "gets: %v", err)
+		l.step()
+		sleep(l.ctx, 200*time.Millisecond)
+	case temporary(err):
+		if l.count("calls given up"); len(l.oldServers()) > 0 {
+			l.step()
+		}
+	default:
+		return err
+	}
+	return nil
+}
