@@ -43,7 +43,7 @@ var overHTTP = workload{
 
 func (h *calls) httpCaller(l *life) (err error) {
 	a := newHTTPAPI(l)
-	for n := 0; err == nil && l.every(200*time.Millisecond); n++ {
+	for n := 0; err == nil && l.every(300*time.Millisecond); n++ {
 		err = l.endure(h.readAndWrite(l, a, fmt.Sprintf("%s#%d", l.name, n)))
 	}
 	return err

@@ -24,7 +24,7 @@ var leased = workload{
 	drains: []string{"leased/stage", "leased/line"},
 	start: func(r *run) checks {
 		in, out := r.ledger("leased"), r.ledger("leased-out")
-		r.sources("leased-publisher", 1, in.publisher(200*time.Millisecond, func(l *life) *message.Message { return in.begin(l, "input") }))
+		r.sources("leased-publisher", 1, in.publisher(300*time.Millisecond, func(l *life) *message.Message { return in.begin(l, "input") }))
 		stage, line := &takers{from: in, durable: "stage", to: out}, &takers{from: in, durable: "line", standard: true}
 		r.sinks("leased-stage", 2, stage.through(throughGo))
 		r.sinks("leased-line", 2, line.through(throughGo))

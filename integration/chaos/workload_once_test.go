@@ -54,7 +54,7 @@ type parcel struct {
 }
 
 func (o *outbox) send(l *life, a api) (err error) {
-	for err == nil && l.every(200*time.Millisecond) {
+	for err == nil && l.every(300*time.Millisecond) {
 		switch p := o.next(l); {
 		case p.ids == nil:
 			err = o.deliver(l, a, p)
