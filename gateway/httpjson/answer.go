@@ -68,7 +68,9 @@ func Write(w http.ResponseWriter, status int, body []byte) {
 
 // Answer is Write for a sender that must know if the answer has not left.
 func Answer(w http.ResponseWriter, status int, body []byte) error {
-	body = usertext.Harmless(body) // curl prints it to a terminal
+	if !printable(body) {
+		body = usertext.Harmless(body) // curl prints it to a terminal
+	}
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Content-Length", strconv.Itoa(len(body)+1))
 	w.WriteHeader(status)

@@ -11,8 +11,10 @@ import (
 func FromOtherOrigin(r *http.Request) bool {
 	site := r.Header.Get("Sec-Fetch-Site")
 	embedded := (site == "cross-site" || site == "same-site") && r.Header.Get("Sec-Fetch-Dest") != "document"
-	return embedded || new(http.CrossOriginProtection).Check(r) != nil
+	return embedded || sameOrigin.Check(r) != nil
 }
+
+var sameOrigin http.CrossOriginProtection
 
 // CheckEncoding refuses a compressed body.
 func CheckEncoding(r *http.Request) error {

@@ -31,6 +31,9 @@ var Record = Kind{ParseMessage, Schema{
 
 // ParseMessage reads a message as message.FromRecord does. Its fields may also be a string with their JSON.
 func ParseMessage(raw json.RawMessage) (any, error) {
+	if m := onlyBody(raw); m != nil {
+		return m, nil
+	}
 	if m, err := message.FromRecord(raw); err == nil {
 		return m, nil
 	}

@@ -154,7 +154,7 @@ func ParseBody(text []byte) (Given, error) {
 	if len(value) == 0 {
 		return Given{}, nil
 	}
-	if syntax := (*json.SyntaxError)(nil); !json.Valid(text) && errors.As(json.Unmarshal(text, new(json.RawMessage)), &syntax) {
+	if syntax := (*json.SyntaxError)(nil); !valid(text) && errors.As(json.Unmarshal(text, new(json.RawMessage)), &syntax) {
 		return nil, Invalid("the body is not a JSON object: %v, at byte %d", syntax, syntax.Offset)
 	}
 	given, err := Members(value)
