@@ -124,6 +124,7 @@ func TestEveryRouteRefusesBeforeItReads(t *testing.T) {
 	n := start(t, 1, a.secure)[0]
 	anonymous, forged := n.visit(a.trusted()), n.visit(a.trusted(newAuthority(t).issue("root")))
 	anonymous.announce("POST "+orders+"/messages", 1).refused(401, "UNAUTHENTICATED", "--tls-ca")
+	n.visit(nil).ask("GET "+orders+"/messages", nil).refused(400, "TLS", "https://")
 	n.apply(shop(1)+grants(), client.WithTLS(a.trusted(a.issue("root"))))
 	users := map[string]visitor{}
 	as := func(user string) visitor {

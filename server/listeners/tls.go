@@ -52,8 +52,13 @@ func (t *TLS) Programs(l net.Listener) net.Listener {
 	}
 	config := t.web()
 	config.NextProtos = []string{"h2", "http/1.1"}
-	return secure.ListenFrugally(l, config, t.Plain)
+	secured := secure.ListenFrugally(l, config, t.Plain)
+	secured.Refusal = fmt.Sprintf("HTTP/1.1 400 Bad Request\r\nContent-Type: application/json\r\nContent-Length: %d\r\nConnection: close\r\n\r\n%s", len(needsTLS), needsTLS)
+	return secured
 }
+
+// needsTLS is the data API's answer to a request without TLS. After a mere reset, the caller could not know that nothing was done.
+const needsTLS = `{"error":{"reason":"TLS","message":"this port requires TLS; use an address with https://","outcome":"not_done","retryable":false}}` + "\n"
 
 func (t *TLS) web() *tls.Config {
 	config := t.Own.Server(false)

@@ -3,8 +3,10 @@ package secure
 import (
 	"crypto/tls"
 	"errors"
+	"io"
 	"net"
 	"sync"
+	"time"
 
 	"github.com/perdure/perdure/internal/records"
 )
@@ -19,12 +21,19 @@ const handshakeByte = 0x16
 // readAhead is how much is read at once from a connection with TLS.
 const readAhead = 128 << 10
 
+// A refused connection may send so much, for so long. If it is closed with unread bytes, a reset may destroy the refusal.
+const (
+	lingerBytes = 256 << 10
+	lingerTime  = time.Second
+)
+
 // Conn is an accepted connection. Its first byte decides whether it uses TLS.
 type Conn struct {
 	net.Conn             // the bytes on the wire
 	config   *tls.Config // nil: no TLS
 	plain    bool        // connections without TLS are accepted too
 	ahead    int         // bytes to read ahead with TLS; 0 if the connection does that itself
+	refusal  string      // see Listener.Refusal
 
 	once    sync.Once
 	settled net.Conn  // reads and writes go through it
@@ -53,9 +62,18 @@ func (c *Conn) settle() error {
 			c.settled = whole
 		default:
 			c.err = errPlain
+			c.refuse()
 		}
 	})
 	return c.err
+}
+
+// refuse sends the refusal, if there is one. It ignores errors, because the connection ends anyway.
+func (c *Conn) refuse() {
+	if c.refusal != "" && c.SetDeadline(time.Now().Add(lingerTime)) == nil {
+		_, _ = io.WriteString(c.Conn, c.refusal)
+		_, _ = io.CopyN(io.Discard, c.Conn, lingerBytes)
+	}
 }
 
 // TLS returns the TLS connection after its handshake, or nil if the connection has none.
@@ -101,6 +119,8 @@ func (p *prefixed) Read(b []byte) (int, error) {
 // Listener accepts connections with TLS.
 type Listener struct {
 	net.Listener
+	Refusal string // is sent to a connection that lacks the required TLS
+
 	config *tls.Config
 	plain  bool
 	ahead  int
@@ -109,12 +129,12 @@ type Listener struct {
 // Listen puts TLS on a listener. If plain is true, the listener also accepts connections
 // without TLS.
 func Listen(l net.Listener, config *tls.Config, plain bool) *Listener {
-	return &Listener{l, config, plain, readAhead}
+	return &Listener{Listener: l, config: config, plain: plain, ahead: readAhead}
 }
 
 // ListenFrugally is Listen for thousands of connections. They keep no buffer for reading ahead.
 func ListenFrugally(l net.Listener, config *tls.Config, plain bool) *Listener {
-	return &Listener{l, config, plain, 0}
+	return &Listener{Listener: l, config: config, plain: plain}
 }
 
 // Accept returns a [Conn].
@@ -123,5 +143,5 @@ func (l *Listener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Conn{Conn: c, config: l.config, plain: l.plain, ahead: l.ahead}, nil
+	return &Conn{Conn: c, config: l.config, plain: l.plain, ahead: l.ahead, refusal: l.Refusal}, nil
 }
