@@ -1,10 +1,13 @@
 package dataapi
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
+	"net/url"
 	"runtime/debug"
 	"strings"
 	"time"
@@ -199,6 +202,8 @@ func (c *call) describe(err error) *httpjson.Failure {
 	case f.Outcome != httpjson.NotDone:
 	case stopping != nil && (f.Retryable || errors.Is(err, client.ErrClosed)):
 		return httpjson.Describe(stopping)
+	case errors.Is(err, client.ErrNoSuchDurable) && c.r.Method != http.MethodDelete:
+		f.Message = cmp.Or(c.howToCreate(), f.Message)
 	case errors.Is(err, client.ErrWindowFull):
 		f.Reason, f.Retryable = "OVERLOADED", true
 	case errors.Is(err, client.ErrPermissionDenied) && !c.route.audited: // the guard has recorded only the shared client
@@ -207,6 +212,20 @@ func (c *call) describe(err error) *httpjson.Failure {
 		f.Outcome = httpjson.Unknown
 	}
 	return f
+}
+
+// howToCreate explains that the durable or map of the path is missing. It returns "" if the path names none.
+func (c *call) howToCreate() string {
+	what, kind := "durable", "shared"
+	if c.name("map") != "" {
+		what, kind = "map", "map"
+	}
+	name := c.name(what)
+	if name == "" {
+		return ""
+	}
+	return fmt.Sprintf("endpoint %s has no %s %q; check the name, or create it with PUT /v1/endpoints/%s/durables/%s?kind=%s",
+		c.endpoint, what, name, url.PathEscape(c.endpoint), url.PathEscape(name), kind)
 }
 
 // finish sends the answer.
@@ -222,7 +241,11 @@ func (c *call) finish(answer any, err error) {
 		c.w.Header().Set("Connection", "close") // otherwise net/http waits for the body before it answers
 	}
 	if err != nil {
-		httpjson.WriteFailure(c.w, c.describe(err))
+		f := c.describe(err)
+		if rest, ok := strings.CutPrefix(f.Message, "transaction: "); ok && c.endpoint != "" {
+			f.Message = rest // the caller has asked for no transaction, although the gateway uses one
+		}
+		httpjson.WriteFailure(c.w, f)
 	} else if err = c.r.Context().Err(); err == nil || c.unsent == nil {
 		err = httpjson.Answer(c.w, http.StatusOK, body)
 	}

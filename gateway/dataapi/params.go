@@ -91,10 +91,10 @@ func (c *call) readBody() (_ httpjson.Given, err error) {
 		return nil, c.orBytes(err)
 	}
 	given, err := httpjson.ParseBody(body)
-	if err != nil {
+	if err != nil && !httpjson.BeginsLikeObject(body) { // a typing error must not lead the caller to store the whole request
 		return nil, c.orBytes(err)
 	}
-	return given, nil
+	return given, err
 }
 
 // orBytes adds to the refusal of a body how the route takes bytes, if it does.
@@ -149,7 +149,7 @@ var (
 var kinds = map[string]httpjson.Kind{
 	"timeout": httpjson.Duration(httpjson.MaxTimeout), "fields": httpjson.OneOf("json", "text"), "stale": httpjson.Duration(math.MaxInt64),
 
-	"messages": messageList, "message": httpjson.Record, "delay": httpjson.Duration(maxDelay), "if_last": lastKind, "ttl": textKind(parseTTL, "A duration, such as 1h30m."),
+	"messages": messageList, "message": httpjson.Record, "delay": httpjson.Duration(maxDelay), "if_last": lastKind, "ttl": textKind(httpjson.ParseTTL, "A duration, such as 1h30m."),
 	"publish": optional[post](entryKind("endpoint! messages!", postOf)), "expect_last": optional[expectation](entryKind("endpoint! id!", expectationOf)),
 
 	"kind": httpjson.OneOf("standard", "shared", "last-value", "map"), "matcher": httpjson.Matcher,
@@ -197,14 +197,6 @@ func parseLast(raw json.RawMessage) (any, error) {
 		return message.ID(0), nil
 	}
 	return httpjson.ParseID(raw)
-}
-
-func parseTTL(raw json.RawMessage) (any, error) {
-	ttl, problem := message.ParseTTL(httpjson.Literal(raw))
-	if problem != "" {
-		return nil, errors.New(problem)
-	}
-	return ttl, nil
 }
 
 func parseLease(raw json.RawMessage) (any, error) {

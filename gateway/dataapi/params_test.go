@@ -6,7 +6,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/perdure/perdure/gateway/httpjson"
+	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server"
 )
 
@@ -23,6 +26,11 @@ func TestBadInputChangesNothing(t *testing.T) {
 		{publish, ``, "", 400, "", "needs the parameter messages"},
 		{publish, `hello`, "Content-Type: " + formType, 400, "", bytesType},
 		{publish, `{"messages":[{}]}`, "Content-Type: text/plain", 415, "", jsonType},
+		{publish, `'{messages:[{body:hello}]}'`, "", 400, "", "Windows"},
+		{publish, `{"body":"hello"}`, "", 400, "", "it takes messages, delay"},
+		{publish, `{"messages":[{"ttl":60}]}`, "", 400, "", "30s"},
+		{publish, `{"messages":[{"key":17}]}`, "", 400, "", "entry 1: in "},
+		{"POST " + orders + "/durables/a%20b/receive", ``, "", 404, "NO_SUCH_DURABLE", "PUT " + orders + "/durables/a%20b?kind=shared"},
 		{publish, `{"messages":[]}`, "", 400, "", "empty"},
 		{publish, `{"message":[{}]}`, "", 400, "", "messages"},
 		{publish, `{"messages":[{},{"origin":"LAS"}]}`, "", 400, "", "entry 2"},
@@ -72,9 +80,21 @@ func TestBadInputChangesNothing(t *testing.T) {
 	}
 	v.with("Content-Type", bytesType).ask("POST "+bills+"/messages", io.MultiReader(strings.NewReader(strings.Repeat("x", 2000)))).refused(413, "INVALID_ARGUMENT", "1024")
 
-	v.ask("GET "+seats+"/keys", nil).refused(404, "NO_SUCH_DURABLE", "")
+	v.ask("GET "+seats+"/keys", nil).refused(404, "NO_SUCH_DURABLE", "/durables/seats?kind=map")
+	for body, misleading := range map[string]string{`{"messages":[{},]}`: bytesType, `{"messages":[{}],"if_last":7}`: "transaction"} {
+		if r := v.ask(publish, body); r.status == http.StatusOK || strings.Contains(r.text, misleading) {
+			t.Errorf("%s: %s", body, r.text)
+		}
+	}
 	v.ask("DELETE "+orders+"/durables/d", nil).refused(404, "NO_SUCH_DURABLE", "")
 	v.do("POST /v1/transactions", `{"expect_last":[{"endpoint":"orders","id":0},{"endpoint":"bills","id":0}]}`)
+}
+
+func TestTimeToLiveHasTheUnitsOfOtherDurations(t *testing.T) {
+	m := must(httpjson.ParseMessage([]byte(`{"ttl":"1d"}`))).(*message.Message)
+	if m.TTL != 24*time.Hour {
+		t.Errorf("1d is %v", m.TTL)
+	}
 }
 
 func TestListedOriginsGetHeadersOfCORS(t *testing.T) {

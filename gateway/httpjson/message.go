@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"regexp"
 	"slices"
 	"strconv"
 	"time"
 	"unicode/utf8"
 
 	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/realm"
 )
 
 // Record is the kind of a message in a request. It takes other keys, because a browsed message can be published again.
@@ -50,6 +52,13 @@ func ParseMessage(raw json.RawMessage) (any, error) {
 			return nil, errors.New(`fields is not a JSON object, such as {"origin":"LAS"}`)
 		}
 	}
+	if given := members["ttl"]; given != nil && string(given) != "null" {
+		ttl, err := ParseTTL(given)
+		if err != nil {
+			return nil, fmt.Errorf("ttl: %w", err)
+		}
+		members["ttl"] = message.AppendText(nil, ttl.(time.Duration).String())
+	}
 	record := []byte{'{'} // json.Marshal would change the text of a body that is JSON
 	for i, name := range slices.Sorted(maps.Keys(members)) {
 		if i > 0 {
@@ -61,11 +70,24 @@ func ParseMessage(raw json.RawMessage) (any, error) {
 	if err == nil {
 		return m, nil
 	}
+	problem := place.ReplaceAllString(Plain(err), "")
 	_, ofFields := message.FromTyped(members["fields"])
 	if errors.Is(err, message.ErrForeign) || members["fields"] != nil && ofFields != nil {
-		return nil, fmt.Errorf(`%s; any JSON can be published as a body: {"body": {...}}`, Plain(err))
+		return nil, fmt.Errorf(`%s; any JSON can be published as a body: {"body": {...}}`, problem)
 	}
-	return nil, errors.New(Plain(err))
+	return nil, errors.New(problem)
+}
+
+// place is the beginning of an error of message.FromRecord. It counts the bytes of a record that the caller has not sent.
+var place = regexp.MustCompile(`^bad JSON: at byte \d+[,:] `)
+
+// ParseTTL returns a time.Duration above 0. It accepts the units of all other durations.
+func ParseTTL(raw json.RawMessage) (any, error) {
+	ttl, err := realm.ParseDuration(Literal(raw))
+	if err != nil || ttl <= 0 {
+		return nil, fmt.Errorf("%.40q is not a duration above 0, such as 30s", Literal(raw))
+	}
+	return ttl, nil
 }
 
 // IDText returns an id as answers have it.

@@ -84,7 +84,11 @@ func (g Given) Parse(what, names string, kinds map[string]Kind) (_ Params, err e
 	known, p := strings.Fields(strings.ReplaceAll(names, "!", "")), make(Params, len(g))
 	for _, name := range slices.Sorted(maps.Keys(g)) {
 		if !slices.Contains(known, name) {
-			return nil, Invalid("%s has no parameter %.100q%s", what, name, fault.Suggest(name[:min(len(name), 100)], known))
+			advice := fault.Suggest(name[:min(len(name), 100)], known)
+			if advice == "" && len(known) > 0 {
+				advice = "; it takes " + strings.Join(known, ", ")
+			}
+			return nil, Invalid("%s has no parameter %.100q%s", what, name, advice)
 		}
 		if string(g[name]) == "null" {
 			// A filter that a script failed to fill in must not select everything.
@@ -148,6 +152,11 @@ func AsText(body []byte) (_ []byte, err error) {
 	return body, nil
 }
 
+// BeginsLikeObject reports whether the sender of a text has probably meant a JSON object. cmd.exe keeps single quotes around it.
+func BeginsLikeObject(text []byte) bool {
+	return bytes.HasPrefix(bytes.TrimLeft(text, " \t\r\n'"), []byte("{"))
+}
+
 // ParseBody returns the members of a body, which is a JSON object or empty. They share its bytes.
 func ParseBody(text []byte) (Given, error) {
 	value := bytes.TrimSpace(text)
@@ -155,7 +164,11 @@ func ParseBody(text []byte) (Given, error) {
 		return Given{}, nil
 	}
 	if syntax := (*json.SyntaxError)(nil); !valid(text) && errors.As(json.Unmarshal(text, new(json.RawMessage)), &syntax) {
-		return nil, Invalid("the body is not a JSON object: %v, at byte %d", syntax, syntax.Offset)
+		advice := ""
+		if BeginsLikeObject(value) && bytes.IndexByte(value, ':') >= 0 && bytes.IndexByte(value, '"') < 0 {
+			advice = "; JSON needs double quotes, which the shells of Windows remove: send a file with curl --data-binary @FILE"
+		}
+		return nil, Invalid("the body is not a JSON object: %v, at byte %d%s", syntax, syntax.Offset, advice)
 	}
 	given, err := Members(value)
 	if err != nil {

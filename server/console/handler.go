@@ -65,7 +65,7 @@ func serve(w http.ResponseWriter, r *http.Request) {
 	}
 	f, ok := files()[name]
 	if !ok {
-		http.Error(w, "There is no such page. The console is at /.", http.StatusNotFound)
+		http.Error(w, "There is no such page. The console is at /, and the admin API at /api/v1. The data API has a port of its own: see --listen-http.", http.StatusNotFound)
 		return
 	}
 	h := w.Header()
