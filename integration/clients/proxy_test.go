@@ -24,6 +24,13 @@ func startProxy(t *testing.T, server string) string {
 		case "denied":
 			refuse(w, http.StatusForbidden, "PERMISSION_DENIED")
 			return
+		case "grpc":
+			_, _ = io.Copy(io.Discard, r.Body) // unread bytes would reset the connection
+			if conn, _, err := http.NewResponseController(w).Hijack(); err == nil {
+				defer conn.Close()
+				_, _ = io.WriteString(conn, "\x00\x00\x00\x04\x00\x00\x00\x00\x00") // the first frame of HTTP/2
+			}
+			return
 		}
 		passed, err := http.NewRequestWithContext(r.Context(), r.Method, server+"/"+rest, r.Body)
 		if err != nil {

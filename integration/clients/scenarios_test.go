@@ -41,6 +41,9 @@ clusters:
 		for _, store := range []string{"orders", "bills", "seats"} {
 			definition += fmt.Sprintf("      - {name: %s-%s, endpoint: true, max_message_size: 64KiB}\n", l.name, store)
 		}
+		definition += fmt.Sprintf(`      - {name: %[1]s-jobs, endpoint: true, durables: [{name: once, type: shared, max_deliveries: 1, dead_letter: %[1]s-failed}]}
+      - {name: %[1]s-failed, endpoint: true, durables: [{name: letters, type: shared}]}
+`, l.name)
 	}
 	f := startFleet(t, definition)
 	c := f.Client()

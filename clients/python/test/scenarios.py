@@ -90,6 +90,9 @@ class Scenarios(unittest.TestCase):
             self.client.publish(ORDERS, bytes(100_000))
         self.assertRaises(TypeError, self.client.publish, ORDERS, {"item": "pizza"})
         self.assertRaises(ValueError, Client, "127.0.0.1:1")
+        self.assertRaises(TypeError, Client, rig.secured, tls=rig.ca)
+        with self.assertRaisesRegex(NotDoneError, "--listen-http"):
+            self.behind("grpc").publish(ORDERS, "a")
         self.assertRaises(ValueError, Client, rig.servers, timeout=600)
         self.assertRaises(ValueError, Client, "http://perdure.invalid", token="secret")
         self.assertEqual(self.drain(self.work), [])
@@ -158,6 +161,13 @@ class Scenarios(unittest.TestCase):
             self.client.transact(publish={BILLS: "3"}, ack=[d.receipt])
         self.assertEqual((self.drain(bills), self.drain(self.work)), (["1", "2"], ["b"]))
 
+    def test_delivery_can_be_published(self):
+        self.client.publish(ORDERS, Message("a", key="k", fields={"n": 7}, headers={"h": "v"}))
+        [d] = self.work.receive()
+        self.client.transact(publish={ORDERS: d}, ack=[d])
+        [copy] = self.work.receive()
+        self.assertEqual((copy.text, copy.key, copy.fields, copy.headers), ("a", "k", {"n": 7}, {"h": "v"}))
+
     def test_map(self):
         seats = self.client.map(SEATS, "seats").create()
         for key in ("a/b c?%#+ü", "..", "_x"):
@@ -223,6 +233,19 @@ class Scenarios(unittest.TestCase):
             self.work.consume(handle, stop=stop)
         self.assertEqual(failures, [0, 1])
         self.assertIn("no cheese", logs.output[0])
+
+    def test_dead_letter_has_the_error_of_the_handler(self):
+        self.client.publish("python-jobs", "a")
+        stop = threading.Event()
+
+        def handle(_):
+            stop.set()
+            raise RuntimeError("no cheese \udcff" + "!" * 5000)
+
+        with self.assertLogs("perdure"):
+            self.client.durable("python-jobs", "once").consume(handle, stop=stop)
+        [letter] = self.client.durable("python-failed", "letters").receive(wait=60)
+        self.assertRegex(letter.headers["_perdure-error"], "^RuntimeError: no cheese")
 
     def test_consume_extends_the_lease(self):
         self.client.publish(ORDERS, "a")

@@ -1,7 +1,7 @@
 import { type Delivery, Durable, receiptOf } from "./durable.js";
 import { KeyValueMap } from "./map.js";
 import { duration, encode, type MessageJson, Received, type Sendable } from "./message.js";
-import { type Abortable, type ClientOptions, path, Transport } from "./transport.js";
+import { type Abortable, checkOptions, type ClientOptions, path, Transport } from "./transport.js";
 
 export interface PublishOptions extends Abortable {
   /** Give a key that your program finds again after a restart, such as the number of an order. */
@@ -61,6 +61,7 @@ export class Client {
 
   /** Stores up to 1,000 messages, all or none. */
   async publish(endpoint: string, messages: Sendable | readonly Sendable[], options: PublishOptions = {}): Promise<Published> {
+    checkOptions(options, "idempotencyKey", "delay", "ifLast", "signal");
     const body = { messages: [messages].flat().map(encode), delay: duration(options.delay), if_last: options.ifLast?.toString() };
     const call = { method: "POST", path: path(endpoint, "messages"), body, signal: options.signal };
     const { ids, interested, duplicate } = await this.#transport.change<PublishedJson>(call, options.idempotencyKey);
@@ -68,7 +69,9 @@ export class Client {
   }
 
   /** Publishes to endpoints and acknowledges deliveries in one step. After CONFLICT, nothing was done. */
-  async transact({ publish = {}, ack = [], expectLast = {}, idempotencyKey, signal }: Transaction): Promise<Transacted> {
+  async transact(transaction: Transaction): Promise<Transacted> {
+    checkOptions(transaction, "publish", "ack", "expectLast", "idempotencyKey", "signal");
+    const { publish = {}, ack = [], expectLast = {}, idempotencyKey, signal } = transaction;
     const some = <T>(list: T[]) => (list.length > 0 ? list : undefined);
     const batches = Object.entries(publish).map(([endpoint, messages]) => ({ endpoint, messages: [messages].flat().map(encode) }));
     const body = {
@@ -83,7 +86,9 @@ export class Client {
   }
 
   /** Publishes a message, and waits for the first `Delivery.reply`. Without one, the outcome is unknown. */
-  async request(endpoint: string, message: Sendable, { wait = 30_000, signal }: Abortable & { wait?: number } = {}): Promise<Received> {
+  async request(endpoint: string, message: Sendable, options: Abortable & { wait?: number } = {}): Promise<Received> {
+    checkOptions(options, "wait", "signal");
+    const { wait = 30_000, signal } = options;
     const answer = await this.#transport.call<{ message: MessageJson }>({
       method: "POST",
       path: path(endpoint, "requests"),

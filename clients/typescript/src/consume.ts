@@ -4,6 +4,8 @@ import { sleep } from "./transport.js";
 
 /** One request receives or extends at most so many messages. */
 const maxWorkers = 1000;
+/** A dead letter keeps no more of a reason. */
+const maxReason = 1024;
 
 /** `lost` aborts if consume could not extend the lease. A handler that blocks the event loop also blocks the extension. */
 export type Handler = (delivery: Delivery, lost: AbortSignal) => unknown;
@@ -33,6 +35,14 @@ interface Job {
   delivery: Delivery;
   lost: AbortController;
   expires: number;
+}
+
+function reasonOf(error: unknown): string | undefined {
+  try {
+    return String(error).slice(0, maxReason);
+  } catch {
+    return undefined; // a handler can throw a value that has no text
+  }
 }
 
 export async function consume(handler: Handler, options: ConsumeOptions & { wait: number }, source: Source): Promise<void> {
@@ -65,7 +75,7 @@ export async function consume(handler: Handler, options: ConsumeOptions & { wait
       await handler(delivery, job.lost.signal);
     } catch (error) {
       report(error, delivery);
-      settle = () => delivery.nack(Math.min(100 * 2 ** delivery.failedDeliveries, 30_000));
+      settle = () => delivery.nack(Math.min(100 * 2 ** delivery.failedDeliveries, 30_000), reasonOf(error));
     }
     try {
       if (!delivery.settled) await settle();

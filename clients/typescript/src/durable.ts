@@ -1,7 +1,7 @@
 import { consume, type ConsumeOptions, type Handler } from "./consume.js";
 import { NotDoneError, OutcomeUnknownError } from "./errors.js";
 import { duration, encode, encodeField, type Fields, type MessageJson, Received, type Sendable } from "./message.js";
-import { type Abortable, type Call, path, type Transport } from "./transport.js";
+import { type Abortable, type Call, checkOptions, path, type Transport } from "./transport.js";
 
 /** The shortest lease that a request may ask for. A durable's ack_timeout can be shorter. */
 const minLease = 1000;
@@ -78,9 +78,9 @@ export class Delivery extends Received {
     return this.#settle("ack");
   }
 
-  /** Gives the message back as a failed delivery. */
-  nack(delay?: number): Promise<void> {
-    return this.#settle("nack", { delay });
+  /** Gives the message back as a failed delivery. If it becomes a dead letter, that has the reason. */
+  nack(delay?: number, reason?: string): Promise<void> {
+    return this.#settle("nack", { delay, reason });
   }
 
   /** Gives the message back without a failure. */
@@ -88,7 +88,7 @@ export class Delivery extends Received {
     return this.#settle("release");
   }
 
-  /** Gives the message up as a dead letter. */
+  /** Gives the message up as a dead letter. A durable without the rule dead_letter deletes it. */
   reject(reason?: string): Promise<void> {
     return this.#settle("reject", { reason });
   }
@@ -130,7 +130,9 @@ export class Durable {
   }
 
   /** Creates the durable unless it exists. */
-  async create({ kind, matcher, from, signal }: CreateOptions = {}): Promise<this> {
+  async create(options: CreateOptions = {}): Promise<this> {
+    checkOptions(options, "kind", "matcher", "from", "signal");
+    const { kind, matcher, from, signal } = options;
     const body = {
       kind,
       matcher: typeof matcher === "object" ? encodeField(matcher) : matcher,
@@ -146,12 +148,14 @@ export class Durable {
   }
 
   /** Waits for a message, and returns up to `max` of them. The list is empty if none has come. */
-  receive(options: ReceiveOptions = {}): Promise<Delivery[]> {
+  async receive(options: ReceiveOptions = {}): Promise<Delivery[]> {
+    checkOptions(options, "max", "wait", "lease", "signal");
     return this.#receive(options);
   }
 
   /** Settles up to 1,000 deliveries or receipts. Returns "OK" or an error reason for each. */
-  settle(action: Action, deliveries: readonly (Delivery | string)[], options: SettleOptions = {}): Promise<string[]> {
+  async settle(action: Action, deliveries: readonly (Delivery | string)[], options: SettleOptions = {}): Promise<string[]> {
+    checkOptions(options, "delay", "lease", "reason", "signal");
     return this.#settle(action, deliveries, options);
   }
 
@@ -161,7 +165,8 @@ export class Durable {
    *
    * Only a permanent error, such as NO_SUCH_DURABLE, rejects the promise. Either way, the handlers finish first.
    */
-  consume(handler: Handler, options: ConsumeOptions = {}): Promise<void> {
+  async consume(handler: Handler, options: ConsumeOptions = {}): Promise<void> {
+    checkOptions(options, "workers", "lease", "wait", "signal", "onError");
     const { lease, wait = 2000, signal } = options;
     return consume(handler, { ...options, wait }, {
       receive: (max) => this.#receive({ max, wait, lease }, signal),

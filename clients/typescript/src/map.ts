@@ -1,6 +1,6 @@
 import { type ErrorJson, fromJson, NotDoneError } from "./errors.js";
 import { encode, type MessageJson, Received } from "./message.js";
-import { type Abortable, type Call, path, sleep, type Transport } from "./transport.js";
+import { type Abortable, type Call, checkOptions, path, sleep, type Transport } from "./transport.js";
 
 interface EntryJson extends MessageJson {
   key: string;
@@ -52,7 +52,7 @@ export class KeyValueMap {
     this.#transport = transport;
   }
 
-  /** Creates the map unless it exists. The first put does that, too. */
+  /** Creates the map unless it exists. The first put does that, too; reads fail until then. */
   async create({ signal }: Abortable = {}): Promise<this> {
     await this.#transport.call({ method: "PUT", path: path(this.endpoint, "durables", this.name), body: { kind: "map" }, signal });
     return this;
@@ -69,17 +69,21 @@ export class KeyValueMap {
 
   /** Sets a key, and returns its new version. A condition that does not hold gives CONFLICT. */
   async put(key: string, value: string | Uint8Array, options: PutOptions = {}): Promise<string> {
+    checkOptions(options, "ifVersion", "ifAbsent", "ttl", "signal");
     const call = { ...this.#write("PUT", key, options), body: encode({ body: value, ttl: options.ttl }) };
     return (await this.#transport.change<{ version: string }>(call)).version;
   }
 
   /** Deletes a key if it exists. */
   async delete(key: string, options: Pick<PutOptions, "ifVersion" | "signal"> = {}): Promise<void> {
+    checkOptions(options, "ifVersion", "signal");
     await this.#transport.change(this.#write("DELETE", key, options));
   }
 
   /** Yields the entries in the order of their keys. It reads pages, and each page shows its own moment. */
-  async *entries({ prefix, signal }: Abortable & { prefix?: string } = {}): AsyncGenerator<Entry, void> {
+  async *entries(options: Abortable & { prefix?: string } = {}): AsyncGenerator<Entry, void> {
+    checkOptions(options, "prefix", "signal");
+    const { prefix, signal } = options;
     let from: string | undefined;
     do {
       const page = await this.#transport.call<{ entries: EntryJson[]; next?: string }>(this.#read(["keys"], { prefix, from }, signal));
@@ -89,7 +93,10 @@ export class KeyValueMap {
   }
 
   /** Yields the present values, and then the changes, until the signal aborts. If a server fails, it continues at another one. */
-  async *watch({ prefix, position, signal }: Abortable & { prefix?: string; position?: string } = {}): AsyncGenerator<Change, void> {
+  async *watch(options: Abortable & { prefix?: string; position?: string } = {}): AsyncGenerator<Change, void> {
+    checkOptions(options, "prefix", "position", "signal");
+    const { prefix, signal } = options;
+    let { position } = options;
     try {
       for (;;) {
         for await (const { event: kind, id, data } of events(this.#transport.lines(this.#read(["watch"], { prefix, after: position }, signal)))) {

@@ -51,7 +51,9 @@ export class Received {
 }
 
 export function duration(ms: number | undefined): string | undefined {
-  return ms === undefined ? undefined : `${Math.ceil(ms)}ms`;
+  if (ms === undefined) return undefined;
+  if (!Number.isFinite(ms)) throw new TypeError(`a duration is a number of milliseconds, not the ${typeof ms} ${ms}`);
+  return `${Math.ceil(ms)}ms`;
 }
 
 export function toBase64(data: string | Uint8Array): string {
@@ -69,7 +71,7 @@ function fromBase64(base64: string): Uint8Array {
 const members = ["body", "key", "fields", "headers", "ttl", "deliverAt"];
 
 /** Reports whether the members of an object are its content, unlike those of a Map, a promise or an ArrayBuffer. */
-function isPlain(value: unknown): boolean {
+export function isPlain(value: unknown): boolean {
   return Object.prototype.toString.call(value) === "[object Object]";
 }
 

@@ -1,7 +1,7 @@
 // Sends requests to the first server that answers, and decides which of them may be repeated.
 
 import { type ErrorJson, fromJson, NotDoneError, OutcomeUnknownError, PerdureError } from "./errors.js";
-import { duration, toBase64 } from "./message.js";
+import { duration, isPlain, toBase64 } from "./message.js";
 
 /** A store remembers an idempotency key for 10 minutes. An attempt takes a third of the timeout, so the last one ends in time. */
 const maxTimeout = 300_000;
@@ -47,6 +47,12 @@ export interface Call extends Abortable {
 /** Returns a path below an endpoint. The server drops one _ before each name, which protects names such as "..". */
 export function path(...names: string[]): string {
   return `/v1/endpoints/${names.map((name) => (/^(_|\.{0,2}$)/.test(name) ? "_" : "") + encodeURIComponent(name)).join("/")}`;
+}
+
+/** Refuses options that a call would ignore. In JavaScript, a misspelt idempotencyKey would store a message twice. */
+export function checkOptions<T extends object>(options: T, ...names: (keyof T & string)[]): void {
+  const wrong = isPlain(options) ? Object.keys(options).find((name) => !(names as string[]).includes(name)) : typeof options;
+  if (wrong !== undefined) throw new TypeError(`give the options as an object with ${names.join(", ")}; got ${wrong}`);
 }
 
 /** Resolves after a time, or as soon as the signal aborts. */
@@ -97,7 +103,9 @@ export class Transport {
   #current = 0; // the server to ask first
 
   constructor(addresses: string | readonly string[], options: ClientOptions) {
-    const urls = (typeof addresses === "string" ? addresses.split(",") : addresses).map((address) => new URL(address));
+    checkOptions(options, "user", "password", "token", "timeout", "autoKeys", "fetch");
+    const listed = typeof addresses === "string" ? addresses.split(",") : [addresses].flat();
+    const urls = listed.every((address) => URL.canParse(address)) ? listed.map((address) => new URL(address)) : [];
     const { user, token, timeout = 30_000 } = options;
     if (urls.length === 0 || urls.some((u) => !/^https?:$/.test(u.protocol) || u.username)) {
       throw new TypeError("give addresses such as http://127.0.0.1:7403, without a user");
@@ -241,11 +249,16 @@ function refusal(url: string, status: number, body: string): PerdureError {
 
 /** Judges a failure of fetch. Node.js says if it could not connect. Browsers do not, so their outcomes are unknown. */
 function broken(url: string, error: unknown): PerdureError {
-  const cause = ((error as Error | undefined)?.cause ?? error ?? {}) as { code?: unknown; syscall?: string; message?: string };
+  const cause = ((error as Error | undefined)?.cause ?? error ?? {}) as { code?: unknown; syscall?: string; data?: unknown; message?: string };
   const code = String(cause.code);
   const text = `${url}: ${cause.message || code}`;
   if (/CERT|UNKNOWN_CA|^UNABLE_TO_|WRONG_VERSION_NUMBER/.test(code)) {
     return new NotDoneError("TLS", `connect to ${text}; check the scheme and the certificates`, false, error);
+  }
+  if (code === "HPE_INVALID_CONSTANT" && String(cause.data).startsWith("\0\0") && String(cause.data)[3] === "\x04") {
+    // That is the first frame of HTTP/2.
+    const advice = "give the address of --listen-http, usually with port 7403";
+    return new NotDoneError("UNAVAILABLE", `${url} speaks only HTTP/2, as the port for gRPC does; ${advice}`, false, error);
   }
   if (/^(ECONNREFUSED|UND_ERR_CONNECT_TIMEOUT)$/.test(code) || cause.syscall === "connect" || cause.syscall === "getaddrinfo") {
     return new NotDoneError("UNAVAILABLE", `connect to ${text}; check that it runs`, true, error);

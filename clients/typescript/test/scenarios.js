@@ -72,7 +72,22 @@ scenario("bad input changes nothing", async ({ work }) => {
   for (const wrong of [{ item: "pizza" }, 7, new ArrayBuffer(1), { body: new ArrayBuffer(1) }, { fields: { a: new Map() } }]) {
     await rejects(client.publish(orders, wrong), TypeError);
   }
-  throws(() => new Client("127.0.0.1:1"), TypeError);
+  const seats = client.map(seatStore, "seats");
+  for (const call of [
+    () => client.publish(orders, "a", { idempotency_key: "k" }),
+    () => client.publish(orders, "a", "b"),
+    () => client.publish(orders, "a", { delay: "30s" }),
+    () => client.transact({ publish: { [orders]: "a" }, acks: [] }),
+    () => client.durable(orders, "never").create("shared"),
+    () => work.receive(100),
+    () => work.consume(console.log, { concurrency: 8 }),
+    () => seats.put("never", "a", { if_absent: true }),
+    () => seats.entries("row").next(),
+  ]) {
+    await rejects(call, TypeError);
+  }
+  await rejects(behind(["grpc"]).publish(orders, "a"), { name: "NotDoneError", message: /--listen-http/ });
+  for (const address of ["127.0.0.1:1", undefined]) throws(() => new Client(address), /TypeError: give addresses/);
   throws(() => new Client(rig.servers, { timeout: 600_000 }), RangeError);
   throws(() => new Client("http://perdure.invalid", { token: "secret" }), TypeError);
   same(await drain(work), []);
@@ -137,6 +152,14 @@ scenario("transaction", async ({ t, work }) => {
   same([ids[bills].length, ids[orders], d.settled], [2, [d.id + 1n], true]);
   await notDone(client.transact({ publish: { [bills]: "3" }, ack: [d.receipt] }), "CONFLICT");
   same([await drain(billed), await drain(work)], [["1", "2"], ["b"]]);
+});
+
+scenario("delivery can be published", async ({ work }) => {
+  await client.publish(orders, { body: "a", key: "k", fields: { n: 7 }, headers: { h: "v" } });
+  const [d] = await work.receive();
+  await client.transact({ publish: { [orders]: d }, ack: [d] });
+  const [copy] = await work.receive();
+  same([copy.text, copy.key, copy.fields, copy.headers], ["a", "k", { n: 7n }, { h: "v" }]);
 });
 
 scenario("map", async () => {
@@ -205,6 +228,17 @@ scenario("consume repeats after a failure", async ({ work, stop, signal }) => {
   };
   await work.consume(handle, { signal, onError: (error, d) => reported.push([error.message, d.text]) });
   same([failures, reported], [[0, 1], [["no cheese", "a"]]]);
+});
+
+scenario("dead letter has the error of the handler", async ({ stop, signal }) => {
+  await client.publish("typescript-jobs", "a");
+  const handle = () => {
+    stop.abort();
+    throw new Error(`no cheese \udcff${"!".repeat(5000)}`);
+  };
+  await client.durable("typescript-jobs", "once").consume(handle, { signal, onError: () => undefined });
+  const [letter] = await client.durable("typescript-failed", "letters").receive({ wait: 60_000 });
+  ok(letter.headers["_perdure-error"].startsWith("Error: no cheese"));
 });
 
 scenario("consume extends the lease", async ({ work, stop, signal }) => {

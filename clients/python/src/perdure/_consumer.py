@@ -8,6 +8,7 @@ import threading
 import time
 from collections.abc import Callable
 from queue import SimpleQueue
+from traceback import format_exception_only
 from typing import TYPE_CHECKING
 
 from ._errors import Error
@@ -17,6 +18,7 @@ if TYPE_CHECKING:
     from ._durable import Delivery, Durable
 
 MAX_WORKERS = 1000  # one request receives or extends at most so many messages
+MAX_REASON = 1024  # a dead letter keeps no more
 NOT_AWAITED = "consume does not await its handler; call asyncio.run in a plain function"
 
 log = logging.getLogger("perdure")
@@ -116,10 +118,11 @@ class Consumer:
         try:
             if inspect.isawaitable(self._handler(delivery)):
                 raise TypeError(NOT_AWAITED)
-        except BaseException:  # also SystemExit, which would silently end the worker
+        except BaseException as e:  # also SystemExit, which would silently end the worker
             log.exception("the handler has failed on message %d of %s", delivery.id, self._durable.name)
             if not delivery.settled:
-                delivery.nack(min(0.1 * 2 ** min(delivery.failed_deliveries, 9), 30))
+                reason = "".join(format_exception_only(e)).strip()[:MAX_REASON].encode(errors="replace").decode()
+                delivery.nack(min(0.1 * 2 ** min(delivery.failed_deliveries, 9), 30), reason)
         else:
             if not delivery.settled:
                 # A handler that has seen the loss may have left its work unfinished.

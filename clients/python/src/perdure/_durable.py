@@ -36,16 +36,16 @@ class Delivery(Received):
     def ack(self) -> None:
         self._settle("ack")
 
-    def nack(self, delay: float | None = None) -> None:
-        """Gives the message back as a failed delivery."""
-        self._settle("nack", delay=delay)
+    def nack(self, delay: float | None = None, reason: str | None = None) -> None:
+        """Gives the message back as a failed delivery. If it becomes a dead letter, that has the reason."""
+        self._settle("nack", delay=delay, reason=reason)
 
     def release(self) -> None:
         """Gives the message back without a failure."""
         self._settle("release")
 
     def reject(self, reason: str | None = None) -> None:
-        """Gives the message up as a dead letter."""
+        """Gives the message up as a dead letter. A durable without the rule dead_letter deletes it."""
         self._settle("reject", reason=reason)
 
     def extend(self, lease: float | None = None) -> None:
@@ -134,6 +134,7 @@ class Durable:
         reports all failures. Only a permanent error, such as NO_SUCH_DURABLE, ends the call.
 
         Before it returns, it lets the handlers finish, and also its last receive, which takes up to wait.
+        After Ctrl-C it then raises KeyboardInterrupt.
         """
         Consumer(self, handler, workers, lease, wait, stop or threading.Event()).run()
 

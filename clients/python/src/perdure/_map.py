@@ -41,7 +41,7 @@ class Map:
         self._transport = transport
 
     def create(self) -> Self:
-        """Creates the map unless it exists. The first put does that, too."""
+        """Creates the map unless it exists. The first put does that, too; reads fail until then."""
         self._transport.call(Request("PUT", path(self.endpoint, "durables", self.name), {"kind": "map"}))
         return self
 

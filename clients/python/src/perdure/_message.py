@@ -24,9 +24,6 @@ class Message:
     deliver_at: datetime | None = None
 
 
-Sendable: TypeAlias = Message | str | bytes
-
-
 class Received:
     """A message that a server has sent. Its key is empty if it has none."""
 
@@ -45,6 +42,9 @@ class Received:
         return f"<{type(self).__name__} key={self.key!r} fields={self.fields!r} body={self.body[:80]!r}>"
 
 
+Sendable: TypeAlias = Message | Received | str | bytes
+
+
 def given(**members: object) -> Json:
     """Leaves out the members that are None, because servers refuse null."""
     return {name: value for name, value in members.items() if value is not None}
@@ -59,9 +59,11 @@ def moment(time: datetime) -> str:
 
 
 def encode(message: Sendable) -> Json:
+    if isinstance(message, Received):
+        message = Message(message.body, key=message.key, fields=message.fields, headers=message.headers)
     m = message if isinstance(message, Message) else Message(message)
     if not isinstance(m.body, str | bytes | bytearray):
-        raise TypeError(f"a body is str or bytes, not {type(m.body).__name__}; use json.dumps, or fields")
+        raise TypeError(f"a body is str or bytes, not {type(m.body).__name__}; use json.dumps, or * before a batch")
     return given(
         body=m.body if isinstance(m.body, str) else None,
         body_base64=None if isinstance(m.body, str) else b64encode(m.body).decode(),

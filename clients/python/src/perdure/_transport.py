@@ -15,7 +15,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, field
-from http.client import HTTPConnection, HTTPException, HTTPResponse, HTTPSConnection
+from http.client import BadStatusLine, HTTPConnection, HTTPException, HTTPResponse, HTTPSConnection
 from typing import Literal, TypeVar
 from urllib.parse import SplitResult, quote, urlencode, urlsplit
 
@@ -26,6 +26,7 @@ from ._message import Json, duration
 MAX_TIMEOUT = 300.0
 MAX_IDLE = 32  # connections to each server; further ones are closed
 MAX_SILENCE = 45.0  # of a stream, on which the server sends a comment every 15 s
+IS_GRPC = "speaks only HTTP/2, as the port for gRPC does; give the address of --listen-http, usually with port 7403"
 
 T = TypeVar("T")
 
@@ -66,6 +67,8 @@ class Transport:
             raise ValueError("give addresses such as http://127.0.0.1:7403, without a user")
         if login and any(u.scheme == "http" and not _is_loopback(u.hostname or "") for u in self._urls):
             raise ValueError("passwords and tokens leave this machine only over TLS; give https addresses")
+        if not isinstance(tls, ssl.SSLContext | None):
+            raise TypeError("tls is an ssl.SSLContext, such as ssl.create_default_context(cafile=FILE)")
         if not 0 < timeout <= MAX_TIMEOUT:
             raise ValueError(f"give a timeout of at most {MAX_TIMEOUT:g} s, because stores forget idempotency keys")
         self._login, self._tls, self._timeout, self._auto_keys = login, tls, timeout, auto_keys
@@ -218,6 +221,8 @@ def _in_flight(url: SplitResult, connection: HTTPConnection) -> Iterator[None]:
         # In TLS 1.3, a server refuses a certificate after the client has ended its handshake.
         if isinstance(e, ssl.SSLError) and re.search("CERTIFICATE|UNKNOWN_CA", str(e)):
             raise NotDoneError("TLS", f"connect to {url.netloc}: {e}; check the client's certificate") from e
+        if isinstance(e, BadStatusLine) and re.match("(?s)\0\0.\4", str(e)):  # the first frame of HTTP/2
+            raise NotDoneError("UNAVAILABLE", f"{url.netloc} {IS_GRPC}") from e
         if isinstance(e, OSError | HTTPException | json.JSONDecodeError | UnicodeDecodeError):
             raise unknown(f"no answer from {url.netloc}: {e}") from e
         raise
