@@ -63,6 +63,7 @@ type publisherConfig struct {
 	session       *Session // the only one to use; nil: any
 	nonpersistent bool
 	confirm       bool // for transactions, which also endpoints confirm that confirm no messages
+	impatient     bool // a batch fails at once if the store is full
 }
 
 type subscribeConfig struct {

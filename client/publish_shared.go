@@ -10,8 +10,9 @@ import (
 )
 
 // Publish stores a message without a Publisher, and waits for that, also if the endpoint confirms nothing. Many
-// goroutines may call it at once. Their messages share batches, as those of [Publisher.Publish] do. Unlike a
-// Publisher, it works again after a permanent error, such as a missing permission, has passed.
+// goroutines may call it at once. Their messages share batches, as those of [Publisher.Publish] do. But a message
+// that does not fit into the store neither fails nor delays the others. Unlike a Publisher, Publish works again after
+// a permanent error, such as a missing permission, has passed.
 func (c *Client) Publish(ctx context.Context, endpoint string, m *message.Message) (Receipt, error) {
 	if err := message.ValidName(endpoint); err != nil {
 		return Receipt{}, refusal(ErrInvalidName, err, "endpoint: %v", err)
@@ -19,15 +20,29 @@ func (c *Client) Publish(ctx context.Context, endpoint string, m *message.Messag
 	if _, err := c.route(ctx, endpoint, false); err != nil { // the client keeps nothing for a wrong name
 		return Receipt{}, during(err, "publish to %q", endpoint)
 	}
-	p, err := c.shared(sharedKey{endpoint, false}).get(ctx, func() (*Publisher, error) { return c.confirmedPublisher(ctx, endpoint, c.cfg.retry) })
+	p, err := c.shared(sharedKey{endpoint, false}).get(ctx, func() (*Publisher, error) {
+		return c.confirmedPublisher(ctx, endpoint, c.cfg.retry, publisherOption(func(cfg *publisherConfig) { cfg.impatient = true }))
+	})
 	if err != nil {
 		return Receipt{}, err
 	}
-	return p.Publish(ctx, m)
+	r, err := p.Publish(ctx, m)
+	if errors.Is(err, ErrOutcomeUnknown) || !errors.Is(err, ErrStoreFull) && !errors.Is(err, ErrMessageTooLarge) {
+		return r, err
+	}
+	// The cause may be another message of the batch, or a limit that has changed since the publisher learnt it. A
+	// transaction has an outcome of its own, and waits for room without delaying others.
+	switch receipts, alone := c.Tx().Publish(endpoint, m).Commit(ctx); {
+	case alone == nil:
+		return receipts[0], nil
+	case !errors.Is(alone, ErrUnsupported):
+		err = alone
+	}
+	return Receipt{}, err
 }
 
-// sharedKey names a sharedPublisher of a client. Transactions have their own, because a batch that waits for room
-// in the store would delay those that make room.
+// sharedKey names a sharedPublisher of a client. Transactions have their own, because the refusal of a batch makes
+// its publisher send everything behind it again.
 type sharedKey struct {
 	endpoint     string
 	transactions bool
@@ -91,9 +106,9 @@ func (s *sharedPublisher) stop(ctx context.Context, why error) {
 }
 
 // confirmedPublisher opens a publisher whose batches are confirmed also by an endpoint that confirms no messages.
-func (c *Client) confirmedPublisher(ctx context.Context, endpoint string, retry time.Duration) (*Publisher, error) {
-	return c.Publisher(ctx, endpoint, WithRetry(retry), WithWindow(MaxWindowBatches, DefaultWindowBytes),
-		publisherOption(func(cfg *publisherConfig) { cfg.confirm = true }))
+func (c *Client) confirmedPublisher(ctx context.Context, endpoint string, retry time.Duration, more ...PublisherOption) (*Publisher, error) {
+	return c.Publisher(ctx, endpoint, append(more, WithRetry(retry), WithWindow(MaxWindowBatches, DefaultWindowBytes),
+		publisherOption(func(cfg *publisherConfig) { cfg.confirm = true }))...)
 }
 
 // ended reports whether the publisher takes no more messages.

@@ -2,7 +2,6 @@ package dataapi
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/perdure/perdure/client"
@@ -51,11 +50,9 @@ func publish(ctx context.Context, c *call) (any, error) {
 			}
 		}
 	}
-	if len(messages) == 1 && !c.Has("if_last") && c.r.Header["Idempotency-Key"] == nil && c.fitsAnyBatch() {
-		// If the limit of the store has changed, the publisher may know the old one, or the large message may be another caller's.
-		if r, err := c.client.Publish(ctx, c.endpoint, messages[0]); !errors.Is(err, client.ErrMessageTooLarge) {
-			return published{[]string{httpjson.IDText(r.ID)}, r.Store, r.Confirmed, r.Interested, false}, err
-		}
+	if len(messages) == 1 && !c.Has("if_last") && c.r.Header["Idempotency-Key"] == nil {
+		r, err := c.client.Publish(ctx, c.endpoint, messages[0])
+		return published{[]string{httpjson.IDText(r.ID)}, r.Store, r.Confirmed, r.Interested, false}, err
 	}
 	tx, err := c.begin()
 	if err != nil {
@@ -70,13 +67,6 @@ func publish(ctx context.Context, c *call) (any, error) {
 	}
 	first := &receipts[0]
 	return published{idsOf(receipts), first.Store, first.Confirmed, first.Interested, tx.Duplicate()}, nil
-}
-
-// fitsAnyBatch reports whether the limits of the store leave room for the messages of all requests together. A store
-// takes a batch whole or not at all.
-func (c *call) fitsAnyBatch() bool {
-	s := c.api.host.Store(c.endpoint)
-	return s != nil && (s.MessageLimit == 0 || s.MessageLimit >= maxWorking) && (s.ByteLimit == 0 || s.ByteLimit >= 2*message.MaxBatchSize)
 }
 
 type committed struct {

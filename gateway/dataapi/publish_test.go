@@ -2,6 +2,8 @@ package dataapi
 
 import (
 	"io"
+	"net/http"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -63,7 +65,33 @@ func TestTimeoutOfASuspendedCluster(t *testing.T) {
 	v.do("POST "+orders+"/messages", bodies("after")).has("ids", `["2"]`)
 }
 
-// Single messages share batches, unless such a batch could be too large for the store.
+// A message that waits for room in the store does not hold up a smaller one of another request.
+func TestAFullStoreDelaysOnlyWhatDoesNotFit(t *testing.T) {
+	t.Parallel()
+	n := start(t, 1, nil)[0]
+	n.apply(strings.Replace(shop(1), "retention: {time: 1h}", "byte_limit: 2MiB", 1))
+	const publish = "POST " + orders + "/messages"
+	v := n.visit(nil)
+	raw := v.with("Content-Type", bytesType)
+	raw.do(publish, strings.Repeat("x", 2<<20-10_000))
+	large := raw.later(publish, strings.Repeat("x", 20_000))
+	eventually(t, "the store has refused the large message", func() bool {
+		return regexp.MustCompile(`(?m)^perdure_.*STORE_FULL.* [1-9]`).Match(n.metrics())
+	})
+	v.do(publish, bodies("small")).has("ids", `["2"]`)
+	v.do("POST "+kitchen+"/settle", object{"ack": []string{v.take(1)[0].Receipt}})
+	(<-large).has("ids", `["3"]`)
+}
+
+func (n *node) metrics() []byte {
+	r := must(http.NewRequestWithContext(n.t.Context(), http.MethodGet, "http://"+n.config.ListenOps+"/metrics", nil))
+	r.Close = true
+	answer := must(http.DefaultClient.Do(r))
+	defer func() { _ = answer.Body.Close() }() // it is read
+	return must(io.ReadAll(answer.Body))
+}
+
+// Single messages share batches. Each is stored also if such a batch is too large for the store.
 func TestSingleMessagesOfManyCallers(t *testing.T) {
 	t.Parallel()
 	n := start(t, 1, nil)[0]
