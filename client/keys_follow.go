@@ -31,7 +31,8 @@ type follower struct {
 	complete bool   // the application was told that it has all values
 	anew     bool   // the next event begins a snapshot that the application has not asked for
 
-	snapshots bool // see WithNewSnapshots
+	snapshots bool   // see WithNewSnapshots
+	mapID     uint64 // with snapshots: of the durable whose keys the application has; 0 if it is not known
 }
 
 type knownKey struct {
@@ -106,7 +107,7 @@ func (f *follower) again(err error) bool {
 	f.request.AfterId, f.request.UntilId, f.request.Lineage, f.request.Complete = 0, 0, 0, false
 	f.round++
 	if f.snapshots {
-		f.complete, f.anew = false, true
+		f.complete, f.anew, f.mapID = false, true, 0
 	}
 	if replaced {
 		for key, k := range f.known {
@@ -127,6 +128,14 @@ func (f *follower) openLink(ctx context.Context, to *link) (*keysLink, error) {
 		return nil, reopening{err}
 	case err != nil:
 		return nil, err
+	}
+	if id := l.opened.GetDurableId(); f.snapshots && id != 0 {
+		if f.mapID != 0 && f.mapID != id { // this durable knows nothing of the keys that went with the other
+			l.end()
+			f.again(ErrCompacted)
+			return nil, reopening{ErrCompacted}
+		}
+		f.mapID = id
 	}
 	f.opened, f.request.Start = l.opened, perdurepb.WatchKeysRequest_START_UNSPECIFIED
 	if f.opened.GetNewSnapshot() {
@@ -214,7 +223,7 @@ func (f *follower) gone() (events []keyEvent) {
 
 // keyChunk returns the deliveries of some events.
 func keyChunk(o *perdurepb.KeysOpened, events []keyEvent) *chunk {
-	opened := &perdurepb.SubscribeOpened{Store: o.GetStore(), Durable: o.GetDurable(), Kind: o.GetKind(), Lineage: o.GetLineage()}
+	opened := &perdurepb.SubscribeOpened{Store: o.GetStore(), Durable: o.GetDurable(), DurableId: o.GetDurableId(), Kind: o.GetKind(), Lineage: o.GetLineage()}
 	return &chunk{link: &subscribeLink{opened: opened}, events: events, drained: make(chan struct{})}
 }
 

@@ -259,6 +259,7 @@ type WatchOption interface{ applyWatch(*watchConfig) }
 type watchConfig struct {
 	*perdurepb.WatchKeysRequest
 	snapshots bool
+	mapID     uint64
 }
 
 type watchOption func(*watchConfig)
@@ -269,6 +270,12 @@ func (f watchOption) applyWatch(c *watchConfig) { f(c) }
 // first of them. The client then keeps no list of the keys, and never fails with ErrCompacted or ErrEpochChanged.
 func WithNewSnapshots() WatchOption {
 	return watchOption(func(c *watchConfig) { c.snapshots = true })
+}
+
+// WithMapID names the map to which the position of AfterVersion belongs: the MapID of the same delivery. If the map
+// was deleted and created again since, all present values come first. It needs WithNewSnapshots.
+func WithMapID(id uint64) WatchOption {
+	return watchOption(func(c *watchConfig) { c.mapID = id })
 }
 
 // WithPrefix watches only the keys that begin with a prefix.
@@ -303,7 +310,7 @@ func (m *Map) Watch(ctx context.Context, opts ...WatchOption) iter.Seq2[Delivery
 		}
 		f := follow(ctx, m.c.router.leaderOf(m.endpoint), r)
 		if f.snapshots = cfg.snapshots; f.snapshots {
-			f.known = nil
+			f.known, f.mapID = nil, cfg.mapID
 		}
 		if f.complete = r.AfterId != 0; f.complete && r.Start == perdurepb.WatchKeysRequest_START_REVISION {
 			r.Lineage = m.seen.watched.Load()

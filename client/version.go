@@ -62,6 +62,15 @@ func (d Delivery) Version() Version {
 	return Version{d.c.link.opened.GetLineage(), max(d.ID(), e.until)}
 }
 
+// MapID tells the map of a watcher's delivery from others that had or will have its name: see WithMapID. It may also
+// change when the store moves. It is 0 for other deliveries, and if the server runs an earlier release.
+func (d Delivery) MapID() uint64 {
+	if d.event() == nil {
+		return 0
+	}
+	return d.c.link.opened.GetDurableId()
+}
+
 // NewSnapshot reports whether the delivery is the first of a snapshot that the watcher has not asked for:
 // see AfterRevision and WithNewSnapshots. Delete your copy of the map before you process this delivery.
 func (d Delivery) NewSnapshot() bool {

@@ -86,4 +86,8 @@ func TestWatch(t *testing.T) {
 	live.expect("put a2")
 	v.do("DELETE "+bills+"/durables/seats", nil)
 	live.expect("error DURABLE_DELETED")
+
+	// The keys went with the map, and a new map of that name has no deletions to tell.
+	v.do("PUT "+seats+"/keys/c", object{"body": 4})
+	v.watch(seats+"/watch?after="+live.id).expect("reset", "put c", "ready")
 }

@@ -4,7 +4,10 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"net/http"
+	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -35,12 +38,12 @@ func watch(ctx context.Context, c *call) (any, error) {
 	options := []client.WatchOption{client.WithPrefix(c.Text("prefix")), client.WithNewSnapshots()}
 	// A browser keeps the URL when it reconnects, so the header is newer.
 	if after := cmp.Or(c.r.Header.Get("Last-Event-ID"), c.Text("after")); after != "" {
-		v, err := client.ParseVersion(after)
+		v, mapID, err := parseEventID(after)
 		if err != nil {
-			return nil, httpjson.Invalid("%.60q is not the id of an event; give one such as 17@5d41402abc4b2a76, or none for all present values", after)
+			return nil, httpjson.Invalid("%.60q is not the id of an event; give the last one that you have seen, unchanged, or none for all present values", after)
 		}
 		if s.ready = v.Revision != 0; s.ready {
-			options = append(options, client.AfterVersion(v))
+			options = append(options, client.AfterVersion(v), client.WithMapID(mapID))
 		}
 	}
 	opening, cancel := c.bounded(ctx, 0)
@@ -108,7 +111,7 @@ func (s *events) pass(d client.Delivery) (err error) {
 		}
 	}
 	if v := d.Version(); s.ready && v.Revision != 0 {
-		id = v.String()
+		id = eventID(v, d.MapID())
 	}
 	text, err := json.Marshal(data)
 	if err == nil {
@@ -121,6 +124,18 @@ func (s *events) pass(d client.Delivery) (err error) {
 	s.api.memory.give(s.who.Name, s.held)
 	s.held = 0
 	return nil
+}
+
+// eventID returns where a caller can resume. A version alone would also fit a later map of the same name.
+func eventID(v client.Version, mapID uint64) string { return fmt.Sprintf("%v.%x", v, mapID) }
+
+// parseEventID also takes the version of an entry.
+func parseEventID(id string) (v client.Version, mapID uint64, err error) {
+	version, rest, found := strings.Cut(id, ".")
+	if v, err = client.ParseVersion(version); err == nil && found {
+		mapID, err = strconv.ParseUint(rest, 16, 64)
+	}
+	return v, mapID, err
 }
 
 func event(name, id string, data []byte) []byte {

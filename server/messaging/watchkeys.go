@@ -133,7 +133,9 @@ func (w *keyWatch) run(ctx context.Context) error {
 	if err := t.Do(ctx, func(svc *service.Service) { svc.Watch(&w.watcher) }); err != nil {
 		return err
 	}
-	o.LastId = uint64(w.until)
+	if o.LastId = uint64(w.until); !w.request.GetOnce() {
+		o.DurableId = w.watcher.Durable
+	}
 	if err := w.sendOpened(); err != nil {
 		return err
 	}

@@ -2297,7 +2297,7 @@ type KeysOpened struct {
 	HeartbeatMs   uint64                 `protobuf:"varint,9,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"`
 	TimeoutMs     uint64                 `protobuf:"varint,10,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
 	NewSnapshot   bool                   `protobuf:"varint,11,opt,name=new_snapshot,json=newSnapshot,proto3" json:"new_snapshot,omitempty"` // after_id says nothing about the present keys, so all of them come first
-	DurableId     uint64                 `protobuf:"varint,12,opt,name=durable_id,json=durableId,proto3" json:"durable_id,omitempty"`       // only if the server obeys ordered; the values are then those at last_id
+	DurableId     uint64                 `protobuf:"varint,12,opt,name=durable_id,json=durableId,proto3" json:"durable_id,omitempty"`       // with once: only if the server obeys ordered; the values are then those at last_id
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
