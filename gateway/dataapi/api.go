@@ -82,10 +82,17 @@ func (a *api) checkOrigin(answer http.Header, r *http.Request) error {
 		answer.Set("Access-Control-Allow-Origin", origin)
 		answer.Set("Access-Control-Expose-Headers", "ETag, Retry-After")
 		answer.Set("Vary", "Origin")
-	case httpjson.FromOtherOrigin(r):
+	case httpjson.FromOtherOrigin(r) || origin != "" && otherHost(origin, r):
 		return httpjson.Failuref("PERMISSION_DENIED", "a page of another origin, %.100q, sent this request; add that origin to --http-origins", origin)
 	}
 	return nil
+}
+
+// otherHost reports whether an origin names another host than a request. Browsers send Sec-Fetch-Site only to secure
+// addresses, and without it FromOtherOrigin passes every GET.
+func otherHost(origin string, r *http.Request) bool {
+	_, host, _ := strings.Cut(origin, "://")
+	return r.Header["Sec-Fetch-Site"] == nil && host != r.Host
 }
 
 // begin counts a request, unless the server stops. The caller then calls requests.Done.

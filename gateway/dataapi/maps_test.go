@@ -66,6 +66,7 @@ func TestWatch(t *testing.T) {
 	t.Parallel()
 	_, v := single(t)
 	v.ask("GET "+seats+"/watch", nil).refused(404, "NO_SUCH_DURABLE", "seats")
+	v.with("Origin", "http://other.example").ask("GET "+seats+"/watch", nil).refused(403, "PERMISSION_DENIED", "--http-origins")
 	v.do("PUT "+bills+"/durables/seats?kind=map", nil)
 	live := v.watch(seats + "/watch?prefix=a")
 	live.expect("reset", "ready")
