@@ -246,7 +246,7 @@ func (c *call) finish(answer any, err error) {
 			f.Message = rest // the caller has asked for no transaction, although the gateway uses one
 		}
 		httpjson.WriteFailure(c.w, f)
-	} else if err = c.r.Context().Err(); err == nil || c.unsent == nil {
+	} else {
 		err = httpjson.Answer(c.w, http.StatusOK, body)
 	}
 	if err == nil && c.buffer != nil { // after an error, HTTP/2 may still read it

@@ -109,7 +109,7 @@ func (c *call) encodeReceived(taken []client.Taken, acks []error) (encoded, erro
 		}
 		out = append(out, ']')
 	}
-	return append(out, '}'), c.hold(int64(len(out)) - freeBytes)
+	return append(out, '}'), cmp.Or(c.hold(int64(len(out))-freeBytes), c.r.Context().Err()) // the caller may have left
 }
 
 // appendLeased appends the JSON of a [leased].

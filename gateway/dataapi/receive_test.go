@@ -5,8 +5,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/gateway/httpjson"
@@ -197,3 +199,26 @@ func TestAnyServerContinues(t *testing.T) {
 	v.do("PUT "+seats+"/keys/b", object{"body": 2})
 	v.with("Last-Event-ID", watch.id).watch(seats + "/watch").expect("put b")
 }
+
+// leftLate is the context of a caller who closes its side of the connection just when the messages have come.
+type leftLate struct{ context.Context }
+
+func (leftLate) Done() <-chan struct{} { return nil }
+func (leftLate) Err() error            { return context.Canceled }
+
+// Such a caller may still read. It must not get status 200 without the messages.
+func TestReceiveOfACallerWhoLeavesLate(t *testing.T) {
+	t.Parallel()
+	n, v := single(t)
+	v.do("POST "+orders+"/messages", bodies("soup"))
+	r, w := v.prepare("POST "+kitchen+"/receive?lease=1h&wait=1m", nil), httptest.NewRecorder()
+	n.api.ServeHTTP(deadlined{w}, r.WithContext(leftLate{context.Background()}))
+	result{t: t, status: w.Code, text: w.Body.String()}.refused(503, "TIMEOUT", "")
+	if m := v.take(1)[0]; m.FailedDeliveries != 0 {
+		t.Errorf("%d deliveries have failed", m.FailedDeliveries)
+	}
+}
+
+type deadlined struct{ *httptest.ResponseRecorder }
+
+func (deadlined) SetWriteDeadline(time.Time) error { return nil }
