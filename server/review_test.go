@@ -142,6 +142,7 @@ func firstRequests() map[string]firstRequest {
 		"Publish":         {request: &perdurepb.PublishRequest{Open: &perdurepb.PublishOpen{Endpoint: "flights"}}, endpoint: true},
 		"Subscribe":       subscribe(1),
 		"SubscribeInTurn": subscribe(2),
+		"Take":            {request: &perdurepb.TakeRequest{Endpoint: "flights", Durable: "idle"}, endpoint: true, reads: true},
 		"Join":            {request: &perdurepb.JoinRequest{Endpoint: "flights", Name: "group", Member: 1, Observer: true, LeaseMs: maxLease}, endpoint: true},
 		"Inbox":           {request: &perdurepb.RepliesRequest{Endpoint: "flights", Secret: make([]byte, perdurepb.InboxSecretSize)}, endpoint: true},
 		"Reply":           {request: &perdurepb.RepliesRequest{Endpoint: "flights"}, endpoint: true},
