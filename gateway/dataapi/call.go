@@ -48,7 +48,7 @@ type (
 )
 
 func (a *api) serve(route *route, w http.ResponseWriter, r *http.Request) {
-	c := &call{api: a, route: route, w: w, r: r, endpoint: httpjson.PathName(r, "endpoint")}
+	c := &call{api: a, route: route, w: w, r: r, endpoint: pathName(r, "endpoint")}
 	if route.open {
 		c.finish(route.serve(r.Context(), c))
 		return

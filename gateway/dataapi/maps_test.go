@@ -36,7 +36,7 @@ func TestKeys(t *testing.T) {
 	// The client still has the deleted map open.
 	v.do("DELETE "+bills+"/durables/seats", nil)
 	v.ask("GET "+key, nil).refused(404, "NO_SUCH_DURABLE", "seats")
-	for path, want := range map[string]string{"_..": "..", "__a": "_a", "%2F": "/"} {
+	for path, want := range map[string]string{"_..": "..", "__.": "_.", "_a": "_a", "_": "_", "%2F": "/"} {
 		v.do("PUT "+seats+"/keys/"+path, object{"body_base64": ""})
 		v.do("GET "+seats+"/keys/"+path, nil).has("key", `"`+want+`"`, "body", `""`)
 	}

@@ -9,6 +9,8 @@ import (
 	"io"
 	"math"
 	"mime"
+	"net/http"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -25,7 +27,17 @@ const (
 )
 
 // name returns a name of the path. checkNames has checked it.
-func (c *call) name(of string) string { return httpjson.PathName(c.r, of) }
+func (c *call) name(of string) string { return pathName(c.r, of) }
+
+// pathName returns a name or a key of the path. URLs cannot carry . and .., so those have an underscore
+// before them, also after underscores of their own. Every other key stands for itself.
+func pathName(r *http.Request, of string) string {
+	name := r.PathValue(of)
+	if dots := strings.TrimLeft(name, "_"); dots == "." || dots == ".." {
+		return strings.TrimPrefix(name, "_")
+	}
+	return name
+}
 
 func (c *call) checkNames() error {
 	for _, of := range [...]string{"endpoint", "durable", "map"} {

@@ -135,7 +135,7 @@ func (b *builder) request(o Operation) (parameters []object, body object) {
 	for _, m := range wildcard.FindAllStringSubmatch(o.Pattern, -1) {
 		parameters = append(parameters, object{
 			"name": m[1], "in": "path", "required": true, "schema": httpjson.Text.Schema,
-			"description": "The server drops one leading _. Put one before a name that begins with _, or is . or ..",
+			"description": "If it is . or .., also after underscores, put a _ before it.",
 		})
 	}
 	for name := range strings.FieldsSeq(o.Headers) {

@@ -170,7 +170,7 @@ class Scenarios(unittest.TestCase):
 
     def test_map(self):
         seats = self.client.map(SEATS, "seats").create()
-        for key in ("a/b c?%#+ü", "..", "_x"):
+        for key in ("a/b c?%#+ü", "..", "_.", "_x"):
             self.assertIsNone(seats.get(key))
             version = seats.put(key, b"\xff", if_absent=True, ttl=3600)
             entry = seats.get(key)

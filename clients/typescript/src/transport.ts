@@ -44,9 +44,9 @@ export interface Call extends Abortable {
   doubtful?: boolean;
 }
 
-/** Returns a path below an endpoint. The server drops one _ before each name, which protects names such as "..". */
+/** Returns a path below an endpoint. URLs cannot carry . and .., so a _ protects those. */
 export function path(...names: string[]): string {
-  return `/v1/endpoints/${names.map((name) => (/^(_|\.{0,2}$)/.test(name) ? "_" : "") + encodeURIComponent(name)).join("/")}`;
+  return `/v1/endpoints/${names.map((name) => (/^_*\.{1,2}$/.test(name) ? "_" : "") + encodeURIComponent(name)).join("/")}`;
 }
 
 /** Refuses options that a call would ignore. In JavaScript, a misspelt idempotencyKey would store a message twice. */

@@ -164,7 +164,7 @@ scenario("delivery can be published", async ({ work }) => {
 
 scenario("map", async () => {
   const seats = await client.map(seatStore, "seats").create();
-  for (const key of ["a/b c?%#+ü", "..", "_x"]) {
+  for (const key of ["a/b c?%#+ü", "..", "_.", "_x"]) {
     same(await seats.get(key), undefined);
     const version = await seats.put(key, Uint8Array.of(255), { ifAbsent: true, ttl: hour });
     const entry = await seats.get(key);

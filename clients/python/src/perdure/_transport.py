@@ -47,8 +47,8 @@ class Request:
 
 
 def path(endpoint: str, *names: str) -> str:
-    """Returns a path below an endpoint. The server drops one _ before each name, which protects names such as ".."."""
-    marked = ("_" + name if name in ("", ".", "..") or name[0] == "_" else name for name in (endpoint, *names))
+    """Returns a path below an endpoint. URLs cannot carry . and .., so a _ protects those."""
+    marked = ("_" + name if name.lstrip("_") in (".", "..") else name for name in (endpoint, *names))
     return "/v1/endpoints/" + "/".join(quote(name, safe="") for name in marked)
 
 
