@@ -32,7 +32,7 @@ type follower struct {
 	anew     bool   // the next event begins a snapshot that the application has not asked for
 
 	snapshots bool   // see WithNewSnapshots
-	mapID     uint64 // with snapshots: of the durable whose keys the application has; 0 if it is not known
+	mapID     uint64 // of the durable whose keys the application has; 0 if it is not known
 }
 
 type knownKey struct {
@@ -105,9 +105,9 @@ func (f *follower) again(err error) bool {
 		return false
 	}
 	f.request.AfterId, f.request.UntilId, f.request.Lineage, f.request.Complete = 0, 0, 0, false
-	f.round++
+	f.round, f.mapID = f.round+1, 0
 	if f.snapshots {
-		f.complete, f.anew, f.mapID = false, true, 0
+		f.complete, f.anew = false, true
 	}
 	if replaced {
 		for key, k := range f.known {
@@ -115,6 +115,13 @@ func (f *follower) again(err error) bool {
 		}
 	}
 	return true
+}
+
+// newSnapshot makes the application forget its keys, because all present values come again.
+func (f *follower) newSnapshot() {
+	if f.request.AfterId, f.complete, f.anew = 0, false, true; !f.snapshots {
+		f.known = map[string]knownKey{}
+	}
 }
 
 // openLink opens a stream at one server.
@@ -129,9 +136,12 @@ func (f *follower) openLink(ctx context.Context, to *link) (*keysLink, error) {
 	case err != nil:
 		return nil, err
 	}
-	if id := l.opened.GetDurableId(); f.snapshots && id != 0 {
+	if id := l.opened.GetDurableId(); id != 0 {
 		if f.mapID != 0 && f.mapID != id { // this durable knows nothing of the keys that went with the other
 			l.end()
+			if f.known == nil {
+				f.newSnapshot()
+			}
 			f.again(ErrCompacted)
 			return nil, reopening{ErrCompacted}
 		}
@@ -139,9 +149,7 @@ func (f *follower) openLink(ctx context.Context, to *link) (*keysLink, error) {
 	}
 	f.opened, f.request.Start = l.opened, perdurepb.WatchKeysRequest_START_UNSPECIFIED
 	if f.opened.GetNewSnapshot() {
-		if f.request.AfterId, f.complete, f.anew = 0, false, true; !f.snapshots {
-			f.known = map[string]knownKey{}
-		}
+		f.newSnapshot()
 	}
 	if f.request.AfterId == 0 || f.request.UntilId != 0 {
 		f.request.UntilId = f.opened.GetLastId()
