@@ -30,6 +30,9 @@ func listServers(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.S
 	limited, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	r, err := admin.Status(limited, &perdurepb.StatusRequest{ProcessOnly: true})
+	if status.Code(err) == codes.DeadlineExceeded {
+		<-limited.Done() // gRPC and the server may notice the deadline before the context does
+	}
 	if err != nil && limited.Err() != nil && ctx.Err() == nil {
 		err = status.Error(codes.Unavailable, "no answer in time") // so the next server is asked
 	}

@@ -57,11 +57,17 @@ func TestClientsOfHungServers(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		c := w.connect(client.WithRetry(client.RetryNever))
 		defer closeAll(t, c)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		w.with(func() {
+			w.admin = func(string, any) (any, error) { return nil, status.Error(codes.DeadlineExceeded, "too late") }
+		})
+		if _, err := c.Admin().Clients(ctx); !errors.Is(err, client.ErrUnavailable) {
+			t.Errorf("servers that notice the deadline first: %v, want ErrUnavailable", err)
+		}
 		for _, server := range []string{"s1", "s2", "s3"} {
 			w.freeze(server)
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
-		defer cancel()
 		if _, err := c.Admin().Clients(ctx); !errors.Is(err, client.ErrUnavailable) || ctx.Err() != nil {
 			t.Errorf("%v, want ErrUnavailable before the deadline", err)
 		}
