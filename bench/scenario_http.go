@@ -1,9 +1,6 @@
 package bench
 
-import (
-	"errors"
-	"net/http"
-)
+import "errors"
 
 // The values of Load.Protocol.
 const (
@@ -32,10 +29,10 @@ func protocols(r *run) (*Figures, error) {
 		return everyday(r)
 	}
 	servers := r.load.Servers
-	if servers.urls() == nil {
+	if servers.dataAddresses() == nil {
 		return nil, errors.New("the servers do not serve the data API; start them with ServerOptions.HTTP")
 	}
-	b := &httpBroker{load: &r.load, urls: servers.urls(), transport: &http.Transport{TLSClientConfig: servers.tls}}
+	b := &httpBroker{load: &r.load, addresses: servers.dataAddresses(), tls: servers.tls}
 	f, err := carry(r, b)
 	if err != nil {
 		return nil, err

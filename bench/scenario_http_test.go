@@ -19,12 +19,21 @@ func TestSharesCompareEqualLoads(t *testing.T) {
 }
 
 func TestRefusedAcknowledgementsEndTheRun(t *testing.T) {
-	if err := allAcknowledged([]string{"OK", "OK"}, 2); err != nil {
+	if err := allAcknowledged([]byte(`{"ack":["OK","OK"]}`), 2); err != nil {
 		t.Error(err)
 	}
-	for _, results := range [][]string{nil, {"OK"}, {"OK", "NOT_OWNER"}} {
-		if allAcknowledged(results, 2) == nil {
-			t.Errorf("%q pass as the results of two acknowledgements", results)
+	for _, answer := range []string{`{}`, `{"ack":["OK"]}`, `{"ack":["OK","NOT_OWNER"]}`} {
+		if allAcknowledged([]byte(answer), 2) == nil {
+			t.Errorf("%s passes as the answer to two acknowledgements", answer)
 		}
+	}
+}
+
+func TestReceivedBodiesAreRead(t *testing.T) {
+	const answer = `{"messages":[{"receipt":"r1","body":"\"receipt\":\"x"},{"receipt":"r2","body":null,"body_base64":"/w=="}],"lease_ms":1}`
+	got := ""
+	err := eachReceived([]byte(answer), func(receipt, body []byte) { got += string(receipt) + "=" + string(body) + " " })
+	if want := "r1=\"receipt\":\"x r2=\xff "; got != want || err != nil {
+		t.Errorf("%q, %v, want %q", got, err, want)
 	}
 }

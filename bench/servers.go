@@ -115,15 +115,11 @@ func newServers(binary string, environ []string, dir workDir, ports []int) *Serv
 	return s
 }
 
-// urls returns where the servers serve the data API, or nil if they do not.
-func (s *Servers) urls() (list []string) {
-	scheme := "http://"
-	if s.tls != nil {
-		scheme = "https://"
-	}
+// dataAddresses returns where the servers offer the data API, or nil.
+func (s *Servers) dataAddresses() (list []string) {
 	for _, n := range s.fleet.Nodes {
 		if n.HTTP != "" {
-			list = append(list, scheme+n.HTTP)
+			list = append(list, n.HTTP)
 		}
 	}
 	return list
