@@ -117,13 +117,6 @@ func (f *follower) again(err error) bool {
 	return true
 }
 
-// newSnapshot makes the application forget its keys, because all present values come again.
-func (f *follower) newSnapshot() {
-	if f.request.AfterId, f.complete, f.anew = 0, false, true; !f.snapshots {
-		f.known = map[string]knownKey{}
-	}
-}
-
 // openLink opens a stream at one server.
 func (f *follower) openLink(ctx context.Context, to *link) (*keysLink, error) {
 	l, err := watchKeys(ctx, to, f.request)
@@ -136,12 +129,10 @@ func (f *follower) openLink(ctx context.Context, to *link) (*keysLink, error) {
 	case err != nil:
 		return nil, err
 	}
-	if id := l.opened.GetDurableId(); id != 0 {
+	// A fork or a move changes the id, too. So only a follower that may read all values again at any time compares it.
+	if id := l.opened.GetDurableId(); id != 0 && (f.known != nil || f.snapshots) {
 		if f.mapID != 0 && f.mapID != id { // this durable knows nothing of the keys that went with the other
 			l.end()
-			if f.known == nil {
-				f.newSnapshot()
-			}
 			f.again(ErrCompacted)
 			return nil, reopening{ErrCompacted}
 		}
@@ -149,7 +140,9 @@ func (f *follower) openLink(ctx context.Context, to *link) (*keysLink, error) {
 	}
 	f.opened, f.request.Start = l.opened, perdurepb.WatchKeysRequest_START_UNSPECIFIED
 	if f.opened.GetNewSnapshot() {
-		f.newSnapshot()
+		if f.request.AfterId, f.complete, f.anew = 0, false, true; !f.snapshots {
+			f.known = map[string]knownKey{}
+		}
 	}
 	if f.request.AfterId == 0 || f.request.UntilId != 0 {
 		f.request.UntilId = f.opened.GetLastId()

@@ -42,7 +42,8 @@ func TestWatchBeginsAgainInItsFirstSnapshot(t *testing.T) {
 // The map with key a is deleted while the watcher has no connection. A new map of that name gets key b.
 func TestWatchNoticesANewMap(t *testing.T) {
 	for want, options := range map[string][]client.WatchOption{
-		"a end@2 b -a": nil, "a end@2 new b end@9": {client.WithNewSnapshots()}, "a new b end@9": {client.AfterRevision(1)},
+		"a end@2 b -a": nil, "a end@2 new b end@9": {client.WithNewSnapshots()},
+		"a new b end@9": {client.AfterRevision(1), client.WithNewSnapshots()},
 	} {
 		inWorld(t, func(t *testing.T, w *world) {
 			streams := uint64(0)

@@ -63,7 +63,7 @@ func (d Delivery) Version() Version {
 }
 
 // MapID tells the map of a watcher's delivery from others that had or will have its name: see WithMapID. It may also
-// change when the store moves. It is 0 for other deliveries, and if the server runs an earlier release.
+// change when the store moves or forks. It is 0 for other deliveries, and if the server runs an earlier release.
 func (d Delivery) MapID() uint64 {
 	if d.event() == nil {
 		return 0
