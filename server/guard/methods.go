@@ -77,9 +77,10 @@ func anyUser(*catalog.View, any) need { return need{} }
 
 // methods has an entry for every method that the server offers. It does not start otherwise.
 var methods = map[string]method{
-	perdurepb.Messages_Resolve_FullMethodName: {ofNames, onEndpoint(realm.MayPublish, realm.MaySubscribe, realm.MayCreateDurables, realm.MayBrowse, realm.MayCoordinate), unaudited},
-	perdurepb.Messages_Publish_FullMethodName: {ofBatches, onEndpoint(realm.MayPublish), unaudited},
-	perdurepb.Messages_Browse_FullMethodName:  {ofWatch, onEndpoint(realm.MayBrowse), unaudited},
+	perdurepb.Messages_Resolve_FullMethodName:         {ofNames, onEndpoint(realm.MayPublish, realm.MaySubscribe, realm.MayCreateDurables, realm.MayBrowse, realm.MayCoordinate), unaudited},
+	perdurepb.Messages_ResolveSubjects_FullMethodName: {ofTexts, anyUser, unaudited},
+	perdurepb.Messages_Publish_FullMethodName:         {ofBatches, onEndpoint(realm.MayPublish), unaudited},
+	perdurepb.Messages_Browse_FullMethodName:          {ofWatch, onEndpoint(realm.MayBrowse), unaudited},
 
 	perdurepb.Messages_GetKeys_FullMethodName:   {ofKeys, onEndpoint(realm.MaySubscribe), unaudited},
 	perdurepb.Messages_WatchKeys_FullMethodName: {ofWatch, onEndpoint(realm.MaySubscribe), unaudited},
@@ -121,6 +122,7 @@ var methods = map[string]method{
 	perdurepb.Admin_LoadCluster_FullMethodName:    {ofState, onCluster, 0},
 	perdurepb.Admin_ForceQuorum_FullMethodName:    {ofNames, onGroup, 0},
 	perdurepb.Admin_SetReadOnly_FullMethodName:    {ofNames, onGroup, byView},
+	perdurepb.Admin_PauseLink_FullMethodName:      {ofNames, onAllClusters, byView},
 	perdurepb.Admin_RaiseLevel_FullMethodName:     {ofNames, onGroup, byView},
 
 	perdurepb.Admin_ListStores_FullMethodName:     {ofNames, onRealm(realm.MayReadRealm), unaudited},

@@ -23,6 +23,7 @@ const _ = grpc.SupportPackageIsVersion9
 
 const (
 	Messages_Resolve_FullMethodName         = "/perdure.v1.Messages/Resolve"
+	Messages_ResolveSubjects_FullMethodName = "/perdure.v1.Messages/ResolveSubjects"
 	Messages_Publish_FullMethodName         = "/perdure.v1.Messages/Publish"
 	Messages_Subscribe_FullMethodName       = "/perdure.v1.Messages/Subscribe"
 	Messages_SubscribeInTurn_FullMethodName = "/perdure.v1.Messages/SubscribeInTurn"
@@ -45,6 +46,9 @@ const (
 // leader if they know it.
 type MessagesClient interface {
 	Resolve(ctx context.Context, in *ResolveRequest, opts ...grpc.CallOption) (*ResolveResponse, error)
+	// ResolveSubjects finds the endpoint that has subjects. Any server answers. It is a call of its own,
+	// because earlier servers would ignore a field of ResolveRequest.
+	ResolveSubjects(ctx context.Context, in *ResolveSubjectsRequest, opts ...grpc.CallOption) (*ResolveSubjectsResponse, error)
 	// Publish: the client sends open, then batches; the server answers opened,
 	// then one outcome per batch in the order of sequences, and heartbeats.
 	Publish(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[PublishRequest, PublishResponse], error)
@@ -89,6 +93,16 @@ func (c *messagesClient) Resolve(ctx context.Context, in *ResolveRequest, opts .
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ResolveResponse)
 	err := c.cc.Invoke(ctx, Messages_Resolve_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *messagesClient) ResolveSubjects(ctx context.Context, in *ResolveSubjectsRequest, opts ...grpc.CallOption) (*ResolveSubjectsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ResolveSubjectsResponse)
+	err := c.cc.Invoke(ctx, Messages_ResolveSubjects_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -244,6 +258,9 @@ type Messages_WatchKeysClient = grpc.ServerStreamingClient[WatchKeysResponse]
 // leader if they know it.
 type MessagesServer interface {
 	Resolve(context.Context, *ResolveRequest) (*ResolveResponse, error)
+	// ResolveSubjects finds the endpoint that has subjects. Any server answers. It is a call of its own,
+	// because earlier servers would ignore a field of ResolveRequest.
+	ResolveSubjects(context.Context, *ResolveSubjectsRequest) (*ResolveSubjectsResponse, error)
 	// Publish: the client sends open, then batches; the server answers opened,
 	// then one outcome per batch in the order of sequences, and heartbeats.
 	Publish(grpc.BidiStreamingServer[PublishRequest, PublishResponse]) error
@@ -286,6 +303,9 @@ type UnimplementedMessagesServer struct{}
 
 func (UnimplementedMessagesServer) Resolve(context.Context, *ResolveRequest) (*ResolveResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Resolve not implemented")
+}
+func (UnimplementedMessagesServer) ResolveSubjects(context.Context, *ResolveSubjectsRequest) (*ResolveSubjectsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ResolveSubjects not implemented")
 }
 func (UnimplementedMessagesServer) Publish(grpc.BidiStreamingServer[PublishRequest, PublishResponse]) error {
 	return status.Error(codes.Unimplemented, "method Publish not implemented")
@@ -352,6 +372,24 @@ func _Messages_Resolve_Handler(srv interface{}, ctx context.Context, dec func(in
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(MessagesServer).Resolve(ctx, req.(*ResolveRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Messages_ResolveSubjects_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ResolveSubjectsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MessagesServer).ResolveSubjects(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Messages_ResolveSubjects_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MessagesServer).ResolveSubjects(ctx, req.(*ResolveSubjectsRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -457,6 +495,10 @@ var Messages_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _Messages_Resolve_Handler,
 		},
 		{
+			MethodName: "ResolveSubjects",
+			Handler:    _Messages_ResolveSubjects_Handler,
+		},
+		{
 			MethodName: "GetKeys",
 			Handler:    _Messages_GetKeys_Handler,
 		},
@@ -531,6 +573,7 @@ const (
 	Admin_SuspendCluster_FullMethodName     = "/perdure.v1.Admin/SuspendCluster"
 	Admin_ResumeCluster_FullMethodName      = "/perdure.v1.Admin/ResumeCluster"
 	Admin_SetReadOnly_FullMethodName        = "/perdure.v1.Admin/SetReadOnly"
+	Admin_PauseLink_FullMethodName          = "/perdure.v1.Admin/PauseLink"
 	Admin_LeadCluster_FullMethodName        = "/perdure.v1.Admin/LeadCluster"
 	Admin_DeadLetters_FullMethodName        = "/perdure.v1.Admin/DeadLetters"
 	Admin_RedriveDeadLetters_FullMethodName = "/perdure.v1.Admin/RedriveDeadLetters"
@@ -604,6 +647,9 @@ type AdminClient interface {
 	// switch of a window there. It answers when the clusters have applied that, and may be
 	// repeated.
 	SetReadOnly(ctx context.Context, in *SetReadOnlyRequest, opts ...grpc.CallOption) (*SetReadOnlyResponse, error)
+	// PauseLink stops or continues all pairs of a link. The sources keep their messages meanwhile. It may be
+	// repeated.
+	PauseLink(ctx context.Context, in *PauseLinkRequest, opts ...grpc.CallOption) (*PauseLinkResponse, error)
 	// LeadCluster moves the leadership of a cluster to one of its services. It needs the
 	// cluster's leader, and may be repeated.
 	LeadCluster(ctx context.Context, in *LeadClusterRequest, opts ...grpc.CallOption) (*LeadClusterResponse, error)
@@ -826,6 +872,16 @@ func (c *adminClient) SetReadOnly(ctx context.Context, in *SetReadOnlyRequest, o
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(SetReadOnlyResponse)
 	err := c.cc.Invoke(ctx, Admin_SetReadOnly_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminClient) PauseLink(ctx context.Context, in *PauseLinkRequest, opts ...grpc.CallOption) (*PauseLinkResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PauseLinkResponse)
+	err := c.cc.Invoke(ctx, Admin_PauseLink_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -1257,6 +1313,9 @@ type AdminServer interface {
 	// switch of a window there. It answers when the clusters have applied that, and may be
 	// repeated.
 	SetReadOnly(context.Context, *SetReadOnlyRequest) (*SetReadOnlyResponse, error)
+	// PauseLink stops or continues all pairs of a link. The sources keep their messages meanwhile. It may be
+	// repeated.
+	PauseLink(context.Context, *PauseLinkRequest) (*PauseLinkResponse, error)
 	// LeadCluster moves the leadership of a cluster to one of its services. It needs the
 	// cluster's leader, and may be repeated.
 	LeadCluster(context.Context, *LeadClusterRequest) (*LeadClusterResponse, error)
@@ -1400,6 +1459,9 @@ func (UnimplementedAdminServer) ResumeCluster(context.Context, *ResumeClusterReq
 }
 func (UnimplementedAdminServer) SetReadOnly(context.Context, *SetReadOnlyRequest) (*SetReadOnlyResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method SetReadOnly not implemented")
+}
+func (UnimplementedAdminServer) PauseLink(context.Context, *PauseLinkRequest) (*PauseLinkResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PauseLink not implemented")
 }
 func (UnimplementedAdminServer) LeadCluster(context.Context, *LeadClusterRequest) (*LeadClusterResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method LeadCluster not implemented")
@@ -1745,6 +1807,24 @@ func _Admin_SetReadOnly_Handler(srv interface{}, ctx context.Context, dec func(i
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(AdminServer).SetReadOnly(ctx, req.(*SetReadOnlyRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Admin_PauseLink_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PauseLinkRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).PauseLink(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_PauseLink_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).PauseLink(ctx, req.(*PauseLinkRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -2444,6 +2524,10 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "SetReadOnly",
 			Handler:    _Admin_SetReadOnly_Handler,
+		},
+		{
+			MethodName: "PauseLink",
+			Handler:    _Admin_PauseLink_Handler,
 		},
 		{
 			MethodName: "LeadCluster",

@@ -51,6 +51,8 @@ type CatalogCommand struct {
 	//	*CatalogCommand_Raise
 	//	*CatalogCommand_RemoveServer
 	//	*CatalogCommand_ReserveEpochs
+	//	*CatalogCommand_PauseLink
+	//	*CatalogCommand_EndMove
 	Command       isCatalogCommand_Command `protobuf_oneof:"command"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -282,6 +284,24 @@ func (x *CatalogCommand) GetReserveEpochs() *CatalogReserveEpochs {
 	return nil
 }
 
+func (x *CatalogCommand) GetPauseLink() *CatalogPauseLink {
+	if x != nil {
+		if x, ok := x.Command.(*CatalogCommand_PauseLink); ok {
+			return x.PauseLink
+		}
+	}
+	return nil
+}
+
+func (x *CatalogCommand) GetEndMove() *CatalogEndMove {
+	if x != nil {
+		if x, ok := x.Command.(*CatalogCommand_EndMove); ok {
+			return x.EndMove
+		}
+	}
+	return nil
+}
+
 type isCatalogCommand_Command interface {
 	isCatalogCommand_Command()
 }
@@ -370,6 +390,14 @@ type CatalogCommand_ReserveEpochs struct {
 	ReserveEpochs *CatalogReserveEpochs `protobuf:"bytes,30,opt,name=reserve_epochs,json=reserveEpochs,proto3,oneof"` // from level 1 on
 }
 
+type CatalogCommand_PauseLink struct {
+	PauseLink *CatalogPauseLink `protobuf:"bytes,31,opt,name=pause_link,json=pauseLink,proto3,oneof"` // as above
+}
+
+type CatalogCommand_EndMove struct {
+	EndMove *CatalogEndMove `protobuf:"bytes,40,opt,name=end_move,json=endMove,proto3,oneof"` // as above
+}
+
 func (*CatalogCommand_Found) isCatalogCommand_Command() {}
 
 func (*CatalogCommand_Apply) isCatalogCommand_Command() {}
@@ -411,6 +439,10 @@ func (*CatalogCommand_Raise) isCatalogCommand_Command() {}
 func (*CatalogCommand_RemoveServer) isCatalogCommand_Command() {}
 
 func (*CatalogCommand_ReserveEpochs) isCatalogCommand_Command() {}
+
+func (*CatalogCommand_PauseLink) isCatalogCommand_Command() {}
+
+func (*CatalogCommand_EndMove) isCatalogCommand_Command() {}
 
 // CatalogRaise raises the level of the catalog. A version that does not know the level stops.
 type CatalogRaise struct {
@@ -625,6 +657,7 @@ type CatalogApply struct {
 	ExpectedRevision uint64                 `protobuf:"varint,3,opt,name=expected_revision,json=expectedRevision,proto3" json:"expected_revision,omitempty"` // with check set
 	Check            bool                   `protobuf:"varint,4,opt,name=check,proto3" json:"check,omitempty"`                                               // refuse unless expected_revision is the newest
 	Definition       *CatalogDefinition     `protobuf:"bytes,5,opt,name=definition,proto3" json:"definition,omitempty"`                                      // what the document means, complete
+	Moves            bool                   `protobuf:"varint,6,opt,name=moves,proto3" json:"moves,omitempty"`                                               // from level 1 on: a store that the definition puts into another cluster moves there; otherwise it is deleted
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -694,6 +727,13 @@ func (x *CatalogApply) GetDefinition() *CatalogDefinition {
 	return nil
 }
 
+func (x *CatalogApply) GetMoves() bool {
+	if x != nil {
+		return x.Moves
+	}
+	return false
+}
+
 // CatalogDefinition is a whole definition with its defaults written out.
 type CatalogDefinition struct {
 	state         protoimpl.MessageState    `protogen:"open.v1"`
@@ -702,6 +742,7 @@ type CatalogDefinition struct {
 	Endpoints     []*CatalogDefinedEndpoint `protobuf:"bytes,3,rep,name=endpoints,proto3" json:"endpoints,omitempty"`
 	Security      *CatalogSecurity          `protobuf:"bytes,4,opt,name=security,proto3" json:"security,omitempty"`                    // only in CatalogCommand.extended
 	ReadWrite     []*CatalogWindow          `protobuf:"bytes,8,rep,name=read_write,json=readWrite,proto3" json:"read_write,omitempty"` // as above, also in clusters and stores
+	Links         []*CatalogDefinedLink     `protobuf:"bytes,9,rep,name=links,proto3" json:"links,omitempty"`                          // from level 1 on
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -771,6 +812,248 @@ func (x *CatalogDefinition) GetReadWrite() []*CatalogWindow {
 	return nil
 }
 
+func (x *CatalogDefinition) GetLinks() []*CatalogDefinedLink {
+	if x != nil {
+		return x.Links
+	}
+	return nil
+}
+
+type CatalogDefinedLink struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	From          []string               `protobuf:"bytes,2,rep,name=from,proto3" json:"from,omitempty"` // stores
+	To            []string               `protobuf:"bytes,3,rep,name=to,proto3" json:"to,omitempty"`
+	Matcher       string                 `protobuf:"bytes,4,opt,name=matcher,proto3" json:"matcher,omitempty"` // canonical; "": every message
+	Relay         bool                   `protobuf:"varint,5,opt,name=relay,proto3" json:"relay,omitempty"`
+	Limits        *CatalogRules          `protobuf:"bytes,6,opt,name=limits,proto3" json:"limits,omitempty"` // only message_ttl, message_limit, byte_limit and discard_newest
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CatalogDefinedLink) Reset() {
+	*x = CatalogDefinedLink{}
+	mi := &file_api_state_v1_catalog_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CatalogDefinedLink) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CatalogDefinedLink) ProtoMessage() {}
+
+func (x *CatalogDefinedLink) ProtoReflect() protoreflect.Message {
+	mi := &file_api_state_v1_catalog_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CatalogDefinedLink.ProtoReflect.Descriptor instead.
+func (*CatalogDefinedLink) Descriptor() ([]byte, []int) {
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *CatalogDefinedLink) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *CatalogDefinedLink) GetFrom() []string {
+	if x != nil {
+		return x.From
+	}
+	return nil
+}
+
+func (x *CatalogDefinedLink) GetTo() []string {
+	if x != nil {
+		return x.To
+	}
+	return nil
+}
+
+func (x *CatalogDefinedLink) GetMatcher() string {
+	if x != nil {
+		return x.Matcher
+	}
+	return ""
+}
+
+func (x *CatalogDefinedLink) GetRelay() bool {
+	if x != nil {
+		return x.Relay
+	}
+	return false
+}
+
+func (x *CatalogDefinedLink) GetLimits() *CatalogRules {
+	if x != nil {
+		return x.Limits
+	}
+	return nil
+}
+
+// CatalogPauseLink pauses or resumes a link.
+type CatalogPauseLink struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Paused        bool                   `protobuf:"varint,2,opt,name=paused,proto3" json:"paused,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CatalogPauseLink) Reset() {
+	*x = CatalogPauseLink{}
+	mi := &file_api_state_v1_catalog_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CatalogPauseLink) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CatalogPauseLink) ProtoMessage() {}
+
+func (x *CatalogPauseLink) ProtoReflect() protoreflect.Message {
+	mi := &file_api_state_v1_catalog_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CatalogPauseLink.ProtoReflect.Descriptor instead.
+func (*CatalogPauseLink) Descriptor() ([]byte, []int) {
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *CatalogPauseLink) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *CatalogPauseLink) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
+}
+
+// CatalogLinks is the page of what the definition does not say about its links.
+type CatalogLinks struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Paused        []*CatalogPaused       `protobuf:"bytes,1,rep,name=paused,proto3" json:"paused,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CatalogLinks) Reset() {
+	*x = CatalogLinks{}
+	mi := &file_api_state_v1_catalog_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CatalogLinks) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CatalogLinks) ProtoMessage() {}
+
+func (x *CatalogLinks) ProtoReflect() protoreflect.Message {
+	mi := &file_api_state_v1_catalog_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CatalogLinks.ProtoReflect.Descriptor instead.
+func (*CatalogLinks) Descriptor() ([]byte, []int) {
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *CatalogLinks) GetPaused() []*CatalogPaused {
+	if x != nil {
+		return x.Paused
+	}
+	return nil
+}
+
+// CatalogPaused is a link that an operator has paused.
+type CatalogPaused struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Since         int64                  `protobuf:"varint,2,opt,name=since,proto3" json:"since,omitempty"` // cluster time, ns since 1970
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CatalogPaused) Reset() {
+	*x = CatalogPaused{}
+	mi := &file_api_state_v1_catalog_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CatalogPaused) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CatalogPaused) ProtoMessage() {}
+
+func (x *CatalogPaused) ProtoReflect() protoreflect.Message {
+	mi := &file_api_state_v1_catalog_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CatalogPaused.ProtoReflect.Descriptor instead.
+func (*CatalogPaused) Descriptor() ([]byte, []int) {
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *CatalogPaused) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *CatalogPaused) GetSince() int64 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
 // CatalogSecurity says who may do what.
 type CatalogSecurity struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -783,7 +1066,7 @@ type CatalogSecurity struct {
 
 func (x *CatalogSecurity) Reset() {
 	*x = CatalogSecurity{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[7]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -795,7 +1078,7 @@ func (x *CatalogSecurity) String() string {
 func (*CatalogSecurity) ProtoMessage() {}
 
 func (x *CatalogSecurity) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[7]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -808,7 +1091,7 @@ func (x *CatalogSecurity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogSecurity.ProtoReflect.Descriptor instead.
 func (*CatalogSecurity) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{7}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *CatalogSecurity) GetRoles() []*CatalogRole {
@@ -844,7 +1127,7 @@ type CatalogRole struct {
 
 func (x *CatalogRole) Reset() {
 	*x = CatalogRole{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[8]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -856,7 +1139,7 @@ func (x *CatalogRole) String() string {
 func (*CatalogRole) ProtoMessage() {}
 
 func (x *CatalogRole) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[8]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -869,7 +1152,7 @@ func (x *CatalogRole) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogRole.ProtoReflect.Descriptor instead.
 func (*CatalogRole) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{8}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *CatalogRole) GetName() string {
@@ -905,7 +1188,7 @@ type CatalogGrant struct {
 
 func (x *CatalogGrant) Reset() {
 	*x = CatalogGrant{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[9]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -917,7 +1200,7 @@ func (x *CatalogGrant) String() string {
 func (*CatalogGrant) ProtoMessage() {}
 
 func (x *CatalogGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[9]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -930,7 +1213,7 @@ func (x *CatalogGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogGrant.ProtoReflect.Descriptor instead.
 func (*CatalogGrant) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{9}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *CatalogGrant) GetMay() []uint32 {
@@ -975,7 +1258,7 @@ type CatalogIssuer struct {
 
 func (x *CatalogIssuer) Reset() {
 	*x = CatalogIssuer{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[10]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -987,7 +1270,7 @@ func (x *CatalogIssuer) String() string {
 func (*CatalogIssuer) ProtoMessage() {}
 
 func (x *CatalogIssuer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[10]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1000,7 +1283,7 @@ func (x *CatalogIssuer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogIssuer.ProtoReflect.Descriptor instead.
 func (*CatalogIssuer) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{10}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *CatalogIssuer) GetUrl() string {
@@ -1056,7 +1339,7 @@ type CatalogUser struct {
 
 func (x *CatalogUser) Reset() {
 	*x = CatalogUser{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[11]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1068,7 +1351,7 @@ func (x *CatalogUser) String() string {
 func (*CatalogUser) ProtoMessage() {}
 
 func (x *CatalogUser) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[11]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1081,7 +1364,7 @@ func (x *CatalogUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogUser.ProtoReflect.Descriptor instead.
 func (*CatalogUser) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{11}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *CatalogUser) GetName() string {
@@ -1107,7 +1390,7 @@ type CatalogRemoveUser struct {
 
 func (x *CatalogRemoveUser) Reset() {
 	*x = CatalogRemoveUser{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[12]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1119,7 +1402,7 @@ func (x *CatalogRemoveUser) String() string {
 func (*CatalogRemoveUser) ProtoMessage() {}
 
 func (x *CatalogRemoveUser) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[12]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1132,7 +1415,7 @@ func (x *CatalogRemoveUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogRemoveUser.ProtoReflect.Descriptor instead.
 func (*CatalogRemoveUser) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{12}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *CatalogRemoveUser) GetName() string {
@@ -1155,7 +1438,7 @@ type CatalogSetAccess struct {
 
 func (x *CatalogSetAccess) Reset() {
 	*x = CatalogSetAccess{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[13]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1167,7 +1450,7 @@ func (x *CatalogSetAccess) String() string {
 func (*CatalogSetAccess) ProtoMessage() {}
 
 func (x *CatalogSetAccess) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[13]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1180,7 +1463,7 @@ func (x *CatalogSetAccess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogSetAccess.ProtoReflect.Descriptor instead.
 func (*CatalogSetAccess) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{13}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *CatalogSetAccess) GetCluster() uint64 {
@@ -1217,7 +1500,7 @@ type CatalogSwitch struct {
 
 func (x *CatalogSwitch) Reset() {
 	*x = CatalogSwitch{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[14]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1229,7 +1512,7 @@ func (x *CatalogSwitch) String() string {
 func (*CatalogSwitch) ProtoMessage() {}
 
 func (x *CatalogSwitch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[14]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1242,7 +1525,7 @@ func (x *CatalogSwitch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogSwitch.ProtoReflect.Descriptor instead.
 func (*CatalogSwitch) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{14}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CatalogSwitch) GetRevision() uint64 {
@@ -1285,7 +1568,7 @@ type CatalogReadOnly struct {
 
 func (x *CatalogReadOnly) Reset() {
 	*x = CatalogReadOnly{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[15]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1297,7 +1580,7 @@ func (x *CatalogReadOnly) String() string {
 func (*CatalogReadOnly) ProtoMessage() {}
 
 func (x *CatalogReadOnly) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[15]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1310,7 +1593,7 @@ func (x *CatalogReadOnly) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogReadOnly.ProtoReflect.Descriptor instead.
 func (*CatalogReadOnly) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{15}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *CatalogReadOnly) GetCluster() uint64 {
@@ -1353,7 +1636,7 @@ type CatalogAccess struct {
 
 func (x *CatalogAccess) Reset() {
 	*x = CatalogAccess{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[16]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1365,7 +1648,7 @@ func (x *CatalogAccess) String() string {
 func (*CatalogAccess) ProtoMessage() {}
 
 func (x *CatalogAccess) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[16]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1378,7 +1661,7 @@ func (x *CatalogAccess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogAccess.ProtoReflect.Descriptor instead.
 func (*CatalogAccess) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{16}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *CatalogAccess) GetHands() []*CatalogHand {
@@ -1413,7 +1696,7 @@ type CatalogHand struct {
 
 func (x *CatalogHand) Reset() {
 	*x = CatalogHand{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[17]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1425,7 +1708,7 @@ func (x *CatalogHand) String() string {
 func (*CatalogHand) ProtoMessage() {}
 
 func (x *CatalogHand) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[17]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1438,7 +1721,7 @@ func (x *CatalogHand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogHand.ProtoReflect.Descriptor instead.
 func (*CatalogHand) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{17}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *CatalogHand) GetSet() *CatalogSetAccess {
@@ -1467,7 +1750,7 @@ type CatalogExtended struct {
 
 func (x *CatalogExtended) Reset() {
 	*x = CatalogExtended{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[18]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1479,7 +1762,7 @@ func (x *CatalogExtended) String() string {
 func (*CatalogExtended) ProtoMessage() {}
 
 func (x *CatalogExtended) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[18]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1492,7 +1775,7 @@ func (x *CatalogExtended) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogExtended.ProtoReflect.Descriptor instead.
 func (*CatalogExtended) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{18}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CatalogExtended) GetChanges() uint64 {
@@ -1527,7 +1810,7 @@ type CatalogDefinedCluster struct {
 
 func (x *CatalogDefinedCluster) Reset() {
 	*x = CatalogDefinedCluster{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[19]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1539,7 +1822,7 @@ func (x *CatalogDefinedCluster) String() string {
 func (*CatalogDefinedCluster) ProtoMessage() {}
 
 func (x *CatalogDefinedCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[19]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1552,7 +1835,7 @@ func (x *CatalogDefinedCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogDefinedCluster.ProtoReflect.Descriptor instead.
 func (*CatalogDefinedCluster) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{19}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *CatalogDefinedCluster) GetName() string {
@@ -1638,7 +1921,7 @@ type CatalogWindow struct {
 
 func (x *CatalogWindow) Reset() {
 	*x = CatalogWindow{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[20]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1650,7 +1933,7 @@ func (x *CatalogWindow) String() string {
 func (*CatalogWindow) ProtoMessage() {}
 
 func (x *CatalogWindow) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[20]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1663,7 +1946,7 @@ func (x *CatalogWindow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogWindow.ProtoReflect.Descriptor instead.
 func (*CatalogWindow) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{20}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CatalogWindow) GetDays() uint32 {
@@ -1700,15 +1983,17 @@ type CatalogDefinedService struct {
 	Server        string                 `protobuf:"bytes,2,opt,name=server,proto3" json:"server,omitempty"`
 	Weight        uint32                 `protobuf:"varint,3,opt,name=weight,proto3" json:"weight,omitempty"`
 	Description   string                 `protobuf:"bytes,4,opt,name=description,proto3" json:"description,omitempty"`
-	Prefer        bool                   `protobuf:"varint,5,opt,name=prefer,proto3" json:"prefer,omitempty"` // versions without it stop at a definition that has it
-	Reader        bool                   `protobuf:"varint,6,opt,name=reader,proto3" json:"reader,omitempty"` // the same
+	Prefer        bool                   `protobuf:"varint,5,opt,name=prefer,proto3" json:"prefer,omitempty"`               // versions without it stop at a definition that has it
+	Reader        bool                   `protobuf:"varint,6,opt,name=reader,proto3" json:"reader,omitempty"`               // the same
+	NoLead        bool                   `protobuf:"varint,7,opt,name=no_lead,json=noLead,proto3" json:"no_lead,omitempty"` // weight: 0; from level 1 on
+	Durability    uint32                 `protobuf:"varint,8,opt,name=durability,proto3" json:"durability,omitempty"`       // of a reader; 0: that of the cluster. From level 1 on
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CatalogDefinedService) Reset() {
 	*x = CatalogDefinedService{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[21]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1720,7 +2005,7 @@ func (x *CatalogDefinedService) String() string {
 func (*CatalogDefinedService) ProtoMessage() {}
 
 func (x *CatalogDefinedService) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[21]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1733,7 +2018,7 @@ func (x *CatalogDefinedService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogDefinedService.ProtoReflect.Descriptor instead.
 func (*CatalogDefinedService) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{21}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CatalogDefinedService) GetName() string {
@@ -1778,6 +2063,20 @@ func (x *CatalogDefinedService) GetReader() bool {
 	return false
 }
 
+func (x *CatalogDefinedService) GetNoLead() bool {
+	if x != nil {
+		return x.NoLead
+	}
+	return false
+}
+
+func (x *CatalogDefinedService) GetDurability() uint32 {
+	if x != nil {
+		return x.Durability
+	}
+	return 0
+}
+
 type CatalogDefinedStore struct {
 	state               protoimpl.MessageState   `protogen:"open.v1"`
 	Name                string                   `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -1796,7 +2095,7 @@ type CatalogDefinedStore struct {
 
 func (x *CatalogDefinedStore) Reset() {
 	*x = CatalogDefinedStore{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[22]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1808,7 +2107,7 @@ func (x *CatalogDefinedStore) String() string {
 func (*CatalogDefinedStore) ProtoMessage() {}
 
 func (x *CatalogDefinedStore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[22]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1821,7 +2120,7 @@ func (x *CatalogDefinedStore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogDefinedStore.ProtoReflect.Descriptor instead.
 func (*CatalogDefinedStore) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{22}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *CatalogDefinedStore) GetName() string {
@@ -1907,7 +2206,7 @@ type CatalogDefinedDurable struct {
 
 func (x *CatalogDefinedDurable) Reset() {
 	*x = CatalogDefinedDurable{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[23]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1919,7 +2218,7 @@ func (x *CatalogDefinedDurable) String() string {
 func (*CatalogDefinedDurable) ProtoMessage() {}
 
 func (x *CatalogDefinedDurable) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[23]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1932,7 +2231,7 @@ func (x *CatalogDefinedDurable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogDefinedDurable.ProtoReflect.Descriptor instead.
 func (*CatalogDefinedDurable) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{23}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *CatalogDefinedDurable) GetName() string {
@@ -1994,7 +2293,7 @@ type CatalogRules struct {
 
 func (x *CatalogRules) Reset() {
 	*x = CatalogRules{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[24]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2006,7 +2305,7 @@ func (x *CatalogRules) String() string {
 func (*CatalogRules) ProtoMessage() {}
 
 func (x *CatalogRules) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[24]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2019,7 +2318,7 @@ func (x *CatalogRules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogRules.ProtoReflect.Descriptor instead.
 func (*CatalogRules) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{24}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *CatalogRules) GetMessageTtl() int64 {
@@ -2132,7 +2431,7 @@ type CatalogRetention struct {
 
 func (x *CatalogRetention) Reset() {
 	*x = CatalogRetention{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[25]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2144,7 +2443,7 @@ func (x *CatalogRetention) String() string {
 func (*CatalogRetention) ProtoMessage() {}
 
 func (x *CatalogRetention) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[25]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2157,7 +2456,7 @@ func (x *CatalogRetention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogRetention.ProtoReflect.Descriptor instead.
 func (*CatalogRetention) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{25}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *CatalogRetention) GetTime() int64 {
@@ -2190,13 +2489,14 @@ type CatalogDefinedEndpoint struct {
 	Subscribers    []*CatalogDefinedSubscriber `protobuf:"bytes,5,rep,name=subscribers,proto3" json:"subscribers,omitempty"` // ascending names
 	Confined       bool                        `protobuf:"varint,6,opt,name=confined,proto3" json:"confined,omitempty"`      // it has the key durables; only in CatalogCommand.extended
 	Durables       []string                    `protobuf:"bytes,7,rep,name=durables,proto3" json:"durables,omitempty"`       // with confined: names and patterns
+	Subjects       []string                    `protobuf:"bytes,8,rep,name=subjects,proto3" json:"subjects,omitempty"`       // patterns; from level 1 on
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *CatalogDefinedEndpoint) Reset() {
 	*x = CatalogDefinedEndpoint{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[26]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2208,7 +2508,7 @@ func (x *CatalogDefinedEndpoint) String() string {
 func (*CatalogDefinedEndpoint) ProtoMessage() {}
 
 func (x *CatalogDefinedEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[26]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2221,7 +2521,7 @@ func (x *CatalogDefinedEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogDefinedEndpoint.ProtoReflect.Descriptor instead.
 func (*CatalogDefinedEndpoint) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{26}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CatalogDefinedEndpoint) GetName() string {
@@ -2273,6 +2573,13 @@ func (x *CatalogDefinedEndpoint) GetDurables() []string {
 	return nil
 }
 
+func (x *CatalogDefinedEndpoint) GetSubjects() []string {
+	if x != nil {
+		return x.Subjects
+	}
+	return nil
+}
+
 type CatalogDefinedSubscriber struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -2283,7 +2590,7 @@ type CatalogDefinedSubscriber struct {
 
 func (x *CatalogDefinedSubscriber) Reset() {
 	*x = CatalogDefinedSubscriber{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[27]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2295,7 +2602,7 @@ func (x *CatalogDefinedSubscriber) String() string {
 func (*CatalogDefinedSubscriber) ProtoMessage() {}
 
 func (x *CatalogDefinedSubscriber) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[27]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2308,7 +2615,7 @@ func (x *CatalogDefinedSubscriber) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogDefinedSubscriber.ProtoReflect.Descriptor instead.
 func (*CatalogDefinedSubscriber) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{27}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *CatalogDefinedSubscriber) GetName() string {
@@ -2335,7 +2642,7 @@ type CatalogRegister struct {
 
 func (x *CatalogRegister) Reset() {
 	*x = CatalogRegister{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[28]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2347,7 +2654,7 @@ func (x *CatalogRegister) String() string {
 func (*CatalogRegister) ProtoMessage() {}
 
 func (x *CatalogRegister) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[28]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2360,7 +2667,7 @@ func (x *CatalogRegister) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogRegister.ProtoReflect.Descriptor instead.
 func (*CatalogRegister) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{28}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *CatalogRegister) GetServer() *CatalogServer {
@@ -2385,7 +2692,7 @@ type CatalogServer struct {
 
 func (x *CatalogServer) Reset() {
 	*x = CatalogServer{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[29]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2397,7 +2704,7 @@ func (x *CatalogServer) String() string {
 func (*CatalogServer) ProtoMessage() {}
 
 func (x *CatalogServer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[29]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2410,7 +2717,7 @@ func (x *CatalogServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogServer.ProtoReflect.Descriptor instead.
 func (*CatalogServer) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{29}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *CatalogServer) GetId() uint64 {
@@ -2475,7 +2782,7 @@ type CatalogClaim struct {
 
 func (x *CatalogClaim) Reset() {
 	*x = CatalogClaim{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[30]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2487,7 +2794,7 @@ func (x *CatalogClaim) String() string {
 func (*CatalogClaim) ProtoMessage() {}
 
 func (x *CatalogClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[30]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2500,7 +2807,7 @@ func (x *CatalogClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogClaim.ProtoReflect.Descriptor instead.
 func (*CatalogClaim) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{30}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *CatalogClaim) GetCluster() uint64 {
@@ -2547,7 +2854,7 @@ type CatalogFormAgain struct {
 
 func (x *CatalogFormAgain) Reset() {
 	*x = CatalogFormAgain{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[31]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2559,7 +2866,7 @@ func (x *CatalogFormAgain) String() string {
 func (*CatalogFormAgain) ProtoMessage() {}
 
 func (x *CatalogFormAgain) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[31]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2572,7 +2879,7 @@ func (x *CatalogFormAgain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogFormAgain.ProtoReflect.Descriptor instead.
 func (*CatalogFormAgain) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{31}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *CatalogFormAgain) GetCluster() uint64 {
@@ -2629,7 +2936,7 @@ type CatalogReserveEpochs struct {
 
 func (x *CatalogReserveEpochs) Reset() {
 	*x = CatalogReserveEpochs{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[32]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2641,7 +2948,7 @@ func (x *CatalogReserveEpochs) String() string {
 func (*CatalogReserveEpochs) ProtoMessage() {}
 
 func (x *CatalogReserveEpochs) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[32]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2654,7 +2961,7 @@ func (x *CatalogReserveEpochs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogReserveEpochs.ProtoReflect.Descriptor instead.
 func (*CatalogReserveEpochs) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{32}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *CatalogReserveEpochs) GetCluster() uint64 {
@@ -2689,7 +2996,7 @@ type CatalogBegun struct {
 
 func (x *CatalogBegun) Reset() {
 	*x = CatalogBegun{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[33]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2701,7 +3008,7 @@ func (x *CatalogBegun) String() string {
 func (*CatalogBegun) ProtoMessage() {}
 
 func (x *CatalogBegun) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[33]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2714,7 +3021,7 @@ func (x *CatalogBegun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogBegun.ProtoReflect.Descriptor instead.
 func (*CatalogBegun) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{33}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *CatalogBegun) GetCluster() uint64 {
@@ -2731,6 +3038,51 @@ func (x *CatalogBegun) GetEpoch() uint32 {
 	return 0
 }
 
+// CatalogEndMove says that the cluster which a store has left has deleted its copy.
+type CatalogEndMove struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Store         uint64                 `protobuf:"varint,1,opt,name=store,proto3" json:"store,omitempty"` // its id in the new cluster
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CatalogEndMove) Reset() {
+	*x = CatalogEndMove{}
+	mi := &file_api_state_v1_catalog_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CatalogEndMove) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CatalogEndMove) ProtoMessage() {}
+
+func (x *CatalogEndMove) ProtoReflect() protoreflect.Message {
+	mi := &file_api_state_v1_catalog_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CatalogEndMove.ProtoReflect.Descriptor instead.
+func (*CatalogEndMove) Descriptor() ([]byte, []int) {
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *CatalogEndMove) GetStore() uint64 {
+	if x != nil {
+		return x.Store
+	}
+	return 0
+}
+
 // CatalogSkip raises the revision and all counters of ids. The state may lack revisions and ids
 // that some server has seen.
 type CatalogSkip struct {
@@ -2741,7 +3093,7 @@ type CatalogSkip struct {
 
 func (x *CatalogSkip) Reset() {
 	*x = CatalogSkip{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[34]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2753,7 +3105,7 @@ func (x *CatalogSkip) String() string {
 func (*CatalogSkip) ProtoMessage() {}
 
 func (x *CatalogSkip) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[34]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2766,7 +3118,7 @@ func (x *CatalogSkip) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogSkip.ProtoReflect.Descriptor instead.
 func (*CatalogSkip) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{34}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{39}
 }
 
 // CatalogResized says that the group of a cluster has the services of a revision.
@@ -2780,7 +3132,7 @@ type CatalogResized struct {
 
 func (x *CatalogResized) Reset() {
 	*x = CatalogResized{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[35]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2792,7 +3144,7 @@ func (x *CatalogResized) String() string {
 func (*CatalogResized) ProtoMessage() {}
 
 func (x *CatalogResized) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[35]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2805,7 +3157,7 @@ func (x *CatalogResized) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogResized.ProtoReflect.Descriptor instead.
 func (*CatalogResized) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{35}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *CatalogResized) GetCluster() uint64 {
@@ -2833,7 +3185,7 @@ type CatalogChangeCore struct {
 
 func (x *CatalogChangeCore) Reset() {
 	*x = CatalogChangeCore{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[36]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2845,7 +3197,7 @@ func (x *CatalogChangeCore) String() string {
 func (*CatalogChangeCore) ProtoMessage() {}
 
 func (x *CatalogChangeCore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[36]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2858,7 +3210,7 @@ func (x *CatalogChangeCore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogChangeCore.ProtoReflect.Descriptor instead.
 func (*CatalogChangeCore) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{36}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *CatalogChangeCore) GetRevision() uint64 {
@@ -2885,7 +3237,7 @@ type CatalogCoreChanged struct {
 
 func (x *CatalogCoreChanged) Reset() {
 	*x = CatalogCoreChanged{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[37]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2897,7 +3249,7 @@ func (x *CatalogCoreChanged) String() string {
 func (*CatalogCoreChanged) ProtoMessage() {}
 
 func (x *CatalogCoreChanged) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[37]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2910,7 +3262,7 @@ func (x *CatalogCoreChanged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogCoreChanged.ProtoReflect.Descriptor instead.
 func (*CatalogCoreChanged) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{37}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *CatalogCoreChanged) GetRevision() uint64 {
@@ -2932,7 +3284,7 @@ type CatalogLock struct {
 
 func (x *CatalogLock) Reset() {
 	*x = CatalogLock{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[38]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2944,7 +3296,7 @@ func (x *CatalogLock) String() string {
 func (*CatalogLock) ProtoMessage() {}
 
 func (x *CatalogLock) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[38]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2957,7 +3309,7 @@ func (x *CatalogLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogLock.ProtoReflect.Descriptor instead.
 func (*CatalogLock) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{38}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *CatalogLock) GetOwner() string {
@@ -2993,7 +3345,7 @@ type CatalogGuarded struct {
 
 func (x *CatalogGuarded) Reset() {
 	*x = CatalogGuarded{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[39]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3005,7 +3357,7 @@ func (x *CatalogGuarded) String() string {
 func (*CatalogGuarded) ProtoMessage() {}
 
 func (x *CatalogGuarded) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[39]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3018,7 +3370,7 @@ func (x *CatalogGuarded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogGuarded.ProtoReflect.Descriptor instead.
 func (*CatalogGuarded) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{39}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *CatalogGuarded) GetCommand() *CatalogCommand {
@@ -3054,7 +3406,7 @@ type CatalogLocked struct {
 
 func (x *CatalogLocked) Reset() {
 	*x = CatalogLocked{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[40]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3066,7 +3418,7 @@ func (x *CatalogLocked) String() string {
 func (*CatalogLocked) ProtoMessage() {}
 
 func (x *CatalogLocked) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[40]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3079,7 +3431,7 @@ func (x *CatalogLocked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogLocked.ProtoReflect.Descriptor instead.
 func (*CatalogLocked) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{40}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *CatalogLocked) GetOwner() string {
@@ -3128,7 +3480,7 @@ type CatalogMeta struct {
 
 func (x *CatalogMeta) Reset() {
 	*x = CatalogMeta{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[41]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3140,7 +3492,7 @@ func (x *CatalogMeta) String() string {
 func (*CatalogMeta) ProtoMessage() {}
 
 func (x *CatalogMeta) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[41]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3153,7 +3505,7 @@ func (x *CatalogMeta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogMeta.ProtoReflect.Descriptor instead.
 func (*CatalogMeta) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{41}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *CatalogMeta) GetRealmId() []byte {
@@ -3283,7 +3635,7 @@ type CatalogRevision struct {
 
 func (x *CatalogRevision) Reset() {
 	*x = CatalogRevision{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[42]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3295,7 +3647,7 @@ func (x *CatalogRevision) String() string {
 func (*CatalogRevision) ProtoMessage() {}
 
 func (x *CatalogRevision) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[42]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3308,7 +3660,7 @@ func (x *CatalogRevision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogRevision.ProtoReflect.Descriptor instead.
 func (*CatalogRevision) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{42}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *CatalogRevision) GetNumber() uint64 {
@@ -3376,7 +3728,7 @@ type CatalogCluster struct {
 
 func (x *CatalogCluster) Reset() {
 	*x = CatalogCluster{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[43]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3388,7 +3740,7 @@ func (x *CatalogCluster) String() string {
 func (*CatalogCluster) ProtoMessage() {}
 
 func (x *CatalogCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[43]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3401,7 +3753,7 @@ func (x *CatalogCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogCluster.ProtoReflect.Descriptor instead.
 func (*CatalogCluster) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{43}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *CatalogCluster) GetId() uint64 {
@@ -3502,13 +3854,14 @@ type CatalogLeaving struct {
 	Id            uint64                 `protobuf:"varint,2,opt,name=id,proto3" json:"id,omitempty"`
 	Server        string                 `protobuf:"bytes,3,opt,name=server,proto3" json:"server,omitempty"`
 	Durability    uint32                 `protobuf:"varint,4,opt,name=durability,proto3" json:"durability,omitempty"` // 0: that of the cluster
+	Reader        bool                   `protobuf:"varint,5,opt,name=reader,proto3" json:"reader,omitempty"`         // it is a read replica with a durability of its own
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CatalogLeaving) Reset() {
 	*x = CatalogLeaving{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[44]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3520,7 +3873,7 @@ func (x *CatalogLeaving) String() string {
 func (*CatalogLeaving) ProtoMessage() {}
 
 func (x *CatalogLeaving) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[44]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3533,7 +3886,7 @@ func (x *CatalogLeaving) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogLeaving.ProtoReflect.Descriptor instead.
 func (*CatalogLeaving) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{44}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *CatalogLeaving) GetService() string {
@@ -3564,6 +3917,13 @@ func (x *CatalogLeaving) GetDurability() uint32 {
 	return 0
 }
 
+func (x *CatalogLeaving) GetReader() bool {
+	if x != nil {
+		return x.Reader
+	}
+	return false
+}
+
 type CatalogReplica struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Service       string                 `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
@@ -3574,7 +3934,7 @@ type CatalogReplica struct {
 
 func (x *CatalogReplica) Reset() {
 	*x = CatalogReplica{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[45]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3586,7 +3946,7 @@ func (x *CatalogReplica) String() string {
 func (*CatalogReplica) ProtoMessage() {}
 
 func (x *CatalogReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[45]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3599,7 +3959,7 @@ func (x *CatalogReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogReplica.ProtoReflect.Descriptor instead.
 func (*CatalogReplica) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{45}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *CatalogReplica) GetService() string {
@@ -3622,16 +3982,17 @@ type CatalogStore struct {
 	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	Created       uint64                 `protobuf:"varint,3,opt,name=created,proto3" json:"created,omitempty"`
 	Durables      []*CatalogDurable      `protobuf:"bytes,4,rep,name=durables,proto3" json:"durables,omitempty"`
-	MovedFrom     uint64                 `protobuf:"varint,20,opt,name=moved_from,json=movedFrom,proto3" json:"moved_from,omitempty"`         // the part of the cluster that had the store before its storage class changed
+	MovedFrom     uint64                 `protobuf:"varint,20,opt,name=moved_from,json=movedFrom,proto3" json:"moved_from,omitempty"`         // the cluster or part that had the store before it moved
 	MovedId       uint64                 `protobuf:"varint,21,opt,name=moved_id,json=movedId,proto3" json:"moved_id,omitempty"`               // its id there
 	MovedEpochs   int64                  `protobuf:"zigzag64,22,opt,name=moved_epochs,json=movedEpochs,proto3" json:"moved_epochs,omitempty"` // by how much its publishers count more epochs than the cluster has had
+	MoveEnded     bool                   `protobuf:"varint,23,opt,name=move_ended,json=moveEnded,proto3" json:"move_ended,omitempty"`         // see CatalogEndMove
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CatalogStore) Reset() {
 	*x = CatalogStore{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[46]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3643,7 +4004,7 @@ func (x *CatalogStore) String() string {
 func (*CatalogStore) ProtoMessage() {}
 
 func (x *CatalogStore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[46]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3656,7 +4017,7 @@ func (x *CatalogStore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogStore.ProtoReflect.Descriptor instead.
 func (*CatalogStore) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{46}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *CatalogStore) GetId() uint64 {
@@ -3708,6 +4069,13 @@ func (x *CatalogStore) GetMovedEpochs() int64 {
 	return 0
 }
 
+func (x *CatalogStore) GetMoveEnded() bool {
+	if x != nil {
+		return x.MoveEnded
+	}
+	return false
+}
+
 type CatalogDurable struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -3719,7 +4087,7 @@ type CatalogDurable struct {
 
 func (x *CatalogDurable) Reset() {
 	*x = CatalogDurable{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[47]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3731,7 +4099,7 @@ func (x *CatalogDurable) String() string {
 func (*CatalogDurable) ProtoMessage() {}
 
 func (x *CatalogDurable) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[47]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3744,7 +4112,7 @@ func (x *CatalogDurable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogDurable.ProtoReflect.Descriptor instead.
 func (*CatalogDurable) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{47}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *CatalogDurable) GetId() uint64 {
@@ -3779,7 +4147,7 @@ type CatalogEndpoint struct {
 
 func (x *CatalogEndpoint) Reset() {
 	*x = CatalogEndpoint{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[48]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3791,7 +4159,7 @@ func (x *CatalogEndpoint) String() string {
 func (*CatalogEndpoint) ProtoMessage() {}
 
 func (x *CatalogEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[48]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3804,7 +4172,7 @@ func (x *CatalogEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogEndpoint.ProtoReflect.Descriptor instead.
 func (*CatalogEndpoint) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{48}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *CatalogEndpoint) GetId() uint64 {
@@ -3839,7 +4207,7 @@ type CatalogClaimed struct {
 
 func (x *CatalogClaimed) Reset() {
 	*x = CatalogClaimed{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[49]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3851,7 +4219,7 @@ func (x *CatalogClaimed) String() string {
 func (*CatalogClaimed) ProtoMessage() {}
 
 func (x *CatalogClaimed) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[49]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3864,7 +4232,7 @@ func (x *CatalogClaimed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogClaimed.ProtoReflect.Descriptor instead.
 func (*CatalogClaimed) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{49}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *CatalogClaimed) GetReplica() uint64 {
@@ -3902,7 +4270,7 @@ type CatalogView struct {
 
 func (x *CatalogView) Reset() {
 	*x = CatalogView{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[50]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3914,7 +4282,7 @@ func (x *CatalogView) String() string {
 func (*CatalogView) ProtoMessage() {}
 
 func (x *CatalogView) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[50]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3927,7 +4295,7 @@ func (x *CatalogView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogView.ProtoReflect.Descriptor instead.
 func (*CatalogView) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{50}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *CatalogView) GetPages() []*CatalogPage {
@@ -3961,7 +4329,7 @@ type CatalogPage struct {
 
 func (x *CatalogPage) Reset() {
 	*x = CatalogPage{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[51]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3973,7 +4341,7 @@ func (x *CatalogPage) String() string {
 func (*CatalogPage) ProtoMessage() {}
 
 func (x *CatalogPage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[51]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3986,7 +4354,7 @@ func (x *CatalogPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogPage.ProtoReflect.Descriptor instead.
 func (*CatalogPage) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{51}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *CatalogPage) GetKey() []byte {
@@ -4007,8 +4375,7 @@ var File_api_state_v1_catalog_proto protoreflect.FileDescriptor
 
 const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\n" +
-	"\x1aapi/state/v1/catalog.proto\x12\x10perdure.state.v1\"\xcd\n" +
-	"\n" +
+	"\x1aapi/state/v1/catalog.proto\x12\x10perdure.state.v1\"\xd1\v\n" +
 	"\x0eCatalogCommand\x126\n" +
 	"\x05found\x18\x01 \x01(\v2\x1e.perdure.state.v1.CatalogFoundH\x00R\x05found\x126\n" +
 	"\x05apply\x18\x02 \x01(\v2\x1e.perdure.state.v1.CatalogApplyH\x00R\x05apply\x12?\n" +
@@ -4035,7 +4402,10 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\x06switch\x18\x17 \x01(\v2\x1f.perdure.state.v1.CatalogSwitchH\x00R\x06switch\x126\n" +
 	"\x05raise\x18\x18 \x01(\v2\x1e.perdure.state.v1.CatalogRaiseH\x00R\x05raise\x12L\n" +
 	"\rremove_server\x18\x19 \x01(\v2%.perdure.state.v1.CatalogRemoveServerH\x00R\fremoveServer\x12O\n" +
-	"\x0ereserve_epochs\x18\x1e \x01(\v2&.perdure.state.v1.CatalogReserveEpochsH\x00R\rreserveEpochsB\t\n" +
+	"\x0ereserve_epochs\x18\x1e \x01(\v2&.perdure.state.v1.CatalogReserveEpochsH\x00R\rreserveEpochs\x12C\n" +
+	"\n" +
+	"pause_link\x18\x1f \x01(\v2\".perdure.state.v1.CatalogPauseLinkH\x00R\tpauseLink\x12=\n" +
+	"\bend_move\x18( \x01(\v2 .perdure.state.v1.CatalogEndMoveH\x00R\aendMoveB\t\n" +
 	"\acommand\"$\n" +
 	"\fCatalogRaise\x12\x14\n" +
 	"\x05level\x18\x01 \x01(\rR\x05level\")\n" +
@@ -4047,7 +4417,7 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\vCatalogCore\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04peer\x18\x02 \x01(\tR\x04peer\x12\x12\n" +
-	"\x04seat\x18\x03 \x01(\x04R\x04seat\"\xc6\x01\n" +
+	"\x04seat\x18\x03 \x01(\x04R\x04seat\"\xdc\x01\n" +
 	"\fCatalogApply\x12\x1a\n" +
 	"\bdocument\x18\x01 \x01(\fR\bdocument\x12\x12\n" +
 	"\x04file\x18\x02 \x01(\tR\x04file\x12+\n" +
@@ -4055,14 +4425,31 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\x05check\x18\x04 \x01(\bR\x05check\x12C\n" +
 	"\n" +
 	"definition\x18\x05 \x01(\v2#.perdure.state.v1.CatalogDefinitionR\n" +
-	"definition\"\xb3\x02\n" +
+	"definition\x12\x14\n" +
+	"\x05moves\x18\x06 \x01(\bR\x05moves\"\xef\x02\n" +
 	"\x11CatalogDefinition\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12C\n" +
 	"\bclusters\x18\x02 \x03(\v2'.perdure.state.v1.CatalogDefinedClusterR\bclusters\x12F\n" +
 	"\tendpoints\x18\x03 \x03(\v2(.perdure.state.v1.CatalogDefinedEndpointR\tendpoints\x12=\n" +
 	"\bsecurity\x18\x04 \x01(\v2!.perdure.state.v1.CatalogSecurityR\bsecurity\x12>\n" +
 	"\n" +
-	"read_write\x18\b \x03(\v2\x1f.perdure.state.v1.CatalogWindowR\treadWrite\"\xb6\x01\n" +
+	"read_write\x18\b \x03(\v2\x1f.perdure.state.v1.CatalogWindowR\treadWrite\x12:\n" +
+	"\x05links\x18\t \x03(\v2$.perdure.state.v1.CatalogDefinedLinkR\x05links\"\xb4\x01\n" +
+	"\x12CatalogDefinedLink\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04from\x18\x02 \x03(\tR\x04from\x12\x0e\n" +
+	"\x02to\x18\x03 \x03(\tR\x02to\x12\x18\n" +
+	"\amatcher\x18\x04 \x01(\tR\amatcher\x12\x14\n" +
+	"\x05relay\x18\x05 \x01(\bR\x05relay\x126\n" +
+	"\x06limits\x18\x06 \x01(\v2\x1e.perdure.state.v1.CatalogRulesR\x06limits\">\n" +
+	"\x10CatalogPauseLink\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06paused\x18\x02 \x01(\bR\x06paused\"G\n" +
+	"\fCatalogLinks\x127\n" +
+	"\x06paused\x18\x01 \x03(\v2\x1f.perdure.state.v1.CatalogPausedR\x06paused\"9\n" +
+	"\rCatalogPaused\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05since\x18\x02 \x01(\x03R\x05since\"\xb6\x01\n" +
 	"\x0fCatalogSecurity\x123\n" +
 	"\x05roles\x18\x01 \x03(\v2\x1d.perdure.state.v1.CatalogRoleR\x05roles\x123\n" +
 	"\x05users\x18\x02 \x03(\v2\x1d.perdure.state.v1.CatalogRoleR\x05users\x129\n" +
@@ -4133,14 +4520,18 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\x04days\x18\x01 \x01(\rR\x04days\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\rR\x04from\x12\x0e\n" +
 	"\x02to\x18\x03 \x01(\rR\x02to\x12\x12\n" +
-	"\x04zone\x18\x04 \x01(\tR\x04zone\"\xad\x01\n" +
+	"\x04zone\x18\x04 \x01(\tR\x04zone\"\xe6\x01\n" +
 	"\x15CatalogDefinedService\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06server\x18\x02 \x01(\tR\x06server\x12\x16\n" +
 	"\x06weight\x18\x03 \x01(\rR\x06weight\x12 \n" +
 	"\vdescription\x18\x04 \x01(\tR\vdescription\x12\x16\n" +
 	"\x06prefer\x18\x05 \x01(\bR\x06prefer\x12\x16\n" +
-	"\x06reader\x18\x06 \x01(\bR\x06reader\"\x80\x04\n" +
+	"\x06reader\x18\x06 \x01(\bR\x06reader\x12\x17\n" +
+	"\ano_lead\x18\a \x01(\bR\x06noLead\x12\x1e\n" +
+	"\n" +
+	"durability\x18\b \x01(\rR\n" +
+	"durability\"\x80\x04\n" +
 	"\x13CatalogDefinedStore\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12%\n" +
 	"\x0epublisher_mode\x18\x02 \x01(\rR\rpublisherMode\x12\x1d\n" +
@@ -4187,7 +4578,7 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\x10CatalogRetention\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\x12\x1a\n" +
-	"\bmessages\x18\x03 \x01(\x03R\bmessages\"\x8f\x02\n" +
+	"\bmessages\x18\x03 \x01(\x03R\bmessages\"\xab\x02\n" +
 	"\x16CatalogDefinedEndpoint\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05store\x18\x02 \x01(\tR\x05store\x12\x1c\n" +
@@ -4195,7 +4586,8 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\x0fdefault_durable\x18\x04 \x01(\tR\x0edefaultDurable\x12L\n" +
 	"\vsubscribers\x18\x05 \x03(\v2*.perdure.state.v1.CatalogDefinedSubscriberR\vsubscribers\x12\x1a\n" +
 	"\bconfined\x18\x06 \x01(\bR\bconfined\x12\x1a\n" +
-	"\bdurables\x18\a \x03(\tR\bdurables\"H\n" +
+	"\bdurables\x18\a \x03(\tR\bdurables\x12\x1a\n" +
+	"\bsubjects\x18\b \x03(\tR\bsubjects\"H\n" +
 	"\x18CatalogDefinedSubscriber\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\adurable\x18\x02 \x01(\tR\adurable\"J\n" +
@@ -4228,7 +4620,9 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\x04base\x18\x03 \x01(\rR\x04base\">\n" +
 	"\fCatalogBegun\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\x04R\acluster\x12\x14\n" +
-	"\x05epoch\x18\x02 \x01(\rR\x05epoch\"\r\n" +
+	"\x05epoch\x18\x02 \x01(\rR\x05epoch\"&\n" +
+	"\x0eCatalogEndMove\x12\x14\n" +
+	"\x05store\x18\x01 \x01(\x04R\x05store\"\r\n" +
 	"\vCatalogSkip\"F\n" +
 	"\x0eCatalogResized\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\x04R\acluster\x12\x1a\n" +
@@ -4296,17 +4690,18 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\aleaving\x18\v \x03(\v2 .perdure.state.v1.CatalogLeavingR\aleaving\x12\x1c\n" +
 	"\tsuspended\x18\f \x01(\bR\tsuspended\x12\x1d\n" +
 	"\n" +
-	"epoch_base\x18\x14 \x01(\rR\tepochBase\"r\n" +
+	"epoch_base\x18\x14 \x01(\rR\tepochBase\"\x8a\x01\n" +
 	"\x0eCatalogLeaving\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06server\x18\x03 \x01(\tR\x06server\x12\x1e\n" +
 	"\n" +
 	"durability\x18\x04 \x01(\rR\n" +
-	"durability\":\n" +
+	"durability\x12\x16\n" +
+	"\x06reader\x18\x05 \x01(\bR\x06reader\":\n" +
 	"\x0eCatalogReplica\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\x12\x0e\n" +
-	"\x02id\x18\x02 \x01(\x04R\x02id\"\xe7\x01\n" +
+	"\x02id\x18\x02 \x01(\x04R\x02id\"\x86\x02\n" +
 	"\fCatalogStore\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -4315,7 +4710,9 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\n" +
 	"moved_from\x18\x14 \x01(\x04R\tmovedFrom\x12\x19\n" +
 	"\bmoved_id\x18\x15 \x01(\x04R\amovedId\x12!\n" +
-	"\fmoved_epochs\x18\x16 \x01(\x12R\vmovedEpochs\"N\n" +
+	"\fmoved_epochs\x18\x16 \x01(\x12R\vmovedEpochs\x12\x1d\n" +
+	"\n" +
+	"move_ended\x18\x17 \x01(\bR\tmoveEnded\"N\n" +
 	"\x0eCatalogDurable\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -4348,7 +4745,7 @@ func file_api_state_v1_catalog_proto_rawDescGZIP() []byte {
 	return file_api_state_v1_catalog_proto_rawDescData
 }
 
-var file_api_state_v1_catalog_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
+var file_api_state_v1_catalog_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
 var file_api_state_v1_catalog_proto_goTypes = []any{
 	(*CatalogCommand)(nil),           // 0: perdure.state.v1.CatalogCommand
 	(*CatalogRaise)(nil),             // 1: perdure.state.v1.CatalogRaise
@@ -4357,115 +4754,125 @@ var file_api_state_v1_catalog_proto_goTypes = []any{
 	(*CatalogCore)(nil),              // 4: perdure.state.v1.CatalogCore
 	(*CatalogApply)(nil),             // 5: perdure.state.v1.CatalogApply
 	(*CatalogDefinition)(nil),        // 6: perdure.state.v1.CatalogDefinition
-	(*CatalogSecurity)(nil),          // 7: perdure.state.v1.CatalogSecurity
-	(*CatalogRole)(nil),              // 8: perdure.state.v1.CatalogRole
-	(*CatalogGrant)(nil),             // 9: perdure.state.v1.CatalogGrant
-	(*CatalogIssuer)(nil),            // 10: perdure.state.v1.CatalogIssuer
-	(*CatalogUser)(nil),              // 11: perdure.state.v1.CatalogUser
-	(*CatalogRemoveUser)(nil),        // 12: perdure.state.v1.CatalogRemoveUser
-	(*CatalogSetAccess)(nil),         // 13: perdure.state.v1.CatalogSetAccess
-	(*CatalogSwitch)(nil),            // 14: perdure.state.v1.CatalogSwitch
-	(*CatalogReadOnly)(nil),          // 15: perdure.state.v1.CatalogReadOnly
-	(*CatalogAccess)(nil),            // 16: perdure.state.v1.CatalogAccess
-	(*CatalogHand)(nil),              // 17: perdure.state.v1.CatalogHand
-	(*CatalogExtended)(nil),          // 18: perdure.state.v1.CatalogExtended
-	(*CatalogDefinedCluster)(nil),    // 19: perdure.state.v1.CatalogDefinedCluster
-	(*CatalogWindow)(nil),            // 20: perdure.state.v1.CatalogWindow
-	(*CatalogDefinedService)(nil),    // 21: perdure.state.v1.CatalogDefinedService
-	(*CatalogDefinedStore)(nil),      // 22: perdure.state.v1.CatalogDefinedStore
-	(*CatalogDefinedDurable)(nil),    // 23: perdure.state.v1.CatalogDefinedDurable
-	(*CatalogRules)(nil),             // 24: perdure.state.v1.CatalogRules
-	(*CatalogRetention)(nil),         // 25: perdure.state.v1.CatalogRetention
-	(*CatalogDefinedEndpoint)(nil),   // 26: perdure.state.v1.CatalogDefinedEndpoint
-	(*CatalogDefinedSubscriber)(nil), // 27: perdure.state.v1.CatalogDefinedSubscriber
-	(*CatalogRegister)(nil),          // 28: perdure.state.v1.CatalogRegister
-	(*CatalogServer)(nil),            // 29: perdure.state.v1.CatalogServer
-	(*CatalogClaim)(nil),             // 30: perdure.state.v1.CatalogClaim
-	(*CatalogFormAgain)(nil),         // 31: perdure.state.v1.CatalogFormAgain
-	(*CatalogReserveEpochs)(nil),     // 32: perdure.state.v1.CatalogReserveEpochs
-	(*CatalogBegun)(nil),             // 33: perdure.state.v1.CatalogBegun
-	(*CatalogSkip)(nil),              // 34: perdure.state.v1.CatalogSkip
-	(*CatalogResized)(nil),           // 35: perdure.state.v1.CatalogResized
-	(*CatalogChangeCore)(nil),        // 36: perdure.state.v1.CatalogChangeCore
-	(*CatalogCoreChanged)(nil),       // 37: perdure.state.v1.CatalogCoreChanged
-	(*CatalogLock)(nil),              // 38: perdure.state.v1.CatalogLock
-	(*CatalogGuarded)(nil),           // 39: perdure.state.v1.CatalogGuarded
-	(*CatalogLocked)(nil),            // 40: perdure.state.v1.CatalogLocked
-	(*CatalogMeta)(nil),              // 41: perdure.state.v1.CatalogMeta
-	(*CatalogRevision)(nil),          // 42: perdure.state.v1.CatalogRevision
-	(*CatalogCluster)(nil),           // 43: perdure.state.v1.CatalogCluster
-	(*CatalogLeaving)(nil),           // 44: perdure.state.v1.CatalogLeaving
-	(*CatalogReplica)(nil),           // 45: perdure.state.v1.CatalogReplica
-	(*CatalogStore)(nil),             // 46: perdure.state.v1.CatalogStore
-	(*CatalogDurable)(nil),           // 47: perdure.state.v1.CatalogDurable
-	(*CatalogEndpoint)(nil),          // 48: perdure.state.v1.CatalogEndpoint
-	(*CatalogClaimed)(nil),           // 49: perdure.state.v1.CatalogClaimed
-	(*CatalogView)(nil),              // 50: perdure.state.v1.CatalogView
-	(*CatalogPage)(nil),              // 51: perdure.state.v1.CatalogPage
+	(*CatalogDefinedLink)(nil),       // 7: perdure.state.v1.CatalogDefinedLink
+	(*CatalogPauseLink)(nil),         // 8: perdure.state.v1.CatalogPauseLink
+	(*CatalogLinks)(nil),             // 9: perdure.state.v1.CatalogLinks
+	(*CatalogPaused)(nil),            // 10: perdure.state.v1.CatalogPaused
+	(*CatalogSecurity)(nil),          // 11: perdure.state.v1.CatalogSecurity
+	(*CatalogRole)(nil),              // 12: perdure.state.v1.CatalogRole
+	(*CatalogGrant)(nil),             // 13: perdure.state.v1.CatalogGrant
+	(*CatalogIssuer)(nil),            // 14: perdure.state.v1.CatalogIssuer
+	(*CatalogUser)(nil),              // 15: perdure.state.v1.CatalogUser
+	(*CatalogRemoveUser)(nil),        // 16: perdure.state.v1.CatalogRemoveUser
+	(*CatalogSetAccess)(nil),         // 17: perdure.state.v1.CatalogSetAccess
+	(*CatalogSwitch)(nil),            // 18: perdure.state.v1.CatalogSwitch
+	(*CatalogReadOnly)(nil),          // 19: perdure.state.v1.CatalogReadOnly
+	(*CatalogAccess)(nil),            // 20: perdure.state.v1.CatalogAccess
+	(*CatalogHand)(nil),              // 21: perdure.state.v1.CatalogHand
+	(*CatalogExtended)(nil),          // 22: perdure.state.v1.CatalogExtended
+	(*CatalogDefinedCluster)(nil),    // 23: perdure.state.v1.CatalogDefinedCluster
+	(*CatalogWindow)(nil),            // 24: perdure.state.v1.CatalogWindow
+	(*CatalogDefinedService)(nil),    // 25: perdure.state.v1.CatalogDefinedService
+	(*CatalogDefinedStore)(nil),      // 26: perdure.state.v1.CatalogDefinedStore
+	(*CatalogDefinedDurable)(nil),    // 27: perdure.state.v1.CatalogDefinedDurable
+	(*CatalogRules)(nil),             // 28: perdure.state.v1.CatalogRules
+	(*CatalogRetention)(nil),         // 29: perdure.state.v1.CatalogRetention
+	(*CatalogDefinedEndpoint)(nil),   // 30: perdure.state.v1.CatalogDefinedEndpoint
+	(*CatalogDefinedSubscriber)(nil), // 31: perdure.state.v1.CatalogDefinedSubscriber
+	(*CatalogRegister)(nil),          // 32: perdure.state.v1.CatalogRegister
+	(*CatalogServer)(nil),            // 33: perdure.state.v1.CatalogServer
+	(*CatalogClaim)(nil),             // 34: perdure.state.v1.CatalogClaim
+	(*CatalogFormAgain)(nil),         // 35: perdure.state.v1.CatalogFormAgain
+	(*CatalogReserveEpochs)(nil),     // 36: perdure.state.v1.CatalogReserveEpochs
+	(*CatalogBegun)(nil),             // 37: perdure.state.v1.CatalogBegun
+	(*CatalogEndMove)(nil),           // 38: perdure.state.v1.CatalogEndMove
+	(*CatalogSkip)(nil),              // 39: perdure.state.v1.CatalogSkip
+	(*CatalogResized)(nil),           // 40: perdure.state.v1.CatalogResized
+	(*CatalogChangeCore)(nil),        // 41: perdure.state.v1.CatalogChangeCore
+	(*CatalogCoreChanged)(nil),       // 42: perdure.state.v1.CatalogCoreChanged
+	(*CatalogLock)(nil),              // 43: perdure.state.v1.CatalogLock
+	(*CatalogGuarded)(nil),           // 44: perdure.state.v1.CatalogGuarded
+	(*CatalogLocked)(nil),            // 45: perdure.state.v1.CatalogLocked
+	(*CatalogMeta)(nil),              // 46: perdure.state.v1.CatalogMeta
+	(*CatalogRevision)(nil),          // 47: perdure.state.v1.CatalogRevision
+	(*CatalogCluster)(nil),           // 48: perdure.state.v1.CatalogCluster
+	(*CatalogLeaving)(nil),           // 49: perdure.state.v1.CatalogLeaving
+	(*CatalogReplica)(nil),           // 50: perdure.state.v1.CatalogReplica
+	(*CatalogStore)(nil),             // 51: perdure.state.v1.CatalogStore
+	(*CatalogDurable)(nil),           // 52: perdure.state.v1.CatalogDurable
+	(*CatalogEndpoint)(nil),          // 53: perdure.state.v1.CatalogEndpoint
+	(*CatalogClaimed)(nil),           // 54: perdure.state.v1.CatalogClaimed
+	(*CatalogView)(nil),              // 55: perdure.state.v1.CatalogView
+	(*CatalogPage)(nil),              // 56: perdure.state.v1.CatalogPage
 }
 var file_api_state_v1_catalog_proto_depIdxs = []int32{
 	3,  // 0: perdure.state.v1.CatalogCommand.found:type_name -> perdure.state.v1.CatalogFound
 	5,  // 1: perdure.state.v1.CatalogCommand.apply:type_name -> perdure.state.v1.CatalogApply
-	28, // 2: perdure.state.v1.CatalogCommand.register:type_name -> perdure.state.v1.CatalogRegister
-	30, // 3: perdure.state.v1.CatalogCommand.claim:type_name -> perdure.state.v1.CatalogClaim
-	31, // 4: perdure.state.v1.CatalogCommand.form_again:type_name -> perdure.state.v1.CatalogFormAgain
+	32, // 2: perdure.state.v1.CatalogCommand.register:type_name -> perdure.state.v1.CatalogRegister
+	34, // 3: perdure.state.v1.CatalogCommand.claim:type_name -> perdure.state.v1.CatalogClaim
+	35, // 4: perdure.state.v1.CatalogCommand.form_again:type_name -> perdure.state.v1.CatalogFormAgain
 	5,  // 5: perdure.state.v1.CatalogCommand.resize:type_name -> perdure.state.v1.CatalogApply
-	35, // 6: perdure.state.v1.CatalogCommand.resized:type_name -> perdure.state.v1.CatalogResized
-	33, // 7: perdure.state.v1.CatalogCommand.begun:type_name -> perdure.state.v1.CatalogBegun
-	34, // 8: perdure.state.v1.CatalogCommand.skip:type_name -> perdure.state.v1.CatalogSkip
-	36, // 9: perdure.state.v1.CatalogCommand.change_core:type_name -> perdure.state.v1.CatalogChangeCore
-	37, // 10: perdure.state.v1.CatalogCommand.core_changed:type_name -> perdure.state.v1.CatalogCoreChanged
+	40, // 6: perdure.state.v1.CatalogCommand.resized:type_name -> perdure.state.v1.CatalogResized
+	37, // 7: perdure.state.v1.CatalogCommand.begun:type_name -> perdure.state.v1.CatalogBegun
+	39, // 8: perdure.state.v1.CatalogCommand.skip:type_name -> perdure.state.v1.CatalogSkip
+	41, // 9: perdure.state.v1.CatalogCommand.change_core:type_name -> perdure.state.v1.CatalogChangeCore
+	42, // 10: perdure.state.v1.CatalogCommand.core_changed:type_name -> perdure.state.v1.CatalogCoreChanged
 	5,  // 11: perdure.state.v1.CatalogCommand.extended:type_name -> perdure.state.v1.CatalogApply
-	11, // 12: perdure.state.v1.CatalogCommand.put_user:type_name -> perdure.state.v1.CatalogUser
-	12, // 13: perdure.state.v1.CatalogCommand.remove_user:type_name -> perdure.state.v1.CatalogRemoveUser
-	38, // 14: perdure.state.v1.CatalogCommand.lock:type_name -> perdure.state.v1.CatalogLock
-	39, // 15: perdure.state.v1.CatalogCommand.guarded:type_name -> perdure.state.v1.CatalogGuarded
-	13, // 16: perdure.state.v1.CatalogCommand.set_access:type_name -> perdure.state.v1.CatalogSetAccess
-	14, // 17: perdure.state.v1.CatalogCommand.switch:type_name -> perdure.state.v1.CatalogSwitch
+	15, // 12: perdure.state.v1.CatalogCommand.put_user:type_name -> perdure.state.v1.CatalogUser
+	16, // 13: perdure.state.v1.CatalogCommand.remove_user:type_name -> perdure.state.v1.CatalogRemoveUser
+	43, // 14: perdure.state.v1.CatalogCommand.lock:type_name -> perdure.state.v1.CatalogLock
+	44, // 15: perdure.state.v1.CatalogCommand.guarded:type_name -> perdure.state.v1.CatalogGuarded
+	17, // 16: perdure.state.v1.CatalogCommand.set_access:type_name -> perdure.state.v1.CatalogSetAccess
+	18, // 17: perdure.state.v1.CatalogCommand.switch:type_name -> perdure.state.v1.CatalogSwitch
 	1,  // 18: perdure.state.v1.CatalogCommand.raise:type_name -> perdure.state.v1.CatalogRaise
 	2,  // 19: perdure.state.v1.CatalogCommand.remove_server:type_name -> perdure.state.v1.CatalogRemoveServer
-	32, // 20: perdure.state.v1.CatalogCommand.reserve_epochs:type_name -> perdure.state.v1.CatalogReserveEpochs
-	4,  // 21: perdure.state.v1.CatalogFound.core:type_name -> perdure.state.v1.CatalogCore
-	6,  // 22: perdure.state.v1.CatalogApply.definition:type_name -> perdure.state.v1.CatalogDefinition
-	19, // 23: perdure.state.v1.CatalogDefinition.clusters:type_name -> perdure.state.v1.CatalogDefinedCluster
-	26, // 24: perdure.state.v1.CatalogDefinition.endpoints:type_name -> perdure.state.v1.CatalogDefinedEndpoint
-	7,  // 25: perdure.state.v1.CatalogDefinition.security:type_name -> perdure.state.v1.CatalogSecurity
-	20, // 26: perdure.state.v1.CatalogDefinition.read_write:type_name -> perdure.state.v1.CatalogWindow
-	8,  // 27: perdure.state.v1.CatalogSecurity.roles:type_name -> perdure.state.v1.CatalogRole
-	8,  // 28: perdure.state.v1.CatalogSecurity.users:type_name -> perdure.state.v1.CatalogRole
-	10, // 29: perdure.state.v1.CatalogSecurity.issuers:type_name -> perdure.state.v1.CatalogIssuer
-	9,  // 30: perdure.state.v1.CatalogRole.allow:type_name -> perdure.state.v1.CatalogGrant
-	15, // 31: perdure.state.v1.CatalogSwitch.read_only:type_name -> perdure.state.v1.CatalogReadOnly
-	17, // 32: perdure.state.v1.CatalogAccess.hands:type_name -> perdure.state.v1.CatalogHand
-	15, // 33: perdure.state.v1.CatalogAccess.read_only:type_name -> perdure.state.v1.CatalogReadOnly
-	13, // 34: perdure.state.v1.CatalogHand.set:type_name -> perdure.state.v1.CatalogSetAccess
-	21, // 35: perdure.state.v1.CatalogDefinedCluster.services:type_name -> perdure.state.v1.CatalogDefinedService
-	22, // 36: perdure.state.v1.CatalogDefinedCluster.stores:type_name -> perdure.state.v1.CatalogDefinedStore
-	20, // 37: perdure.state.v1.CatalogDefinedCluster.read_write:type_name -> perdure.state.v1.CatalogWindow
-	23, // 38: perdure.state.v1.CatalogDefinedStore.durables:type_name -> perdure.state.v1.CatalogDefinedDurable
-	23, // 39: perdure.state.v1.CatalogDefinedStore.templates:type_name -> perdure.state.v1.CatalogDefinedDurable
-	20, // 40: perdure.state.v1.CatalogDefinedStore.read_write:type_name -> perdure.state.v1.CatalogWindow
-	25, // 41: perdure.state.v1.CatalogDefinedStore.retention:type_name -> perdure.state.v1.CatalogRetention
-	24, // 42: perdure.state.v1.CatalogDefinedDurable.rules:type_name -> perdure.state.v1.CatalogRules
-	27, // 43: perdure.state.v1.CatalogDefinedEndpoint.subscribers:type_name -> perdure.state.v1.CatalogDefinedSubscriber
-	29, // 44: perdure.state.v1.CatalogRegister.server:type_name -> perdure.state.v1.CatalogServer
-	0,  // 45: perdure.state.v1.CatalogGuarded.command:type_name -> perdure.state.v1.CatalogCommand
-	4,  // 46: perdure.state.v1.CatalogMeta.core:type_name -> perdure.state.v1.CatalogCore
-	49, // 47: perdure.state.v1.CatalogMeta.claims:type_name -> perdure.state.v1.CatalogClaimed
-	4,  // 48: perdure.state.v1.CatalogMeta.core_leaving:type_name -> perdure.state.v1.CatalogCore
-	40, // 49: perdure.state.v1.CatalogMeta.lock:type_name -> perdure.state.v1.CatalogLocked
-	6,  // 50: perdure.state.v1.CatalogRevision.definition:type_name -> perdure.state.v1.CatalogDefinition
-	45, // 51: perdure.state.v1.CatalogCluster.replicas:type_name -> perdure.state.v1.CatalogReplica
-	46, // 52: perdure.state.v1.CatalogCluster.stores:type_name -> perdure.state.v1.CatalogStore
-	49, // 53: perdure.state.v1.CatalogCluster.claims:type_name -> perdure.state.v1.CatalogClaimed
-	44, // 54: perdure.state.v1.CatalogCluster.leaving:type_name -> perdure.state.v1.CatalogLeaving
-	47, // 55: perdure.state.v1.CatalogStore.durables:type_name -> perdure.state.v1.CatalogDurable
-	51, // 56: perdure.state.v1.CatalogView.pages:type_name -> perdure.state.v1.CatalogPage
-	57, // [57:57] is the sub-list for method output_type
-	57, // [57:57] is the sub-list for method input_type
-	57, // [57:57] is the sub-list for extension type_name
-	57, // [57:57] is the sub-list for extension extendee
-	0,  // [0:57] is the sub-list for field type_name
+	36, // 20: perdure.state.v1.CatalogCommand.reserve_epochs:type_name -> perdure.state.v1.CatalogReserveEpochs
+	8,  // 21: perdure.state.v1.CatalogCommand.pause_link:type_name -> perdure.state.v1.CatalogPauseLink
+	38, // 22: perdure.state.v1.CatalogCommand.end_move:type_name -> perdure.state.v1.CatalogEndMove
+	4,  // 23: perdure.state.v1.CatalogFound.core:type_name -> perdure.state.v1.CatalogCore
+	6,  // 24: perdure.state.v1.CatalogApply.definition:type_name -> perdure.state.v1.CatalogDefinition
+	23, // 25: perdure.state.v1.CatalogDefinition.clusters:type_name -> perdure.state.v1.CatalogDefinedCluster
+	30, // 26: perdure.state.v1.CatalogDefinition.endpoints:type_name -> perdure.state.v1.CatalogDefinedEndpoint
+	11, // 27: perdure.state.v1.CatalogDefinition.security:type_name -> perdure.state.v1.CatalogSecurity
+	24, // 28: perdure.state.v1.CatalogDefinition.read_write:type_name -> perdure.state.v1.CatalogWindow
+	7,  // 29: perdure.state.v1.CatalogDefinition.links:type_name -> perdure.state.v1.CatalogDefinedLink
+	28, // 30: perdure.state.v1.CatalogDefinedLink.limits:type_name -> perdure.state.v1.CatalogRules
+	10, // 31: perdure.state.v1.CatalogLinks.paused:type_name -> perdure.state.v1.CatalogPaused
+	12, // 32: perdure.state.v1.CatalogSecurity.roles:type_name -> perdure.state.v1.CatalogRole
+	12, // 33: perdure.state.v1.CatalogSecurity.users:type_name -> perdure.state.v1.CatalogRole
+	14, // 34: perdure.state.v1.CatalogSecurity.issuers:type_name -> perdure.state.v1.CatalogIssuer
+	13, // 35: perdure.state.v1.CatalogRole.allow:type_name -> perdure.state.v1.CatalogGrant
+	19, // 36: perdure.state.v1.CatalogSwitch.read_only:type_name -> perdure.state.v1.CatalogReadOnly
+	21, // 37: perdure.state.v1.CatalogAccess.hands:type_name -> perdure.state.v1.CatalogHand
+	19, // 38: perdure.state.v1.CatalogAccess.read_only:type_name -> perdure.state.v1.CatalogReadOnly
+	17, // 39: perdure.state.v1.CatalogHand.set:type_name -> perdure.state.v1.CatalogSetAccess
+	25, // 40: perdure.state.v1.CatalogDefinedCluster.services:type_name -> perdure.state.v1.CatalogDefinedService
+	26, // 41: perdure.state.v1.CatalogDefinedCluster.stores:type_name -> perdure.state.v1.CatalogDefinedStore
+	24, // 42: perdure.state.v1.CatalogDefinedCluster.read_write:type_name -> perdure.state.v1.CatalogWindow
+	27, // 43: perdure.state.v1.CatalogDefinedStore.durables:type_name -> perdure.state.v1.CatalogDefinedDurable
+	27, // 44: perdure.state.v1.CatalogDefinedStore.templates:type_name -> perdure.state.v1.CatalogDefinedDurable
+	24, // 45: perdure.state.v1.CatalogDefinedStore.read_write:type_name -> perdure.state.v1.CatalogWindow
+	29, // 46: perdure.state.v1.CatalogDefinedStore.retention:type_name -> perdure.state.v1.CatalogRetention
+	28, // 47: perdure.state.v1.CatalogDefinedDurable.rules:type_name -> perdure.state.v1.CatalogRules
+	31, // 48: perdure.state.v1.CatalogDefinedEndpoint.subscribers:type_name -> perdure.state.v1.CatalogDefinedSubscriber
+	33, // 49: perdure.state.v1.CatalogRegister.server:type_name -> perdure.state.v1.CatalogServer
+	0,  // 50: perdure.state.v1.CatalogGuarded.command:type_name -> perdure.state.v1.CatalogCommand
+	4,  // 51: perdure.state.v1.CatalogMeta.core:type_name -> perdure.state.v1.CatalogCore
+	54, // 52: perdure.state.v1.CatalogMeta.claims:type_name -> perdure.state.v1.CatalogClaimed
+	4,  // 53: perdure.state.v1.CatalogMeta.core_leaving:type_name -> perdure.state.v1.CatalogCore
+	45, // 54: perdure.state.v1.CatalogMeta.lock:type_name -> perdure.state.v1.CatalogLocked
+	6,  // 55: perdure.state.v1.CatalogRevision.definition:type_name -> perdure.state.v1.CatalogDefinition
+	50, // 56: perdure.state.v1.CatalogCluster.replicas:type_name -> perdure.state.v1.CatalogReplica
+	51, // 57: perdure.state.v1.CatalogCluster.stores:type_name -> perdure.state.v1.CatalogStore
+	54, // 58: perdure.state.v1.CatalogCluster.claims:type_name -> perdure.state.v1.CatalogClaimed
+	49, // 59: perdure.state.v1.CatalogCluster.leaving:type_name -> perdure.state.v1.CatalogLeaving
+	52, // 60: perdure.state.v1.CatalogStore.durables:type_name -> perdure.state.v1.CatalogDurable
+	56, // 61: perdure.state.v1.CatalogView.pages:type_name -> perdure.state.v1.CatalogPage
+	62, // [62:62] is the sub-list for method output_type
+	62, // [62:62] is the sub-list for method input_type
+	62, // [62:62] is the sub-list for extension type_name
+	62, // [62:62] is the sub-list for extension extendee
+	0,  // [0:62] is the sub-list for field type_name
 }
 
 func init() { file_api_state_v1_catalog_proto_init() }
@@ -4495,6 +4902,8 @@ func file_api_state_v1_catalog_proto_init() {
 		(*CatalogCommand_Raise)(nil),
 		(*CatalogCommand_RemoveServer)(nil),
 		(*CatalogCommand_ReserveEpochs)(nil),
+		(*CatalogCommand_PauseLink)(nil),
+		(*CatalogCommand_EndMove)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -4502,7 +4911,7 @@ func file_api_state_v1_catalog_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_state_v1_catalog_proto_rawDesc), len(file_api_state_v1_catalog_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   52,
+			NumMessages:   57,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1495,6 +1495,7 @@ type StoreRules struct {
 	All           *Rules                 `protobuf:"bytes,2,opt,name=all,proto3" json:"all,omitempty"`             // the store keeps every message, for as long as these rules say
 	Durables      []*Rules               `protobuf:"bytes,3,rep,name=durables,proto3" json:"durables,omitempty"`   // with durable, ascending
 	Templates     []*Rules               `protobuf:"bytes,4,rep,name=templates,proto3" json:"templates,omitempty"` // with template
+	Links         []*Link                `protobuf:"bytes,5,rep,name=links,proto3" json:"links,omitempty"`         // that leave the store; they count from level 1 on
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1553,6 +1554,13 @@ func (x *StoreRules) GetDurables() []*Rules {
 func (x *StoreRules) GetTemplates() []*Rules {
 	if x != nil {
 		return x.Templates
+	}
+	return nil
+}
+
+func (x *StoreRules) GetLinks() []*Link {
+	if x != nil {
+		return x.Links
 	}
 	return nil
 }
@@ -3104,6 +3112,160 @@ func (x *EpochFloor) GetEpoch() uint32 {
 	return 0
 }
 
+// Link leads from the store whose rules list it to one other store.
+type Link struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	To            string                 `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`           // the name of the destination store
+	Matcher       string                 `protobuf:"bytes,3,opt,name=matcher,proto3" json:"matcher,omitempty"` // "": every message
+	Relay         bool                   `protobuf:"varint,4,opt,name=relay,proto3" json:"relay,omitempty"`    // also messages that other links have brought, except from the destination
+	Limits        *Rules                 `protobuf:"bytes,5,opt,name=limits,proto3" json:"limits,omitempty"`   // of the backlog: only message_ttl, message_limit, byte_limit and discard_newest
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Link) Reset() {
+	*x = Link{}
+	mi := &file_api_state_v1_state_proto_msgTypes[47]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Link) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Link) ProtoMessage() {}
+
+func (x *Link) ProtoReflect() protoreflect.Message {
+	mi := &file_api_state_v1_state_proto_msgTypes[47]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Link.ProtoReflect.Descriptor instead.
+func (*Link) Descriptor() ([]byte, []int) {
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{47}
+}
+
+func (x *Link) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Link) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
+func (x *Link) GetMatcher() string {
+	if x != nil {
+		return x.Matcher
+	}
+	return ""
+}
+
+func (x *Link) GetRelay() bool {
+	if x != nil {
+		return x.Relay
+	}
+	return false
+}
+
+func (x *Link) GetLimits() *Rules {
+	if x != nil {
+		return x.Limits
+	}
+	return nil
+}
+
+// SettleLink tells the source of a link how far the destination has its messages. It needs level 1.
+type SettleLink struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Durable       uint64                 `protobuf:"varint,1,opt,name=durable,proto3" json:"durable,omitempty"` // the outlet of the link
+	Branch        uint64                 `protobuf:"fixed64,2,opt,name=branch,proto3" json:"branch,omitempty"`  // of the source's history; 0: the destination has nothing
+	Id            uint64                 `protobuf:"varint,3,opt,name=id,proto3" json:"id,omitempty"`           // the last message of that branch that the destination has
+	Rewind        bool                   `protobuf:"varint,4,opt,name=rewind,proto3" json:"rewind,omitempty"`   // the destination has lost the later ones
+	Load          uint64                 `protobuf:"fixed64,5,opt,name=load,proto3" json:"load,omitempty"`      // the last load when the destination was asked; after another one, nothing changes
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SettleLink) Reset() {
+	*x = SettleLink{}
+	mi := &file_api_state_v1_state_proto_msgTypes[48]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SettleLink) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SettleLink) ProtoMessage() {}
+
+func (x *SettleLink) ProtoReflect() protoreflect.Message {
+	mi := &file_api_state_v1_state_proto_msgTypes[48]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SettleLink.ProtoReflect.Descriptor instead.
+func (*SettleLink) Descriptor() ([]byte, []int) {
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{48}
+}
+
+func (x *SettleLink) GetDurable() uint64 {
+	if x != nil {
+		return x.Durable
+	}
+	return 0
+}
+
+func (x *SettleLink) GetBranch() uint64 {
+	if x != nil {
+		return x.Branch
+	}
+	return 0
+}
+
+func (x *SettleLink) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *SettleLink) GetRewind() bool {
+	if x != nil {
+		return x.Rewind
+	}
+	return false
+}
+
+func (x *SettleLink) GetLoad() uint64 {
+	if x != nil {
+		return x.Load
+	}
+	return 0
+}
+
 var File_api_state_v1_state_proto protoreflect.FileDescriptor
 
 const file_api_state_v1_state_proto_rawDesc = "" +
@@ -3208,13 +3370,14 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\x06deploy\x18\x01 \x01(\v2\x18.perdure.state.v1.DeployR\x06deploy\x12\x14\n" +
 	"\x05rules\x18\x02 \x01(\fR\x05rules\"?\n" +
 	"\aRuleSet\x124\n" +
-	"\x06stores\x18\x01 \x03(\v2\x1c.perdure.state.v1.StoreRulesR\x06stores\"\xb9\x01\n" +
+	"\x06stores\x18\x01 \x03(\v2\x1c.perdure.state.v1.StoreRulesR\x06stores\"\xe7\x01\n" +
 	"\n" +
 	"StoreRules\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\x04R\x05store\x12)\n" +
 	"\x03all\x18\x02 \x01(\v2\x17.perdure.state.v1.RulesR\x03all\x123\n" +
 	"\bdurables\x18\x03 \x03(\v2\x17.perdure.state.v1.RulesR\bdurables\x125\n" +
-	"\ttemplates\x18\x04 \x03(\v2\x17.perdure.state.v1.RulesR\ttemplates\"\xd8\x03\n" +
+	"\ttemplates\x18\x04 \x03(\v2\x17.perdure.state.v1.RulesR\ttemplates\x12,\n" +
+	"\x05links\x18\x05 \x03(\v2\x16.perdure.state.v1.LinkR\x05links\"\xd8\x03\n" +
 	"\x05Rules\x12\x18\n" +
 	"\adurable\x18\x01 \x01(\x04R\adurable\x12\x1a\n" +
 	"\btemplate\x18\x02 \x01(\tR\btemplate\x12\x1f\n" +
@@ -3349,7 +3512,20 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\n" +
 	"EpochFloor\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\x04R\x05store\x12\x14\n" +
-	"\x05epoch\x18\x02 \x01(\rR\x05epochB1Z/github.com/perdure/perdure/api/state/v1;statepbb\x06proto3"
+	"\x05epoch\x18\x02 \x01(\rR\x05epoch\"\x8b\x01\n" +
+	"\x04Link\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
+	"\x02to\x18\x02 \x01(\tR\x02to\x12\x18\n" +
+	"\amatcher\x18\x03 \x01(\tR\amatcher\x12\x14\n" +
+	"\x05relay\x18\x04 \x01(\bR\x05relay\x12/\n" +
+	"\x06limits\x18\x05 \x01(\v2\x17.perdure.state.v1.RulesR\x06limits\"z\n" +
+	"\n" +
+	"SettleLink\x12\x18\n" +
+	"\adurable\x18\x01 \x01(\x04R\adurable\x12\x16\n" +
+	"\x06branch\x18\x02 \x01(\x06R\x06branch\x12\x0e\n" +
+	"\x02id\x18\x03 \x01(\x04R\x02id\x12\x16\n" +
+	"\x06rewind\x18\x04 \x01(\bR\x06rewind\x12\x12\n" +
+	"\x04load\x18\x05 \x01(\x06R\x04loadB1Z/github.com/perdure/perdure/api/state/v1;statepbb\x06proto3"
 
 var (
 	file_api_state_v1_state_proto_rawDescOnce sync.Once
@@ -3363,7 +3539,7 @@ func file_api_state_v1_state_proto_rawDescGZIP() []byte {
 	return file_api_state_v1_state_proto_rawDescData
 }
 
-var file_api_state_v1_state_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
+var file_api_state_v1_state_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
 var file_api_state_v1_state_proto_goTypes = []any{
 	(*OpenSession)(nil),       // 0: perdure.state.v1.OpenSession
 	(*CloseSession)(nil),      // 1: perdure.state.v1.CloseSession
@@ -3412,6 +3588,8 @@ var file_api_state_v1_state_proto_goTypes = []any{
 	(*Seal)(nil),              // 44: perdure.state.v1.Seal
 	(*Fork)(nil),              // 45: perdure.state.v1.Fork
 	(*EpochFloor)(nil),        // 46: perdure.state.v1.EpochFloor
+	(*Link)(nil),              // 47: perdure.state.v1.Link
+	(*SettleLink)(nil),        // 48: perdure.state.v1.SettleLink
 }
 var file_api_state_v1_state_proto_depIdxs = []int32{
 	7,  // 0: perdure.state.v1.Deploy.stores:type_name -> perdure.state.v1.Store
@@ -3426,21 +3604,23 @@ var file_api_state_v1_state_proto_depIdxs = []int32{
 	25, // 9: perdure.state.v1.StoreRules.all:type_name -> perdure.state.v1.Rules
 	25, // 10: perdure.state.v1.StoreRules.durables:type_name -> perdure.state.v1.Rules
 	25, // 11: perdure.state.v1.StoreRules.templates:type_name -> perdure.state.v1.Rules
-	31, // 12: perdure.state.v1.Transact.posts:type_name -> perdure.state.v1.Post
-	32, // 13: perdure.state.v1.Transact.settles:type_name -> perdure.state.v1.SettleIn
-	34, // 14: perdure.state.v1.Transact.conditions:type_name -> perdure.state.v1.Condition
-	35, // 15: perdure.state.v1.Transact.removes:type_name -> perdure.state.v1.RemoveKeys
-	42, // 16: perdure.state.v1.Transact.fences:type_name -> perdure.state.v1.Fence
-	30, // 17: perdure.state.v1.Transact.key:type_name -> perdure.state.v1.PublishKey
-	37, // 18: perdure.state.v1.Rewind.start:type_name -> perdure.state.v1.Start
-	2,  // 19: perdure.state.v1.CreateDurableFrom.create:type_name -> perdure.state.v1.CreateDurable
-	37, // 20: perdure.state.v1.CreateDurableFrom.start:type_name -> perdure.state.v1.Start
-	46, // 21: perdure.state.v1.Fork.floors:type_name -> perdure.state.v1.EpochFloor
-	22, // [22:22] is the sub-list for method output_type
-	22, // [22:22] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	47, // 12: perdure.state.v1.StoreRules.links:type_name -> perdure.state.v1.Link
+	31, // 13: perdure.state.v1.Transact.posts:type_name -> perdure.state.v1.Post
+	32, // 14: perdure.state.v1.Transact.settles:type_name -> perdure.state.v1.SettleIn
+	34, // 15: perdure.state.v1.Transact.conditions:type_name -> perdure.state.v1.Condition
+	35, // 16: perdure.state.v1.Transact.removes:type_name -> perdure.state.v1.RemoveKeys
+	42, // 17: perdure.state.v1.Transact.fences:type_name -> perdure.state.v1.Fence
+	30, // 18: perdure.state.v1.Transact.key:type_name -> perdure.state.v1.PublishKey
+	37, // 19: perdure.state.v1.Rewind.start:type_name -> perdure.state.v1.Start
+	2,  // 20: perdure.state.v1.CreateDurableFrom.create:type_name -> perdure.state.v1.CreateDurable
+	37, // 21: perdure.state.v1.CreateDurableFrom.start:type_name -> perdure.state.v1.Start
+	46, // 22: perdure.state.v1.Fork.floors:type_name -> perdure.state.v1.EpochFloor
+	25, // 23: perdure.state.v1.Link.limits:type_name -> perdure.state.v1.Rules
+	24, // [24:24] is the sub-list for method output_type
+	24, // [24:24] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_api_state_v1_state_proto_init() }
@@ -3456,7 +3636,7 @@ func file_api_state_v1_state_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_state_v1_state_proto_rawDesc), len(file_api_state_v1_state_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   47,
+			NumMessages:   49,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
