@@ -22,6 +22,10 @@ func TestAllocations(t *testing.T) {
 	for k := range uint64(100) {
 		x.Add(k, matcher)
 	}
+	operators := mustMatcher(t, `{"type":{"like":["*","a.>"],"not":"x"},"part":{"is":[7,8.5],"min":1}}`)
+	var patterns Index
+	patterns.Add(1, operators)
+	patterns.Add(2, mustMatcher(t, `{"type":{"like":["*","order"]}}`))
 	var b Builder
 	var s Search
 	var decoded Message
@@ -88,6 +92,9 @@ func TestAllocations(t *testing.T) {
 		{"field", 0, func() { fields.Field(3, "type"); fields.Field(3, "part"); fields.Field(3, "none") }},
 		{"control", 0, func() { controlled.Control(1) }},
 		{"match", 0, func() { matcher.Match(fields, 7) }},
+		{"match operators", 0, func() { operators.Match(fields, 7) }},
+		{"search patterns", 0, func() { s.Start(&patterns, fields); keys = s.Match(7, keys[:0]); s.End() }},
+		{"match a subject", 0, func() { must(ValidSubject("a.b.c")); MatchSubject("a.*.>", "a.b.c") }},
 		{"search", 0, func() { s.Start(&x, fields); keys = s.Match(7, keys[:0]); s.End() }},
 		{"cut bodies", 0, cut(bodies)},
 		{"cut fields", 0, cut(fields)},

@@ -184,6 +184,35 @@ func BenchmarkSearch(b *testing.B) {
 	}
 }
 
+// BenchmarkSearchSubjects compares 10,000 patterns with as many equalities. Each message matches one of them.
+func BenchmarkSearchSubjects(b *testing.B) {
+	const n = 10000
+	var messages []*Message
+	for i := range n {
+		k := i * 7919 % n
+		messages = append(messages, new(Message).SetSubject(fmt.Sprintf("orders.%d.new", k)).SetInt("key", int64(k)))
+	}
+	batch := encode(b, Options{}, messages...)
+	for _, format := range []string{`{"key":%d}`, `{"subject":"orders.%d.new"}`, `{"subject":{"like":"orders.%d.*"}}`} {
+		var x Index
+		for k := range uint64(n) {
+			x.Add(k, mustMatcher(b, fmt.Sprintf(format, k)))
+		}
+		b.Run(format, func(b *testing.B) {
+			var s Search
+			var dst []uint64
+			for b.Loop() {
+				s.Start(&x, batch)
+				for i := range n {
+					dst = s.Match(i, dst[:0])
+				}
+				s.End()
+			}
+			perMessage(b, n)
+		})
+	}
+}
+
 func BenchmarkAppendSelection(b *testing.B) {
 	const n = 500
 	var all, sel []int

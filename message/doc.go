@@ -13,6 +13,9 @@
 // ([Builder.AddLetter]). [FromJSON] and [Message.AppendJSON] convert fields from and to
 // JSON; package portable converts whole files.
 //
+// The field "subject" may hold a subject, such as orders.eu.new ([Message.SetSubject]). Matchers
+// select subjects by patterns with wildcards ([ValidPattern], [JoinSubjects]).
+//
 // # Guarantees
 //
 //   - Every flipped bit in a batch is detected. Header, head and bodies each have a

@@ -31,6 +31,8 @@ var (
 	// ErrMatcher means that the text of a matcher does not parse. The error is a
 	// *SyntaxError with the position.
 	ErrMatcher = errors.New("message: bad matcher")
+	// ErrSubject means that a text is not a valid subject or pattern.
+	ErrSubject = errors.New("message: bad subject")
 	// ErrJSON means that JSON text cannot be converted into a message. The error is a
 	// *SyntaxError with the position.
 	ErrJSON = errors.New("message: bad JSON")

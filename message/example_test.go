@@ -71,7 +71,7 @@ func ExampleParseMatcher() {
 	fmt.Println(err)
 	// Output:
 	// {"part":7,"test":false,"type":"order"} <nil>
-	// message: bad matcher: at byte 10, in "part": 7.5 is not an integer of 64 bits, and matchers compare only these
+	// message: bad matcher: at byte 10, in "part": 7.5 is not an integer of 64 bits; to compare other numbers, write {"is":7.5}
 }
 
 // Many durables partition the messages of a store by one field.

@@ -135,11 +135,15 @@ func FuzzParseMatcher(f *testing.F) {
 	for _, s := range []string{
 		``, `{}`, `{"a":1}`, `{"a":"x","b":true,"c":false}`, `{"a":-9223372036854775808}`, `{"\u00e4":"\ud83d\ude00"}`,
 		`[{"a":false}]`, `{"a":1.5}`, `{"a":{"b":1}}`, ` { "n1" : "0" , "n2" : 2 } `,
+		`{"n1":["a",1.5,true],"n2":{"like":["a.*",">"],"not":{"min":0,"max":1e19}}}`,
 	} {
 		f.Add(s, uint64(0))
 	}
 	f.Fuzz(func(t *testing.T, s string, seed uint64) {
 		m, err := ParseMatcher(s)
+		if basic, e := ParseBasicMatcher(s); (e == nil) != (err == nil && !m.HasOperators()) || e == nil && !basic.Equal(m) {
+			t.Fatalf("%q is %v, %v; without operators %v, %v", s, m, err, basic, e)
+		}
 		if err != nil {
 			var syntax *SyntaxError
 			if !errors.As(err, &syntax) || !errors.Is(err, ErrMatcher) || syntax.Offset < 0 || syntax.Offset > len(s) {

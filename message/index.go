@@ -7,7 +7,8 @@ import (
 
 // Index finds which of many matchers match a message. It files each matcher under
 // one of its terms. So if many matchers ask for different values of one field, a
-// search looks only at those that ask for the message's value.
+// search looks only at those that ask for the message's value. The same holds for lists
+// and patterns. Ranges and the operator not are checked one by one.
 //
 // Use a Search to query the index. Its answers depend only on the matchers and the
 // message, not on the order in which matchers were added or removed, so replicas
@@ -16,7 +17,7 @@ type Index struct {
 	byKey  map[uint64]*filed
 	fields map[string]*fieldFile
 	always []uint64    // keys of matchers that match everything, ascending
-	absent []candidate // matchers that only ask for absence, ascending by key
+	absent []candidate // matchers that need no field, ascending by key
 }
 
 // filed is a matcher and the term it is filed under.
@@ -29,14 +30,7 @@ type filed struct {
 // candidates by value, which saves cache misses.
 type candidate struct {
 	key  uint64
-	rest *Matcher // the other terms to check; nil if there are none
-}
-
-// fieldFile holds the matchers filed under one field name.
-type fieldFile struct {
-	texts   map[string][]candidate
-	nums    map[int64][]candidate
-	present []candidate
+	rest *Matcher // the matcher to check; nil if the list decides alone
 }
 
 // Add adds a matcher under a key, and replaces an earlier matcher of that key. A
@@ -55,27 +49,11 @@ func (x *Index) Add(key uint64, m *Matcher) {
 		return
 	}
 	e.under = x.choose(m)
-	if e.under == nil {
-		x.absent = insert(x.absent, candidate{key, m})
-		return
+	c := candidate{key, m}
+	if t := e.under; t != nil && len(m.terms) == 1 && (t.op != opCondition || t.cond.oneList()) {
+		c.rest = nil
 	}
-	c := candidate{key: key}
-	if len(m.terms) > 1 {
-		c.rest = m
-	}
-	f := x.fields[e.under.name]
-	if f == nil {
-		f = &fieldFile{texts: make(map[string][]candidate), nums: make(map[int64][]candidate)}
-		x.fields[e.under.name] = f
-	}
-	switch t := e.under; t.op {
-	case opString:
-		f.texts[t.text] = insert(f.texts[t.text], c)
-	case opInt:
-		f.nums[t.num] = insert(f.nums[t.num], c)
-	default:
-		f.present = insert(f.present, c)
-	}
+	x.edit(e.under, func(list []candidate) []candidate { return insert(list, c) })
 }
 
 // Remove removes the matcher of a key and reports whether there was one.
@@ -90,27 +68,24 @@ func (x *Index) Remove(key uint64) bool {
 		x.always = slices.Delete(x.always, at, at+1)
 		return true
 	}
-	if e.under == nil {
-		x.absent = remove(x.absent, key)
-		return true
-	}
-	f := x.fields[e.under.name]
-	switch t := e.under; t.op {
-	case opString:
-		if f.texts[t.text] = remove(f.texts[t.text], key); len(f.texts[t.text]) == 0 {
-			delete(f.texts, t.text)
-		}
-	case opInt:
-		if f.nums[t.num] = remove(f.nums[t.num], key); len(f.nums[t.num]) == 0 {
-			delete(f.nums, t.num)
-		}
-	default:
-		f.present = remove(f.present, key)
-	}
-	if len(f.texts) == 0 && len(f.nums) == 0 && len(f.present) == 0 {
-		delete(x.fields, e.under.name)
-	}
+	x.edit(e.under, func(list []candidate) []candidate { return remove(list, key) })
 	return true
+}
+
+// edit changes each list in which a term files its matcher. A nil term stands for the list absent.
+func (x *Index) edit(t *term, change listChange) {
+	if t == nil {
+		x.absent = change(x.absent)
+		return
+	}
+	f := x.fields[t.name]
+	if f == nil {
+		f = &fieldFile{}
+		x.fields[t.name] = f
+	}
+	if f.edit(t, change); f.empty() {
+		delete(x.fields, t.name)
+	}
 }
 
 // Len returns how many matchers the index holds.
@@ -123,10 +98,8 @@ func (x *Index) match(b *Batch, i int, files []*fieldFile, dst []uint64) []uint6
 	if len(x.byKey) == len(x.always) {
 		return dst
 	}
-	for _, c := range x.absent {
-		if c.rest.match(b, i) {
-			dst = append(dst, c.key)
-		}
+	if len(x.absent) > 0 {
+		dst = confirm(x.absent, b, i, dst)
 	}
 	if len(x.fields) == 0 {
 		return ascending(dst, start)
@@ -145,8 +118,8 @@ func (x *Index) match(b *Batch, i int, files []*fieldFile, dst []uint64) []uint6
 }
 
 // ascending puts the keys from start on in order, each once. Each list was ascending,
-// so keys from a single list need no sorting. A key is there twice only if the message
-// was never validated and has a field twice.
+// so keys from a single list need no sorting. A key is there twice if several patterns
+// of its matcher match, or if the message was never validated and has a field twice.
 func ascending(dst []uint64, start int) []uint64 {
 	found := dst[start:]
 	for i := 1; i < len(found); i++ {
@@ -158,56 +131,42 @@ func ascending(dst []uint64, start int) []uint64 {
 	return dst
 }
 
-// match appends the keys of those filed under one field that match.
-func (f *fieldFile) match(b *Batch, i int, kind Kind, raw []byte, dst []uint64) []uint64 {
-	var same []candidate
-	if kind == KindString {
-		same = f.texts[string(raw)]
-	} else if n, ok := intValue(kind, raw); ok {
-		same = f.nums[n]
-	}
-	for _, list := range [...][]candidate{same, f.present} {
-		for _, c := range list {
-			if c.rest == nil || c.rest.match(b, i) {
-				dst = append(dst, c.key)
-			}
-		}
-	}
-	return dst
-}
-
-// choose returns the term under which a matcher is filed. It prefers a term that asks
-// for a value, namely the one that the fewest filed matchers share. Otherwise it
-// returns a term that asks for presence, or nil. The choice decides only how fast a
+// choose returns the term under which a matcher is filed. It prefers a term that names
+// values or patterns, namely the one that the fewest filed matchers share. Otherwise it
+// returns a term that needs its field, or nil. The choice decides only how fast a
 // match is.
 func (x *Index) choose(m *Matcher) *term {
 	var best *term
 	fewest := 0
 	for k := range m.terms {
 		t := &m.terms[k]
-		if t.op == opAbsent || t.op == opPresent && best != nil {
+		if !t.needsField() || !t.selective() && best != nil {
 			continue
 		}
-		if n := x.sharing(t); best == nil || best.op == opPresent || n < fewest {
+		if n := x.sharing(t); best == nil || !best.selective() || n < fewest {
 			best, fewest = t, n
 		}
 	}
 	return best
 }
 
-// sharing returns how many matchers are filed under the same term.
-func (x *Index) sharing(t *term) int {
-	f := x.fields[t.name]
-	switch {
-	case f == nil:
-		return 0
-	case t.op == opString:
-		return len(f.texts[t.text])
-	case t.op == opInt:
-		return len(f.nums[t.num])
-	default:
-		return len(f.present)
+// sharing returns how many candidates are in the lists of a term.
+func (x *Index) sharing(t *term) (n int) {
+	x.edit(t, func(list []candidate) []candidate {
+		n += len(list)
+		return list
+	})
+	return n
+}
+
+// confirm appends the keys of the candidates whose other terms match message i.
+func confirm(list []candidate, b *Batch, i int, dst []uint64) []uint64 {
+	for _, c := range list {
+		if c.rest == nil || c.rest.match(b, i) {
+			dst = append(dst, c.key)
+		}
 	}
+	return dst
 }
 
 func byKey(c candidate, key uint64) int { return cmp.Compare(c.key, key) }

@@ -2,7 +2,9 @@ package message
 
 import (
 	"fmt"
+	"math"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -11,38 +13,70 @@ func (g gen) matcher(t testing.TB) *Matcher {
 	if g.IntN(8) == 0 {
 		return nil
 	}
-	m := &Matcher{}
-	for n := range 5 {
-		term := term{name: fmt.Sprintf("n%d", n)}
-		switch g.IntN(9) {
+	return mustMatcher(t, g.matcherText())
+}
+
+func (g gen) matcherText() string {
+	var members []string
+	for _, n := range g.Perm(5)[:g.IntN(3)+g.IntN(2)] {
+		value := g.oneOf("0", "1", `"a"`, `"a.b"`, "true", "false")
+		switch g.IntN(5) {
 		case 0:
-			term.op, term.num = opInt, g.Int64N(3)
-		case 1:
-			term.op, term.text = opString, fmt.Sprint(g.IntN(3))
-		case 2:
-			term.op = opPresent
-		case 3:
-			term.op = opAbsent
-		default:
-			continue
+			value = g.values()
+		case 1, 2, 3:
+			value = g.operators(true)
 		}
-		m.terms = append(m.terms, term)
+		members = append(members, fmt.Sprintf(`"n%d":%s`, n, value))
 	}
-	return mustMatcher(t, m.String())
+	return "{" + strings.Join(members, ",") + "}"
+}
+
+func (g gen) oneOf(texts ...string) string { return texts[g.IntN(len(texts))] }
+
+func (g gen) values() string {
+	var list []string
+	for range 1 + g.IntN(4) {
+		list = append(list, g.oneOf("0", "1", "1.0", "1.5", "-0.5", "9007199254740993", "1e19", `"a"`, `"a.b"`, `"*"`, "true", "false"))
+	}
+	return "[" + strings.Join(list, ",") + "]"
+}
+
+func (g gen) operators(mayNegate bool) string {
+	all := []string{
+		`"is":` + g.values(),
+		fmt.Sprintf(`"like":[%q,%q]`, g.pattern(), g.pattern()),
+		`"min":` + g.oneOf("-1e19", "-0.5", "0", "0.5", "1"),
+		`"max":` + g.oneOf("1", "1.5", "9007199254740992.0", "1e19"),
+	}
+	if mayNegate {
+		all = append(all, `"not":`+g.oneOf(g.values(), g.operators(false)))
+	}
+	g.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	return "{" + strings.Join(all[:1+g.IntN(4)/3], ",") + "}"
+}
+
+func (g gen) pattern() string {
+	pattern := g.oneOf("a", "b", "*", ">")
+	for range g.IntN(3) {
+		pattern = g.oneOf("a.", "b.", "*.") + pattern
+	}
+	return pattern
 }
 
 // flat makes a message that such matchers may match.
 func (g gen) flat() *Message {
+	others := []Value{
+		Int(0), Int(1), Int(-1), Int(1<<53 + 1), Int(math.MinInt64), Int(math.MaxInt64), Bool(true), Bool(false), Bytes([]byte("a")),
+		Float(1), Float(1.5), Float(-0.5), Float(1 << 53), Float(1e19), Float(math.Inf(-1)), Float(math.NaN()),
+	}
 	m := &Message{}
 	for n := range 5 {
 		name := fmt.Sprintf("n%d", n)
 		switch g.IntN(5) {
-		case 0:
-			m.SetInt(name, g.Int64N(3))
-		case 1:
-			m.SetString(name, fmt.Sprint(g.IntN(3)))
-		case 2:
-			m.SetFloat(name, 1)
+		case 0, 1:
+			m.Set(name, others[g.IntN(len(others))])
+		case 2, 3:
+			m.SetString(name, g.oneOf("", "", "a.", "b.", "a.b.", "c.a.b.")+g.oneOf("a", "a", "b", "b", "c", "", "*"))
 		}
 	}
 	return m

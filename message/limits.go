@@ -23,7 +23,7 @@ const (
 	MaxEncodedSize = HardMaxMessageSize + 128<<10
 	// MaxBatchMessages limits the messages of a batch.
 	MaxBatchMessages = 65535
-	// MaxNameLen limits names, keys and the strings of matchers.
+	// MaxNameLen limits names, keys, subjects and the strings of matchers.
 	MaxNameLen = 256
 	// MaxNames limits the different names of fields and headers in a batch.
 	MaxNames = 4096
@@ -40,6 +40,13 @@ const (
 	MaxMatcherTerms = 64
 	// MaxMatcherSize limits the text of a matcher.
 	MaxMatcherSize = 64 << 10
+	// MaxMatcherValues limits the values or patterns in one list of a matcher.
+	MaxMatcherValues = 64
+	// MaxUnindexed limits the durables of a store whose matcher is [Matcher.Unindexed]. Every
+	// replica compares each message with each of them.
+	MaxUnindexed = 1024
+	// MaxSubjectParts limits the parts of a subject or a pattern.
+	MaxSubjectParts = 16
 )
 
 // reservedHeaders is the prefix of header names that only Perdure itself may set.

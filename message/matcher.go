@@ -2,6 +2,7 @@ package message
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"strconv"
 )
@@ -16,10 +17,11 @@ type Matcher struct {
 type op uint8
 
 const (
-	opString  op = iota // a string field that equals text
-	opInt               // an int64 field that equals num
-	opPresent           // a field of any kind
-	opAbsent            // no field
+	opString    op = iota // a string field that equals text
+	opInt                 // an int64 field that equals num
+	opPresent             // a field of any kind
+	opAbsent              // no field
+	opCondition           // a field that satisfies cond
 )
 
 // term is one member of a matcher.
@@ -28,6 +30,7 @@ type term struct {
 	op   op
 	text string
 	num  int64
+	cond *condition
 }
 
 // ParseMatcher parses a matcher: a JSON object. A message matches if it satisfies
@@ -38,13 +41,51 @@ type term struct {
 //	"name": true     there is a field of that name, of any kind
 //	"name": false    there is none
 //
-// Strings have at most 256 bytes. Integers fit into int64 and have no fraction or
-// exponent. Names follow ValidName, and each is used once. White space outside
-// quotes is ignored. Empty text and {} match every message. Types are not
+// Here integers fit into int64 and have no fraction or exponent. Types are not
 // converted: 17 does not match "17", 17.0 or an array.
+//
+// A member may also have a list, or an object of operators, which must all hold:
+//
+//	"name": ["eu", 7]                  the field equals one of the values
+//	"name": {"is": true}               the same, for a value or a list
+//	"name": {"like": "a.*.c.>"}        it is a subject that matches a pattern, or one of a list
+//	"name": {"min": 1, "max": 9.5}     it is a number in that range; one end is enough
+//	"name": {"not": ["test"]}          it is absent, or does not satisfy a value, a list or other operators
+//
+// There a value is a string, a number or a boolean. Numbers compare by value, so 7
+// equals 7.0. A list has 1 to 64 entries. ValidPattern describes patterns.
+//
+// Strings have at most 256 bytes. Names follow ValidName, and each is used once. White
+// space outside quotes is ignored. Empty text and {} match every message.
 //
 // Errors are *SyntaxError, with the position, and wrap ErrMatcher.
 func ParseMatcher(s string) (*Matcher, error) {
+	m, err := parseMatcher(s, (*term).parseValue)
+	if m.HasOperators() { // replicas store the canonical text, and must be able to read it
+		if n := len(m.String()); n > MaxMatcherSize {
+			return nil, tooLong(n)
+		}
+	}
+	return m, err
+}
+
+// tooLong returns the error for a canonical text of n bytes.
+func tooLong(n int) error {
+	p := scanner{kind: ErrMatcher}
+	return p.fail(0, ErrTooLarge, "a matcher has at most %d bytes, the canonical text of this one has %d", MaxMatcherSize, n)
+}
+
+// ParseBasicMatcher is ParseMatcher without lists and operators. It gives the answers of release
+// 0.2.0, so a replica uses it while other replicas may run that release.
+func ParseBasicMatcher(s string) (*Matcher, error) { return parseMatcher(s, (*term).parseBasicValue) }
+
+// UsesOperators reports whether a text is a matcher that has lists or operators.
+func UsesOperators(matcher string) bool {
+	m, _ := ParseMatcher(matcher)
+	return m.HasOperators()
+}
+
+func parseMatcher(s string, value func(*term, *scanner) error) (*Matcher, error) {
 	p := scanner{kind: ErrMatcher}
 	if len(s) > MaxMatcherSize {
 		return nil, p.fail(MaxMatcherSize, ErrTooLarge, "a matcher has at most %d bytes, this one has %d", MaxMatcherSize, len(s))
@@ -54,14 +95,18 @@ func ParseMatcher(s string) (*Matcher, error) {
 	if p.space(); p.pos == len(p.s) {
 		return m, nil
 	}
-	if err := p.object(func(at int, name string) error { return m.parseTerm(&p, at, name) }); err != nil {
+	if err := p.object(func(at int, name string) error { return m.parseTerm(&p, at, name, value) }); err != nil {
 		return nil, err
 	}
-	slices.SortFunc(m.terms, func(a, b term) int { return cmp.Compare(a.name, b.name) })
+	m.sort()
 	return finish(&p, m)
 }
 
-func (m *Matcher) parseTerm(p *scanner, at int, name string) error {
+func (m *Matcher) sort() {
+	slices.SortFunc(m.terms, func(a, b term) int { return cmp.Compare(a.name, b.name) })
+}
+
+func (m *Matcher) parseTerm(p *scanner, at int, name string, value func(*term, *scanner) error) error {
 	if err := ValidName(name); err != nil {
 		return p.fail(at, err, "%v", err)
 	}
@@ -76,27 +121,40 @@ func (m *Matcher) parseTerm(p *scanner, at int, name string) error {
 		return err
 	}
 	t := term{name: name}
-	if err := t.parseValue(p); err != nil {
+	if err := value(&t, p); err != nil {
 		return err
 	}
 	m.terms = append(m.terms, t)
 	return nil
 }
 
-func (t *term) parseValue(p *scanner) error {
+func (t *term) parseValue(p *scanner) (err error) {
+	c := p.space()
+	if c == '[' || c == '{' {
+		t.op = opCondition
+		t.cond, err = parseCondition(p, false)
+		return err
+	}
+	at := p.pos
+	if err = t.parseBasicValue(p); errors.Is(err, ErrValue) {
+		return p.fail(at, ErrValue, `%.40s is not an integer of 64 bits; to compare other numbers, write {"is":%.40[1]s}`, p.s[at:p.pos])
+	}
+	return err
+}
+
+// parseBasicValue reads the value of a member without operators. Old log entries depend on what it
+// accepts, so that never changes.
+func (t *term) parseBasicValue(p *scanner) error {
 	c := p.space()
 	at := p.pos
 	switch {
 	case c == '"':
-		text, err := p.text()
+		text, err := shortText(p)
 		if err != nil {
 			return err
 		}
-		if len(text) > MaxNameLen {
-			return p.fail(at, ErrTooLarge, "the string has %d bytes, at most %d are allowed", len(text), MaxNameLen)
-		}
 		t.op, t.text = opString, text
-	case c == '-' || c >= '0' && c <= '9':
+	case beginsNumber(c):
 		lit, integer, err := p.number()
 		if err != nil {
 			return err
@@ -116,11 +174,35 @@ func (t *term) parseValue(p *scanner) error {
 	return nil
 }
 
+func beginsNumber(c byte) bool { return c == '-' || c >= '0' && c <= '9' }
+
+// shortText reads a string of a matcher.
+func shortText(p *scanner) (string, error) {
+	at := p.pos
+	text, err := p.text()
+	if len(text) > MaxNameLen {
+		return "", p.fail(at, ErrTooLarge, "the string has %d bytes, at most %d are allowed", len(text), MaxNameLen)
+	}
+	return text, err
+}
+
 // All reports whether m matches every message.
 func (m *Matcher) All() bool { return m == nil || len(m.terms) == 0 }
 
+// HasOperators reports whether m has lists or operators, which release 0.2.0 does not know.
+func (m *Matcher) HasOperators() bool {
+	return m != nil && slices.ContainsFunc(m.terms, func(t term) bool { return t.op == opCondition })
+}
+
+// Unindexed reports whether m has operators, but no member with a value or a pattern that an Index
+// can look up. See MaxUnindexed.
+func (m *Matcher) Unindexed() bool {
+	return m.HasOperators() && !slices.ContainsFunc(m.terms, func(t term) bool { return t.selective() })
+}
+
 // String returns the canonical text: members ascending by the bytes of their
-// names, no white space. ParseMatcher reads it back as an equal Matcher.
+// names, lists ascending and without repeats, no white space. ParseMatcher reads it back
+// as an equal Matcher.
 func (m *Matcher) String() string {
 	if m.All() {
 		return "{}"
@@ -137,6 +219,8 @@ func (m *Matcher) String() string {
 			out = appendQuoted(out, t.text)
 		case opInt:
 			out = strconv.AppendInt(out, t.num, 10)
+		case opCondition:
+			out = t.cond.appendTo(out, false)
 		default:
 			out = strconv.AppendBool(out, t.op == opPresent)
 		}
@@ -145,12 +229,7 @@ func (m *Matcher) String() string {
 }
 
 // Equal reports whether both matchers have the same members.
-func (m *Matcher) Equal(o *Matcher) bool {
-	if m.All() || o.All() {
-		return m.All() == o.All()
-	}
-	return slices.Equal(m.terms, o.terms)
-}
+func (m *Matcher) Equal(o *Matcher) bool { return m.String() == o.String() }
 
 // Match reports whether message i matches. It allocates nothing. It panics if
 // i is not below Count.
@@ -176,7 +255,7 @@ func (m *Matcher) match(b *Batch, i int) bool {
 		met |= 1 << k
 	}
 	for k := range m.terms {
-		if m.terms[k].op != opAbsent && met&(1<<k) == 0 {
+		if met&(1<<k) == 0 && m.terms[k].needsField() {
 			return false
 		}
 	}
@@ -217,7 +296,19 @@ func (t *term) accepts(kind Kind, raw []byte) bool {
 	case opInt:
 		n, ok := intValue(kind, raw)
 		return ok && n == t.num
+	case opCondition:
+		return t.cond.accepts(scalarOf(kind, raw))
 	default:
 		return t.op == opPresent
 	}
+}
+
+// needsField reports whether a message without the field fails the term.
+func (t *term) needsField() bool {
+	return t.op != opAbsent && (t.op != opCondition || !t.cond.onlyNot())
+}
+
+// selective reports whether the term names values or patterns, of which the field must have one.
+func (t *term) selective() bool {
+	return t.op == opString || t.op == opInt || t.op == opCondition && (t.cond.is != nil || t.cond.like != nil)
 }

@@ -111,7 +111,7 @@ func TestParseMatcherErrors(t *testing.T) {
 		{`{"a":+1}`, 5, "a", nil},
 		{`{"a":null}`, 5, "a", nil},
 		{`{"a":{}}`, 5, "a", nil},
-		{`{"a":["x"]}`, 5, "a", nil},
+		{`{"a":["x"}`, 9, "a", nil},
 		{`{"a":tru}`, 5, "a", nil},
 		{`{"a":truex}`, 9, "", nil},
 		{`{"a":"x}`, 8, "a", nil},

@@ -1,0 +1,175 @@
+package message
+
+import (
+	"slices"
+	"strings"
+)
+
+// condition is the list or the operators of one member of a matcher. A field must satisfy each
+// operator that is set.
+type condition struct {
+	is       []scalar // ascending
+	like     []string // valid patterns, ascending
+	min, max number   // zero if missing
+	not      *condition
+}
+
+// accepts reports whether the value of a field satisfies c.
+func (c *condition) accepts(v scalar) bool {
+	switch {
+	case c.is != nil && !slices.Contains(c.is, v),
+		c.like != nil && !c.likes(v),
+		c.min.numeric() && (!v.numeric() || v.compare(c.min) < 0),
+		c.max.numeric() && (!v.numeric() || v.compare(c.max) > 0):
+		return false
+	}
+	return c.not == nil || !c.not.accepts(v)
+}
+
+// likes reports whether v is a subject that matches one of the patterns.
+func (c *condition) likes(v scalar) bool {
+	if !isSubject(v.text) {
+		return false
+	}
+	for _, pattern := range c.like {
+		if matchParts(pattern, v.text) {
+			return true
+		}
+	}
+	return false
+}
+
+func (c *condition) ranged() bool { return c.min.numeric() || c.max.numeric() }
+
+// onlyNot reports whether c has no operator but not. Then an absent field satisfies it.
+func (c *condition) onlyNot() bool { return c.is == nil && c.like == nil && !c.ranged() }
+
+// oneList reports whether c has only values, or only patterns.
+func (c *condition) oneList() bool {
+	return (c.is == nil) != (c.like == nil) && !c.ranged() && c.not == nil
+}
+
+// parseCondition reads a value, a list or an object of operators. negated says that it follows not.
+func parseCondition(p *scanner, negated bool) (c *condition, err error) {
+	c = &condition{}
+	if p.space() != '{' {
+		c.is, err = parseList(p, parseScalar, compareScalars)
+		return c, err
+	}
+	begin := p.pos
+	var seen []string
+	err = p.object(func(at int, name string) error {
+		if slices.Contains(seen, name) {
+			return p.fail(at, ErrDuplicate, "the operator %s is there twice", name)
+		}
+		seen = append(seen, name)
+		if err := p.expect(':'); err != nil {
+			return err
+		}
+		return c.parseOperator(p, at, name, negated)
+	})
+	switch {
+	case err != nil:
+		return nil, err
+	case seen == nil:
+		return nil, p.fail(begin, ErrValue, "the object has no operator; use is, like, min, max or not")
+	case c.min.numeric() && c.max.numeric() && c.min.compare(c.max) > 0:
+		return nil, p.fail(begin, ErrValue, "min is above max, so no number is in the range")
+	}
+	return c, nil
+}
+
+// parseOperator reads the value of the operator whose name begins at the position at.
+func (c *condition) parseOperator(p *scanner, at int, name string, negated bool) (err error) {
+	switch name {
+	case "is":
+		c.is, err = parseList(p, parseScalar, compareScalars)
+	case "like":
+		c.like, err = parseList(p, parsePattern, strings.Compare)
+	case "min":
+		c.min, err = parseNumber(p)
+	case "max":
+		c.max, err = parseNumber(p)
+	case "not":
+		if negated {
+			return p.fail(at, ErrValue, "not cannot contain another not")
+		}
+		c.not, err = parseCondition(p, true)
+	default:
+		err = p.fail(at, ErrName, "%.40q is not an operator; use is, like, min, max or not. Matchers do not look into nested messages", name)
+	}
+	return err
+}
+
+func parsePattern(p *scanner) (string, error) {
+	p.space()
+	return parsedText(p, func(pattern string) (string, string) { return pattern, patternProblem(pattern) })
+}
+
+// parseList reads one entry, or a list of entries. It returns them ascending, each once.
+func parseList[T comparable](p *scanner, entry func(*scanner) (T, error), compare func(a, b T) int) ([]T, error) {
+	if p.space(); !p.take('[') {
+		v, err := entry(p)
+		return []T{v}, err
+	}
+	if p.space() == ']' {
+		return nil, p.fail(p.pos, ErrValue, "the list is empty")
+	}
+	var list []T
+	for {
+		if p.space(); len(list) == MaxMatcherValues {
+			return nil, p.fail(p.pos, ErrTooLarge, "a list has at most %d entries", MaxMatcherValues)
+		}
+		v, err := entry(p)
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, v)
+		if p.space(); p.take(']') {
+			slices.SortFunc(list, compare)
+			return slices.Compact(list), nil
+		}
+		if err := p.expect(','); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// appendTo appends the canonical text. Saved states and pages hold that text, so it never changes.
+// A single value stands alone only after not, because as a member it has another meaning.
+func (c *condition) appendTo(dst []byte, negated bool) []byte {
+	if c.is != nil && c.oneList() && (negated || len(c.is) > 1) {
+		return appendList(dst, c.is, appendScalar)
+	}
+	open := len(dst)
+	if c.is != nil {
+		dst = appendList(append(dst, `,"is":`...), c.is, appendScalar)
+	}
+	if c.like != nil {
+		dst = appendList(append(dst, `,"like":`...), c.like, appendQuoted)
+	}
+	if c.min.numeric() {
+		dst = appendScalar(append(dst, `,"min":`...), scalar{number: c.min})
+	}
+	if c.max.numeric() {
+		dst = appendScalar(append(dst, `,"max":`...), scalar{number: c.max})
+	}
+	if c.not != nil {
+		dst = c.not.appendTo(append(dst, `,"not":`...), true)
+	}
+	dst[open] = '{' // in place of the first comma
+	return append(dst, '}')
+}
+
+// appendList appends a list, or its only entry.
+func appendList[T any](dst []byte, list []T, entry func([]byte, T) []byte) []byte {
+	if len(list) == 1 {
+		return entry(dst, list[0])
+	}
+	open := len(dst)
+	for _, v := range list {
+		dst = entry(append(dst, ','), v)
+	}
+	dst[open] = '['
+	return append(dst, ']')
+}
