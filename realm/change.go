@@ -115,8 +115,9 @@ func CheckServers(r *Realm, registered func(server string) bool) []Problem {
 // LaterKeys are the keys of a definition that earlier versions do not know, in the order in
 // which versions began to know them. "rules" stands for all keys of [Rules], for retention, and for the
 // types and built-in templates that came with them. "durability" is the key of a store. "audiences" also
-// stands for users whose name begins with '_'. "durables" is the key of an endpoint.
-var LaterKeys = []string{"prefer", "security", "voter", "read_write", "rules", "durability", "audiences", "durables"}
+// stands for users whose name begins with '_'. "durables" is the key of an endpoint. "operators" stands for
+// matchers with lists or operators, "no-lead" for weight: 0, and "service-durability" for that key of a service.
+var LaterKeys = []string{"prefer", "security", "voter", "read_write", "rules", "durability", "audiences", "durables", "subjects", "operators", "links", "no-lead", "service-durability"}
 
 // Uses returns where a definition has one of [LaterKeys].
 func Uses(r *Realm, key string) (paths []string) {

@@ -13,12 +13,12 @@ type Copy struct {
 // Copies returns the services of existing clusters that need a new replica when new
 // replaces old: those that are new, get another server, or get another durability. Each
 // durability mode has a log of its own. A service that becomes a read replica gets one, too; a
-// read replica that gets a vote keeps its own.
+// read replica that gets a vote keeps its own, unless that is in memory.
 func Copies(old, new *Realm) (copies []Copy) {
 	replaced(old, new, func(o, n *Cluster) {
 		for _, s := range n.Services {
 			i := indexOf(o.Services, s.Name)
-			if i < 0 || o.Services[i].Server != s.Server || o.Durability != n.Durability || s.Reader && !o.Services[i].Reader {
+			if i < 0 || o.Services[i].Server != s.Server || o.DurabilityOf(&o.Services[i]) != n.DurabilityOf(&s) || s.Reader && !o.Services[i].Reader {
 				copies = append(copies, Copy{clusterPath(n.Defined()) + "." + byName("services", s.Name), n.Name, s.Name, s.Server})
 			}
 		}

@@ -63,8 +63,8 @@ func find(fields []field, key string) *field {
 
 // adviceFor returns advice for an unknown key.
 func (d decoder) adviceFor(key, path string, fields []field) string {
-	if key == "matcher" && strings.Contains(path, ".templates[") {
-		return "a template has no matcher, each subscriber gives its own; remove it"
+	if (key == "matcher" || key == "subjects") && strings.Contains(path, ".templates[") {
+		return "a template has no " + key + ", each subscriber gives its own; remove it"
 	}
 	if key == durableTTL && strings.Contains(path, ".durables[") {
 		return "a durable exists as long as the definition lists it; give the key to the template of dynamic durables"
@@ -144,6 +144,20 @@ func (d decoder) text(value *string) reader {
 
 // texts reads a list of text.
 func (d decoder) texts(value *[]string) reader { return itemsOf(decoder.text)(d, value) }
+
+// oneOrMore reads a text, or a list of text.
+func (d decoder) oneOrMore(value *[]string) reader {
+	return func(n *node, path string) {
+		switch {
+		case n.accepts([]shape{text, sequence}, schema{Items: &schema{Type: types{shapeTypes[text]}}}):
+		case n.shape == sequence || n.shape == mapping || n.shape == null:
+			d.texts(value)(n, path)
+		default:
+			*value = make([]string, 1)
+			d.text(&(*value)[0])(n, path)
+		}
+	}
+}
 
 // itemsOf reads a list whose items read reads.
 func itemsOf[V any](read func(decoder, *V) reader) func(decoder, *[]V) reader {

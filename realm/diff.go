@@ -60,6 +60,7 @@ func Diff(old, new *Realm) []Change {
 		e := cmp.Or(n, o)
 		endpointKeys.change(&d, byName("endpoints", e.Name), o, n, "store "+e.Store, "clients no longer find it")
 	})
+	d.links(old, new)
 	d.security(old.Security, new.Security)
 	return d.changes
 }
@@ -157,7 +158,7 @@ func (d *differ) cluster(old, new *Cluster) {
 		d.flush(clusterPath(new.Name), Update)
 		pairs(old.Services, new.Services, func(o, n *Service) {
 			if o != nil && n != nil {
-				d.set("durability", old.Durability, new.Durability)
+				d.set("durability", old.DurabilityOf(o), new.DurabilityOf(n))
 			}
 			s := cmp.Or(n, o)
 			serviceKeys.change(d, clusterPath(new.Name)+"."+byName("services", s.Name), o, n, asReader(s)+"on server "+s.Server, "on server "+s.Server)
@@ -182,7 +183,10 @@ func byName(what, name string) string { return what + "[" + oneLine(name) + "]" 
 
 // asReader says that a service is a read replica, before other words.
 func asReader(s *Service) string {
-	if s.Reader {
+	switch {
+	case s.Reader && s.Durability == Memory:
+		return "as a read replica in memory "
+	case s.Reader:
 		return "as a read replica "
 	}
 	return ""

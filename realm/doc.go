@@ -1,6 +1,6 @@
 // Package realm parses, checks and compares realm definitions. A definition lists
-// the clusters, services, stores, durables, templates and endpoints of a realm. It also
-// has the [Rules] of durables, the windows in which stores are read-write ([Window]), and
+// the clusters, services, stores, durables, templates, endpoints and links of a realm. It
+// also has the [Rules] of durables, the windows in which stores are read-write ([Window]), and
 // the users with their permissions ([Security]).
 //
 // A definition is one YAML or JSON document. [Read] reads it as users save and type it,
@@ -28,7 +28,8 @@
 //     Parse accepts them, because stored definitions must load. Never give Parse a
 //     stranger's document where other work waits for it.
 //   - A Realm without errors is consistent: all references exist, all names are
-//     valid and unique within their scope, and all numbers are in range.
+//     valid and unique within their scope, and all numbers are in range. A subject leads
+//     to at most one endpoint, and links bring a message to no store twice.
 //   - Everything is deterministic. Nothing depends on a clock, on random numbers or
 //     on the order of a map, because package catalog replicates the results.
 //

@@ -42,8 +42,8 @@ func (a *Addition) newStore() (Store, item, error) {
 }
 
 // Lacks reports whether the endpoint must be added. It returns an error if the realm has another one
-// of that name, or cannot have it. Templates and a default durable that the addition does not name
-// may be any.
+// of that name, or cannot have it. Templates, subjects and a default durable that the addition does
+// not name may be any.
 func (r *Realm) Lacks(a *Addition) (bool, error) {
 	c, store := r.Store(a.Store)
 	switch {
@@ -68,6 +68,8 @@ func (r *Realm) Lacks(a *Addition) (bool, error) {
 		return differs("store", e.Store, a.Store)
 	case len(a.Templates) > 0 && sorted(e.Templates) != sorted(a.Templates):
 		return differs("templates", sorted(e.Templates), sorted(a.Templates))
+	case len(a.Subjects) > 0 && sorted(e.Subjects) != sorted(a.Subjects):
+		return differs("subjects", sorted(e.Subjects), sorted(a.Subjects))
 	case a.DefaultDurable != "" && e.DefaultDurable != a.DefaultDurable:
 		return differs("default durable", e.DefaultDurable, a.DefaultDurable)
 	}
@@ -124,6 +126,9 @@ func (r *Realm) with(list []*Addition) (want *Realm, groups []group, err error) 
 		it := item{{key: "name", values: []string{a.Name}}, {key: "store", values: []string{a.Store}}, {key: "templates", values: a.Templates, list: true}}
 		if a.DefaultDurable != "" {
 			it = append(it, pair{key: "default_durable", values: []string{a.DefaultDurable}})
+		}
+		if len(a.Subjects) > 0 {
+			it = append(it, pair{key: "subjects", values: a.Subjects, list: true})
 		}
 		endpoints = append(endpoints, it)
 	}

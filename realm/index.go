@@ -11,6 +11,7 @@ func (s Store) name() string    { return s.Name }
 func (d Durable) name() string  { return d.Name }
 func (t Template) name() string { return t.Name }
 func (e Endpoint) name() string { return e.Name }
+func (l Link) name() string     { return l.Name }
 func (r Role) name() string     { return r.Name }
 func (u User) name() string     { return u.Name }
 func (i Issuer) name() string   { return i.URL }
@@ -38,6 +39,7 @@ type indexedStore struct {
 	home      *Cluster
 	durables  map[string]*Durable
 	templates map[string]Template // its own, without the built-in ones
+	someMap   string              // one of these of type map, if there is one
 }
 
 // indexStores returns the stores by name. Of several elements with one name, the first counts.
@@ -51,9 +53,15 @@ func indexStores(r *Realm) map[string]*indexedStore {
 			}
 			for k, d := range slices.Backward(s.Durables) {
 				indexed.durables[d.Name] = &s.Durables[k]
+				if d.Kind == Map {
+					indexed.someMap = d.Name
+				}
 			}
 			for _, t := range slices.Backward(s.Templates) {
 				indexed.templates[t.Name] = t
+				if t.Kind == Map {
+					indexed.someMap = t.Name
+				}
 			}
 			stores[s.Name] = indexed
 		}

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 	"unicode"
+
+	"github.com/perdure/perdure/message"
 )
 
 // scalar returns the form of a value that has one text in documents, and one in plans. If show is
@@ -43,10 +45,13 @@ func plain[V any](v V) string { return fmt.Sprint(v) }
 // The forms of single values.
 var (
 	textForm     = scalar(decoder.text, unlessZero(quote), plain)
-	matcherForm  = scalar(decoder.matcher, unlessZero(quote), plain)
+	matcherForm  = scalar(decoder.matcher, unlessZero(quote), plain).sinceIf("operators", message.UsesOperators)
 	durationForm = required(decoder.duration, plain)
 	prefetchForm = required(numberIn(1, MaxPrefetch), plain)
 	kindForm     = required(oneOf[Kind](kindWords), plain).sinceIf("rules", func(k Kind) bool { return k > Shared })
+
+	// ownDurabilityForm replaces the durability of the cluster. Diff compares the durability that results.
+	ownDurabilityForm = scalar(oneOf[Durability](durabilityWords), unlessZero(Durability.String), nil)
 
 	optionalText     = optional(decoder.text, quote)
 	optionalFlag     = optional(decoder.truth, plain)
@@ -61,11 +66,36 @@ var (
 
 // The forms of lists.
 var (
-	textsForm   = scalar(decoder.texts, inBrackets(quote), list)
-	backoffForm = required(itemsOf(decoder.duration), inBrackets(plain[time.Duration]))
-	windowsForm = scalar(itemsOf(decoder.window), asItems(Window.String), spaced).since("read_write")
-	grantsForm  = scalar(itemsOf(grantKeys.read), asItems(Grant.String), spaced)
+	textsForm     = textList(decoder.texts)
+	oneOrMoreForm = textList(decoder.oneOrMore)
+	subjectsForm  = oneOrMoreForm.since("subjects")
+	backoffForm   = required(itemsOf(decoder.duration), inBrackets(plain[time.Duration]))
+	windowsForm   = scalar(itemsOf(decoder.window), asItems(Window.String), spaced).since("read_write")
+	grantsForm    = scalar(itemsOf(grantKeys.read), asItems(Grant.String), spaced)
 )
+
+// textList returns the form of a list of texts. A plan shows short lists whole, and of long ones the difference.
+func textList(read func(decoder, *[]string) reader) form[[]string] {
+	f := scalar(read, inBrackets(quote), nil)
+	f.compare = func(d *differ, key string, old, new *[]string) {
+		switch {
+		case max(len(*old), len(*new)) <= listed:
+			d.set(key, list(*old), list(*new))
+		case !slices.Equal(*old, *new):
+			d.details = append(d.details, fmt.Sprintf("%s: gains %s and loses %s", key, orNone(list(lacking(*old, *new))), orNone(list(lacking(*new, *old)))))
+		}
+	}
+	return f
+}
+
+// lacking returns the texts of want that have lacks.
+func lacking(have, want []string) []string {
+	have = slices.Sorted(slices.Values(have))
+	return slices.DeleteFunc(slices.Clone(want), func(text string) bool {
+		_, found := slices.BinarySearch(have, text)
+		return found
+	})
+}
 
 // deleting returns f for a limit. A lower one deletes what the text says.
 func deleting[N ~int64](f form[N], what string) form[N] { return f.destroying(what, lower[N]) }
@@ -129,6 +159,17 @@ func textsOf[V any](items []V, text func(V) string) []string {
 		texts[i] = text(v)
 	}
 	return texts
+}
+
+// weightForm shows Service.Weight and Service.NoLead.
+var weightForm = required(decoder.weight, func(s Service) string { return plain(s.Weight) })
+
+func (d decoder) weight(s *Service) reader {
+	return func(n *node, path string) {
+		s.Weight = MaxWeight
+		d.number(&s.Weight, 0, MaxWeight)(n, path)
+		s.NoLead = s.Weight == 0
+	}
 }
 
 // voterForm shows Service.Reader, whose key says the opposite.

@@ -15,6 +15,7 @@ var realmKeys = keyTable[Realm]{
 	keyOf("realm", textForm, func(r *Realm) *string { return &r.Name }),
 	keyOf("clusters", listOf(clusterKeys, clusterKeys.inLines), func(r *Realm) *[]Cluster { return &r.Clusters }),
 	keyOf("endpoints", listOf(endpointKeys, endpointKeys.inLines).readWith(itemsOf(decoder.endpoint)), func(r *Realm) *[]Endpoint { return &r.Endpoints }),
+	keyOf("links", listOf(linkKeys, linkKeys.inBraces).since("links"), func(r *Realm) *[]Link { return &r.Links }),
 	keyOf("read_write", windowsForm, func(r *Realm) *[]Window { return &r.ReadWrite }),
 	keyOf("security", securityForm.since("security"), func(r *Realm) **Security { return &r.Security }),
 }
@@ -61,16 +62,17 @@ func tuningRows() (rows keyTable[Cluster]) {
 var serviceKeys = keyTable[Service]{
 	keyOf("name", textForm, func(s *Service) *string { return &s.Name }),
 	keyOf("server", textForm, func(s *Service) *string { return &s.Server }),
-	keyOf("weight", required(numberIn(1, MaxWeight), plain), func(s *Service) *int { return &s.Weight }),
+	{"weight", weightForm.sinceIf("no-lead", func(s Service) bool { return s.NoLead })},
 	keyOf("description", textForm, func(s *Service) *string { return &s.Description }),
 	keyOf("prefer", scalar(decoder.truth, unlessZero(plain[bool]), plain).since("prefer"), func(s *Service) *bool { return &s.Prefer }),
 	keyOf("voter", voterForm.since("voter"), func(s *Service) *bool { return &s.Reader }),
+	keyOf("durability", ownDurabilityForm.since("service-durability"), func(s *Service) *Durability { return &s.Durability }),
 }
 
 // The durability of a store depends on its cluster. So Diff and Uses deal with it themselves.
 var storeKeys = keyTable[Store]{
 	keyOf("name", textForm, func(s *Store) *string { return &s.Name }),
-	keyOf("durability", scalar(oneOf[Durability](durabilityWords), unlessZero(Durability.String), nil), func(s *Store) *Durability { return &s.Durability }),
+	keyOf("durability", ownDurabilityForm, func(s *Store) *Durability { return &s.Durability }),
 	keyOf("publisher_mode", required(oneOf[PublisherMode](modeWords), plain), func(s *Store) *PublisherMode { return &s.PublisherMode }),
 	keyOf("byte_limit", storeSize, func(s *Store) *int64 { return &s.ByteLimit }),
 	keyOf("message_limit", storeCount, func(s *Store) *int64 { return &s.MessageLimit }),
@@ -94,6 +96,7 @@ var durableKeys = append(keyTable[Durable]{
 	keyOf("name", textForm, func(d *Durable) *string { return &d.Name }),
 	keyOf("type", kindForm, func(d *Durable) *Kind { return &d.Kind }),
 	keyOf("matcher", matcherForm, func(d *Durable) *string { return &d.Matcher }),
+	keyOf("subjects", subjectsForm, func(d *Durable) *[]string { return &d.Subjects }),
 	keyOf("prefetch", prefetchForm, func(d *Durable) *int { return &d.Prefetch }),
 }, embedded(ruleKeys.without(durableTTL), func(d *Durable) *Rules { return &d.Rules })...)
 
@@ -131,6 +134,21 @@ var endpointKeys = keyTable[Endpoint]{
 	keyOf("default_durable", textForm, func(e *Endpoint) *string { return &e.DefaultDurable }),
 	keyOf("subscribers", subscribersForm, func(e *Endpoint) *map[string]string { return &e.Subscribers }),
 	{"durables", reachForm.since("durables")},
+	keyOf("subjects", subjectsForm, func(e *Endpoint) *[]string { return &e.Subjects }),
+}
+
+// A lower limit concerns pairs, which may come from another link. So Diff finds that loss itself.
+var linkKeys = keyTable[Link]{
+	keyOf("name", textForm, func(l *Link) *string { return &l.Name }),
+	keyOf("from", oneOrMoreForm, func(l *Link) *[]string { return &l.From }),
+	keyOf("to", oneOrMoreForm, func(l *Link) *[]string { return &l.To }),
+	keyOf("matcher", matcherForm, func(l *Link) *string { return &l.Matcher }),
+	keyOf("subjects", subjectsForm, func(l *Link) *[]string { return &l.Subjects }),
+	keyOf("relay", scalar(decoder.truth, unlessZero(plain[bool]), plain), func(l *Link) *bool { return &l.Relay }),
+	keyOf("message_ttl", optionalDuration, func(l *Link) *time.Duration { return &l.MessageTTL }),
+	keyOf("message_limit", optionalCount, func(l *Link) *int64 { return &l.MessageLimit }),
+	keyOf("byte_limit", optionalSize, func(l *Link) *int64 { return &l.ByteLimit }),
+	keyOf("discard", discardForm, func(l *Link) *bool { return &l.DiscardNewest }),
 }
 
 var securityKeys = keyTable[Security]{

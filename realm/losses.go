@@ -1,12 +1,13 @@
 package realm
 
-// Deletion is a cluster, store or durable that a new definition omits, or to which it gives rules that
-// keep less. Its messages would be deleted.
+// Deletion is a cluster, store, durable or pair of a link that a new definition omits, or to which it gives
+// rules that keep less. Its messages would be deleted.
 type Deletion struct {
 	Path    string // as in a [Change]
 	Cluster string // or the part of it that has the store
 	Store   string // empty: the whole cluster
 	Durable string // empty: the whole store. RetentionDurable: what only the store's retention keeps
+	To      string // instead of Durable: the destination of the link whose backlog the store loses
 	// Template means that Durable is the name of a template. The durables that subscribers made from
 	// it lose messages.
 	Template bool
@@ -14,7 +15,8 @@ type Deletion struct {
 }
 
 // Deletions returns the elements that would lose messages if next replaced old: one for each
-// [Change] that Destroys. A cluster that is deleted with several parts has one for each part.
+// [Change] that Destroys. A cluster that is deleted with several parts has one for each part, and a
+// link one for each pair.
 func Deletions(old, next *Realm) (list []Deletion) {
 	if old == nil {
 		return nil
@@ -49,7 +51,7 @@ func Deletions(old, next *Realm) (list []Deletion) {
 			list = append(list, durableDeletions(Deletion{Path: path, Cluster: home.Name, Store: os.Name}, os, ns)...)
 		})
 	})
-	return list
+	return append(list, linkDeletions(old, next, before)...)
 }
 
 // durableDeletions returns what the durables of a store lose. in has the names of the store.

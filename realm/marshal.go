@@ -24,7 +24,7 @@ func Marshal(r *Realm) ([]byte, error) {
 func (r *Realm) Clone() *Realm {
 	out := *r
 	out.ReadWrite = slices.Clone(r.ReadWrite)
-	out.Endpoints = slices.Clone(r.Endpoints)
+	out.Endpoints, out.Links = slices.Clone(r.Endpoints), slices.Clone(r.Links)
 	for i := range out.Endpoints {
 		e := &out.Endpoints[i]
 		e.Templates, e.Subscribers = slices.Clone(e.Templates), maps.Clone(e.Subscribers)

@@ -49,6 +49,7 @@ type Realm struct {
 	Name      string
 	Clusters  []Cluster
 	Endpoints []Endpoint
+	Links     []Link
 	Security  *Security // nil: everyone who can connect may do everything
 	ReadWrite []Window  // empty: always; see Window
 
@@ -103,7 +104,7 @@ type Tuning struct {
 type Service struct {
 	Name        string // unique in the cluster
 	Server      string
-	Weight      int // 1 to 10; when a leader is elected, a higher weight is preferred
+	Weight      int // 1 to 10; when a leader is elected, a higher weight is preferred. 0 only with NoLead
 	Description string
 	// Prefer gives the service the leadership back when it has been up to date for a while.
 	// At most one service of a cluster has it.
@@ -111,6 +112,11 @@ type Service struct {
 	// Reader makes the service a read replica: it has all data and serves browsers, and takes
 	// no part in majorities and elections. In documents it is voter: false.
 	Reader bool
+	// NoLead makes the service a voter that serves no clients. If it wins an election, it hands the
+	// leadership over. In documents it is weight: 0, while an unset Weight is the default.
+	NoLead bool
+	// Durability is Memory for a read replica that keeps nothing on disk. 0 is that of the cluster.
+	Durability Durability
 }
 
 // Store is a named sequence of messages.
@@ -134,6 +140,8 @@ type Durable struct {
 	Kind     Kind
 	Matcher  string // canonical; empty matches every message
 	Prefetch int    // unacknowledged messages that one subscriber may hold
+	// Subjects are patterns for the member "subject" of the matcher. Parse and Validate move them into Matcher.
+	Subjects []string
 	Rules
 }
 
@@ -157,6 +165,9 @@ type Endpoint struct {
 	// are names and patterns, as in a [Grant].
 	Confined bool
 	Durables []string
+	// Subjects are the patterns of the subjects that lead to the endpoint, for clients that name no endpoint.
+	// Those of two endpoints do not overlap.
+	Subjects []string
 }
 
 // Warnings returns permitted values that are probably mistakes, in the order of the
@@ -202,6 +213,9 @@ func (c *Cluster) Voters() (n int) {
 	}
 	return n
 }
+
+// DurabilityOf returns the durability of a service's replica.
+func (c *Cluster) DurabilityOf(s *Service) Durability { return cmp.Or(s.Durability, c.Durability) }
 
 // Durable returns the static durable of that name, or nil.
 func (s *Store) Durable(name string) *Durable {
@@ -291,8 +305,10 @@ func (c *Cluster) fill() {
 		c.Backup.Keep = DefaultBackupKeep
 	}
 	for i := range c.Services {
-		if c.Services[i].Weight == 0 {
-			c.Services[i].Weight = MaxWeight
+		if s := &c.Services[i]; s.NoLead {
+			s.Weight = 0
+		} else if s.Weight == 0 {
+			s.Weight = MaxWeight
 		}
 	}
 	for i := range c.Stores {

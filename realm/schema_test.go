@@ -78,6 +78,7 @@ func TestSchema(t *testing.T) {
 		"realm: 3", "realms: a", "realm: a\nclusters: {}", "realm: a\nclusters: [{durability: never}]", "realm: a\nclusters: [{colour: red}]",
 		"realm: a\nclusters: [{services: [{weight: 11}]}]", "realm: a\nclusters: [{services: [{weight: 1.5}]}]", "realm: a\nclusters: [{stores: [{byte_limit: 1XB}]}]",
 		"realm: a\nclusters: [{tick: 5}]", "realm: a\nendpoints: [{subscribers: {a: 1}}]", "realm: a\nendpoints: [{templates: a}]",
+		"realm: a\nlinks: [{from: {a: b}}]", "realm: a\nlinks: [{to: [1]}]",
 	} {
 		if err := s.Validate(readTree([]byte(text), newCollector(source{})).value()); err == nil {
 			t.Errorf("%s: accepted", text)
@@ -144,7 +145,7 @@ func TestEveryKey(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	given, written := map[string]bool{}, map[string]bool{"endpoints.template": true} // it is short for templates
+	given, written := map[string]bool{}, map[string]bool{"endpoints.template": true, "clusters.stores.durables.subjects": true, "links.subjects": true} // short for other keys
 	scalars := leaves(readTree(text, newCollector(source{})), "", given)
 	leaves(readTree(canonical, newCollector(source{})), "", written)
 	for _, key := range known.paths("") {
@@ -162,7 +163,8 @@ func TestEveryKey(t *testing.T) {
 		changed[l.path] = strings.HasSuffix(l.path, ".name") || changed[l.path] || noticed(t, string(text), full, l, scalars)
 	}
 	for path, done := range changed {
-		if !done && path != "clusters.services.voter" { // one change alone gives an even number of voters
+		// One change of voter alone gives an even number of voters, and a service has only one durability.
+		if !done && path != "clusters.services.voter" && path != "clusters.services.durability" {
 			t.Errorf("no other value of %s is valid; give testdata/full.yaml another element with that key", path)
 		}
 	}

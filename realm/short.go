@@ -143,6 +143,9 @@ func (x *expander) service(s Service, at position) *node {
 	if s.Reader {
 		x.put(n, "voter", &node{shape: boolean, text: "false"})
 	}
+	if s.Durability != 0 {
+		x.put(n, "durability", &node{shape: text, text: s.Durability.String()})
+	}
 	return n
 }
 

@@ -48,11 +48,14 @@ func (s suggestion) String() string {
 	return fmt.Sprintf("%s are %s", what, list(candidates))
 }
 
-// list joins the first ten words into a readable list.
+// listed is how many words a list shows.
+const listed = 10
+
+// list joins the first words into a readable list.
 func list(words []string) string {
-	shown := make([]string, 0, 11)
+	shown := make([]string, 0, listed+1)
 	for i, w := range words {
-		if i == 10 {
+		if i == listed {
 			shown = append(shown, "...")
 			break
 		}

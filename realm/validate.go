@@ -33,6 +33,9 @@ func (c checker) realm(r *Realm) {
 		c.unique(endpoints, join(path, "name"), r.Endpoints[i].Name)
 		c.endpoint(path, r, targets, &r.Endpoints[i])
 	}
+	c.subjects(r)
+	c.links(r, targets)
+	c.unindexed(r)
 	c.windows("read_write", r.ReadWrite)
 	c.security(r)
 }
@@ -118,7 +121,7 @@ func (c checker) backup(path string, b Backup) {
 func (c checker) services(path string, services []Service) {
 	path = join(path, "services")
 	names, hosts := newNames("service", "a cluster"), map[string]string{}
-	preferred, voters := "", 0
+	preferred, voters, noLead := "", 0, 0
 	for i, s := range services {
 		at := fmt.Sprintf("%s[%d]", path, i)
 		c.unique(names, join(at, "name"), s.Name)
@@ -129,18 +132,15 @@ func (c checker) services(path string, services []Service) {
 				hosts[s.Server] = at
 			}
 		}
-		c.within(join(at, "weight"), int64(s.Weight), 1, MaxWeight)
-		if len(s.Description) > MaxDescription {
-			c.errorf(join(at, "description"), "has %d bytes; use at most %d", len(s.Description), MaxDescription)
-		}
+		c.service(at, &s)
 		if !s.Reader {
-			voters++
+			if voters++; s.NoLead {
+				noLead++
+			}
 		}
-		if s.Prefer && s.Reader {
-			c.errorf(join(at, "prefer"), "is true for a read replica, which cannot lead; remove prefer, or voter: false")
-		} else if s.Prefer && preferred != "" {
+		if s.Prefer && preferred != "" {
 			c.errorf(join(at, "prefer"), "is true for %s too; a cluster has one leader, so prefer one service", preferred)
-		} else if s.Prefer {
+		} else if s.Prefer && !s.Reader {
 			preferred = at
 		}
 	}
@@ -161,6 +161,31 @@ func (c checker) services(path string, services []Service) {
 		c.errorf(path, "there are %d%s; use at most %d, more services make each write slower and add little safety", n, vote, MaxServices)
 	case n%2 == 0:
 		c.errorf(path, "there are %d%s, an even number; it survives no more failures than %d and needs one more for a majority, use %d or %d", n, vote, n-1, n-1, n+1)
+	case noLead > n/2:
+		c.errorf(path, "%d of the %d%s have weight: 0, so a majority may have no service that leads; give it to at most %d", noLead, n, vote, n/2)
+	}
+}
+
+// service checks the keys of a service that do not concern the others.
+func (c checker) service(path string, s *Service) {
+	if !s.NoLead {
+		c.within(join(path, "weight"), int64(s.Weight), 1, MaxWeight)
+	}
+	if len(s.Description) > MaxDescription {
+		c.errorf(join(path, "description"), "has %d bytes; use at most %d", len(s.Description), MaxDescription)
+	}
+	switch at := join(path, "prefer"); {
+	case s.Prefer && s.Reader:
+		c.errorf(at, "is true for a read replica, which cannot lead; remove prefer, or voter: false")
+	case s.Prefer && s.NoLead:
+		c.errorf(at, "is true for a service with weight: 0, which does not lead; remove one of them")
+	}
+	switch at := join(path, "durability"); {
+	case s.Durability == 0:
+	case !s.Reader:
+		c.errorf(at, "is only for a read replica, because receipts rely on the services with a vote; add voter: false, or remove it")
+	case s.Durability != Memory:
+		c.errorf(at, "is %v; write memory, or remove the key for the durability of the cluster", s.Durability)
 	}
 }
 

@@ -28,11 +28,7 @@ func (c checker) rules(path string, kind Kind, r *Rules) {
 		}
 	}
 	c.ages(path, r)
-	c.notNegative(join(path, "message_limit"), r.MessageLimit)
-	c.notNegative(join(path, "byte_limit"), r.ByteLimit)
-	if r.MessageLimit == 0 && r.ByteLimit == 0 && discards {
-		c.errorf(join(path, "discard"), "says what happens beyond a limit, and there is none; add message_limit or byte_limit")
-	}
+	c.limits(path, r.MessageLimit, r.ByteLimit, r.DiscardNewest)
 	if r.GroupLease != 0 && r.Redelivery != RedeliverAfterLease && !c.reported[join(path, "redelivery")] {
 		c.errorf(join(path, "group_lease"), "has no effect with redelivery: %s; write redelivery: lease, or remove it", r.Redelivery)
 	}
@@ -50,6 +46,15 @@ func (c checker) rules(path string, kind Kind, r *Rules) {
 		c.errorf(at, "is empty; name a field, or remove the key for the one that the publisher gives")
 	case r.Key != "":
 		c.name(at, r.Key, "field")
+	}
+}
+
+// limits checks the limits of pending messages.
+func (c checker) limits(path string, messages, bytes int64, discardNewest bool) {
+	c.notNegative(join(path, "message_limit"), messages)
+	c.notNegative(join(path, "byte_limit"), bytes)
+	if at := join(path, "discard"); messages == 0 && bytes == 0 && (discardNewest || c.source.has(at)) {
+		c.errorf(at, "says what happens beyond a limit, and there is none; add message_limit or byte_limit")
 	}
 }
 

@@ -1,8 +1,6 @@
 package realm
 
 import (
-	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -26,7 +24,7 @@ func (c checker) store(path string, s *Store) {
 		c.unique(durables, join(at, "name"), d.Name)
 		c.kind(at, d.Kind)
 		c.within(join(at, "prefetch"), int64(d.Prefetch), 1, MaxPrefetch)
-		c.matcher(join(at, "matcher"), &d.Matcher)
+		c.selection(at, &d.Matcher, &d.Subjects)
 		c.rules(at, d.Kind, &d.Rules)
 		if d.DurableTTL != 0 {
 			c.errorf(join(at, durableTTL), "is for templates; remove it, because a durable exists as long as the definition lists it")
@@ -61,46 +59,6 @@ func (c checker) kind(path string, k Kind) {
 		c.errorf(path, "is missing; choose one of %s", list(kindWords))
 	case !known(uint8(k), kindWords):
 		c.errorf(path, "%s; choose one of %s", k, list(kindWords))
-	}
-}
-
-// matcher parses a matcher and converts it to its canonical text, so that equal
-// matchers have equal text.
-func (c checker) matcher(path string, text *string) {
-	if *text == "" {
-		return
-	}
-	m, err := message.ParseMatcher(*text)
-	if err != nil {
-		what := err.Error()
-		if syntax := (*message.SyntaxError)(nil); errors.As(err, &syntax) {
-			what = fmt.Sprintf("at byte %d of the matcher: %s", syntax.Offset+1, syntax.Problem)
-		}
-		c.errorf(path, `%s; write a JSON object such as {"origin":"LAS","gate":7}`, what)
-		return
-	}
-	if *text = m.String(); *text == "{}" {
-		*text = ""
-	}
-	if c.typed {
-		c.presence(path, *text)
-	}
-}
-
-// presence warns of true and false in a matcher. They look as if they compared a boolean field.
-func (c checker) presence(path, matcher string) {
-	var members map[string]any
-	if json.Unmarshal([]byte(matcher), &members) != nil {
-		return // it is empty
-	}
-	const advice = "to select by a value, publish a number or a text, such as 1 and 0. A matcher cannot be changed later"
-	for _, name := range slices.Sorted(maps.Keys(members)) {
-		switch members[name] {
-		case true:
-			c.warnf(path, "true tests for presence: it matches every message with the field %q, also if its value is false; %s", name, advice)
-		case false:
-			c.warnf(path, "false tests for presence: it matches only messages without the field %q, and none in which its value is false; %s", name, advice)
-		}
 	}
 }
 

@@ -143,13 +143,28 @@ func (v *View) Closed(next *realm.Realm) *ReadOnlyPart {
 		return nil
 	}
 	before, after := definedParts(v.Realm), definedParts(next)
+	relinked := v.relinked(next)
 	for i := range v.Access.ReadOnly {
 		r := &v.Access.ReadOnly[i]
-		if name, ok := v.partName(r.Part); ok && !sameMessage(before[partKey(name)], after[partKey(name)]) {
+		if name, ok := v.partName(r.Part); ok && (relinked[r.Part] || !sameMessage(before[partKey(name)], after[partKey(name)])) {
 			return r
 		}
 	}
 	return nil
+}
+
+// relinked returns the stores whose links a definition changes, and their clusters.
+func (v *View) relinked(next *realm.Realm) map[Part]bool {
+	parts, stores := map[Part]bool{}, realm.Relinked(v.Realm, next)
+	for i := range v.Clusters {
+		c := &v.Clusters[i]
+		for j := range c.Stores {
+			if s := &c.Stores[j]; stores[s.Name] {
+				parts[Part{c.ID, s.ID}], parts[Part{Cluster: c.ID}] = true, true
+			}
+		}
+	}
+	return parts
 }
 
 // partKey makes a name from partName comparable.

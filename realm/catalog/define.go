@@ -26,6 +26,9 @@ func (m *Machine) define(c *statepb.CatalogApply, stamp int64, resize bool) Resu
 	}
 	next = realm.Keeping(m.current, next)
 	r := evaluate(m.current, next, resize)
+	if level, what := LevelOf(next); r.Code == OK && m.level() < level {
+		return m.result(Refused, fmt.Sprintf("%s needs level %d, and the realm has level %d", what, level, m.level()))
+	}
 	if r.Code == OK && resize {
 		r = m.checkReplicas(next, r)
 	}
@@ -48,6 +51,7 @@ func (m *Machine) define(c *statepb.CatalogApply, stamp int64, resize bool) Resu
 	m.addRevision(Revision{Number: m.meta.GetRevision(), Stamp: stamp, File: c.GetFile(), Document: c.GetDocument()})
 	m.pack()
 	m.number()
+	m.forgetPauses()
 	m.recordMoves(moved)
 	if needsExtended(m.current) {
 		m.extend()

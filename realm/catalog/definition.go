@@ -18,13 +18,14 @@ func definitionPage(r *realm.Realm) *statepb.CatalogDefinition {
 	}
 	for _, e := range r.Endpoints {
 		page := &statepb.CatalogDefinedEndpoint{
-			Name: e.Name, Store: e.Store, Templates: e.Templates, DefaultDurable: e.DefaultDurable, Confined: e.Confined, Durables: e.Durables,
+			Name: e.Name, Store: e.Store, Templates: e.Templates, DefaultDurable: e.DefaultDurable, Confined: e.Confined, Durables: e.Durables, Subjects: e.Subjects,
 		}
 		for _, name := range slices.Sorted(maps.Keys(e.Subscribers)) {
 			page.Subscribers = append(page.Subscribers, &statepb.CatalogDefinedSubscriber{Name: name, Durable: e.Subscribers[name]})
 		}
 		out.Endpoints = append(out.Endpoints, page)
 	}
+	out.Links = linkPages(r.Links)
 	out.Security = securityPage(r.Security)
 	out.ReadWrite = windowPages(r.ReadWrite)
 	return out
@@ -42,6 +43,7 @@ func clusterDefinition(c *realm.Cluster) *statepb.CatalogDefinedCluster {
 	for _, s := range c.Services {
 		out.Services = append(out.Services, &statepb.CatalogDefinedService{
 			Name: s.Name, Server: s.Server, Weight: uint32(s.Weight), Description: s.Description, Prefer: s.Prefer, Reader: s.Reader,
+			NoLead: s.NoLead, Durability: uint32(s.Durability),
 		})
 	}
 	for _, s := range c.Stores {
@@ -81,7 +83,7 @@ func definition(p *statepb.CatalogDefinition) *realm.Realm {
 	for _, e := range p.GetEndpoints() {
 		out := realm.Endpoint{
 			Name: e.GetName(), Store: e.GetStore(), Templates: e.GetTemplates(), DefaultDurable: e.GetDefaultDurable(),
-			Confined: e.GetConfined(), Durables: e.GetDurables(),
+			Confined: e.GetConfined(), Durables: e.GetDurables(), Subjects: e.GetSubjects(),
 		}
 		if n := len(e.GetSubscribers()); n > 0 { // otherwise nil, as in a parsed definition
 			out.Subscribers = make(map[string]string, n)
@@ -91,6 +93,7 @@ func definition(p *statepb.CatalogDefinition) *realm.Realm {
 		}
 		r.Endpoints = append(r.Endpoints, out)
 	}
+	r.Links = definedLinks(p.GetLinks())
 	r.Security = definedSecurity(p.GetSecurity())
 	r.ReadWrite = definedWindows(p.GetReadWrite())
 	return r
@@ -108,6 +111,7 @@ func definedCluster(p *statepb.CatalogDefinedCluster) realm.Cluster {
 	for _, s := range p.GetServices() {
 		c.Services = append(c.Services, realm.Service{
 			Name: s.GetName(), Server: s.GetServer(), Weight: int(s.GetWeight()), Description: s.GetDescription(), Prefer: s.GetPrefer(), Reader: s.GetReader(),
+			NoLead: s.GetNoLead(), Durability: realm.Durability(narrow(s.GetDurability())),
 		})
 	}
 	for _, s := range p.GetStores() {

@@ -1,6 +1,9 @@
 package catalog
 
-import statepb "github.com/perdure/perdure/api/state/v1"
+import (
+	statepb "github.com/perdure/perdure/api/state/v1"
+	"github.com/perdure/perdure/realm"
+)
 
 // Level says which corrections of the catalog's behaviour are in force. It is part of the state, and
 // never falls. A command has the effect of the level at which it is applied, so old entries keep
@@ -16,10 +19,42 @@ const (
 	LevelConfine Level = 1
 	// LevelPack keeps older revisions as their differences from later ones.
 	LevelPack Level = 1
+	// LevelSubjects accepts the key subjects.
+	LevelSubjects Level = 1
+	// LevelOperators accepts matchers with lists and operators. Release 0.2.0 finds such a definition invalid.
+	LevelOperators Level = 1
+	// LevelLinks accepts links, and so [PauseLink].
+	LevelLinks Level = 1
+	// LevelServices accepts weight: 0, and the durability of a service.
+	LevelServices Level = 1
 
 	// NewestLevel is the highest level that this version knows.
 	NewestLevel Level = 1
 )
+
+// keyLevels has those of realm.LaterKeys that a definition may use only from a level on, each with words for errors.
+var keyLevels = []struct {
+	key   string
+	level Level
+	what  string
+}{
+	{"subjects", LevelSubjects, "the key subjects"},
+	{"operators", LevelOperators, "a matcher with operators"},
+	{"links", LevelLinks, "a link"},
+	{"no-lead", LevelServices, "weight: 0"},
+	{"service-durability", LevelServices, "a read replica in memory"},
+}
+
+// LevelOf returns the level that a definition needs, and what needs it. Below that level, the machine refuses the
+// definition. r may be nil.
+func LevelOf(r *realm.Realm) (level Level, what string) {
+	for _, k := range keyLevels {
+		if k.level > level && len(realm.Uses(r, k.key)) > 0 {
+			level, what = k.level, k.what
+		}
+	}
+	return level, what
+}
 
 // Raise raises the level. Repeating it is harmless. A replica stops at a level that it does not
 // know. So a server proposes it only when all core servers have announced the level.

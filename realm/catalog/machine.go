@@ -37,6 +37,7 @@ type Machine struct {
 	clusters  []*statepb.CatalogCluster
 	endpoints []*statepb.CatalogEndpoint
 	servers   []*statepb.CatalogServer
+	links     *statepb.CatalogLinks
 	extended  *statepb.CatalogExtended
 	access    *statepb.CatalogAccess // not changed, but replaced
 	users     map[string]string      // name to hash of the password; not changed, but replaced
@@ -113,6 +114,8 @@ func (m *Machine) Apply(index, term uint64, stamp int64, commands [][]byte, out 
 			r = m.setAccess(c.SetAccess, stamp)
 		case *statepb.CatalogCommand_Switch:
 			r = m.switchAccess(c.Switch)
+		case *statepb.CatalogCommand_PauseLink:
+			r = m.pauseLink(c.PauseLink, stamp)
 		case *statepb.CatalogCommand_Raise:
 			r = m.raise(Level(c.Raise.GetLevel()))
 		default:

@@ -125,6 +125,10 @@ func (m *Machine) load(key, value []byte) error {
 		m.access = &statepb.CatalogAccess{}
 		return proto.Unmarshal(value, m.access)
 	}
+	if string(key) == linksKey {
+		m.links = &statepb.CatalogLinks{}
+		return proto.Unmarshal(value, m.links)
+	}
 	if len(key) > 1 && key[0] == 'u' {
 		var p statepb.CatalogUser
 		if err := proto.Unmarshal(value, &p); err != nil {

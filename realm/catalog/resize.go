@@ -75,7 +75,7 @@ func (m *Machine) moveServices(before *realm.Realm) {
 		}
 		for _, s := range now.Services {
 			i := slices.IndexFunc(old, func(r *statepb.CatalogReplica) bool { return r.GetService() == s.Name })
-			if o := service(was, s.Name); i >= 0 && o.Server == s.Server && was.Durability == now.Durability && (o.Reader || !s.Reader) {
+			if o := service(was, s.Name); i >= 0 && o.Server == s.Server && was.DurabilityOf(o) == now.DurabilityOf(&s) && (o.Reader || !s.Reader) {
 				page.Replicas = append(page.Replicas, old[i])
 				old = slices.Delete(old, i, i+1)
 				continue
@@ -86,8 +86,9 @@ func (m *Machine) moveServices(before *realm.Realm) {
 		}
 		for _, r := range old {
 			page.Claims = slices.DeleteFunc(page.GetClaims(), func(c *statepb.CatalogClaimed) bool { return c.GetReplica() == r.GetId() })
+			s := service(was, r.GetService())
 			page.Leaving = append(page.Leaving, &statepb.CatalogLeaving{
-				Service: r.GetService(), Id: r.GetId(), Server: service(was, r.GetService()).Server, Durability: uint32(was.Durability),
+				Service: s.Name, Id: r.GetId(), Server: s.Server, Durability: uint32(was.DurabilityOf(s)), Reader: s.Durability != 0,
 			})
 		}
 		page.Resizing = m.meta.GetRevision()

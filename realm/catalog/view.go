@@ -30,6 +30,7 @@ type View struct {
 	Clusters []ClusterView
 	// Endpoints are by name.
 	Endpoints map[string]EndpointView
+	Links     []LinkView        // in the order of the definition
 	Servers   []Server          // ascending ids
 	History   []Revision        // ascending; a decoded view has only the newest. See Revisions
 	Claims    []ClaimView       // of the realm group
@@ -43,6 +44,8 @@ type View struct {
 	Position Position
 
 	pages []page // the pages that Encode writes
+	later bool   // see laterMagic
+	pairs map[realm.Pair]*PairView
 
 	// Positions in Clusters, so that finding one among a thousand clusters is cheap.
 	byID   map[uint64]int
@@ -134,6 +137,7 @@ type ServiceView struct {
 	// never runs; the group gives it another one.
 	Late       bool
 	Reader     bool             // it is a read replica, without a vote
+	NoLead     bool             // see realm.Service; its Weight is 0
 	Durability realm.Durability // of its replica
 }
 
@@ -153,7 +157,8 @@ type StoreView struct {
 	Durables            []DurableView
 	Templates           []realm.Template // without the built-in ones
 	ReadWrite           []realm.Window
-	Endpoints           []string // that lead to it, ascending by id
+	Endpoints           []string    // that lead to it, ascending by id
+	Outgoing, Incoming  []*PairView // the pairs of links from it and to it, in the order of the definition
 	CreatedRevision     uint64
 	// MovedFrom is the part of the cluster that had the store under the id MovedID, before the
 	// storage class of the store changed. It is 0 if that never happened.
@@ -191,6 +196,7 @@ type EndpointView struct {
 	Subscribers     map[string]string
 	Confined        bool // see realm.Endpoint
 	Durables        []string
+	Subjects        []string
 	CreatedRevision uint64
 }
 
@@ -380,6 +386,8 @@ func (m *Machine) View() *View {
 	for _, e := range m.endpoints {
 		v.addEndpoint(e, defined)
 	}
+	v.addLinks(m.links, defined)
+	v.later = defined.later
 	m.view = v
 	return v
 }
@@ -390,6 +398,8 @@ type names struct {
 	clusters  map[string]*realm.Cluster
 	endpoints map[string]*realm.Endpoint
 	stores    map[string]placedStore
+	links     map[string]bool
+	later     bool // the definition has keys that release 0.2.0 does not know
 }
 
 // placedStore is a store with its cluster.
@@ -400,7 +410,7 @@ type placedStore struct {
 
 // newNames returns the names of r, which may be nil.
 func newNames(r *realm.Realm) names {
-	n := names{map[string]*realm.Cluster{}, map[string]*realm.Endpoint{}, map[string]placedStore{}}
+	n := names{clusters: map[string]*realm.Cluster{}, endpoints: map[string]*realm.Endpoint{}, stores: map[string]placedStore{}, links: map[string]bool{}}
 	if r == nil {
 		return n
 	}
@@ -414,6 +424,11 @@ func newNames(r *realm.Realm) names {
 	for i := range r.Endpoints {
 		n.endpoints[r.Endpoints[i].Name] = &r.Endpoints[i]
 	}
+	for i := range r.Links {
+		n.links[r.Links[i].Name] = true
+	}
+	level, _ := LevelOf(r)
+	n.later = level > 0 || r.Confines()
 	return n
 }
 
@@ -427,12 +442,14 @@ func (m *Machine) viewCluster(page *statepb.CatalogCluster, c *realm.Cluster) Cl
 		if l.GetDurability() != 0 {
 			had = realm.Durability(narrow(l.GetDurability()))
 		}
-		out.Durability = min(out.Durability, had) // the constants ascend with what a message survives
-		out.Leaving = append(out.Leaving, ServiceView{Name: l.GetService(), ServerName: l.GetServer(), ServerID: m.serverID(l.GetServer()), ReplicaID: l.GetId(), Claimed: true, Durability: had})
+		if !l.GetReader() { // receipts never depended on it
+			out.Durability = min(out.Durability, had) // the constants ascend with what a message survives
+		}
+		out.Leaving = append(out.Leaving, ServiceView{Name: l.GetService(), ServerName: l.GetServer(), ServerID: m.serverID(l.GetServer()), ReplicaID: l.GetId(), Claimed: true, Reader: l.GetReader(), Durability: had})
 	}
 	for _, s := range c.Services {
 		svc := m.viewService(page, s)
-		svc.Durability = c.Durability
+		svc.Durability = c.DurabilityOf(&s)
 		if svc.Reader {
 			out.Readers = append(out.Readers, svc)
 		} else {
@@ -454,7 +471,7 @@ func (m *Machine) viewCluster(page *statepb.CatalogCluster, c *realm.Cluster) Cl
 func (m *Machine) viewService(page *statepb.CatalogCluster, s realm.Service) ServiceView {
 	out := ServiceView{
 		Name: s.Name, ServerName: s.Server, ServerID: m.serverID(s.Server),
-		Weight: s.Weight, Description: s.Description, Prefer: s.Prefer, Reader: s.Reader,
+		Weight: s.Weight, Description: s.Description, Prefer: s.Prefer, Reader: s.Reader, NoLead: s.NoLead,
 	}
 	for _, r := range page.GetReplicas() {
 		if r.GetService() == s.Name {
@@ -496,7 +513,7 @@ func (v *View) addEndpoint(page *statepb.CatalogEndpoint, defined *names) {
 	e := defined.endpoints[page.GetName()]
 	out := EndpointView{
 		ID: page.GetId(), Name: e.Name, Store: e.Store, DefaultDurable: e.DefaultDurable,
-		Subscribers: e.Subscribers, Confined: e.Confined, Durables: e.Durables, CreatedRevision: page.GetCreated(),
+		Subscribers: e.Subscribers, Confined: e.Confined, Durables: e.Durables, Subjects: e.Subjects, CreatedRevision: page.GetCreated(),
 	}
 	at := defined.stores[e.Store]
 	for _, name := range e.Templates {

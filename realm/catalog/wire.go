@@ -19,9 +19,9 @@ var ErrView = errors.New("catalog: not a view, or a damaged one; fetch it from a
 // An encoded view is viewMagic, the CRC32C of the rest in little endian order,
 // and a statepb.CatalogView.
 //
-// Release 0.2.0 would ignore that an endpoint is confined, and let its clients reach every durable.
-// So such a view begins with confinedMagic, and that release cannot read it.
-const viewMagic, confinedMagic = "PRV1", "PRV2"
+// Release 0.2.0 would ignore the keys that it does not know. For example, it would let the clients of a confined
+// endpoint reach every durable. So a view with such keys begins with laterMagic, and that release cannot read it.
+const viewMagic, laterMagic = "PRV1", "PRV2"
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
@@ -52,8 +52,8 @@ func (v *View) Encode() []byte {
 	}
 	body := encode(&message)
 	out := make([]byte, 0, len(viewMagic)+4+len(body))
-	if v.Realm != nil && v.Realm.Confines() {
-		out = append(out, confinedMagic...)
+	if v.later {
+		out = append(out, laterMagic...)
 	} else {
 		out = append(out, viewMagic...)
 	}
@@ -69,7 +69,7 @@ func (v *View) Sum() []byte {
 
 // DecodeView reads what Encode wrote. b is not kept. Errors wrap ErrView.
 func DecodeView(b []byte) (*View, error) {
-	if len(b) < len(viewMagic)+4 || string(b[:len(viewMagic)]) != viewMagic && string(b[:len(viewMagic)]) != confinedMagic {
+	if len(b) < len(viewMagic)+4 || string(b[:len(viewMagic)]) != viewMagic && string(b[:len(viewMagic)]) != laterMagic {
 		return nil, ErrView
 	}
 	body := b[len(viewMagic)+4:]

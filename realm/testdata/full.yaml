@@ -18,8 +18,8 @@ clusters:
     services:
       - {name: m1, server: s1, weight: 5, description: the one in the cellar, prefer: true}
       - {name: m2, server: s2}
-      - {name: m3, server: s3}
-      - {name: m4, server: s4, voter: false}
+      - {name: m3, server: s3, weight: 0}
+      - {name: m4, server: s4, voter: false, durability: memory}
     stores:
       - name: orders
         durability: async
@@ -32,6 +32,7 @@ clusters:
           - {name: billing, type: standard, matcher: '{"origin":"LAS"}', prefetch: 100}
           - {name: picking, type: shared, matcher: '{"origin":"ZRH"}'}
           - {name: audit, type: standard}
+          - {name: europe, type: standard, subjects: [orders.eu]}
           - {name: prices, type: last-value, key: article, message_ttl: 24h}
           - {name: engines, type: shared, redelivery: group}
           - {name: workers, type: shared, key_order: true, backoff: [1s, 10s, 1m], ack_timeout: 30s, redelivery: lease, group_lease: 1m, max_deliveries: 5, dead_letter: failed}
@@ -56,7 +57,10 @@ endpoints:
     default_durable: billing
     subscribers: {till: picking, office: billing}
     durables: [shop.*]
+    subjects: [orders.*]
   - {name: returns, store: returns, template: ftl.standard.template}
+links:
+  - {name: back, from: [orders], to: returns, matcher: '{"state":"returned"}', subjects: [orders.uk], relay: true, message_ttl: 24h, message_limit: 100, byte_limit: 1MiB, discard: newest}
 security:
   roles:
     - name: trading

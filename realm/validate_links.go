@@ -1,0 +1,275 @@
+package realm
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// links checks each link, and then the paths that they form together.
+func (c checker) links(r *Realm, stores map[string]*indexedStore) {
+	names, count, errors := newNames("link", "the realm"), 0, c.errors
+	known := didYouMeanStores(r)
+	for i := range r.Links {
+		path, l := fmt.Sprintf("links[%d]", i), &r.Links[i]
+		c.unique(names, join(path, "name"), l.Name)
+		c.selection(path, &l.Matcher, &l.Subjects)
+		sources, destinations := c.ends(join(path, "from"), l.From, stores, known), c.ends(join(path, "to"), l.To, stores, known)
+		c.backlogLimits(path, l, sources)
+		n := countPairs(l)
+		switch count += n; {
+		case count > MaxLinkPairs:
+			c.errorf(path, "brings the realm to %d pairs of a source and a destination; use at most %d, and link many stores through a hub", count, MaxLinkPairs)
+			return
+		case len(sources) == 0 || len(destinations) == 0:
+		case n == 0:
+			c.errorf(join(path, "to"), "names only the source; name another store")
+		default:
+			c.destinations(join(path, "to"), sources, destinations)
+		}
+	}
+	if c.errors == errors && len(r.Links) > 0 {
+		c.paths(r)
+		c.fanIn(r)
+	}
+}
+
+// fanIn checks that no store has too many sources.
+func (c checker) fanIn(r *Realm) {
+	sources := map[string]int{}
+	for i := range r.Links {
+		for p := range r.Links[i].Pairs() {
+			if sources[p.To]++; sources[p.To] == MaxSources+1 {
+				c.errorf(fmt.Sprintf("links[%d].to", i), "store %q gets more than %d sources; let further hubs collect their messages, and relay from these", p.To, MaxSources)
+			}
+		}
+	}
+}
+
+// didYouMeanStores returns a function that advises on an unknown store. It lists the stores at most once.
+func didYouMeanStores(r *Realm) func(string) fmt.Stringer {
+	var names []string
+	return func(name string) fmt.Stringer {
+		if names == nil {
+			names = storeNames(r)
+		}
+		return didYouMean(name, "stores", names)
+	}
+}
+
+// countPairs counts the pairs of a link without visiting each.
+func countPairs(l *Link) (n int) {
+	named := make(map[string]int, len(l.To))
+	for _, to := range l.To {
+		named[to]++
+	}
+	for _, from := range l.From {
+		n = min(n+len(l.To)-named[from], 1<<30)
+	}
+	return n
+}
+
+// ends checks the sources or the destinations of a link, and returns those that exist.
+func (c checker) ends(path string, names []string, stores map[string]*indexedStore, known func(string) fmt.Stringer) (found []*indexedStore) {
+	if len(names) == 0 {
+		c.errorf(path, "is missing; name a store, or list several")
+	}
+	seen := make(map[string]bool, len(names))
+	for i, name := range names {
+		switch s := stores[name]; {
+		case s == nil:
+			c.errorf(c.item(path, i, len(names)), "there is no store %q; %s", name, known(name))
+		case seen[name]:
+			c.errorf(c.item(path, i, len(names)), "names store %q a second time; remove one", name)
+		default:
+			found = append(found, s)
+		}
+		seen[name] = true
+	}
+	return found
+}
+
+// item returns the path of one of n items. A document may give a single one without a list.
+func (c checker) item(path string, i, n int) string {
+	if at := fmt.Sprintf("%s[%d]", path, i); n > 1 || c.source.has(at) {
+		return at
+	}
+	return path
+}
+
+// backlogLimits checks the limits of a link. Without one that is low enough, a link that is cut fills its source.
+func (c checker) backlogLimits(path string, l *Link, sources []*indexedStore) {
+	c.limits(path, l.MessageLimit, l.ByteLimit, l.DiscardNewest)
+	if l.MessageTTL != 0 {
+		c.age(join(path, "message_ttl"), l.MessageTTL, MinMessageTTL)
+	} else if l.MessageLimit == 0 && l.ByteLimit == 0 {
+		c.warnf(path, "has no limit, so a long outage fills the source, which then refuses its publishers; to drop messages instead, add byte_limit, message_limit or message_ttl")
+	}
+	const full = "is not below the %s of store %q, so a long outage fills that store, which then refuses its publishers; use less than %s"
+	if i := slices.IndexFunc(sources, func(s *indexedStore) bool { return s.ByteLimit != 0 && l.ByteLimit >= s.ByteLimit }); i >= 0 {
+		c.warnf(join(path, "byte_limit"), full, "byte_limit", sources[i].Name, FormatSize(sources[i].ByteLimit))
+	}
+	if i := slices.IndexFunc(sources, func(s *indexedStore) bool { return s.MessageLimit != 0 && l.MessageLimit >= s.MessageLimit }); i >= 0 {
+		c.warnf(join(path, "message_limit"), full, "message_limit", sources[i].Name, plain(sources[i].MessageLimit))
+	}
+}
+
+// destinations checks that each destination can take what the sources send.
+func (c checker) destinations(path string, sources, destinations []*indexedStore) {
+	largest := sources[0]
+	for _, s := range sources {
+		if s.MaxMessageSize > largest.MaxMessageSize {
+			largest = s
+		}
+	}
+	for _, s := range destinations {
+		switch {
+		case len(sources) == 1 && s == largest: // it gets nothing
+		case s.MaxMessageSize < largest.MaxMessageSize:
+			c.errorf(path, "store %q takes messages of up to %s, and its source %q of up to %s; give it a max_message_size of at least that",
+				s.Name, FormatSize(s.MaxMessageSize), largest.Name, FormatSize(largest.MaxMessageSize))
+		case s.someMap != "":
+			c.errorf(path, "store %q has the map %q, and a link does not forward deletions of keys; move the map to another store, or use type: last-value", s.Name, s.someMap)
+		}
+	}
+}
+
+// network has the stores that links name, by number.
+type network struct {
+	numbers map[string]int
+	stores  []linkedStore
+	hops    int // that all searches have taken
+}
+
+type linkedStore struct {
+	name    string
+	out     []hop // for the messages that are published here
+	relayed []hop // those of out that also forwarded messages take
+	// neighbours has the pairs to and from the store as bytes. Stores that agree in it are interchangeable.
+	neighbours []byte
+
+	// Of the search that came here last.
+	origin int // its number, from 1 on
+	came   hop // from which store, and by which link
+}
+
+// hop is the other store of a pair, and the position of the pair's link.
+type hop struct{ store, link int }
+
+func (n *network) number(name string) int {
+	i, ok := n.numbers[name]
+	if !ok {
+		i = len(n.stores)
+		n.numbers[name], n.stores = i, append(n.stores, linkedStore{name: name})
+	}
+	return i
+}
+
+func (n *network) add(p Pair, link int, relay bool) {
+	from, to := n.number(p.From), n.number(p.To)
+	source, destination, kind := &n.stores[from], &n.stores[to], byte(0)
+	source.out = append(source.out, hop{to, link})
+	if relay {
+		source.relayed, kind = append(source.relayed, hop{to, link}), 1
+	}
+	source.neighbours = binary.AppendUvarint(append(source.neighbours, kind), uint64(to))
+	destination.neighbours = binary.AppendUvarint(append(destination.neighbours, 2+kind), uint64(from))
+}
+
+// paths reports the first path by which a message reaches a store twice. It ignores matchers, because these can
+// change while messages are on their way.
+//
+// A search visits each store at most once, and one search stands for all interchangeable stores, such as the
+// spokes of a hub. So meshes and hubs take time in proportion to their pairs.
+func (c checker) paths(r *Realm) {
+	n := newNetwork(r)
+	for _, origin := range n.origins() {
+		if from, h, found := n.search(origin); found {
+			c.secondArrival(r, n, from, h)
+			return
+		}
+	}
+}
+
+func newNetwork(r *Realm) *network {
+	n := &network{numbers: map[string]int{}}
+	for i := range r.Links {
+		for p := range r.Links[i].Pairs() {
+			n.add(p, i, r.Links[i].Relay)
+		}
+	}
+	return n
+}
+
+// origins returns one of each set of interchangeable stores.
+func (n *network) origins() (origins []int) {
+	seen := map[string]bool{}
+	for i := range n.stores {
+		if key := n.stores[i].neighbours; !seen[string(key)] {
+			seen[string(key)], origins = true, append(origins, i)
+		}
+	}
+	return origins
+}
+
+// search follows a message that is published to origin. It returns the first hop that leads to a store which has the
+// message already, and the store where that hop begins.
+func (n *network) search(origin int) (from int, again hop, found bool) {
+	n.stores[origin].origin, n.stores[origin].came = origin+1, hop{store: origin}
+	for queue := []int{origin}; len(queue) > 0; queue = queue[1:] {
+		from = queue[0]
+		s := &n.stores[from]
+		hops := s.relayed
+		if from == origin {
+			hops = s.out
+		}
+		n.hops += len(hops)
+		for _, h := range hops {
+			switch next := &n.stores[h.store]; {
+			case h.store == s.came.store: // a message never goes back
+			case next.origin == origin+1:
+				return from, h, true
+			default:
+				next.origin, next.came = origin+1, hop{from, h.link}
+				if len(next.relayed) > 0 {
+					queue = append(queue, h.store)
+				}
+			}
+		}
+	}
+	return 0, hop{}, false
+}
+
+// way returns the stores by which the last search came from its origin to a store.
+func (n *network) way(to int) []int {
+	way := []int{to}
+	for ; n.stores[to].came.store != to; way = append(way, to) {
+		to = n.stores[to].came.store
+	}
+	slices.Reverse(way)
+	return way
+}
+
+// shown returns a way for a problem. It omits the middle of a long one.
+func (n *network) shown(way []int) string {
+	const ends = 8
+	names := textsOf(way, func(i int) string { return quote(n.stores[i].name) })
+	if len(names) > 2*ends+1 {
+		names = slices.Replace(names, ends, len(names)-ends, "...")
+	}
+	return strings.Join(names, " -> ")
+}
+
+// secondArrival reports what search has found.
+func (c checker) secondArrival(r *Realm, n *network, from int, h hop) {
+	at, reached, second := fmt.Sprintf("links[%d]", h.link), &n.stores[h.store], append(n.way(from), h.store)
+	switch {
+	case slices.Index(second, h.store) < len(second)-1:
+		c.errorf(at, "sends messages in a loop: %s; remove a pair, or remove relay from a link", n.shown(second))
+	case from == reached.came.store:
+		c.errorf(at, "repeats the pair %s of link %q; keep one, and give its matcher a list of values if need be", n.shown(second[len(second)-2:]), r.Links[reached.came.link].Name)
+	default:
+		c.errorf(at, "brings messages to store %q twice: by %s, and by %s; remove a pair, or remove relay from a link", reached.name, n.shown(n.way(h.store)), n.shown(second))
+	}
+}
