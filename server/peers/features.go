@@ -47,7 +47,15 @@ const (
 )
 
 // KeyFeatures are the features that servers need to know realm.LaterKeys.
-var KeyFeatures = map[string]Feature{"prefer": featurePrefer, "security": FeatureSecurity, "voter": featureReaders, "read_write": FeatureReadOnly, "rules": FeatureDurables, "durability": featureClasses, "audiences": featureAudiences, "durables": featureReach}
+var KeyFeatures = map[string]Feature{
+	"prefer": featurePrefer, "security": FeatureSecurity, "voter": featureReaders, "read_write": FeatureReadOnly,
+	"rules": FeatureDurables, "durability": featureClasses, "audiences": featureAudiences, "durables": featureReach,
+	"subjects":           FeatureLevel(uint32(catalog.LevelSubjects)),
+	"operators":          FeatureLevel(uint32(catalog.LevelOperators)),
+	"links":              FeatureLevel(uint32(catalog.LevelLinks)),
+	"no-lead":            FeatureLevel(uint32(catalog.LevelServices)),
+	"service-durability": FeatureLevel(uint32(catalog.LevelServices)),
+}
 
 // FeatureLevel names a replicated level: see store.Level and catalog.Level. A leader raises the level of its
 // group when a command first needs it, or when an operator asks. Until then a server can return to the

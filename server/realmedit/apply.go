@@ -87,7 +87,12 @@ func (ed *Editor) apply(ctx context.Context, m *perdurepb.ApplyRealmRequest, c c
 		return nil, f
 	}
 	var found findings
-	if planned, next := v.Judge(c.read); planned.Code == catalog.OK { // otherwise the state machine reports what is wrong
+	if planned, next := v.Judge(c.read); planned.Code != catalog.OK {
+		// The state machine reports what is wrong. But a core server that does not know a key would stop at the command.
+		if problems := ed.unknownKeys(ctx, v, next); len(problems) > 0 {
+			return nil, realmnode.Fault(catalog.Result{Code: catalog.Invalid, Problems: problems})
+		}
+	} else {
 		if found, f = ed.checkDefinition(ctx, v, next); f != nil {
 			return nil, f
 		}
@@ -96,10 +101,12 @@ func (ed *Editor) apply(ctx context.Context, m *perdurepb.ApplyRealmRequest, c c
 				return nil, f
 			}
 		}
-		if next.Confines() {
-			if err := ed.Realm.ReachRealmLevel(ctx, catalog.LevelConfine, "a confined endpoint"); err != nil {
-				return nil, fault.Of(err)
-			}
+		level, what := catalog.LevelOf(next)
+		if level < catalog.LevelConfine && next.Confines() {
+			level, what = catalog.LevelConfine, "a confined endpoint"
+		}
+		if err := ed.Realm.ReachRealmLevel(ctx, level, what); err != nil {
+			return nil, fault.Of(err)
 		}
 	}
 	command := catalog.Apply{

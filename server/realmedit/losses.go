@@ -18,7 +18,7 @@ import (
 	"github.com/perdure/perdure/server/report"
 )
 
-// A definition deletes the stores and durables that it omits. ApplyRealmKeeping refuses that while
+// A definition deletes the stores, durables and links that it omits. ApplyRealmKeeping refuses that while
 // they hold messages. It asks the leaders of the clusters right before it proposes the definition,
 // and the realm group accepts the definition only for the revision that was examined. A message
 // that is published between that answer and the moment at which the cluster adopts the definition
@@ -30,6 +30,8 @@ type heldStores struct {
 	Term    uint64                   `json:"term"`
 	Stores  []*perdurepb.StoreStatus `json:"stores"`
 	Level   uint32                   `json:"level,omitempty"`
+	// Backlogs has the messages that wait for links, by source and destination.
+	Backlogs map[string]map[string]uint64 `json:"backlogs,omitempty"`
 }
 
 // The calls with which a server examines a change of the realm, and makes it known.
@@ -89,7 +91,7 @@ func (ed *Editor) losses(ctx context.Context, v *catalog.View, next *realm.Realm
 		for _, d := range deletions {
 			held := heldIn(v.Cluster(d.Cluster), d, stores[d.Cluster], unknown[d.Cluster])
 			held.Outdated = outdated[d.Cluster]
-			if other := found[d.Path]; other != nil { // another part of the cluster
+			if other := found[d.Path]; other != nil { // another part of the cluster, or another pair of the link
 				held.Messages, held.Bytes, held.Pending = held.Messages+other.Messages, held.Bytes+other.Bytes, held.Pending+other.Pending
 				held.Unknown, held.Outdated = cmp.Or(held.Unknown, other.Unknown), held.Outdated || other.Outdated
 			}
@@ -131,7 +133,7 @@ func (ed *Editor) heldStores(ctx context.Context, v *catalog.View, deletions []r
 				// A leader that lost its place does not know it at once, so the latest counts.
 				if h.Term >= terms[h.Cluster] {
 					terms[h.Cluster] = h.Term
-					stores[v.ClusterByID(h.Cluster).Name] = byName(h.Stores)
+					stores[v.ClusterByID(h.Cluster).Name] = byName(h)
 				}
 			}
 			for _, id := range clusters {
@@ -155,12 +157,13 @@ func (ed *Editor) heldStores(ctx context.Context, v *catalog.View, deletions []r
 type heldStore struct {
 	*perdurepb.StoreStatus
 	durables map[string]*perdurepb.DurableStatus
+	backlogs map[string]uint64 // by destination
 }
 
-func byName(list []*perdurepb.StoreStatus) map[string]*heldStore {
-	stores := make(map[string]*heldStore, len(list))
-	for _, s := range list {
-		held := &heldStore{s, map[string]*perdurepb.DurableStatus{}}
+func byName(h heldStores) map[string]*heldStore {
+	stores := make(map[string]*heldStore, len(h.Stores))
+	for _, s := range h.Stores {
+		held := &heldStore{s, map[string]*perdurepb.DurableStatus{}, h.Backlogs[s.GetName()]}
 		for _, d := range s.GetDurables() {
 			held.durables[d.GetName()] = d
 		}
@@ -189,7 +192,7 @@ func heldIn(c *catalog.ClusterView, d realm.Deletion, stores map[string]*heldSto
 			// The cluster may not have adopted the store's definition yet.
 			return &perdurepb.Held{Unknown: "the leader of cluster " + d.Cluster + " does not list store " + defined.Name}
 		}
-		if d.Durable != "" {
+		if d.Durable != "" || d.To != "" {
 			return heldByDurable(d, held)
 		}
 		sum.Messages, sum.Bytes = sum.Messages+held.GetMessages(), sum.Bytes+held.GetBytes()
@@ -206,6 +209,12 @@ func heldIn(c *catalog.ClusterView, d realm.Deletion, stores map[string]*heldSto
 func heldByDurable(d realm.Deletion, store *heldStore) *perdurepb.Held {
 	beyond := func(pending uint64) uint64 { return pending - min(pending, uint64(d.Keeps)) }
 	switch {
+	case d.To != "":
+		backlog, listed := store.backlogs[d.To]
+		if !listed {
+			return &perdurepb.Held{Unknown: "the leader of cluster " + d.Cluster + " does not list the link from " + d.Store + " to " + d.To}
+		}
+		return &perdurepb.Held{Pending: beyond(backlog)}
 	case d.Durable == realm.RetentionDurable:
 		return &perdurepb.Held{Messages: store.GetRetained()}
 	case d.Template:

@@ -39,7 +39,7 @@ func (ed *Editor) plan(ctx context.Context, v *catalog.View, r catalog.Result, n
 		return catalog.Result{Code: catalog.Invalid, Revision: v.Revision, Problems: problems, Detail: "the change is not possible; see the problems"}
 	}
 	r.Changes = realm.Adopting(r.Changes, made)
-	r.Problems = slices.Concat(r.Problems, realm.CheckServers(next, v.Registered), realm.CheckDurability(v.Realm, next), realm.CheckReach(next), undoes(v, next), unheard(silent), refusesNow(v, next), ed.movesLater(ctx, v, next), asWarnings(ed.lockedOut(ctx, v, next)))
+	r.Problems = slices.Concat(r.Problems, realm.CheckServers(next, v.Registered), realm.CheckDurability(v.Realm, next), realm.CheckReach(next), realm.CheckRerouting(v.Realm, next), undoes(v, next), unheard(silent), refusesNow(v, next), ed.movesLater(ctx, v, next), asWarnings(ed.lockedOut(ctx, v, next)))
 	return r
 }
 
@@ -115,7 +115,7 @@ func (ed *Editor) checkDefinition(ctx context.Context, v *catalog.View, next *re
 	if problems := slices.Concat(ed.unknownKeys(ctx, v, next), ed.lockedOut(ctx, v, next), realm.CheckMade(next, made)); len(problems) > 0 {
 		return findings{}, realmnode.Fault(catalog.Result{Code: catalog.Invalid, Problems: problems})
 	}
-	return findings{resizes, made, slices.Concat(realm.CheckReach(next), unheard(silent))}, nil
+	return findings{resizes, made, slices.Concat(realm.CheckReach(next), realm.CheckRerouting(v.Realm, next), unheard(silent))}, nil
 }
 
 // unknownKeys returns a problem for each key of a definition that some server of the
