@@ -26,6 +26,7 @@ type Status struct {
 	Servers  []ServerStatus  `json:"servers"`
 	Clusters []ClusterStatus `json:"clusters"`
 	ReadOnly *ReadOnly       `json:"read_only,omitempty"` // nil if the realm itself is read-write
+	Links    []LinkStatus    `json:"links,omitempty"`
 
 	// BuildRevision is the commit from which the answering server was built, if the server knows it.
 	BuildRevision string `json:"build_revision,omitempty"`
@@ -255,8 +256,8 @@ func (a *Admin) Status(ctx context.Context) (*Status, error) {
 }
 
 // BriefStatus is Status for programs that ask often, in realms with many stores. Only leaders describe stores,
-// so a cluster without a leader has none. With omitIdle, they leave out the stores and durables that have no
-// messages. Servers of earlier versions leave out nothing.
+// so a cluster without a leader has none. That also holds for the pairs of links. With omitIdle, leaders leave out the stores,
+// durables and pairs that have no messages. Servers of earlier versions leave out nothing.
 func (a *Admin) BriefStatus(ctx context.Context, omitIdle bool) (*Status, error) {
 	all, err := a.statusEach(ctx, &perdurepb.StatusRequest{LedOnly: true, OmitIdle: omitIdle})
 	if err != nil {
@@ -335,7 +336,7 @@ func (a *Admin) statusAt(ctx context.Context, address string, request *perdurepb
 
 // merge merges the answers of several servers.
 func merge(answers map[string]*Status) *Status {
-	merged := &Status{}
+	merged := &Status{Links: mergeLinks(answers)}
 	servers := map[string]ServerStatus{}
 	clusters := map[string][]*ClusterStatus{} // by name
 	said := map[*ClusterStatus]*Status{}
@@ -492,6 +493,9 @@ func statusOf(r *perdurepb.StatusResponse) *Status {
 		Servers: []ServerStatus{}, Clusters: []ClusterStatus{}, ReadOnly: readOnlyOf(r.ReadOnly),
 		BuildRevision: r.BuildRevision, Level: r.Level, NewestLevel: r.NewestLevel,
 		Warnings: r.Warnings, Problems: r.Problems,
+	}
+	for _, p := range r.Links {
+		s.Links = append(s.Links, linkOf(p, r.Server))
 	}
 	for _, f := range r.SetAside {
 		s.SetAside = append(s.SetAside, SetAsideState{OldState: oldStateOf(f, r.Server), Cluster: f.Cluster, Stores: f.Stores})

@@ -53,6 +53,7 @@ var statusByReason = map[perdurepb.Reason]reasonStatus{
 	perdurepb.Reason_REASON_KIND_MISMATCH:      {codes.FailedPrecondition, false},
 	perdurepb.Reason_REASON_NO_TEMPLATE:        {codes.FailedPrecondition, false},
 	perdurepb.Reason_REASON_NO_SUCH_CLUSTER:    {codes.NotFound, false},
+	perdurepb.Reason_REASON_NO_SUCH_LINK:       {codes.NotFound, false},
 	perdurepb.Reason_REASON_MESSAGE_TOO_LARGE:  {codes.InvalidArgument, false},
 	perdurepb.Reason_REASON_BATCH_TOO_LARGE:    {codes.InvalidArgument, false},
 	perdurepb.Reason_REASON_BATCH_CORRUPT:      {codes.InvalidArgument, false},

@@ -101,6 +101,8 @@ func objectOf(request any) string {
 		return fmt.Sprintf("messages %s of durable %s of store %s", idsOf(m.GetIds()), m.GetDurable(), m.GetStore()) + map[bool]string{true: " (dry run)"}[m.GetDryRun()]
 	case *perdurepb.PauseDurableRequest:
 		return fmt.Sprintf("durable %s of store %s", m.GetDurable(), m.GetStore()) + map[bool]string{true: " paused", false: " resumed"}[m.GetPaused()]
+	case *perdurepb.PauseLinkRequest:
+		return "link " + m.GetLink() + map[bool]string{true: " paused", false: " resumed"}[m.GetPaused()]
 	case *perdurepb.RewindDurableRequest:
 		return fmt.Sprintf("durable %s of store %s", m.GetDurable(), m.GetStore())
 	case *perdurepb.SubscribeOpen:

@@ -20,6 +20,8 @@ type ClusterState struct {
 	// Judged are the revision and the changes of the realm for which the leader has computed
 	// what is read-only.
 	Judged [2]uint64 `json:"judged"`
+	// Known are the revision and the changes of the leader's view of the realm.
+	Known [2]uint64 `json:"known,omitzero"`
 	// Unplaced says which durables of the definition the cluster does not have, and why.
 	Unplaced []string `json:"unplaced,omitempty"`
 	// Members are the services of the cluster on the server.
@@ -65,6 +67,9 @@ func (tb *Table) clusterStates(_ context.Context, ids []uint64) ([]ClusterState,
 			if h.Group.Leads() {
 				states[i].Leads, states[i].Revision = true, h.Revision.Load()
 				states[i].Suspended, states[i].Unplaced = h.Suspended.Load(), h.Unplaced()
+				if v := tb.Realm.View(); v != nil {
+					states[i].Known = [2]uint64{v.Revision, v.Changes}
+				}
 				if v := h.Judged.Load(); v != nil {
 					states[i].Judged = [2]uint64{v.Revision, v.Changes}
 				}
