@@ -350,3 +350,48 @@ func TestCloseIsIdempotentAndEndsStreams(t *testing.T) {
 	}
 	<-n.Done()
 }
+
+// eagerListener tells when the server first asks for a connection.
+type eagerListener struct {
+	net.Listener
+	asked func()
+}
+
+func (l eagerListener) Accept() (net.Conn, error) {
+	l.asked()
+	return l.Listener.Accept()
+}
+
+type writerFunc func([]byte)
+
+func (f writerFunc) Write(p []byte) (int, error) { f(p); return len(p), nil }
+
+// Other servers may call in the moment in which a listener accepts. The test holds the server in the middle of its start.
+func TestServerAcceptsOnlyWhenItIsWhole(t *testing.T) {
+	t.Parallel()
+	accepting, asked := context.WithCancel(t.Context())
+	defer asked()
+	network := Network{Listen: func(address string) (net.Listener, error) {
+		l, err := net.Listen("tcp", address)
+		return eagerListener{l, asked}, err
+	}}
+	held := false
+	log := writerFunc(func(line []byte) {
+		if strings.Contains(string(line), "msg=listening") {
+			select {
+			case <-accepting.Done():
+				t.Error("a listener accepts before the server has started its parts")
+			case <-time.After(50 * time.Millisecond):
+			}
+			held = true
+		}
+	})
+	s, err := OpenOn(t.Context(), network, single(t), slog.New(slog.NewTextHandler(log, nil)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	<-accepting.Done()
+	if err := s.Close(t.Context()); err != nil || !held {
+		t.Errorf("the test has held the server: %v; Close: %v", held, err)
+	}
+}

@@ -138,13 +138,7 @@ func (s *Server) start(ctx context.Context, network Network, core []CoreServer, 
 	services := s.relay.Offer(guard.Service{Desc: &perdurepb.Messages_ServiceDesc, Server: s.rpcs}, guard.Service{Desc: &perdurepb.Admin_ServiceDesc, Server: s.rpcs})
 	services = append(services, guard.Service{Desc: &healthpb.Health_ServiceDesc, Server: s.report.Health})
 	s.grpc = s.guard.ClientServer(s.tls.Clients(s.guard.Secured), s.relay.Carry, services)
-	pr.Go(func() {
-		if err := s.grpc.Serve(s.clients); err != nil {
-			pr.Logger.Error("client listener", "err", err)
-		}
-	})
 	s.ops = ops.New(pr, mostOperators, s.config.opsHosts())
-	s.ops.Serve(s.tls.Operators(operators), s.webRoutes(network))
 
 	for _, l := range []struct{ kind, listen, advertise string }{
 		{"client", s.clientAddr, s.config.AdvertiseClient}, {"peer", peerAddr, s.config.AdvertisePeer},
@@ -162,6 +156,15 @@ func (s *Server) start(ctx context.Context, network Network, core []CoreServer, 
 	if network.API != nil && !s.config.NoAdminAPI { // nothing else reads the history
 		pr.Run(s.history.Run)
 	}
+
+	// Others may be waiting at the listeners already. So the server answers only now, when it is whole.
+	s.peers.Transport.Serve()
+	pr.Go(func() {
+		if err := s.grpc.Serve(s.clients); err != nil {
+			pr.Logger.Error("client listener", "err", err)
+		}
+	})
+	s.ops.Serve(s.tls.Operators(operators), s.webRoutes(network))
 	return nil
 }
 

@@ -45,9 +45,18 @@ type Transport struct {
 
 var _ cluster.Transport = (*Transport)(nil)
 
-// Open starts listening. The transport knows no peers until SetPeers, but
-// serves calls. It must be closed.
+// Open is New and Serve.
 func Open(opts Options) (*Transport, error) {
+	t, err := New(opts)
+	if err == nil {
+		t.Serve()
+	}
+	return t, err
+}
+
+// New starts listening, but accepts no connection before Serve. The transport knows no peers until SetPeers.
+// It must be closed.
+func New(opts Options) (*Transport, error) {
 	if err := opts.prepare(); err != nil {
 		return nil, fmt.Errorf("open peer transport: %w", err)
 	}
@@ -73,9 +82,13 @@ func Open(opts Options) (*Transport, error) {
 	t.id.Store(opts.Server)
 	t.known.Store(&map[uint64]*peer{})
 	t.ctx, t.cancel = context.WithCancel(context.Background())
+	return t, nil
+}
+
+// Serve begins to accept connections, and to answer calls. Call it once, before Close.
+func (t *Transport) Serve() {
 	t.wg.Add(1)
 	go t.accept()
-	return t, nil
 }
 
 // Addr returns the address that peers connect to.

@@ -63,6 +63,7 @@ func openPeers(t *testing.T, count int, serve func(server uint64, ps *Peers)) (a
 		}); err != nil {
 			t.Fatal(err)
 		}
+		ps.Transport.Serve()
 		t.Cleanup(func() {
 			if err := ps.Close(); err != nil {
 				t.Error(err)

@@ -32,12 +32,12 @@ func New(pr *process.Process, data string) *Peers {
 	return ps
 }
 
-// Open opens the host of the groups, and the transport with the options that complete returns. Other servers
-// call at once, so all parts must serve their calls before. onUp runs when a server has connected.
+// Open opens the host of the groups, and the transport with the options that complete returns. The transport answers
+// nobody before its Serve. onUp runs when a server has connected.
 func (ps *Peers) Open(now func() time.Time, onUp func(), complete func(peer.Options) peer.Options) (err error) {
 	pr := ps.process
 	ps.Host = cluster.OpenHost(cluster.HostOptions{Server: pr.ServerID(), Incarnation: pr.Incarnation, Logger: loglevel.Of(pr.Logger, loglevel.Raft), OnPeerUp: onUp, Now: now})
-	ps.Transport, err = peer.Open(complete(peer.Options{
+	ps.Transport, err = peer.New(complete(peer.Options{
 		Server: pr.ServerID(), Name: pr.Name, Incarnation: pr.Incarnation, Now: now, Beat: ps.Host.Beat, Logger: pr.PeerLog,
 		OnCall: func(ctx context.Context, from peer.PeerIdentity, kind uint8, body []byte) ([]byte, error) {
 			pr.PeerLog.Debug("call of a peer", "peer", from.Server, "kind", kind, "bytes", len(body))

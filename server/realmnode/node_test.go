@@ -51,6 +51,7 @@ func openNode(t *testing.T, name string, core []CoreServer, l net.Listener) *Nod
 	}); err != nil {
 		t.Fatal(err)
 	}
+	ps.Transport.Serve()
 	t.Cleanup(func() {
 		pr.BeginStop(true)
 		pr.Join()

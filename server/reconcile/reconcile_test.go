@@ -97,6 +97,7 @@ func TestWhatIsHereStartsBeforeClaims(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
+	r.Peers.Transport.Serve()
 	here, absent := &v.Clusters[0], &v.Clusters[1]
 	replica := here.Services[0].ReplicaID
 	if err := r.Engines.Create(realm.Memory, datadir.NewCopy{ID: datadir.CopyID(here.ID, replica), Replica: replica, Voters: []uint64{replica}}); err != nil {
