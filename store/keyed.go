@@ -112,7 +112,7 @@ func (m *Machine) supersede(d *durableState) error {
 func (m *Machine) deleteKeys(d *durableState, first, last message.ID) {
 	s, t := d.store, &d.extend().table
 	var gone []keyRef
-	t.from(first, func(r keyRef) bool {
+	t.byID.ascend(first, func(r keyRef) bool {
 		if r.id <= last {
 			gone = append(gone, r)
 		}

@@ -26,7 +26,7 @@ import (
 type keyTable struct {
 	root    *tableNode
 	byKey   packedSet                     // the present keys
-	byID    packedSet                     // the same, each as a keyRef
+	byID    idIndex                       // the same, by the ids of their messages
 	deleted btree.Map[message.ID, uint64] // the hashes of the deleted keys, by the id of the deletion
 	floor   message.ID                    // deletions up to this id may be forgotten
 	top     durable.Mark                  // of page 0, which has the floor
@@ -45,20 +45,6 @@ type entry struct {
 
 // present reports whether the key has a message.
 func (e entry) present() bool { return e.id != 0 && !e.deleted }
-
-// keyRef leads from an id to its key.
-type keyRef struct {
-	id   message.ID
-	hash uint64 // of the key
-}
-
-// packed returns r as a string. These strings have the order of the ids.
-func (r keyRef) packed() string {
-	var b [16]byte
-	binary.BigEndian.PutUint64(b[:], uint64(r.id))
-	binary.BigEndian.PutUint64(b[8:], r.hash)
-	return string(b[:])
-}
 
 const (
 	// tableMost is how many keys a page has at most.
@@ -273,20 +259,20 @@ func (t *keyTable) set(c renewal) (old message.ID) {
 	}
 	if p.present() {
 		old = p.id
-		t.byID.remove(keyRef{old, p.hash}.packed())
+		t.byID.remove(old)
 	} else {
 		t.deleted.Delete(p.id)
 		t.byKey.add(c.key)
 	}
 	t.write(p, c.key, entry{id: c.id, updates: p.updates + c.updates})
-	t.byID.add(keyRef{c.id, p.hash}.packed())
+	t.byID.add(keyRef{c.id, p.hash})
 	return old
 }
 
 // markDeleted marks a present key as deleted. id is that of the deletion.
 func (t *keyTable) markDeleted(r keyRef, id message.ID) {
 	key, p := t.follow(r)
-	t.byID.remove(r.packed())
+	t.byID.remove(r.id)
 	t.byKey.remove(key)
 	t.write(p, key, entry{id, p.updates + 1, true})
 	t.shifts++
@@ -298,14 +284,6 @@ func (t *keyTable) markDeleted(r keyRef, id message.ID) {
 		t.track.Touch(&t.top, 0)
 		t.floor = old
 	}
-}
-
-// from yields the present keys whose messages have an id or a higher one, ascending, until yield
-// returns false. The table must not change meanwhile.
-func (t *keyTable) from(id message.ID, yield func(keyRef) bool) {
-	t.byID.ascend(keyRef{id: id}.packed(), func(b []byte) bool {
-		return yield(keyRef{message.ID(binary.BigEndian.Uint64(b)), binary.BigEndian.Uint64(b[8:])})
-	})
 }
 
 // hashKeys hashes the changed pages of d's table, if there are many. They are still in the
@@ -397,7 +375,7 @@ func (t *keyTable) LoadPage(page uint64, value []byte) error {
 		if e.deleted {
 			t.deleted.Set(r.id, r.hash)
 		} else {
-			t.byID.add(r.packed())
+			t.byID.add(r)
 			t.byKey.add(key)
 		}
 	}
@@ -433,7 +411,7 @@ func (d *durableState) agreesOnKeys() bool {
 		return false
 	}
 	last, sound := message.ID(0), true
-	t.from(0, func(r keyRef) bool {
+	t.byID.ascend(0, func(r keyRef) bool {
 		last, sound = r.id, r.id > last && d.pending.Contains(r.id)
 		return sound
 	})
@@ -501,7 +479,7 @@ func (t *keyTable) after(id, without message.ID, yield func(keyRef) bool) {
 			more = yield(keyRef{gone.Key(), gone.Value()})
 		}
 	}
-	t.from(id+1, func(r keyRef) bool {
+	t.byID.ascend(id+1, func(r keyRef) bool {
 		upTo(r.id)
 		more = more && yield(r)
 		return more

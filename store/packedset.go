@@ -93,7 +93,7 @@ func (s *packedSet) add(x string) {
 		s.chunks.Set(refTo("", c))
 	}
 	at := len(c.data)
-	if x > string(s.top) { // ids come in order
+	if x > string(s.top) { // keys often come in order
 		s.top = append(s.top[:0], x...)
 	} else if from, end := c.seek(x); from == end {
 		at = from
