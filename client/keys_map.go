@@ -284,13 +284,12 @@ func WithPrefix(prefix string) WatchOption {
 }
 
 // AfterRevision watches only the changes after a revision: the ID of the last delivery that was
-// processed. If the cluster does not know all deletions since then any more, the error is
-// ErrCompacted. Watch without the option then.
+// processed. If the cluster does not know all deletions since then any more, or the map was deleted and
+// created again, the error is ErrCompacted. Watch without the option then.
 //
 // The revision may be from another history: the cluster was formed again since, or the store was
 // restored from a backup that ends before the revision. Then all present values come first, and
 // NewSnapshot is true for the first delivery. AfterVersion spares you needless snapshots after a restore.
-// To notice a map that was deleted and created again, add WithNewSnapshots.
 func AfterRevision(r message.ID) WatchOption {
 	return watchOption(func(w *watchConfig) {
 		w.AfterId, w.Start = uint64(r), perdurepb.WatchKeysRequest_START_REVISION

@@ -308,3 +308,58 @@ func TestWatcherDoesNotPassAnUnreadKey(t *testing.T) {
 	}
 	wantReason(t, err, perdurepb.Reason_REASON_OVERLOADED)
 }
+
+// A watcher has all keys of a map, which is then deleted and created again. The watcher must not continue.
+func TestPositionOfADeletedMap(t *testing.T) {
+	t.Parallel()
+	define := func(durables string) string {
+		return replace(t, replace(t, testRealm, "endpoints:\n", "endpoints:\n  - {name: seats, store: seats, template: ftl.map.template}\n"),
+			"    stores:\n", "    stores:\n      - {name: seats, durables: ["+durables+"]}\n")
+	}
+	open := func(m *heldMap) {
+		if _, err := m.messages.GetKeys(m.ctx(), &perdurepb.GetKeysRequest{Endpoint: "seats", Durable: "table", Kind: perdurepb.Kind_KIND_MAP}); err != nil {
+			m.t.Fatal(err)
+		}
+	}
+	for name, c := range map[string]struct {
+		durables string
+		renew    func(m *heldMap)
+	}{
+		"by a client": {"", func(m *heldMap) {
+			if _, err := m.admin.DeleteDurable(m.ctx(), &perdurepb.DeleteDurableRequest{Store: "seats", Durable: "table"}); err != nil {
+				m.t.Fatal(err)
+			}
+			open(m)
+		}},
+		"by the definition": {"{name: table, type: map}", func(m *heldMap) {
+			m.apply(define(""))
+			m.apply(define("{name: table, type: map}"))
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := &heldMap{node: start(t, define(c.durables)), t: t}
+			open(m)
+			m.p = m.mustPublisher("seats")
+			m.put("a")
+			_, old, err := m.watch(&perdurepb.WatchKeysRequest{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			c.renew(m)
+			_, fresh, err := m.watch(&perdurepb.WatchKeysRequest{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			m.put("b")
+			for _, start := range []perdurepb.WatchKeysRequest_Start{perdurepb.WatchKeysRequest_START_UNSPECIFIED, perdurepb.WatchKeysRequest_START_REVISION} {
+				w, _, _ := m.watch(&perdurepb.WatchKeysRequest{AfterId: old.GetLastId(), Start: start})
+				_, err = w.next()
+				wantReason(t, err, perdurepb.Reason_REASON_COMPACTED)
+				w, _, _ = m.watch(&perdurepb.WatchKeysRequest{AfterId: fresh.GetLastId(), Start: start})
+				if r, err := w.next(); len(r.GetValues()) != 1 {
+					t.Errorf("a watcher of the new, empty map gets %v, %v", r, err)
+				}
+			}
+		})
+	}
+}

@@ -35,7 +35,7 @@ func (m *Machine) adoptDurable(c *statepb.AdoptDurable) Result {
 	d := &durableState{id: w.Id, store: s, name: w.Name, track: &m.durableTrack, options: options, matcher: matcher}
 	old := s.names[w.Name]
 	if old == nil { // the durable was deleted meanwhile
-		m.link(d)
+		m.create(d)
 		d.touch()
 		return Result{Durable: d.id, Created: true}
 	}

@@ -66,7 +66,10 @@ func (w *want) born(f *fact) int64 {
 	return f.born
 }
 
-func newWant(name, matcher, template string, kind durable.Kind) *want {
+func (c *chronicle) newWant(name, matcher, template string, kind durable.Kind) *want {
+	if kind.Keyed() && c.level >= LevelNewKeys && c.last != 0 {
+		c.last++
+	}
 	return &want{
 		name: name, matcher: matcher, template: template, kind: kind, pending: map[message.ID]bool{},
 		failed: map[message.ID]uint32{}, held: map[message.ID]int64{}, newest: map[string]message.ID{}, sessions: map[uint64]bool{},

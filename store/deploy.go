@@ -177,7 +177,7 @@ func (m *Machine) deployStore(p *plannedStore) (taken []string, err error) {
 		d := m.byID[w.id]
 		if d == nil {
 			d = &durableState{id: w.id, store: s, name: w.name, track: &m.durableTrack, options: w.options, matcher: w.matcher}
-			m.link(d)
+			m.create(d)
 		}
 		d.touch()
 		d.name, d.options.Prefetch = w.name, w.options.Prefetch

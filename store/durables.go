@@ -49,7 +49,7 @@ func (m *Machine) makeDurable(c *statepb.CreateDurable, known func(durable.Kind)
 		id: dynamicBit | m.dynamic, store: s, name: c.Name, track: &m.durableTrack,
 		options: options, matcher: matcher, dynamic: true, template: c.Template,
 	}
-	m.link(d)
+	m.create(d)
 	d.touch()
 	return Result{Durable: d.id, Created: true}
 }
@@ -92,6 +92,9 @@ func (m *Machine) deleteDurable(c *statepb.DeleteDurable) (Result, error) {
 func (m *Machine) dropDurable(d *durableState) error {
 	if _, err := m.remove(d, 0, ^message.ID(0)); err != nil {
 		return err
+	}
+	if d.keyed() && d.store.newest() != 0 {
+		m.droppedKeys = d.name
 	}
 	m.dropPages(d)
 	m.unlink(d)

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"fmt"
 
 	statepb "github.com/perdure/perdure/api/state/v1"
@@ -19,10 +20,11 @@ type Forecast struct {
 // Propose notes a command that enters the log; body continues it. If level 0 might give up messages
 // for the command, Propose returns what needs the level. Otherwise it returns "".
 func (f *Forecast) Propose(m *Machine, command, body []byte) (needs string) {
+	dropped := m.droppedKeys
 	if len(command) > 0 && command[0] == kindDefine {
-		f.define(command)
+		dropped = cmp.Or(f.define(m, command), dropped)
 	}
-	needs = f.replay(m, command)
+	needs = cmp.Or(f.replay(m, command), deletionOfKeys(dropped))
 	eachPost(command, body, func(store uint64, v volume) {
 		if f.coming == nil {
 			f.coming = map[uint64]volume{}
@@ -69,14 +71,23 @@ func (f *Forecast) replay(m *Machine, command []byte) (needs string) {
 	return ""
 }
 
-// define notes the limits of a Define. The lowest ones count until all definitions are applied.
-func (f *Forecast) define(command []byte) {
+// deletionOfKeys returns what needs [LevelNewKeys] after the deletion of a keyed durable, or "" without a name.
+func deletionOfKeys(name string) string {
+	if name == "" {
+		return ""
+	}
+	return fmt.Sprintf("the deletion of the keys of durable %q", name)
+}
+
+// define notes the limits of a Define. The lowest ones count until all definitions are applied. It returns the
+// name of a keyed durable that the command replaces, or "".
+func (f *Forecast) define(m *Machine, command []byte) (replaced string) {
 	f.defines++
 	decoded, _ := decodeProto(command)
 	c, _ := decoded.(*statepb.Define)
 	set, err := decodeRules(c.GetRules())
 	if err != nil {
-		return
+		return ""
 	}
 	retains := map[uint64]bool{}
 	for _, s := range set.Stores {
@@ -90,7 +101,15 @@ func (f *Forecast) define(command []byte) {
 		if v := f.defined[s.Id]; retains[s.Id] {
 			f.defined[s.Id] = volume{lower(v.messages, s.MessageLimit), lower(v.bytes, s.ByteLimit)}
 		}
+		if have := m.store(s.Id); have != nil && have.newest() != 0 {
+			for _, w := range s.Durables {
+				if d := have.heir(w.Name); d != nil && d.keyed() && d.id != w.Id {
+					replaced = d.name
+				}
+			}
+		}
 	}
+	return replaced
 }
 
 // Applied notes the result of a command. If it refuses a transaction for which the level would find
@@ -120,7 +139,7 @@ func (f *Forecast) Applied(m *Machine, command []byte, r Result) (needs string) 
 		return "a large number of messages with a time to live or a delay"
 	}
 	if r.Code != StoreFull || command[0] != kindTransact {
-		return ""
+		return deletionOfKeys(m.droppedKeys)
 	}
 	t, _ := decodeTransact(command)
 	t.session = r.Session

@@ -587,7 +587,7 @@ func (h *historian) defined(s *statepb.Store, rules *statepb.StoreRules, revisio
 	}
 	for id, d := range listed {
 		if h.c.wants[id] == nil {
-			h.c.wants[id] = newWant(d.Name, letterOf(d.Matcher), "", durable.Kind(d.Kind))
+			h.c.wants[id] = h.c.newWant(d.Name, letterOf(d.Matcher), "", durable.Kind(d.Kind))
 		}
 		h.c.wants[id].rules = nil
 	}
@@ -647,7 +647,7 @@ func (h *historian) create() act {
 		case h.c.suspended:
 			return Suspended
 		}
-		w := newWant(c.Name, letterOf(c.Matcher), template, kind)
+		w := h.c.newWant(c.Name, letterOf(c.Matcher), template, kind)
 		w.rules, w.used = h.a.rules.templates[templateOf{1, template}], h.c.clock
 		h.c.wants[r.Durable] = w
 		if from != nil {

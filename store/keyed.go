@@ -29,6 +29,22 @@ type renewal struct {
 // keyed reports whether only the newest message of each key is pending in d.
 func (d *durableState) keyed() bool { return d.options.Kind.Keyed() }
 
+// create adds an empty durable to the machine. An earlier keyed durable may have had its name, and
+// watchers may still have the keys of that one. So the creation of a keyed durable takes an id, as
+// a deletion does, and counts as a forgotten one.
+func (m *Machine) create(d *durableState) {
+	m.link(d)
+	s := d.store
+	if m.level < LevelNewKeys || !d.keyed() || s.newest() == 0 || s.sealed != 0 || s.counter == message.MaxCounter {
+		return
+	}
+	m.storeTrack.Touch(&s.mark, s.id)
+	s.counter++
+	t := &d.extend().table
+	t.track.Touch(&t.top, 0)
+	t.floor = s.last()
+}
+
 // latest finds out which messages of a batch are the newest of their keys for the keyed
 // durables of s. As match does, it puts the durables into scratch.hits.
 func (m *Machine) latest(s *storeState, b message.Batch, first message.ID) (pairs uint64) {

@@ -20,6 +20,8 @@ const (
 	// LevelRoom decides from the whole command whether it fits. A refused command deletes nothing, a
 	// transaction counts the room that it frees, and a store that takes dead letters gives up nothing.
 	LevelRoom Level = 1
+	// LevelNewKeys lets a new last-value or map durable refuse the positions from before its creation.
+	LevelNewKeys Level = 1
 
 	// NewestLevel is the highest level that this version knows.
 	NewestLevel Level = 1

@@ -50,6 +50,8 @@ type Machine struct {
 	tallies  uint64          // see Tallies
 	doubted  map[uint64]bool // the stores that Doubt has forked; for look-ups only. Not nil after Doubt
 	breathe  func(written, total uint64) error
+
+	droppedKeys string // a keyed durable that was deleted since the start; Forecast tells the leader
 }
 
 // meta is what the machine knows beside stores, durables and sessions.
