@@ -13,7 +13,7 @@ import (
 func linkedText(links ...string) []byte {
 	return []byte(`realm: r
 clusters:
-  - {name: east, services: [{name: e1, server: s1}], stores: [{name: a}, {name: b, durability: memory}, {name: c}]}
+  - {name: east, services: [{name: e1, server: s1}], stores: [{name: a, durables: [{name: w, type: shared, dead_letter: c}]}, {name: b, durability: memory}, {name: c}]}
   - {name: west, services: [{name: w1, server: s2}], stores: [{name: d}, {name: e, byte_limit: 1MiB}, {name: small, max_message_size: 1KiB}, {name: keys, durables: [{name: m, type: map}]}]}
 links: [` + strings.Join(links, ", ") + "]\n")
 }
@@ -55,11 +55,17 @@ func TestLinksAreChecked(t *testing.T) {
 		}
 	}
 	for links, want := range map[string]string{
-		`{name: x, from: a, to: b, message_ttl: 1h}`:       "",
+		`{name: x, from: a, to: b, message_ttl: 1h}`:                                                          "",
+		`{name: x, from: c, to: d, message_ttl: 1h}, {name: y, from: d, to: a, message_ttl: 1h}`:              "",
+		`{name: x, from: c, to: d, message_ttl: 1h}, {name: y, from: d, to: a, message_ttl: 1h, relay: true}`: `links[1]: warning: brings the dead letters of store "a" back to it: c -> d -> a;`,
 		`{name: x, from: a, to: b}`:                        "has no limit",
 		`{name: x, from: [a, e], to: b, byte_limit: 1GiB}`: `is not below the byte_limit of store "e"`,
 	} {
-		if got := linked(t, links).Warnings(); (got == nil) != (want == "") || !strings.Contains(fmt.Sprint(got), want) {
+		r, _, err := Read("", linkedText(links))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := r.Warnings(); (got == nil) != (want == "") || !strings.Contains(fmt.Sprint(got), want) {
 			t.Errorf("%s: warnings %v, want %q", links, got, want)
 		}
 	}
@@ -187,5 +193,21 @@ func TestPlanNoticesTheEndOfALongList(t *testing.T) {
 	userKeys.compare(&d, &User{Roles: old}, &User{Roles: append(slices.Clone(old), "admin")})
 	if want := []string{"roles: gains admin and loses none"}; !slices.Equal(d.details, want) {
 		t.Errorf("got %q, want %q", d.details, want)
+	}
+}
+
+// A plan of a mesh with four times the pairs should take about four times as long.
+func BenchmarkPlanMesh(b *testing.B) {
+	for _, n := range []int{70, 140} {
+		stores := numbered("s%, ", n)
+		text := fmt.Appendf(nil, "realm: r\nclusters: [{name: c, services: [{name: s, server: s}], stores: [%s]}]\nlinks: [{name: mesh, from: [%s], to: [%[2]s]}]\n", numbered("{name: s%}, ", n), stores)
+		b.Run(fmt.Sprint(n), func(b *testing.B) {
+			for b.Loop() {
+				r, _, err := Read("", text)
+				if err != nil || len(Diff(r, r))+len(Deletions(r, r))+len(CheckRerouting(r, r)) > 0 {
+					b.Fatal("a definition is not valid, or differs from itself: ", err)
+				}
+			}
+		})
 	}
 }

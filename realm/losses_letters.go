@@ -1,18 +1,33 @@
 package realm
 
+import "iter"
+
 // letterStores returns the stores to which durables of the cluster send their failed messages. Such a
 // store keeps them without any other durable.
 func (c *Cluster) letterStores() map[string]bool {
 	stores := map[string]bool{}
 	for _, s := range c.Stores {
-		for _, d := range s.Durables {
-			stores[d.DeadLetter] = true
-		}
-		for _, t := range s.Templates {
-			stores[t.DeadLetter] = true
+		for name := range s.letterStores() {
+			stores[name] = true
 		}
 	}
 	return stores
+}
+
+// letterStores yields the dead_letter of each durable and template. It is "" for those without one.
+func (s *Store) letterStores() iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for i := range s.Durables {
+			if !yield(s.Durables[i].DeadLetter) {
+				return
+			}
+		}
+		for i := range s.Templates {
+			if !yield(s.Templates[i].DeadLetter) {
+				return
+			}
+		}
+	}
 }
 
 // letterLoss returns a function that reports whether a store that kept every dead letter keeps fewer of

@@ -137,9 +137,10 @@ func (c checker) destinations(path string, sources, destinations []*indexedStore
 
 // network has the stores that links name, by number.
 type network struct {
-	numbers map[string]int
-	stores  []linkedStore
-	hops    int // that all searches have taken
+	numbers  map[string]int
+	stores   []linkedStore
+	searches int // so far
+	hops     int // that all searches have taken
 }
 
 type linkedStore struct {
@@ -150,7 +151,7 @@ type linkedStore struct {
 	neighbours []byte
 
 	// Of the search that came here last.
-	origin int // its number, from 1 on
+	search int // its number, from 1 on
 	came   hop // from which store, and by which link
 }
 
@@ -190,6 +191,36 @@ func (c checker) paths(r *Realm) {
 			return
 		}
 	}
+	if c.typed {
+		c.returningLetters(r, n)
+	}
+}
+
+// returningLetters warns if links bring dead letters back to the store in which they have failed.
+func (c checker) returningLetters(r *Realm, n *network) {
+	failsTo := make([][]int, len(n.stores)) // for each store, those that send it their dead letters
+	for i := range r.Clusters {
+		for j := range r.Clusters[i].Stores {
+			s := &r.Clusters[i].Stores[j]
+			from, linked := n.numbers[s.Name]
+			for name := range s.letterStores() {
+				if to, ok := n.numbers[name]; ok && linked {
+					failsTo[to] = append(failsTo[to], from)
+				}
+			}
+		}
+	}
+	for letters, stores := range failsTo {
+		if len(stores) == 0 {
+			continue
+		}
+		n.search(letters)
+		if i := slices.IndexFunc(stores, func(s int) bool { return n.stores[s].search == n.searches }); i >= 0 {
+			back := &n.stores[stores[i]]
+			c.warnf(fmt.Sprintf("links[%d]", back.came.link), "brings the dead letters of store %q back to it: %s; a message that always fails then circles for ever, unless a matcher stops it",
+				back.name, n.shown(n.way(stores[i])))
+		}
+	}
 }
 
 func newNetwork(r *Realm) *network {
@@ -216,7 +247,8 @@ func (n *network) origins() (origins []int) {
 // search follows a message that is published to origin. It returns the first hop that leads to a store which has the
 // message already, and the store where that hop begins.
 func (n *network) search(origin int) (from int, again hop, found bool) {
-	n.stores[origin].origin, n.stores[origin].came = origin+1, hop{store: origin}
+	n.searches++
+	n.stores[origin].search, n.stores[origin].came = n.searches, hop{store: origin}
 	for queue := []int{origin}; len(queue) > 0; queue = queue[1:] {
 		from = queue[0]
 		s := &n.stores[from]
@@ -228,10 +260,10 @@ func (n *network) search(origin int) (from int, again hop, found bool) {
 		for _, h := range hops {
 			switch next := &n.stores[h.store]; {
 			case h.store == s.came.store: // a message never goes back
-			case next.origin == origin+1:
+			case next.search == n.searches:
 				return from, h, true
 			default:
-				next.origin, next.came = origin+1, hop{from, h.link}
+				next.search, next.came = n.searches, hop{from, h.link}
 				if len(next.relayed) > 0 {
 					queue = append(queue, h.store)
 				}
