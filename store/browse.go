@@ -90,8 +90,14 @@ func (f *Found) count(d Durable) (looked int) {
 
 // wanting returns the pending messages of the durables that a reader asks about.
 func (m *Machine) wanting(r Reading) (wants []*durable.Pending) {
-	for _, d := range m.durablesIn(r.Store) {
-		if (r.Durable == 0 || r.Durable == d.id) && d.pending.Len() > 0 {
+	list := m.durablesIn(r.Store)
+	if at, ok := findDurable(list, r.Durable); ok {
+		list = list[at : at+1]
+	} else if r.Durable != 0 {
+		return nil
+	}
+	for _, d := range list {
+		if d.pending.Len() > 0 {
 			wants = append(wants, &d.pending)
 		}
 	}

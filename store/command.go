@@ -285,6 +285,10 @@ func Command(c []byte) string {
 		return fmt.Sprintf("mark durable=%d id=%v", le.Uint64(c[1:]), message.ID(le.Uint64(c[9:])))
 	case c[0] == kindLease && len(c) >= leaseHeader:
 		return fmt.Sprintf("lease durable=%d rewinds=%d runs=%d", le.Uint64(c[1:]), le.Uint64(c[9:]), (len(c)-leaseHeader)/leaseRunLen)
+	case c[0] == kindForward:
+		if f, ok := DecodeForward(c); ok {
+			return fmt.Sprintf("forward store=%d from=%q after=%v last=%v bytes=%d", f.Store, f.From, f.After, f.Last, len(f.Batch))
+		}
 	case c[0] == kindCompact:
 		if list, ok := decodeCompact(c); ok {
 			return fmt.Sprintf("compact batches=%d bytes=%d", len(list), len(c))

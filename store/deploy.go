@@ -30,7 +30,7 @@ func (m *Machine) deployWithoutRules(c *statepb.Deploy) (Result, error) { return
 
 // deploy applies a definition, either completely or, if the definition is invalid, not at
 // all. A durable never changes its kind or matcher. A definition that changes them must
-// give the durable another id, which deletes the old one.
+// give the durable another id, which deletes the old one. Only an outlet may change its matcher.
 // rules belong to a Define, and are nil for a Deploy.
 func (m *Machine) deploy(c *statepb.Deploy, rules *statepb.RuleSet) (Result, error) {
 	if c.Revision <= m.revision {
@@ -147,6 +147,11 @@ func (p *plannedStore) planDurables(m *Machine, s *statepb.Store, seen map[uint6
 		all, _, _ := durable.Options{Kind: durable.KindStandard}.Canonical()
 		p.durables = append(p.durables, plannedDurable{id: allBit | s.Id, name: AllName, options: all})
 	}
+	if ruled {
+		if err := p.planOutlets(m, rules.Stores[i].Links, seen); err != nil {
+			return err
+		}
+	}
 	slices.SortFunc(p.durables, func(a, b plannedDurable) int { return a.compare(b.id) })
 	return nil
 }
@@ -180,6 +185,7 @@ func (m *Machine) deployStore(p *plannedStore) (taken []string, err error) {
 			m.create(d)
 		}
 		d.touch()
+		d.rematch(w)
 		d.name, d.options.Prefetch = w.name, w.options.Prefetch
 		s.names[d.name] = d
 	}

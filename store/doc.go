@@ -106,6 +106,12 @@
 // begins in an epoch that no lost entry can have used, and no load takes it below that epoch.
 // A store remembers where its ids jump: see [Store.Forks].
 //
+// # Links
+//
+// A definition gives the source of a link a hidden durable for each destination, the [Outlet]. A [Forward]
+// stores a batch of it at the destination, which remembers the [Position] of the last message.
+// [AppendSettleLink] gives that position to the outlet. Package store/forward decides when.
+//
 // # Saved and loaded
 //
 // [Machine.Save] writes the state in the format of package statefile, without log

@@ -24,10 +24,12 @@ type extension interface {
 
 // storeExtensions has the extensions of a store. The method each lists them.
 type storeExtensions struct {
-	clock   clock
-	expiry  durable.Calendar // by the store's time: when messages expire
-	delayed waits            // by T: when messages may be delivered
-	keys    publishKeys
+	clock    clock
+	expiry   durable.Calendar // by the store's time: when messages expire
+	delayed  waits            // by T: when messages may be delivered
+	keys     publishKeys
+	branches branches // of a source of links
+	inlets   inlets   // of a destination
 }
 
 func (x *storeExtensions) each(yield func(kind byte, p extension)) {
@@ -36,6 +38,8 @@ func (x *storeExtensions) each(yield func(kind byte, p extension)) {
 		yield(pageExpiry, &x.expiry)
 		yield(pageDelayed, &x.delayed)
 		yield(pagePublishKeys, &x.keys)
+		yield(pageBranches, &x.branches)
+		yield(pageInlets, &x.inlets)
 	}
 }
 
@@ -49,6 +53,8 @@ type durableExtensions struct {
 	owners  owners
 	holders holders
 	leases  leases
+	outlet  outletRecord
+	crossed crossed // of an outlet
 }
 
 func (x *durableExtensions) each(yield func(kind byte, p extension)) {
@@ -60,6 +66,8 @@ func (x *durableExtensions) each(yield func(kind byte, p extension)) {
 		yield(pageOwners, &x.owners)
 		yield(pageHolders, &x.holders)
 		yield(pageLeases, &x.leases)
+		yield(pageOutlet, &x.outlet)
+		yield(pageCrossed, &x.crossed)
 	}
 }
 

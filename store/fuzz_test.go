@@ -38,6 +38,10 @@ func FuzzApply(f *testing.F) {
 			Posts: []*statepb.Post{post(1, batch)}, Settles: []*statepb.SettleIn{{Durable: 10, Ranges: []uint64{1, 2}, Why: 4, Strict: true}},
 			Conditions: []*statepb.Condition{{Durable: 12, Key: "b", Revision: 2}}, Removes: []*statepb.RemoveKeys{{Durable: 12, Keys: []string{"a"}}},
 		}, batch)),
+		{
+			AppendRaise(nil, LevelLinks), linked(2, &statepb.Rules{}, &statepb.Link{To: "hq", Relay: true}), forwarded(f, "rio", Position{}, Position{7, 2}, "a", "b"),
+			AppendSettleLink(nil, &statepb.SettleLink{Durable: outletID(1, "hq"), Rewind: true}),
+		},
 		{AppendRaise(nil, LevelPublishKeys), once(1, 7, batch), once(1, 7, batch), once(1, 8), once(2, 7), AppendAdvance(nil, nil)},
 		fuzzRules(f, AppendCreateDurableFrom(nil, &statepb.CreateDurable{Store: 1, Name: "x", Kind: 1, Template: "t"}, &statepb.Start{Time: 5})),
 	} {

@@ -22,6 +22,7 @@ const (
 	kindMark           = 11 // durable u64, id u64
 	kindCompact        = 12 // see AppendCompact
 	kindLease          = 13 // see leases.go
+	kindForward        = 14 // store u64, source, positions, batch; see Forward
 
 	// Protobuf commands, of api/state/v1.
 	kindOpenSession       = 16
@@ -53,6 +54,7 @@ const (
 	kindAssign            = 42
 	kindSeal              = 43
 	kindFork              = 44
+	kindSettleLink        = 45
 )
 
 // commandKind describes the commands of one kind. The zero value is a kind of a newer version.
@@ -101,6 +103,7 @@ func init() {
 		kindMark:           {feature: extendedState, subject: aDurable, level: LevelHolders, what: "a mark"},
 		kindCompact:        {feature: extendedState, level: LevelCompact, what: "a compaction"},
 		kindLease:          {feature: extendedState, subject: aDurable, level: LevelLeases, what: "a lease"},
+		kindForward:        {feature: extendedState, subject: aStore, level: LevelLinks, what: "a link"},
 
 		kindOpenSession:       {feature: firstRelease, proto: applying((*Machine).openSession)},
 		kindCloseSession:      {feature: firstRelease, proto: applying((*Machine).closeSession)},
@@ -131,6 +134,7 @@ func init() {
 		kindAssign:            {feature: extendedState, proto: applying((*Machine).assign)},
 		kindSeal:              {feature: extendedState, proto: applying((*Machine).seal), level: LevelSeal, what: "a seal"},
 		kindFork:              {feature: extendedState, proto: fallible((*Machine).fork), level: LevelFork, what: "a fork"},
+		kindSettleLink:        {feature: extendedState, proto: fallible((*Machine).settleLink), level: LevelLinks, what: "a link"},
 	}
 }
 

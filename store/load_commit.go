@@ -8,6 +8,7 @@ import (
 
 	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/durable"
+	"github.com/perdure/perdure/store/statefile"
 )
 
 // adoption describes what a store becomes when a load is committed.
@@ -129,6 +130,10 @@ func (s *storeState) heir(name string) *durableState {
 // misfit returns why s cannot take a saved durable, or "" if it can.
 func (s *storeState) misfit(name string, dynamic bool, kind durable.Kind, matcher string) string {
 	switch o := s.heir(name); {
+	case statefile.IsOutlet(name) && !dynamic && kind == durable.KindStandard:
+		return "" // its matcher may change, and the load drops it if the definition lacks the link
+	case statefile.IsOutlet(name):
+		return fmt.Sprintf("durable %q of store %q cannot belong to a link", name, s.spec.name)
 	case o == nil && !dynamic:
 		return fmt.Sprintf("store %q has no durable %q in its definition", s.spec.name, name)
 	case o != nil && (o.options.Kind != kind || o.options.Matcher != matcher):
@@ -168,6 +173,10 @@ func (m *Machine) adopt(a *adoption, g *staging) {
 		m.events.attach(d)
 	}
 	for _, d := range m.durablesOf(s) {
+		if d.dynamic && d.outlet() { // it has no heir, because its link was deleted
+			m.scratch.err = cmp.Or(m.scratch.err, m.dropDurable(d))
+			continue
+		}
 		m.rule(d) // durables that the file lacks may need a clock too
 	}
 	if f.ext == nil && s.ext != nil {

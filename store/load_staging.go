@@ -354,6 +354,9 @@ func (m *Machine) loadPart(c []byte, index uint64, offset uint32) Result {
 // where the record ends in the entry at index.
 func (m *Machine) stage(r statefile.Record, index uint64, end uint32) error {
 	g := m.loads.staged
+	if m.level < LevelLinks && ofLink(r) {
+		return fmt.Errorf("the state has links, which need level %d", LevelLinks)
+	}
 	switch r := r.(type) {
 	case *statefile.Batch:
 		return m.stageBatch(r, index, end-uint32(len(r.Bytes)))

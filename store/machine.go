@@ -20,6 +20,7 @@ import (
 type Machine struct {
 	meta
 	applied uint64
+	stamp   int64 // of the entry that is being applied; unlike T, no loaded state changes it
 
 	stores   []*storeState            // ascending by id
 	named    map[string]*storeState   // for look-ups only; nil if it must be computed again
@@ -117,7 +118,7 @@ func (m *Machine) Apply(index, term uint64, stamp int64, commands [][]byte, offs
 			return out, fmt.Errorf("%w: command %d of entry %d raises the level to %d", ErrUnknownCommand, i, index, to)
 		}
 	}
-	m.applied = index
+	m.applied, m.stamp = index, stamp
 	m.advance(term, stamp)
 	var size uint32
 	for i, c := range commands {
@@ -200,6 +201,8 @@ func (m *Machine) apply(c []byte, index uint64, offset uint32) (Result, error) {
 		return m.applyLease(c), nil
 	case kindCompact:
 		return m.compact(c, index, offset), nil
+	case kindForward:
+		return m.forward(c, index, offset), nil
 	case kindHold:
 		return m.applyHold(c), nil
 	}

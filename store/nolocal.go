@@ -88,31 +88,5 @@ func (d *durableState) refuses(session uint64) bool {
 	return found
 }
 
-// without returns the durables that want the messages of a session. It copies only if some do not.
-func without(all []*durableState, session uint64) []*durableState {
-	refuses := func(d *durableState) bool { return d.refuses(session) }
-	if session == 0 || !slices.ContainsFunc(all, refuses) {
-		return all
-	}
-	return slices.DeleteFunc(slices.Clone(all), refuses)
-}
-
-// leaveLocal takes the durables out of scratch.hits that do not want the messages of a session. It
-// returns the number of pairs that are left.
-func (m *Machine) leaveLocal(pairs, session uint64) uint64 {
-	if session == 0 {
-		return pairs
-	}
-	m.scratch.hits = slices.DeleteFunc(m.scratch.hits, func(d *durableState) bool {
-		if !d.refuses(session) {
-			return false
-		}
-		pairs -= uint64(len(d.scratch))
-		d.scratch = d.scratch[:0]
-		return true
-	})
-	return pairs
-}
-
 // NoLocal returns the client process whose messages the durable does not want, or 0.
 func (v Durable) NoLocal() uint64 { return v.d.extensions().local.process }

@@ -29,6 +29,8 @@ const (
 	pageExpiry      = 17
 	pageDelayed     = 18
 	pagePublishKeys = 19
+	pageBranches    = 20
+	pageInlets      = 21
 
 	// Kinds of extensions of durables; see durableExtensions.
 	pagesOfDurables = 32
@@ -39,6 +41,8 @@ const (
 	pageOwners      = 46
 	pageHolders     = 47
 	pageLeases      = 48
+	pageOutlet      = 49
+	pageCrossed     = 50
 
 	// pageStaged is added to the kinds of the pages of a state that is being loaded.
 	pageStaged = 64

@@ -3,6 +3,7 @@ package store
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/perdure/perdure/message"
 )
@@ -89,6 +90,7 @@ type posting struct {
 	pairs   uint64
 	control bool   // TTL, time of delivery and key of the messages count
 	from    uint64 // the publisher's session; 0: none
+	via     string // the store from which a link has brought the batch; "": none
 }
 
 // accept assigns ids to the messages of a batch and stores it for the durables that
@@ -123,6 +125,9 @@ func (m *Machine) accept(s *storeState, data []byte, entry uint64, offset uint32
 		}
 	}
 	m.storeTrack.Touch(&s.mark, s.id)
+	if len(s.outlets) > 0 {
+		m.grow(s, b)
+	}
 	s.counter += n
 	m.tallyPublished(s, n, len(data))
 	for _, d := range s.keyed {
@@ -169,7 +174,35 @@ func (h *posting) whole(s *storeState) []*durableState {
 	if h.only != nil {
 		return []*durableState{h.only}
 	}
-	return without(s.unmatched, h.from)
+	if h.from == 0 && h.via == "" || !slices.ContainsFunc(s.unmatched, h.skips) {
+		return s.unmatched
+	}
+	return slices.DeleteFunc(slices.Clone(s.unmatched), h.skips)
+}
+
+// skips reports whether d does not want the batch because of its origin.
+func (h *posting) skips(d *durableState) bool {
+	if h.via != "" {
+		return d.link != nil && !d.relays(h.via)
+	}
+	return d.refuses(h.from)
+}
+
+// leaveOut takes the durables out of scratch.hits that the posting skips. It returns the number of pairs
+// that are left.
+func (m *Machine) leaveOut(pairs uint64, how *posting) uint64 {
+	if how.from == 0 && how.via == "" {
+		return pairs
+	}
+	m.scratch.hits = slices.DeleteFunc(m.scratch.hits, func(d *durableState) bool {
+		if !how.skips(d) {
+			return false
+		}
+		pairs -= uint64(len(d.scratch))
+		d.scratch = d.scratch[:0]
+		return true
+	})
+	return pairs
 }
 
 // wants returns how many pairs of a durable and a message of b there will be. It puts the
@@ -178,7 +211,7 @@ func (m *Machine) wants(s *storeState, b message.Batch, first message.ID, how po
 	if how.only != nil {
 		return uint64(b.Count())
 	}
-	pairs := uint64(b.Count())*uint64(len(how.whole(s))) + m.leaveLocal(m.match(s, b, first), how.from)
+	pairs := uint64(b.Count())*uint64(len(how.whole(s))) + m.leaveOut(m.match(s, b, first), &how)
 	if len(s.keyed) > 0 {
 		pairs += m.latest(s, b, first)
 	}

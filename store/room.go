@@ -124,7 +124,7 @@ func (p *roomPlan) free() (freed, unwanted volume) {
 					p.losses[b.first] = x
 				}
 				freed = freed.plus(b.without(x.pairs).minus(b.without(x.pairs + k)))
-				if x.pairs += k; l.d.internal() {
+				if x.pairs += k; l.d.retains() {
 					x.retained += k
 				} else {
 					unwanted = unwanted.plus(volume{k, k * b.share()})

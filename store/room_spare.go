@@ -21,7 +21,7 @@ type spare struct {
 
 // leave notes that n messages from first on are about to leave d.
 func (x *spare) leave(d *durableState, first message.ID, n uint64) {
-	if x.from == 0 || d.internal() {
+	if x.from == 0 || d.retains() {
 		return
 	}
 	if x.wanted != (volume{}) {

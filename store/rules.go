@@ -26,7 +26,8 @@ type ruleBook struct {
 	raw       []byte // an encoded RuleSet; it is the page
 	durables  map[uint64]*statepb.Rules
 	templates map[templateOf]*statepb.Rules
-	letters   map[uint64]bool // the stores that take dead letters
+	letters   map[uint64]bool          // the stores that take dead letters
+	links     map[uint64]*statepb.Link // by outlet
 }
 
 type templateOf struct {
@@ -68,13 +69,17 @@ func decodeRules(raw []byte) (*statepb.RuleSet, error) {
 func (b *ruleBook) take(raw []byte, set *statepb.RuleSet) {
 	b.raw = bytes.Clone(raw)
 	b.durables, b.templates = map[uint64]*statepb.Rules{}, map[templateOf]*statepb.Rules{}
-	b.letters = map[uint64]bool{}
+	b.letters, b.links = map[uint64]bool{}, map[uint64]*statepb.Link{}
 	for _, s := range set.Stores {
 		if s.All != nil {
 			b.durables[allBit|s.Store] = s.All
 		}
 		for _, r := range s.Durables {
 			b.durables[r.Durable], b.letters[r.DeadLetter] = r, true
+		}
+		for _, l := range s.Links {
+			id := outletID(s.Store, l.To)
+			b.durables[id], b.links[id] = limitsOf(l), l
 		}
 		for _, r := range s.Templates {
 			b.templates[templateOf{s.Store, r.Template}], b.letters[r.DeadLetter] = r, true
@@ -110,7 +115,7 @@ func (m *Machine) setRules(raw []byte, set *statepb.RuleSet) {
 
 // rule gives d its rules.
 func (m *Machine) rule(d *durableState) {
-	d.rules = m.rules.of(d)
+	d.rules, d.link = m.rules.of(d), m.rules.links[d.id]
 	if d.rules == nil {
 		d.quota.id = 0
 		return
@@ -158,10 +163,13 @@ func (m *Machine) define(c *statepb.Define) (Result, error) {
 // if the result is nil, which means that there are none.
 func (v Durable) Rules() *statepb.Rules { return v.d.rules }
 
-// Internal reports whether the durable only keeps what its store retains; see [AllName].
+// Internal reports whether users do not see the durable. It keeps what its store retains (see [AllName]), or is an [Outlet].
 func (v Durable) Internal() bool { return v.d.internal() }
 
 func (d *durableState) internal() bool { return !d.dynamic && d.id&allBit != 0 }
+
+// retains reports whether d is the durable that keeps what its store retains.
+func (d *durableState) retains() bool { return d.id == allBit|d.store.id }
 
 // Dropped returns how many messages left the durable for a reason.
 func (v Durable) Dropped(why Why) uint64 { return v.d.extensions().record.dropped[why] }

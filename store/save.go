@@ -160,9 +160,12 @@ func (m *Machine) walkExtensions(r *statefile.Page, each func(func(byte, extensi
 				return
 			}
 			r.Kind, r.Number = kind, page
-			if c, ok := p.(*clock); ok {
-				r.Value = c.appendTo(r.Value[:0], m.running+c.shift) // the present time, because R differs where the state is loaded
-			} else {
+			switch x := p.(type) {
+			case *clock:
+				r.Value = x.appendTo(r.Value[:0], m.running+x.shift) // the present time, because R differs where the state is loaded
+			case *branches:
+				r.Value = x.appendTo(r.Value[:0], 0) // each load of the file continues in a branch of its own
+			default:
 				r.Value, _ = p.AppendPage(r.Value[:0], page)
 			}
 			err = yield(r, nil)

@@ -30,6 +30,7 @@ type storeState struct {
 	vacant    []uint64        // slots without a durable
 	matched   int             // how many are in matchers
 	keyed     []*durableState // last-value and map durables, ascending by id; they are in none of the above
+	outlets   []*durableState // of links, ascending by id; they are in the lists above too
 	names     map[string]*durableState
 	dynamic   uint32           // how many are dynamic
 	ext       *storeExtensions // nil if the store needs none
@@ -77,6 +78,7 @@ type durableState struct {
 
 	attach Attachment
 	rules  *statepb.Rules     // of the definition; nil if there are none
+	link   *statepb.Link      // of an outlet
 	ext    *durableExtensions // nil if the durable needs none
 	due    *dueSet            // nil while no message waits for its time
 	quota  quota              // for its limits
@@ -166,6 +168,15 @@ func (m *Machine) link(d *durableState) {
 	if d.dynamic {
 		s.dynamic++
 	}
+	if d.outlet() {
+		s.outlets = insertDurable(s.outlets, d)
+	}
+	s.file(d)
+	m.rule(d)
+}
+
+// file puts d where new batches find it.
+func (s *storeState) file(d *durableState) {
 	if d.keyed() {
 		s.keyed = insertDurable(s.keyed, d)
 	} else if d.matcher == nil {
@@ -175,7 +186,6 @@ func (m *Machine) link(d *durableState) {
 		s.matchers.Add(d.slot, d.matcher)
 		s.matched++
 	}
-	m.rule(d)
 }
 
 // assignSlot gives d a slot, so that matching finds it without looking up its id.
@@ -202,6 +212,14 @@ func (m *Machine) unlink(d *durableState) {
 	if d.dynamic {
 		s.dynamic--
 	}
+	s.outlets = removeDurable(s.outlets, d)
+	s.unfile(d)
+	m.events.forget(d)
+	m.events.removed = append(m.events.removed, d.id)
+}
+
+// unfile undoes file.
+func (s *storeState) unfile(d *durableState) {
 	if d.keyed() {
 		s.keyed = removeDurable(s.keyed, d)
 	} else if d.matcher == nil {
@@ -212,8 +230,6 @@ func (m *Machine) unlink(d *durableState) {
 		s.vacant = append(s.vacant, d.slot)
 		s.matched--
 	}
-	m.events.forget(d)
-	m.events.removed = append(m.events.removed, d.id)
 }
 
 // durablesOf returns the durables of s, ascending by id, in a slice of their own.

@@ -69,11 +69,11 @@ func (m *Machine) Totals() []Totals {
 		if first := d.pending.Floor(); n > 0 && (t.FirstID == 0 || first < t.FirstID) {
 			t.FirstID = first
 		}
-		if d.internal() {
+		if d.retains() {
 			t.Retained = n
-			continue
+		} else if !d.internal() {
+			t.Durables, t.Pending = t.Durables+1, t.Pending+n
 		}
-		t.Durables, t.Pending = t.Durables+1, t.Pending+n
 	}
 	return out
 }
@@ -144,8 +144,10 @@ func (m *Machine) Survey(v *Survey, most int, each func(*DurableStats)) (complet
 			if id := d.pending.Floor(); id != 0 && (st.FirstID == 0 || id < st.FirstID) {
 				st.FirstID = id
 			}
-			if d.internal() {
+			if d.retains() {
 				st.Retained = d.pending.Len()
+			}
+			if d.internal() {
 				continue
 			}
 			st.Durables = append(st.Durables, d.stats())

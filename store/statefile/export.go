@@ -129,7 +129,7 @@ func (x *exporter) batch(r *Batch) error {
 				continue
 			}
 			kept = true
-			if d.name != RetainedName {
+			if d.name != RetainedName && !IsOutlet(d.name) {
 				out.Durables = append(out.Durables, d.name)
 				out.Ended = max(out.Ended, d.counts.Get(out.ID))
 			}

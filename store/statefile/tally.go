@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"hash"
+	"strings"
 
 	"github.com/perdure/perdure/message"
 )
@@ -21,6 +22,15 @@ const (
 // RetainedName is the name of the durable of a store that keeps every message. No other
 // durable can have it.
 const RetainedName = "_all"
+
+// OutletPrefix begins the name of a durable that keeps the backlog of a link. The name of the destination follows.
+const OutletPrefix = "_link/"
+
+// IsOutlet reports whether a durable with this name keeps the backlog of a link.
+func IsOutlet(name string) bool {
+	to, ok := strings.CutPrefix(name, OutletPrefix)
+	return ok && message.ValidName(to) == nil
+}
 
 // Tally checks the order of records, adds them up and hashes them. Equal states have
 // equal records, and therefore equal tallies.
@@ -155,7 +165,7 @@ func (t *Tally) addStore(s *Store) error {
 }
 
 func (t *Tally) addDurable(d *Durable) error {
-	if err := message.ValidName(d.Name); err != nil && d.Name != RetainedName {
+	if err := message.ValidName(d.Name); err != nil && d.Name != RetainedName && !IsOutlet(d.Name) {
 		return err
 	}
 	if int(d.Store) >= len(t.summary.Stores) || d.Store < t.owner {

@@ -1,0 +1,37 @@
+package forward
+
+import (
+	"fmt"
+
+	"github.com/perdure/perdure/message"
+)
+
+// EventKind says which end of a link has lost messages, by a restore or with the data of its cluster.
+type EventKind uint8
+
+const (
+	// DestinationLost means that the destination lacks messages that it had confirmed.
+	DestinationLost EventKind = iota + 1
+	// SourceLost means that the destination has messages that the source has lost.
+	SourceLost
+)
+
+// Event tells an operator of lost messages. They have ids of the source, above After and up to Last.
+type Event struct {
+	Kind        EventKind
+	After, Last message.ID
+	Resent      uint64     // DestinationLost: how many the source retains, and sends again
+	Gone        message.ID // DestinationLost: the last one that it does not retain; 0 if it has all
+}
+
+// String describes the event in a sentence.
+func (e *Event) String() string {
+	if e.Kind == SourceLost {
+		return fmt.Sprintf("the source has lost its messages after %v, which the destination has up to %v; if the source gets them again, they cross again", e.After, e.Last)
+	}
+	lost := fmt.Sprintf("the destination has lost the source's messages after %v and up to %v; the source sends %d of them again", e.After, e.Last, e.Resent)
+	if e.Gone != 0 {
+		return fmt.Sprintf("%s, and does not retain those up to %v", lost, e.Gone)
+	}
+	return lost
+}

@@ -1,0 +1,150 @@
+package forward
+
+import (
+	"errors"
+	"testing"
+
+	statepb "github.com/perdure/perdure/api/state/v1"
+	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/store"
+)
+
+// The simulator tests the sender under faults (integration/sim, workload links). These tests count its work.
+
+// rig has a source and a destination in one machine.
+type rig struct {
+	*Sender
+	t   testing.TB
+	m   *store.Machine
+	log [][]byte
+}
+
+const source, destination, reader = 1, 2, 10
+
+func newRig(t testing.TB, limit uint64) *rig {
+	r := &rig{Sender: NewSender(source, "hq"), t: t, m: store.New()}
+	r.apply(store.AppendRaise(nil, store.LevelLinks))
+	r.apply(store.AppendDefine(nil, &statepb.Deploy{Revision: 1, Stores: []*statepb.Store{
+		{Id: source, Name: "shop"},
+		{Id: destination, Name: "hq", MessageLimit: limit, Durables: []*statepb.Durable{{Id: reader, Name: "reader", Kind: 1}}},
+	}}, &statepb.RuleSet{Stores: []*statepb.StoreRules{{Store: source, Links: []*statepb.Link{{To: "hq"}}}}}))
+	r.Open(destination)
+	return r
+}
+
+func (r *rig) apply(command []byte) store.Result {
+	r.log = append(r.log, command)
+	out, err := r.m.Apply(uint64(len(r.log)), 1, int64(len(r.log)), [][]byte{command}, []uint32{0}, nil)
+	if err != nil || out[0].Code == store.Invalid {
+		r.t.Fatal(out, err)
+	}
+	return out[0]
+}
+
+func (r *rig) publish(batches, messages, size int) {
+	var b message.Builder
+	for range messages {
+		if err := b.Add(&message.Message{Body: make([]byte, size)}); err != nil {
+			r.t.Fatal(err)
+		}
+	}
+	command := store.AppendPublish(nil, source, 0, 0, 0, b.AppendTo(nil, message.Options{}))
+	for range batches {
+		r.apply(command)
+	}
+}
+
+// round sends what the sender allows without an answer, and then answers. It returns the parcels and the refusals.
+func (r *rig) round() (parcels []Parcel, refusals int) {
+	for more := true; more; {
+		step := r.Next(r.m)
+		if parcels, more = append(parcels, step.Parcels...), step.More; step.Command != nil {
+			r.Applied(r.apply(step.Command), nil)
+		}
+	}
+	for _, p := range parcels {
+		command, err := p.Append(nil, func(index uint64) ([]byte, error) { return r.log[index-1], nil })
+		if err != nil {
+			r.t.Fatal(err)
+		}
+		if _, refused := errors.AsType[*Refusal](r.Answered(AnswerOf(r.apply(command)))); refused {
+			refusals++
+		}
+	}
+	return parcels, refusals
+}
+
+func (r *rig) stored() message.ID {
+	st, _ := r.m.Store(destination)
+	return st.LastID()
+}
+
+func TestWindowBoundsBytesAndParcels(t *testing.T) {
+	for _, tc := range []struct{ batches, size, want int }{{MaxParcels + 5, 1, MaxParcels}, {20, Window / 16, 16}} {
+		r := newRig(t, 0)
+		r.publish(tc.batches, 1, tc.size)
+		for i, want := range []int{1, tc.want, tc.batches - tc.want, 0} { // the first one asks
+			if parcels, _ := r.round(); len(parcels) != want {
+				t.Errorf("%+v: round %d has %d parcels, want %d", tc, i, len(parcels), want)
+			}
+		}
+		if o, _ := r.m.Outlet(source, "hq"); r.stored() != message.ID(tc.batches) || o.Pending().Len() > 0 || !r.Flowing() {
+			t.Errorf("%+v: the destination has %v, the outlet %v", tc, r.stored(), o.Pending())
+		}
+	}
+}
+
+// A full destination gets one small parcel at a time. So it also takes a batch that is larger than its limit.
+func TestFullDestinationGetsPieces(t *testing.T) {
+	r := newRig(t, 10)
+	r.publish(3, 100, 1)
+	r.round()
+	if _, refusals := r.round(); refusals != 1 {
+		t.Errorf("%d refusals for one window", refusals)
+	}
+	for range 40 {
+		if parcels, _ := r.round(); len(parcels) != 1 {
+			t.Fatalf("%d parcels to a full destination", len(parcels))
+		}
+	}
+	if r.Flowing() || r.stored() != 10 {
+		t.Errorf("the full destination has %v, and flowing is %v", r.stored(), r.Flowing())
+	}
+	for i := 0; r.stored() < 300; i++ {
+		if i == 300 {
+			t.Fatalf("the link is stuck at %v", r.stored())
+		}
+		r.apply(store.AppendSettle(nil, reader, []store.Range{{First: 1, Last: 300}}))
+		r.round()
+	}
+}
+
+func TestSourceStalls(t *testing.T) {
+	r := newRig(t, 0)
+	r.publish(1, 1, 1)
+	for _, tc := range []struct {
+		command []byte
+		want    error
+	}{
+		{store.AppendSuspend(nil, 0), ErrSuspended},
+		{store.AppendResume(nil), nil},
+		{store.AppendSeal(nil, source, 2), ErrSealed},
+		{store.AppendDeploy(nil, &statepb.Deploy{Revision: 2}), ErrNoOutlet},
+	} {
+		r.apply(tc.command)
+		if step := r.Next(r.m); !errors.Is(step.Stall, tc.want) || (len(step.Parcels) == 0) != (tc.want != nil) {
+			t.Errorf("after %s: %+v, want %v", store.Command(tc.command), step, tc.want)
+		}
+	}
+}
+
+// BenchmarkBacklog drains batches of one message, which cost the most for each byte.
+func BenchmarkBacklog(b *testing.B) {
+	r := newRig(b, 0)
+	r.publish(b.N, 1, 128)
+	b.ReportAllocs()
+	b.ResetTimer()
+	for r.stored() < message.ID(b.N) {
+		r.round()
+	}
+}

@@ -1,0 +1,173 @@
+package store
+
+import (
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"github.com/perdure/perdure/durable"
+	"github.com/perdure/perdure/message"
+)
+
+// MaxInlets is how many sources a store remembers. Beyond that, it forgets the one that has been silent longest.
+// So their page fits into a block of a saved state.
+const MaxInlets = 2048
+
+// Forward is a command that stores a batch which a link has brought. It does so only if After is the last
+// position that the store has of that source. So nothing is stored twice, and a batch that is lost or
+// refused stops those behind it. Without a batch, it changes nothing, and its result has [Result.Positions].
+type Forward struct {
+	Store       uint64
+	From        string // the name of the source
+	After, Last Position
+	Batch       []byte
+}
+
+// AppendForward appends a Forward, which needs [LevelLinks]. The batch ends the command, so the caller may append it later.
+func AppendForward(dst []byte, f Forward) []byte {
+	dst = putText(binary.LittleEndian.AppendUint64(append(dst, kindForward), f.Store), f.From)
+	// A branch has ten bytes, and seldom changes.
+	dst = putInts(dst, f.Last.Branch, uint64(f.Last.ID), f.After.Branch^f.Last.Branch, uint64(f.After.ID))
+	return append(dst, f.Batch...)
+}
+
+// DecodeForward decodes a Forward. Its batch shares the bytes of the command, and is not checked.
+func DecodeForward(c []byte) (f Forward, ok bool) {
+	if len(c) < 1+8 || c[0] != kindForward {
+		return f, false
+	}
+	d := decoder{b: c[1+8:]}
+	f = Forward{Store: binary.LittleEndian.Uint64(c[1:]), From: d.text(), Last: Position{d.uint64(), message.ID(d.uint64())}}
+	f.After = Position{d.uint64() ^ f.Last.Branch, message.ID(d.uint64())}
+	f.Batch = d.b
+	return f, !d.failed && message.ValidName(f.From) == nil
+}
+
+// Positions returns the answer to a Forward without a batch.
+func (r Result) Positions() (list Positions) {
+	for ids := r.Posts.IDs(); len(ids) >= 2; ids = ids[2:] {
+		list = append(list, Position{uint64(ids[0]), ids[1]})
+	}
+	return list
+}
+
+// forward applies a Forward.
+func (m *Machine) forward(c []byte, index uint64, offset uint32) Result {
+	if m.level < LevelLinks {
+		return m.tooLow(&commandKinds[kindForward])
+	}
+	f, ok := DecodeForward(c)
+	if !ok {
+		return invalid("forward is cut off or names no source")
+	}
+	s := m.store(f.Store)
+	if s == nil {
+		return noStore(f.Store)
+	}
+	have := s.extensions().inlets.of(f.From)
+	switch at := have.index(f.Last.Branch); {
+	case m.suspended: // a load may follow, so the positions mean nothing yet
+		return isSuspended("no link delivers")
+	case len(f.Batch) == 0:
+		var r Result
+		for _, p := range have {
+			r.Posts = r.Posts.with(message.ID(p.Branch)).with(p.ID)
+		}
+		return r
+	case f.After != have.Last():
+		return Result{Code: Stale, Detail: fmt.Sprintf("the last message that store %q has of store %q is %v, not %v", s.spec.name, f.From, have.Last(), f.After)}
+	case f.Last.Branch == 0 || at >= 0 && f.Last.ID <= have[at].ID:
+		return invalid(fmt.Sprintf("a forward from %v to %v does not advance", f.After, f.Last))
+	}
+	r := m.accept(s, f.Batch, index, offset+uint32(len(c)-len(f.Batch)), posting{control: true, via: f.From}).result
+	if r.Code == OK {
+		m.timed(s)
+		s.ext.inlets.advance(f.From, f.Last, m.time)
+	}
+	return r
+}
+
+// inlets has the positions of the links that lead to a store. They are independent of the definition: the
+// source may adopt a revision later than the destination, or skip it.
+type inlets struct {
+	singlePage
+	list []inlet // ascending by source
+}
+
+type inlet struct {
+	from      string
+	used      int64 // T of the last batch
+	positions Positions
+}
+
+func (x *inlets) find(from string) (int, bool) {
+	return slices.BinarySearchFunc(x.list, from, func(in inlet, from string) int { return cmp.Compare(in.from, from) })
+}
+
+func (x *inlets) of(from string) Positions {
+	if at, ok := x.find(from); ok {
+		return x.list[at].positions
+	}
+	return nil
+}
+
+// advance records the last message of a source.
+func (x *inlets) advance(from string, to Position, now int64) {
+	x.touch()
+	at, ok := x.find(from)
+	if !ok {
+		if len(x.list) == MaxInlets {
+			at, _ = x.find(slices.MinFunc(x.list, func(a, b inlet) int { return cmp.Compare(a.used, b.used) }).from)
+			x.list = slices.Delete(x.list, at, at+1)
+			at, _ = x.find(from)
+		}
+		x.list = slices.Insert(x.list, at, inlet{from: from})
+	}
+	in := &x.list[at]
+	in.used, in.positions = now, in.positions.With(to)
+}
+
+// AppendPage implements [extension].
+func (x *inlets) AppendPage(dst []byte, page uint64) ([]byte, *durable.Mark) {
+	dst = putInts(dst, uint64(len(x.list)))
+	for _, in := range x.list {
+		dst = putInts(putText(dst, in.from), uint64(in.used), uint64(len(in.positions)))
+		for _, p := range in.positions {
+			dst = putInts(dst, p.Branch, uint64(p.ID))
+		}
+	}
+	return dst, x.has(page)
+}
+
+// LoadPage implements [extension].
+func (x *inlets) LoadPage(page uint64, value []byte) error {
+	if err := x.loaded(page); err != nil {
+		return err
+	}
+	d := decoder{b: value}
+	for i := range d.int(MaxInlets) {
+		in := inlet{from: d.text(), used: d.time()}
+		for range d.int(maxBranches) {
+			in.positions = append(in.positions, Position{d.uint64(), message.ID(d.uint64())})
+		}
+		if d.failed || i > 0 && x.list[i-1].from >= in.from {
+			return errDecode
+		}
+		x.list = append(x.list, in)
+	}
+	return d.end()
+}
+
+// AppendMessages appends a batch that has only the messages of the runs. entry is the data of the batch's log
+// entry. A whole batch is copied as it is, and not checked.
+func (f *Found) AppendMessages(dst, entry []byte) ([]byte, error) {
+	data, err := f.in(entry)
+	switch {
+	case err != nil:
+		return dst, err
+	case len(f.Runs) == 1 && f.Runs[0] == Range{f.First, f.Last()}:
+		return append(dst, data...), nil
+	}
+	return message.AppendSelection(dst, data, f.positions())
+}
