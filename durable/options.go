@@ -68,6 +68,15 @@ type Options struct {
 // canonical form. It also returns the parsed matcher, which is nil if the durable wants
 // every message.
 func (o Options) Canonical() (Options, *message.Matcher, error) {
+	return o.canonical(message.ParseMatcher)
+}
+
+// CanonicalBasic is Canonical as in release 0.2.0: it refuses a matcher with lists or operators.
+func (o Options) CanonicalBasic() (Options, *message.Matcher, error) {
+	return o.canonical(message.ParseBasicMatcher)
+}
+
+func (o Options) canonical(parse func(string) (*message.Matcher, error)) (Options, *message.Matcher, error) {
 	if !o.Kind.Valid() {
 		return o, nil, fmt.Errorf("durable: %v is not known; want standard, shared, last-value or map", o.Kind)
 	}
@@ -77,7 +86,7 @@ func (o Options) Canonical() (Options, *message.Matcher, error) {
 	if o.Matcher == "" {
 		return o, nil, nil
 	}
-	m, err := message.ParseMatcher(o.Matcher)
+	m, err := parse(o.Matcher)
 	if err != nil {
 		return o, nil, fmt.Errorf("durable: matcher: %w", err)
 	}

@@ -28,7 +28,7 @@ func (m *Machine) adoptDurable(c *statepb.AdoptDurable) Result {
 	if err := message.ValidName(w.Name); err != nil {
 		return Result{Code: InvalidName, Detail: err.Error()}
 	}
-	options, matcher, err := definedOptions(w)
+	options, matcher, err := m.definedOptions(w)
 	if err != nil {
 		return Result{Code: InvalidMatcher, Detail: err.Error()}
 	}
@@ -56,8 +56,8 @@ func (m *Machine) adoptDurable(c *statepb.AdoptDurable) Result {
 	return Result{Durable: d.id}
 }
 
-func definedOptions(d *statepb.Durable) (durable.Options, *message.Matcher, error) {
-	return durable.Options{Kind: durableKind(d.Kind), Matcher: d.Matcher, Prefetch: d.Prefetch}.Canonical()
+func (m *Machine) definedOptions(d *statepb.Durable) (durable.Options, *message.Matcher, error) {
+	return m.canonical(durable.Options{Kind: durableKind(d.Kind), Matcher: d.Matcher, Prefetch: d.Prefetch})
 }
 
 // Unplaced is a durable that the deployed definition lists and the state lacks, because
@@ -84,7 +84,7 @@ func (m *Machine) Unplaced(d *statepb.Deploy) (list []Unplaced) {
 				continue
 			}
 			u := Unplaced{Adopt: &statepb.AdoptDurable{Revision: d.Revision, Store: ds.Id, Durable: w}, Store: ds.Name}
-			if options, _, err := definedOptions(w); err != nil {
+			if options, _, err := m.definedOptions(w); err != nil {
 				u.Conflict = err.Error()
 			} else if old := s.names[w.Name]; old != nil {
 				u.Conflict = old.linkable(options, true).Detail

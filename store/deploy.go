@@ -133,7 +133,7 @@ func (p *plannedStore) planDurables(m *Machine, s *statepb.Store, seen map[uint6
 			return fmt.Errorf("durable %d: %w", d.Id, err)
 		}
 		seen[d.Id], names[d.Name] = true, true
-		options, matcher, err := definedOptions(d)
+		options, matcher, err := m.definedOptions(d)
 		if err == nil && rules == nil && !options.Kind.First() {
 			err = fmt.Errorf("a Deploy has no durables of kind %v", options.Kind)
 		}

@@ -28,7 +28,7 @@ func (m *Machine) makeDurable(c *statepb.CreateDurable, known func(durable.Kind)
 	if !known(durableKind(c.Kind)) {
 		return invalid(fmt.Sprintf("durable kind %d is not known", c.Kind))
 	}
-	options, matcher, err := durable.Options{Kind: durableKind(c.Kind), Matcher: c.Matcher, Prefetch: c.Prefetch}.Canonical()
+	options, matcher, err := m.canonical(durable.Options{Kind: durableKind(c.Kind), Matcher: c.Matcher, Prefetch: c.Prefetch})
 	if err != nil {
 		return Result{Code: InvalidMatcher, Detail: err.Error()}
 	}
@@ -43,6 +43,9 @@ func (m *Machine) makeDurable(c *statepb.CreateDurable, known func(durable.Kind)
 	}
 	if s.spec.dynamicLimit > 0 && s.dynamic >= s.spec.dynamicLimit {
 		return Result{Code: DurableLimit, Detail: fmt.Sprintf("store %q has %d dynamic durables, its dynamic_durable_limit", s.spec.name, s.dynamic)}
+	}
+	if why := s.tooManyUnindexed(matcher); why != "" {
+		return Result{Code: DurableLimit, Detail: why}
 	}
 	m.dynamic++
 	d := &durableState{

@@ -360,6 +360,10 @@ func (m *Machine) stage(r statefile.Record, index uint64, end uint32) error {
 	switch r := r.(type) {
 	case *statefile.Batch:
 		return m.stageBatch(r, index, end-uint32(len(r.Bytes)))
+	case *statefile.Durable:
+		if _, _, err := m.canonical(durable.Options{Kind: r.Kind, Matcher: r.Matcher}); err != nil {
+			return fmt.Errorf("durable %q: %w", r.Name, err)
+		}
 	case *statefile.Session:
 		if err := m.unopened(r.ID, m.store(g.targets[r.Store].store)); err != nil {
 			return err

@@ -117,13 +117,13 @@ func durableName(e *catalog.EndpointView, open *perdurepb.SubscribeOpen) (name s
 // template for the requested kind.
 func (p *subscribeStream) durable(ctx context.Context, open *perdurepb.SubscribeOpen, name string, mayCreate bool) (d durableInfo, created bool, err error) {
 	t := p.target
-	matcher := ""
+	matcher, operators := "", false
 	if open.GetMatcher() != "" {
 		m, err := message.ParseMatcher(open.GetMatcher())
 		if err != nil {
 			return d, false, err
 		}
-		matcher = m.String()
+		matcher, operators = m.String(), m.HasOperators()
 	}
 	if _, known := perdurepb.Kind_name[int32(open.GetKind())]; !known {
 		return d, false, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "kind %d is not known", open.GetKind())
@@ -171,6 +171,11 @@ func (p *subscribeStream) durable(ctx context.Context, open *perdurepb.Subscribe
 		}
 		if !ok {
 			return d, false, fault.Newf(perdurepb.Reason_REASON_NO_TEMPLATE, "durable %s does not exist, and endpoint %s has no template to make a %v one; add one under templates, or create the durable in the realm", name, t.Endpoint.Name, kind)
+		}
+		if operators {
+			if err := t.ReachLevel(ctx, store.LevelOperators, "the matcher of durable "+name); err != nil {
+				return d, false, err
+			}
 		}
 		create := &statepb.CreateDurable{
 			Store: t.Store.ID, Name: name, Kind: uint32(kind), Matcher: matcher, Prefetch: uint32(template.Prefetch), Template: template.Name,

@@ -92,6 +92,12 @@ func (r *Reconciler) deploy(ctx context.Context, h *hosted.Service, v *catalog.V
 			rules, define = translate.RuleSet(v, c)
 		}
 	}
+	if name := store.WithOperators(definition); name != "" {
+		if err := r.Finder.TargetOf(c, h).ReachLevel(ctx, store.LevelOperators, "the matcher of durable "+name); err != nil {
+			r.Process.Logger.Warn("definition not deployed", "cluster", c.Name, "revision", v.Revision, "err", err)
+			return
+		}
+	}
 	command := store.AppendDeploy(nil, definition)
 	if define {
 		if why := r.Peers.Lacking(ctx, peers.FeatureDurables, c.Servers(), peers.AskAlways).Until(); why != "" {
