@@ -142,21 +142,21 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 	s.readOnly = readonly.New(readonly.Options{
 		Process: pr, Peers: s.peers, Realm: s.realm, Services: s.services, Finder: s.finder, WakeReconciler: wake, WakeReadOnly: wakeReadOnly,
 	})
-	s.reconciler = reconcile.New(reconcile.Options{
-		Process: pr, Engines: s.engines, Seats: s.seats, Identity: s.id, Peers: s.peers, Realm: s.realm, Services: s.services,
-		Finder: s.finder, StartLoads: loads, Tracing: s.tracing, Transfer: s.transfer, Repair: s.repair,
-		Upkeep: upkeep.New(upkeep.Options{Process: pr, Realm: s.realm, Finder: s.finder}), WakeReconciler: wake, WakeReadOnly: wakeReadOnly,
-		AfterPass: func() { s.report.Health.Refresh() },
-	})
 	s.relay = relay.New(relay.Options{Process: pr, Streams: s.streams, Peers: s.peers, Guard: s.guard, Realm: s.realm})
-	s.host = inproc.New(pr, s.tls, s.guard, s.realm, s.relay)
-	s.history = history.New(history.Options{Peers: s.peers, Realm: s.realm, Services: s.services, Step: cmp.Or(network.tuned.step, history.Step)})
-
 	h := &handlers{Switcher: s.readOnly, Repairer: s.repair, Node: s.realm}
 	h.Messaging = messaging.New(messaging.Options{
 		Process: pr, Streams: s.streams, Peers: s.peers, Guard: s.guard, Realm: s.realm, Services: s.services, Finder: s.finder,
 		Tracing: s.tracing, Relay: s.relay,
 	})
+	s.reconciler = reconcile.New(reconcile.Options{
+		Process: pr, Engines: s.engines, Seats: s.seats, Identity: s.id, Peers: s.peers, Realm: s.realm, Services: s.services,
+		Finder: s.finder, StartLoads: loads, Tracing: s.tracing, Transfer: s.transfer, Repair: s.repair,
+		Upkeep: upkeep.New(upkeep.Options{Process: pr, Realm: s.realm, Finder: s.finder}), WakeReconciler: wake, WakeReadOnly: wakeReadOnly,
+		AfterPass: func() { s.report.Health.Refresh() }, Attend: h.Attend,
+	})
+	s.host = inproc.New(pr, s.tls, s.guard, s.realm, s.relay)
+	s.history = history.New(history.Options{Peers: s.peers, Realm: s.realm, Services: s.services, Step: cmp.Or(network.tuned.step, history.Step)})
+
 	h.Reporter = report.New(report.Options{
 		Process: pr, Engines: s.engines, TLS: s.tls, Streams: s.streams, Meter: s.meter, Peers: s.peers, Guard: s.guard, Realm: s.realm,
 		Services: s.services, Finder: s.finder, States: saved, StartLoads: loads, Transfer: s.transfer, Repair: s.repair,

@@ -15,6 +15,7 @@ type events struct {
 	due      []Lost
 	revised  []RosterName
 	cursors  []*Cursor // the open ones
+	thin     thinBatches
 	replaced bool
 	out      []uint64
 }

@@ -141,6 +141,7 @@ func (m *Machine) accept(s *storeState, data []byte, entry uint64, offset uint32
 	for _, d := range how.whole(s) {
 		m.gain(d, s.last(), func() uint64 { return d.pending.AddRange(first, n) })
 	}
+	m.noteThin(entry, Thin{offset, uint32(len(data))})
 	for _, d := range m.scratch.hits {
 		ids := d.scratch
 		m.gain(d, ids[len(ids)-1], func() uint64 { return d.pending.AddIDs(ids) })

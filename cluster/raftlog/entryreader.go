@@ -11,13 +11,23 @@ import (
 // Sums are the checksums that an EntryReader needs to verify parts of an entry. They depend
 // only on its data, so they stay valid when the entry moves. Many goroutines may share them.
 type Sums struct {
-	blocks journal.Sums
+	blocks   journal.Sums
+	from, to int // the bytes of the entry's data that they cover
 	// place is where a reader has found the entry. It saves a look-up, and the checksums tell if it is outdated.
 	place atomic.Pointer[placed]
 }
 
 // Bytes returns how much memory the sums need beyond their fixed size.
 func (s *Sums) Bytes() int { return 4 * len(s.blocks) }
+
+// SumsOf returns the sums of intact bytes that begin at offset in the data of an entry. With them, a reader
+// of these bytes never needs the whole entry. SumsOf returns nil if the log keeps its entries in memory.
+func (l *Log) SumsOf(data []byte, offset int) *Sums {
+	if l.engine.journal == nil {
+		return nil
+	}
+	return &Sums{blocks: journal.NewSums(data), from: offset, to: offset + len(data)}
+}
 
 // summedLeast is the size from which an entry gets Sums. Reading all of a smaller entry
 // costs about as much as reading a part.
@@ -35,8 +45,8 @@ type EntryReader struct {
 	whole []byte // once all of the entry was read
 }
 
-// EntryReader returns a reader of the entry at index. sums come from an earlier reader of
-// that entry. If they are nil, the reader reads the whole entry, once.
+// EntryReader returns a reader of the entry at index. sums come from SumsOf, or from an earlier
+// reader of that entry. If they are nil, the reader reads the whole entry, once.
 func (l *Log) EntryReader(index uint64, sums *Sums) EntryReader {
 	return EntryReader{log: l, index: index, sums: sums}
 }
@@ -66,10 +76,10 @@ func (r *EntryReader) Read(from, to int) ([]byte, error) {
 // NewSums returns the sums for later readers after a Read, once. It returns nil if the
 // reader was given sums, or if they would save nothing.
 func (r *EntryReader) NewSums() *Sums {
-	if r.sums != nil || len(r.whole) < summedLeast || r.log.engine.journal == nil {
+	if r.sums != nil || len(r.whole) < summedLeast {
 		return nil
 	}
-	r.sums = &Sums{blocks: journal.NewSums(r.whole)}
+	r.sums = r.log.SumsOf(r.whole, 0)
 	return r.sums
 }
 
@@ -101,7 +111,9 @@ func (r *EntryReader) readPart(from, to int) ([]byte, bool) {
 		}
 		r.sums.place.Store(p)
 	}
-	part, err := s.journal.ReadPart(p.at, r.sums.blocks, from, to)
+	covered, skip := p.at, r.sums.from
+	covered.Offset, covered.Length = covered.Offset+uint32(skip), uint32(r.sums.to-skip)
+	part, err := s.journal.ReadPart(covered, r.sums.blocks, from-skip, to-skip)
 	if err != nil {
 		r.sums.place.Store(nil)
 	}

@@ -140,3 +140,17 @@ func TestLaterReadersKnowThePlaceOfAnEntry(t *testing.T) {
 		t.Error("the second reader has looked the entry up again")
 	}
 }
+
+func TestSumsOfAPartOfAnEntry(t *testing.T) {
+	l := partedLog(t)
+	const from, to = 700, 5000
+	for _, c := range []struct {
+		from, to int
+		whole    bool
+	}{{from, to, false}, {from + 1024, to - 1, false}, {from - 1, from + 1, true}, {to - 1, to + 1, true}} {
+		r := l.EntryReader(3, l.SumsOf(partedData(3)[from:to], from))
+		wantPart(t, &r, c.from, c.to, c.whole)
+	}
+	r := l.EntryReader(3, l.SumsOf(partedData(4)[from:to], from))
+	wantPart(t, &r, from, from+1, true) // sums of other bytes verify nothing
+}

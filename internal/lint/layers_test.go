@@ -45,6 +45,7 @@ var layers = []layer{
 	{"durable/dispatch", of("durable", "message")},
 	{"store", of("message", "durable", "realm", "store/statefile", "api/state/v1")},
 	{"store/statefile", of("message", "durable")},
+	{"store/forward", of("message", "store", "api/state/v1")},
 
 	{"cluster", of("internal/histogram")},
 	{"cluster/journal", nil},
@@ -87,7 +88,7 @@ var layers = []layer{
 	{"server/repair", part("cluster/raftlog", "server/datadir", "server/guard", "server/hosted", "server/peers", "server/process", "server/realmnode", "server/route", "server/states", "server/streaming", "server/submit", "server/transfer", "server/translate")},
 	{"server/upkeep", part("server/hosted", "server/process", "server/realmnode", "server/route", "server/stored", "server/submit", "server/translate")},
 	{"server/readonly", part("realm/schedule", "server/guard", "server/hosted", "server/peers", "server/process", "server/realmnode", "server/route", "server/submit", "server/translate")},
-	{"server/reconcile", part("internal/histogram", "server/datadir", "server/hosted", "server/peers", "server/process", "server/readonly", "server/realmnode", "server/repair", "server/route", "server/states", "server/submit", "server/traces", "server/transfer", "server/translate", "server/upkeep")},
+	{"server/reconcile", part("cluster/raftlog", "internal/histogram", "server/datadir", "server/hosted", "server/peers", "server/process", "server/readonly", "server/realmnode", "server/repair", "server/route", "server/states", "server/submit", "server/traces", "server/transfer", "server/translate", "server/upkeep")},
 	{"server/relay", part("server/access", "server/guard", "server/meter", "server/peers", "server/process", "server/realmnode", "server/streaming")},
 	{"server/messaging", part("cluster/raftlog", "durable", "durable/dispatch", "server/guard", "server/hosted", "server/meter", "server/peers", "server/process", "server/realmnode", "server/relay", "server/route", "server/spans", "server/streaming", "server/submit", "server/traces", "server/translate")},
 	{"server/report", part("internal/certs", "internal/histogram", "internal/version", "server/datadir", "server/guard", "server/hosted", "server/listeners", "server/messaging", "server/meter", "server/metrics", "server/peers", "server/process", "server/realmnode", "server/repair", "server/route", "server/states", "server/streaming", "server/transfer", "server/translate")},

@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"sync/atomic"
 
 	"github.com/perdure/perdure/cluster/raftlog"
 	"github.com/perdure/perdure/durable/dispatch"
 	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/server/service"
 )
 
 // The limits of a cutCache, in bytes.
@@ -28,7 +30,40 @@ type cutCache struct {
 // outlined has the means to read single messages of a batch.
 type outlined struct {
 	outline *message.Outline
-	sums    *raftlog.Sums // of the entry
+	sums    *raftlog.Sums // of the entry, or of the batch
+	picked  *atomic.Int64 // messages that were read alone; nil if a delivery has read the whole batch
+}
+
+// picks reports whether to read n more messages of a batch alone. It says no once, when such reads have
+// cost as much as the whole batch. The batch is then kept for the next deliveries.
+func (o outlined) picks(n int, b dispatch.Batch) bool {
+	if o.picked == nil {
+		return true
+	}
+	after, enough := o.picked.Add(int64(n)), int64(b.Bytes/aloneCost)+1
+	return after < enough || after-int64(n) >= enough
+}
+
+// Attend lets a service prepare deliveries from its thin batches. The service has not started yet.
+func (msg *Messaging) Attend(svc *service.Service, log *raftlog.Log) {
+	svc.OnThin = func(index uint64, offset uint32, batch []byte) { msg.cuts.prepare(log, index, offset, batch) }
+}
+
+// prepare keeps the outline of a new batch, while its bytes are still in memory. Otherwise the subscriber of a
+// rare subject would make the server read and verify a whole batch for each message.
+func (c *cutCache) prepare(log *raftlog.Log, index uint64, offset uint32, data []byte) {
+	h, err := message.ParseHeader(data)
+	if err != nil || h.HeadCompression != message.CompressNone || h.BodyCompression != message.CompressNone {
+		return
+	}
+	batch, err := message.OpenBatch(data)
+	if sums := log.SumsOf(data, int(offset)); err == nil && sums != nil {
+		c.keep(valueAt{log: log, entry: index, offset: offset}, outlined{batch.Outline(), sums, new(atomic.Int64)})
+	}
+}
+
+func (c *cutCache) keep(at valueAt, o outlined) {
+	c.outlines.put(at, o, o.outline.NameBytes()+o.sums.Bytes(), cutOutlinesMost)
 }
 
 // damage is an error in the bytes of a batch.
@@ -66,7 +101,7 @@ func (c *cutter) some(b dispatch.Batch, sel []int) ([]byte, error) {
 	few := len(sel)*aloneCost < int(b.Bytes)
 	batch, ok := c.cache.batches.get(at)
 	if !ok {
-		if o, ok := c.cache.outlines.get(at); ok && few {
+		if o, ok := c.cache.outlines.get(at); ok && few && o.picks(len(sel), b) {
 			entry := c.log.EntryReader(b.Index, o.sums)
 			return damaged(o.outline.AppendSelection(nil, sel, func(from, to int) ([]byte, error) { return readBatch(&entry, b, from, to) }))
 		}
@@ -120,7 +155,7 @@ func (c *cutter) verify(b dispatch.Batch, at valueAt) (message.Batch, error) {
 func (c *cutter) outline(batch message.Batch, at valueAt) {
 	if o := batch.Outline(); o != nil {
 		if sums := c.entry.Sums(); sums != nil {
-			c.cache.outlines.put(at, outlined{o, sums}, o.NameBytes()+sums.Bytes(), cutOutlinesMost)
+			c.cache.keep(at, outlined{outline: o, sums: sums})
 		}
 	}
 }

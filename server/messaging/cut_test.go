@@ -92,3 +92,27 @@ func TestDamagedBatchIsNotCut(t *testing.T) {
 		}
 	}
 }
+
+// A rare subject has one message in each batch. No delivery may read such a batch whole, not even the first.
+func TestThinBatchesAreNotReadWhole(t *testing.T) {
+	r, cache := newValueRig(t, raftlog.Async, 250, true, message.Options{}), new(cutCache)
+	entry, err := r.log.Command(1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, i := range []int{0, 250} {
+		b := r.found[i].Batch
+		cache.prepare(r.log, 1, b.Offset, entry[b.Offset:][:b.Bytes])
+	}
+	for _, i := range []int{0, 247, 250, 497} {
+		if n := r.cut(cache, i); n == 0 || n > 12<<10 {
+			t.Fatalf("delivery %d took %d bytes", i, n)
+		}
+	}
+	// Many durables want something of one batch. Then it is cheaper to keep the batch.
+	for i := range 100 {
+		if n := r.cut(cache, i); n > 0 && i > 20 {
+			t.Fatalf("delivery %d took %d bytes", i, n)
+		}
+	}
+}

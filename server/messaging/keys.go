@@ -25,8 +25,8 @@ const (
 	maxKeysAnswer = 24 << 20
 	// changedMost is how often keys are looked up again that change before they are read.
 	changedMost = 50
-	// aloneCost is about how many bytes of a batch can be read in the time that one message takes alone.
-	aloneCost = 8 << 10
+	// aloneCost is what reading one message alone costs, in bytes of a batch.
+	aloneCost = store.PickCost
 )
 
 // keysKnown is a moment in the history of a store. Its lineage is 0 for a new client.

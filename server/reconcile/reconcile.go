@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/cluster/raftlog"
 	"github.com/perdure/perdure/internal/histogram"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
@@ -47,6 +48,7 @@ type Options struct {
 	WakeReadOnly   process.Signal
 
 	AfterPass func()
+	Attend    func(*service.Service, *raftlog.Log) // runs before a service starts
 }
 
 // Reconciler makes the services on this server match the realm.
@@ -247,6 +249,7 @@ func (r *Reconciler) open(h *hosted.Service, c *catalog.ClusterView) error {
 		r.WakeReadOnly.Send()
 	}
 	r.Upkeep.Attend(h, svc)
+	r.Attend(svc, log)
 	svc.MayHold = func() bool { return r.Finder.KnowsDurables(c.ID) }
 	r.allowRaises(svc, c)
 	svc.Patience = func() int64 { return int64(cmp.Or(r.Realm.View().ClusterByID(c.ID), c).Tuning.ClientTimeout) }

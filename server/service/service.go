@@ -58,6 +58,10 @@ type Service struct {
 	// OnPinned, if set, runs in a turn of the group when there is work for NextSparse. It must not block.
 	OnPinned func()
 
+	// OnThin, if set, runs in a turn of the leader's group for each new batch that is [store.Thin]. The batch
+	// begins at offset in the entry at index. OnThin must not block, and must not keep the batch.
+	OnThin func(index uint64, offset uint32, batch []byte)
+
 	// OnApplied, if set, runs in a turn of the group after the machine has applied an entry. It gets
 	// the result of each command. It must not block, and must keep neither argument.
 	OnApplied func(e cluster.Entry, results []store.Result)
@@ -226,6 +230,7 @@ func (s *Service) Apply(e cluster.Entry, out []store.Result) ([]store.Result, er
 	if len(e.Commands) > 0 {
 		s.applied(out[from:])
 		s.review(e, out[from:])
+		s.tellThin(e)
 	}
 	if replaced {
 		s.restart()
