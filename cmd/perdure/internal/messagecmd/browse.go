@@ -45,7 +45,8 @@ func BrowseCommand(p *cli.Program) *cobra.Command {
 			"With -o json it prints JSON Lines, as perdure sub does, and the version of each message.",
 		Example: "  perdure browse default\n" +
 			"  perdure browse default --durable d --count 3 -o json\n" +
-			"  perdure browse flights --match '{\"origin\":\"LAS\"}' --from-time 10m",
+			"  perdure browse flights --match '{\"origin\":\"LAS\"}' --from-time 10m\n" +
+			"  perdure browse flights --match '{\"subject\":{\"like\":\"flights.*.SFO\"},\"delay\":{\"min\":60}}'",
 		Args: cli.OneArg("ENDPOINT"),
 	}
 	var o browseOptions
@@ -83,7 +84,10 @@ func browsing(p *cli.Program, cmd *cobra.Command, o *browseOptions, find func(ct
 			if err != nil {
 				return err
 			}
-			err = browse(ctx, c, endpoint, append(options, more...), p.Stdout, *output)
+			found, err := browse(ctx, c, endpoint, append(options, more...), p.Stdout, *output)
+			if err == nil {
+				printHints(p.Stderr, o.match, found)
+			}
 			if errors.Is(err, client.ErrPermissionDenied) && strings.Contains(err.Error(), "only its own durables") {
 				return fmt.Errorf("%w: perdure browse %s --durable DURABLE", err, cli.ShellQuote(endpoint))
 			}
@@ -140,8 +144,18 @@ func startsOf(cmd *cobra.Command, from, since string, now time.Time) (list []cli
 	return list, nil
 }
 
-// browse prints messages until there are no more.
-func browse(ctx context.Context, c *client.Client, endpoint string, options []client.BrowseOption, w io.Writer, output cli.Format) error {
+// printHints points to the operators that the user of --match probably means. found says whether a message has matched.
+func printHints(w io.Writer, match string, found bool) {
+	m, _ := message.ParseMatcher(match) // it was checked
+	for _, h := range m.Hints() {
+		if !h.Weak || !found {
+			fmt.Fprintf(w, "perdure: --match: %s\n", h.Text)
+		}
+	}
+}
+
+// browse prints messages until there are no more, and reports whether there was one.
+func browse(ctx context.Context, c *client.Client, endpoint string, options []client.BrowseOption, w io.Writer, output cli.Format) (found bool, _ error) {
 	print := printMessage[client.Stored]
 	if output == cli.FormatJSON {
 		print = printStoredJSON
@@ -157,15 +171,16 @@ func browse(ctx context.Context, c *client.Client, endpoint string, options []cl
 			err = print(&text, m)
 		}
 		if err != nil {
-			return errors.Join(flush(), err)
+			return found, errors.Join(flush(), err)
 		}
+		found = true
 		if text.Len() >= subTogetherBytes {
 			if err := flush(); err != nil {
-				return err
+				return found, err
 			}
 		}
 	}
-	return flush()
+	return found, flush()
 }
 
 func printStoredJSON(w io.Writer, s client.Stored) error {
