@@ -68,6 +68,7 @@ type Figures struct {
 	Interested bool   `json:"interested"` // whether a durable kept the messages
 	Durability string `json:"durability"`
 	Protocol   string `json:"protocol,omitempty"`
+	By         string `json:"by,omitempty"` // BySubject, or empty
 	Size       int    `json:"size,omitempty"`
 	Servers    int    `json:"servers,omitempty"` // 0 if unknown
 	Publishers int    `json:"publishers,omitempty"`

@@ -44,6 +44,7 @@ type Load struct {
 	Scenario string // one of Scenarios
 	Endpoint string // "bench", or "shared" where Workers share a durable
 	Protocol string // of the clients in the scenario http; ProtocolHTTP
+	By       string // what the durables of the scenario match compare; ByValue
 
 	Size       int // bytes of a body; at least 8 if the scenario times receiving
 	Publishers int // each with a client of its own; 1
@@ -56,7 +57,7 @@ type Load struct {
 	Workers  int // subscribers that share a durable; 0: one subscriber of a standard durable
 	Durables int // durables that consume; 1
 	Prefetch int // unacknowledged messages that a subscriber holds; default: the durable's limit
-	Matchers int // durables with matchers; each wants one value of a field
+	Matchers int // durables with matchers; each wants one value of a field, or the subjects of one pattern
 	Clusters int // each with a publisher of its own; 1
 	Keys     int // of the map, in the scenario map; 100,000
 	Queues   int // stores of one cluster, among which everyday divides its publishers and workers; 1
@@ -225,6 +226,9 @@ func (l Load) Validate() error {
 			errs = append(errs, fmt.Errorf("protocol %q: it must be %s, %s or %s", l.Protocol, ProtocolGRPC, ProtocolHTTP, ProtocolHTTPKeys))
 		}
 	}
+	if !slices.Contains([]string{"", ByValue, BySubject}, l.By) {
+		errs = append(errs, fmt.Errorf("by %q: it must be %s or %s", l.By, ByValue, BySubject))
+	}
 	if l.Broker != nil && l.Scenario != "everyday" {
 		errs = append(errs, fmt.Errorf("broker: only everyday runs on other systems, and %s does not", l.Scenario))
 	}
@@ -297,7 +301,9 @@ func (l Load) Realm(durability string, servers int) Realm {
 	case "everyday":
 		r.Queues = l.Queues
 	case "match":
-		r.Matchers = max(1, l.Matchers)
+		r.Matchers, r.Subjects = max(1, l.Matchers), l.By == BySubject
+	case "rare":
+		r.Matchers, r.Subjects = max(1, l.Matchers), true
 	case "map":
 		r.Map = true
 	case "resize":

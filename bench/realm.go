@@ -30,6 +30,7 @@ type Realm struct {
 	Clusters   int      // at least one
 	Durables   int      // standard ones of store bench: keep, keep-2 and so on; at least one
 	Matchers   int      // if not 0, the store has this many durables with matchers instead: match-0 wants the messages with key 0, and so on
+	Subjects   bool     // these durables have patterns: match-0 wants the subjects bench.0.*, and so on
 	Queues     int      // stores of the first cluster with a shared durable: shared, shared-2 and so on; at least one
 	Map        bool     // the first cluster has a store with a map
 	Fast       bool     // the profile with short election timeouts
@@ -81,7 +82,11 @@ func (r Realm) cluster(b *strings.Builder, i int) {
 		return
 	}
 	for k := range r.Matchers {
-		fmt.Fprintf(b, "          - {name: match-%d, type: standard, prefetch: %d, matcher: '{\"%s\":%d}'}\n", k, prefetch, matchedField, k)
+		wants := fmt.Sprintf(`matcher: '{"%s":%d}'`, matchedField, k)
+		if r.Subjects {
+			wants = fmt.Sprintf("subjects: [bench.%d.*]", k)
+		}
+		fmt.Fprintf(b, "          - {name: match-%d, type: standard, prefetch: %d, %s}\n", k, prefetch, wants)
 	}
 	if r.Matchers == 0 {
 		for k := range max(1, r.Durables) {

@@ -13,15 +13,24 @@ func drain(r *run) (*Figures, error) {
 	if err := r.fill(backlog); err != nil {
 		return nil, err
 	}
+	f, err := r.drain(r.consumeAll, backlog)
+	if f != nil {
+		f.Backlog, f.Durables = backlog, r.load.Durables
+	}
+	return f, err
+}
+
+// drain measures the time from subscribing until each durable has acknowledged so many messages.
+func (r *run) drain(subscribe func() error, messages int) (*Figures, error) {
 	from, err := r.begin(nil)
 	if err != nil {
 		return nil, err
 	}
-	if err := r.consumeAll(); err != nil {
+	if err := subscribe(); err != nil {
 		return nil, err
 	}
 	for _, g := range r.groups {
-		g.want.Store(int64(backlog))
+		g.want.Store(int64(messages))
 	}
 	r.enter("drain", r.consumed)
 	r.start(false, false)
@@ -41,7 +50,6 @@ func drain(r *run) (*Figures, error) {
 		return nil, err
 	}
 	f := r.figures(from, to)
-	f.Backlog, f.Durables = backlog, r.load.Durables
 	f.More = map[string]float64{"received_s": rounded(received.Seconds()), "repeated": float64(r.repeated())}
 	f, err = r.finish(f)
 	if f != nil {

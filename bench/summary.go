@@ -147,6 +147,9 @@ func (f *Figures) parts() []string {
 	}
 	add(f.Durables, "durable", "durables")
 	add(f.Matchers, "matcher", "matchers")
+	if f.By != "" {
+		parts = append(parts, "by "+f.By)
+	}
 	add(f.Clusters, "cluster", "clusters")
 	if f.Backlog > 0 || f.Scenario == "backlog" {
 		parts = append(parts, fmt.Sprintf("backlog %d", f.Backlog))
@@ -248,7 +251,7 @@ func WriteCSV(w io.Writer, list []*Summary) error {
 			header = append(header, name+"_min", name+"_max")
 		}
 	}
-	header = append(header, "queues", "round_trip_us", "protocol") // last, so that the columns of earlier versions keep their places
+	header = append(header, "queues", "round_trip_us", "protocol", "by") // last, so that the columns of earlier versions keep their places
 	out := csv.NewWriter(w)
 	_ = out.Write(header) // Flush returns its error
 	for _, s := range list {
@@ -266,7 +269,7 @@ func WriteCSV(w io.Writer, list []*Summary) error {
 				line = append(line, cell(s.Min, name), cell(s.Max, name))
 			}
 		}
-		_ = out.Write(append(line, strconv.Itoa(s.Queues), strconv.FormatInt(s.RoundTrip, 10), s.Protocol))
+		_ = out.Write(append(line, strconv.Itoa(s.Queues), strconv.FormatInt(s.RoundTrip, 10), s.Protocol, s.By))
 	}
 	out.Flush()
 	return out.Error()

@@ -20,6 +20,7 @@ type load struct {
 	rate       int             // messages a second of an open loop; 0: as fast as they are confirmed
 	consumed   bool            // the messages are received and acknowledged while they are published
 	backlog    int             // number of messages to drain; if consumed: limit of unconsumed messages
+	subjects   int             // that take turns in the backlog; the consumer has a wildcard filter for one. 0: no filter
 	keys       int             // of a table that is read, or written if together is set; 0: no table
 	together   int             // values that one transaction puts
 	workers    int             // consumers that share a durable; 0: one consumer of a durable of its own
@@ -28,6 +29,18 @@ type load struct {
 
 // drains reports whether the load consumes a backlog.
 func (l load) drains() bool { return l.backlog > 0 && !l.consumed }
+
+// share returns how many messages of the backlog publisher i sends.
+func (l load) share(i int) int { return (l.backlog + l.publishers - 1 - i) / l.publishers }
+
+// drained returns how many messages of the backlog the consumers get. Each publisher begins with the subject that they want.
+func (l load) drained() (n int) {
+	subjects := max(1, l.subjects)
+	for i := range l.publishers {
+		n += (l.share(i) + subjects - 1) / subjects
+	}
+	return n
+}
 
 func (l load) everydayLoad() bench.Load { return l.everyday.Load(l.Size, l.warm, l.time) }
 
@@ -69,7 +82,7 @@ var (
 
 // scenarios returns all scenarios, in the order of the table.
 func scenarios() []scenario {
-	return append(everydayLoads(), publish(), publishSync(), stream(), latency(), drain(), drainShared(), mapGet(), mapPut())
+	return append(everydayLoads(), publish(), publishSync(), stream(), latency(), drain(), drainShared(), drainWildcard(), mapGet(), mapPut())
 }
 
 // sizes returns the sizes of the scenario's loads.

@@ -38,7 +38,7 @@ func (c *natsCluster) everyday(ctx context.Context, l load) (f ratio.Figures, er
 	}()
 	err = b.each(func(i int, q *natsQueue) (err error) {
 		if q.natsStream, err = c.newStream(ctx, fmt.Sprint("Q", i), streamOptions{queue: true}); err == nil {
-			_, q.durableURL, err = q.durable(ctx)
+			_, q.durableURL, err = q.durable(ctx, "")
 		}
 		return err
 	})

@@ -140,7 +140,7 @@ func publishing(publish func(*natsPublisher, context.Context) error) natsLoad {
 
 // consumeAll creates the durable, and starts its consumers.
 func (r *natsRun) consumeAll(ctx context.Context) error {
-	_, url, err := r.stream.durable(ctx)
+	_, url, err := r.stream.durable(ctx, "")
 	if err != nil {
 		return err
 	}
@@ -149,12 +149,12 @@ func (r *natsRun) consumeAll(ctx context.Context) error {
 
 // durable creates the durable consumer, and waits until its replicas are current. It
 // also returns the address of its leader, which may be another server than the
-// stream's.
-func (s *natsStream) durable(ctx context.Context) (c jetstream.Consumer, url string, err error) {
+// stream's. filter may be empty.
+func (s *natsStream) durable(ctx context.Context, filter string) (c jetstream.Consumer, url string, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, natsPatience, fmt.Errorf("waited %v", natsPatience))
 	defer cancel()
 	c, err = s.js.CreateConsumer(ctx, s.name, jetstream.ConsumerConfig{
-		Durable: durableName, AckPolicy: jetstream.AckExplicitPolicy, MaxAckPending: held, AckWait: time.Minute,
+		Durable: durableName, AckPolicy: jetstream.AckExplicitPolicy, MaxAckPending: held, AckWait: time.Minute, FilterSubject: filter,
 	})
 	if err != nil {
 		return nil, "", fmt.Errorf("create the durable: %w", err)
@@ -215,7 +215,11 @@ func (r *natsRun) drain(ctx context.Context) (ratio.Figures, error) {
 	if err := r.fill(ctx); err != nil {
 		return nil, err
 	}
-	durable, url, err := r.stream.durable(ctx)
+	filter := ""
+	if r.load.subjects > 0 {
+		filter = streamName + ".0.*"
+	}
+	durable, url, err := r.stream.durable(ctx, filter)
 	if err != nil {
 		return nil, err
 	}
@@ -224,7 +228,7 @@ func (r *natsRun) drain(ctx context.Context) (ratio.Figures, error) {
 	if err != nil {
 		return nil, err
 	}
-	began, want := time.Now(), int64(r.load.backlog)
+	began, want := time.Now(), int64(r.load.drained())
 	received := make(chan struct{})
 	var once sync.Once
 	err = r.consume(ctx, url, func() {
@@ -245,7 +249,7 @@ func (r *natsRun) drain(ctx context.Context) (ratio.Figures, error) {
 		if err == nil && info.NumPending == 0 && info.NumAckPending == 0 {
 			break
 		}
-		if why := wait(ctx, 5*time.Millisecond); why != nil {
+		if why := wait(ctx, time.Millisecond); why != nil {
 			return nil, errors.Join(why, err)
 		}
 	}
@@ -266,12 +270,8 @@ func (r *natsRun) fill(ctx context.Context) error {
 			r.fail(err)
 			break
 		}
-		share := r.load.backlog / r.load.publishers
-		if i < r.load.backlog%r.load.publishers {
-			share++
-		}
 		all.Go(func() {
-			if err := p.window(ctx, fillWindow, share); err != nil {
+			if err := p.window(ctx, fillWindow, r.load.share(i)); err != nil {
 				r.fail(fmt.Errorf("fill: %w", err))
 			}
 		})

@@ -40,6 +40,8 @@ type natsPublisher struct {
 	conn    *nats.Conn
 	subject string
 	body    []byte
+
+	subjects []string // that take turns in window
 }
 
 func (r *natsRun) publisher(i int) (*natsPublisher, error) {
@@ -48,6 +50,9 @@ func (r *natsRun) publisher(i int) (*natsPublisher, error) {
 		return nil, err
 	}
 	p := &natsPublisher{r: r, conn: conn, subject: fmt.Sprintf("%s.%d", streamName, i), body: make([]byte, r.load.Size)}
+	for k := range r.load.subjects {
+		p.subjects = append(p.subjects, fmt.Sprintf("%s.%d.new", streamName, k))
+	}
 	// Like the bodies of perdure's publishers: NATS compresses messages of 8 KiB and
 	// more before it sends them to followers.
 	_, _ = rand.NewChaCha8([32]byte{byte(i)}).Read(p.body)
@@ -99,6 +104,9 @@ func (p *natsPublisher) window(ctx context.Context, window, count int) error {
 		}
 		if err := p.hold(ctx); err != nil {
 			return nil // the run has ended
+		}
+		if p.subjects != nil {
+			p.subject = p.subjects[n%len(p.subjects)]
 		}
 		if err := p.conn.PublishRequest(p.subject, inbox, p.body); err != nil {
 			return err

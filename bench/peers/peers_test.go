@@ -61,7 +61,7 @@ func TestComparisons(t *testing.T) {
 		only, peer string
 		want       int
 	}{
-		{"", natsName, 45},
+		{"", natsName, 47},
 		{"", rabbitName, 6},
 		{"everyday", natsName, 12},
 		{"16x16,everyday/256x64/sync", natsName, 3},

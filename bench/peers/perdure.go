@@ -47,6 +47,8 @@ func (p perdure) run(ctx context.Context, l load, batch int) (ratio.Figures, err
 	switch {
 	case l.keys > 0:
 		b.Scenario, b.Workers, b.Together, b.Keys = "map", mapCallers, l.together, l.keys
+	case l.subjects > 0:
+		b.Scenario, b.Matchers = "rare", l.subjects
 	case l.drains():
 		b.Scenario = "drain"
 	case l.rate > 0:

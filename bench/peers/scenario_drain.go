@@ -1,5 +1,7 @@
 package main
 
+import "github.com/perdure/perdure/bench/limit/ratio"
+
 // drain empties a backlog into one consumer that acknowledges each message. The
 // clock runs from subscribing until every acknowledgement is confirmed.
 func drain() scenario {
@@ -19,6 +21,19 @@ func drainShared() scenario {
 		set: func(l *load, quick bool) {
 			setBacklog(l, quick)
 			l.workers = 4
+		},
+	}
+}
+
+// drainWildcard is drain for a consumer whose wildcard filter selects one message in a thousand. The
+// run is too short for the steps in which the system counts processor time.
+func drainWildcard() scenario {
+	return scenario{
+		name: "drain_wildcard", units: []string{ratio.MsgsPerSecond}, most: 1024,
+		peers: map[string][]string{natsName: {async}},
+		set: func(l *load, quick bool) {
+			setBacklog(l, quick)
+			l.subjects = 1000
 		},
 	}
 }

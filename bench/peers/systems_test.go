@@ -27,7 +27,7 @@ func small(s scenario, durability string) comparison {
 	}
 	l.keys = min(l.keys, 2*mapTogether)
 	if l.drains() {
-		l.backlog = 500
+		l.backlog, l.subjects = 500, min(l.subjects, 10)
 	}
 	if l.rate > 0 {
 		l.rate = 500

@@ -23,6 +23,7 @@ type benchOptions struct {
 	durability []string
 	tls        []string // off, on
 	protocols  []string
+	by         []string
 	batches    numbers
 	roundTrips []time.Duration
 	workers    numbers
@@ -139,6 +140,8 @@ func (o *benchOptions) ownFlags(cmd *cobra.Command, v benchVerb) {
 			f.IntVar(&o.load.Prefetch, name, prefetch, usage)
 		case "matchers":
 			numbersFlag(f, &o.matchers, name, 100, "durables that each want a part of the messages")
+		case "by":
+			f.StringSliceVar(&o.by, name, []string{bench.ByValue}, "what the durables compare: value or subject")
 		case "clusters":
 			numbersFlag(f, &o.clusters, name, 1, "clusters, each with a member on every server")
 		case "backlog":

@@ -37,6 +37,7 @@ func (o *benchOptions) points() []benchPoint {
 	points = spread(points, o.queues, func(p *benchPoint, n int) { p.load.Queues = n })
 	points = spread(points, o.durables, func(p *benchPoint, n int) { p.load.Durables = n })
 	points = spread(points, o.matchers, func(p *benchPoint, n int) { p.load.Matchers = n })
+	points = spread(points, o.by, func(p *benchPoint, s string) { p.load.By = s })
 	points = spread(points, o.clusters, func(p *benchPoint, n int) { p.load.Clusters = n })
 	points = spread(points, o.backlogs, func(p *benchPoint, n int) { p.load.Backlog = n })
 	points = spread(points, o.batches, func(p *benchPoint, n int) { p.load.Together = n })

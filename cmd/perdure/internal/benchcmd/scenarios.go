@@ -81,9 +81,17 @@ var benchVerbs = []benchVerb{{
 	example: "  perdure bench map\n" +
 		"  perdure bench map --atomic-batch 100 --durability async",
 }, {
-	name: "match", flags: []string{"matchers", "atomic-batch"},
-	long:    "Each message has a field with one of --matchers values, and each durable wants one of them.\nNo subscriber is connected.",
-	example: "  perdure bench match --matchers 1,10,100,1000",
+	name: "match", flags: []string{"matchers", "by", "atomic-batch"},
+	long: "Each message has a field with one of --matchers values, and each durable wants one of them. With\n" +
+		"--by subject, the values are subjects, and each durable has a pattern. No subscriber is connected.",
+	example: "  perdure bench match --matchers 1,10,100,1000\n" +
+		"  perdure bench match --matchers 10000 --by value,subject --runs 3",
+}, {
+	name: "rare", timeless: true, flags: []string{"matchers", "prefetch", "backlog"}, lacks: []string{"warmup", "duration"},
+	long: "Publishes a backlog of --backlog messages, a million or 256 MiB unless given. Their --matchers\n" +
+		"subjects take turns, and each has a durable with a pattern. Then it connects, subscribes to one\n" +
+		"durable, and measures until every acknowledgement is confirmed.",
+	example: "  perdure bench rare --matchers 1,1000,10000",
 }, {
 	name: "clusters", flags: []string{"clusters"},
 	long:    "Each cluster has publishers of its own, and a member on every server. No subscriber is connected.",
