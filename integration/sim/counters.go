@@ -123,6 +123,13 @@ const (
 	LockKept
 	WriteWithToken
 	WriteFenced
+	LinkRefused
+	LinkCommandLate
+	LinkCutForHours
+	LinkBatchMoved
+	LinkedStoreMoved
+	LinkSourceRestored
+	LinkRewound
 	events
 )
 
@@ -159,6 +166,8 @@ var eventNames = [events]string{
 	"lease ended by its time", "lease ended under a later leader",
 	"turn of a waiting subscriber came", "job redelivered within its group", "lock stolen", "lock kept on another stream",
 	"write with a token stored", "write fenced",
+	"link refused by its destination", "late command of a link refused", "link cut for two hours before an answer", "batch moved while a link read it",
+	"linked store moved", "source of a link restored", "link sent retained messages again",
 }
 
 func (e Event) String() string { return eventNames[e] }

@@ -34,6 +34,11 @@
 // In every other seed, some take messages under leases instead (kinds_taker.go).
 // Its files begin with "kinds". The workload [Groups] builds on it, with a lock, groups and standbys.
 //
+// The workload [Links] has several clusters, and links between their stores. It runs the real state machines and
+// [forward.Sender], but no Raft: a cluster is its committed log and its leader. Streams break, commands come late,
+// and deposed leaders continue to send. Stores are moved, restored, purged and made again, and clusters lose their
+// last entries. Its files begin with "links", and it has a judge of its own.
+//
 // Package model checks the run while it happens. The same seed gives the same run,
 // to the last event; compare [Result.Hash] to see that. A failed run prints the
 // command that repeats it.

@@ -68,6 +68,12 @@ const (
 	AnyGroup Mutant = "any-group" // unfinished jobs go to any group
 )
 
+// The bugs that can be planted in the workload Links.
+const (
+	NoPosition   Mutant = "no-position"   // the destination keeps no position, so only the source's settlements prevent repeats
+	OtherLineage Mutant = "other-lineage" // a position counts in another lineage of the source too
+)
+
 var kindsMutants = []Mutant{ForgetKey, SkipReplayed, LoseLetter, LaxTransaction, KeyOfSession, WatchBehind, StaleGet, ForgetHeld, DropInterrupted, ShortLease, LoseExtension}
 
 // Workload returns the workload that finds the bug.
@@ -78,6 +84,9 @@ func (m Mutant) Workload() Workload {
 	if m == NoFence || m == AnyGroup {
 		return Groups
 	}
+	if m == NoPosition || m == OtherLineage {
+		return Links
+	}
 	return Streams
 }
 
@@ -86,7 +95,7 @@ func Mutants() []Mutant {
 	return append([]Mutant{
 		AckUnstored, ForgetHard, ApplyTwice, DropPending, DropSessions, MapOrder, KeepSuffix, CollectPending, LocalClock,
 		CompactFar, ConfirmEarly, SecondSession, LoseRelease, RejoinOld, UnknownRefused, DeafQuiet, EchoHears, AdoptUnasked, VoteEarly, PromoteEarly, ReuseReplica,
-		LeastSource, OldMessages, OldAck, ReadLocally, HollowPending, NoFence, AnyGroup,
+		LeastSource, OldMessages, OldAck, ReadLocally, HollowPending, NoFence, AnyGroup, NoPosition, OtherLineage,
 	}, kindsMutants...)
 }
 

@@ -21,13 +21,13 @@ var (
 	seedsFlag    = flag.Int("seeds", few(8, 3), "how many seeds")
 	stepsFlag    = flag.Int("steps", 2000, "steps of a run")
 	faultsFlag   = flag.String("faults", "default", "what goes wrong: none, default (a subset drawn from the seed) or all")
-	workloadFlag = flag.String("workload", "streams", "the clients: streams, kinds or groups")
+	workloadFlag = flag.String("workload", "streams", "the clients: streams, kinds, groups or links")
 	mutantFlag   = flag.String("mutant", "", "a bug to plant")
 	workersFlag  = flag.Int("workers", 1, "processes that share the seeds: seeds of one process run one after the other")
 	traceFlag    = flag.Bool("trace", false, "print the last events also of runs in which all is well")
 )
 
-var workloads = []Workload{Streams, Kinds, Groups}
+var workloads = []Workload{Streams, Kinds, Groups, Links}
 
 // few returns the number of runs: n, or raced with the race detector.
 func few(n, raced int) int {
@@ -127,6 +127,27 @@ func TestNoFaults(t *testing.T) {
 	}
 }
 
+// Links repeat nothing after a cut of two hours, and a restored source loses no new message.
+func TestLinks(t *testing.T) {
+	var seen Seen
+	for seed := uint64(1); seed <= uint64(few(16, 8)); seed++ {
+		o := Options{Seed: seed, Steps: 1000, Faults: []Faults{NoFaults, AllFaults, AllFaults, DefaultFaults}[seed%4], Workload: Links}
+		r := run(t, o)
+		if r.Err != nil {
+			t.Fatalf("seed %d: %v\n%s\nreplay with\n\t%s", seed, r.Err, r.Last, o.Replay())
+		}
+		if seed == 1 && run(t, o).Hash != r.Hash {
+			t.Error("the same seed gives another run")
+		}
+		seen.Add(r.Seen)
+	}
+	for _, e := range []Event{LinkCutForHours, LinkSourceRestored} {
+		if seen[e] == 0 {
+			t.Errorf("never seen: %v", e)
+		}
+	}
+}
+
 // seldom lists events that may not happen in a few seeds.
 var seldom = map[Event]bool{SessionGivenUp: true}
 
@@ -163,6 +184,8 @@ func TestSometimes(t *testing.T) {
 // workloadOf returns a workload in which an event happens.
 func workloadOf(e Event) Workload {
 	switch {
+	case e >= LinkRefused:
+		return Links
 	case e >= TurnCame:
 		return Groups
 	case e >= MessagePurged:
@@ -178,7 +201,7 @@ func unseen(s *Seen) []Event {
 
 // found has a seed for each planted bug that finds the bug soon. If a seed no longer
 // finds its bug, the test only takes longer, because it tries others.
-var found = map[Mutant]uint64{DropSessions: 3, LoseRelease: 8, KeepSuffix: 37, RejoinOld: 6, UnknownRefused: 4, DeafQuiet: 8, EchoHears: 18, AdoptUnasked: 8, VoteEarly: 6, PromoteEarly: 6, ReuseReplica: 6, LeastSource: 14, OldMessages: 16, OldAck: 88, ForgetHeld: 10, DropInterrupted: 11, HollowPending: 2, SkipReplayed: 8, LaxTransaction: 3, LoseExtension: 9}
+var found = map[Mutant]uint64{DropSessions: 3, LoseRelease: 8, KeepSuffix: 37, RejoinOld: 6, UnknownRefused: 4, DeafQuiet: 8, EchoHears: 18, AdoptUnasked: 8, VoteEarly: 6, PromoteEarly: 6, ReuseReplica: 6, LeastSource: 14, OldMessages: 16, OldAck: 88, ForgetHeld: 10, DropInterrupted: 11, HollowPending: 2, SkipReplayed: 8, LaxTransaction: 3, LoseExtension: 9, NoPosition: 1, OtherLineage: 2}
 
 // A simulation that finds nothing proves nothing: each planted bug must be
 // found within 500 seeds.

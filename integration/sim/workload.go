@@ -9,7 +9,7 @@ import (
 )
 
 // Workload selects the clients of a run. Replicas, faults and the checks of the log are the same
-// for all workloads.
+// for all workloads but Links.
 type Workload string
 
 // The workloads.
@@ -17,6 +17,7 @@ const (
 	Streams Workload = "streams" // publishers with windows, and standard and shared durables; the default
 	Kinds   Workload = "kinds"   // every kind of durable, transactions, dead letters and replays
 	Groups  Workload = "groups"  // a lock, groups with their work, and standbys
+	Links   Workload = "links"   // links between the stores of several clusters
 )
 
 // workload is the clients of a run, with their model.
