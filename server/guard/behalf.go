@@ -49,6 +49,11 @@ func OnBehalf(ctx context.Context) (context.Context, error) {
 	return metadata.NewOutgoingContext(ctx, metadata.Pairs(relayedPrincipal, c.principal().String(), relayedClient, client)), nil
 }
 
+// fromServer reports whether another server makes a call of the trusting gRPC server for itself, and not for a client.
+func fromServer(ctx context.Context) bool {
+	return operatorOf(ctx) == nil && len(metadata.ValueFromIncomingContext(ctx, relayedPrincipal)) == 0
+}
+
 // marked adds to a context what the relaying server says of the client.
 func marked(ctx context.Context) context.Context {
 	if operatorOf(ctx) != nil {

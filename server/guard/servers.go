@@ -17,6 +17,10 @@ import (
 	"github.com/perdure/perdure/server/streaming"
 )
 
+// PeerPackage begins the names of the gRPC services that servers offer to each other. They have no row in the table
+// of methods, so the guard refuses them to every client.
+const PeerPackage = "perdure.peer.v1."
+
 // Service is a gRPC service with its implementation.
 type Service struct {
 	Desc   *grpc.ServiceDesc
@@ -39,7 +43,11 @@ func (gd *Guard) TrustingServer(begin func(context.Context) (_ context.Context, 
 		}
 		return gd.guardCall(marked(ctx), method, handle)
 	}
-	stream := func(server any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
+	stream := func(server any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) (err error) {
+		if strings.HasPrefix(info.FullMethod, "/"+PeerPackage) && fromServer(stream.Context()) {
+			defer gd.Process.Recovered(info.FullMethod, &err)
+			return handle(server, stream)
+		}
 		if err := relaysOnce(stream.Context(), info.FullMethod); err != nil {
 			return err
 		}

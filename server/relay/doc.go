@@ -1,3 +1,4 @@
 // Package relay carries the calls of a client to a server that the client cannot reach, and serves the
-// calls that other servers carry here. The admin API connects through the same door, within the process.
+// calls that other servers carry here. The admin API connects through the same door, within the process,
+// and so do the streams of links.
 package relay

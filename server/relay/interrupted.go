@@ -32,7 +32,7 @@ const (
 	relayedStream = "perdure-relay-stream"
 	// The call that announces an interruption. Its request is the number of the stream. Only
 	// the peer listener offers it.
-	interruptService, interruptMethod = "perdure.peer.v1.Relayed", "Interrupt"
+	interruptService, interruptMethod = guard.PeerPackage + "Relayed", "Interrupt"
 	// interruptTimeout bounds that call. It is shorter than server.stopTimeout.
 	interruptTimeout = time.Second
 )

@@ -63,7 +63,8 @@ type Relay struct {
 	Trusting *grpc.Server // serves the calls of other servers, and of the admin API
 
 	ownServices []guard.Service
-	from        *listener // the connections of Trusting
+	ofServers   []*grpc.ServiceDesc // that no client may call
+	from        *listener           // the connections of Trusting
 
 	mu     sync.Mutex
 	closed bool
@@ -72,7 +73,15 @@ type Relay struct {
 
 // New returns a Relay. It serves nothing before Offer.
 func New(o Options) *Relay {
-	return &Relay{Options: o, from: newListener(), conns: map[uint64]*grpc.ClientConn{}}
+	return &Relay{Options: o, from: newListener(), conns: map[uint64]*grpc.ClientConn{}, ofServers: []*grpc.ServiceDesc{&interruptions}}
+}
+
+// OfferToServers adds a stream that only servers may open, over [Relay.Conn]. The name of its service begins
+// with guard.PeerPackage. Call it before Offer.
+func (r *Relay) OfferToServers(service, method string, serve func(grpc.ServerStream) error) {
+	r.ofServers = append(r.ofServers, &grpc.ServiceDesc{ServiceName: service, Streams: []grpc.StreamDesc{{
+		StreamName: method, ClientStreams: true, ServerStreams: true, Handler: func(_ any, stream grpc.ServerStream) error { return serve(stream) },
+	}}})
 }
 
 // Offer serves services to other servers, until Close. It returns them together with the relay's own.
@@ -80,7 +89,9 @@ func (r *Relay) Offer(services ...guard.Service) []guard.Service {
 	r.ownServices = services
 	all := append(slices.Clone(services), guard.Service{Desc: &perdurepb.Relay_ServiceDesc, Server: r})
 	r.Trusting = r.Guard.TrustingServer(withCut, r.Carry, all)
-	r.Trusting.RegisterService(&interruptions, nil)
+	for _, service := range r.ofServers {
+		r.Trusting.RegisterService(service, nil)
+	}
 	r.Process.Go(func() {
 		if err := r.Trusting.Serve(r.from); err != nil && !errors.Is(err, grpc.ErrServerStopped) {
 			r.Process.Logger.Error("relayed calls", "err", err)
@@ -165,7 +176,7 @@ func (r *Relay) reach(ctx context.Context, to catalog.Server) error {
 	}
 }
 
-// Conn returns the connection to another server, which connects when it is used. All calls
+// Conn returns the connection to a server, which may be this one. It connects when it is used. All calls
 // to that server share it.
 func (r *Relay) Conn(to catalog.Server) (*grpc.ClientConn, error) {
 	r.mu.Lock()
@@ -179,9 +190,14 @@ func (r *Relay) Conn(to catalog.Server) (*grpc.ClientConn, error) {
 	c, err := grpc.NewClient("passthrough:///peer",
 		grpc.WithTransportCredentials(insecure.NewCredentials()), // the transport between servers has its own
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
+			if to.Name == r.Process.Name {
+				near, far := net.Pipe()
+				r.AcceptPeer(to.Name, far)
+				return near, nil
+			}
 			c, err := r.Peers.Transport.DialStream(ctx, to.ID)
 			if err == nil {
-				r.Process.Logger.Info("relaying calls of clients", "peer", to.Name)
+				r.Process.Logger.Info("connected for relayed calls and links", "peer", to.Name)
 			}
 			return c, err
 		}),
@@ -204,7 +220,7 @@ func (r *Relay) Carry(_ any, stream grpc.ServerStream) error {
 	full, _ := grpc.MethodFromServerStream(stream)
 	method, relayed := strings.CutPrefix(full, perdurepb.RelayedPrefix)
 	given := metadata.ValueFromIncomingContext(stream.Context(), perdurepb.RelayTo)
-	if !relayed || len(given) != 1 {
+	if !relayed || len(given) != 1 || strings.Contains(method, guard.PeerPackage) {
 		return fault.UnknownMethod(full)
 	}
 	to, err := r.find(given[0])
