@@ -80,7 +80,9 @@ func (f *Fleet) Add(name string) *Node {
 		Name:   name, Client: addrs[0], Peer: addrs[1], Ops: addrs[2], HTTP: addrs[3], core: f.core, t: f.t,
 		Data: filepath.Join(f.dir, name), Log: filepath.Join(f.dir, name+".log"),
 	}
-	if f.links != nil {
+	if f.links != nil && f.links.delay != nil {
+		f.links.attach(n)
+	} else if f.links != nil {
 		f.disturb(n)
 	}
 	f.Nodes = append(f.Nodes, n)

@@ -6,6 +6,8 @@ import (
 	"io"
 	"net"
 	"sync"
+	"testing"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -21,6 +23,27 @@ import (
 type Links struct {
 	mu    sync.Mutex
 	gates map[way]*Gate
+	sent  map[way]Traffic
+
+	delay func(from, to string) time.Duration // nil: none
+}
+
+// Traffic counts the bytes on a way.
+type Traffic struct {
+	All     int64
+	Streams int64 // those of relayed calls and of links between stores
+}
+
+// NewDistant is like [New]. The bytes between its servers need the time that delay returns for their names. A test
+// can count and cut them.
+func NewDistant(t testing.TB, size int, delay func(from, to string) time.Duration) (*Fleet, *Links) {
+	t.Helper()
+	f := New(t, size)
+	f.links = &Links{delay: delay}
+	for _, n := range f.Nodes {
+		f.links.attach(n)
+	}
+	return f, f.links
 }
 
 // way leads from one server to another.
@@ -31,41 +54,66 @@ func (l *Links) attach(n *Node) {
 	n.t.Helper()
 	n.behind = FreeAddresses(n.t, 1)[0]
 	newProxy(n.t, n.Peer, n.behind, func(in net.Conn) (passage, error) {
-		frame, from, err := readHello(in)
+		frame, hello, err := readHello(in)
 		if err != nil {
 			return passage{}, err
 		}
-		there, back := l.gate(way{from, n.Name}), l.gate(way{n.Name, from})
-		return passage{frame, func([]byte) { there.Wait() }, func([]byte) { back.Wait() }}, nil
+		from, stream := hello.GetName(), hello.GetKind() == peerpb.ConnectionKind_CONNECTION_KIND_STREAM
+		p := passage{read: frame, there: l.hook(way{from, n.Name}, stream), back: l.hook(way{n.Name, from}, stream)}
+		if l.delay != nil {
+			p.delay = l.delay(from, n.Name)
+		}
+		return p, nil
 	})
 	n.t.Cleanup(l.Heal) // before the proxy ends
 }
 
+// hook returns the function that holds the bytes of a connection while its way is cut, and counts them.
+func (l *Links) hook(w way, stream bool) func([]byte) {
+	gate := l.gate(w)
+	return func(b []byte) {
+		gate.Wait()
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		sent := l.sent[w]
+		if sent.All += int64(len(b)); stream {
+			sent.Streams += int64(len(b))
+		}
+		l.sent[w] = sent
+	}
+}
+
+// Sent returns what one server has sent to another.
+func (l *Links) Sent(from, to *Node) Traffic {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.sent[way{from.Name, to.Name}]
+}
+
 // readHello reads the first frame of a connection between servers. Package peer describes it.
-func readHello(in io.Reader) (frame []byte, server string, err error) {
+func readHello(in io.Reader) (frame []byte, hello *peerpb.Hello, err error) {
 	const header, lengthAt, most = 20, 4, 4096
 	frame = make([]byte, header, most)
 	if _, err := io.ReadFull(in, frame); err != nil {
-		return nil, "", err
+		return nil, nil, err
 	}
 	length := binary.LittleEndian.Uint32(frame[lengthAt:])
 	if length > most-header {
-		return nil, "", fmt.Errorf("the first frame has %d bytes", length)
+		return nil, nil, fmt.Errorf("the first frame has %d bytes", length)
 	}
 	frame = frame[:header+length]
 	if _, err := io.ReadFull(in, frame[header:]); err != nil {
-		return nil, "", err
+		return nil, nil, err
 	}
-	var hello peerpb.Hello
-	err = proto.Unmarshal(frame[header:], &hello)
-	return frame, hello.GetName(), err
+	hello = new(peerpb.Hello)
+	return frame, hello, proto.Unmarshal(frame[header:], hello)
 }
 
 func (l *Links) gate(w way) *Gate {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.gates == nil {
-		l.gates = map[way]*Gate{}
+		l.gates, l.sent = map[way]*Gate{}, map[way]Traffic{}
 	}
 	if l.gates[w] == nil {
 		l.gates[w] = &Gate{}

@@ -1,10 +1,12 @@
 package harness
 
 import (
+	"bytes"
 	"io"
 	"net"
 	"sync"
 	"testing"
+	"time"
 )
 
 // Proxy forwards connections to a listener, and may change the bytes.
@@ -27,6 +29,7 @@ type passage struct {
 	// those from it. They may change the bytes in place, and may wait. They get no bytes
 	// before the end of the connection is forwarded.
 	there, back func([]byte)
+	delay       time.Duration // of all bytes, in each direction
 }
 
 // NewProxy listens on address and forwards connections to target. It passes the bytes of
@@ -112,17 +115,23 @@ func (p *Proxy) forward(in net.Conn) {
 	if _, err := out.Write(way.read); err != nil || !p.own(out) {
 		return
 	}
-	p.wg.Go(func() { p.pass(in, out, way.back) })
-	p.pass(out, in, way.there)
+	p.wg.Go(func() { p.pass(in, out, way.back, way.delay) })
+	p.pass(out, in, way.there, way.delay)
 }
 
 // pass forwards bytes in one direction until either side ends, and then closes both.
-func (p *Proxy) pass(to, from net.Conn, hook func([]byte)) {
+func (p *Proxy) pass(to, from net.Conn, hook func([]byte), delay time.Duration) {
 	defer p.disown(to)
 	defer p.disown(from)
-	buffer := make([]byte, 64<<10)
+	var in io.Reader = from
+	if delay > 0 {
+		late := p.delayed(from, delay)
+		defer late.Close()
+		in = late
+	}
+	buffer := make([]byte, readSize)
 	for {
-		n, err := from.Read(buffer)
+		n, err := in.Read(buffer)
 		if n > 0 {
 			hook(buffer[:n])
 			if _, err := to.Write(buffer[:n]); err != nil {
@@ -134,6 +143,39 @@ func (p *Proxy) pass(to, from net.Conn, hook func([]byte)) {
 			return
 		}
 	}
+}
+
+// readSize is the size of a proxy's reads. A connection with a delay holds heldReads of them in each direction, and
+// then the sender waits.
+const readSize, heldReads = 64 << 10, 256
+
+// delayed returns the bytes of from, each some time after it has arrived. The caller closes both.
+func (p *Proxy) delayed(from io.Reader, delay time.Duration) io.ReadCloser {
+	type read struct {
+		bytes []byte
+		due   time.Time
+	}
+	held := make(chan read, heldReads)
+	late, out := io.Pipe()
+	p.wg.Go(func() {
+		defer close(held)
+		buffer := make([]byte, readSize)
+		for {
+			n, err := from.Read(buffer)
+			if err != nil {
+				return
+			}
+			held <- read{bytes.Clone(buffer[:n]), time.Now().Add(delay)}
+		}
+	})
+	p.wg.Go(func() {
+		defer out.Close()
+		for r := range held {
+			Pause(time.Until(r.due))
+			_, _ = out.Write(r.bytes) // it fails only after the caller has left
+		}
+	})
+	return late
 }
 
 // Speak connects to address, sends some bytes and closes its side of the connection. It
