@@ -16,6 +16,7 @@ import (
 	"github.com/perdure/perdure/server/hosted"
 	"github.com/perdure/perdure/server/inproc"
 	"github.com/perdure/perdure/server/leaders"
+	"github.com/perdure/perdure/server/link"
 	"github.com/perdure/perdure/server/listeners"
 	"github.com/perdure/perdure/server/messaging"
 	"github.com/perdure/perdure/server/meter"
@@ -57,6 +58,7 @@ type parts struct {
 	readOnly   *readonly.Switcher
 	reconciler *reconcile.Reconciler
 	relay      *relay.Relay
+	links      *link.Links
 	host       *inproc.Host
 	report     *report.Reporter
 	history    *history.History
@@ -143,6 +145,9 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 		Process: pr, Peers: s.peers, Realm: s.realm, Services: s.services, Finder: s.finder, WakeReconciler: wake, WakeReadOnly: wakeReadOnly,
 	})
 	s.relay = relay.New(relay.Options{Process: pr, Streams: s.streams, Peers: s.peers, Guard: s.guard, Realm: s.realm})
+	s.links = link.New(link.Options{
+		Process: pr, Streams: s.streams, Peers: s.peers, Realm: s.realm, Services: s.services, Finder: s.finder, Relay: s.relay, Wake: process.NewSignal(),
+	})
 	h := &handlers{Switcher: s.readOnly, Repairer: s.repair, Node: s.realm}
 	h.Messaging = messaging.New(messaging.Options{
 		Process: pr, Streams: s.streams, Peers: s.peers, Guard: s.guard, Realm: s.realm, Services: s.services, Finder: s.finder,
@@ -152,7 +157,7 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 		Process: pr, Engines: s.engines, Seats: s.seats, Identity: s.id, Peers: s.peers, Realm: s.realm, Services: s.services,
 		Finder: s.finder, StartLoads: loads, Tracing: s.tracing, Transfer: s.transfer, Repair: s.repair,
 		Upkeep: upkeep.New(upkeep.Options{Process: pr, Realm: s.realm, Finder: s.finder}), WakeReconciler: wake, WakeReadOnly: wakeReadOnly,
-		AfterPass: func() { s.report.Health.Refresh() }, Attend: h.Attend,
+		AfterPass: func() { s.report.Health.Refresh() }, Attend: h.Attend, WakeLinks: s.links.Wake,
 	})
 	s.host = inproc.New(pr, s.tls, s.guard, s.realm, s.relay)
 	s.history = history.New(history.Options{Peers: s.peers, Realm: s.realm, Services: s.services, Step: cmp.Or(network.tuned.step, history.Step)})

@@ -90,6 +90,7 @@ var layers = []layer{
 	{"server/readonly", part("realm/schedule", "server/guard", "server/hosted", "server/peers", "server/process", "server/realmnode", "server/route", "server/submit", "server/translate")},
 	{"server/reconcile", part("cluster/raftlog", "internal/histogram", "server/datadir", "server/hosted", "server/peers", "server/process", "server/readonly", "server/realmnode", "server/repair", "server/route", "server/states", "server/submit", "server/traces", "server/transfer", "server/translate", "server/upkeep")},
 	{"server/relay", part("server/access", "server/guard", "server/meter", "server/peers", "server/process", "server/realmnode", "server/streaming")},
+	{"server/link", part("api/peer/v1", "server/guard", "server/hosted", "server/peers", "server/process", "server/realmnode", "server/relay", "server/route", "server/streaming", "server/submit", "store/forward")},
 	{"server/messaging", part("cluster/raftlog", "durable", "durable/dispatch", "server/guard", "server/hosted", "server/meter", "server/peers", "server/process", "server/realmnode", "server/relay", "server/route", "server/spans", "server/streaming", "server/submit", "server/traces", "server/translate")},
 	{"server/report", part("internal/certs", "internal/histogram", "internal/version", "server/datadir", "server/guard", "server/hosted", "server/listeners", "server/messaging", "server/meter", "server/metrics", "server/peers", "server/process", "server/realmnode", "server/repair", "server/route", "server/states", "server/streaming", "server/transfer", "server/translate")},
 	{"server/realmedit", part("internal/passwords", "server/guard", "server/hosted", "server/peers", "server/process", "server/realmnode", "server/report", "server/transfer", "server/translate")},
@@ -98,7 +99,7 @@ var layers = []layer{
 	{"server/inproc", part("server/access", "server/guard", "server/listeners", "server/ops", "server/process", "server/realmnode", "server/relay")},
 	{"server", part(
 		"cluster/peer", "internal/certs", "internal/version", "server/access", "server/admin", "server/datadir", "server/guard",
-		"server/history", "server/hosted", "server/inproc", "server/leaders", "server/listeners", "server/messaging", "server/meter", "server/ops", "server/peers",
+		"server/history", "server/hosted", "server/inproc", "server/leaders", "server/link", "server/listeners", "server/messaging", "server/meter", "server/ops", "server/peers",
 		"server/placement", "server/process", "server/readonly", "server/realmedit", "server/realmnode", "server/reconcile",
 		"server/relay", "server/repair", "server/report", "server/route", "server/spans", "server/states", "server/streaming",
 		"server/traces", "server/transfer", "server/upkeep",

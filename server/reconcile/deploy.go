@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/hosted"
@@ -92,11 +93,9 @@ func (r *Reconciler) deploy(ctx context.Context, h *hosted.Service, v *catalog.V
 			rules, define = translate.RuleSet(v, c)
 		}
 	}
-	if name := store.WithOperators(definition); name != "" {
-		if err := r.Finder.TargetOf(c, h).ReachLevel(ctx, store.LevelOperators, "the matcher of durable "+name); err != nil {
-			r.Process.Logger.Warn("definition not deployed", "cluster", c.Name, "revision", v.Revision, "err", err)
-			return
-		}
+	if err := r.reachLevel(ctx, h, c, definition); err != nil {
+		r.Process.Logger.Warn("definition not deployed", "cluster", c.Name, "revision", v.Revision, "err", err)
+		return
 	}
 	command := store.AppendDeploy(nil, definition)
 	if define {
@@ -117,6 +116,23 @@ func (r *Reconciler) deploy(ctx context.Context, h *hosted.Service, v *catalog.V
 	default:
 		r.Process.Logger.Error("definition refused", "cluster", c.Name, "revision", v.Revision, "result", result.Code.String(), "detail", result.Detail)
 	}
+}
+
+// reachLevel raises the level of a cluster as far as its definition needs. Below that, the cluster would refuse
+// operators, and overlook links.
+func (r *Reconciler) reachLevel(ctx context.Context, h *hosted.Service, c *catalog.ClusterView, definition *statepb.Deploy) error {
+	t := r.Finder.TargetOf(c, h)
+	if name := store.WithOperators(definition); name != "" {
+		if err := t.ReachLevel(ctx, store.LevelOperators, "the matcher of durable "+name); err != nil {
+			return err
+		}
+	}
+	for i := range c.Stores {
+		if pairs := c.Stores[i].Outgoing; len(pairs) > 0 {
+			return t.ReachLevel(ctx, store.LevelLinks, "link "+pairs[0].Link)
+		}
+	}
+	return nil
 }
 
 // yieldTime is how long the first leader of a new cluster tries to hand leadership to

@@ -46,6 +46,7 @@ type Options struct {
 	Upkeep         *upkeep.Upkeep
 	WakeReconciler process.Signal
 	WakeReadOnly   process.Signal
+	WakeLinks      process.Signal
 
 	AfterPass func()
 	Attend    func(*service.Service, *raftlog.Log) // runs before a service starts
@@ -72,6 +73,7 @@ func (r *Reconciler) Run(ctx context.Context) {
 			if r.Process.ServerID() != 0 {
 				r.Peers.Meet(ctx, v)
 				list := r.startServices(ctx, v)
+				r.WakeLinks.Send() // a lone service may lead before it is in the table
 				r.Repair.Pass(ctx, v, list)
 				r.deployAll(ctx, v, list)
 			}
@@ -247,6 +249,7 @@ func (r *Reconciler) open(h *hosted.Service, c *catalog.ClusterView) error {
 		}
 		r.WakeReconciler.Send()
 		r.WakeReadOnly.Send()
+		r.WakeLinks.Send()
 	}
 	r.Upkeep.Attend(h, svc)
 	r.Attend(svc, log)

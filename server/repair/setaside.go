@@ -146,14 +146,15 @@ func (rp *Repairer) setAside(ctx context.Context, c *catalog.ClusterView, h *hos
 }
 
 // threatenedBy compares the stores of a service with a definition.
-func threatenedBy(c *catalog.ClusterView, stores []store.StoreStats) hosted.Threatened {
+// linked has the stores whose links have a backlog: the definition may lack these links.
+func threatenedBy(c *catalog.ClusterView, stores []store.StoreStats, linked map[uint64]bool) hosted.Threatened {
 	found := hosted.Threatened{}
 	for _, st := range stores {
 		switch defined := c.Store(st.ID); {
 		case st.Messages == 0:
 		case defined == nil:
 			found[st.Name] = st.LastID
-		case mayDiscard(defined, &st):
+		case linked[st.ID] || mayDiscard(defined, &st):
 			found[st.Name] = 0
 		}
 	}
@@ -183,7 +184,14 @@ func (rp *Repairer) SavesFirst(ctx context.Context, h *hosted.Service, v *catalo
 		return err != nil
 	}
 	var stores []store.StoreStats
-	if err := h.Group.Do(ctx, func(cluster.Now) { stores = h.Machine.Stats() }); err != nil {
+	linked := map[uint64]bool{}
+	if err := h.Group.Do(ctx, func(cluster.Now) {
+		stores = h.Machine.Stats()
+		h.Machine.Outlets(0, func(o store.Outlet) bool {
+			linked[o.Store()] = linked[o.Store()] || o.Pending().Len() > 0
+			return true
+		})
+	}); err != nil {
 		return true
 	}
 	for _, st := range stores {
@@ -192,7 +200,7 @@ func (rp *Repairer) SavesFirst(ctx context.Context, h *hosted.Service, v *catalo
 		}
 	}
 	// A message that was on its way may have arrived during the save. Then the ids differ.
-	want := threatenedBy(c, stores)
+	want := threatenedBy(c, stores, linked)
 	if saved := h.Saved.Load(); len(want) == 0 || saved != nil && saved.Revision == have && saved.Covers(want) {
 		return false
 	}

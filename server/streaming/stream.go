@@ -66,6 +66,16 @@ func (o *Outbox[T]) End(err error) {
 	o.wake.Send()
 }
 
+// Wait returns when Take may have something new, or when ctx ends.
+func (o *Outbox[T]) Wait(ctx context.Context) error {
+	select {
+	case <-o.wake:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
 // Take returns the waiting items. It reuses the memory of dst for the next ones.
 func (o *Outbox[T]) Take(dst []T) ([]T, error) {
 	clear(dst)

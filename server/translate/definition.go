@@ -55,18 +55,30 @@ func RuleSet(v *catalog.View, c *catalog.ClusterView) (set *statepb.RuleSet, nee
 			}
 		}
 		slices.SortFunc(p.Durables, func(a, b *statepb.Rules) int { return cmp.Compare(a.Durable, b.Durable) })
-		needed = needed || p.All != nil || len(p.Durables) > 0
+		p.Links = linksOf(s)
+		needed = needed || p.All != nil || len(p.Durables)+len(p.Links) > 0
 		for _, t := range templatesOf(v, s) {
 			needed = needed || t.Any() || !durableKind(t.Kind).First()
 			r := rulesOf(c, &t.Rules)
 			r.Template = t.Name
 			p.Templates = append(p.Templates, r)
 		}
-		if p.All != nil || len(p.Durables)+len(p.Templates) > 0 {
+		if p.All != nil || len(p.Durables)+len(p.Templates)+len(p.Links) > 0 {
 			set.Stores = append(set.Stores, p)
 		}
 	}
 	return set, needed
+}
+
+// linksOf returns the links that leave a store, by their destinations.
+func linksOf(s *catalog.StoreView) (links []*statepb.Link) {
+	for _, p := range s.Outgoing {
+		links = append(links, &statepb.Link{Name: p.Link, To: p.To.Store, Matcher: p.Matcher, Relay: p.Relay, Limits: &statepb.Rules{
+			MessageTtl: int64(p.MessageTTL), MessageLimit: uint64(p.MessageLimit), ByteLimit: uint64(p.ByteLimit), DiscardNewest: p.DiscardNewest,
+		}})
+	}
+	slices.SortFunc(links, func(a, b *statepb.Link) int { return cmp.Compare(a.To, b.To) })
+	return links
 }
 
 // letterStores returns the stores to which durables of the cluster move failed messages.

@@ -1,0 +1,46 @@
+package route
+
+import (
+	"context"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/server/fault"
+)
+
+// LinkTarget finds an end of a link: a store whose cluster this server leads, and which has its data. The target
+// has no endpoint.
+func (fd *Finder) LinkTarget(store uint64) (*Target, error) {
+	if fd.Process.Stopping() {
+		return nil, fd.Process.StoppingFault()
+	}
+	if err := fd.Realm.Forming(); err != nil {
+		return nil, err
+	}
+	v := fd.Realm.View()
+	c, st := v.Store(store)
+	if st == nil {
+		return nil, fault.Newf(perdurepb.Reason_REASON_NO_SUCH_STORE, "revision %d of the realm has no store with the id %d; see perdure status", v.Revision, store)
+	}
+	t, err := fd.ready(&Target{Cluster: c, Store: st, finder: fd})
+	if err == nil && c.StateHash != "" {
+		return nil, fault.Newf(perdurepb.Reason_REASON_SUSPENDED, "cluster %s was formed again, and is loading its saved messages", c.Name)
+	}
+	return t, err
+}
+
+// ready completes a target with the service that leads its cluster, if that is here and may use the store.
+func (fd *Finder) ready(t *Target) (*Target, error) {
+	if t.Service = fd.Services.LeaderHere(t.Cluster.ID); t.Service == nil {
+		return nil, t.NotLeader()
+	}
+	if f := fd.StartLoads.Refuses(t.Cluster); f != nil {
+		return nil, f
+	}
+	if !t.Service.Defined() {
+		return nil, fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "cluster %s has just begun, and server %s is giving it its stores; try again", t.Cluster.Name, fd.Process.Name)
+	}
+	if f := t.Arriving(context.Background()); f != nil {
+		return nil, f
+	}
+	return t, nil
+}
