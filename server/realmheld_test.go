@@ -58,6 +58,50 @@ endpoints:
 	}
 }
 
+// The destination's cluster never begins, so the messages stay in the backlog.
+func TestDefinitionKeepsTheBacklogOfALink(t *testing.T) {
+	t.Parallel()
+	n := start(t, testRealm)
+	with := func(links string) *perdurepb.ApplyRealmRequest {
+		document := replace(t, testRealm, "endpoints:", "  - {name: far, services: [{name: f1, server: s9}], stores: [{name: hq}]}\nlinks: ["+links+"]\nendpoints:")
+		return &perdurepb.ApplyRealmRequest{Document: []byte(document), NoWait: true}
+	}
+	apply := func(links string) {
+		revision := must(n.admin.ApplyRealmKeeping(n.ctx(), with(links))).GetRevision()
+		h := n.services.Of(n.realm.View().Cluster("main").ID)[0]
+		n.until("the cluster has the links", func() bool { return h.Revision.Load() >= revision })
+	}
+	apply("{name: up, from: [flights, loose], to: hq}")
+	n.mustPublisher("flights").stored(1, 1, bodies("x", "y", "z"))
+	apply("{name: renamed, from: flights, to: hq, message_limit: 3}")
+	for links, want := range map[string]uint64{"": 3, "{name: renamed, from: flights, to: hq, message_limit: 1}": 2} {
+		_, err := n.admin.ApplyRealmKeeping(n.ctx(), with(links))
+		if d := wantReason(t, err, perdurepb.Reason_REASON_WOULD_DELETE).GetDeletes(); len(d) != 1 || d[0].GetPath() != "links[renamed]" || d[0].GetHolds().GetPending() != want {
+			t.Errorf("the links [%s] delete %v, want %d messages", links, d, want)
+		}
+	}
+}
+
+// A core server of an earlier release would stop at a command with a key that it does not know, also if the
+// realm refuses the definition.
+func TestLaterKeysNeedAllServers(t *testing.T) {
+	t.Parallel()
+	nodes := three(t)
+	nodes[0].apply(steadyRealm(t))
+	nodes[2].until("it is registered", func() bool { return nodes[2].process.ServerID() != 0 && len(nodes[2].report.Unready()) == 0 })
+	nodes[2].stop()
+	nodes[0].peers.Announced.Record(nodes[2].process.ServerID(), nil) // as if it had run an earlier version
+	impossible := replace(t, steadyRealm(t), "type: standard}", "type: shared, subjects: a}\n      - name: hq")
+	document := replace(t, impossible, "server: s2}", "server: s2, weight: 0}") + "links: [{name: up, from: flights, to: hq}]\n"
+	_, err := nodes[0].admin.ApplyRealm(nodes[0].ctx(), &perdurepb.ApplyRealmRequest{Document: []byte(document)})
+	problems := wantReason(t, err, perdurepb.Reason_REASON_REALM_INVALID).GetProblems()
+	if len(problems) != 4 || slices.ContainsFunc(problems, func(p *perdurepb.Problem) bool {
+		return !strings.HasSuffix(p.GetMessage(), "must be upgraded first: s3")
+	}) {
+		t.Errorf("problems %v, want one each for subjects, their matcher, the link and the weight", problems)
+	}
+}
+
 // checkHeld checks the deletions of the cluster main, in which two durables want two messages.
 func checkHeld(t *testing.T, changes []*perdurepb.Change) {
 	t.Helper()

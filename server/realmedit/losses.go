@@ -16,6 +16,7 @@ import (
 	"github.com/perdure/perdure/server/peers"
 	"github.com/perdure/perdure/server/realmnode"
 	"github.com/perdure/perdure/server/report"
+	"github.com/perdure/perdure/store"
 )
 
 // A definition deletes the stores, durables and links that it omits. ApplyRealmKeeping refuses that while
@@ -50,15 +51,30 @@ func (ed *Editor) heldHere(ctx context.Context, clusters []uint64) (held []heldS
 			}
 			stores := report.Stores(ctx, h)
 			var level uint32
-			if h.Group.Do(ctx, func(cluster.Now) { level = h.Machine.StateLevel() }) != nil {
+			var waiting map[string]map[string]uint64
+			if h.Group.Do(ctx, func(cluster.Now) { level, waiting = h.Machine.StateLevel(), backlogs(h.Machine.Machine) }) != nil {
 				continue
 			}
 			if status, err := h.Group.Status(ctx); err == nil && status.Role == "leader" {
-				held = append(held, heldStores{Cluster: id, Term: status.Term, Stores: stores, Level: level})
+				held = append(held, heldStores{Cluster: id, Term: status.Term, Stores: stores, Level: level, Backlogs: waiting})
 			}
 		}
 	}
 	return held, nil
+}
+
+// backlogs counts the messages that wait for links, by source and destination.
+func backlogs(m *store.Machine) map[string]map[string]uint64 {
+	counts := map[string]map[string]uint64{}
+	m.Outlets(0, func(o store.Outlet) bool {
+		source, _ := m.Store(o.Store())
+		if counts[source.Name()] == nil {
+			counts[source.Name()] = map[string]uint64{}
+		}
+		counts[source.Name()][o.Link().GetTo()] = o.Pending().Len()
+		return true
+	})
+	return counts
 }
 
 // leaderTimeout limits how long to wait for leaders to report their messages. It is longer than an
@@ -206,20 +222,20 @@ func heldIn(c *catalog.ClusterView, d realm.Deletion, stores map[string]*heldSto
 	return sum
 }
 
-func heldByDurable(d realm.Deletion, store *heldStore) *perdurepb.Held {
+func heldByDurable(d realm.Deletion, held *heldStore) *perdurepb.Held {
 	beyond := func(pending uint64) uint64 { return pending - min(pending, uint64(d.Keeps)) }
 	switch {
 	case d.To != "":
-		backlog, listed := store.backlogs[d.To]
+		backlog, listed := held.backlogs[d.To]
 		if !listed {
 			return &perdurepb.Held{Unknown: "the leader of cluster " + d.Cluster + " does not list the link from " + d.Store + " to " + d.To}
 		}
 		return &perdurepb.Held{Pending: beyond(backlog)}
 	case d.Durable == realm.RetentionDurable:
-		return &perdurepb.Held{Messages: store.GetRetained()}
+		return &perdurepb.Held{Messages: held.GetRetained()}
 	case d.Template:
 		sum := &perdurepb.Held{}
-		for _, s := range store.GetDurables() {
+		for _, s := range held.GetDurables() {
 			if s.GetTemplate() == d.Durable && beyond(s.GetPending()) > 0 {
 				sum.Dynamic = append(sum.Dynamic, &perdurepb.HeldDurable{Name: s.GetName(), Pending: beyond(s.GetPending())})
 				sum.Pending += beyond(s.GetPending())
@@ -227,7 +243,7 @@ func heldByDurable(d realm.Deletion, store *heldStore) *perdurepb.Held {
 		}
 		return sum
 	}
-	switch s := store.durables[d.Durable]; {
+	switch s := held.durables[d.Durable]; {
 	case s == nil:
 		return &perdurepb.Held{Unknown: "the leader of cluster " + d.Cluster + " does not list durable " + d.Durable}
 	case s.GetDynamic():
