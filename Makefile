@@ -1,6 +1,6 @@
 # Few verbs. What each check does stands in .ci/run.
 
-.PHONY: check ci cross lint test long short race watermill chaos members fuzz sim soak long-soak poison fencing takeover greedy flights polls bench proto fmt demo release deploy-check deploy-all
+.PHONY: check ci cross lint test long short race watermill chaos members fuzz sim soak long-soak poison fencing takeover urgent greedy flights polls bench proto fmt demo release deploy-check deploy-all
 
 SEED ?= 1
 SEEDS ?= 1
@@ -69,6 +69,9 @@ fencing: ## two holders of a lock never write with one token: 10,000 seeds, and 
 
 takeover: ## how long standbys and members of groups need to take over
 	go test ./integration/groups -run '^$$' -bench Takeover -benchtime 10x
+
+urgent: ## how long an urgent message waits behind 100,000 others, with client.Merge
+	go test ./integration -run '^$$' -bench Urgent -benchtime 1000x
 
 greedy: ## what one greedy client with 10,000 connections costs the others, and the memory of the servers
 	go build -o $(GREEDY) ./cmd/perdure

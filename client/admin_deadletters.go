@@ -69,7 +69,7 @@ func (a *Admin) DeadLetters(ctx context.Context, store string, which Letters) it
 		f := which.filter()
 		for {
 			r, err := ask(ctx, a.c.router, "list dead letters", reads,
-				rpc(perdurepb.AdminClient.DeadLetters, &perdurepb.DeadLettersRequest{Store: store, Which: f, Content: which.Content}))
+				rpc(perdurepb.AdminClient.DeadLetters, &perdurepb.DeadLettersRequest{Store: store, Which: f, Content: which.Content}).withMatcher(f.Matcher))
 			if err != nil {
 				yield(DeadLetter{}, err)
 				return
@@ -135,7 +135,7 @@ func (a *Admin) RedriveDeadLetters(ctx context.Context, store string, which Lett
 	f := which.filter()
 	for {
 		r, err := ask(ctx, a.c.router, "redrive dead letters", repeats,
-			rpc(perdurepb.AdminClient.RedriveDeadLetters, &perdurepb.RedriveDeadLettersRequest{Store: store, Which: f, Endpoint: endpoint}))
+			rpc(perdurepb.AdminClient.RedriveDeadLetters, &perdurepb.RedriveDeadLettersRequest{Store: store, Which: f, Endpoint: endpoint}).withMatcher(f.Matcher))
 		if err != nil {
 			return result, err
 		}
@@ -163,7 +163,7 @@ func (a *Admin) RedriveDeadLetters(ctx context.Context, store string, which Lett
 func (a *Admin) PurgeDeadLetters(ctx context.Context, store string, which Letters) (letters uint64, err error) {
 	f := which.filter()
 	for {
-		r, err := ask(ctx, a.c.router, "purge dead letters", repeats, rpc(perdurepb.AdminClient.PurgeDeadLetters, &perdurepb.PurgeDeadLettersRequest{Store: store, Which: f}))
+		r, err := ask(ctx, a.c.router, "purge dead letters", repeats, rpc(perdurepb.AdminClient.PurgeDeadLetters, &perdurepb.PurgeDeadLettersRequest{Store: store, Which: f}).withMatcher(f.Matcher))
 		if err != nil {
 			return letters, err
 		}

@@ -223,12 +223,15 @@ func (a *Admin) EnsureDurable(ctx context.Context, endpoint, name string, opts .
 	if err := s.cfg.validate(); err != nil {
 		return false, err
 	}
-	for _, name := range []string{endpoint, name} {
+	if err := s.applySubjects(ctx); err != nil {
+		return false, err
+	}
+	for _, name := range []string{s.endpoint, name} {
 		if err := message.ValidName(name); err != nil {
 			return false, refusal(ErrInvalidName, err, "%v", err)
 		}
 	}
-	r, err := ask(ctx, a.c.router, "create durable", repeats, rpc(perdurepb.AdminClient.EnsureDurable, s.open()))
+	r, err := ask(ctx, a.c.router, "create durable", repeats, rpc(perdurepb.AdminClient.EnsureDurable, s.open()).withMatcher(s.cfg.matcher))
 	return r.GetCreated(), err
 }
 
@@ -308,6 +311,8 @@ type Endpoint struct {
 	// Templates say which durables clients can create. The default is a standard and a shared one.
 	Templates      []string
 	DefaultDurable string
+	// Subjects are the patterns of the subjects that lead to the endpoint: see Client.PublishTo.
+	Subjects []string
 }
 
 // EnsureEndpoint adds an endpoint to the realm definition, and its store if that is missing. The rest of
@@ -324,9 +329,17 @@ func (a *Admin) EnsureEndpoint(ctx context.Context, e Endpoint, opts ...ApplyOpt
 	if edit.Check {
 		return false, refusal(ErrInvalidArgument, nil, "EnsureEndpoint cannot depend on a revision")
 	}
+	if len(e.Subjects) > 0 { // an earlier version would create the endpoint without them
+		if _, err := a.c.EndpointOf(ctx, e.Subjects...); errors.Is(err, ErrUnsupported) || errors.Is(err, message.ErrSubject) || isRetryable(err) {
+			return false, err
+		}
+	}
 	r, err := ask(ctx, a.c.router, "create endpoint", repeats, rpc(perdurepb.AdminClient.EnsureEndpoint, &perdurepb.EnsureEndpointRequest{
 		Name: e.Name, Store: e.Store, Cluster: e.Cluster, Templates: e.Templates, DefaultDurable: e.DefaultDurable, Definition: e.Definition,
-		NoWait: edit.NoWait, Owner: edit.Owner, IgnoreLock: edit.IgnoreLock,
+		NoWait: edit.NoWait, Owner: edit.Owner, IgnoreLock: edit.IgnoreLock, Subjects: e.Subjects,
 	}))
+	if err == nil && len(e.Subjects) > 0 && !r.GetKnowsSubjects() {
+		err = refusal(ErrUnsupported, nil, "a server of an earlier version has answered, so endpoint %s exists without subjects; upgrade all servers, and add them to the definition", e.Name)
+	}
 	return r.GetCreated(), err
 }

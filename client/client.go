@@ -21,6 +21,8 @@ type Client struct {
 	done    chan struct{}  // closed when Close has finished
 	spawned sync.WaitGroup // goroutines that read keys or carry replies
 
+	subjects subjectTable
+
 	events   *events   // nil if the program does not want them
 	observer *observer // the same
 

@@ -20,6 +20,8 @@
 //
 //   - Many messages at once: [Publisher.PublishAsync], [Publisher.Flush], [Publisher.PublishBatch].
 //   - Repeating a publish safely, also after a restart: [Publisher.PublishOnce], [Client.TxOnce].
+//   - Subjects instead of endpoints: [Client.PublishTo], [Client.SubscribeTo].
+//   - Priorities: [Merge] receives from several subscriptions, the most urgent one first.
 //   - Receiving without a handler: [Subscription.Receive], [Subscription.Fetch], [Subscription.All].
 //   - Receiving without a subscription: [Client.Take] leases messages, and [Client.Settle] settles them from any client.
 //   - Requests: [Client.Request] waits for the [Delivery.Reply] of a subscriber.
@@ -79,7 +81,7 @@
 //
 // # Where the code is
 //
-// The prefix of a file names its family: publish, subscribe, take, request, keys, group,
+// The prefix of a file names its family: publish, subscribe, subjects, take, request, keys, group,
 // tx, table, events and admin. All of them stand on the route files, which know nothing of
 // messages. There, router owns the connections and finds servers, resumable keeps a
 // stream open, ask repeats a call, and retries measures the retry duration.

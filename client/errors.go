@@ -67,6 +67,8 @@ var (
 	// acknowledges is not pending any more. Nothing of the transaction was done.
 	ErrConflict     = newSentinel("CONFLICT", "a condition of the transaction does not hold")
 	ErrEpochChanged = newSentinel("EPOCH_CHANGED", "the store was replaced, or began a new epoch")
+	// ErrWrongEndpoint means that the endpoint does not have the subject of a message: see BySubject.
+	ErrWrongEndpoint = newSentinel("WRONG_ENDPOINT", "the endpoint does not have the subject")
 
 	ErrNotOwner          = newSentinel("NOT_OWNER", "another subscriber holds the message")
 	ErrForceClosed       = newSentinel("FORCE_CLOSED", "a newer subscriber took over the durable")
@@ -355,6 +357,15 @@ func unknown(cause error) error {
 
 // errTooOld is the cause of the errors of tooOld. The router asks other servers before it gives up.
 var errTooOld = errors.New("client: the server runs an earlier version")
+
+// tooOldFor explains err if a server has refused a valid matcher with operators, which only an earlier version does.
+// It returns other errors unchanged.
+func tooOldFor(matcher string, err error, server string) error {
+	if !errors.Is(fromStatus("", err), ErrInvalidMatcher) || !message.UsesOperators(matcher) {
+		return err
+	}
+	return refusal(ErrUnsupported, errTooOld, "%s runs an earlier version, whose matchers have no lists, operators or subjects; upgrade all servers first", server)
+}
 
 // tooOld explains err with a reason and a text if it says that the server does not know the call. It
 // returns other errors unchanged.

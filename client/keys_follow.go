@@ -63,7 +63,7 @@ func watchKeys(ctx context.Context, to *link, request *perdurepb.WatchKeysReques
 		return tooOldForKeys(err, l.address)
 	})
 	if err != nil {
-		return nil, err
+		return nil, tooOldFor(request.Matcher, err, "server "+l.address)
 	}
 	l.watch(l.opened.GetHeartbeatMs(), l.opened.GetTimeoutMs())
 	l.pause()

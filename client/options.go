@@ -64,6 +64,7 @@ type publisherConfig struct {
 	nonpersistent bool
 	confirm       bool // for transactions, which also endpoints confirm that confirm no messages
 	impatient     bool // a batch fails at once if the store is full
+	bySubject     bool
 }
 
 type subscribeConfig struct {
@@ -74,6 +75,8 @@ type subscribeConfig struct {
 	subscriber    string
 	kind          Kind
 	matcher       string
+	bySubject     bool // the option Subjects was given, perhaps without any
+	subjects      []string
 	prefetch      int
 	prefetchBytes int
 	mustExist     bool

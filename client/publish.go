@@ -118,7 +118,7 @@ func (p *Publisher) PublishAsync(ctx context.Context, m *message.Message) Future
 	if ctx.Err() != nil {
 		return Future{b: failedBatch(context.Cause(ctx))} // definite: not sent
 	}
-	if err := checkMessage(m); err != nil {
+	if err := p.check(m); err != nil {
 		return Future{b: failedBatch(err)}
 	}
 	p.mu.Lock()
@@ -199,7 +199,7 @@ func (p *Publisher) encodeBatch(ms []*message.Message) (*batch, error) {
 	p.mu.Unlock()
 	var delayed []int
 	for i, m := range ms {
-		if err := checkMessage(m); err != nil {
+		if err := p.check(m); err != nil {
 			return nil, during(err, "message %d of %d, nothing was sent", i+1, len(ms))
 		}
 		switch err := addMessage(&builder, &delayed, m); {

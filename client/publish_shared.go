@@ -17,11 +17,17 @@ func (c *Client) Publish(ctx context.Context, endpoint string, m *message.Messag
 	if err := message.ValidName(endpoint); err != nil {
 		return Receipt{}, refusal(ErrInvalidName, err, "endpoint: %v", err)
 	}
+	return c.publish(ctx, sharedKey{endpoint: endpoint}, m)
+}
+
+// publish is Publish through one of the client's own publishers.
+func (c *Client) publish(ctx context.Context, key sharedKey, m *message.Message) (Receipt, error) {
+	endpoint := key.endpoint
 	if _, err := c.route(ctx, endpoint, false); err != nil { // the client keeps nothing for a wrong name
 		return Receipt{}, during(err, "publish to %q", endpoint)
 	}
-	p, err := c.shared(sharedKey{endpoint, false}).get(ctx, func() (*Publisher, error) {
-		return c.confirmedPublisher(ctx, endpoint, c.cfg.retry, publisherOption(func(cfg *publisherConfig) { cfg.impatient = true }))
+	p, err := c.shared(key).get(ctx, func() (*Publisher, error) {
+		return c.confirmedPublisher(ctx, endpoint, c.cfg.retry, publisherOption(func(cfg *publisherConfig) { cfg.impatient, cfg.bySubject = true, key.bySubject }))
 	})
 	if err != nil {
 		return Receipt{}, err
@@ -32,7 +38,13 @@ func (c *Client) Publish(ctx context.Context, endpoint string, m *message.Messag
 	}
 	// The cause may be another message of the batch, or a limit that has changed since the publisher learnt it. A
 	// transaction has an outcome of its own, and waits for room without delaying others.
-	switch receipts, alone := c.Tx().Publish(endpoint, m).Commit(ctx); {
+	tx := c.Tx()
+	if key.bySubject {
+		tx.PublishTo(m.Subject(), m)
+	} else {
+		tx.Publish(endpoint, m)
+	}
+	switch receipts, alone := tx.Commit(ctx); {
 	case alone == nil:
 		return receipts[0], nil
 	case !errors.Is(alone, ErrUnsupported):
@@ -46,6 +58,7 @@ func (c *Client) Publish(ctx context.Context, endpoint string, m *message.Messag
 type sharedKey struct {
 	endpoint     string
 	transactions bool
+	bySubject    bool
 }
 
 func (c *Client) shared(key sharedKey) *sharedPublisher {

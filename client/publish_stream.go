@@ -83,7 +83,7 @@ func (p *Publisher) openLink(ctx context.Context, to *link) (*publishLink, error
 	open := &perdurepb.PublishOpen{
 		Endpoint: p.endpoint, StoreId: p.mu.win.store,
 		Session: p.mu.win.session, Epoch: p.mu.win.epoch, Name: p.c.cfg.name, Process: p.c.process,
-		Confirm: p.cfg.confirm, Nonpersistent: p.cfg.nonpersistent,
+		Confirm: p.cfg.confirm, Nonpersistent: p.cfg.nonpersistent, BySubject: p.cfg.bySubject,
 		Lineage: p.mu.place.lineage, CrossesForks: !p.bound(), // a loss would give its batches other numbers
 	}
 	p.mu.Unlock()

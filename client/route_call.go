@@ -37,6 +37,14 @@ func (call adminCall[R]) ifTooOld(reason error, text string) adminCall[R] {
 	}
 }
 
+// withMatcher sets the error for a server that does not know the operators of a matcher.
+func (call adminCall[R]) withMatcher(matcher string) adminCall[R] {
+	return func(ctx context.Context, admin perdurepb.AdminClient) (R, error) {
+		answer, err := call(ctx, admin)
+		return answer, tooOldFor(matcher, err, "the leader")
+	}
+}
+
 // effect says whether a call changes the realm and may be repeated. It decides
 // which error to return when no answer came.
 type effect uint8

@@ -182,14 +182,21 @@ func (r *router) resolve(ctx context.Context, endpoint string) (*perdurepb.Resol
 	return route, by, err
 }
 
-// resolveAmong is resolve for some servers. It asks one server, and the next when that one
-// fails or is slow. The first answer counts; by is the server that gave it. If no server
-// knows the endpoint, resolveAmong returns a permanent error rather than the error of a
-// server that it could not reach.
+// resolveAmong is resolve for some servers.
 func (r *router) resolveAmong(ctx context.Context, servers []string, endpoint string) (route *perdurepb.ResolveResponse, by string, err error) {
+	return firstAnswer(ctx, servers, "endpoint", endpoint, func(ctx context.Context, address string) (*perdurepb.ResolveResponse, error) {
+		return r.resolveAt(ctx, address, endpoint)
+	})
+}
+
+// firstAnswer asks where an endpoint or a subject leads. It asks one server, and the next when that one
+// fails or is slow. The first answer counts; by is the server that gave it. If no server
+// knows the name, firstAnswer returns a permanent error rather than the error of a
+// server that it could not reach.
+func firstAnswer[R any](ctx context.Context, servers []string, what, name string, askAt func(context.Context, string) (*R, error)) (route *R, by string, err error) {
 	type answer struct {
 		address string
-		route   *perdurepb.ResolveResponse
+		route   *R
 		err     error
 	}
 	ctx, cancel := context.WithTimeout(ctx, openTimeout)
@@ -204,7 +211,7 @@ func (r *router) resolveAmong(ctx context.Context, servers []string, endpoint st
 		asked++
 		pending++
 		asking.Go(func() {
-			route, err := r.resolveAt(ctx, address, endpoint)
+			route, err := askAt(ctx, address)
 			answers <- answer{address, route, err}
 		})
 	}
@@ -242,7 +249,7 @@ func (r *router) resolveAmong(ctx context.Context, servers []string, endpoint st
 	}
 	return nil, "", &Error{
 		Reason: "UNAVAILABLE", Retryable: true, cause: errs[0],
-		Message: fmt.Sprintf("none of %s says where endpoint %q leads: %v", strings.Join(servers, ", "), endpoint, errs[0]),
+		Message: fmt.Sprintf("none of %s says where %s %q leads: %v", strings.Join(servers, ", "), what, name, errs[0]),
 	}
 }
 

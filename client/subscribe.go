@@ -41,9 +41,10 @@ type Subscription struct {
 	mu struct {
 		sync.Mutex
 		link    *subscribeLink
-		queue   []*chunk // of the present link, not handed out; bounded by credit
-		waiting int      // callers in Receive
-		handed  int      // deliveries handed out and not settled
+		queue   []*chunk       // of the present link, not handed out; bounded by credit
+		waiting int            // callers in Receive, also in that of a Merged
+		merged  map[wakeUp]int // how many of them each Merged has
+		handed  int            // deliveries handed out and not settled
 		settled chan struct{}
 		ledger  ledger
 		holding holding
@@ -78,7 +79,7 @@ type Subscription struct {
 // Subscribe subscribes to a durable of an endpoint: the one that the options
 // Durable or SubscriberName select, or else the endpoint's default. It waits for
 // the leader until ctx or the retry duration ends. Permanent errors, such as
-// ErrKindMismatch, are returned at once.
+// ErrKindMismatch, are returned at once. With the option Subjects, the endpoint may be "".
 func (c *Client) Subscribe(ctx context.Context, endpoint string, opts ...SubscribeOption) (*Subscription, error) {
 	s := &Subscription{
 		c: c, id: rand.Uint64() | 1, endpoint: endpoint, cfg: subscribeConfig{retry: c.cfg.retry},
@@ -90,6 +91,10 @@ func (c *Client) Subscribe(ctx context.Context, endpoint string, opts ...Subscri
 	if err := s.cfg.validate(); err != nil {
 		return nil, err
 	}
+	if err := s.applySubjects(ctx); err != nil {
+		return nil, err
+	}
+	endpoint = s.endpoint
 	for _, name := range []string{endpoint, s.cfg.durable, s.cfg.subscriber} {
 		if err := message.ValidName(name); err != nil && (name != "" || endpoint == "") {
 			return nil, refusal(ErrInvalidName, err, "%v", err)
@@ -116,7 +121,7 @@ func (c *Client) Subscribe(ctx context.Context, endpoint string, opts ...Subscri
 		if err = s.subscribeKeys(ctx); err == nil {
 			return s, nil
 		}
-		if mismatch != nil && errors.Is(err, errTooOld) {
+		if mismatch != nil && errors.Is(err, errTooOld) && !errors.Is(err, ErrUnsupported) {
 			err = mismatch // the durable has no keys
 		}
 	}
@@ -163,7 +168,7 @@ func (s *Subscription) Receive(ctx context.Context) (Delivery, error) {
 // have already arrived after it, in order, at most n together.
 func (s *Subscription) Fetch(ctx context.Context, n int) ([]Delivery, error) {
 	if n < 1 {
-		return nil, refusal(ErrInvalidArgument, nil, "fetch of %d messages: it must be at least 1", n)
+		return nil, badFetch(n)
 	}
 	d, err := s.Receive(ctx)
 	if err != nil {
@@ -189,12 +194,20 @@ func (s *Subscription) Fetch(ctx context.Context, n int) ([]Delivery, error) {
 	return batch, nil
 }
 
+func badFetch(n int) error {
+	return refusal(ErrInvalidArgument, nil, "fetch of %d messages: it must be at least 1", n)
+}
+
 // All yields messages until ctx or the subscription ends. Then it yields the reason
 // once, as an error. After Drain or Close it ends without an error.
 func (s *Subscription) All(ctx context.Context) iter.Seq2[Delivery, error] {
+	return allOf(ctx, s.Receive)
+}
+
+func allOf(ctx context.Context, receive func(context.Context) (Delivery, error)) iter.Seq2[Delivery, error] {
 	return func(yield func(Delivery, error) bool) {
 		for {
-			d, err := s.Receive(ctx)
+			d, err := receive(ctx)
 			if errors.Is(err, ErrClosed) {
 				return
 			}
@@ -204,6 +217,9 @@ func (s *Subscription) All(ctx context.Context) iter.Seq2[Delivery, error] {
 		}
 	}
 }
+
+// Endpoint returns the name of the endpoint.
+func (s *Subscription) Endpoint() string { return s.endpoint }
 
 // Durable returns the name of the durable.
 func (s *Subscription) Durable() string { return s.opened().Durable }
@@ -311,6 +327,7 @@ func (s *Subscription) halt(why error) {
 	if s.mu.err == nil {
 		s.mu.err = why
 		close(s.halted)
+		s.wakeMerged()
 	}
 	s.mu.queue = nil
 }
@@ -354,8 +371,8 @@ func (s *Subscription) pop() (Delivery, bool) {
 	return Delivery{}, false
 }
 
-// wait waits, without the lock, until something may have arrived.
-func (s *Subscription) wait(ctx context.Context) error {
+// beginWait counts a receiver that has found no message, and lets the server send more.
+func (s *Subscription) beginWait() {
 	if s.mu.handed == 0 {
 		s.mu.tempo.rest()
 	}
@@ -365,6 +382,11 @@ func (s *Subscription) wait(ctx context.Context) error {
 	if s.mu.ledger.messages > 0 && (s.mu.out >= s.mu.window || s.mu.outBytes >= s.mu.windowBytes || s.starves()) {
 		s.nudgeLocked()
 	}
+}
+
+// wait waits, without the lock, until something may have arrived.
+func (s *Subscription) wait(ctx context.Context) error {
+	s.beginWait()
 	s.mu.Unlock()
 	var err error
 	select {
@@ -382,5 +404,6 @@ func (s *Subscription) wait(ctx context.Context) error {
 func (s *Subscription) passOn() {
 	if s.mu.waiting > 0 && len(s.mu.queue) > 0 {
 		s.arrived.nudge()
+		s.wakeMerged()
 	}
 }

@@ -78,6 +78,22 @@ func (e *PanicError) Error() string { return fmt.Sprintf("client: handler panick
 // second for the server to confirm the acknowledgements. It returns the reason for
 // its end, or nil after Drain or Close. Only Drain reports a missing confirmation.
 func (s *Subscription) Consume(ctx context.Context, handle Handler, opts ...ConsumeOption) error {
+	return consume(ctx, s, handle, opts)
+}
+
+// source is a Subscription or a Merged.
+type source interface {
+	// next is Receive, and also returns the subscription of the message.
+	next(context.Context) (*Subscription, Delivery, error)
+	flushed(context.Context)
+}
+
+func (s *Subscription) next(ctx context.Context) (*Subscription, Delivery, error) {
+	d, err := s.Receive(ctx)
+	return s, d, err
+}
+
+func consume(ctx context.Context, from source, handle Handler, opts []ConsumeOption) error {
 	cfg := consumeConfig{workers: 1, failed: func(Delivery, error) {}, first: 100 * time.Millisecond, most: 30 * time.Second}
 	for _, o := range opts {
 		o.applyConsume(&cfg)
@@ -92,15 +108,15 @@ func (s *Subscription) Consume(ctx context.Context, handle Handler, opts ...Cons
 	cancelled := make([]Delivery, cfg.workers)
 	var workers sync.WaitGroup
 	for i := range cfg.workers {
-		workers.Go(func() { errs <- s.work(ctx, handle, &cfg, &cancelled[i]) })
+		workers.Go(func() { errs <- work(ctx, from, handle, &cfg, &cancelled[i]) })
 	}
 	workers.Wait()
 	for _, d := range cancelled { // together, so that the server counts one possible delivery
 		if d.c != nil {
-			s.giveUp(d, &nack{release: true, begun: true})
+			d.giveUp(&nack{release: true, begun: true})
 		}
 	}
-	s.flushed(ctx)
+	from.flushed(ctx)
 	err := <-errs // all end for the same reason
 	if errors.Is(err, ErrClosed) {
 		return nil
@@ -109,9 +125,9 @@ func (s *Subscription) Consume(ctx context.Context, handle Handler, opts ...Cons
 }
 
 // work handles messages. It puts the one whose handler it has cancelled into cancelled.
-func (s *Subscription) work(ctx context.Context, handle Handler, cfg *consumeConfig, cancelled *Delivery) error {
+func work(ctx context.Context, from source, handle Handler, cfg *consumeConfig, cancelled *Delivery) error {
 	for {
-		d, err := s.Receive(ctx)
+		s, d, err := from.next(ctx)
 		if err != nil {
 			return err
 		}
@@ -125,15 +141,15 @@ func (s *Subscription) work(ctx context.Context, handle Handler, cfg *consumeCon
 			delay := cfg.delay(d.FailedDeliveries())
 			s.c.cfg.log.Warn("handler failed", "endpoint", s.endpoint, "id", d.ID().String(), "count", d.DeliveryCount(), "again_after", delay, "err", err)
 			cfg.failed(d, err)
-			s.giveUp(d, &nack{delay: delay, reason: boundedReason(err.Error())})
+			d.giveUp(&nack{delay: delay, reason: boundedReason(err.Error())})
 		}
 	}
 }
 
 // giveUp gives back a message that its handler has not finished. Values of keys come only once.
-func (s *Subscription) giveUp(d Delivery, how *nack) {
+func (d Delivery) giveUp(how *nack) {
 	if d.event() == nil {
-		_ = s.settle(d, how) // as in work
+		_ = d.c.sub.settle(d, how) // as in work
 	}
 }
 

@@ -124,7 +124,7 @@ func (s *Subscription) openLink(ctx context.Context, to *link) (*subscribeLink, 
 			return refusal(ErrUnsupported, nil, "server %s runs an earlier version, which does not know NoLocal", address)
 		}
 		if s.cfg.mustExist && l.opened.Created {
-			return refusal(ErrNoSuchDurable, nil, "durable %s did not exist; server %s runs an earlier version, which does not know MustExist and has created it", l.opened.Durable, address)
+			return refusal(ErrNoSuchDurable, ErrUnsupported, "durable %s did not exist; server %s runs an earlier version, which does not know MustExist and has created it", l.opened.Durable, address)
 		}
 		return s.checkTerm(l)
 	})
@@ -132,7 +132,7 @@ func (s *Subscription) openLink(ctx context.Context, to *link) (*subscribeLink, 
 		err = notItsTurn(err)
 	}
 	if err != nil {
-		return nil, err
+		return nil, tooOldFor(open.Matcher, err, "server "+address)
 	}
 	l.watch(l.opened.HeartbeatMs, l.opened.TimeoutMs)
 	s.attach(l)

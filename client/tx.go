@@ -37,14 +37,20 @@ type Tx struct {
 	duplicate  bool
 }
 
+// txTarget says where messages of a transaction go.
+type txTarget struct {
+	endpoint string
+	keeper   *Map   // that must keep the messages; nil for those of Publish
+	subject  string // of PublishTo; Commit then sets the endpoint
+}
+
 // txPost is a batch of a transaction.
 type txPost struct {
-	endpoint string
-	keeper   *Map // that must keep the messages; nil for those of Publish
-	builder  message.Builder
-	delayed  []int   // the positions of the messages that have a delay
-	data     []byte  // encoded, from the first Commit on
-	content  content // only with a publish key
+	txTarget
+	builder message.Builder
+	delayed []int   // the positions of the messages that have a delay
+	data    []byte  // encoded, from the first Commit on
+	content content // only with a publish key
 }
 
 // txPlace says where a message is.
@@ -66,17 +72,21 @@ func (t *Tx) Publish(endpoint string, ms ...*message.Message) *Tx {
 
 // post adds messages for an endpoint. If keeper is not nil, they are values of that map.
 func (t *Tx) post(endpoint string, keeper *Map, ms ...*message.Message) *Tx {
+	return t.postTo(txTarget{endpoint: endpoint, keeper: keeper}, ms...)
+}
+
+func (t *Tx) postTo(to txTarget, ms ...*message.Message) *Tx {
 	for _, m := range ms {
 		if err := checkMessage(m); err != nil {
 			return t.fail(err)
 		}
-		at := t.openPost(endpoint, keeper)
+		at := t.openPost(to)
 		var err error
 		if at >= 0 {
 			err = addMessage(&t.into[at].builder, &t.into[at].delayed, m)
 		}
 		if at < 0 || errors.Is(err, message.ErrFull) {
-			p := &txPost{endpoint: endpoint, keeper: keeper}
+			p := &txPost{txTarget: to}
 			p.builder.SetMaxMessageSize(message.HardMaxMessageSize) // the server knows the limit of the store
 			t.into, at = append(t.into, p), len(t.into)
 			err = addMessage(&p.builder, &p.delayed, m)
@@ -94,12 +104,14 @@ func (t *Tx) post(endpoint string, keeper *Map, ms ...*message.Message) *Tx {
 
 // openPost returns the batch that a message may join, or -1. A store numbers the batches in their order,
 // so only its last one takes more.
-func (t *Tx) openPost(endpoint string, keeper *Map) int {
+func (t *Tx) openPost(to txTarget) int {
 	for at, p := range slices.Backward(t.into) {
 		switch {
-		case p.endpoint == endpoint && p.keeper.durable() == keeper.durable():
+		case p.subject != to.subject: // they may lead to one store
+			return -1
+		case p.endpoint == to.endpoint && p.keeper.durable() == to.keeper.durable():
 			return at
-		case p.endpoint == endpoint, p.keeper != nil && keeper != nil && p.keeper.sharesStore(keeper):
+		case p.endpoint == to.endpoint, p.keeper != nil && to.keeper != nil && p.keeper.sharesStore(to.keeper):
 			return -1
 		}
 	}
@@ -173,9 +185,9 @@ func (t *Tx) Commit(ctx context.Context) ([]Receipt, error) {
 		return t.receipts, t.err
 	}
 	t.committed = true
-	receipts, err := t.try(ctx)
+	receipts, err := t.tryBySubject(ctx)
 	if t.under == nil && t.recreates(ctx, err) { // the outcome is known
-		return t.try(ctx)
+		return t.tryBySubject(ctx)
 	}
 	return receipts, err
 }
@@ -255,7 +267,7 @@ func (t *Tx) prepare(ctx context.Context) error {
 	var delayed [][]int
 	var contents []*content
 	for _, p := range t.into {
-		head.Posts = append(head.Posts, &perdurepb.Transaction_Post{Endpoint: p.endpoint, Durable: p.keeper.durable()})
+		head.Posts = append(head.Posts, &perdurepb.Transaction_Post{Endpoint: p.endpoint, Durable: p.keeper.durable(), BySubject: p.subject != ""})
 		if p.data == nil {
 			p.data, _ = p.builder.Finish(message.Options{}, nil)
 		}
@@ -361,7 +373,8 @@ func (s *Subscription) committed(d Delivery) {
 }
 
 // routeAge is how long the client relies on what a server said about an endpoint. It only decides
-// how early an impossible transaction is refused, and which store the receipts of earlier servers name.
+// how early an impossible transaction is refused, which store the receipts of earlier servers name, and
+// where a message with a subject goes first.
 const routeAge = 10 * time.Second
 
 // knownRoute is the answer of a server about an endpoint.
@@ -446,7 +459,7 @@ func (p *Publisher) publishIf(ctx context.Context, head *perdurepb.Transaction, 
 	if !p.transactional() {
 		return Receipt{}, errNoTransactions
 	}
-	head.Posts = []*perdurepb.Transaction_Post{{Endpoint: p.endpoint}}
+	head.Posts = []*perdurepb.Transaction_Post{{Endpoint: p.endpoint, BySubject: p.cfg.bySubject}}
 	t := transacting{c: p.c, endpoint: p.endpoint, through: p, keyed: head.PublishKey != nil}
 	if t.keyed {
 		var all content

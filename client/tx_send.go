@@ -160,7 +160,7 @@ func (p *Publisher) transactionEnded(o *perdurepb.PublishOutcome) bool {
 
 // txPublisher returns the publisher whose session has the transactions that begin at an endpoint.
 func (c *Client) txPublisher(ctx context.Context, endpoint string) (*Publisher, error) {
-	return c.shared(sharedKey{endpoint, true}).get(ctx, func() (*Publisher, error) {
+	return c.shared(sharedKey{endpoint: endpoint, transactions: true}).get(ctx, func() (*Publisher, error) {
 		p, err := c.confirmedPublisher(ctx, endpoint, c.cfg.retry)
 		if err == nil && !p.transactional() {
 			return nil, errors.Join(errNoTransactions, p.Close(ctx))

@@ -32,6 +32,7 @@ type publishStream struct {
 	target     *route.Target
 	keeping    service.Publisher
 	session    uint64
+	bySubject  bool          // the endpoint must have the subject of each message
 	last       atomic.Uint64 // highest sequence that the session is known to have stored
 	done       atomic.Uint64 // the same without a session, dropped batches included
 	out        *streaming.Outbox[published]
@@ -89,6 +90,7 @@ func (msg *Messaging) Publish(stream perdurepb.Messages_PublishServer) error {
 	defer cancel(nil)
 	p := &publishStream{
 		messaging: msg, stream: stream, target: t, out: streaming.NewOutbox[published](), window: make(streaming.Window, publishWindow), liveness: liveness(t),
+		bySubject: open.GetBySubject(),
 	}
 	release, err := msg.Streams.AddTo(t.Store.ID, p.out.End)
 	if err != nil {
@@ -425,6 +427,12 @@ func (p *publishStream) check(sequence uint64, batch []byte) *fault.Fault {
 	}
 	if err := b.Validate(p.limit); err != nil {
 		return batchFault(sequence, err, perdurepb.Reason_REASON_MESSAGE_TOO_LARGE)
+	}
+	if p.bySubject {
+		name := p.target.Endpoint.Name
+		if f := checkSubjects(b, name, p.view.Endpoints[name].Subjects); f != nil {
+			return f
+		}
 	}
 	return p.target.Refuses()
 }

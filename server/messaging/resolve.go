@@ -46,8 +46,3 @@ func (msg *Messaging) stateOf(t *route.Target) *perdurepb.StoreState {
 	}
 	return state
 }
-
-// ResolveSubjects implements perdurepb.MessagesServer.
-func (msg *Messaging) ResolveSubjects(_ context.Context, r *perdurepb.ResolveSubjectsRequest) (*perdurepb.ResolveSubjectsResponse, error) {
-	return nil, fault.Newf(perdurepb.Reason_REASON_NO_SUCH_ENDPOINT, "no endpoint has the subjects %q", r.GetSubjects())
-}

@@ -75,9 +75,10 @@ func (p *publishStream) transact(ctx context.Context, m *perdurepb.PublishFrame)
 
 // transaction is a transaction of a client in the terms of the state machine.
 type transaction struct {
-	head *statepb.Transact
-	body []byte // the batches
-	into []*route.Target
+	head      *statepb.Transact
+	body      []byte // the batches
+	into      []*route.Target
+	bySubject []bool // for each batch: its endpoint must have the subject of each message
 }
 
 // transaction translates a transaction, and checks that the client may do all of it. The result
@@ -155,7 +156,7 @@ func (p *publishStream) posts(ctx context.Context, m *perdurepb.Transaction, t *
 			return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "batch %d of the transaction is cut off", i+1)
 		}
 		left -= uint64(post.GetBytes())
-		t.into = append(t.into, into)
+		t.into, t.bySubject = append(t.into, into), append(t.bySubject, post.GetBySubject())
 		t.head.Posts = append(t.head.Posts, &statepb.Post{Store: into.Store.ID, Bytes: post.GetBytes()})
 	}
 	if left > 0 {
@@ -255,7 +256,7 @@ func (p *publishStream) checkPosts(ctx context.Context, t *transaction) (refused
 	}
 	check := func() {
 		for i, b := range batches {
-			if refused = accepts(t.into[i], i, b); refused != nil {
+			if refused = accepts(t.into[i], i, b, t.bySubject[i]); refused != nil {
 				return
 			}
 		}
@@ -269,13 +270,18 @@ func (p *publishStream) checkPosts(ctx context.Context, t *transaction) (refused
 }
 
 // accepts returns why a store does not accept a batch of a transaction, or nil if it does.
-func accepts(t *route.Target, i int, batch []byte) *fault.Fault {
+func accepts(t *route.Target, i int, batch []byte, bySubject bool) *fault.Fault {
 	b, err := message.ParseBatch(batch)
 	if err != nil {
 		return batchFault(uint64(i+1), err, perdurepb.Reason_REASON_BATCH_TOO_LARGE)
 	}
 	if err := b.Validate(int(t.Store.MaxMessageSize)); err != nil {
 		return batchFault(uint64(i+1), fmt.Errorf("endpoint %s: %w", t.Endpoint.Name, err), perdurepb.Reason_REASON_MESSAGE_TOO_LARGE)
+	}
+	if bySubject {
+		if f := checkSubjects(b, t.Endpoint.Name, t.Endpoint.Subjects); f != nil {
+			return f
+		}
 	}
 	return t.Refuses()
 }

@@ -57,7 +57,7 @@ func (ed *Editor) EnsureEndpoint(ctx context.Context, m *perdurepb.EnsureEndpoin
 		}
 	}
 	e := &ensured{request: m, may: func() error { return guard.StillMay(ctx) }, done: make(chan struct{}), addition: &realm.Addition{
-		Endpoint: realm.Endpoint{Name: m.GetName(), Store: cmp.Or(m.GetStore(), m.GetName()), Templates: m.GetTemplates(), DefaultDurable: m.GetDefaultDurable()},
+		Endpoint: realm.Endpoint{Name: m.GetName(), Store: cmp.Or(m.GetStore(), m.GetName()), Templates: m.GetTemplates(), DefaultDurable: m.GetDefaultDurable(), Subjects: m.GetSubjects()},
 		Cluster:  m.GetCluster(), Definition: m.GetDefinition(),
 	}}
 	turn := ed.ensuring.add(e)
@@ -128,7 +128,7 @@ func (ed *Editor) ensure(ctx context.Context, own *ensured) {
 			case err != nil:
 				e.end(nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "%v", err))
 			case !lacks:
-				e.end(&perdurepb.EnsureEndpointResponse{Revision: v.Revision}, nil)
+				e.end(&perdurepb.EnsureEndpointResponse{Revision: v.Revision, KnowsSubjects: true}, nil)
 			case slices.ContainsFunc(additions, func(a *realm.Addition) bool { return a.Name == e.addition.Name }):
 				// Another client wants the same name. It is compared when the realm has that endpoint.
 			default:
@@ -167,7 +167,7 @@ func (ed *Editor) ensure(ctx context.Context, own *ensured) {
 		case err == nil:
 			ed.ensuring.draft = next
 			for _, e := range list {
-				e.end(&perdurepb.EnsureEndpointResponse{Revision: r.GetRevision(), Created: true, Warnings: r.GetWarnings()}, nil)
+				e.end(&perdurepb.EnsureEndpointResponse{Revision: r.GetRevision(), Created: true, Warnings: r.GetWarnings(), KnowsSubjects: true}, nil)
 			}
 		case errors.As(err, &f) && f.Reason == perdurepb.Reason_REASON_REVISION_CONFLICT && ctx.Err() == nil:
 			select {

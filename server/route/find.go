@@ -45,8 +45,8 @@ func (fd *Finder) Resolve(endpoint string) (*Target, error) {
 	return fd.ResolveFor(access.Principal{}, endpoint)
 }
 
-// ResolveFor is resolve with an error that suggests an endpoint which a client may use.
-func (fd *Finder) ResolveFor(who access.Principal, endpoint string) (*Target, error) {
+// defined returns the newest view, if it has a definition.
+func (fd *Finder) defined() (*catalog.View, error) {
 	if err := fd.Realm.Forming(); err != nil {
 		return nil, err
 	}
@@ -55,6 +55,15 @@ func (fd *Finder) ResolveFor(who access.Principal, endpoint string) (*Target, er
 		// Clients retry this error: newly formed servers have no endpoints until the
 		// operator applies a definition.
 		return nil, fault.Newf(perdurepb.Reason_REASON_REALM_FORMING, "there is no realm definition yet; apply one with perdure realm apply FILE")
+	}
+	return v, nil
+}
+
+// ResolveFor is resolve with an error that suggests an endpoint which a client may use.
+func (fd *Finder) ResolveFor(who access.Principal, endpoint string) (*Target, error) {
+	v, err := fd.defined()
+	if err != nil {
+		return nil, err
 	}
 	e, ok := v.Endpoints[endpoint]
 	if !ok {
@@ -73,6 +82,12 @@ func (fd *Finder) ResolveFor(who access.Principal, endpoint string) (*Target, er
 // knowsEndpoint are the permissions of which each lets a user know the name of an endpoint.
 var knowsEndpoint = []realm.Permission{realm.MayPublish, realm.MaySubscribe, realm.MayCreateDurables, realm.MayBrowse, realm.MayReadRealm}
 
+// knows reports whether a user may know an endpoint.
+func knows(r *realm.Realm, who access.Principal, e *realm.Endpoint) bool {
+	on := realm.Object{Endpoint: e.Name, Store: e.Store}
+	return slices.ContainsFunc(knowsEndpoint, func(p realm.Permission) bool { return r.Security.Allows(who.Subject, p, on) })
+}
+
 // suggestEndpoint returns advice for the name of an endpoint that does not exist. It reveals only what the user may know.
 func suggestEndpoint(v *catalog.View, who access.Principal, endpoint string) string {
 	if _, s := v.Realm.Store(endpoint); s != nil && v.Realm.Security.Allows(who.Subject, realm.MayReadRealm, realm.Object{}) {
@@ -80,8 +95,7 @@ func suggestEndpoint(v *catalog.View, who access.Principal, endpoint string) str
 	}
 	var names []string
 	for _, e := range v.Realm.Endpoints {
-		on := realm.Object{Endpoint: e.Name, Store: e.Store}
-		if slices.ContainsFunc(knowsEndpoint, func(p realm.Permission) bool { return v.Realm.Security.Allows(who.Subject, p, on) }) {
+		if knows(v.Realm, who, &e) {
 			names = append(names, e.Name)
 		}
 	}
