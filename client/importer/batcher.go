@@ -31,6 +31,7 @@ type batch struct {
 type batcher struct {
 	name    string
 	in      *portable.Reader
+	subject *portable.SubjectTemplate // nil: none
 	builder message.Builder
 	sum     hash.Hash
 	number  uint64
@@ -97,6 +98,9 @@ func (b *batcher) read() error {
 	b.held = m
 	b.raw = append(b.raw[:0], b.in.Raw()...)
 	b.first, b.last = b.in.Line()
+	if err := b.subject.Apply(m); err != nil {
+		return refusal(invalidArgument, err, "%s:%d: %v", b.name, b.first, err)
+	}
 	return nil
 }
 

@@ -23,7 +23,7 @@ func (i *Import) Check(ctx context.Context, to *Target) (*Summary, error) {
 	maxMessage := message.HardMaxMessageSize
 	if to != nil {
 		maxMessage = to.MaxMessageSize
-		if err := i.session.belongs(to, i.options.Format); err != nil {
+		if err := i.session.belongs(to, i.options); err != nil {
 			return nil, err
 		}
 	}

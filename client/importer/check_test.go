@@ -27,6 +27,8 @@ func TestCheck(t *testing.T) {
 		{"a.jsonl", `{"fields":{"n":1,"s":"x"},"body":"y"}`, Options{}, nil, "1 [{n int64} {s string}] y"},
 		{"stdin", `{"n":1}`, Options{Format: portable.Objects}, flights, "1 [{n int64}] "},
 		{"a.csv", "a;b, c\nx;1,2\n", Options{Separator: ';'}, flights, "1 [{a string} {b, c string}] "},
+		{"a.csv", "n:int64\n1\n", Options{Subject: "n.{n}"}, flights, "1 [{n int64}] "},
+		{"a.csv", "a,b\nx,y\nx,\n", Options{Subject: "{a}.{b}"}, flights, `a.csv:3: the subject {a}.{b} needs the field "b"`},
 		{"a.csv", "", Options{}, flights, "0 []"},
 		{"a.jsonl", "\n" + long, Options{}, nil, "1 [] " + strings.Repeat("x", 200)},
 		{"a.jsonl", "\n" + long, Options{}, &small, "a.jsonl:2: "},

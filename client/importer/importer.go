@@ -18,6 +18,9 @@ type Options struct {
 	Format portable.Format
 	// Separator separates the cells of CSV. By default the import detects it.
 	Separator byte
+	// Subject gives each message a subject, such as flights.{origin}.{destination}: see
+	// [portable.SubjectTemplate]. By default the messages stay as they are.
+	Subject string
 
 	// Session is the name of the session file, which records the progress. By default
 	// Open uses the name of the input with ".import" appended, and New uses no file. Run
@@ -100,7 +103,13 @@ func New(name string, input io.Reader, o Options) (*Import, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Import{options: o, input: newBatcher(name, input, o), session: s}, nil
+	i := &Import{options: o, input: newBatcher(name, input, o), session: s}
+	if o.Subject != "" {
+		if i.input.subject, err = portable.ParseSubjectTemplate(o.Subject); err != nil {
+			return nil, refusal(invalidArgument, err, "subject: %v", err)
+		}
+	}
+	return i, nil
 }
 
 // Warnings returns doubts about the input that Run or Check has read, such as a first line of CSV that seems

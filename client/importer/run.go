@@ -61,10 +61,10 @@ func (i *Import) Run(ctx context.Context, c *client.Client, to *Target) (report 
 // returns the head for the session file.
 func (i *Import) openPublisher(ctx context.Context, c *client.Client, to *Target) (*client.Publisher, sessionHead, error) {
 	s := i.session
-	if err := s.belongs(to, i.options.Format); err != nil {
+	if err := s.belongs(to, i.options); err != nil {
 		return nil, sessionHead{}, err
 	}
-	head := headOf(to, i.options.Format)
+	head := headOf(to, i.options)
 	if s.begun() {
 		head = s.head
 	}

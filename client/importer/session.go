@@ -13,7 +13,6 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/internal/wholefile"
-	"github.com/perdure/perdure/message/portable"
 )
 
 // A session file has a JSON object on each line. The first line is a [sessionHead], each
@@ -34,6 +33,7 @@ type sessionHead struct {
 	Store    string `json:"store"`
 	Endpoint string `json:"endpoint"`
 	Format   string `json:"format"`
+	Subject  string `json:"subject,omitempty"` // it moves the ends of batches, so earlier versions rightly refuse it
 
 	Session uint64 `json:"session"`
 	Epoch   uint64 `json:"epoch"`
@@ -42,8 +42,8 @@ type sessionHead struct {
 }
 
 // headOf returns the head for an import to a target, without its publisher session.
-func headOf(to *Target, f portable.Format) sessionHead {
-	return sessionHead{Import: sessionVersion, Cluster: to.Cluster, Store: to.Store, Endpoint: to.Endpoint, Format: string(f)}
+func headOf(to *Target, o Options) sessionHead {
+	return sessionHead{Import: sessionVersion, Cluster: to.Cluster, Store: to.Store, Endpoint: to.Endpoint, Format: string(o.Format), Subject: o.Subject}
 }
 
 // sessionLine says that a batch is about to be sent, or that one is confirmed.
@@ -126,11 +126,14 @@ func (s *session) unusable(cause error, format string, args ...any) error {
 func (s *session) begun() bool { return s.head.Session != 0 }
 
 // belongs refuses the session file of another import.
-func (s *session) belongs(to *Target, f portable.Format) error {
+func (s *session) belongs(to *Target, o Options) error {
 	was := s.head
 	was.Session, was.Epoch, was.StoreID, was.Before = 0, 0, 0, 0
-	if !s.begun() || was == headOf(to, f) {
+	if !s.begun() || was == headOf(to, o) {
 		return nil
+	}
+	if was.Subject != o.Subject {
+		return s.unusable(nil, "%s is of an import with the subject %q, and not %q: remove it, or give another", s.name, was.Subject, o.Subject)
 	}
 	return s.unusable(nil, "%s is of an import of %s into store %s of cluster %s through %s: remove it, or give another",
 		s.name, s.head.Format, s.head.Store, s.head.Cluster, s.head.Endpoint)

@@ -53,7 +53,7 @@ func TestSessionFormat(t *testing.T) {
 	if err != nil || s.begun() {
 		t.Fatal(s, err)
 	}
-	head := headOf(flights, portable.CSV)
+	head := headOf(flights, Options{Format: portable.CSV})
 	head.Session, head.Epoch, head.StoreID = 7, 2, 3
 	if err := s.open(head); err != nil {
 		t.Fatal(err)
@@ -84,8 +84,11 @@ func TestSessionContinues(t *testing.T) {
 	if got := s.client(); got.ID != 7 || got.Epoch != 2 || got.Store != 3 || s.confirmed != 1 || s.last().Sent != 2 {
 		t.Errorf("session %+v, %d confirmed, last %+v", got, s.confirmed, s.last())
 	}
-	if err := s.belongs(flights, portable.CSV); err != nil {
+	if err := s.belongs(flights, Options{Format: portable.CSV}); err != nil {
 		t.Error(err)
+	}
+	if err := s.belongs(flights, Options{Format: portable.CSV, Subject: "n.{n}"}); err == nil {
+		t.Error("the import continues with a subject, which changes its batches")
 	}
 	if err := s.open(s.head); err != nil {
 		t.Fatal(err)
@@ -120,7 +123,7 @@ func TestSessionOfAnotherImport(t *testing.T) {
 	}
 	other := *flights
 	other.Store = "orders"
-	for _, err := range []error{s.belongs(&other, portable.CSV), s.belongs(flights, portable.JSONLines)} {
+	for _, err := range []error{s.belongs(&other, Options{Format: portable.CSV}), s.belongs(flights, Options{Format: portable.JSONLines})} {
 		if e, ok := err.(*Error); !ok || !e.Session || !strings.Contains(e.Message, "is of an import of csv into store flights") {
 			t.Error(err)
 		}

@@ -63,6 +63,9 @@ var directions = map[string]map[string]direction{
 		"perdure sub orders --durable audit --ack --count 3":     {prints: "three"},
 		"perdure sub orders --durable mailing --idle-timeout 1s": {prints: "one"},
 	},
+	"docs/subjects.md": {
+		"perdure sub --subject 'orders.*.new' --durable new --ack --count 1": {prints: "one pizza"},
+	},
 	"docs/groups.md": {
 		"perdure sub orders --durable billing --standby --ack --count 1": {prints: "one"},
 		"perdure group show orders M1":                                   {prints: "keeps 1 unfinished message"},

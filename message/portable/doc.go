@@ -46,6 +46,10 @@
 //
 // This format can only be read. Each line is the body of a message, so it takes any JSON.
 //
+// # Subjects
+//
+// A [SubjectTemplate] makes the subject of a message from the fields that were read.
+//
 // # Text as users save it
 //
 // A Reader accepts UTF-8 and UTF-16, byte order marks, the line ends of any system,

@@ -212,10 +212,13 @@ func durableCreateCommand(p *cli.Program) *cobra.Command {
 			"the durable exists already with the same properties, nothing changes.\n\n" +
 			"The template is that of the first endpoint of the store that has one of the type. To choose the endpoint,\n" +
 			"give its name instead of STORE. If an endpoint and a store have the same name, the endpoint counts.",
-		Example: "  perdure durable create default d\n  perdure durable create default las --type shared --match '{\"origin\":\"LAS\"}'",
-		Args:    namesOf("STORE", "DURABLE"),
+		Example: "  perdure durable create default d\n  perdure durable create default las --type shared --match '{\"origin\":\"LAS\"}'\n" +
+			"  perdure durable create default europe --subject 'orders.eu.>'",
+		Args: namesOf("STORE", "DURABLE"),
 	}
 	var kind string
+	var subjects []string
+	subjectsFlag(cmd, &subjects)
 	typeFlag(cmd, &kind, "standard", "standard, shared, last-value or map")
 	match := cmd.Flags().String("match", "", "only messages that match, a JSON object")
 	return calling(cmd, func(ctx context.Context, a *client.Admin, args []string, output cli.Format) error {
@@ -223,13 +226,11 @@ func durableCreateCommand(p *cli.Program) *cobra.Command {
 		if !known {
 			return cli.Usagef(cmd, "--type %q: it must be standard, shared, last-value or map", kind)
 		}
-		if err := checkMatch(cmd, *match); err != nil {
+		matcher, err := matcherOf(cmd, *match, subjects)
+		if err != nil {
 			return err
 		}
-		options := []client.SubscribeOption{wanted}
-		if *match != "" {
-			options = append(options, client.Match(*match))
-		}
+		options := []client.SubscribeOption{wanted, client.Match(matcher)}
 		endpoint := args[0]
 		created, err := a.EnsureDurable(ctx, endpoint, args[1], options...)
 		// A user with few permissions does not learn whether an endpoint exists.

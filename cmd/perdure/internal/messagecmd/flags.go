@@ -89,6 +89,23 @@ func checkMatch(cmd *cobra.Command, text string) error {
 	return nil
 }
 
+// subjectsFlag declares the flag --subject of a command that creates a durable.
+func subjectsFlag(cmd *cobra.Command, patterns *[]string) {
+	cmd.Flags().StringArrayVar(patterns, "subject", nil, "only subjects that match a pattern, such as 'orders.*.new' or 'orders.>'; may be repeated")
+}
+
+// matcherOf checks the values of --match and --subject, and returns the matcher that demands both.
+func matcherOf(cmd *cobra.Command, match string, subjects []string) (string, error) {
+	if err := checkMatch(cmd, match); err != nil || len(subjects) == 0 {
+		return match, err
+	}
+	joined, err := message.JoinSubjects(match, subjects...)
+	if err != nil {
+		return "", cli.Usagef(cmd, "--subject: %w", err)
+	}
+	return joined, nil
+}
+
 // calling completes a command that asks servers and prints a result.
 func calling(cmd *cobra.Command, do func(ctx context.Context, a *client.Admin, args []string, output cli.Format) error) *cobra.Command {
 	conn := cli.ConnectionFlags(cmd)

@@ -35,7 +35,7 @@ func storeImportCommand(p *cli.Program) *cobra.Command {
 			"another type, as in delay:int64 (or float64, bool, bytes, time). With --format objects the\n" +
 			"members of each JSON object are the fields, and with --format lines each line is a body. The\n" +
 			"first line that cannot be read ends the import. --dry-run reads the file, and shows its columns\n" +
-			"and first message.\n\n" +
+			"and first message. --subject gives each message a subject, as perdure pub does.\n\n" +
 			"An import that ends early leaves a session file, FILE.import or the one that --session names.\n" +
 			"Run the same command again to continue: nothing is stored twice. The servers remember the\n" +
 			"session for an hour. After that, --new-session continues behind the last confirmed message;\n" +
@@ -43,6 +43,7 @@ func storeImportCommand(p *cli.Program) *cobra.Command {
 		Example: "  perdure store import flights flights.jsonl\n" +
 			"  perdure store import flights flights.csv -o json\n" +
 			"  perdure store import flights flights.csv --dry-run\n" +
+			"  perdure store import flights flights.csv --subject 'flights.{origin}.{destination}'\n" +
 			"  perdure store import flights - --format csv --session flights.import < flights.csv",
 		Args: cli.ArgsBetween(2, 3, "STORE and FILE"), // earlier releases need the cluster before them
 	}
@@ -50,6 +51,7 @@ func storeImportCommand(p *cli.Program) *cobra.Command {
 	conn := cli.ConnectionFlags(cmd)
 	format := cmd.Flags().String("format", "", "jsonl, csv, objects or lines; unless given, csv for .csv, .tsv and .tab files, and jsonl for others")
 	cmd.Flags().Var((*separator)(&o.Separator), "separator", "separator of the cells of CSV: a character, or tab; detected unless given")
+	cmd.Flags().StringVar(&o.Subject, "subject", "", subjectUsage)
 	cmd.Flags().StringVar(&o.Session, "session", "", "file that records the progress; FILE.import unless given, none for -")
 	cmd.Flags().BoolVar(&o.Again, "new-session", false, "continue under a new publisher session if the servers have forgotten the old one")
 	cli.Alias(cmd, "new-session", "again")
@@ -62,6 +64,9 @@ func storeImportCommand(p *cli.Program) *cobra.Command {
 		}
 		if o.Format, err = portable.FindFormat(*format, args[2]); err != nil {
 			return cli.Usagef(cmd, "--format %w", err)
+		}
+		if _, err := subjectTemplate(cmd, o.Subject); err != nil {
+			return err
 		}
 		o.Timeout = conn.Timeout
 		r := &importing{

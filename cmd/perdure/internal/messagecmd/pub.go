@@ -1,6 +1,7 @@
 package messagecmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,6 +26,7 @@ const pubWaiting = 64 << 10
 // PubResult is the output of `pub -o json`.
 type PubResult struct {
 	Endpoint   string     `json:"endpoint"`
+	Endpoints  []string   `json:"endpoints,omitempty"` // in place of Endpoint, Store and the ids, if there are several
 	Store      string     `json:"store"`
 	Published  int        `json:"published"`
 	Confirmed  int        `json:"confirmed"`
@@ -48,6 +50,9 @@ func PubCommand(p *cli.Program) *cobra.Command {
 			"float64, null is no field, an object is a nested message, and an array of one kind is an\n" +
 			"array. The first line that cannot be read, or that is refused, ends the command. The error\n" +
 			"names the line. Without --jsonl, a line of any JSON becomes a body, which matchers do not see.\n\n" +
+			"With --subject there is no ENDPOINT: each message goes to the endpoint that has its subject, or to\n" +
+			"the one that --endpoint names. In the subject, {NAME} stands for the value of a field, which is a\n" +
+			"string or an integer without dots. The value of {NAME...} may have dots.\n\n" +
 			"If the command stops early, it lists the lines that are confirmed, the lines that may or may\n" +
 			"not be stored, and the command to continue. Within one run each message is stored once. A\n" +
 			"second run does not know what the first one stored, unless both have the same --publish-key.\n" +
@@ -61,8 +66,10 @@ func PubCommand(p *cli.Program) *cobra.Command {
 			"  seq 100 | perdure pub default\n" +
 			"  perdure pub default 'call back' --delay 30m --ttl 2h\n" +
 			"  perdure pub default 'one pizza' --publish-key order-17\n" +
-			"  perdure pub flights --jsonl flights.jsonl -o json",
-		Args: cli.AtLeastArgs(1, "no ENDPOINT given"),
+			"  perdure pub flights --jsonl flights.jsonl -o json\n" +
+			"  perdure pub --subject orders.eu.new 'one pizza'\n" +
+			"  perdure pub --subject 'flights.{origin}.{destination}' --jsonl flights.jsonl",
+		Args: cobra.ArbitraryArgs, // --subject, which decides about them, may come from the environment
 	}
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
@@ -70,12 +77,22 @@ func PubCommand(p *cli.Program) *cobra.Command {
 	headers := cmd.Flags().StringArray("header", nil, "header NAME=VALUE of every message; may be repeated")
 	fields := cmd.Flags().StringArray("field", nil, "field NAME=TEXT of every message, or with a type, as in delay:int64=12; may be repeated")
 	publishKey := cmd.Flags().String("publish-key", "", "idempotency key: a repeat of the command within 10 minutes stores nothing")
+	subject := cmd.Flags().String("subject", "", subjectUsage)
+	endpoint := cmd.Flags().String("endpoint", "", "with --subject: publish to this endpoint, whatever subjects it has")
 	timing := timingFlags(cmd)
 	return conn.Run(func(cmd *cobra.Command, args []string) error {
+		to, bodies, err := pubArguments(p, cmd, args, *endpoint)
+		if err != nil {
+			return err
+		}
+		template, err := subjectTemplate(cmd, *subject)
+		if err != nil {
+			return err
+		}
 		if n := len(*publishKey); cmd.Flags().Changed("publish-key") && (n == 0 || n > client.MaxPublishKeyLen) {
 			return cli.Usagef(cmd, "--publish-key has %d bytes; give 1 to %d, or omit the flag", n, client.MaxPublishKeyLen)
 		}
-		if *jsonl != "" && len(args) > 1 {
+		if *jsonl != "" && len(bodies) > 0 {
 			return cli.Usagef(cmd, "both BODY and --jsonl given; one of them is enough")
 		}
 		list, err := parseHeaders(cmd, *headers)
@@ -90,14 +107,14 @@ func PubCommand(p *cli.Program) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		in, err := pubSource(p, args[1:], *jsonl)
+		in, err := pubSource(p, bodies, *jsonl)
 		if err != nil {
 			return err
 		}
 		defer in.close()
-		in.timing, in.fields, in.publishKey = common, typed, *publishKey
+		in.timing, in.fields, in.publishKey, in.subject = common, typed, *publishKey, template
 		in.headers, in.flags = list, sameFlags(cmd, *headers)
-		return pub(cmd.Context(), p, conn, args[0], in, *output)
+		return pub(cmd.Context(), p, conn, to, in, *output)
 	})
 }
 
@@ -142,21 +159,20 @@ func parseFields(cmd *cobra.Command, given []string) ([]message.Field, error) {
 }
 
 // pub publishes all messages of the input and prints the result.
-func pub(ctx context.Context, p *cli.Program, conn *cli.Connection, endpoint string, in *pubInput, output cli.Format) error {
+func pub(ctx context.Context, p *cli.Program, conn *cli.Connection, to *pubTarget, in *pubInput, output cli.Format) error {
 	c, err := conn.Open(ctx, "pub")
 	if err != nil {
 		return err
 	}
 	defer closeAtOnceAfter(ctx, c)
-	pub, err := c.Publisher(ctx, endpoint)
-	if err != nil {
+	if err := to.open(ctx, c, in.subject); err != nil {
 		return err
 	}
 	var t *tally
 	if in.publishKey != "" {
-		t, err = pubOnce(ctx, pub, in, conn.Timeout)
+		t, err = pubOnce(ctx, to, in, conn.Timeout)
 	} else {
-		t, err = pubEach(ctx, p, pub, endpoint, in, conn.Timeout)
+		t, err = pubEach(ctx, p, to, in, conn.Timeout)
 	}
 	if err != nil {
 		return err
@@ -167,11 +183,11 @@ func pub(ctx context.Context, p *cli.Program, conn *cli.Connection, endpoint str
 	if in.publishKey != "" && t.duplicates > 0 && output != cli.FormatJSON {
 		fmt.Fprintln(p.Stderr, "perdure: the store knows this publish key, so it stored nothing again; the ids are those of the first time")
 	}
-	return printPublished(p, endpoint, t, output)
+	return printPublished(p, to.result(t), output)
 }
 
 // pubEach publishes the messages as it reads them. After a failure, its error says how far it came.
-func pubEach(ctx context.Context, p *cli.Program, pub *client.Publisher, endpoint string, in *pubInput, timeout time.Duration) (_ *tally, err error) {
+func pubEach(ctx context.Context, p *cli.Program, to *pubTarget, in *pubInput, timeout time.Duration) (_ *tally, err error) {
 	var meter *cli.Meter
 	if in.lines != p.Stdin || !p.Interactive() { // a meter would overwrite what the user types
 		meter = p.Meter(cli.Step{What: "publishing", Noun: "line"})
@@ -187,6 +203,10 @@ func pubEach(ctx context.Context, p *cli.Program, pub *client.Publisher, endpoin
 	counted := make(chan *tally, 1)
 	go func() { counted <- awaitOutcomes(ctx, way, timeout, stop, meter) }()
 	stopped := in.each(publishing, func(line int, m *message.Message) error {
+		pub, err := to.publisherOf(publishing, m)
+		if err != nil {
+			return err
+		}
 		f := pub.PublishAsync(publishing, m)
 		if err := f.Refused(); err != nil {
 			return err
@@ -204,14 +224,16 @@ func pubEach(ctx context.Context, p *cli.Program, pub *client.Publisher, endpoin
 		err = errors.Join(err, stopped)
 	}
 	if err != nil {
-		return nil, &cli.PartialError{Err: err, Progress: in.progress(endpoint, t)}
+		g := in.progress(to.argument, t)
+		g.LastID = to.result(t).LastID
+		return nil, &cli.PartialError{Err: err, Progress: g}
 	}
 	return t, nil
 }
 
 // printPublished prints the result of a successful run.
-func printPublished(p *cli.Program, endpoint string, t *tally, output cli.Format) error {
-	r := t.result(endpoint)
+func printPublished(p *cli.Program, r PubResult, output cli.Format) error {
+	endpoint := cmp.Or(r.Endpoint, strings.Join(r.Endpoints, ", "), "no endpoint")
 	switch {
 	case output == cli.FormatJSON:
 		return p.WriteJSON(p.Stdout, r)
@@ -221,7 +243,7 @@ func printPublished(p *cli.Program, endpoint string, t *tally, output cli.Format
 	}
 	_, err := fmt.Fprintf(p.Stdout, "published %s to %s, confirmed %s%s\n", cli.Grouped(r.Published), usertext.Shown(endpoint), cli.Grouped(r.Confirmed), idRange(r))
 	if r.Published > 0 && !r.Interested {
-		fmt.Fprintln(p.Stderr, "perdure: no durable wants the messages, so none was stored; subscribe first, as with: perdure sub "+cli.ShellQuote(endpoint)+" --durable NAME")
+		fmt.Fprintln(p.Stderr, "perdure: no durable wants the messages, so none was stored; subscribe first, as with: perdure sub "+cli.ShellQuote(cmp.Or(r.Endpoint, "ENDPOINT"))+" --durable NAME")
 	}
 	return err
 }

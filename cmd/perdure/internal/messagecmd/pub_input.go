@@ -24,9 +24,10 @@ type pubInput struct {
 	file    *os.File  // the file to close, or nil
 	jsonl   bool
 	headers []message.Header
-	fields  []message.Field // that every message gets beside its own
-	timing  message.Message // its TTL, times of delivery and Key are those of every message
-	flags   string          // the flags that the command to continue needs
+	fields  []message.Field           // that every message gets beside its own
+	timing  message.Message           // its TTL, times of delivery and Key are those of every message
+	subject *portable.SubjectTemplate // nil: none
+	flags   string                    // the flags that the command to continue needs
 
 	publishKey string // of the whole input; empty: none
 
@@ -56,9 +57,15 @@ func (in *pubInput) close() {
 	}
 }
 
-// each calls do for every message in order, with the number of its line or BODY. It stops when ctx
-// ends or do fails. The error of do gets the place of the message.
-func (in *pubInput) each(ctx context.Context, do func(int, *message.Message) error) error {
+// each calls take for every message in order, with the number of its line or BODY. It stops when ctx
+// ends or take fails. The error of take gets the place of the message.
+func (in *pubInput) each(ctx context.Context, take func(int, *message.Message) error) error {
+	do := func(number int, m *message.Message) error {
+		if err := in.subject.Apply(m); err != nil {
+			return cli.Failuref("INVALID_ARGUMENT", "%w", err)
+		}
+		return take(number, m)
+	}
 	if in.lines == nil {
 		for i, body := range in.bodies {
 			if ctx.Err() != nil {

@@ -29,14 +29,21 @@ func (b keyedBatch) Wait(ctx context.Context) (client.Receipt, error) {
 }
 
 // pubOnce publishes the whole input as one batch under its publish key. A part of it would use up the key.
-func pubOnce(ctx context.Context, pub *client.Publisher, in *pubInput, timeout time.Duration) (*tally, error) {
-	batch, t := keyedBatch{pub: pub, key: in.publishKey}, new(tally)
+func pubOnce(ctx context.Context, to *pubTarget, in *pubInput, timeout time.Duration) (*tally, error) {
+	batch, t := keyedBatch{key: in.publishKey}, new(tally)
 	var sizes message.Builder // ends a long input early
 	sizes.SetMaxMessageSize(message.HardMaxMessageSize)
 	err := in.each(ctx, func(_ int, m *message.Message) error {
 		if errors.Is(sizes.Add(&message.Message{Fields: m.Fields, Body: m.Body}), message.ErrFull) {
 			return cli.Failuref("BATCH_TOO_LARGE", "with --publish-key the input is one batch, of at most %s messages and 1 MiB; split it, and give each part its own key",
 				cli.Grouped(message.MaxBatchMessages))
+		}
+		pub, err := to.publisherOf(ctx, m)
+		if err != nil {
+			return err
+		}
+		if batch.pub = pub; len(to.publishers) > 1 {
+			return cli.Failuref("INVALID_ARGUMENT", "with --publish-key the input is one batch, and subject %q leads to another endpoint than the earlier ones; split the input", m.Subject())
 		}
 		batch.messages = append(batch.messages, m.Clone())
 		return nil

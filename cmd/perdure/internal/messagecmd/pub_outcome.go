@@ -146,7 +146,10 @@ func (in *pubInput) progress(endpoint string, t *tally) *cli.Progress {
 
 // rest returns the command that publishes the input from a line or BODY on.
 func (in *pubInput) rest(endpoint string, next int) string {
-	pub := "perdure pub " + cli.ShellQuote(endpoint)
+	pub := "perdure pub"
+	if endpoint != "" { // else the flags have a subject
+		pub += " " + cli.ShellQuote(endpoint)
+	}
 	switch {
 	case in.lines == nil && next > len(in.bodies):
 		return "nothing; every BODY was published"
@@ -177,7 +180,7 @@ func sameFlags(cmd *cobra.Command, headers []string) string {
 			return
 		}
 		switch f.Name {
-		case "connect", "context", "timeout", "ttl", "at", "delay", "key":
+		case "connect", "context", "timeout", "ttl", "at", "delay", "key", "subject", "endpoint":
 			fmt.Fprintf(&b, " --%s %s", f.Name, cli.ShellQuote(f.Value.String()))
 		case "field":
 			fields, _ := cmd.Flags().GetStringArray("field") // it has that type

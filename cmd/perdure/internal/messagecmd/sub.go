@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -25,6 +26,10 @@ type subOptions struct {
 	subscriber string
 	kind       string
 	match      string
+	subjects   []string
+	joined     string // the matcher with the subjects
+	shares     []int
+	several    bool // durable is a list
 	ack        bool
 	standby    bool
 	group      string
@@ -46,6 +51,10 @@ func SubCommand(p *cli.Program) *cobra.Command {
 			"If it does not exist, it is created from the endpoint's template. --subscriber chooses the\n" +
 			"durable that the endpoint maps to that name. Without either, the command uses the endpoint's\n" +
 			"default durable.\n\n" +
+			"With --subject the durable wants only subjects that match the pattern: * is one part, and > at the\n" +
+			"end is one part or more. You may then omit ENDPOINT, if an endpoint has these subjects.\n\n" +
+			"--durable also takes a list, the most urgent durable first. The command then prints each message\n" +
+			"from the first durable at which one has arrived. With --shares 9,1 the second one gets every tenth turn.\n\n" +
 			"The command ends with Ctrl-C, after --count messages, or when no message has arrived for\n" +
 			"--idle-timeout. It takes a standard durable over from its subscriber, unless you give --standby.\n\n" +
 			"Messages are acknowledged only with --ack. Without it, the command holds them, and says what\n" +
@@ -58,16 +67,20 @@ func SubCommand(p *cli.Program) *cobra.Command {
 		Example: "  perdure sub default --durable d\n" +
 			"  perdure sub default --durable d --ack --count 3\n" +
 			"  perdure sub flights --durable lv --match '{\"origin\":\"LAS\"}' -o json\n" +
-			"  perdure sub flights --durable work --type shared --ack --idle-timeout 5s",
-		Args: cli.OneArg("ENDPOINT"),
+			"  perdure sub flights --durable work --type shared --ack --idle-timeout 5s\n" +
+			"  perdure sub --subject 'flights.LAS.*' --durable las\n" +
+			"  perdure sub jobs --durable jobs-high,jobs-rest --shares 9,1 --ack",
+		Args: cli.OptionalArg("ENDPOINT"),
 	}
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
 	f := cmd.Flags()
-	f.StringVar(&o.durable, "durable", "", "name of the durable")
+	f.StringVar(&o.durable, "durable", "", "name of the durable, or several names with commas, by priority")
 	f.StringVar(&o.subscriber, "subscriber", "", "name that the endpoint maps to a durable")
 	typeFlag(cmd, &o.kind, "", "type that the durable must have: standard, shared, last-value or map")
 	f.StringVar(&o.match, "match", "", "matcher of the durable, a JSON object")
+	subjectsFlag(cmd, &o.subjects)
+	f.IntSliceVar(&o.shares, "shares", nil, "with several durables: the share of each, such as 9,1, so that none starves")
 	o.start = newStartFlags(cmd, "a new durable begins with")
 	f.BoolVar(&o.ack, "ack", false, "acknowledge printed messages, even if a pipe still holds them")
 	f.BoolVar(&o.standby, "standby", false, "wait while the standard durable has a subscriber, instead of taking over")
@@ -77,10 +90,13 @@ func SubCommand(p *cli.Program) *cobra.Command {
 	f.IntVar(&o.count, "count", 0, "end after this many messages; 0 is never")
 	f.DurationVar(&o.idle, "idle-timeout", 0, "end when no message arrived for this long; 0 is never")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if len(args) == 0 && len(o.subjects) == 0 {
+			return cli.Usagef(cmd, "no ENDPOINT given")
+		}
 		if err := errors.Join(conn.Check(cmd), o.check(cmd)); err != nil {
 			return err
 		}
-		return sub(cmd.Context(), p, conn, args[0], o, *output)
+		return sub(cmd.Context(), p, conn, args, o, *output)
 	}
 	return cmd
 }
@@ -97,6 +113,8 @@ func (o *subOptions) check(cmd *cobra.Command) (err error) {
 		return cli.Usagef(cmd, "--group is empty; give a name, or omit the flag")
 	case o.weight > 0 && !o.standby && o.group == "":
 		return cli.Usagef(cmd, "--weight needs --standby or --group")
+	case len(o.shares) > 0 && (len(o.shares) != strings.Count(o.durable, ",")+1 || len(o.shares) == 1 || slices.Min(o.shares) < 1):
+		return cli.Usagef(cmd, "--shares needs a list in --durable, and a share of at least 1 for each of its durables")
 	case o.count < 0:
 		return cli.Usagef(cmd, "--count %d: it cannot be negative", o.count)
 	case o.idle < 0:
@@ -107,7 +125,8 @@ func (o *subOptions) check(cmd *cobra.Command) (err error) {
 	if o.from, err = o.start.parse(cmd); err != nil {
 		return err
 	}
-	return checkMatch(cmd, o.match)
+	o.joined, err = matcherOf(cmd, o.match, o.subjects)
+	return err
 }
 
 func (o *subOptions) subscribe() []client.SubscribeOption {
@@ -124,8 +143,8 @@ func (o *subOptions) subscribe() []client.SubscribeOption {
 	if o.kind != "" {
 		list = append(list, durableKinds[o.kind])
 	}
-	if o.match != "" {
-		list = append(list, client.Match(o.match))
+	if o.joined != "" {
+		list = append(list, client.Match(o.joined))
 	}
 	for _, from := range o.from {
 		list = append(list, from)
@@ -140,16 +159,20 @@ func (o *subOptions) subscribe() []client.SubscribeOption {
 const mostHeld = 1 << 16
 
 // window returns the prefetch without --ack. The command holds all messages that it has printed. It asks
-// for as many again, but for no more than it prints with one write.
+// for as many again, but for no more than it prints with one write. With several durables it asks for all
+// at once, because each pause of an urgent one would let another go first.
 func (o *subOptions) window(printed int) int {
+	if o.several {
+		printed = mostHeld
+	}
 	return min(printed+min(max(printed, 1), subTogether), cmp.Or(o.prefetch, mostHeld), cmp.Or(o.count, mostHeld))
 }
 
 // kept says which messages a new durable keeps.
 func (o *subOptions) kept(s *client.Subscription) string {
 	which, since := "every message", "from now on"
-	if o.match != "" {
-		which += " that matches " + usertext.Shown(o.match)
+	if o.joined != "" {
+		which += " that matches " + usertext.Shown(o.joined)
 	}
 	if len(o.from) > 0 {
 		since = "from its start on"
@@ -160,32 +183,40 @@ func (o *subOptions) kept(s *client.Subscription) string {
 	return which + " " + since + " until acknowledged"
 }
 
-func sub(ctx context.Context, p *cli.Program, conn *cli.Connection, endpoint string, o subOptions, output cli.Format) error {
+func sub(ctx context.Context, p *cli.Program, conn *cli.Connection, args []string, o subOptions, output cli.Format) error {
 	c, err := conn.Open(ctx, "sub")
 	if err != nil {
 		return err
 	}
 	defer cli.CloseClient(c)
-	s, err := o.open(ctx, p, c, endpoint)
+	endpoint, err := o.endpoint(ctx, c, args)
+	if err != nil {
+		return err
+	}
+	all, err := o.openLevels(ctx, p, c, endpoint)
 	if err != nil {
 		return err
 	}
 	ctx, stop := p.WhileRead(ctx)
 	defer stop()
-	w, h := p.Stdout, newHolding(o, nil)
-	if !o.ack && !keyed(s) {
-		if d, err := c.Admin().Durable(ctx, s.Store(), s.Durable()); err == nil {
-			rules, _ := rulesOf(ctx, c.Admin(), d) // nil after an error
-			h = newHolding(o, rules)
+	w := p.Stdout
+	for i := range all {
+		l := &all[i]
+		if l.held = newHolding(o, nil); o.ack || keyed(l.Subscription) {
+			continue
 		}
-		w = interruptible{ctx, w}
-		fmt.Fprintf(p.Stderr, "perdure: %s\n", h.forecast())
+		if d, err := c.Admin().Durable(ctx, l.Store(), l.Durable()); err == nil {
+			rules, _ := rulesOf(ctx, c.Admin(), d) // nil after an error
+			l.held = newHolding(o, rules)
+		}
+		w = interruptible{ctx, p.Stdout}
+		fmt.Fprintln(p.Stderr, l.note+l.held.forecast())
 	}
-	received, err := receive(ctx, s, o, h, w, p.Stderr, printerOf(s, output))
+	received, err := receive(ctx, all, o, w, p.Stderr, all.printer(output))
 	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
 		err = nil
 	}
-	unsettled := finish(ctx, p, s, h, err == nil, conn.Timeout)
+	unsettled := all.finish(ctx, p, err == nil, conn.Timeout)
 	if cli.IsTerminal(p.Stderr) {
 		fmt.Fprintf(p.Stderr, "perdure: received %s\n", cli.CountOf(received, "message"))
 	}
@@ -195,9 +226,17 @@ func sub(ctx context.Context, p *cli.Program, conn *cli.Connection, endpoint str
 	return cmp.Or(err, unsettled)
 }
 
+// endpoint returns the argument of the command, or else the endpoint of the subjects.
+func (o *subOptions) endpoint(ctx context.Context, c *client.Client, args []string) (string, error) {
+	if len(args) > 0 {
+		return args[0], nil
+	}
+	return c.EndpointOf(ctx, o.subjects...)
+}
+
 // open subscribes, and says what that changes.
-func (o *subOptions) open(ctx context.Context, p *cli.Program, c *client.Client, endpoint string) (_ *client.Subscription, err error) {
-	options := o.subscribe()
+func (o *subOptions) open(ctx context.Context, p *cli.Program, c *client.Client, endpoint string, more ...client.SubscribeOption) (_ *client.Subscription, err error) {
+	options := append(o.subscribe(), more...)
 	var before *client.DurableInfo
 	if o.group != "" {
 		g, err := c.Group(ctx, endpoint, o.group, client.Weight(o.weight))
@@ -241,26 +280,6 @@ func (o *subOptions) open(ctx context.Context, p *cli.Program, c *client.Client,
 	return s, nil
 }
 
-// finish closes the subscription. Without --ack, it says what became of the messages. printed says that the
-// command has met no error.
-func finish(ctx context.Context, p *cli.Program, s *client.Subscription, h *holding, printed bool, timeout time.Duration) error {
-	held := !h.ack && len(h.messages) > 0
-	fails := held && h.fails && printed && p.ReaderStays(ctx)
-	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
-	defer cancel()
-	if fails {
-		fmt.Fprintf(p.Stderr, "perdure: %s\n", h.failures())
-		return s.Close(closing)
-	}
-	err := h.release(closing, s)
-	if count := cli.CountOf(len(h.messages), "message"); held && err == nil {
-		fmt.Fprintf(p.Stderr, "perdure: released %s; no delivery has failed\n", count)
-	} else if held {
-		fmt.Fprintf(p.Stderr, "perdure: the subscription has ended before %s could be released; the durable treats it as a lost subscriber\n", count)
-	}
-	return errors.Join(err, s.Close(closing))
-}
-
 func keyed(s *client.Subscription) bool {
 	return s.Kind() == client.KindLastValue || s.Kind() == client.KindMap
 }
@@ -287,7 +306,8 @@ const (
 // receive prints messages until --count or --idle-timeout is reached, or ctx ends, which is not an
 // error. It prints the messages that have arrived together, because a write for each message takes
 // longer than its delivery.
-func receive(ctx context.Context, s *client.Subscription, o subOptions, h *holding, w, notes io.Writer, print func(io.Writer, client.Delivery) error) (received int, err error) {
+func receive(ctx context.Context, all levels, o subOptions, w, notes io.Writer, print func(io.Writer, client.Delivery) error) (received int, err error) {
+	fetch, holds := all.merge(o.shares), !keyed(all[0].Subscription)
 	full := false // the user knows that the command can hold no more
 	for o.count == 0 || received < o.count {
 		waiting, cancel := ctx, context.CancelFunc(func() {})
@@ -298,7 +318,7 @@ func receive(ctx context.Context, s *client.Subscription, o subOptions, h *holdi
 		if o.count > 0 {
 			most = min(most, o.count-received)
 		}
-		arrived, err := s.Fetch(waiting, most)
+		arrived, err := fetch(waiting, most)
 		idle := waiting.Err() != nil
 		cancel()
 		if err != nil {
@@ -307,8 +327,8 @@ func receive(ctx context.Context, s *client.Subscription, o subOptions, h *holdi
 			}
 			return received, err
 		}
-		if !keyed(s) {
-			h.take(arrived)
+		if holds {
+			all.take(arrived)
 		}
 		n, err := printAll(w, arrived, print, o.ack)
 		received += n
@@ -318,10 +338,7 @@ func receive(ctx context.Context, s *client.Subscription, o subOptions, h *holdi
 		if err != nil {
 			return received, err
 		}
-		if !o.ack && !keyed(s) {
-			s.RaisePrefetch(o.window(len(h.messages)))
-		}
-		if !full && !o.ack && len(h.messages) >= mostHeld && received != o.count {
+		if holds && !o.ack && all.widen(o) && !full && received != o.count {
 			full = true
 			fmt.Fprintf(notes, "perdure: the command holds %s, and can get no more without --ack; perdure browse prints all\n", cli.CountOf(mostHeld, "message"))
 		}

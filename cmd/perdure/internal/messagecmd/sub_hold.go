@@ -34,6 +34,9 @@ func newHolding(o subOptions, rules *realm.Rules) *holding {
 	return h
 }
 
+// any reports whether the command holds messages.
+func (h *holding) any() bool { return !h.ack && len(h.messages) > 0 }
+
 // forecast says what the deliveries will cause without --ack.
 func (h *holding) forecast() string {
 	if !h.fails {

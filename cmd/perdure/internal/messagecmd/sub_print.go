@@ -63,6 +63,7 @@ func printMessage[M readable](w io.Writer, d M) error {
 // MessageView is a message in the output of `sub -o json`. If a body is not UTF-8, it is in
 // body_base64, and body is null.
 type MessageView struct {
+	Durables  []string        `json:"durables,omitempty"` // the one that delivered it, if sub has several
 	ID        uint64          `json:"id"`
 	Stamp     time.Time       `json:"stamp"`
 	Count     int             `json:"count"`

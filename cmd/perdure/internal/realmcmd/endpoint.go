@@ -3,12 +3,14 @@ package realmcmd
 import (
 	"context"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/realm"
 )
 
 // EndpointCommand returns perdure endpoint.
@@ -31,6 +33,7 @@ type EndpointView struct {
 	DefaultDurable string   `json:"default_durable,omitempty"`
 	Templates      []string `json:"templates,omitempty"`
 	Confined       bool     `json:"confined,omitempty"`
+	Subjects       []string `json:"subjects,omitempty"`
 }
 
 func endpointListCommand(p *cli.Program) *cobra.Command {
@@ -47,13 +50,17 @@ func endpointListCommand(p *cli.Program) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		list, rows := []EndpointView{}, [][]any{}
+		list, rows, heads := []EndpointView{}, [][]any{}, []string{"endpoint", "store", "default durable", "templates"}
+		if slices.ContainsFunc(r.Endpoints, func(e realm.Endpoint) bool { return len(e.Subjects) > 0 }) {
+			heads = append(heads, "subjects")
+		}
 		for _, e := range r.Endpoints {
-			list = append(list, EndpointView{e.Name, e.Store, e.DefaultDurable, e.Templates, e.Confined})
-			rows = append(rows, []any{cli.Cell(e.Name), cli.Cell(e.Store), cli.Cell(e.DefaultDurable), cli.Cell(strings.Join(e.Templates, ", "))})
+			list = append(list, EndpointView{e.Name, e.Store, e.DefaultDurable, e.Templates, e.Confined, e.Subjects})
+			row := []any{cli.Cell(e.Name), cli.Cell(e.Store), cli.Cell(e.DefaultDurable), cli.Cell(strings.Join(e.Templates, ", ")), cli.Cell(strings.Join(e.Subjects, ", "))}
+			rows = append(rows, row[:len(heads)])
 		}
 		return p.Print(*output, map[string]any{"endpoints": list}, func(w io.Writer) {
-			cli.PrintTable(w, []string{"endpoint", "store", "default durable", "templates"}, rows)
+			cli.PrintTable(w, heads, rows)
 		})
 	})
 }
@@ -65,7 +72,8 @@ func endpointCreateCommand(p *cli.Program) *cobra.Command {
 		Long: "Adds an endpoint to the realm definition. Many programs can do that at once. If the endpoint exists already\n" +
 			"with the same properties, nothing changes.",
 		Example: "  perdure endpoint create orders --cluster main   # creates the store orders, too\n" +
-			"  perdure endpoint create audit --store orders --template ftl.standard.template",
+			"  perdure endpoint create audit --store orders --template ftl.standard.template\n" +
+			"  perdure endpoint create flights --cluster main --subject 'flights.>'",
 		Args: cli.OneArg("ENDPOINT"),
 	}
 	conn := cli.ConnectionFlags(cmd)
@@ -76,6 +84,7 @@ func endpointCreateCommand(p *cli.Program) *cobra.Command {
 	cmd.Flags().StringVar(&e.Cluster, "cluster", "", "create the store in this cluster if it does not exist")
 	cmd.Flags().StringSliceVar(&e.Templates, "template", nil, "template for the durables that clients create; may be repeated; unless given, ftl.standard.template and ftl.shared.template")
 	cmd.Flags().StringVar(&e.DefaultDurable, "default-durable", "", "static durable for subscribers that name none")
+	cmd.Flags().StringArrayVar(&e.Subjects, "subject", nil, "pattern of the subjects that lead to the endpoint, such as 'orders.>'; may be repeated")
 	return conn.RunCall(func(ctx context.Context, c *client.Client, args []string) error {
 		e.Name = args[0]
 		created, err := c.Admin().EnsureEndpoint(ctx, e, owner.ApplyOptions(p)...)
