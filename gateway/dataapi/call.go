@@ -30,9 +30,9 @@ type call struct {
 	w        http.ResponseWriter
 	r        *http.Request
 	who      access.Principal
-	endpoint string        // of the path
-	client   *sharedClient // acts in the name of who; nil for an audited route
-	admin    *client.Admin // of an audited route
+	endpoint string         // of the path
+	client   *sharedClient  // acts in the name of who; nil for an audited route
+	own      *client.Client // of an audited route
 
 	read   bool            // the body was read
 	raw    []byte          // a body that is not JSON; nil if it is
@@ -187,7 +187,7 @@ func (c *call) runAudited() (any, error) {
 	defer closeNow(own)
 	ctx, cancel := c.bounded(c.r.Context(), 0)
 	defer cancel()
-	c.admin = own.Admin()
+	c.own = own
 	answer, err := c.route.serve(ctx, c)
 	return answer, httpjson.Doubtful(err) // package client repeats these changes like reads
 }
@@ -242,7 +242,7 @@ func (c *call) finish(answer any, err error) {
 	}
 	if err != nil {
 		f := c.describe(err)
-		if rest, ok := strings.CutPrefix(f.Message, "transaction: "); ok && c.endpoint != "" {
+		if rest, ok := strings.CutPrefix(f.Message, "transaction: "); ok && (c.endpoint != "" || c.name("subject") != "") {
 			f.Message = rest // the caller has asked for no transaction, although the gateway uses one
 		}
 		httpjson.WriteFailure(c.w, f)

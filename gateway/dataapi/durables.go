@@ -16,12 +16,34 @@ type created struct {
 }
 
 func createDurable(ctx context.Context, c *call) (any, error) {
-	start, err := startOf(httpjson.ValueOr(c.Params, "from", "new"))
-	if err != nil {
+	isNew, err := c.ensureDurable(ctx)
+	return created{isNew}, err
+}
+
+type createdAt struct {
+	Created  bool   `json:"created"`
+	Endpoint string `json:"endpoint"`
+}
+
+// subscribeTo creates a durable at the endpoint of its subjects. Its client is new, and so knows no outdated endpoint.
+func subscribeTo(ctx context.Context, c *call) (_ any, err error) {
+	if c.endpoint, err = c.own.EndpointOf(ctx, httpjson.Value[[]string](c.Params, "subjects")...); err != nil {
 		return nil, err
 	}
-	isNew, err := c.admin.EnsureDurable(ctx, c.endpoint, c.name("durable"), durableKinds[c.Text("kind")], client.Match(c.Text("matcher")), start)
-	return created{isNew}, err
+	isNew, err := c.ensureDurable(ctx)
+	return createdAt{isNew, c.endpoint}, err
+}
+
+func (c *call) ensureDurable(ctx context.Context) (isNew bool, err error) {
+	start, err := startOf(httpjson.ValueOr(c.Params, "from", "new"))
+	if err != nil {
+		return false, err
+	}
+	options := []client.SubscribeOption{durableKinds[c.Text("kind")], client.Match(c.Text("matcher")), start}
+	if c.Has("subjects") {
+		options = append(options, client.Subjects(httpjson.Value[[]string](c.Params, "subjects")...))
+	}
+	return c.own.Admin().EnsureDurable(ctx, c.endpoint, c.name("durable"), options...)
 }
 
 // startOf returns where a new durable begins.
@@ -46,5 +68,5 @@ func startOf(from string) (client.SubscribeOption, error) {
 }
 
 func deleteDurable(ctx context.Context, c *call) (any, error) {
-	return done{}, c.admin.Unsubscribe(ctx, c.endpoint, c.name("durable"))
+	return done{}, c.own.Admin().Unsubscribe(ctx, c.endpoint, c.name("durable"))
 }

@@ -13,7 +13,9 @@ var contract = sync.OnceValue(func() *openapitest.Contract { return must(openapi
 
 func TestEveryRouteKeepsToTheDocument(t *testing.T) {
 	t.Parallel()
-	_, v := single(t)
+	n := start(t, 1, nil)[0]
+	n.apply(withSubjects(shop(1), "orders.>", "bills.>"))
+	v := n.visit(nil)
 	served := map[string]bool{}
 	use := func(r result) result {
 		t.Helper()
@@ -42,6 +44,10 @@ func TestEveryRouteKeepsToTheDocument(t *testing.T) {
 	asking := v.later("POST "+orders+"/requests", `{"message": {"body": "price?"}}`)
 	use(v.ask("POST "+orders+"/replies", object{"receipt": v.take(1)[0].Receipt, "message": object{"body": 9}}))
 	use(<-asking)
+
+	use(v.ask("PUT /v1/durables/europe", `{"subjects": ["orders.eu.>", "orders.uk.*"], "matcher": {"table": 7}}`))
+	use(v.ask("PUT "+orders+"/durables/new?subjects=orders.*.new", nil))
+	use(v.ask("POST /v1/subjects/orders.eu.new/messages", bodies("pizza")))
 
 	tag := use(v.ask("PUT "+seats+"/keys/12A", `{"body": "Ada", "ttl": "1h"}`)).header.Get("ETag")
 	use(v.ask("GET "+seats+"/keys/12A", nil))

@@ -48,6 +48,11 @@ func (c *call) checkNames() error {
 			return httpjson.Failuref("INVALID_NAME", "the name of the %s: %.400s", of, httpjson.Plain(err))
 		}
 	}
+	if c.r.PathValue("subject") != "" {
+		if err := message.ValidSubject(c.name("subject")); err != nil {
+			return httpjson.Invalid("%.400s", httpjson.Plain(err))
+		}
+	}
 	if key := c.name("key"); c.r.PathValue("key") != "" && (key == "" || len(key) > message.MaxNameLen || !utf8.ValidString(key)) {
 		return httpjson.Invalid("the key %.40q has %d bytes; give 1 to %d bytes of UTF-8", key, len(key), message.MaxNameLen)
 	}
@@ -151,10 +156,12 @@ func (b *countedBody) Read(p []byte) (int, error) {
 }
 
 var (
-	messageList = httpjson.List[*message.Message](httpjson.Record)
-	receiptKind = textKind(parseReceipt, "The receipt of a received message.")
-	receiptList = optional[client.LeaseReceipt](receiptKind)
-	lastKind    = httpjson.Kind{Parse: parseLast, Schema: httpjson.Schema{"type": httpjson.ID.Schema["type"], "description": "The id of the store's newest message, or 0."}}
+	messageList  = httpjson.List[*message.Message](httpjson.Record)
+	receiptKind  = textKind(parseReceipt, "The receipt of a received message.")
+	receiptList  = optional[client.LeaseReceipt](receiptKind)
+	patternList  = httpjson.List[string](textKind(parsePattern, "A pattern of subjects, such as orders.*.new or orders.>."))
+	subjectsKind = httpjson.Kind{Parse: parseSubjects, Schema: httpjson.Schema{"type": []string{"string", "array"}, "items": patternList.Schema["items"], "description": "A pattern of subjects, or a list of them."}}
+	lastKind     = httpjson.Kind{Parse: parseLast, Schema: httpjson.Schema{"type": httpjson.ID.Schema["type"], "description": "The id of the store's newest message, or 0."}}
 )
 
 // kinds has all parameters that are not texts.
@@ -164,7 +171,7 @@ var kinds = map[string]httpjson.Kind{
 	"messages": messageList, "message": httpjson.Record, "delay": httpjson.Duration(maxDelay), "if_last": lastKind, "ttl": textKind(httpjson.ParseTTL, "A duration, such as 1h30m."),
 	"publish": optional[post](entryKind("endpoint! messages!", postOf)), "expect_last": optional[expectation](entryKind("endpoint! id!", expectationOf)),
 
-	"kind": httpjson.OneOf("standard", "shared", "last-value", "map"), "matcher": httpjson.Matcher,
+	"kind": httpjson.OneOf("standard", "shared", "last-value", "map"), "matcher": httpjson.Matcher, "subjects": subjectsKind,
 
 	"max": httpjson.Number(1, httpjson.MaxLimit), "wait": httpjson.Duration(maxWait), "receipt": receiptKind,
 	"lease": textKind(parseLease, fmt.Sprintf("A duration from %v to %v.", minLease, client.MaxLease)),
@@ -201,6 +208,28 @@ func parseReceipt(raw json.RawMessage) (any, error) {
 		return nil, fmt.Errorf("%.40s is not a receipt; give the receipt of a received message, unchanged", raw)
 	}
 	return r, nil
+}
+
+// parseSubjects returns a list of patterns, also for a single one, which fits into a query.
+func parseSubjects(raw json.RawMessage) (any, error) {
+	if raw[0] == '[' {
+		return patternList.Parse(raw)
+	}
+	if _, err := parsePattern(raw); err != nil {
+		return nil, err
+	}
+	return []string{httpjson.Literal(raw)}, nil
+}
+
+func parsePattern(raw json.RawMessage) (any, error) {
+	if raw[0] != '"' {
+		return nil, errors.New("a pattern must be a string")
+	}
+	pattern := httpjson.Literal(raw)
+	if err := message.ValidPattern(pattern); err != nil {
+		return nil, fmt.Errorf("%.400s", httpjson.Plain(err))
+	}
+	return pattern, nil
 }
 
 // parseLast returns the id of a store's newest message, which is 0 before the first one.

@@ -39,6 +39,20 @@ type published struct {
 }
 
 func publish(ctx context.Context, c *call) (any, error) {
+	return c.publish(ctx, c.endpoint, c.client.Publish, (*client.Tx).Publish)
+}
+
+// publishTo needs no check of its own: the server resolves a subject only to an endpoint that the user may know.
+func publishTo(ctx context.Context, c *call) (any, error) {
+	return c.publish(ctx, c.name("subject"), c.client.PublishTo, (*client.Tx).PublishTo)
+}
+
+// publish stores the messages of a request at an endpoint or a subject: alone, or as a part of a transaction.
+func (c *call) publish(
+	ctx context.Context, to string,
+	alone func(context.Context, string, *message.Message) (client.Receipt, error),
+	add func(*client.Tx, string, ...*message.Message) *client.Tx,
+) (any, error) {
 	messages := httpjson.Value[[]*message.Message](c.Params, "messages")
 	if c.raw != nil {
 		messages = []*message.Message{{Key: c.Text("key"), TTL: httpjson.Value[time.Duration](c.Params, "ttl"), Body: c.raw}}
@@ -51,14 +65,14 @@ func publish(ctx context.Context, c *call) (any, error) {
 		}
 	}
 	if len(messages) == 1 && !c.Has("if_last") && c.r.Header["Idempotency-Key"] == nil {
-		r, err := c.client.Publish(ctx, c.endpoint, messages[0])
+		r, err := alone(ctx, to, messages[0])
 		return published{[]string{httpjson.IDText(r.ID)}, r.Store, r.Confirmed, r.Interested, false}, err
 	}
 	tx, err := c.begin()
 	if err != nil {
 		return nil, err
 	}
-	if tx.Publish(c.endpoint, messages...); c.Has("if_last") {
+	if add(tx, to, messages...); c.Has("if_last") {
 		tx.ExpectLast(c.endpoint, c.ID("if_last"))
 	}
 	receipts, err := tx.Commit(ctx)

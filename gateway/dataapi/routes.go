@@ -49,9 +49,14 @@ var routes = []route{
 		pattern: "POST " + endpointPath + "/messages", name: "publish", serve: publish, needs: toPublish, answer: published{}, large: true,
 		params: "messages! delay if_last", raw: "key ttl delay if_last", headers: "Idempotency-Key",
 	},
+	{
+		pattern: "POST /v1/subjects/{subject}/messages", name: "publishTo", serve: publishTo, answer: published{}, large: true,
+		params: "messages! delay", raw: "key ttl delay", headers: "Idempotency-Key",
+	},
 	{pattern: "GET " + endpointPath + "/messages", name: "browse", serve: browse, needs: toBrowse, answer: httpjson.Browsed{}, params: httpjson.BrowseParams},
 
-	{pattern: "PUT " + durablePath, name: "createDurable", serve: createDurable, needs: toCreate, answer: created{}, audited: true, params: "kind matcher from"},
+	{pattern: "PUT " + durablePath, name: "createDurable", serve: createDurable, needs: toCreate, answer: created{}, audited: true, params: "kind matcher subjects from"},
+	{pattern: "PUT /v1/durables/{durable}", name: "subscribeTo", serve: subscribeTo, answer: createdAt{}, audited: true, params: "subjects! kind matcher from"},
 	{pattern: "DELETE " + durablePath, name: "deleteDurable", serve: deleteDurable, needs: toCreate, answer: done{}, audited: true},
 	{pattern: "POST " + durablePath + "/receive", name: "receive", serve: receive, needs: toSubscribe, answer: received{}, waits: 1, params: "max wait lease ack fields"},
 	{pattern: "POST " + durablePath + "/settle", name: "settle", serve: settle, needs: toSubscribe, answer: settled{}, params: "ack nack release extend reject delay lease reason"},
