@@ -45,6 +45,10 @@ clusters:
       - {name: %[1]s-failed, endpoint: true, durables: [{name: letters, type: shared}]}
 `, l.name)
 	}
+	definition += "endpoints:\n"
+	for _, l := range languages {
+		definition += fmt.Sprintf("  - {name: %[1]s-news, store: %[1]s-bills, subjects: ['%[1]s.>'], templates: [ftl.shared.template]}\n", l.name)
+	}
 	f := startFleet(t, definition)
 	c := f.Client()
 	want, err := message.FromRecord([]byte(values))

@@ -97,6 +97,24 @@ class Scenarios(unittest.TestCase):
         self.assertRaises(ValueError, Client, "http://perdure.invalid", token="secret")
         self.assertEqual(self.drain(self.work), [])
 
+    def test_subjects(self):
+        new = self.client.subscribe_to("python.*.new", "new", "shared")
+        self.addCleanup(new.delete)
+        both = self.client.durable(BILLS, "both").create("shared", subjects=["python.eu.>", "python.a/b ü"])
+        self.addCleanup(both.delete)
+        self.assertEqual(new.endpoint, "python-news")
+        self.behind("lose").publish_to("python.eu.new", "a", "b")
+        self.client.publish_to("python.a/b ü", "c")
+        self.assertFalse(self.client.publish_to("python.us.old", "d").interested)
+        self.assertEqual([d.subject for d in new.receive(10, wait=0)], ["python.eu.new"] * 2)
+        self.assertEqual(self.drain(both), ["a", "b", "c"])
+        with self.fails(NotDoneError, "NO_SUCH_ENDPOINT"):
+            self.client.publish_to("nowhere", "a")
+        with self.fails(NotDoneError, "INVALID_ARGUMENT"):
+            self.client.publish_to("python.*", "a")
+        with self.fails(NotDoneError, "INVALID_ARGUMENT"):
+            self.client.subscribe_to("*.eu.new", "all")
+
     def test_publish_once(self):
         first = self.client.publish(ORDERS, "a", "b", idempotency_key="order 17")
         again = self.connect(rig.servers[1]).publish(ORDERS, "a", "b", idempotency_key="order 17")

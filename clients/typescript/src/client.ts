@@ -1,7 +1,7 @@
-import { type Delivery, Durable, receiptOf } from "./durable.js";
+import { type CreateOptions, type Delivery, describe, Durable, receiptOf } from "./durable.js";
 import { KeyValueMap } from "./map.js";
 import { duration, encode, type MessageJson, Received, type Sendable } from "./message.js";
-import { type Abortable, checkOptions, type ClientOptions, path, Transport } from "./transport.js";
+import { type Abortable, checkOptions, type ClientOptions, path, route, Transport } from "./transport.js";
 
 export interface PublishOptions extends Abortable {
   /** Give a key that your program finds again after a restart, such as the number of an order. */
@@ -62,8 +62,25 @@ export class Client {
   /** Stores up to 1,000 messages, all or none. */
   async publish(endpoint: string, messages: Sendable | readonly Sendable[], options: PublishOptions = {}): Promise<Published> {
     checkOptions(options, "idempotencyKey", "delay", "ifLast", "signal");
+    return this.#publish(path(endpoint, "messages"), messages, options);
+  }
+
+  /** Is `publish` to the endpoint that has a subject, such as "orders.eu.new". Each message gets that subject. */
+  async publishTo(subject: string, messages: Sendable | readonly Sendable[], options: Omit<PublishOptions, "ifLast"> = {}): Promise<Published> {
+    checkOptions(options, "idempotencyKey", "delay", "signal");
+    return this.#publish(route("subjects", subject, "messages"), messages, options);
+  }
+
+  /** Is `Durable.create` at the endpoint that has all subjects of these patterns, such as "orders.*.new". */
+  async subscribeTo(subjects: string | readonly string[], name: string, options: Omit<CreateOptions, "subjects"> = {}): Promise<Durable> {
+    checkOptions(options, "kind", "matcher", "from", "signal");
+    const call = { method: "PUT", path: route("durables", name), body: describe({ ...options, subjects }), signal: options.signal };
+    return this.durable((await this.#transport.call<{ endpoint: string }>(call)).endpoint, name);
+  }
+
+  async #publish(to: string, messages: Sendable | readonly Sendable[], options: PublishOptions): Promise<Published> {
     const body = { messages: [messages].flat().map(encode), delay: duration(options.delay), if_last: options.ifLast?.toString() };
-    const call = { method: "POST", path: path(endpoint, "messages"), body, signal: options.signal };
+    const call = { method: "POST", path: to, body, signal: options.signal };
     const { ids, interested, duplicate } = await this.#transport.change<PublishedJson>(call, options.idempotencyKey);
     return { ids: ids.map(BigInt), interested, duplicate };
   }

@@ -12,7 +12,19 @@ export interface CreateOptions extends Abortable {
   /** Several workers need a shared durable. The default is standard. */
   kind?: "standard" | "shared";
   matcher?: string | Fields;
+  /** Patterns, such as "orders.*.new" or "orders.>". A message must match one of them, and the matcher. */
+  subjects?: string | readonly string[];
   from?: "new" | "earliest" | bigint | Date;
+}
+
+/** Returns the body of a request that creates a durable. */
+export function describe({ kind, matcher, subjects, from }: CreateOptions) {
+  return {
+    kind,
+    matcher: typeof matcher === "object" ? encodeField(matcher) : matcher,
+    subjects,
+    from: from instanceof Date ? from.toISOString() : from?.toString(),
+  };
 }
 
 export interface ReceiveOptions extends Abortable {
@@ -131,14 +143,8 @@ export class Durable {
 
   /** Creates the durable unless it exists. */
   async create(options: CreateOptions = {}): Promise<this> {
-    checkOptions(options, "kind", "matcher", "from", "signal");
-    const { kind, matcher, from, signal } = options;
-    const body = {
-      kind,
-      matcher: typeof matcher === "object" ? encodeField(matcher) : matcher,
-      from: from instanceof Date ? from.toISOString() : from?.toString(),
-    };
-    await this.#transport.call({ method: "PUT", path: this.#path, body, signal });
+    checkOptions(options, "kind", "matcher", "subjects", "from", "signal");
+    await this.#transport.call({ method: "PUT", path: this.#path, body: describe(options), signal: options.signal });
     return this;
   }
 

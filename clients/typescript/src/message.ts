@@ -44,6 +44,12 @@ export class Received {
     this.headers = json.headers;
   }
 
+  /** The field subject. It is empty if the message has none. */
+  get subject(): string {
+    const { subject } = this.fields;
+    return typeof subject === "string" ? subject : "";
+  }
+
   /** The body, decoded as UTF-8. */
   get text(): string {
     return decoder.decode(this.body);

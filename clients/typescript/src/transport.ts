@@ -44,9 +44,14 @@ export interface Call extends Abortable {
   doubtful?: boolean;
 }
 
-/** Returns a path below an endpoint. URLs cannot carry . and .., so a _ protects those. */
+/** Returns a path below an endpoint. */
 export function path(...names: string[]): string {
-  return `/v1/endpoints/${names.map((name) => (/^_*\.{1,2}$/.test(name) ? "_" : "") + encodeURIComponent(name)).join("/")}`;
+  return route("endpoints", ...names);
+}
+
+/** Returns a path of the API. URLs cannot carry . and .., so a _ protects those. */
+export function route(...names: string[]): string {
+  return `/v1/${names.map((name) => (/^_*\.{1,2}$/.test(name) ? "_" : "") + encodeURIComponent(name)).join("/")}`;
 }
 
 /** Refuses options that a call would ignore. In JavaScript, a misspelt idempotencyKey would store a message twice. */

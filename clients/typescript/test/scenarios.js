@@ -93,6 +93,22 @@ scenario("bad input changes nothing", async ({ work }) => {
   same(await drain(work), []);
 });
 
+scenario("subjects", async ({ t }) => {
+  const fresh = await client.subscribeTo("typescript.*.new", "new", { kind: "shared" });
+  t.after(() => fresh.delete());
+  const both = await client.durable(bills, "both").create({ kind: "shared", subjects: ["typescript.eu.>", "typescript.a/b ü"] });
+  t.after(() => both.delete());
+  same(fresh.endpoint, "typescript-news");
+  await behind(["lose"]).publishTo("typescript.eu.new", ["a", "b"]);
+  await client.publishTo("typescript.a/b ü", "c");
+  same((await client.publishTo("typescript.us.old", "d")).interested, false);
+  same((await fresh.receive({ max: 10, wait: 0 })).map((d) => d.subject), ["typescript.eu.new", "typescript.eu.new"]);
+  same(await drain(both), ["a", "b", "c"]);
+  await notDone(client.publishTo("nowhere", "a"), "NO_SUCH_ENDPOINT");
+  await notDone(client.publishTo("typescript.*", "a"), "INVALID_ARGUMENT");
+  await notDone(client.subscribeTo("*.eu.new", "all"), "INVALID_ARGUMENT");
+});
+
 scenario("publish once", async ({ work }) => {
   const idempotencyKey = "order 17";
   const { ids } = await client.publish(orders, ["a", "b"], { idempotencyKey });

@@ -6,10 +6,10 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import Self
 
-from ._durable import Delivery, Durable, receipt_of
+from ._durable import Delivery, Durable, Kind, Matcher, Start, describe, receipt_of
 from ._map import Map
-from ._message import Received, Sendable, duration, encode, given
-from ._transport import Request, Transport, path
+from ._message import Json, Received, Sendable, duration, encode, given
+from ._transport import Request, Transport, path, route
 
 
 @dataclass(frozen=True)
@@ -83,7 +83,30 @@ class Client:
         """
         last = None if if_last is None else str(if_last)
         body = given(messages=[encode(m) for m in messages], delay=duration(delay), if_last=last)
-        answer = self._transport.change(Request("POST", path(endpoint, "messages"), body), idempotency_key)
+        return self._publish(path(endpoint, "messages"), body, idempotency_key)
+
+    def publish_to(
+        self, subject: str, *messages: Sendable, idempotency_key: str | None = None, delay: float | None = None
+    ) -> Published:
+        """Is publish to the endpoint that has a subject, such as "orders.eu.new". Each message gets that subject."""
+        body = given(messages=[encode(m) for m in messages], delay=duration(delay))
+        return self._publish(route("subjects", subject, "messages"), body, idempotency_key)
+
+    def subscribe_to(
+        self,
+        subjects: str | Sequence[str],
+        name: str,
+        kind: Kind = "standard",
+        *,
+        matcher: Matcher | None = None,
+        start: Start = "new",
+    ) -> Durable:
+        """Is Durable.create at the endpoint that has all subjects of these patterns, such as "orders.*.new"."""
+        request = Request("PUT", route("durables", name), describe(kind, matcher, subjects, start))
+        return self.durable(self._transport.call(request)["endpoint"], name)
+
+    def _publish(self, to: str, body: Json, idempotency_key: str | None) -> Published:
+        answer = self._transport.change(Request("POST", to, body), idempotency_key)
         return Published([int(i) for i in answer["ids"]], answer["interested"], answer["duplicate"])
 
     def transact(

@@ -2,7 +2,7 @@
 
 import threading
 import time
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import datetime
 from typing import Literal, Self, TypeAlias
 
@@ -12,6 +12,9 @@ from ._message import Json, Received, Sendable, duration, encode, given, moment
 from ._transport import MAX_TIMEOUT, Request, Transport, path
 
 Action: TypeAlias = Literal["ack", "nack", "release", "extend", "reject"]
+Kind: TypeAlias = Literal["standard", "shared"]
+Matcher: TypeAlias = str | Mapping[str, object]
+Start: TypeAlias = Literal["new", "earliest"] | int | datetime
 
 MIN_LEASE = 1.0  # that a request may ask for; a durable's ack_timeout can be shorter
 
@@ -71,6 +74,17 @@ def receipt_of(delivery: Delivery | str) -> str:
     return delivery if isinstance(delivery, str) else delivery.receipt
 
 
+def describe(kind: Kind, matcher: Matcher | None, subjects: str | Sequence[str] | None, start: Start) -> Json:
+    """Returns the body of a request that creates a durable."""
+    body = given(
+        kind=kind,
+        matcher=dict(matcher) if isinstance(matcher, Mapping) else matcher,
+        subjects=subjects if subjects is None or isinstance(subjects, str) else list(subjects),
+    )
+    body["from"] = moment(start) if isinstance(start, datetime) else str(start)
+    return body
+
+
 class Durable:
     """A standard or shared durable. The handle has no state on any server."""
 
@@ -82,15 +96,17 @@ class Durable:
 
     def create(
         self,
-        kind: Literal["standard", "shared"] = "standard",
+        kind: Kind = "standard",
         *,
-        matcher: str | Mapping[str, object] | None = None,
-        start: Literal["new", "earliest"] | int | datetime = "new",
+        matcher: Matcher | None = None,
+        subjects: str | Sequence[str] | None = None,
+        start: Start = "new",
     ) -> Self:
-        """Creates the durable unless it exists. Several workers need a shared one."""
-        body = given(kind=kind, matcher=dict(matcher) if isinstance(matcher, Mapping) else matcher)
-        body["from"] = moment(start) if isinstance(start, datetime) else str(start)
-        self._transport.call(Request("PUT", self._path, body))
+        """Creates the durable unless it exists. Several workers need a shared one.
+
+        subjects are patterns, such as "orders.*.new" or "orders.>". A message must match one of them, and the matcher.
+        """
+        self._transport.call(Request("PUT", self._path, describe(kind, matcher, subjects, start)))
         return self
 
     def delete(self) -> None:

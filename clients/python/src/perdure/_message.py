@@ -34,6 +34,12 @@ class Received:
         self.headers: dict[str, str] = json["headers"]
 
     @property
+    def subject(self) -> str:
+        """The field subject. It is empty if the message has none."""
+        subject = self.fields.get("subject")
+        return subject if isinstance(subject, str) else ""
+
+    @property
     def text(self) -> str:
         """The body, decoded as UTF-8."""
         return self.body.decode()

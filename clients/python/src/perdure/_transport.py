@@ -46,10 +46,15 @@ class Request:
     doubtful: bool = False  # an attempt may have made the change without saying so
 
 
+def route(*names: str) -> str:
+    """Returns a path of the API. URLs cannot carry . and .., so a _ protects those."""
+    marked = ("_" + name if name.lstrip("_") in (".", "..") else name for name in names)
+    return "/v1/" + "/".join(quote(name, safe="") for name in marked)
+
+
 def path(endpoint: str, *names: str) -> str:
-    """Returns a path below an endpoint. URLs cannot carry . and .., so a _ protects those."""
-    marked = ("_" + name if name.lstrip("_") in (".", "..") else name for name in (endpoint, *names))
-    return "/v1/endpoints/" + "/".join(quote(name, safe="") for name in marked)
+    """Returns a path below an endpoint."""
+    return route("endpoints", endpoint, *names)
 
 
 class Transport:
