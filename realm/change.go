@@ -18,6 +18,7 @@ func checkChange(old, new *Realm, services bool) []Problem {
 		return nil
 	}
 	c, before, clusters := newCollector(new.source), indexStores(old), positions(old.Clusters)
+	leaving := leaversOf(old, new)
 	for i := range new.Clusters {
 		n := &new.Clusters[i]
 		path := fmt.Sprintf("clusters[%d]", i)
@@ -29,8 +30,8 @@ func checkChange(old, new *Realm, services bool) []Problem {
 			checkMembers(c, path, o, n)
 		}
 		for j := range n.Stores {
-			// A store keeps its durables when it moves to another part of its cluster.
-			if s := before[n.Stores[j].Name]; s != nil && s.home.Defined() == n.Defined() {
+			// A store keeps its durables when it moves.
+			if s := before[n.Stores[j].Name]; s != nil && (s.home.Defined() == n.Defined() || leaving[s.Name].store != nil) {
 				checkStore(c, fmt.Sprintf("%s.stores[%d]", path, j), s, &n.Stores[j])
 			}
 		}

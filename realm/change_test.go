@@ -84,7 +84,7 @@ func TestDiff(t *testing.T) {
 			"delete " + store + ".durables[delays]: what it has not delivered is lost to its subscribers (deletes stored messages)",
 		}},
 		{"delete a store", []string{"      - {name: crews}\n", ""}, []string{
-			"delete clusters[main].stores[crews]: its messages and durables go with it, also if another cluster gets a store of that name (deletes stored messages)",
+			"delete clusters[main].stores[crews]: its messages and durables go with it (deletes stored messages)",
 		}},
 		{"rename the cluster", []string{"name: main", "name: other"}, []string{
 			"create clusters[other]: sync, services m1 on s1, m2 on s2, m3 on s3",
@@ -93,12 +93,12 @@ func TestDiff(t *testing.T) {
 			`create clusters[other].stores[flights].durables[delays]: shared, messages that match {"delayed":true}, from now on`,
 			"create clusters[other].stores[flights].templates[by-airport]: standard",
 			"create clusters[other].stores[crews]: publisher_mode confirm",
-			"delete clusters[main]: its 2 stores go with it (deletes stored messages)",
-			"delete " + store + ": its messages and durables go with it, also if another cluster gets a store of that name (deletes stored messages)",
+			"delete clusters[main]: its 2 stores go with it, also those that other clusters list now (deletes stored messages)",
+			"delete " + store + ": its messages and durables go with it (deletes stored messages)",
 			"delete " + store + ".durables[audit]: what it has not delivered is lost to its subscribers (deletes stored messages)",
 			"delete " + store + ".durables[delays]: what it has not delivered is lost to its subscribers (deletes stored messages)",
 			"delete " + store + ".templates[by-airport]: durables made from it stay",
-			"delete clusters[main].stores[crews]: its messages and durables go with it, also if another cluster gets a store of that name (deletes stored messages)",
+			"delete clusters[main].stores[crews]: its messages and durables go with it (deletes stored messages)",
 		}},
 		{"endpoint", []string{"template: by-airport, default_durable: audit, subscribers: {billing: audit}", "subscribers: {worker: delays}"}, []string{
 			"update endpoints[flights]: templates: by-airport -> none, default_durable: audit -> none, subscribers.worker: none -> delays, subscribers.billing: audit -> none",

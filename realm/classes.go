@@ -2,7 +2,6 @@ package realm
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 )
@@ -93,53 +92,6 @@ func (r *Realm) addPart(index int, of *Cluster, class Durability) {
 		part.Stores = append(part.Stores, s)
 	}
 	r.Clusters = append(r.Clusters, part)
-}
-
-// ClassMove is a store that gets another storage class, and so moves to another part of its cluster.
-type ClassMove struct{ Store, From, To string } // From and To are parts
-
-// ClassMoves returns the stores that move when next replaces old. Both are from Split.
-func ClassMoves(old, next *Realm) (moves []ClassMove) {
-	part := func(c Cluster) bool { return c.PartOf != "" }
-	if old == nil || !slices.ContainsFunc(old.Clusters, part) && !slices.ContainsFunc(next.Clusters, part) {
-		return nil
-	}
-	before := indexStores(old)
-	for _, c := range next.Clusters {
-		for _, s := range c.Stores {
-			if was := before[s.Name]; was != nil && was.home.Name != c.Name && was.home.Defined() == c.Defined() {
-				moves = append(moves, ClassMove{s.Name, was.home.Name, c.Name})
-			}
-		}
-	}
-	return moves
-}
-
-// Keeping returns next with those parts of old that have no stores any more, because the last ones
-// move to other parts. Their data is needed until it is copied.
-func Keeping(old, next *Realm) *Realm {
-	out := next
-	for _, m := range ClassMoves(old, next) {
-		if out.Cluster(m.From) != nil {
-			continue
-		}
-		if out == next {
-			copied := *next
-			out = &copied
-			out.Clusters = slices.Clone(next.Clusters)
-			if out.source.moved = maps.Clone(next.source.moved); out.source.moved == nil {
-				out.source.moved = map[string]string{}
-			}
-		}
-		was := old.Cluster(m.From)
-		of := indexOf(next.Clusters, was.PartOf)
-		part := next.Clusters[of]
-		part.Name, part.PartOf, part.Durability, part.Stores = was.Name, was.PartOf, was.Durability, nil
-		at := fmt.Sprintf("clusters[%d]", of)
-		out.source.moved[fmt.Sprintf("clusters[%d]", len(out.Clusters))] = out.source.original(at)
-		out.Clusters = append(out.Clusters, part)
-	}
-	return out
 }
 
 // joined reverses Split. A store has a durability only if it is not that of its cluster.

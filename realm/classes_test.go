@@ -90,7 +90,7 @@ func TestClassChanges(t *testing.T) {
 		}
 		want := []string{
 			"update clusters[main].stores[quotes]: durability: memory -> sync",
-			"delete clusters[main].stores[views]: its messages and durables go with it, also if another cluster gets a store of that name (deletes stored messages)",
+			"delete clusters[main].stores[views]: its messages and durables go with it (deletes stored messages)",
 		}
 		if !slices.Equal(got, want) {
 			t.Errorf("got  %q\nwant %q", got, want)

@@ -55,6 +55,7 @@ func Diff(old, new *Realm) []Change {
 	}
 	d.set("read_write", spaced(old.ReadWrite), spaced(new.ReadWrite))
 	d.flush("read_write", Update)
+	d.leavers = leaversOf(old, new)
 	pairs(old.Clusters, new.Clusters, d.cluster)
 	pairs(old.Endpoints, new.Endpoints, func(o, n *Endpoint) {
 		e := cmp.Or(n, o)
@@ -87,6 +88,7 @@ type differ struct {
 	changes  []Change
 	details  []string
 	destroys bool
+	leavers  leavers
 }
 
 // set records a field that differs.
@@ -151,7 +153,7 @@ func (d *differ) cluster(old, new *Cluster) {
 		d.add(clusterPath(new.Name), Create, false, "%s, services %s", new.Durability, strings.Join(hosts, ", "))
 		old = &Cluster{Name: new.Name}
 	case new == nil:
-		d.add(clusterPath(old.Name), Delete, len(old.Stores) > 0, "its %d stores go with it", len(old.Stores))
+		d.add(clusterPath(old.Name), Delete, len(old.Stores) > 0, "its %d stores go with it, also those that other clusters list now", len(old.Stores))
 		new = &Cluster{Name: old.Name}
 	default:
 		clusterKeys.compare(d, old, new)
@@ -164,12 +166,12 @@ func (d *differ) cluster(old, new *Cluster) {
 			serviceKeys.change(d, clusterPath(new.Name)+"."+byName("services", s.Name), o, n, asReader(s)+"on server "+s.Server, "on server "+s.Server)
 		})
 	}
-	losesLetters := letterLoss(old, new)
-	pairs(old.Stores, new.Stores, func(o, n *Store) {
-		if o != nil && n != nil && o.Durability != n.Durability {
-			d.set("durability", old.Class(o), new.Class(n))
+	d.leavers.pairs(old, new, func(from *Cluster, o, n *Store, losesLetters bool) {
+		d.set("cluster", from.Name, new.Name)
+		if o != nil && n != nil && (o.Durability != n.Durability || from != old) {
+			d.set("durability", from.Class(o), new.Class(n))
 		}
-		if losesLetters(o, n) {
+		if losesLetters {
 			d.set("dead letters", "all kept", "only within retention")
 			d.destroys = true
 		}
@@ -198,7 +200,7 @@ func (d *differ) store(path string, old, new *Store) {
 		d.add(path+"."+byName("stores", new.Name), Create, false, "publisher_mode %s", new.PublisherMode)
 		old = &Store{Name: new.Name}
 	case new == nil:
-		d.add(path+"."+byName("stores", old.Name), Delete, true, "its messages and durables go with it, also if another cluster gets a store of that name")
+		d.add(path+"."+byName("stores", old.Name), Delete, true, "its messages and durables go with it")
 		new = &Store{Name: old.Name}
 	default:
 		storeKeys.compare(d, old, new)

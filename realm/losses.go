@@ -22,9 +22,11 @@ func Deletions(old, next *Realm) (list []Deletion) {
 		return nil
 	}
 	before := indexStores(old)
-	pairs(old.joined().Clusters, next.joined().Clusters, func(o, n *Cluster) {
+	was, is := old.joined(), next.joined()
+	leaving := leaversOf(was, is)
+	pairs(was.Clusters, is.Clusters, func(o, n *Cluster) {
 		if o == nil {
-			return
+			o = &Cluster{Name: n.Name} // a store may move there
 		}
 		path := clusterPath(o.Name)
 		if n == nil {
@@ -35,8 +37,7 @@ func Deletions(old, next *Realm) (list []Deletion) {
 			}
 			n = &Cluster{}
 		}
-		losesLetters := letterLoss(o, n)
-		pairs(o.Stores, n.Stores, func(os, ns *Store) {
+		leaving.pairs(o, n, func(_ *Cluster, os, ns *Store, losesLetters bool) {
 			if os == nil {
 				return
 			}
@@ -45,8 +46,8 @@ func Deletions(old, next *Realm) (list []Deletion) {
 			if ns == nil {
 				list = append(list, Deletion{Path: path, Cluster: home.Name, Store: os.Name})
 				ns = &Store{}
-			} else if os.Retention.cuts(ns.Retention) || losesLetters(os, ns) {
-				list = append(list, Deletion{Path: path, Cluster: o.Name, Store: os.Name, Durable: RetentionDurable})
+			} else if os.Retention.cuts(ns.Retention) || losesLetters {
+				list = append(list, Deletion{Path: path, Cluster: home.Name, Store: os.Name, Durable: RetentionDurable})
 			}
 			list = append(list, durableDeletions(Deletion{Path: path, Cluster: home.Name, Store: os.Name}, os, ns)...)
 		})

@@ -291,7 +291,7 @@ func TestManyStoresMoveAtOnce(t *testing.T) {
 			t.Errorf("store a%d is %v, %v", i, r, err)
 		}
 	}
-	if log := n.log.String(); strings.Contains(log, "is not copied to its new storage class yet") {
+	if log := n.log.String(); strings.Contains(log, "is not copied yet") {
 		t.Error("the copies have disturbed each other")
 	}
 }

@@ -16,8 +16,8 @@ import (
 // plan says from which file each store of the definition is loaded.
 //
 // Usually each file has exactly the stores of its cluster. A cluster that had not adopted the newest
-// definition may have saved others, if it had no leader, or if a server of 0.2.0 saved it. While the
-// storage class of a store changes, two files can then have the store, or only that of its old part.
+// definition may have saved others, if it had no leader, or if a server of 0.2.0 saved it. While a
+// store moves, two files can then have the store, or only that of its old part.
 type plan struct {
 	loads map[string][]load // by cluster, in the order of loading; none for a cluster without stores
 	notes []string
@@ -52,7 +52,8 @@ func newPlan(m *Manifest, r *realm.Realm, states []*state) (plan, error) {
 		own[s.Name] = s
 		for at, st := range s.manifest.Stores {
 			h := held{s, at}
-			if home, _ := r.Store(st.Name); home != nil && home.Defined() == r.Cluster(s.Name).Defined() {
+			// Only a cluster of level 1 can give a store to another cluster. Earlier ones delete it.
+			if home, _ := r.Store(st.Name); home != nil && (s.manifest.Level > 0 || home.Defined() == r.Cluster(s.Name).Defined()) {
 				copies[st.Name] = append(copies[st.Name], h)
 			} else if h.used() {
 				p.notes = append(p.notes, fmt.Sprintf("%s has store %s with %s, which the definition has deleted; it is not restored",
@@ -113,6 +114,9 @@ func (p *plan) add(m *Manifest, c *realm.Cluster, store *realm.Store, own *state
 
 // misfit returns why the servers would refuse a saved durable, or "".
 func misfit(c *realm.Cluster, store *realm.Store, d *statefile.Durable) string {
+	if statefile.IsOutlet(d.Name) {
+		return "" // a load drops the backlog of a link that the definition lacks
+	}
 	if d.Name == statefile.RetainedName {
 		if store.Retention.Any() || takesDeadLetters(c, store.Name) {
 			return ""

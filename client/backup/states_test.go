@@ -226,6 +226,18 @@ func TestEarlierBackupsOfAClassChange(t *testing.T) {
 	}
 }
 
+// The new cluster of a store had no leader, so only the file of the old cluster has the store.
+func TestBackupOfAStoreOnItsWay(t *testing.T) {
+	t.Parallel()
+	const other = "  - {name: other, durability: async, services: [{name: m1, server: s1}]}\n"
+	c := filled(t, withStores("a", "b")+other)
+	if _, err := c.Admin().RaiseLevel(t.Context(), "main"); err != nil {
+		t.Fatal(err)
+	}
+	next := strings.Replace(withStores("a", "b"), "}]}, {name: b,", "}]}]}\n"+strings.TrimSuffix(other, "}\n")+", stores: [{name: b,", 1)
+	wantRestored(t, assemble(t, next, 2, savedAsIs(t, c, "main"), savedAsIs(t, c, "other")), map[string]uint64{"a": 1, "b": 2})
+}
+
 // Verify finds what a restoration would stumble over, although all sums are right.
 func TestVerifyComparesWithTheDefinition(t *testing.T) {
 	t.Parallel()

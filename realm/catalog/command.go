@@ -43,6 +43,9 @@ type Apply struct {
 	Check    bool
 	// Resize allows the document to change the services of existing clusters.
 	Resize bool
+	// Moves lets a store that the document lists in another cluster move there. Without it, the store is
+	// deleted and begins empty. It needs [LevelMove].
+	Moves bool
 }
 
 // Register records the addresses of a server. Its name determines its id.
@@ -99,7 +102,7 @@ func (c Apply) EncodeRead(r *realm.Realm) []byte {
 	r = r.Split()
 	apply := &statepb.CatalogApply{
 		Document: c.Document, File: strings.ToValidUTF8(c.File, "?"), ExpectedRevision: c.Expected, Check: c.Check,
-		Definition: definitionPage(r),
+		Definition: definitionPage(r), Moves: c.Moves,
 	}
 	if needsExtended(r) {
 		return encode(&statepb.CatalogCommand{Command: &statepb.CatalogCommand_Extended{Extended: apply}})

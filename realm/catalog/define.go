@@ -24,8 +24,18 @@ func (m *Machine) define(c *statepb.CatalogApply, stamp int64, resize bool) Resu
 	if err := next.Validate(); err != nil {
 		return invalid(m.meta.GetRevision(), err)
 	}
-	next = realm.Keeping(m.current, next)
-	r := evaluate(m.current, next, resize)
+	if c.GetMoves() && m.level() < LevelMove {
+		return m.belowMoves()
+	}
+	kept := m.current // with the stores that can move
+	if !c.GetMoves() {
+		kept = realm.WithoutLeavers(m.current, next)
+	}
+	next = realm.Keeping(kept, next)
+	r := evaluate(kept, next, resize)
+	if r.Code == OK && kept != m.current {
+		r.Changes = append(r.Changes, realm.Diff(m.current, kept)...)
+	}
 	if level, what := LevelOf(next); r.Code == OK && m.level() < level {
 		return m.result(Refused, fmt.Sprintf("%s needs level %d, and the realm has level %d", what, level, m.level()))
 	}
@@ -47,7 +57,7 @@ func (m *Machine) define(c *statepb.CatalogApply, stamp int64, resize bool) Resu
 	if resize {
 		m.moveServices(before)
 	}
-	moved := m.movedStores(before)
+	moved := m.movedStores(kept)
 	m.addRevision(Revision{Number: m.meta.GetRevision(), Stamp: stamp, File: c.GetFile(), Document: c.GetDocument()})
 	m.pack()
 	m.number()

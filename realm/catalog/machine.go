@@ -116,6 +116,8 @@ func (m *Machine) Apply(index, term uint64, stamp int64, commands [][]byte, out 
 			r = m.switchAccess(c.Switch)
 		case *statepb.CatalogCommand_PauseLink:
 			r = m.pauseLink(c.PauseLink, stamp)
+		case *statepb.CatalogCommand_EndMove:
+			r = m.endMove(c.EndMove.GetStore())
 		case *statepb.CatalogCommand_Raise:
 			r = m.raise(Level(c.Raise.GetLevel()))
 		default:

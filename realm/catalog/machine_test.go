@@ -205,7 +205,7 @@ func TestRecreatedGetsNewIds(t *testing.T) {
 	}
 }
 
-// If a store moves to another cluster, it is deleted, and a new one is created.
+// Without Apply.Moves, a store that another cluster gets is deleted, and a new one is created.
 func TestMovedStoreGetsNewId(t *testing.T) {
 	g := newGroup(t)
 	g.define("realm: r\nclusters:\n- {name: a, services: [{name: a1, server: s}], stores: [{name: st}]}\n- {name: b, services: [{name: b1, server: s}]}\n")

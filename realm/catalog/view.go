@@ -47,6 +47,9 @@ type View struct {
 	later bool   // see laterMagic
 	pairs map[realm.Pair]*PairView
 
+	moving   []Placed
+	departed map[uint64][]Placed // by MovedFrom
+
 	// Positions in Clusters, so that finding one among a thousand clusters is cheap.
 	byID   map[uint64]int
 	byName map[string]int
@@ -160,9 +163,11 @@ type StoreView struct {
 	Endpoints           []string    // that lead to it, ascending by id
 	Outgoing, Incoming  []*PairView // the pairs of links from it and to it, in the order of the definition
 	CreatedRevision     uint64
-	// MovedFrom is the part of the cluster that had the store under the id MovedID, before the
-	// storage class of the store changed. It is 0 if that never happened.
+	// MovedFrom is the cluster or part that had the store under the id MovedID, before its last move.
+	// It is 0 if the store never moved.
 	MovedFrom, MovedID uint64
+	// Moving says that the data of the store may still be in MovedFrom. That cluster is in the view then.
+	Moving bool
 	// Epochs is how many more epochs of the cluster the store has had than its present part.
 	Epochs int64
 
@@ -386,6 +391,7 @@ func (m *Machine) View() *View {
 	for _, e := range m.endpoints {
 		v.addEndpoint(e, defined)
 	}
+	v.addMoves(m.clusters)
 	v.addLinks(m.links, defined)
 	v.later = defined.later
 	m.view = v

@@ -413,6 +413,9 @@ func (d *redriving) page(ctx context.Context) (moved int, done bool, err error) 
 	t := &statepb.Transact{}
 	var batches [][]byte
 	for _, p := range d.posts {
+		if f := d.box.target.ArrivingOther(ctx, p.store); f != nil {
+			return 0, false, f
+		}
 		batch := p.AppendTo(nil, message.Options{})
 		batches = append(batches, batch)
 		t.Posts = append(t.Posts, &statepb.Post{Store: p.store, Durable: p.durable, Bytes: uint32(len(batch))})

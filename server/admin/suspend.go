@@ -56,7 +56,7 @@ func (adm *Admin) SuspendCluster(ctx context.Context, m *perdurepb.SuspendCluste
 const adoptionTime = 2 * time.Second
 
 // awaitDefinition lets a cluster adopt the present definition before it is suspended. Afterwards it would
-// adopt none that deletes something, and a change of a storage class would be refused. A cluster that was
+// adopt none that deletes something, and the move of a store would be refused. A cluster that was
 // just formed again needs a moment for that.
 func (adm *Admin) awaitDefinition(ctx context.Context, h *hosted.Service) {
 	ctx, cancel := context.WithTimeout(ctx, adoptionTime)
@@ -95,7 +95,7 @@ func (adm *Admin) ResumeCluster(ctx context.Context, m *perdurepb.ResumeClusterR
 	return &perdurepb.ResumeClusterResponse{}, nil
 }
 
-// awaitStores waits until all stores of a cluster have arrived in their parts. Shortly before ctx ends,
+// awaitStores waits until all stores that move into a cluster or out of it have arrived. Shortly before ctx ends,
 // it returns an error that names one that has not.
 func (adm *Admin) awaitStores(ctx context.Context, name string) error {
 	ctx, cancel := process.BeforeDeadline(ctx)
@@ -109,7 +109,7 @@ func (adm *Admin) awaitStores(ctx context.Context, name string) error {
 			if why != "" {
 				why = "; the last attempt failed: " + why
 			}
-			return fault.Newf(perdurepb.Reason_REASON_LOADING, "store %s is being copied, because its storage class changes: repeat the command until it is done%s", late.Name, why)
+			return fault.Newf(perdurepb.Reason_REASON_LOADING, "store %s has moved, and is being copied: repeat the command until it is done%s", late.Name, why)
 		}
 	}
 }

@@ -60,7 +60,7 @@ func (c *caller) review(v *catalog.View) *fault.Fault {
 //
 // A stream stays with the store and the durable with which it began. If its endpoint stands for
 // others now, the client gets the answer that a new call would get, or is told to connect again.
-// Names decide, because a store that changes its storage class is the same store.
+// Names decide, because a store that moves is the same store.
 func (c *caller) lost(v *catalog.View, n need) *fault.Fault {
 	if v == nil || v.Realm == nil || n.on.Endpoint == "" {
 		return permit(v, c.who, n)

@@ -23,9 +23,9 @@ func MoveID(store uint64) uint64 {
 }
 
 // Arrived reports whether a store has the data that it had in another part, as a service of the new part
-// knows. Before that, nobody can use it.
+// knows. Before that, nothing may use it: a store that was used counts as arrived.
 func (tb *Table) Arrived(ctx context.Context, h *Service, st *catalog.StoreView) bool {
-	if st.MovedFrom == 0 || tb.KnownArrived(st.ID, h.Epoch) || tb.Realm.View().ClusterByID(st.MovedFrom) == nil {
+	if !st.Moving || tb.KnownArrived(st.ID, h.Epoch) {
 		return true
 	}
 	ctx, cancel := context.WithTimeout(ctx, submit.Timeout)

@@ -87,7 +87,12 @@ func (ed *Editor) apply(ctx context.Context, m *perdurepb.ApplyRealmRequest, c c
 		return nil, f
 	}
 	var found findings
-	if planned, next := v.Judge(c.read); planned.Code != catalog.OK {
+	planned, next := v.Judge(c.read)
+	moves := realm.ChangesClusters(v.Realm, next)
+	if planned.Code != catalog.OK {
+		if moves { // the state machine may not have the level to judge that
+			return nil, realmnode.Fault(planned)
+		}
 		// The state machine reports what is wrong. But a core server that does not know a key would stop at the command.
 		if problems := ed.unknownKeys(ctx, v, next); len(problems) > 0 {
 			return nil, realmnode.Fault(catalog.Result{Code: catalog.Invalid, Problems: problems})
@@ -105,12 +110,15 @@ func (ed *Editor) apply(ctx context.Context, m *perdurepb.ApplyRealmRequest, c c
 		if level < catalog.LevelConfine && next.Confines() {
 			level, what = catalog.LevelConfine, "a confined endpoint"
 		}
+		if level < catalog.LevelMove && moves {
+			level, what = catalog.LevelMove, "the move of a store to another cluster"
+		}
 		if err := ed.Realm.ReachRealmLevel(ctx, level, what); err != nil {
 			return nil, fault.Of(err)
 		}
 	}
 	command := catalog.Apply{
-		Document: c.document, File: m.GetFile(), Expected: m.GetExpectedRevision(), Check: m.GetCheck(), Resize: found.resizes,
+		Document: c.document, File: m.GetFile(), Expected: m.GetExpectedRevision(), Check: m.GetCheck(), Resize: found.resizes, Moves: moves,
 	}.EncodeRead(c.read)
 	r, err := ed.Realm.SubmitAs(ctx, m, command, false)
 	if f := realmnode.ChangeFault(ctx, r, err, "the realm was not changed, or it is not known whether it was"); f != nil {

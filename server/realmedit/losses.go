@@ -94,6 +94,7 @@ func (ed *Editor) losses(ctx context.Context, v *catalog.View, next *realm.Realm
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
+	unarrived := ed.unarrived(ctx, v, deletions) // before the count: a store may arrive after it
 	for {
 		stores, unknown, outdated := ed.heldStores(ctx, v, deletions)
 		if len(unknown) > len(outdated) {
@@ -105,7 +106,7 @@ func (ed *Editor) losses(ctx context.Context, v *catalog.View, next *realm.Realm
 		}
 		found := make(map[string]*perdurepb.Held, len(deletions))
 		for _, d := range deletions {
-			held := heldIn(v.Cluster(d.Cluster), d, stores[d.Cluster], unknown[d.Cluster])
+			held := heldIn(v.Cluster(d.Cluster), d, stores[d.Cluster], cmp.Or(unknown[d.Cluster], unarrived[d]))
 			held.Outdated = outdated[d.Cluster]
 			if other := found[d.Path]; other != nil { // another part of the cluster, or another pair of the link
 				held.Messages, held.Bytes, held.Pending = held.Messages+other.Messages, held.Bytes+other.Bytes, held.Pending+other.Pending
@@ -291,13 +292,6 @@ func holdsAny(h *perdurepb.Held) bool {
 func (ed *Editor) losesSuspended(ctx context.Context, v *catalog.View, next *realm.Realm) *fault.Fault {
 	stays := clustersOf(next)
 	goes := func(c *catalog.ClusterView) bool { return stays[c.Name] == nil && !c.Emptied() }
-	for i := range v.Clusters {
-		if c := &v.Clusters[i]; c.Emptied() && stays[c.Name] == nil {
-			if st, _ := ed.Transfer.LateStore(ctx, c.PartOf); st != nil {
-				return stillCopied(st.Name)
-			}
-		}
-	}
 	for id, st := range ed.Services.AskLeaders(ctx, v, goes) {
 		if st.Suspended {
 			return fault.Newf(perdurepb.Reason_REASON_SUSPENDED, "the definition deletes a suspended cluster: %s", fault.SuspendedText(v.ClusterByID(id).Name))

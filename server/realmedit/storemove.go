@@ -3,7 +3,9 @@ package realmedit
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/realm"
@@ -13,80 +15,133 @@ import (
 	"github.com/perdure/perdure/store"
 )
 
-// refusesMoves returns why stores cannot get another storage class now, or nil if they can, or if none
-// does.
+// A store moves when it gets another storage class or another cluster: see package transfer. This file
+// refuses the definitions with which the copy could never end, or would lose its source.
+
+// refusesMoves returns why stores cannot move now, or nil if they can, or if none does.
 func (ed *Editor) refusesMoves(ctx context.Context, v *catalog.View, next *realm.Realm) *fault.Fault {
-	moves, stores := realm.ClassMoves(v.Realm, next), storesOf(next)
-	moved, left := map[string]bool{}, map[string]bool{} // stores, and the parts that they leave
-	for _, m := range moves {
-		moved[m.Store], left[m.From] = true, true
-	}
-	if f := ed.disturbsMove(ctx, v, stores, moved); f != nil || len(moves) == 0 {
+	moves := realm.StoreMoves(v.Realm, next)
+	if f := ed.disturbsMove(ctx, v, next); f != nil || len(moves) == 0 {
 		return f
 	}
-	refuse := func(format string, args ...any) *fault.Fault {
-		f := fault.Newf(perdurepb.Reason_REASON_NOT_SUSPENDED, format, args...)
-		f.Text = fmt.Sprintf("store %s gets another storage class, and is copied for that: %s", moves[0].Store, f.Text)
-		return f
+	parts, why := partsOfMoves(v, next, moves)
+	if why == "" {
+		servers := map[uint64]string{}
+		for _, c := range parts {
+			maps.Copy(servers, c.ReplicaServers())
+		}
+		if realm.ChangesClusters(v.Realm, next) {
+			servers = ed.Realm.Everyone(v) // an earlier release would let the next definition delete the old cluster
+		}
+		if f := ed.Peers.LackLevel(ctx, uint32(store.LevelSeal), servers, "the move of store "+moves[0].Store); f != nil {
+			return f
+		}
+		why = ed.unready(ctx, v, parts, moves)
 	}
-	var parts []*catalog.ClusterView
+	if why == "" {
+		return nil
+	}
+	return fault.Newf(perdurepb.Reason_REASON_NOT_SUSPENDED, "store %s moves to %s, and is copied for that: %s", moves[0].Store, moves[0].To, why)
+}
+
+// partsOfMoves returns the existing parts that stores leave or enter, or what else in the definition
+// prevents the moves. For a new part, the first part of its cluster stands in.
+func partsOfMoves(v *catalog.View, next *realm.Realm, moves []realm.StoreMove) (parts []*catalog.ClusterView, why string) {
+	stores, clusters, relinked, left := storesOf(next), clustersOf(next), realm.Relinked(v.Realm, next), map[string]bool{}
 	for _, m := range moves {
-		if !sameDurables(v.Cluster(m.From).StoreByName(m.Store), stores[m.Store]) {
-			return refuse("store %s also gets or loses durables; change these before or after that", m.Store)
+		left[m.From] = true
+	}
+	for _, m := range moves {
+		from, to, whole := v.Cluster(m.From), v.Cluster(m.To), clusters[m.To].Defined()
+		if to == nil && whole != from.Defined() {
+			if to = v.Cluster(whole); to == nil {
+				return nil, fmt.Sprintf("cluster %s is new; apply a definition in which it does not have store %s first", whole, m.Store)
+			}
 		}
-		if left[m.To] {
-			return refuse("another store leaves %s at the same time; change one after the other", m.To)
+		switch {
+		case !sameDurables(from.StoreByName(m.Store), stores[m.Store]):
+			return nil, fmt.Sprintf("store %s also gets or loses durables; change these before or after that", m.Store)
+		case relinked[m.Store]:
+			return nil, fmt.Sprintf("the links of store %s change, too; change these before or after that", m.Store)
+		case left[m.To]:
+			return nil, fmt.Sprintf("another store leaves %s at the same time; change one after the other", m.To)
 		}
-		for _, name := range []string{m.From, m.To} {
-			if c := v.Cluster(name); c != nil && !slices.Contains(parts, c) {
+		for _, c := range []*catalog.ClusterView{from, to} {
+			if c != nil && !slices.Contains(parts, c) {
 				parts = append(parts, c)
 			}
 		}
 	}
 	for _, d := range realm.Deletions(v.Realm, next) {
-		if c := v.Cluster(d.Cluster); slices.Contains(parts, c) {
-			return refuse("the definition also deletes %s; apply that before, on its own", d.Path)
+		if slices.Contains(parts, v.Cluster(d.Cluster)) {
+			return nil, fmt.Sprintf("the definition also deletes %s; apply that before, on its own", d.Path)
 		}
 	}
-	whole := parts[0].Defined()
 	for _, name := range realm.Resizes(v.Realm, next) {
-		if slices.Contains(parts, v.Cluster(name)) {
-			return refuse("the services or the durability of cluster %s change, too; change these before or after that", whole)
+		if c := v.Cluster(name); slices.Contains(parts, c) {
+			return nil, fmt.Sprintf("the services or the durability of cluster %s change, too; change these before or after that", c.Defined())
 		}
 	}
-	if f := ed.Peers.LackLevel(ctx, uint32(store.LevelSeal), parts[0].ReplicaServers(), "giving store "+moves[0].Store+" another storage class"); f != nil {
-		return f
+	return parts, ""
+}
+
+// unready returns why the leaders of some parts cannot begin the moves, or "".
+func (ed *Editor) unready(ctx context.Context, v *catalog.View, parts []*catalog.ClusterView, moves []realm.StoreMove) string {
+	var names []string
+	for _, c := range parts {
+		if !slices.Contains(names, c.Defined()) {
+			names = append(names, c.Defined())
+		}
+	}
+	each := func(verb string) string {
+		return "perdure cluster " + verb + " " + strings.Join(names, " and perdure cluster "+verb+" ")
 	}
 	leaders := ed.Services.AskLeaders(ctx, v, func(c *catalog.ClusterView) bool { return slices.Contains(parts, c) })
 	for _, c := range parts {
 		switch st, ok := leaders[c.ID]; {
 		case !ok:
-			return refuse("%s has no leader that answers", c.Name)
+			return c.Name + " has no leader that answers"
 		case !st.Suspended:
-			return refuse("run perdure cluster suspend %s, then apply the definition, and run perdure cluster resume %[1]s", whole)
+			return fmt.Sprintf("run %s, then apply the definition, and run %s", each("suspend"), each("resume"))
 		case st.Revision < v.Revision:
-			return refuse("%s has not adopted revision %d yet, because it is suspended; run perdure cluster resume %s, suspend it again, and apply the definition then", c.Name, v.Revision, whole)
+			return fmt.Sprintf("%s has not adopted revision %d yet, because it is suspended; run perdure cluster resume %s, suspend it again, and apply the definition then", c.Name, v.Revision, c.Defined())
 		}
 	}
-	return nil
+	for _, m := range moves { // the copy of a durable that the definition cannot adopt would not fit
+		for _, note := range leaders[v.Cluster(m.From).ID].Unplaced {
+			if strings.Contains(note, " of store "+m.Store+" ") {
+				return note
+			}
+		}
+	}
+	return ""
 }
 
-// disturbsMove refuses a definition that changes the class or the durables of a store whose last move is
-// not complete. The old part would delete data that has arrived nowhere, or the copy would not fit.
-func (ed *Editor) disturbsMove(ctx context.Context, v *catalog.View, next map[string]*realm.Store, moved map[string]bool) *fault.Fault {
-	for i := range v.Clusters {
-		c := &v.Clusters[i]
-		for _, st := range c.Stores {
-			is := next[st.Name]
-			if is == nil || v.ClusterByID(st.MovedFrom) == nil || sameDurables(&st, is) && !moved[st.Name] {
-				continue
-			}
-			if a, _ := ed.Transfer.AskMover(ctx, c, transfer.MoveQuestion{What: transfer.MoveArrived, Store: st.ID}); a.Arrived {
-				continue
-			}
-			if old, _ := ed.Transfer.AskMover(ctx, v.ClusterByID(st.MovedFrom), transfer.MoveQuestion{What: transfer.MoveSeal, Store: st.MovedID, Revision: st.CreatedRevision}); !old.Gone {
-				return stillCopied(st.Name)
-			}
+// disturbsMove refuses a definition that concerns a store whose last move is not complete. The definition
+// may delete such a store: that is how an operator gives up a move.
+func (ed *Editor) disturbsMove(ctx context.Context, v *catalog.View, next *realm.Realm) *fault.Fault {
+	if len(v.Moving()) == 0 {
+		return nil
+	}
+	stores, clusters, relinked := storesOf(next), clustersOf(next), realm.Relinked(v.Realm, next)
+	deletes := map[string]bool{} // parts
+	for _, d := range realm.Deletions(v.Realm, next) {
+		// A suspended part that has not adopted the store yet would never do so, and could never be resumed.
+		if _, st := v.StoreNamed(d.Store); st == nil || !st.Moving || stores[d.Store] != nil {
+			deletes[d.Cluster] = true
+		}
+	}
+	for _, at := range v.Moving() {
+		c, st, from := at.Cluster, at.Store, v.ClusterByID(at.Store.MovedFrom)
+		is, home := stores[st.Name], clusters[c.Name]
+		if is == nil || home != nil && home.Store(st.Name) != nil && clusters[from.Name] != nil && sameDurables(st, is) && !relinked[st.Name] && !deletes[c.Name] {
+			continue
+		}
+		if arrived, _ := ed.Transfer.HasArrived(ctx, c, st); arrived {
+			continue
+		}
+		if old, _ := ed.Transfer.AskMover(ctx, from, transfer.MoveQuestion{What: transfer.MoveSeal, Store: st.MovedID, Revision: st.CreatedRevision}); !old.Gone {
+			return fault.Newf(perdurepb.Reason_REASON_LOADING, "store %s is still being copied from %s to %s; apply the definition again after that", st.Name, from.Name, c.Name)
 		}
 	}
 	return nil
@@ -96,12 +151,30 @@ func sameDurables(was *catalog.StoreView, is *realm.Store) bool {
 	return slices.EqualFunc(was.Durables, is.Durables, func(a catalog.DurableView, b realm.Durable) bool { return a.Name == b.Name })
 }
 
-func stillCopied(store string) *fault.Fault {
-	return fault.Newf(perdurepb.Reason_REASON_LOADING, "store %s is still being copied, because its storage class changed; apply the definition again after that", store)
+// unarrived returns the deletions whose messages are not known, because a store has not arrived where they
+// are counted. It has a text for each.
+func (ed *Editor) unarrived(ctx context.Context, v *catalog.View, deletions []realm.Deletion) map[realm.Deletion]string {
+	found := map[realm.Deletion]string{}
+	for _, at := range v.Moving() {
+		concerns := func(d realm.Deletion) bool {
+			return d.Store == at.Store.Name || d.Store == "" && d.Cluster == at.Cluster.Name
+		}
+		if !slices.ContainsFunc(deletions, concerns) {
+			continue
+		}
+		if arrived, _ := ed.Transfer.HasArrived(ctx, at.Cluster, at.Store); arrived {
+			continue
+		}
+		for _, d := range deletions {
+			if concerns(d) {
+				found[d] = "store " + at.Store.Name + " may still be on its way to " + at.Cluster.Name
+			}
+		}
+	}
+	return found
 }
 
-// movesLater returns a warning if a definition cannot be applied now, because stores get another storage
-// class.
+// movesLater returns a warning if a definition cannot be applied now, because stores move.
 func (ed *Editor) movesLater(ctx context.Context, v *catalog.View, next *realm.Realm) []realm.Problem {
 	f := ed.refusesMoves(ctx, v, next)
 	if f == nil {

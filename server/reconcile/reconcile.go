@@ -75,6 +75,7 @@ func (r *Reconciler) Run(ctx context.Context) {
 				list := r.startServices(ctx, v)
 				r.WakeLinks.Send() // a lone service may lead before it is in the table
 				r.Repair.Pass(ctx, v, list)
+				r.Transfer.Tidy(v)
 				r.deployAll(ctx, v, list)
 			}
 		}

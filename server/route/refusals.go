@@ -46,10 +46,19 @@ func (t *Target) ReadOnly() *fault.Fault {
 
 // Arriving returns the error for clients of a store whose data has not arrived yet, or nil.
 func (t *Target) Arriving(ctx context.Context) *fault.Fault {
-	if t.Store.MovedFrom == 0 || t.finder.Services.Arrived(ctx, t.Service, t.Store) {
+	if t.finder.Services.Arrived(ctx, t.Service, t.Store) {
 		return nil
 	}
-	return fault.Newf(perdurepb.Reason_REASON_SUSPENDED, "store %s is being copied to %s, because its storage class changes", t.Store.Name, t.Cluster.Name)
+	return fault.Newf(perdurepb.Reason_REASON_SUSPENDED, "store %s has moved, and is being copied to %s", t.Store.Name, t.Cluster.Name)
+}
+
+// ArrivingOther is Arriving for a store of the target's cluster, into which the server itself puts messages.
+func (t *Target) ArrivingOther(ctx context.Context, store uint64) *fault.Fault {
+	other := *t
+	if other.Store = t.Cluster.Store(store); other.Store == nil {
+		return fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "server %s does not know store %d of cluster %s; try again", t.finder.Process.Name, store, t.Cluster.Name)
+	}
+	return other.Arriving(ctx)
 }
 
 // Full returns the error for a publisher whose messages have no room, or nil if there

@@ -68,7 +68,7 @@ func (t *Target) absent(svc *service.Service) *fault.Fault {
 			return nil
 		}
 	}
-	return fault.Newf(perdurepb.Reason_REASON_NOT_LEADER, "store %s has moved from %s to another storage class; connect again", t.Store.Name, t.Cluster.Name)
+	return fault.Newf(perdurepb.Reason_REASON_NOT_LEADER, "store %s has moved away from %s; connect again", t.Store.Name, t.Cluster.Name)
 }
 
 // Propose replicates a rare command and returns its result. It returns an error if the

@@ -60,7 +60,7 @@ func (v *saving) awaitStores(ctx context.Context) (doubt *fault.Fault, err error
 		case !v.led():
 			return v.unconfirmed(), nil
 		case !time.Now().Before(end):
-			return fault.Newf(perdurepb.Reason_REASON_LOADING, "store %s is still being copied to %s, because its storage class changes; save again when perdure status shows that it has arrived", name, v.t.Cluster.Name), nil
+			return fault.Newf(perdurepb.Reason_REASON_LOADING, "store %s has moved, and is still being copied to %s; save again when perdure status shows that it has arrived", name, v.t.Cluster.Name), nil
 		}
 		select {
 		case <-ctx.Done():

@@ -4,6 +4,9 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
 	"strings"
 	"sync/atomic"
 
@@ -12,7 +15,7 @@ import (
 	"github.com/perdure/perdure/store"
 )
 
-// movingSuffix marks the state of a store that moves to another part of its cluster. No cluster loads
+// movingSuffix marks the state of a store that moves to another group. No cluster loads
 // such a file by itself.
 const movingSuffix = ".moving"
 
@@ -60,6 +63,21 @@ func (s *States) loadFile(ctx context.Context, t *Target, file *os.File, open *p
 	x.in = s.receive(ctx, new(atomic.Uint64), framesOf(file))
 	_, err := x.run(ctx)
 	return err
+}
+
+// fileOfAMove matches the names of FileOfMove, also of unfinished files.
+var fileOfAMove = regexp.MustCompile(`\.(\d+)\` + movingSuffix + `(\.new)?$`)
+
+// RemoveMoves deletes the files that interrupted moves have left, except those of the stores that keep names.
+func (s *States) RemoveMoves(keep func(store uint64) bool) {
+	entries, _ := os.ReadDir(s.options.Dir) // there is no directory before something was saved
+	for _, e := range entries {
+		if m := fileOfAMove.FindStringSubmatch(e.Name()); m != nil {
+			if id, err := strconv.ParseUint(m[1], 10, 64); err == nil && !keep(id) {
+				_ = os.Remove(filepath.Join(s.options.Dir, e.Name())) // the next start tries again
+			}
+		}
+	}
 }
 
 // Remove deletes a file that [States.SaveStore] has made, if it exists.

@@ -38,6 +38,8 @@ type Transfer struct {
 	Options
 	CopyingStores process.Busy[uint64] // by the id of the store
 	copyFailures  sync.Map             // likewise: why the last attempt failed
+	ending        process.Busy[uint64] // by the id of the part whose moves are ended
+	tidied        int                  // 1 + how many stores were moving when Tidy last looked
 }
 
 // New returns a Transfer that answers other servers.
@@ -96,7 +98,7 @@ func (tr *Transfer) firstArriving(ctx context.Context, c *catalog.ClusterView, h
 			continue
 		}
 		// Only the leader knows that a store has arrived if it was never used.
-		if a, _ := tr.AskMover(ctx, c, MoveQuestion{What: MoveArrived, Store: st.ID}); !a.Arrived {
+		if arrived, _ := tr.HasArrived(ctx, c, st); !arrived {
 			return st.Name
 		}
 	}

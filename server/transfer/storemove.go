@@ -20,17 +20,19 @@ import (
 	"github.com/perdure/perdure/store"
 )
 
-// A store that gets another storage class moves to another part of its cluster. The operator suspends
-// the cluster for that, so that subscribers settle what they hold. Safety rests on the seal alone:
+// A store moves to another group when it gets another storage class or another cluster. Both groups are
+// called parts here. The operator suspends them, so that subscribers settle what they hold. Safety rests on
+// the seal alone:
 //
-//  1. The realm gives the store to its new part. From then on, no server accepts clients there before
-//     the data has arrived.
+//  1. The realm gives the store to its new part. From then on, nothing may use it there before the data
+//     has arrived: neither clients, nor dead letters, nor links.
 //  2. An entry in the log of the old part seals the store. That part refuses all changes of the store
 //     from then on, also if its leader has not heard of the move.
 //  3. The leader of the new part asks the leader of the old part to save the sealed store into a file,
 //     copies that file, and loads it. If it fails or stops, it or the next leader begins again.
-//  4. The cluster can be resumed when all stores have arrived. Only then the old part deletes its
-//     store: a suspended cluster takes no definition that deletes something.
+//  4. Both parts can be resumed when the store has arrived. The old part adopts no definition before
+//     that, and deletes its store with the next one.
+//  5. The realm records that. So neither part needs the other any more, also if it is formed again.
 
 // MoveQuestion is a question about a store that moves.
 type MoveQuestion struct {
@@ -44,7 +46,7 @@ type MoveQuestion struct {
 }
 
 const (
-	MoveArrived = "arrived" // whether the new part has the data
+	moveArrived = "arrived" // whether the new part has the data
 	MoveSeal    = "seal"    // seal the store of the old part
 	moveSave    = "save"    // seal it, and save it into a file
 	moveRemove  = "remove"  // delete that file
@@ -75,7 +77,7 @@ func (tr *Transfer) answerMove(ctx context.Context, m MoveQuestion) (a moveAnswe
 		return a
 	}
 	a.Leads = true
-	if st := c.Store(m.Store); m.What == MoveArrived {
+	if st := c.Store(m.Store); m.What == moveArrived {
 		a.Arrived = st != nil && tr.Services.Arrived(ctx, h, st)
 		a.Why = tr.copyFailure(m.Store)
 		return a
@@ -114,8 +116,8 @@ func (tr *Transfer) sealStore(ctx context.Context, t *route.Target, m MoveQuesti
 	if _, err := t.Propose(ctx, store.AppendSeal(nil, m.Store, m.Revision)); err != nil {
 		return "", err
 	}
-	tr.Process.Logger.Info("store sealed for its new storage class", "store", name, "cluster", t.Cluster.Name)
-	tr.Streams.EndStore(m.Store, fault.Newf(perdurepb.Reason_REASON_NOT_LEADER, "store %s moves to another storage class; connect again", name))
+	tr.Process.Logger.Info("store sealed for its move", "store", name, "cluster", t.Cluster.Name)
+	tr.Streams.EndStore(m.Store, fault.Newf(perdurepb.Reason_REASON_NOT_LEADER, "store %s moves away from %s; connect again", name, t.Cluster.Name))
 	return name, t.Do(ctx, look)
 }
 
@@ -134,6 +136,18 @@ func (tr *Transfer) AskMover(ctx context.Context, c *catalog.ClusterView, m Move
 	return a, server
 }
 
+// HasArrived asks the leader of a part whether a store has its data. why is the last failure of the copy.
+func (tr *Transfer) HasArrived(ctx context.Context, c *catalog.ClusterView, st *catalog.StoreView) (arrived bool, why string) {
+	if !st.Moving {
+		return true, ""
+	}
+	a, _ := tr.AskMover(ctx, c, MoveQuestion{What: moveArrived, Store: st.ID})
+	if !a.Leads {
+		return false, "cluster " + c.Name + " has no leader that answers"
+	}
+	return a.Arrived, a.Why
+}
+
 func (tr *Transfer) storeMoveAt(ctx context.Context, server uint64, m MoveQuestion) (a moveAnswer) {
 	if m.What != moveSave {
 		var cancel context.CancelFunc
@@ -144,8 +158,10 @@ func (tr *Transfer) storeMoveAt(ctx context.Context, server uint64, m MoveQuesti
 	return a
 }
 
-// TakeStores begins to copy the stores that have moved to a part, if h leads it. It does not wait.
+// TakeStores begins to copy the stores that have moved to a part, and to end the moves of those that have
+// left it. h leads the part. TakeStores does not wait.
 func (tr *Transfer) TakeStores(ctx context.Context, h *hosted.Service, v *catalog.View, c *catalog.ClusterView) {
+	tr.endMoves(ctx, h, v, c)
 	if c.StateHash != "" || tr.StartLoads.Refuses(c) != nil {
 		return // the part's own saved state comes first: it may have the stores, with later messages
 	}
@@ -169,7 +185,7 @@ func (tr *Transfer) TakeStores(ctx context.Context, h *hosted.Service, v *catalo
 				tr.WakeReconciler.Send() // there may be others
 			}
 			if err != nil && ctx.Err() == nil {
-				tr.Process.Logger.Warn("a store is not copied to its new storage class yet", "store", st.Name, "cluster", c.Name, "err", err)
+				tr.Process.Logger.Warn("a store that moves is not copied yet", "store", st.Name, "cluster", c.Name, "err", err)
 			}
 		})
 		return // one load at a time
@@ -209,22 +225,61 @@ func (tr *Transfer) takeStore(ctx context.Context, h *hosted.Service, from, c *c
 		return err
 	}
 	// A new part is not suspended yet, and may have other stores.
+	ran := !h.Suspended.Load()
 	if r, err := submit.One(ctx, h.Group, store.AppendSuspend(nil, int64(c.Tuning.SuspendGrace))); err != nil || r.Code != store.OK {
 		return cmp.Or(err, error(fault.OfResult(r)))
 	}
 	if err := tr.States.LoadStore(ctx, tr.StateTarget(c, h), file, hosted.MoveID(st.ID), map[string]uint64{st.Name: saved.Lineage}); err != nil {
 		return err
 	}
-	tr.Process.Logger.Info("store copied to its new storage class", "store", st.Name, "from", from.Name, "cluster", c.Name)
-	if !saved.Running || c.Suspended {
-		return nil
+	tr.Process.Logger.Info("store copied", "store", st.Name, "from", from.Name, "cluster", c.Name)
+	if from.Defined() == c.Defined() {
+		// The parts of a cluster are resumed together. If a leader that had not heard of the move has resumed
+		// the old one, no operator will resume this one.
+		if ran = saved.Running; ran {
+			old, _ := tr.AskMover(ctx, from, MoveQuestion{What: MoveSeal, Store: st.MovedID, Revision: st.CreatedRevision})
+			ran = old.Running
+		}
 	}
-	// A leader that had not heard of the move has resumed the cluster. No operator will resume this part.
-	if old, _ := tr.AskMover(ctx, from, MoveQuestion{What: MoveSeal, Store: st.MovedID, Revision: st.CreatedRevision}); !old.Running {
+	if !ran || c.Suspended {
 		return nil
 	}
 	_, err := submit.One(ctx, h.Group, store.AppendResume(nil))
 	return err
+}
+
+// endMoves tells the realm which stores the part that h leads has deleted after their move.
+func (tr *Transfer) endMoves(ctx context.Context, h *hosted.Service, v *catalog.View, c *catalog.ClusterView) {
+	if v.Level < catalog.LevelMove || len(v.Departed(c.ID)) == 0 || h.Revision.Load() < v.Revision || !tr.ending.Begin(c.ID) {
+		return
+	}
+	tr.Process.Go(func() {
+		defer tr.ending.End(c.ID)
+		for _, to := range v.Departed(c.ID) {
+			var gone bool
+			if err := h.Group.Do(ctx, func(cluster.Now) {
+				_, has := h.Machine.Store(to.Store.MovedID)
+				gone = !has && h.Machine.Revision() >= to.Store.CreatedRevision
+			}); err != nil || !gone {
+				continue
+			}
+			if _, err := tr.Realm.Submit(ctx, catalog.EndMove{Store: to.Store.ID}.Encode(), true); err != nil {
+				return // the next pass tries again
+			}
+		}
+	})
+}
+
+// Tidy deletes the files of moves that have ended. A leader that stops during a copy leaves such files on
+// both sides. Only the reconciler calls Tidy, once in each pass.
+func (tr *Transfer) Tidy(v *catalog.View) {
+	if tr.tidied == 1+len(v.Moving()) {
+		return
+	}
+	tr.tidied = 1 + len(v.Moving())
+	tr.States.RemoveMoves(func(id uint64) bool {
+		return slices.ContainsFunc(v.Moving(), func(at catalog.Placed) bool { return at.Store.ID == id || at.Store.MovedID == id })
+	})
 }
 
 // Arrivals returns a warning for each store that has not arrived in a part, if this server leads it.
@@ -235,7 +290,7 @@ func (tr *Transfer) Arrivals(ctx context.Context, c *catalog.ClusterView) (warni
 		}
 		for i := range c.Stores {
 			if st := &c.Stores[i]; !tr.Services.Arrived(ctx, h, st) {
-				text := fmt.Sprintf("store %s is being copied here, because its storage class changes; it cannot be used before", st.Name)
+				text := fmt.Sprintf("store %s has moved, and is being copied here; it cannot be used before", st.Name)
 				if why := tr.copyFailure(st.ID); why != "" {
 					text += "; the last attempt failed: " + why
 				}
@@ -247,24 +302,21 @@ func (tr *Transfer) Arrivals(ctx context.Context, c *catalog.ClusterView) (warni
 }
 
 // Departs reports whether a definition would delete a store of the service h, whose data has not arrived
-// in another part of the cluster yet.
+// in its new part yet.
 func (tr *Transfer) Departs(ctx context.Context, h *hosted.Service, v *catalog.View, c *catalog.ClusterView) bool {
-	for _, part := range v.Parts(c.Defined()) {
-		for i := range part.Stores {
-			st := &part.Stores[i]
-			if st.MovedFrom != c.ID || tr.Services.KnownArrived(st.ID, part.Epoch) {
-				continue
-			}
-			has := false
-			if err := h.Group.Do(ctx, func(cluster.Now) { _, has = h.Machine.Store(st.MovedID) }); err != nil {
-				return true
-			}
-			if !has {
-				continue
-			}
-			if a, _ := tr.AskMover(ctx, part, MoveQuestion{What: MoveArrived, Store: st.ID}); !a.Arrived {
-				return true
-			}
+	for _, to := range v.Departed(c.ID) {
+		if tr.Services.KnownArrived(to.Store.ID, to.Cluster.Epoch) {
+			continue
+		}
+		has := false
+		if err := h.Group.Do(ctx, func(cluster.Now) { _, has = h.Machine.Store(to.Store.MovedID) }); err != nil {
+			return true
+		}
+		if !has {
+			continue
+		}
+		if arrived, _ := tr.HasArrived(ctx, to.Cluster, to.Store); !arrived {
+			return true
 		}
 	}
 	return false
@@ -275,15 +327,11 @@ func (tr *Transfer) Departs(ctx context.Context, h *hosted.Service, v *catalog.V
 func (tr *Transfer) WithDeparting(ctx context.Context, v *catalog.View, c *catalog.ClusterView) (*catalog.ClusterView, error) {
 	kept := *c
 	kept.Stores = slices.Clone(c.Stores)
-	for _, part := range v.Parts(c.Defined()) {
-		for _, st := range part.Stores {
-			if st.MovedFrom != c.ID {
-				continue
-			}
-			if a, _ := tr.AskMover(ctx, part, MoveQuestion{What: MoveArrived, Store: st.ID}); !a.Arrived {
-				st.ID, st.Epochs = st.MovedID, st.Epochs+int64(part.Epoch) // at least as many as it had here
-				kept.Stores = append(kept.Stores, st)
-			}
+	for _, to := range v.Departed(c.ID) {
+		if arrived, _ := tr.HasArrived(ctx, to.Cluster, to.Store); !arrived {
+			st := *to.Store
+			st.ID, st.Epochs = st.MovedID, st.Epochs+int64(to.Cluster.Epoch) // at least as many as it had here
+			kept.Stores = append(kept.Stores, st)
 		}
 	}
 	if len(kept.Stores) == len(c.Stores) {
@@ -295,18 +343,16 @@ func (tr *Transfer) WithDeparting(ctx context.Context, v *catalog.View, c *catal
 	return &kept, nil
 }
 
-// LateStore returns a store of a cluster that has not arrived in its part yet, or nil.
+// LateStore returns a store that is on its way into a cluster or out of it, or nil.
 func (tr *Transfer) LateStore(ctx context.Context, name string) (late *catalog.StoreView, why string) {
 	v := tr.Realm.View()
-	for _, part := range v.Parts(v.WholeName(name)) {
-		for i := range part.Stores {
-			st := &part.Stores[i]
-			if st.MovedFrom == 0 || v.ClusterByID(st.MovedFrom) == nil {
-				continue
-			}
-			if a, _ := tr.AskMover(ctx, part, MoveQuestion{What: MoveArrived, Store: st.ID}); !a.Arrived {
-				return st, a.Why
-			}
+	name = v.WholeName(name)
+	for _, to := range v.Moving() {
+		if to.Cluster.Defined() != name && v.ClusterByID(to.Store.MovedFrom).Defined() != name {
+			continue
+		}
+		if arrived, why := tr.HasArrived(ctx, to.Cluster, to.Store); !arrived {
+			return to.Store, why
 		}
 	}
 	return nil, ""
@@ -315,16 +361,14 @@ func (tr *Transfer) LateStore(ctx context.Context, name string) (late *catalog.S
 // SealsLost reports whether stores have left a part in a revision, and its log has sealed them all. If the
 // part is suspended, it deletes them when it is resumed, and adopts the revision then.
 func (tr *Transfer) SealsLost(ctx context.Context, v *catalog.View, part *catalog.ClusterView, revision uint64) (lost bool) {
-	for _, c := range v.Parts(part.Defined()) {
-		for _, st := range c.Stores {
-			if st.MovedFrom != part.ID || st.CreatedRevision != revision {
-				continue
-			}
-			if a, _ := tr.AskMover(ctx, part, MoveQuestion{What: MoveSeal, Store: st.MovedID, Revision: revision}); !a.Sealed && !a.Gone {
-				return false
-			}
-			lost = true
+	for _, to := range v.Departed(part.ID) {
+		if to.Store.CreatedRevision != revision {
+			continue
 		}
+		if a, _ := tr.AskMover(ctx, part, MoveQuestion{What: MoveSeal, Store: to.Store.MovedID, Revision: revision}); !a.Sealed && !a.Gone {
+			return false
+		}
+		lost = true
 	}
 	return lost
 }
@@ -332,14 +376,10 @@ func (tr *Transfer) SealsLost(ctx context.Context, v *catalog.View, part *catalo
 // EndStreams ends the streams of clients that use a store of another part, so that they find its new
 // leader.
 func (tr *Transfer) EndStreams(v *catalog.View, c *catalog.ClusterView) {
-	for _, part := range v.Parts(c.Defined()) {
-		for _, st := range part.Stores {
-			if st.MovedFrom == c.ID {
-				f := fault.Newf(perdurepb.Reason_REASON_NOT_LEADER, "store %s has moved to %s", st.Name, part.Name)
-				f.Leader = tr.Finder.Leader(part)
-				tr.Streams.EndStore(st.MovedID, f)
-			}
-		}
+	for _, to := range v.Departed(c.ID) {
+		f := fault.Newf(perdurepb.Reason_REASON_NOT_LEADER, "store %s has moved to %s", to.Store.Name, to.Cluster.Name)
+		f.Leader = tr.Finder.Leader(to.Cluster)
+		tr.Streams.EndStore(to.Store.MovedID, f)
 	}
 }
 

@@ -1,6 +1,7 @@
 package upkeep
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -53,7 +54,10 @@ func (up *Upkeep) moveNextFailed(ctx context.Context, h *hosted.Service) time.Du
 			up.noteLetters(h, &f, err)
 			return report(func(cluster.Now) { h.Machine.Skip(f.Durable, f.Messages[0].ID, err.Error()) })
 		}
-		r, err := submit.One(ctx, h.Group, store.AppendTransact(nil, 0, 0, 0, t, batch...))
+		var r store.Result
+		if err = up.takesLetters(ctx, h, f.To); err == nil {
+			r, err = submit.One(ctx, h.Group, store.AppendTransact(nil, 0, 0, 0, t, batch...))
+		}
 		if err == nil && r.Code == store.StoreFull && n > 1 {
 			f.Messages = f.Messages[:n/2] // there may be room for some
 			continue
@@ -74,6 +78,18 @@ func (up *Upkeep) moveNextFailed(ctx context.Context, h *hosted.Service) time.Du
 			h.Machine.Postpone(f.Durable, fault.Of(err).Text, now)
 		})
 	}
+}
+
+// takesLetters returns an error if a dead-letter store has moved here, and its data may not have arrived.
+func (up *Upkeep) takesLetters(ctx context.Context, h *hosted.Service, to uint64) error {
+	if to == 0 {
+		return nil
+	}
+	c := cmp.Or(up.Realm.View().ClusterByID(h.Cluster), h.Known)
+	if f := up.Finder.TargetOf(c, h).ArrivingOther(ctx, to); f != nil {
+		return f
+	}
+	return nil
 }
 
 // noteLetters makes an event of failed messages. err says why they stay in their durable.

@@ -1,0 +1,150 @@
+package server
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/states"
+	"github.com/perdure/perdure/store"
+)
+
+const (
+	movedStore   = "{name: orders, endpoint: {default_durable: d}, durables: [{name: d, type: standard}]}"
+	stayingStore = "{name: stays, endpoint: true, durables: [{name: d, type: standard}]}"
+)
+
+// mainAndWest returns a definition in which two clusters have these stores.
+func mainAndWest(main, west string) string {
+	return fmt.Sprintf(`realm: test
+clusters:
+  - {name: main, durability: async, suspend_grace: 20ms, services: [{name: m, server: s1}], stores: [%s]}
+  - {name: west, durability: memory, suspend_grace: 20ms, services: [{name: w, server: s1}], stores: [%s]}
+`, main, west)
+}
+
+// holdCopy suspends main and west. It keeps the next store that moves from being copied, until release is called.
+func (n *node) holdCopy() (release func()) {
+	n.t.Helper()
+	n.suspend()
+	must(n.admin.SuspendCluster(n.ctx(), &perdurepb.SuspendClusterRequest{Cluster: "west"}))
+	var next uint64
+	for _, c := range n.realm.View().Clusters {
+		for _, st := range c.Stores {
+			next = max(next, st.ID+1)
+		}
+	}
+	n.transfer.CopyingStores.Begin(next)
+	return func() {
+		n.transfer.CopyingStores.End(next)
+		n.wakeReconciler.Send()
+		n.resume()
+		must(n.admin.ResumeCluster(n.ctx(), &perdurepb.ResumeClusterRequest{Cluster: "west"}))
+	}
+}
+
+// No definition takes away what the copy of a store needs, and none deletes the store unasked. Afterwards the
+// realm records the end of the move, and a fork continues behind the ids of the old cluster.
+func TestStoreMovesToAnotherCluster(t *testing.T) {
+	t.Parallel()
+	before, after := mainAndWest(movedStore, stayingStore), mainAndWest("", movedStore+","+stayingStore)
+	n := start(t, before)
+	refused := func(document string, want perdurepb.Reason, why string) {
+		t.Helper()
+		_, err := n.admin.ApplyRealmKeeping(n.ctx(), &perdurepb.ApplyRealmRequest{Document: []byte(document)})
+		if e := wantReason(t, err, want); !strings.Contains(e.String(), why) {
+			t.Errorf("%v, want %q", e, why)
+		}
+	}
+	p := n.mustPublisher("orders")
+	id := p.stored(1, 1, bodies("a")).FirstId
+	refused(after, perdurepb.Reason_REASON_NOT_SUSPENDED, "run perdure cluster suspend main and perdure cluster suspend west")
+	release := n.holdCopy()
+	refused(mainAndWest("", stayingStore)+"  - {name: north, services: [{name: n, server: s1}], stores: ["+movedStore+"]}\n", perdurepb.Reason_REASON_NOT_SUSPENDED, "cluster north is new")
+	refused(mainAndWest(stayingStore, movedStore), perdurepb.Reason_REASON_NOT_SUSPENDED, "one after the other")
+	refused(mainAndWest("", movedStore), perdurepb.Reason_REASON_NOT_SUSPENDED, "also deletes")
+	refused(after+"links: [{name: l, from: orders, to: stays}]\n", perdurepb.Reason_REASON_NOT_SUSPENDED, "the links of store orders")
+	for range 2 {
+		must(n.admin.ApplyRealmKeeping(n.ctx(), &perdurepb.ApplyRealmRequest{Document: []byte(after)}))
+	}
+
+	refused(before, perdurepb.Reason_REASON_LOADING, "still being copied")
+	refused(mainAndWest("", movedStore), perdurepb.Reason_REASON_LOADING, "still being copied")
+	refused(mainAndWest("", stayingStore), perdurepb.Reason_REASON_WOULD_DELETE, "on its way")
+	refused(strings.Replace(after, "name: main,", "name: north,", 1), perdurepb.Reason_REASON_SUSPENDED, "deletes a suspended cluster")
+	for _, name := range []string{"main", "west"} {
+		if late, _ := n.transfer.LateStore(n.ctx(), name); late == nil {
+			t.Errorf("cluster %s can be resumed", name)
+		}
+	}
+	// A resume may overtake the definition.
+	v := n.realm.View()
+	old := n.finder.TargetOf(v.Cluster("main"), n.services.LeaderHere(v.Cluster("main").ID))
+	must(old.Propose(n.ctx(), store.AppendResume(nil)))
+	n.until("main runs", func() bool { return !old.Service.Suspended.Load() })
+	refused(strings.Replace(after, "name: main,", "name: north,", 1), perdurepb.Reason_REASON_LOADING, "still being copied")
+
+	if err := os.MkdirAll(n.config.stateDir(), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	_, st := v.StoreNamed("orders")
+	left := filepath.Join(n.config.stateDir(), states.FileOfMove("main", "deposed", st.MovedID))
+	if err := os.WriteFile(left, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	release()
+	q, err := n.publisher(&perdurepb.PublishOpen{Endpoint: "orders", Session: p.opened.Session, StoreId: p.opened.StoreId, Epoch: p.opened.Epoch})
+	if err != nil || q.opened.LastSequence != 1 {
+		t.Fatalf("the session continues with %v, %v", q, err)
+	}
+	if got := n.mustSubscriber(&perdurepb.SubscribeOpen{Endpoint: "orders"}).receive(1); got[0] != id {
+		t.Errorf("got %v, want %d", got, id)
+	}
+
+	n.until("the move has ended", func() bool { return len(n.realm.View().Moving()) == 0 })
+	n.until("no file of the move is left", func() bool { return len(must(filepath.Glob(filepath.Join(n.config.stateDir(), "*.moving")))) == 0 })
+	west := n.realm.View().Cluster("west")
+	must(n.realm.Submit(n.ctx(), catalog.FormAgain{Cluster: west.ID, Epoch: 1, Replicas: west.Replicas()}.Encode(), true))
+	n.until("west takes messages again", func() bool {
+		if h := n.services.LeaderHere(west.ID); h == nil || h.Epoch == 0 {
+			return false
+		}
+		p, err = n.publisher(&perdurepb.PublishOpen{Endpoint: "orders"})
+		return err == nil
+	})
+	if next := p.stored(1, 1, bodies("b")).FirstId; next <= id {
+		t.Errorf("id %d follows %d", next, id)
+	}
+}
+
+// A dead letter would make a store count as arrived, and the old cluster would delete its messages.
+func TestDeadLettersWaitForTheirStore(t *testing.T) {
+	t.Parallel()
+	n := start(t, mainAndWest(movedStore, stayingStore))
+	n.mustPublisher("orders").stored(1, 1, bodies("a", "b"))
+	n.mustPublisher("stays").stored(1, 1, bodies("fails"))
+	release := n.holdCopy()
+	failing := replace(t, stayingStore, "type: standard", "type: standard, max_deliveries: 1, dead_letter: orders")
+	must(n.admin.ApplyRealm(n.ctx(), &perdurepb.ApplyRealmRequest{Document: []byte(mainAndWest("", movedStore+","+failing))}))
+	west := n.realm.View().Cluster("west")
+	h := n.services.LeaderHere(west.ID)
+	must(n.finder.TargetOf(west, h).Propose(n.ctx(), store.AppendResume(nil))) // it has overtaken the definition
+	s := n.mustSubscriber(&perdurepb.SubscribeOpen{Endpoint: "stays", Durable: "d"})
+	id := s.receive(1)[0]
+	s.say(&perdurepb.SubscribeRequest{Settle: &perdurepb.Settle{Rejects: []*perdurepb.Reject{{First: id, Last: id}}}})
+	n.until("the letter is dealt with", func() bool {
+		return strings.Contains(n.log.String(), "failed messages stay in their durable") || n.services.Arrived(n.ctx(), h, west.StoreByName("orders"))
+	})
+	release()
+	n.until("the store has its messages and the letter", func() bool {
+		messages := must(n.admin.ListStores(n.ctx(), &perdurepb.ListStoresRequest{Store: "orders"})).Stores[0].Messages
+		if messages < 2 {
+			t.Fatalf("the store has %d messages", messages)
+		}
+		return messages == 3
+	})
+}
