@@ -1,6 +1,6 @@
 # Few verbs. What each check does stands in .ci/run.
 
-.PHONY: check ci cross lint test long short race watermill chaos members fuzz sim soak long-soak poison fencing takeover urgent greedy flights polls bench proto fmt demo release deploy-check deploy-all
+.PHONY: check ci cross lint test long short race watermill chaos members moves fuzz sim soak long-soak poison fencing takeover urgent greedy flights polls bench proto fmt demo release deploy-check deploy-all
 
 SEED ?= 1
 SEEDS ?= 1
@@ -43,6 +43,9 @@ chaos: ## all workloads under all faults, on real servers; TIME= for each seed, 
 
 members: ## server replace and a new read replica end in 30 of 30 rounds, with three storage classes
 	go test -tags long ./cmd/perdure -run TestChangesOfMembersEnd -count 1 -v -timeout 0 -member-rounds 30
+
+moves: ## moves 200 MB to another cluster with two kills; 50 kills beside a voter of weight 0; 100 MB in a read replica in memory
+	go test -tags long ./integration -run 'TestMoveUnderLoad|TestVoterThatDoesNotLead|TestReadReplicaInMemory' -count 1 -parallel 1 -v -move-mb 200 -yield-kills 50 -reader-mb 100
 
 fuzz: ## guided fuzzing, two seconds for each target; the ordinary tests run only their seeds
 	.ci/run fuzz

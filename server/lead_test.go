@@ -305,3 +305,35 @@ func TestWeightsRankTheReplicas(t *testing.T) {
 		})
 	}
 }
+
+// A service with weight 0 that wins an election serves no clients, and hands the leadership on.
+func TestServiceWithoutWeightYields(t *testing.T) {
+	t.Parallel()
+	n := start(t, `realm: test
+clusters:
+  - name: main
+    durability: memory
+    election_timeout: 20s
+    services: [{name: a, server: s1}, {name: b, server: s1}, {name: c, server: s1, weight: 0}]
+    stores: [{name: flights, endpoint: true}]
+`)
+	c := n.realm.View().Cluster("main")
+	light := n.services.At(c.ID, c.Services[2].ReplicaID)
+	n.until("nothing is handed on", func() bool { return n.leaders.Yielding.Begin(c.ID) })
+	n.until("c leads", func() bool {
+		if h := n.services.LeaderHere(c.ID); h != nil && h != light {
+			_ = h.Group.HandOver(n.ctx(), map[uint64]int{light.Seat: 1}) // the next round tries again
+		}
+		return n.services.LeaderHere(c.ID) == light
+	})
+	_, err := n.publisher(&perdurepb.PublishOpen{Endpoint: "flights"})
+	wantReason(t, err, perdurepb.Reason_REASON_NO_LEADER)
+	_, err = n.lead("c")
+	wantReason(t, err, perdurepb.Reason_REASON_CANNOT_LEAD)
+	n.leaders.Yielding.End(c.ID)
+	n.leaders.Elected.Send()
+	n.until("another service takes clients", func() bool {
+		_, err := n.publisher(&perdurepb.PublishOpen{Endpoint: "flights"})
+		return err == nil
+	})
+}

@@ -100,7 +100,7 @@ func (s *Server) openFiles() (err error) {
 // build builds the other parts, the lowest first. It starts none of them. self is what the server registers.
 func (s *Server) build(ctx context.Context, network Network, core []CoreServer, self catalog.Server) (err error) {
 	c, pr := &s.config, s.process
-	wake, wakeReadOnly := process.NewSignal(), process.NewSignal()
+	wake, wakeReadOnly, elected := process.NewSignal(), process.NewSignal(), process.NewSignal()
 	s.wakeReconciler = wake
 	s.tracing = traces.Open(ctx, pr, c.TraceEndpoint)
 	s.meter = meter.New(meter.Limit, pr.LimitLog(pr.ClientLog))
@@ -131,7 +131,7 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 	s.services = hosted.New(hosted.Options{Engines: s.engines, Peers: s.peers, Realm: s.realm})
 	s.finder = route.New(route.Options{Process: pr, Engines: s.engines, Peers: s.peers, Realm: s.realm, Services: s.services, StartLoads: loads})
 	s.leaders = leaders.New(leaders.Options{
-		Process: pr, Engines: s.engines, Peers: s.peers, Realm: s.realm, Services: s.services, Finder: s.finder, StartLoads: loads, Data: c.Data,
+		Process: pr, Engines: s.engines, Peers: s.peers, Realm: s.realm, Services: s.services, Finder: s.finder, StartLoads: loads, Data: c.Data, Elected: elected,
 	})
 	s.transfer = transfer.New(transfer.Options{
 		Process: pr, Streams: s.streams, Peers: s.peers, Realm: s.realm, Services: s.services, Finder: s.finder,
@@ -157,7 +157,7 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 		Process: pr, Engines: s.engines, Seats: s.seats, Identity: s.id, Peers: s.peers, Realm: s.realm, Services: s.services,
 		Finder: s.finder, StartLoads: loads, Tracing: s.tracing, Transfer: s.transfer, Repair: s.repair,
 		Upkeep: upkeep.New(upkeep.Options{Process: pr, Realm: s.realm, Finder: s.finder}), WakeReconciler: wake, WakeReadOnly: wakeReadOnly,
-		AfterPass: func() { s.report.Health.Refresh() }, Attend: h.Attend, WakeLinks: s.links.Wake,
+		AfterPass: func() { s.report.Health.Refresh() }, Attend: h.Attend, WakeLinks: s.links.Wake, Elected: elected,
 	})
 	s.host = inproc.New(pr, s.tls, s.guard, s.realm, s.relay)
 	s.history = history.New(history.Options{Peers: s.peers, Realm: s.realm, Services: s.services, Step: cmp.Or(network.tuned.step, history.Step)})

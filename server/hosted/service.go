@@ -80,6 +80,22 @@ func (h *Service) Running() bool { return h.Group != nil && h.Group.Err() == nil
 // Leads reports whether the service leads its cluster, in its own opinion.
 func (h *Service) Leads() bool { return h.Running() && h.Group.Leads() }
 
+// Yields reports whether a running service leaves the leadership and the clients to others, because it has
+// weight 0. If only such services may have a vote, as after a forced quorum, it does the work itself.
+func (h *Service) Yields(c *catalog.ClusterView) bool {
+	light, own := 0, false
+	for i := range c.Services {
+		if svc := &c.Services[i]; svc.NoLead {
+			light, own = light+1, own || svc.Name == h.Name
+		}
+	}
+	if !own {
+		return false
+	}
+	voters := len(h.Group.Voters())
+	return voters == 0 || voters > light
+}
+
 // votes reports whether the service's replica runs and has a vote, as far as it knows.
 func (h *Service) votes() bool { return h.Running() && slices.Contains(h.Group.Voters(), h.Replica) }
 

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/perdure/perdure/realm/catalog"
 )
 
 // handOverTime bounds the transfer of one group's leadership.
@@ -30,21 +32,14 @@ func (mv *Mover) HandOver(ctx context.Context) {
 			})
 		}
 	}
+	here := func(svc *catalog.ServiceView) bool { return svc.ServerID == mv.Process.ServerID() }
 	for _, h := range mv.Services.All() {
 		if !h.Running() {
 			continue
 		}
-		weights := map[uint64]int{}
-		if v != nil {
-			if c := v.ClusterByID(h.Cluster); c != nil {
-				for _, svc := range c.All() { // while services change, only those that leave may have votes
-					if svc.ServerID != mv.Process.ServerID() && !svc.Reader {
-						weights[svc.ReplicaID] = svc.Preference()
-					}
-				}
-			}
+		if v != nil && v.ClusterByID(h.Cluster) != nil {
+			move(h.Group, heirs(v.ClusterByID(h.Cluster), here))
 		}
-		move(h.Group, weights)
 	}
 	if g := mv.Realm.Group(); g != nil {
 		weights := map[uint64]int{}
@@ -56,4 +51,15 @@ func (mv *Mover) HandOver(ctx context.Context) {
 		move(g, weights)
 	}
 	wg.Wait()
+}
+
+// heirs returns the weights of the seats that may lead a cluster, except for those that are unfit.
+func heirs(c *catalog.ClusterView, unfit func(*catalog.ServiceView) bool) map[uint64]int {
+	weights := map[uint64]int{}
+	for _, svc := range c.All() { // while services change, only those that leave may have votes
+		if !svc.Reader && !svc.NoLead && !unfit(&svc) {
+			weights[svc.ReplicaID] = svc.Preference()
+		}
+	}
+	return weights
 }

@@ -29,14 +29,15 @@ type Options struct {
 	Services   *hosted.Table
 	Finder     *route.Finder
 	StartLoads *states.StartLoads
-	Data       string // the data directory
-
+	Data       string         // the data directory
+	Elected    process.Signal // a service on this server has become a leader
 }
 
 // Mover moves leaderships. Its methods may be called concurrently.
 type Mover struct {
 	Options
-	Steady atomic.Int64 // placement.Steady; tests shorten it
+	Steady   atomic.Int64         // placement.Steady; tests shorten it
+	Yielding process.Busy[uint64] // by the id of the cluster: see yield.go
 
 	chosen chosen
 	parts  atomic.Pointer[[]placement.Part]
@@ -58,7 +59,7 @@ func New(o Options) *Mover {
 }
 
 // Start begins to watch the disks and the leaders.
-func (mv *Mover) Start() { mv.Process.Run(mv.watchSpace, mv.placeLeaders) }
+func (mv *Mover) Start() { mv.Process.Run(mv.watchSpace, mv.placeLeaders, mv.yieldLeads) }
 
 const (
 	// catchUpTime is how long a leader waits for the service that is to lead.
@@ -85,6 +86,9 @@ func (mv *Mover) Lead(ctx context.Context, m *perdurepb.LeadClusterRequest) (*pe
 		return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "cluster %s has no service %q%s", t.Cluster.Name, m.GetService(), fault.Suggest(m.GetService(), names))
 	}
 	to := &t.Cluster.Services[i]
+	if to.NoLead {
+		return nil, fault.Newf(perdurepb.Reason_REASON_CANNOT_LEAD, "service %s of cluster %s has weight 0, and does not lead; give it a weight in the realm definition first", to.Name, t.Cluster.Name)
+	}
 	r := &perdurepb.LeadClusterResponse{Server: to.ServerName}
 	if other := t.Cluster.Preferred(); other != nil && other != to {
 		r.Preferred = other.Name

@@ -85,7 +85,7 @@ func (mv *Mover) leaveLead(ctx context.Context) {
 		}
 		weights := map[uint64]int{}
 		for _, svc := range c.Services {
-			if !slices.Contains(names, svc.ServerName) {
+			if !svc.NoLead && !slices.Contains(names, svc.ServerName) {
 				weights[svc.ReplicaID] = svc.Preference()
 			}
 		}

@@ -47,6 +47,7 @@ type Options struct {
 	WakeReconciler process.Signal
 	WakeReadOnly   process.Signal
 	WakeLinks      process.Signal
+	Elected        process.Signal // a service has become a leader
 
 	AfterPass func()
 	Attend    func(*service.Service, *raftlog.Log) // runs before a service starts
@@ -251,6 +252,7 @@ func (r *Reconciler) open(h *hosted.Service, c *catalog.ClusterView) error {
 		r.WakeReconciler.Send()
 		r.WakeReadOnly.Send()
 		r.WakeLinks.Send()
+		r.Elected.Send()
 	}
 	r.Upkeep.Attend(h, svc)
 	r.Attend(svc, log)

@@ -90,7 +90,7 @@ func changes(c *catalog.ClusterView, st *cluster.Status) *string {
 	to := c.Services[0].Durability
 	from := to
 	for _, svc := range c.Leaving {
-		if svc.Durability != to {
+		if svc.Durability != to && !svc.Reader {
 			from = svc.Durability
 		}
 	}

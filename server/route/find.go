@@ -119,6 +119,9 @@ func (fd *Finder) StreamTarget(endpoint string, store uint64) (*Target, error) {
 	if t.Service = fd.Services.LeaderHere(t.Cluster.ID); t.Service == nil {
 		return nil, t.NotLeader()
 	}
+	if t.Service.Yields(t.Cluster) {
+		return nil, fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "service %s of cluster %s has weight 0, and is handing the leadership to another; try again", t.Service.Name, t.Cluster.Name)
+	}
 	if f := fd.StartLoads.Refuses(t.Cluster); f != nil {
 		return nil, f
 	}
@@ -145,12 +148,12 @@ func (fd *Finder) ReadTarget(endpoint string) (*Target, error) {
 	}
 	for _, h := range fd.Services.Of(t.Cluster.ID) {
 		// While the durability changes, the cluster has two replicas here.
-		if h.Running() && (t.Service == nil || h.Joined() && !t.Service.Joined()) {
+		if h.Running() && !h.Yields(t.Cluster) && (t.Service == nil || h.Joined() && !t.Service.Joined()) {
 			t.Service = h
 		}
 	}
 	if t.Service == nil {
-		f := fault.Newf(perdurepb.Reason_REASON_NOT_LEADER, "no service of cluster %s runs on server %s; ask a server that has one", t.Cluster.Name, fd.Process.Name)
+		f := fault.Newf(perdurepb.Reason_REASON_NOT_LEADER, "no service of cluster %s runs on server %s, or it has weight 0; ask another server", t.Cluster.Name, fd.Process.Name)
 		f.Leader = fd.Leader(t.Cluster)
 		return nil, f
 	}
