@@ -93,10 +93,11 @@ metrics report memory, processor time and open files.
 | durables with series of their own | %d | They count in the series of their store. Durables of the definition are listed first, then the oldest. |
 | stores with series of their own | %d | The series with cluster and store `+"`%[4]s`"+` has their sum, and the greatest age. |
 | clusters with histograms of their own | %[3]d | The cluster `+"`%[4]s`"+` has their sum. |
+| pairs of links with series of their own | %[5]d | The link `+"`%[4]s`"+` has their sum, and the greatest times. |
 
 A sum starts again when a store or a service is removed, which shows as one spike of its rate.
 Except for `+"`key`"+`, the other labels take their values from the realm definition or from fixed lists. `+"`perdure top`"+` finds the busiest durables among all.
-`, MaxDurables, MaxStores, MaxTimedClusters, Other)
+`, MaxDurables, MaxStores, MaxTimedClusters, Other, MaxPairs)
 	for _, g := range table {
 		fmt.Fprintf(&b, "\n## %s\n\n", g.title)
 		if g.text != "" {

@@ -8,6 +8,8 @@ const (
 	MaxStores = 500
 	// MaxTimedClusters is how many clusters have histograms of their own. The others are summed up as Other.
 	MaxTimedClusters = 64
+	// MaxPairs is how many pairs of links have series of their own. The others are summed up as Other.
+	MaxPairs = 500
 )
 
 // Values of labels that no name can have, because names do not begin with an underscore.
@@ -126,6 +128,21 @@ func (s *group) flow(prefix string, labels ...string) Flow {
 		Discarded:    s.counter(prefix+"discarded_messages_total", "Messages that a durable gave up because of its limits.", labels...),
 	}
 }
+
+var links = section("Links", "The leader of the source's cluster reports each pair of a [link](links.md). "+
+	"A new leader continues the counters of messages, so use `max` over the servers, not `sum`.")
+
+// Metrics of the pairs of links.
+var (
+	LinkBacklog   = links.gauge("link_backlog_messages", "Messages that the destination has not confirmed.", "link", "from", "to")
+	LinkBytes     = links.gauge("link_backlog_bytes", "Estimated size of these messages.", "link", "from", "to")
+	LinkOldest    = links.gauge("link_oldest_pending_seconds", "Time since the oldest of them was published.", "link", "from", "to")
+	LinkFailing   = links.gauge("link_failing_seconds", "How long the pair has failed under this leader; 0 if it works or is paused.", "link", "from", "to")
+	LinkPaused    = links.gauge("link_paused", "1 if an operator has paused the link.", "link", "from", "to")
+	LinkForwarded = links.counter("link_forwarded_messages_total", "Messages that the destination has confirmed.", "link", "from", "to")
+	LinkDropped   = links.counter("link_dropped_messages_total", "Messages that left the backlog because of a limit, a time to live or a purge.", "link", "from", "to")
+	LinkSent      = links.counter("link_sent_bytes_total", "Bytes that this leader has sent to the destination, repeated ones included.", "link", "from", "to")
+)
 
 var logs = section("Logs on disk", "A server has one log engine for each durability mode in use.")
 

@@ -7,8 +7,10 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/eventlog"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/guard"
 	"github.com/perdure/perdure/server/process"
 	"github.com/perdure/perdure/server/realmnode"
 )
@@ -33,7 +35,12 @@ func (ed *Editor) PauseLink(ctx context.Context, m *perdurepb.PauseLinkRequest) 
 	if f := realmnode.ChangeFault(ctx, r, err, "the link was not changed, or it is not known whether it was"); f != nil {
 		return nil, f
 	}
+	kind, done := eventlog.LinkResumed, "resumed"
+	if m.GetPaused() {
+		kind, done = eventlog.LinkPaused, "paused"
+	}
 	ed.Process.Logger.Info("an operator paused or resumed a link", "link", m.GetLink(), "paused", m.GetPaused())
+	ed.Process.Events.Add(kind, "", "link %s was %s%s", m.GetLink(), done, guard.By(ctx))
 	return &perdurepb.PauseLinkResponse{Warnings: ed.awaitSources(ctx, m)}, nil
 }
 

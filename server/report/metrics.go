@@ -32,6 +32,7 @@ func (rep *Reporter) collect(out *table.Scrape) {
 	rep.collectEngines(out)
 	if v := rep.Realm.View(); v != nil {
 		rep.collectClusters(ctx, out, v)
+		rep.collectLinks(ctx, out)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/perdure/perdure/server/datadir"
 	"github.com/perdure/perdure/server/guard"
 	"github.com/perdure/perdure/server/hosted"
+	"github.com/perdure/perdure/server/link"
 	"github.com/perdure/perdure/server/listeners"
 	"github.com/perdure/perdure/server/messaging"
 	"github.com/perdure/perdure/server/meter"
@@ -39,6 +40,7 @@ type Options struct {
 	Transfer   *transfer.Transfer
 	Repair     *repair.Repairer
 	Messaging  *messaging.Messaging
+	Links      *link.Links
 	Data       string // the data directory
 
 	Clients *listeners.Bounded

@@ -51,7 +51,10 @@ func (rep *Reporter) Status(ctx context.Context, m *perdurepb.StatusRequest) (*p
 		}
 		r.Servers = append(r.Servers, st)
 	}
-	if m.GetProcessOnly() {
+	if len(v.Links) > 0 && (m.GetLinksOnly() || !m.GetProcessOnly()) {
+		addLinks(r, m, v, rep.Links.Pairs(ctx), time.Now())
+	}
+	if m.GetProcessOnly() || m.GetLinksOnly() {
 		return r, nil
 	}
 	old := rep.States.Old()

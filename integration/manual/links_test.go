@@ -1,0 +1,11 @@
+//go:build unix
+
+package manual
+
+func init() {
+	definitions["links.yaml"] = "docs/links.md"
+	directions["docs/links.md"] = map[string]direction{
+		"perdure link ls": {prints: "paused"},
+		"perdure sub hq --durable books --ack --count 1": {prints: "pizza"},
+	}
+}
