@@ -23,7 +23,7 @@ const STEPS = [
   realm.validateAndApply, realm.conflicts, realm.deletions, realm.historyAndRollback,
   keyboard.keyboardAlone, keyboard.refreshDisturbsNothing, keyboard.smallScreenAndColours,
   watching.overviewAndCharts, watching.hiddenTab, watching.logLevels,
-  clusters.suspendSaveResume, clusters.backUp, clusters.moveLeader,
+  clusters.suspendSaveResume, clusters.backUp, clusters.moveLeader, clusters.links,
   failures.leaderIsKilled, failures.ownServerIsKilled,
   stores.manyStores,
   security.loginAndPermissions,

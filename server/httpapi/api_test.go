@@ -37,7 +37,7 @@ func TestFollowerAnswersEverything(t *testing.T) {
 		run  func(*testing.T, visitor, *client.Client)
 	}{
 		{"messages", testMessages}, {"durables", testDurables}, {"dead letters", testDeadLetters}, {"clients", testClients},
-		{"states", testStates}, {"realm", testRealm}, {"events", testEvents}, {"the rest", testRest},
+		{"states", testStates}, {"realm", testRealm}, {"links", testLinks}, {"events", testEvents}, {"the rest", testRest},
 	} {
 		t.Run(part.name, func(t *testing.T) { part.run(t, nodes[0].visit(t, nil), c) })
 	}
@@ -53,6 +53,7 @@ func TestFollowerAnswersEverything(t *testing.T) {
 	eventually(t, "the audit log has the ids", func() bool {
 		return audited(nodes, `"action":"PurgeMessages"`, "messages 4,5,7 of durable kitchen of store orders", `"done"`)
 	})
+	eventually(t, "the audit log has the pause", func() bool { return audited(nodes, `"action":"PauseLink"`, "link up paused", `"done"`) })
 	if audited(nodes, `"Stats"`) || audited(nodes, `"Events"`) || audited(nodes, `"Status"`) {
 		t.Error("the audit log has polls")
 	}
@@ -234,6 +235,19 @@ func testRealm(t *testing.T, v visitor, _ *client.Client) {
 
 	v.ask("DELETE /servers/s2", nil).refused(400, "INVALID_ARGUMENT", "server s2 is a core server")
 	v.do("DELETE /servers/s9?owner=ann", nil).has("server", `"s9"`, "removed", "false")
+}
+
+func testLinks(t *testing.T, v visitor, _ *client.Client) {
+	v.do("GET /links", nil).has("links", "[]", "total", "0")
+	linked := strings.NewReplacer(", dead_letter: failed", "", "name: failed", "name: copy\n      - name: archive").Replace(shop(3))
+	v.do("POST /realm/apply", object{"document": linked + "links: [{name: up, from: orders, to: [copy, archive], message_limit: 100}]\n"})
+	v.ask("POST /links/down/pause", nil).refused(404, "NO_SUCH_LINK", "down")
+	eventually(t, "the source knows of the pause", func() bool { return v.do("POST /links/up/pause", nil).at("warnings") == "[]" })
+	v.do("GET /links?search=COP", nil).has("total", "1", "links.0.to", `"copy"`, "links.0.state", `"paused"`)
+	v.do("POST /links/up/resume", nil)
+	v.do("POST /endpoints/orders/messages", `{"messages": [{"body": "for both"}]}`)
+	eventually(t, "the message has crossed", func() bool { return v.do("GET /links", nil).at("links.0.forwarded") == "1" })
+	v.do("GET /links?sort=-name&limit=1", nil).has("total", "2", "links.#", "1", "links.0.to", `"copy"`)
 }
 
 func testEvents(t *testing.T, v visitor, _ *client.Client) {

@@ -16,7 +16,7 @@ const yamlType = "application/yaml"
 
 // readParams checks the names in the path, and reads the parameters.
 func readParams(route *route, w http.ResponseWriter, r *http.Request) (httpjson.Params, error) {
-	for _, key := range []string{"cluster", "store", "durable", "endpoint", "client", "server"} {
+	for _, key := range []string{"cluster", "store", "durable", "endpoint", "client", "server", "link"} {
 		if r.PathValue(key) != "" && httpjson.PathName(r, key) == "" {
 			return nil, httpjson.Failuref("INVALID_NAME", "the name of the %s is empty", key)
 		}

@@ -98,6 +98,10 @@ var routes = []route{
 	{pattern: "POST /stores/{store}/dead-letters/redrive", name: "redriveDeadLetters", serve: typed(redriveLetters), params: letterFilter + "ids until_id dry_run endpoint", long: true},
 	{pattern: "POST /stores/{store}/dead-letters/purge", name: "purgeDeadLetters", serve: typed(purgeLetters), params: letterFilter + "ids until_id dry_run", long: true},
 
+	{pattern: "GET /links", name: "listLinks", serve: typed(listLinks), params: "search sort offset limit"},
+	{pattern: "POST /links/{link}/pause", name: "pauseLink", serve: typed(pauseLink)},
+	{pattern: "POST /links/{link}/resume", name: "resumeLink", serve: typed(resumeLink)},
+
 	{pattern: "GET /clients", name: "listClients", serve: typed(listClients), params: "offset limit"},
 	{pattern: "POST /clients/{client}/disconnect", name: "disconnectClient", serve: typed(disconnectClient), params: "keep_out"},
 	{pattern: "GET /groups", name: "listGroups", serve: typed(listGroups), params: "offset limit", needs: readRealm},

@@ -1,8 +1,9 @@
-// The actions on a cluster.
+// The actions on a cluster, and on a link.
 
 import assert from 'node:assert/strict';
 import {existsSync} from 'node:fs';
 import {join, resolve} from 'node:path';
+import {applyElsewhere} from './realm.js';
 
 const fact = (user, name) => user.dialog.locator(`dt:text-is("${name}") + dd`).innerText();
 
@@ -84,4 +85,20 @@ export async function moveLeader(user, servers) {
   assert.equal((await servers.cluster('main')).leader, server);
   await user.see('leader', user.row(server, user.region('main')));
   return server;
+}
+
+export async function links(user, servers) {
+  await applyElsewhere(servers, text => text.replace('      - name: failed\n', '$&      - {name: branch, endpoint: true}\n      - name: archive\n') +
+    'links:\n  - {name: up, from: branch, to: [archive, sensors], byte_limit: 1MiB}\n');
+  await user.open('Links');
+  const pair = user.row('branch to sensors');
+  const shows = (column, text) => pair.locator(`[data-label=${column}]`).filter({hasText: text}).waitFor();
+  await user.press('Pause up', pair);
+  await user.confirm('Pause', 'Paused the link up.');
+  await servers.cli('pub', 'branch', 'one', 'two', 'three');
+  await shows('Backlog', /^3/);
+  await user.look('links');
+  await user.press('Resume up', pair);
+  await user.notice('Resumed the link up.');
+  await shows('Forwarded', /^3$/);
 }

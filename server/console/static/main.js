@@ -21,6 +21,7 @@ import {durablesPage} from './pages/durables.js';
 import {eventsPage} from './pages/events.js';
 import {groupsPage} from './pages/groups.js';
 import {historyPage} from './pages/history.js';
+import {linksPage} from './pages/links.js';
 import {logLevelsPage} from './pages/log-levels.js';
 import {login} from './pages/login.js';
 import {messagesPage} from './pages/messages.js';
@@ -46,6 +47,7 @@ const PAGES = new Map(Object.entries({
   'clients': clientsPage,
   'groups': groupsPage,
   'clusters': clustersPage,
+  'links': linksPage,
   'realm': realmPage,
   'history': historyPage,
   'log-levels': logLevelsPage,

@@ -63,8 +63,9 @@ function verdict(realm, health) {
       problems.length > MOST_PROBLEMS && h('li', `And ${problems.length - MOST_PROBLEMS} more. "perdure status --check" lists all.`), waiting));
 }
 
-// Links a problem to its durable. The text escapes or quotes unusual names, so these lead to the list.
+// Links a problem to its link or its durable. The text escapes or quotes unusual names, so these lead to the list.
 function linked(text) {
+  if (text.startsWith('link ')) return h('p', `The ${text} See `, h('a', {href: href('links', {search: 'stalled'})}, 'the stalled links'), '.');
   if (!text.startsWith('durable ')) return text;
   const [, name, store, rest] = /^durable ([\w.-]+) of store ([\w.-]+): (.*)$/s.exec(text) ?? [];
   return h('p', name

@@ -23,6 +23,7 @@ const ADVICE = {
   NO_SUCH_STORE: GONE,
   NO_SUCH_DURABLE: GONE,
   NO_SUCH_ENDPOINT: GONE,
+  NO_SUCH_LINK: GONE,
   NO_RETENTION: 'Give the store "retention" in the realm definition. It then keeps acknowledged messages.',
   SUSPENDED: 'Resume the cluster on the page Clusters.',
   NOT_SUSPENDED: 'Suspend the cluster on the page Clusters.',

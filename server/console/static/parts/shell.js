@@ -16,7 +16,7 @@ const MENU = {
   Watch: [['overview', 'Overview', 'overview'], ['charts', 'Charts', 'charts'], ['events', 'Events', 'events']],
   Data: [['stores', 'Stores', 'stores'], ['durables', 'Durables', 'durables'], ['messages', 'Messages', 'messages'], ['dead-letters', 'Dead letters', 'letters']],
   Programs: [['clients', 'Clients', 'clients'], ['groups', 'Groups and locks', 'groups']],
-  Manage: [['clusters', 'Clusters', 'clusters'], ['realm', 'Realm editor', 'realm'], ['history', 'Realm history', 'history'], ['log-levels', 'Log levels', 'levels']],
+  Manage: [['clusters', 'Clusters', 'clusters'], ['links', 'Links', 'links'], ['realm', 'Realm editor', 'realm'], ['history', 'Realm history', 'history'], ['log-levels', 'Log levels', 'levels']],
 };
 
 let menuOpen = false; // on a narrow screen
