@@ -96,6 +96,27 @@ groups:
         annotations:
           summary: "Messages of store {{ $labels.store }} expired or were discarded before they were acknowledged."
           description: "If that is not intended, add subscribers, or raise the durable's limits and message_ttl."
+  - name: perdure-links
+    rules:
+      - alert: PerdureLinkStalled
+        expr: max by (job, link, from, to) (perdure_link_failing_seconds) > 120
+        labels: {severity: warning}
+        annotations:
+          summary: "Link {{ $labels.link }} has failed from {{ $labels.from }} to {{ $labels.to }} for {{ $value | humanizeDuration }}."
+          description: "perdure link ls shows the error. The source keeps the messages, up to the limits of the link."
+      - alert: PerdureLinkBehind
+        expr: max by (job, link, from, to) (perdure_link_oldest_pending_seconds) > 1800
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A message of store {{ $labels.from }} has waited {{ $value | humanizeDuration }} for link {{ $labels.link }} to {{ $labels.to }}."
+          description: "perdure link ls says whether the link is paused or stalled. If it runs, the network or the destination is too slow."
+      - alert: PerdureLinkDropsMessages
+        expr: max by (job, link, from, to) (increase(perdure_link_dropped_messages_total[10m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Link {{ $labels.link }} dropped messages of store {{ $labels.from }}, which {{ $labels.to }} will not get."
+          description: "Repair or resume the link, or raise its limits and message_ttl."
   - name: perdure-resources
     rules:
       - alert: PerdureDiskFull

@@ -20,6 +20,9 @@ tests:
       - {series: 'perdure_store_dead_letters_total{job="p",server="s1",cluster="c",store="o"}', values: 0x50 1x9}
       - {series: 'perdure_store_expired_messages_total{job="p",server="s1",cluster="c",store="o"}', values: 0x50 1x9}
       - {series: 'perdure_store_discarded_messages_total{job="p",server="s1",cluster="c",store="o"}', values: 0x60}
+      - {series: 'perdure_link_failing_seconds{job="p",server="s1",link="l",from="a",to="b"}', values: 121x60}
+      - {series: 'perdure_link_oldest_pending_seconds{job="p",server="s1",link="l",from="a",to="b"}', values: 1801x60}
+      - {series: 'perdure_link_dropped_messages_total{job="p",server="s1",link="l",from="a",to="b"}', values: 0x50 1x9}
       - {series: 'perdure_log_disk_full{job="p",server="s1",durability="sync"}', values: 1x60}
       - {series: 'perdure_log_disk_free_bytes{job="p",server="s1",durability="sync"}', values: 9x60}
       - {series: 'perdure_log_disk_size_bytes{job="p",server="s1",durability="sync"}', values: 100x60}
@@ -48,6 +51,9 @@ tests:
           - {labels: '{alertname="PerdureManyRedeliveries"}', value: 1}
           - {labels: '{alertname="PerdureDeadLetters"}', value: 1}
           - {labels: '{alertname="PerdureMessagesDropped"}', value: 1}
+          - {labels: '{alertname="PerdureLinkStalled"}', value: 1}
+          - {labels: '{alertname="PerdureLinkBehind"}', value: 1}
+          - {labels: '{alertname="PerdureLinkDropsMessages"}', value: 1}
           - {labels: '{alertname="PerdureDiskFull"}', value: 1}
           - {labels: '{alertname="PerdureDiskNearlyFull"}', value: 1}
           - {labels: '{alertname="PerdureSlowFsync"}', value: 1}
@@ -74,6 +80,9 @@ tests:
       - {series: 'perdure_store_dead_letters_total{job="p",server="s1",cluster="c",store="o"}', values: 0x20 1x39}
       - {series: 'perdure_store_expired_messages_total{job="p",server="s1",cluster="c",store="o"}', values: 3x60}
       - {series: 'perdure_store_discarded_messages_total{job="p",server="s1",cluster="c",store="o"}', values: 0x60}
+      - {series: 'perdure_link_failing_seconds{job="p",server="s1",link="l",from="a",to="b"}', values: 120x60}
+      - {series: 'perdure_link_oldest_pending_seconds{job="p",server="s1",link="l",from="a",to="b"}', values: 1800x60}
+      - {series: 'perdure_link_dropped_messages_total{job="p",server="s1",link="l",from="a",to="b"}', values: 3x60}
       - {series: 'perdure_log_disk_full{job="p",server="s1",durability="sync"}', values: 0x60}
       - {series: 'perdure_log_disk_free_bytes{job="p",server="s1",durability="sync"}', values: 10x60}
       - {series: 'perdure_log_disk_size_bytes{job="p",server="s1",durability="sync"}', values: 100x60}

@@ -25,13 +25,14 @@ import (
 func TestAlertsFire(t *testing.T) {
 	fleet, _ := harness.NewDisturbed(t, 3)
 	fleet.Tolerate("") // the test causes errors on purpose
-	s := openShop(t, fleet, definition)
+	s := openShop(t, fleet, linkedDefinition)
 	lone := harness.New(t, 1)
 	lone.Tolerate("backup failed", "state directory")
 	limit, err := s.sum(s.ctx, `client_connections_limit server="s1"`)
 	s.must(err)
 	p := startPrometheus(t, hastened(t, map[string]string{
 		"_entries > 10000": "_entries > 20", "seconds) > 900": "seconds) > 2", "+ 600": "+ 1", "_limit > 0.9": fmt.Sprintf("_limit > %g", 15/limit),
+		"failing_seconds) > 120": "failing_seconds) > 0", "seconds) > 1800": "seconds) > 1",
 	}), map[string][]*harness.Node{"shop": s.Nodes, "lone": lone.Nodes})
 
 	s.publish("orders", 1)
@@ -40,6 +41,7 @@ func TestAlertsFire(t *testing.T) {
 	p.until(`count(perdure_server_ready == 1) == 3 and absent(ALERTS)`, nil)
 
 	s.troubleMessages(p, sub)
+	s.troubleLink(p)
 	s.troubleResources(p)
 	troubleLoneServer(t, p, lone)
 	s.troubleClusters(p)
@@ -85,6 +87,31 @@ func (s *shop) troubleMessages(p *prometheus, sub *client.Subscription) {
 	for i := range 251 { // their series make scrapes slow
 		s.must(s.client.Admin().DeleteDurable(s.ctx, "orders", fmt.Sprint("d", i)))
 	}
+}
+
+// linkedDefinition has a link from the store branch to the store hub.
+var linkedDefinition = strings.Replace(definition, "endpoints:\n", `      - {name: branch, endpoint: true}
+      - {name: hub, retention: {messages: 10}}
+links:
+  - {name: up, from: branch, to: hub, message_limit: 2}
+endpoints:
+`, 1)
+
+func (s *shop) troubleLink(p *prometheus) {
+	const pair = `link="up", from="branch", to="hub"`
+	readOnly := func(on bool) {
+		_, err := s.client.Admin().SetReadOnly(s.ctx, "main", "hub", on)
+		s.must(err)
+	}
+	publish := func() { s.publish("branch", 1) }
+	readOnly(true)
+	publish()
+	p.fires("PerdureLinkStalled", pair, nil)
+	p.fires("PerdureLinkBehind", pair, nil)
+	p.fires("PerdureLinkDropsMessages", pair, publish)
+	readOnly(false)
+	p.until(`rate(perdure_link_forwarded_messages_total[10s]) > 0`, publish)
+	p.ends("PerdureLinkStalled")
 }
 
 func (s *shop) troubleResources(p *prometheus) {
