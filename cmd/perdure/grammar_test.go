@@ -16,7 +16,7 @@ import (
 var nouns = map[string]string{
 	"store": "STORE", "durable": "STORE", "deadletter": "STORE",
 	"endpoint": "ENDPOINT", "map": "ENDPOINT", "group": "ENDPOINT", "lock": "ENDPOINT",
-	"cluster": "CLUSTER", "server": "SERVER", "dev": "SERVER", "client": "CLIENT", "user": "USER", "context": "CONTEXT",
+	"cluster": "CLUSTER", "link": "LINK", "server": "SERVER", "dev": "SERVER", "client": "CLIENT", "user": "USER", "context": "CONTEXT",
 }
 
 // subjects are the other commands with verbs. They have nothing to list.

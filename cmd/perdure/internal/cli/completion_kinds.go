@@ -19,6 +19,9 @@ var kinds = map[string]func(*scope) []string{
 	"ENDPOINT": inRealm(func(_ *scope, r *realm.Realm) []string {
 		return namesOf(r.Endpoints, func(e realm.Endpoint) string { return e.Name })
 	}),
+	"LINK": inRealm(func(_ *scope, r *realm.Realm) []string {
+		return namesOf(r.Links, func(l realm.Link) string { return l.Name })
+	}),
 	"SERVICE":      inRealm(services),
 	"SERVICE-LIST": inRealm(services),
 	"STORE":        inRealm(stores),

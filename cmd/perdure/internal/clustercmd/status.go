@@ -24,7 +24,7 @@ func StatusCommand(p *cli.Program) *cobra.Command {
 	watch, check := false, false
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "Show servers, clusters, services, stores and durables",
+		Short: "Show servers, clusters, services, stores, durables and links",
 		Long: "Asks every server of the realm, and combines the answers. With --check the exit status is 4 if\n" +
 			"something needs attention, and standard error says what.",
 		Example: "  perdure status\n" +
@@ -117,6 +117,10 @@ func printStatus(w io.Writer, v StatusView, width int) {
 	}
 	for _, c := range v.Clusters {
 		printCluster(l, c, slices.Contains(down, c.Leader))
+	}
+	if len(v.Links) > 0 {
+		l.say("")
+		printLinks(l, v.Links, false) // the warnings have the errors of stalled pairs
 	}
 	if len(v.Clusters) == 0 {
 		l.say("\nno clusters yet: perdure realm apply FILE")

@@ -15,6 +15,7 @@ type StatusView struct {
 	Revision uint64              `json:"revision"`
 	Servers  []ServerStatusView  `json:"servers"`
 	Clusters []ClusterStatusView `json:"clusters"`
+	Links    []client.LinkStatus `json:"links,omitempty"`
 	ReadOnly *client.ReadOnly    `json:"read_only,omitempty"` // nil if the realm itself is read-write
 	Level    uint32              `json:"level"`               // of the realm group
 	// SetAside are files with messages of clusters that the definition lacks.
@@ -142,7 +143,7 @@ type DurableStatusView struct {
 // viewOf returns the stable part of a status. Lists can be empty, but not null in JSON.
 func viewOf(s *client.Status) StatusView {
 	v := StatusView{Realm: s.Realm, Revision: s.Revision, Servers: []ServerStatusView{}, Clusters: []ClusterStatusView{}, ReadOnly: s.ReadOnly, Level: s.Level}
-	v.SetAside, v.Warnings = s.SetAside, s.Warnings
+	v.Links, v.SetAside, v.Warnings = s.Links, s.SetAside, s.Warnings
 	for _, x := range s.Servers {
 		server := ServerStatusView{Name: x.Name, Client: x.Client, Peer: x.Peer, Ops: x.Ops, Up: x.Up, Region: x.Region, Problem: x.Problem}
 		server.Version, server.BuildRevision, server.NewestLevel = x.Version, x.BuildRevision, x.NewestLevel

@@ -87,7 +87,7 @@ func newStatusPrinter(p *cli.Program, output cli.Format) *statusPrinter {
 	return &statusPrinter{out: cli.Unescaped(p.Stdout), errs: cli.Unescaped(p.Stderr), output: output}
 }
 
-// show prints a status if it has changed, not counting the counters of the processes.
+// show prints a status if it has changed, not counting the counters of the processes and the times of links.
 func (s *statusPrinter) show(view StatusView) error {
 	text, err := statusText(view, s.output, 0)
 	if err != nil {
@@ -96,6 +96,11 @@ func (s *statusPrinter) show(view StatusView) error {
 	view.Servers = append([]ServerStatusView{}, view.Servers...)
 	for i := range view.Servers {
 		view.Servers[i].Process = nil
+	}
+	view.Links = slices.Clone(view.Links)
+	for i := range view.Links {
+		l := &view.Links[i]
+		l.OldestAge, l.ErrorAge, l.FailingFor = 0, 0, 0
 	}
 	lasting, err := statusText(view, s.output, 0)
 	if err != nil || bytes.Equal(lasting, s.shown) && s.trouble == "" {
