@@ -67,8 +67,8 @@ func TestFeaturesNameTheirTests(t *testing.T) {
 	}
 }
 
-// featureColumns has the sections of the page. A row that works partly also says what is missing.
-var featureColumns = map[string]int{"Not built": 2, "Partly": 4, "Works": 3}
+// featureColumns has the sections of the page. A row that is not built says why, and one that works partly what is missing.
+var featureColumns = map[string]int{"Not built": 3, "Partly": 4, "Works": 3}
 
 var quoted = regexp.MustCompile("`([^`]+)`")
 
