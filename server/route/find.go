@@ -116,6 +116,11 @@ func (fd *Finder) StreamTarget(endpoint string, store uint64) (*Target, error) {
 	if moved := t.Store.MovedFrom != 0 && store < t.Store.ID; store != 0 && store != t.Store.ID && !moved {
 		return nil, fault.Newf(perdurepb.Reason_REASON_NO_SUCH_STORE, "endpoint %s maps to store %s (id %d), no more to id %d", endpoint, t.Store.Name, t.Store.ID, store)
 	}
+	return fd.ready(t)
+}
+
+// ready completes a target with the service that leads its cluster, if that is here and may use the store.
+func (fd *Finder) ready(t *Target) (*Target, error) {
 	if t.Service = fd.Services.LeaderHere(t.Cluster.ID); t.Service == nil {
 		return nil, t.NotLeader()
 	}

@@ -1,8 +1,6 @@
 package route
 
 import (
-	"context"
-
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/server/fault"
 )
@@ -26,21 +24,4 @@ func (fd *Finder) LinkTarget(store uint64) (*Target, error) {
 		return nil, fault.Newf(perdurepb.Reason_REASON_SUSPENDED, "cluster %s was formed again, and is loading its saved messages", c.Name)
 	}
 	return t, err
-}
-
-// ready completes a target with the service that leads its cluster, if that is here and may use the store.
-func (fd *Finder) ready(t *Target) (*Target, error) {
-	if t.Service = fd.Services.LeaderHere(t.Cluster.ID); t.Service == nil {
-		return nil, t.NotLeader()
-	}
-	if f := fd.StartLoads.Refuses(t.Cluster); f != nil {
-		return nil, f
-	}
-	if !t.Service.Defined() {
-		return nil, fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "cluster %s has just begun, and server %s is giving it its stores; try again", t.Cluster.Name, fd.Process.Name)
-	}
-	if f := t.Arriving(context.Background()); f != nil {
-		return nil, f
-	}
-	return t, nil
 }
