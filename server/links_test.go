@@ -280,7 +280,8 @@ func TestLinkWaitsForItsDestination(t *testing.T) {
 func TestLinkFollowsItsStores(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
-	document := replace(t, linkRealm, "{name: shop}", "{name: shop, retention: {messages: 1000}}")
+	const hq, spare = "    stores:\n      - {name: hq, durables: [{name: all, type: standard}]}\n", "  - name: spare\n    suspend_grace: 20ms\n    services: [{name: spare-1, server: s1}]\n"
+	document := replace(t, replace(t, linkRealm, hq, hq+spare), "{name: shop}", "{name: shop, retention: {messages: 1000}}")
 	l := linkedOn(document, open(t, single(t)))
 	l.publish(3)
 	l.arrived()
@@ -312,7 +313,7 @@ func TestLinkFollowsItsStores(t *testing.T) {
 		l.arrived()
 	}
 	change("{name: shop, ", "{name: shop, durability: memory, ", "main")
-	change("{name: hq, durables", "{name: hq, durability: memory, durables", "far")
+	change(hq+spare, spare+hq, "far", "spare")
 }
 
 // Without retention at the source, an event names what a restored destination has lost.
