@@ -1,6 +1,6 @@
 # Few verbs. What each check does stands in .ci/run.
 
-.PHONY: check ci cross lint test long short race watermill chaos members moves fuzz sim soak long-soak poison fencing takeover urgent greedy flights polls bench proto fmt demo release deploy-check deploy-all
+.PHONY: check ci cross lint test long short race watermill chaos members moves fuzz sim soak long-soak poison fencing takeover urgent links greedy flights polls bench proto fmt demo release deploy-check deploy-all
 
 SEED ?= 1
 SEEDS ?= 1
@@ -75,6 +75,9 @@ takeover: ## how long standbys and members of groups need to take over
 
 urgent: ## how long an urgent message waits behind 100,000 others, with client.Merge
 	go test ./integration -run '^$$' -bench Urgent -benchtime 1000x
+
+links: ## a mesh of three sites, 40 ms apart: times, bytes, the drain of a backlog, and 30 killed leaders; ARGS=
+	go test ./integration -run '^$$' -bench Links -benchtime 1x $(ARGS)
 
 greedy: ## what one greedy client with 10,000 connections costs the others, and the memory of the servers
 	go build -o $(GREEDY) ./cmd/perdure
