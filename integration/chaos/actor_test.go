@@ -18,7 +18,9 @@ import (
 // workload is a set of clients with the promises that they rely on.
 type workload struct {
 	name   string
-	stores []store     // each has an endpoint of its name; they change their class together
+	stores []store     // each has an endpoint of its name
+	apart  bool        // each store may move alone; otherwise they change their class and their cluster together
+	links  []string    // of the definition
 	drains []string    // STORE/DURABLE: these have no backlog in the end
 	proves []invariant // the run must judge these during maintenance
 	notOld bool        // the previous release has a known defect here
@@ -30,6 +32,8 @@ type store struct {
 	keys     string // of the definition, beside the name
 	mayLimit bool   // an operator may give it a message_limit for a while
 	reach    string // the key durables of its endpoint; empty: the endpoint is not confined
+	subjects string // the key subjects of its endpoint
+	second   bool   // it begins in the second cluster
 }
 
 // checks judge a workload. Each may be nil.
@@ -183,9 +187,19 @@ func except(err error, expected ...error) error {
 // step records that the actor has done a piece of its work.
 func (l *life) step() { l.steps.Add(1) }
 
-// every waits for about d, and reports whether the actor shall continue.
+// beat is the interval at which the actors wake, all at once. Their calls then race each other, and share log entries
+// and system calls. With calls that come one by one, a run spends most of its processor time on waking processes.
+const beat = 100 * time.Millisecond
+
+// beats returns the time until the n-th beat from now. It is not positive if n is 0.
+func beats(n int) time.Duration {
+	return time.Duration(n)*beat - time.Duration(time.Now().UnixNano())%beat
+}
+
+// every waits for d on average, and reports whether the actor shall continue. It returns at once, or at a beat.
 func (l *life) every(d time.Duration) bool {
-	return sleep(l.ctx, time.Duration(l.rng.Int64N(int64(2*d)))) && (!l.source || !l.cast.draining.Load())
+	n := (l.rng.Int64N(int64(2*d)) + l.rng.Int64N(int64(beat))) / int64(beat)
+	return sleep(l.ctx, beats(int(n))) && (!l.source || !l.cast.draining.Load())
 }
 
 // progressFromNow returns a check that passes when every role has made a step.

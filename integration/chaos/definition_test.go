@@ -15,58 +15,77 @@ import (
 // archive is a durable that no subscriber uses. So its store keeps all messages for the audit.
 const archive = "{name: archive, type: standard}"
 
-// definition returns the first definition of the realm. It has one cluster, main.
+// definition returns the first definition of the realm. Its clusters are main and second. They have the same services.
+// A run that begins with the previous release, or that has no faults, has only main.
 func (r *run) definition() []byte {
-	stores := []store{{name: "witness", keys: "durables: [" + archive + "]"}}
+	clusters, stores := []string{"main"}, []store{{name: "witness", keys: "durables: [" + archive + "]"}}
+	var links []string
+	if r.hasSecond() {
+		clusters, stores, links = append(clusters, "second"), append(stores, tailStores...), []string{tailLink}
+	}
 	for _, w := range r.workloads {
-		stores = append(stores, w.stores...)
+		stores, links = append(stores, w.stores...), append(links, w.links...)
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "realm: chaos\nclusters:\n  - name: main\n    durability: %s\n    suspend_grace: 1s\n", r.mode)
-	b.WriteString("    services: [{name: m1, server: s1}, {name: m2, server: s2}, {name: m3, server: s3}]\n    stores:\n")
-	for _, s := range stores {
-		fmt.Fprintf(&b, "      - {name: %s, %s}\n", s.name, s.keys)
+	b.WriteString("realm: chaos\nclusters:\n")
+	for _, name := range clusters {
+		fmt.Fprintf(&b, "  - name: %s\n    durability: %s\n    suspend_grace: 1s\n", name, r.mode)
+		b.WriteString("    services: [{name: m1, server: s1}, {name: m2, server: s2}, {name: m3, server: s3}]\n    stores:\n")
+		for _, s := range stores {
+			if s.second == (name == "second") {
+				fmt.Fprintf(&b, "      - {name: %s, %s}\n", s.name, s.keys)
+			}
+		}
 	}
 	b.WriteString("endpoints:\n")
 	for _, s := range stores {
-		reach := ""
+		more := ""
 		if s.reach != "" && r.old == "" { // earlier releases do not know the key
-			reach = ", durables: " + s.reach
+			more = ", durables: " + s.reach
 		}
-		fmt.Fprintf(&b, "  - {name: %s, store: %[1]s, templates: [ftl.pubsub.template]%s}\n", s.name, reach)
+		if s.subjects != "" {
+			more += ", subjects: " + s.subjects
+		}
+		fmt.Fprintf(&b, "  - {name: %s, store: %[1]s, templates: [ftl.pubsub.template]%s}\n", s.name, more)
+	}
+	if links != nil {
+		fmt.Fprintf(&b, "links: [%s]\n", strings.Join(links, ", "))
 	}
 	return []byte(b.String() + r.security.section())
+}
+
+func (r *run) hasSecond() bool { return r.old == "" && len(r.broken) == 0 }
+
+// newest reads the newest definition.
+func newest(ctx context.Context, admin *client.Admin) (def *realm.Realm, revision uint64, err error) {
+	got, err := admin.GetRealm(ctx, 0)
+	if err != nil {
+		return nil, 0, err
+	}
+	def, err = realm.Parse("chaos.yaml", got.Document)
+	return def, got.Revision, err
+}
+
+// cluster returns the cluster main of the newest definition.
+func (r *run) cluster(ctx context.Context) (*realm.Cluster, error) {
+	def, _, err := newest(ctx, r.admin)
+	if err != nil {
+		return nil, err
+	}
+	return &def.Clusters[0], nil
 }
 
 // errUnchanged ends an edit without a new revision, and without an error.
 var errUnchanged = errors.New("unchanged")
 
-// cluster reads the newest definition.
-func (r *run) cluster(ctx context.Context) (def *realm.Realm, main *realm.Cluster, revision uint64, err error) {
-	newest, err := r.admin.GetRealm(ctx, 0)
-	if err == nil {
-		def, err = realm.Parse("chaos.yaml", newest.Document)
-	}
-	if err != nil {
-		return nil, nil, 0, err
-	}
-	return def, &def.Clusters[0], newest.Revision, nil
-}
-
-// edit changes the cluster in the newest definition.
-func (r *run) edit(ctx context.Context, change func(*realm.Cluster) error) error {
-	return r.editWith(ctx, r.admin, change)
-}
-
-func (r *run) editWith(ctx context.Context, admin *client.Admin, change func(*realm.Cluster) error) error {
-	def, main, revision, err := r.cluster(ctx)
+// editRealm changes the newest definition.
+func editRealm(ctx context.Context, admin *client.Admin, change func(*realm.Realm) error) error {
+	def, revision, err := newest(ctx, admin)
 	if err != nil {
 		return err
 	}
-	if err := change(main); errors.Is(err, errUnchanged) {
-		return nil
-	} else if err != nil {
-		return err
+	if err := change(def); err != nil {
+		return except(err, errUnchanged)
 	}
 	document, err := realm.Marshal(def)
 	if err != nil {
@@ -74,6 +93,15 @@ func (r *run) editWith(ctx context.Context, admin *client.Admin, change func(*re
 	}
 	_, err = admin.ApplyRealm(ctx, document, "chaos.yaml", client.IfRevision(revision))
 	return err
+}
+
+// edit changes the cluster main. The second cluster gets the same services, so two servers stay unused.
+func (r *run) edit(ctx context.Context, change func(*realm.Cluster) error) error {
+	return editRealm(ctx, r.admin, func(def *realm.Realm) error {
+		err := change(&def.Clusters[0])
+		def.Clusters[len(def.Clusters)-1].Services = slices.Clone(def.Clusters[0].Services)
+		return err
+	})
 }
 
 // place gives the cluster voting services on these servers, and no others.
@@ -109,12 +137,12 @@ func (u *turn) arrange(change func(*realm.Cluster) error) error {
 	return nil
 }
 
-// arrangeOn moves the cluster to these servers.
+// arrangeOn moves the clusters to these servers.
 func (u *turn) arrangeOn(servers ...*harness.Node) error {
 	return u.arrange(func(c *realm.Cluster) error { place(c, servers...); return nil })
 }
 
-// partOf returns the part of the cluster that has a store.
+// partOf returns the part of a cluster that has a store.
 func (r *run) partOf(store string) client.ClusterStatus {
 	for _, part := range r.last.Load().Clusters {
 		if slices.ContainsFunc(part.Stores, func(s client.StoreStatus) bool { return s.Name == store }) {

@@ -1,4 +1,4 @@
-// Package chaos tests the whole product: five server processes, about sixty clients of the public
+// Package chaos tests the whole product: two clusters on five server processes, about seventy clients of the public
 // package client and of the HTTP data API, and the program's commands. All workloads run together, while faults and the
 // actions of an operator overlap.
 //

@@ -198,7 +198,7 @@ const longPause = clientTimeout / 2
 func (r *run) watchLeader(store string) {
 	c := r.connect(r.fleet)
 	r.cast.actors.Go(func() {
-		for n, answered := 0, time.Now(); sleep(r.cast.ctx, 100*time.Millisecond); n++ {
+		for n, answered := 0, time.Now(); sleep(r.cast.ctx, beats(1)); n++ {
 			ctx, cancel := context.WithTimeout(r.cast.ctx, r.patience)
 			lock, err := c.Lock(ctx, store, fmt.Sprint("probe-", n), client.Lease(time.Second))
 			if err == nil {

@@ -41,7 +41,7 @@ var backupAtDeposed = fault{name: "backup-at-deposed", kind: alone, notOld: true
 	defer c.Close(ctx)
 	p, err := c.Publisher(ctx, "witness")
 	if err == nil {
-		err = u.testify(ctx, p, 100)
+		err = u.testify(ctx, u.witness, p, 100)
 	}
 	if err != nil {
 		return err

@@ -14,7 +14,7 @@ var raiseLevel = fault{name: "level", kind: operation, routine: true, do: func(u
 	if err != nil || !u.hazards.mixed {
 		return err
 	}
-	_, c, _, err := u.cluster(u.call())
+	c, err := u.cluster(u.call())
 	if err != nil {
 		return err
 	}

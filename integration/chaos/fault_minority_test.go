@@ -23,10 +23,10 @@ var minorityDown = fault{name: "minority-down", kind: alone, do: func(u *turn) e
 	return nil
 }}
 
-// continues waits until every actor has made progress during a fault.
+// continues waits until every actor has made progress during a fault. So must every link, unless a way is cut.
 func (u *turn) continues() {
 	for range 2 { // the first step may be one from before the fault
-		if err := u.await(u.cast.progressFromNow()); err != nil {
+		if err := u.await(u.progressFromNow(!u.cut)); err != nil {
 			u.violate(progress, "during %s: %v", u.name, err)
 			u.noteStatus()
 			return

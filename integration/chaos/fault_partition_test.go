@@ -37,6 +37,7 @@ var directions = []direction{bothWays, bothWays, outward, inward}
 // separate cuts the ways between two sets of servers, until the turn ends.
 func (u *turn) separate(some, others []*harness.Node, d direction) {
 	u.cutsOff()
+	u.cut = true
 	u.say("%v has no way %s %v", names(some), d, names(others))
 	for _, a := range some {
 		for _, b := range others {

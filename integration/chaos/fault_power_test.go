@@ -3,9 +3,11 @@ package chaos
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/realm"
 )
@@ -82,7 +84,8 @@ func (u *turn) cutPower(servers ...*harness.Node) {
 	u.lasts(2 * time.Second)
 	u.hazards.mu.Lock()
 	defer u.hazards.mu.Unlock()
-	if !u.survives(realm.Sync) || u.hazards.frail != nil || len(u.last.Load().Clusters) > 1 {
+	weak := slices.ContainsFunc(u.last.Load().Clusters, func(part client.ClusterStatus) bool { return part.Durability != "sync" })
+	if !u.survives(realm.Sync) || u.hazards.frail != nil || weak || u.hazards.volatile.Load() {
 		return
 	}
 	for _, n := range servers {

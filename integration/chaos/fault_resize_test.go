@@ -20,24 +20,51 @@ var readReplica = fault{name: "read-replica", kind: operation, routine: true, no
 		i := slices.IndexFunc(c.Services, func(s realm.Service) bool { return s.Reader })
 		if other := u.rng.IntN(len(c.Services)); i >= 0 && !c.Services[other].Reader {
 			u.say("%s gets the vote of %s", c.Services[i].Server, c.Services[other].Server)
-			c.Services[i].Reader, c.Services[other].Reader = false, true
+			c.Services[i] = serviceOn(u.fleet.Node(c.Services[i].Server), c.Services)
+			c.Services[other] = serviceOn(u.fleet.Node(c.Services[other].Server), c.Services)
+			c.Services[other].Reader = true
 			return nil
 		}
-		n := u.unused(c)
-		if n == nil {
-			return errNotNow
+		return u.addReader(c, 0)
+	})
+}}
+
+// memoryReplica puts a read replica into memory, or back. It adds one if there is none. That weakens no promise of the
+// cluster, also when readReplica gives it a vote.
+var memoryReplica = fault{name: "memory-replica", kind: operation, routine: true, notOld: true, do: func(u *turn) error {
+	return u.edit(u.call(), func(c *realm.Cluster) error {
+		u.hazards.volatile.Store(true)
+		i := slices.IndexFunc(c.Services, func(s realm.Service) bool { return s.Reader })
+		if i < 0 {
+			return u.addReader(c, realm.Memory)
 		}
-		u.say("on %s", n.Name)
-		reader := serviceOn(n, c.Services)
-		reader.Reader = true
-		c.Services = append(c.Services, reader)
+		reader := &c.Services[i]
+		if u.say("on %s, in memory before: %v", reader.Server, inMemory(*reader)); inMemory(*reader) {
+			reader.Durability = 0
+		} else {
+			reader.Durability = realm.Memory
+		}
 		return nil
 	})
 }}
 
+func inMemory(s realm.Service) bool { return s.Durability == realm.Memory }
+
+func (u *turn) addReader(c *realm.Cluster, d realm.Durability) error {
+	n := u.unused(c)
+	if n == nil {
+		return errNotNow
+	}
+	u.say("on %s", n.Name)
+	reader := serviceOn(n, c.Services)
+	reader.Reader, reader.Durability = true, d
+	c.Services = append(c.Services, reader)
+	return nil
+}
+
 // replace moves the services of a server to another one, with the command.
 var replace = fault{name: "replace", kind: operation, routine: true, notOld: true, do: func(u *turn) error {
-	_, c, _, err := u.cluster(u.call())
+	c, err := u.cluster(u.call())
 	if err != nil {
 		return err
 	}

@@ -16,6 +16,7 @@ import (
 // lostTail destroys more than the mode survives, while a publisher works. In memory, all servers restart. In
 // async, all lose power. In sync, two lose their disks, and the third was cut off. Only the newest messages
 // may be missing then, no id may name two messages, and the publisher learns exactly which ones are lost.
+// The second cluster keeps its majority. So fault_tail_link_test.go can check a link between the two.
 var lostTail = fault{name: "lost-tail", kind: last, do: func(u *turn) error {
 	if u.mode == "async" && u.program != "" {
 		return errNotNow
@@ -24,6 +25,11 @@ var lostTail = fault{name: "lost-tail", kind: last, do: func(u *turn) error {
 	if err := errors.Join(u.gather(), u.arrangeOn(servers...)); err != nil {
 		return err
 	}
+	auditLink, stopLink, err := u.useTailLink()
+	if err != nil {
+		return err
+	}
+	defer stopLink()
 	reports := guard(new([]client.Event))
 	p, err := u.connect(u.fleet, client.OnEvent(func(e client.Event) {
 		if e.Name == client.EventDataLoss {
@@ -33,7 +39,7 @@ var lostTail = fault{name: "lost-tail", kind: last, do: func(u *turn) error {
 	if err != nil {
 		return err
 	}
-	continues, stop := u.keepPublishing(p)
+	continues, stop := u.keepPublishing(u.witness, p, 20*time.Millisecond)
 	defer stop()
 	if !continues() {
 		return nil
@@ -47,6 +53,7 @@ var lostTail = fault{name: "lost-tail", kind: last, do: func(u *turn) error {
 		return err
 	}
 	stop()
+	auditLink()
 	missing, failed := u.auditTail(safe, lost)
 	if failed == nil {
 		reports.with(func(list *[]client.Event) { u.auditReports(*list, missing) })
@@ -54,20 +61,20 @@ var lostTail = fault{name: "lost-tail", kind: last, do: func(u *turn) error {
 	return errors.Join(err, failed)
 }}
 
-// keepPublishing publishes until stop is called. continues waits for further confirmations.
-func (u *turn) keepPublishing(p *client.Publisher) (continues func() bool, stop func()) {
+// keepPublishing publishes until stop is called. continues waits for the confirmations of more than half a second.
+func (u *turn) keepPublishing(g *ledger, p *client.Publisher, pause time.Duration) (continues func() bool, stop func()) {
 	ctx, cancel := context.WithCancel(u.ctx)
 	var publishing sync.WaitGroup
 	var bursts atomic.Int64
 	publishing.Go(func() {
-		for sleep(ctx, 20*time.Millisecond) {
-			if u.testify(ctx, p, 3) == nil {
+		for sleep(ctx, pause) {
+			if u.testify(ctx, g, p, 3) == nil {
 				bursts.Add(1)
 			}
 		}
 	})
 	continues = func() bool {
-		want := bursts.Load() + 30
+		want := bursts.Load() + int64(600*time.Millisecond/pause)
 		err := u.await(func(context.Context) error {
 			if bursts.Load() < want {
 				return errors.New("the publisher makes no progress")

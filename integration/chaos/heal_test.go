@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -56,13 +57,36 @@ func works(svc client.ServiceStatus) bool { return svc.State == "leader" || svc.
 
 func votes(c client.CoreServer) bool { return c.State == "leader" || c.State == "follower" }
 
-// recovers waits until the realm has healed, and every actor has made progress.
+// progressFromNow returns a check that passes when every role has made a step. With links, each pair of the
+// workloads' links must also have forwarded a message.
+func (r *run) progressFromNow(links bool) func(context.Context) error {
+	actors, forwarded := r.cast.progressFromNow(), map[string]uint64{}
+	idle := slices.DeleteFunc(slices.Clone(r.last.Load().Links), func(l client.LinkStatus) bool { return !links || l.Link == "tail" })
+	for _, l := range idle {
+		forwarded[l.From+" "+l.To] = l.Forwarded
+	}
+	return func(ctx context.Context) error {
+		for _, l := range r.last.Load().Links {
+			if i := slices.IndexFunc(idle, func(was client.LinkStatus) bool { return was.From == l.From && was.To == l.To }); i >= 0 {
+				if idle[i] = l; l.Forwarded > forwarded[l.From+" "+l.To] {
+					idle = slices.Delete(idle, i, i+1)
+				}
+			}
+		}
+		if len(idle) > 0 {
+			return errors.Join(actors(ctx), fmt.Errorf("these links forward nothing: %+v", idle))
+		}
+		return actors(ctx)
+	}
+}
+
+// recovers waits until the realm has healed, and every actor and link has made progress.
 func (r *run) recovers() bool {
 	began := time.Now()
 	if !r.heals() {
 		return false
 	}
-	if err := r.await(r.cast.progressFromNow()); err != nil {
+	if err := r.await(r.progressFromNow(true)); err != nil {
 		r.violate(progress, "%v", err)
 		r.noteStatus()
 		return false
@@ -99,10 +123,8 @@ func (r *run) healthy(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(s.Clusters, func(c client.ClusterStatus) bool { return c.Suspended }) {
-		resuming, cancel := context.WithTimeout(ctx, 15*time.Second)
-		defer cancel()
-		return errors.Join(errors.New("the cluster is suspended"), r.admin.ResumeCluster(resuming, "main"))
+	if err := r.resume(ctx, s); err != nil {
+		return err
 	}
 	for _, part := range s.Clusters {
 		if part.Leader == "" || part.Resizing || slices.ContainsFunc(part.Services, func(svc client.ServiceStatus) bool { return !works(svc) }) {
@@ -121,11 +143,46 @@ func (r *run) healthy(ctx context.Context) error {
 	if core.Changing || slices.ContainsFunc(core.Servers, func(c client.CoreServer) bool { return !votes(c) }) {
 		return fmt.Errorf("the core servers are %+v", *core)
 	}
-	if err := r.edit(ctx, liftLimits); err != nil {
+	if err := editRealm(ctx, r.admin, func(def *realm.Realm) error { return cmp.Or(r.follows(s, def), liftLimits(def)) }); err != nil {
 		return err
+	}
+	if i := slices.IndexFunc(s.Links, func(l client.LinkStatus) bool { return l.State != "running" }); i >= 0 {
+		return fmt.Errorf("a link is %+v", s.Links[i])
 	}
 	_, err = r.perdure(ctx, r.fleet.Connect(), "status", "--check")
 	return err
+}
+
+// resume resumes all clusters and links. It returns an error if any was suspended or paused.
+func (r *run) resume(ctx context.Context, s *client.Status) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
+	defer cancel()
+	for _, c := range s.Clusters {
+		if c.Suspended {
+			err = errors.Join(err, fmt.Errorf("cluster %s is suspended", c.Name), r.admin.ResumeCluster(ctx, cmp.Or(c.PartOf, c.Name)))
+		}
+	}
+	if i := slices.IndexFunc(s.Links, func(l client.LinkStatus) bool { return l.State == "paused" }); i >= 0 {
+		_, failed := r.admin.ResumeLink(ctx, s.Links[i].Link)
+		err = errors.Join(err, fmt.Errorf("link %s is paused", s.Links[i].Link), failed)
+	}
+	return err
+}
+
+// follows returns an error if a service with weight 0 leads, or if a cluster promises another durability than its
+// definition. No cluster may be resizing.
+func (r *run) follows(s *client.Status, def *realm.Realm) error {
+	for _, part := range s.Clusters {
+		c := def.Cluster(cmp.Or(part.PartOf, part.Name))
+		if slices.ContainsFunc(c.Services, func(svc realm.Service) bool { return svc.NoLead && svc.Server == part.Leader }) {
+			return fmt.Errorf("%s leads %s with weight 0", part.Leader, part.Name)
+		}
+		if part.PartOf == "" && part.Durability != c.Durability.String() {
+			return fmt.Errorf("cluster %s has the durability %s, and is defined with %v", c.Name, part.Durability, c.Durability)
+		}
+	}
+	r.hazards.volatile.Store(slices.ContainsFunc(def.Clusters[0].Services, inMemory))
+	return nil
 }
 
 func (r *run) noteStatus() {
@@ -173,6 +230,9 @@ func (r *run) drained(ctx context.Context) error {
 	s, err := r.status(ctx)
 	if err != nil {
 		return err
+	}
+	if i := slices.IndexFunc(s.Links, func(l client.LinkStatus) bool { return l.FromServer == "" || l.Backlog > 0 }); i >= 0 {
+		return fmt.Errorf("a link is %+v", s.Links[i])
 	}
 	for _, w := range r.workloads {
 		for _, name := range w.drains {

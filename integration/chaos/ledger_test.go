@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -197,8 +198,11 @@ func (a *audit) browse(store string, opts ...client.BrowseOption) []stored {
 }
 
 // archive returns the messages of a store that keeps all of them, and compares them with its ledger.
-func (a *audit) archive(g *ledger) []stored {
-	list, has := a.browse(g.store), map[string]bool{}
+func (a *audit) archive(g *ledger) []stored { return a.compare(g, a.browse(g.store)) }
+
+// compare compares messages with a ledger, and returns them.
+func (a *audit) compare(g *ledger, list []stored) []stored {
+	has := map[string]bool{}
 	for _, m := range list {
 		g.saw(m.id, []byte(m.body))
 		has[m.body] = true
@@ -217,6 +221,40 @@ func (a *audit) archive(g *ledger) []stored {
 	return list
 }
 
+// delivers checks that a durable has delivered each confirmed message of a ledger that it wants, or still has it.
+func (a *audit) delivers(store, durable string, g *ledger, wants func(body string) bool, delivered *guarded[map[string]bool]) {
+	has := maps.Clone(delivered.value)
+	for _, m := range a.browse(store, client.OfDurable(durable)) {
+		has[m.body] = true
+	}
+	if text := lacking(g.confirmed(a.before), func(w write) bool { return has[w.body] || !wants(w.body) }); text != "" {
+		a.violate(noLoss, "durable %s of store %s has not delivered %s", durable, store, text)
+	}
+}
+
+// bodies returns the bodies for which keep reports true.
+func bodies(list []stored, keep func(body string) bool) (kept []string) {
+	for _, m := range list {
+		if keep(m.body) {
+			kept = append(kept, m.body)
+		}
+	}
+	return kept
+}
+
+// difference describes the first difference of two lists. It returns "" if they are equal.
+func difference(got, want []string) string {
+	i := 0
+	for i < min(len(got), len(want)) && got[i] == want[i] {
+		i++
+	}
+	if i == len(got) && i == len(want) {
+		return ""
+	}
+	return fmt.Sprintf("%d messages instead of %d; after %d equal ones come %q instead of %q",
+		len(got), len(want), i, got[i:min(i+3, len(got))], want[i:min(i+3, len(want))])
+}
+
 // lacking describes the writes for which has reports false. It returns "" if there are none.
 func lacking(confirmed []write, has func(write) bool) string {
 	lost := slices.DeleteFunc(slices.Clone(confirmed), has)
@@ -227,19 +265,19 @@ func lacking(confirmed []write, has func(write) bool) string {
 		len(lost), len(confirmed), lost[0].id, lost[0].body, lost[0].confirmed.Format("15:04:05.000"))
 }
 
-// testify publishes n messages to the store witness.
-func (u *turn) testify(ctx context.Context, p *client.Publisher, n int) error {
+// testify publishes n messages to the store of a ledger. Their bodies begin with its name.
+func (u *turn) testify(ctx context.Context, g *ledger, p *client.Publisher, n int) error {
 	by := fmt.Sprintf("%s.%d", u.name, time.Now().UnixNano())
 	var sent []*message.Message
 	var futures []client.Future
 	for i := range n {
-		sent = append(sent, u.witness.beginAs(by, i, "witness"))
+		sent = append(sent, g.beginAs(by, i, g.store))
 		futures = append(futures, p.PublishAsync(ctx, sent[i]))
 	}
 	var first error
 	for i, f := range futures {
 		receipt, err := f.Wait(ctx)
-		first = cmp.Or(first, u.witness.end(sent[i], receipt.ID, err))
+		first = cmp.Or(first, g.end(sent[i], receipt.ID, err))
 	}
 	return first
 }

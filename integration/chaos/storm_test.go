@@ -22,6 +22,7 @@ type fault struct {
 	routine bool // maintenance, which healthy clients shall notice only as a pause
 	inside  bool // needs servers that are the test binary
 	notOld  bool // the previous release has a known defect here, or lacks the feature
+	early   bool // its deck deals it first, so that short runs have it, too
 	do      func(*turn) error
 }
 
@@ -45,6 +46,7 @@ type turn struct {
 	rng   *rand.Rand
 	storm context.Context // ends when no further fault of the storm begins
 	undo  []func()        // called at the end of the turn, the last one first
+	cut   bool            // it has cut a way between servers
 }
 
 // say writes what the fault does into run.log.
@@ -62,7 +64,7 @@ func (u *turn) call() context.Context {
 	return ctx
 }
 
-// deck deals the faults of one kind, each once before any comes again.
+// deck deals the faults of one kind, each once before any comes again. Early faults also come before the first round.
 type deck struct {
 	*run
 	rng       *rand.Rand
@@ -74,7 +76,9 @@ func (r *run) deck(k kind, name string) *deck {
 }
 
 func (r *run) deckOf(name string, has func(fault) bool) *deck {
-	return &deck{run: r, rng: r.rng(fmt.Sprint(name, " ", r.hazards.mixed)), all: slices.DeleteFunc(slices.Clone(r.faults), func(f fault) bool { return !has(f) })}
+	all := slices.DeleteFunc(slices.Clone(r.faults), func(f fault) bool { return !has(f) })
+	early := slices.DeleteFunc(slices.Clone(all), func(f fault) bool { return !f.early })
+	return &deck{run: r, rng: r.rng(fmt.Sprint(name, " ", r.hazards.mixed)), all: all, left: early}
 }
 
 // routineDecks returns the sources of a storm with only routine faults: one server at a time ends, the operator
@@ -235,6 +239,7 @@ type hazards struct {
 	mixed   bool             // servers of the previous release may run
 
 	clockWrong atomic.Bool
+	volatile   atomic.Bool // a read replica may be in memory
 
 	mu       sync.Mutex
 	taken    map[*harness.Node]bool // a fault controls the process

@@ -2,7 +2,7 @@ package chaos
 
 var workloads = []workload{
 	plain, pipeline, bank, registers, keyed, jobs, fenced, timed, history, values, requests, rows, steps, steady, sparse, purged,
-	leased, once, overHTTP,
+	leased, once, overHTTP, subjects, priorities, mesh, hub,
 }
 
 var faults = []fault{
@@ -13,8 +13,9 @@ var faults = []fault{
 	killClient, closeClient, freezeClient,
 	// The operator.
 	resize, readReplica, replace, changeCore, changeDurability, changeClass, suspend, lead, backUp, fullStores, raiseLevel, removeServer,
+	moveStores, pauseLink, weightZero, memoryReplica,
 	// Alone.
-	minorityDown, lostMajority, failedSync, fullDisks, classBehindLink, backupAtDeposed, durabilityAndWipe,
+	minorityDown, lostMajority, failedSync, fullDisks, classBehindLink, backupAtDeposed, durabilityAndWipe, onlyAtWeightZero,
 	// Last.
 	lostTail,
 }
@@ -39,7 +40,7 @@ var (
 	publisherOrder  = promise("publisher-order")  // the store has the messages of a publisher in its order
 	clientsContinue = promise("clients-continue") // no call fails for good without a reason
 	heals           = promise("heals")            // all members vote, and /readyz and status --check agree
-	progress        = promise("progress")         // every actor works again after a storm
+	progress        = promise("progress")         // every actor and link works again after a storm
 	drains          = promise("drains")           // backlogs end, and copies in clients become equal to the store
 	sameHash        = promise("same-hash")        // replicas at one entry have one state
 )
@@ -71,6 +72,8 @@ var (
 	levelWaits       = promise("level-waits")
 	lossIsReported   = promise("loss-is-reported")
 	onlyTheTail      = promise("only-the-tail")
+	crossesOnce      = promise("crosses-once")
+	neverLeads       = promise("never-leads")
 )
 
 // The promises to healthy clients. See excuse_test.go and the workload steady.

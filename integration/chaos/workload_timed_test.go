@@ -69,7 +69,7 @@ const (
 // ranUntil reports whether the cluster has run for longer than a short life between a message and a moment. It has
 // if it confirmed many later messages. A time to live stands still while the cluster is suspended or formed again.
 func ranUntil(g *ledger, id message.ID, until time.Time) bool {
-	const many = 8
+	const many = 12
 	writes := g.confirmed(until)
 	return len(writes) >= many && writes[len(writes)-many].id > id
 }

@@ -1,0 +1,92 @@
+package chaos
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/realm"
+)
+
+// moveStores moves the stores of some workloads to the other cluster. Their clients continue there, and all
+// their checks still hold.
+var moveStores = fault{name: "move", kind: operation, notOld: true, early: true, do: func(u *turn) error {
+	if !u.hasSecond() {
+		return errNotNow
+	}
+	def, _, err := newest(u.call(), u.admin)
+	if err != nil {
+		return err
+	}
+	clusters := []string{"main", "second"}
+	if c, _ := def.Store(u.movable(def, "")[0].stores[0].name); c.Name == "second" { // the fuller cluster more often gives stores away
+		slices.Reverse(clusters)
+	}
+	from, to := clusters[0], clusters[1]
+	moving := u.movable(def, from)
+	moving = moving[:1+u.rng.IntN(min(len(moving), 6))]
+	stores := storesOf(moving)
+	u.say("from %s to %s: %v", from, to, stores)
+	return u.move(u.admin, clusters, moving, func(def *realm.Realm) error {
+		for _, name := range stores {
+			old, s := def.Store(name)
+			moved := *s
+			old.Stores = slices.DeleteFunc(old.Stores, func(s realm.Store) bool { return s.Name == name })
+			def.Cluster(to).Stores = append(def.Cluster(to).Stores, moved)
+		}
+		return nil
+	})
+}}
+
+// movable returns, in a random order, the workloads in a cluster, or in all if it is "". Each store that may move
+// alone counts as a workload.
+func (u *turn) movable(def *realm.Realm, cluster string) (list []workload) {
+	for _, w := range u.workloads {
+		if !w.apart {
+			list = append(list, w)
+			continue
+		}
+		for _, s := range w.stores {
+			list = append(list, workload{stores: []store{s}})
+		}
+	}
+	return shuffled(u.rng, slices.DeleteFunc(list, func(w workload) bool {
+		c, _ := def.Store(w.stores[0].name)
+		return cluster != "" && c.Name != cluster
+	}))
+}
+
+func storesOf(list []workload) (names []string) {
+	for _, w := range list {
+		for _, s := range w.stores {
+			names = append(names, s.name)
+		}
+	}
+	return names
+}
+
+// move applies a change that moves the stores of workloads, as docs/realm.md says. It resumes the clusters in a
+// random order. If that fails, heals repeats it.
+func (u *turn) move(admin *client.Admin, clusters []string, moving []workload, change func(*realm.Realm) error) (err error) {
+	u.unsettles(timeStood)
+	if slices.ContainsFunc(moving, func(w workload) bool { return w.proves != nil }) {
+		u.unsettles(newHistory)
+	}
+	for _, name := range clusters {
+		if err == nil {
+			_, err = admin.SuspendCluster(u.call(), name)
+		}
+	}
+	if err == nil {
+		err = editRealm(u.call(), admin, change)
+	}
+	if err == nil && u.rng.IntN(4) == 0 && slices.ContainsFunc(u.faults, func(f fault) bool { return f.name == "backup" }) {
+		err = u.backUp(u.fleet.Connect(), "while stores move")
+	}
+	u.lasts(time.Second)
+	for _, name := range shuffled(u.rng, clusters) {
+		err = errors.Join(err, admin.ResumeCluster(u.call(), name))
+	}
+	return err
+}
