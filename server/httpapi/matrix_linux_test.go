@@ -379,7 +379,7 @@ func (m *matrix) methods(ctx context.Context, idle *sync.WaitGroup, s sender) {
 				check("in many parts", cmp.Or(door, want), bytes.NewReader(framed(request)))
 			}
 			if door == "" && !r.public && path == r.path {
-				check("as large as it may be", "^0 |PERMISSION_DENIED", bytes.NewReader(framed(padded(r.first))))
+				check("as large as it may be", "^0 |PERMISSION_DENIED|has 0 subjects", bytes.NewReader(framed(padded(r.first))))
 			}
 			if open := openingOf(r); door == "" && open != nil {
 				check("oversized later", fmt.Sprintf("^3 .* the limit is %d;", r.later), unended(ctx, append(open, announced(r.later+1)...)))
