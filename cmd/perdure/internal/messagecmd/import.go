@@ -43,7 +43,7 @@ func storeImportCommand(p *cli.Program) *cobra.Command {
 		Example: "  perdure store import flights flights.jsonl\n" +
 			"  perdure store import flights flights.csv -o json\n" +
 			"  perdure store import flights flights.csv --dry-run\n" +
-			"  perdure store import flights flights.csv --subject 'flights.{origin}.{destination}'\n" +
+			"  perdure store import flights routes.csv --subject 'flights.{origin}.{destination}'\n" +
 			"  perdure store import flights - --format csv --session flights.import < flights.csv",
 		Args: cli.ArgsBetween(2, 3, "STORE and FILE"), // earlier releases need the cluster before them
 	}
