@@ -99,7 +99,13 @@ func suggestEndpoint(v *catalog.View, who access.Principal, endpoint string) str
 			names = append(names, e.Name)
 		}
 	}
-	return fault.Suggest(endpoint, names)
+	if near := fault.Suggest(endpoint, names); near != "" {
+		return near
+	}
+	if e, err := endpointOf(v.Realm, who, []string{endpoint}); err == nil {
+		return fmt.Sprintf("; it is a subject of endpoint %q: name that endpoint, or give the name as a subject, as with --subject", e.Name)
+	}
+	return ""
 }
 
 // StreamTarget resolves an endpoint for a stream. Only the leader of the store's cluster

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/perdure/perdure/realm"
+	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/access"
 	"github.com/perdure/perdure/server/fault"
 )
@@ -59,6 +60,13 @@ security:
 		}
 		if without := answer(&open, tc.user, tc.patterns); tc.user != "admin" && got != without {
 			t.Errorf("%s learns of a hidden endpoint by %s: %s; without it: %s", tc.user, tc.patterns, got, without)
+		}
+	}
+	// A subject in the place of an endpoint leads to advice, but only for users who know the endpoint.
+	for user, knows := range map[string]bool{"admin": true, "app": false, "": false} {
+		advice := suggestEndpoint(&catalog.View{Realm: r}, access.Principal{Subject: realm.Subject{Name: user}}, "orders.us.new")
+		if strings.Contains(advice, `a subject of endpoint "secret"`) != knows || !knows && advice != "" {
+			t.Errorf("user %q gets the advice %q", user, advice)
 		}
 	}
 }
