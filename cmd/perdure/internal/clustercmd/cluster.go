@@ -31,7 +31,8 @@ func Command(p *cli.Program) *cobra.Command {
 		clusterVerb(p, &cobra.Command{
 			Use:   "resume {CLUSTER | --all}",
 			Short: "Resume a suspended cluster",
-			Long:  "Waiting publishers and subscribers continue by themselves. You can repeat the command.",
+			Long: "Waiting publishers and subscribers continue by themselves. You can repeat the command.\n" +
+				"If a store moves, the command waits for its copy. After LOADING, repeat it.",
 			Example: "  perdure cluster resume main\n" +
 				"  perdure cluster resume --all",
 		}, resumeCluster),

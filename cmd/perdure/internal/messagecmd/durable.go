@@ -242,6 +242,9 @@ func durableCreateCommand(p *cli.Program) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if created {
+			printHints(p.Stderr, *match, true)
+		}
 		view := struct {
 			Endpoint string `json:"endpoint"`
 			Durable  string `json:"durable"`

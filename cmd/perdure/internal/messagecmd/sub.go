@@ -54,7 +54,8 @@ func SubCommand(p *cli.Program) *cobra.Command {
 			"With --subject the durable wants only subjects that match the pattern: * is one part, and > at the\n" +
 			"end is one part or more. You may then omit ENDPOINT, if an endpoint has these subjects.\n\n" +
 			"--durable also takes a list, the most urgent durable first. The command then prints each message\n" +
-			"from the first durable at which one has arrived. With --shares 9,1 the second one gets every tenth turn.\n\n" +
+			"from the first durable at which one has arrived. With --shares 9,1 the second one gets every tenth turn.\n" +
+			"If the command prints faster than urgent messages arrive, it prints others meanwhile.\n\n" +
 			"The command ends with Ctrl-C, after --count messages, or when no message has arrived for\n" +
 			"--idle-timeout. It takes a standard durable over from its subscriber, unless you give --standby.\n\n" +
 			"Messages are acknowledged only with --ack. Without it, the command holds them, and says what\n" +
@@ -262,6 +263,7 @@ func (o *subOptions) open(ctx context.Context, p *cli.Program, c *client.Client,
 	store, name := cli.ShellQuote(s.Store()), cli.ShellQuote(s.Durable())
 	if s.Created() {
 		fmt.Fprintf(p.Stderr, "created durable %q (%s) in store %q: it keeps %s\n", s.Durable(), s.Kind(), s.Store(), o.kept(s))
+		printHints(p.Stderr, o.match, true)
 		if near := similarDurable(ctx, c, endpoint, s.Durable()); near != "" {
 			fmt.Fprintf(p.Stderr, "perdure: did you mean %q? Then delete the new one: perdure durable delete %s %s\n", near, store, name)
 		}

@@ -43,6 +43,9 @@ func (o *subOptions) openLevels(ctx context.Context, p *cli.Program, c *client.C
 	if o.match != "" || len(o.subjects) > 0 || o.standby || o.group != "" {
 		return nil, cli.Failuref("INVALID_ARGUMENT", "--match, --subject, --standby and --group are for one durable; give each durable its matcher with perdure durable create")
 	}
+	for i, name := range names {
+		names[i] = strings.TrimSpace(name) // "high, rest" must not create the durable " rest"
+	}
 	if slices.Contains(names, "") || len(slices.Compact(slices.Sorted(slices.Values(names)))) < len(names) {
 		return nil, cli.Failuref("INVALID_NAME", "--durable %q: a name of the list is empty or repeated", o.durable)
 	}
