@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 
 	statepb "github.com/perdure/perdure/api/state/v1"
@@ -155,6 +156,16 @@ func TestLinkChangesAndKeepsItsBacklog(t *testing.T) {
 	if s := l.m.Stats()[0]; s.Messages > 0 || len(l.m.durables) > 0 {
 		t.Errorf("the backlog of a deleted link is loaded: %+v", s)
 	}
+}
+
+func TestSavedStateHasRoomForTheLongestDestination(t *testing.T) {
+	link := &statepb.Link{To: strings.Repeat("x", message.MaxNameLen)}
+	l := newLinked(t, nil, link)
+	l.post("a")
+	file, _ := l.save()
+	l = newLinked(t, nil, link)
+	l.restore(file)
+	l.backlog(link.To, "1 pending: 1")
 }
 
 // A full store gives up what it only retains, but not the backlog of a link.

@@ -155,8 +155,11 @@ func (d *Durable) appendTo(dst []byte) []byte {
 	return append(putInts(dst, uint64(len(d.Marks))), d.Marks...)
 }
 
+// maxDurableName has room for the name of an outlet.
+const maxDurableName = uint64(len(OutletPrefix)) + message.MaxNameLen
+
 func (d *Durable) parse(c *cursor) {
-	*d = Durable{Store: c.uint32(), Name: c.text(message.MaxNameLen), Kind: durable.Kind(c.int(255)), Prefetch: c.uint32()}
+	*d = Durable{Store: c.uint32(), Name: c.text(maxDurableName), Kind: durable.Kind(c.int(255)), Prefetch: c.uint32()}
 	d.Dynamic = c.int(1) == 1
 	d.Matcher, d.Template = c.text(message.MaxMatcherSize), c.text(message.MaxNameLen)
 	d.Watermark = message.ID(c.uint64())
