@@ -13,6 +13,9 @@ const (
 	MaxLinkPairs = 20_000
 	// MaxSources bounds the pairs that lead to one store, which keeps a position for each.
 	MaxSources = 1024
+	// MaxPairMatchers bounds the bytes of the matchers of all pairs. A cluster gets the matcher of a link once for each
+	// pair, and its whole definition must fit into one command.
+	MaxPairMatchers = 8 << 20
 )
 
 // Link forwards the messages of each store of From to each other store of To.

@@ -141,6 +141,10 @@ func TestLargeNetworksTakeFewHops(t *testing.T) {
 	if err := r.Validate(); err == nil || !strings.Contains(err.Error(), `store "s0" gets more than 1024 sources`) {
 		t.Errorf("a hub with too many spokes: %.200v", err)
 	}
+	r.Links = []Link{{Name: "mesh", From: stores[:141], To: stores[:141], Subjects: strings.Fields(numbered("a.subject.of.some.length.%.> ", 64))}}
+	if err := r.Validate(); err == nil || !strings.Contains(err.Error(), "each of its 19740 pairs has a copy") {
+		t.Errorf("a mesh whose definition fits into no command: %.200v", err)
+	}
 }
 
 func TestChangesOfLinks(t *testing.T) {

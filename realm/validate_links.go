@@ -11,6 +11,7 @@ import (
 func (c checker) links(r *Realm, stores map[string]*indexedStore) {
 	names, count, errors := newNames("link", "the realm"), 0, c.errors
 	known := didYouMeanStores(r)
+	var matchers int64 // bytes
 	for i := range r.Links {
 		path, l := fmt.Sprintf("links[%d]", i), &r.Links[i]
 		c.unique(names, join(path, "name"), l.Name)
@@ -18,9 +19,14 @@ func (c checker) links(r *Realm, stores map[string]*indexedStore) {
 		sources, destinations := c.ends(join(path, "from"), l.From, stores, known), c.ends(join(path, "to"), l.To, stores, known)
 		c.backlogLimits(path, l, sources)
 		n := countPairs(l)
+		matchers += int64(n) * int64(len(l.Matcher))
 		switch count += n; {
 		case count > MaxLinkPairs:
 			c.errorf(path, "brings the realm to %d pairs of a source and a destination; use at most %d, and link many stores through a hub", count, MaxLinkPairs)
+			return
+		case matchers > MaxPairMatchers:
+			c.errorf(path, "brings the matchers of all pairs to %d bytes, because each of its %d pairs has a copy; use at most %s, with shorter matchers or fewer pairs",
+				matchers, n, FormatSize(MaxPairMatchers))
 			return
 		case len(sources) == 0 || len(destinations) == 0:
 		case n == 0:
