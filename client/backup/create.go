@@ -59,7 +59,11 @@ func prepare(path string) (*os.Root, error) {
 //
 // A cluster without a leader does not stop the backup: Create copies the most advanced of its
 // services, or omits the cluster if no service runs. Then Create returns the manifest together
-// with an error that is [Incomplete]. After all other errors the manifest is nil.
+// with an error that is [Incomplete].
+//
+// Create pauses links that form a cycle between clusters, or that relay, while it copies their clusters. It resumes
+// them also after a failure or the end of ctx. If it cannot, it returns an error that names them, together with the
+// manifest of a finished backup. After all other errors the manifest is nil.
 func Create(ctx context.Context, c *client.Client, dir string, opts ...Option) (*Manifest, error) {
 	root, err := prepare(dir)
 	if err != nil {
@@ -67,14 +71,17 @@ func Create(ctx context.Context, c *client.Client, dir string, opts ...Option) (
 	}
 	defer root.Close() // its files are already synced
 	w := &writer{client: c, dir: root, options: newOptions(opts)}
+	w.pauses = pauses{admin: c.Admin(), dir: root}
 	m, err := w.write(ctx)
 	if err != nil {
-		return nil, err
+		m = nil
+	} else if gaps := m.Gaps(); len(gaps) > 0 {
+		err = errorf(Incomplete, "the backup is not complete: %s", strings.Join(gaps, "; "))
 	}
-	if gaps := m.Gaps(); len(gaps) > 0 {
-		return m, errorf(Incomplete, "the backup is not complete: %s", strings.Join(gaps, "; "))
+	if w.stuck != nil {
+		err = errors.Join(err, w.stuck)
 	}
-	return m, nil
+	return m, err
 }
 
 // writer makes a backup.
@@ -89,6 +96,9 @@ type writer struct {
 	// confirmed says that the core servers have confirmed it during a save. Otherwise doubt may say why not.
 	confirmed bool
 	doubt     string
+
+	pauses pauses
+	stuck  error // why links may still be paused
 }
 
 // write writes all files. It begins the manifest first, so that no other writer uses the
@@ -106,6 +116,9 @@ func (w *writer) write(ctx context.Context) (m *Manifest, err error) {
 	if w.listed, err = vacant(w.dir); err != nil { // another writer may have committed its manifest since
 		return nil, err
 	}
+	if err := w.pauses.adopt(); err != nil {
+		return nil, err
+	}
 	err = steady(func() (uint64, error) {
 		earlier := m
 		var err error
@@ -117,11 +130,16 @@ func (w *writer) write(ctx context.Context) (m *Manifest, err error) {
 		}
 		return m.Revision, err
 	}, func() (uint64, error) { return w.newest(ctx) })
+	w.stuck = w.pauses.release(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if err := (&Backup{Manifest: m, dir: w.dir.Name()}).Verify(ctx); err != nil {
+	b := &Backup{Manifest: m, dir: w.dir.Name()}
+	if err := b.Verify(ctx); err != nil {
 		return nil, fmt.Errorf("the files could not be restored, so they are not a backup: %w", err)
+	}
+	if m.LinkGaps = b.linkGaps(); len(m.LinkGaps) > 0 && w.pauses.failed != nil {
+		m.LinkGaps = append(m.LinkGaps, "the backup could not pause links: "+w.pauses.reason())
 	}
 	text, err := m.encode()
 	if err == nil {
@@ -230,7 +248,12 @@ func (w *writer) copyAll(ctx context.Context) (*Manifest, error) {
 		return nil, err
 	}
 	var errs []error
-	for i, cluster := range r.Clusters {
+	order := newOrder(r)
+	for step, i := range order.clusters {
+		if err := w.pauses.hold(ctx, order.pauses[step]); err != nil {
+			return m, err
+		}
+		cluster := &r.Clusters[i]
 		c, err := w.copyCluster(ctx, cluster.Name, files[i])
 		var answered *client.Error
 		switch {
@@ -246,6 +269,12 @@ func (w *writer) copyAll(ctx context.Context) (*Manifest, error) {
 	if len(m.Clusters) == 0 {
 		return m, errors.Join(errs...)
 	}
+	position := map[string]int{}
+	for i := range r.Clusters {
+		position[r.Clusters[i].Name] = i
+	}
+	slices.SortFunc(m.Clusters, func(a, b Cluster) int { return position[a.Name] - position[b.Name] })
+	slices.SortFunc(m.Missing, func(a, b Missing) int { return position[a.Name] - position[b.Name] })
 	if !w.confirmed {
 		m.Doubt = w.doubt
 	}

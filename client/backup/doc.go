@@ -15,6 +15,10 @@
 // definition, also if its cluster has not adopted that yet. Create waits for a store that is being copied
 // to another storage class, and proves the files with Verify before it writes the manifest.
 //
+// After a restoration, each link continues without a lost or repeated message. For that, Create copies sources
+// before their destinations, and pauses the links for which an order is not enough. It then compares the files of
+// the two ends of each link, and lists a difference as a gap.
+//
 // A directory is a backup only when it is complete. If Create fails, call it again with the same
 // directory. Two programs do not write to the same directory at a time.
 //
@@ -44,11 +48,12 @@
 //
 // Until the backup is complete, the directory also has incomplete-backup.txt. It is written before the files
 // that it lists. Its first line says, for people, what the directory holds. Each further line is the name of a
-// file that the next backup may replace, and ends with a line feed.
+// file that the next backup may replace, and ends with a line feed. While the backup has paused links,
+// paused-links.txt lists them in the same way.
 //
 // manifest.json is UTF-8 JSON of at most 16 MiB. It is one object:
 //
-//	format             1; 2 if the backup has gaps, 3 if it has users, 4 if it has realm_doubt
+//	format             1; 2 if the backup has gaps, 3 if it has users, 4 if it has realm_doubt, 5 if it has link_gaps
 //	perdure_version    the version of Perdure that made the backup, for people
 //	made               the time when the backup began, RFC 3339 in UTC
 //	realm              the name of the realm
@@ -68,8 +73,9 @@
 //	missing_clusters   only if there are any: an array with an object for each omitted cluster:
 //	  name             the name of the cluster
 //	  why              the reason, for people
+//	link_gaps          only if links would lose or repeat messages: an array of texts, for people
 //
-// A backup has a gap if it has realm_doubt, or if a cluster has from_service or is in missing_clusters. Each
+// A backup has a gap if it has realm_doubt or link_gaps, or if a cluster has from_service or is in missing_clusters. Each
 // cluster of the definition is in one of the two arrays. Readers refuse a format above the one that they know,
 // and keys that they do not know. So a new key needs a new format.
 package backup

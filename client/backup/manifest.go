@@ -30,6 +30,8 @@ const (
 	formatUsers = 3
 	// formatDoubt has the key realm_doubt.
 	formatDoubt = 4
+	// formatLinks has the key link_gaps.
+	formatLinks = 5
 
 	// maxManifest bounds what is read as a manifest. A cluster takes some hundred bytes.
 	maxManifest = 16 << 20
@@ -38,7 +40,7 @@ const (
 // Manifest lists the files of a backup, with what they contain. Its JSON is the format of
 // manifest.json.
 type Manifest struct {
-	Format   int       `json:"format"`          // 1; 2 if the backup has gaps, 3 if it has users, 4 if it has a Doubt
+	Format   int       `json:"format"`          // 1; 2 if the backup has gaps, 3 if it has users, 4 if it has a Doubt, 5 if it has LinkGaps
 	Version  string    `json:"perdure_version"` // of Perdure, in the program that made the backup
 	Made     time.Time `json:"made"`
 	Realm    string    `json:"realm"`
@@ -51,6 +53,9 @@ type Manifest struct {
 	Users    *File     `json:"users_file,omitempty"`
 	Clusters []Cluster `json:"clusters"`
 	Missing  []Missing `json:"missing_clusters,omitempty"`
+	// LinkGaps describes the links that lose or repeat messages after a restoration, because these crossed
+	// between the copies of two clusters.
+	LinkGaps []string `json:"link_gaps,omitempty"`
 }
 
 // File is a file of a backup.
@@ -79,7 +84,7 @@ type Missing struct {
 	Why  string `json:"why"`
 }
 
-// Gaps describes what the backup may lack, with one text for each affected cluster. It
+// Gaps describes what the backup may lack, with one text for each affected cluster or link. It
 // returns nil if the backup is complete.
 func (m *Manifest) Gaps() []string {
 	var gaps []string
@@ -94,7 +99,7 @@ func (m *Manifest) Gaps() []string {
 	for _, c := range m.Missing {
 		gaps = append(gaps, fmt.Sprintf("cluster %s is missing: %s", c.Name, c.Why))
 	}
-	return gaps
+	return append(gaps, m.LinkGaps...)
 }
 
 // encode returns the contents of manifest.json.
@@ -107,6 +112,9 @@ func (m *Manifest) encode() ([]byte, error) {
 	}
 	if m.Doubt != "" {
 		m.Format = formatDoubt
+	}
+	if len(m.LinkGaps) > 0 {
+		m.Format = formatLinks
 	}
 	b, err := json.MarshalIndent(m, "", "  ")
 	return append(b, '\n'), err
@@ -124,8 +132,8 @@ func parseManifest(b []byte) (*Manifest, error) {
 	if err := json.Unmarshal(b, &head); err != nil {
 		return nil, err
 	}
-	if head.Format > formatDoubt {
-		return nil, fmt.Errorf("format %d, this program reads up to %d", head.Format, formatDoubt)
+	if head.Format > formatLinks {
+		return nil, fmt.Errorf("format %d, this program reads up to %d", head.Format, formatLinks)
 	}
 	m := new(Manifest)
 	d := json.NewDecoder(bytes.NewReader(b))

@@ -82,7 +82,7 @@ func TestManifestFormat(t *testing.T) {
 // A restore opens the files that the list names, so these must be bare file names.
 func TestManifestRefused(t *testing.T) {
 	for name, spoil := range map[string]func(*Manifest){
-		"newer":          func(m *Manifest) { m.Format = formatDoubt + 1 },
+		"newer":          func(m *Manifest) { m.Format = formatLinks + 1 },
 		"no format":      func(m *Manifest) { m.Format = 0 },
 		"path":           func(m *Manifest) { m.Clusters[0].File.Name = "../main.state" },
 		"absolute":       func(m *Manifest) { m.File.Name = "/etc/passwd" },

@@ -73,7 +73,7 @@ func (b *Backup) Restore(ctx context.Context, c *client.Client, opts ...Option) 
 		return nil, fmt.Errorf("backup: %w", err)
 	}
 	defer dir.Close() // it was only read
-	r := &restoration{Backup: b, client: c, dir: dir, options: newOptions(opts), done: map[string]int{}}
+	r := &restoration{Backup: b, client: c, dir: dir, options: newOptions(opts), done: map[string]int{}, running: map[string]bool{}}
 	if r.realm, r.document, err = b.definition(r.options.servers); err != nil {
 		return nil, err
 	}
@@ -111,6 +111,8 @@ type restoration struct {
 	document []byte
 	// done is, by cluster, how many loads precede the last one that an earlier attempt completed.
 	done map[string]int
+	// running has the clusters that an earlier attempt has resumed, and to which links may have written since.
+	running map[string]bool
 }
 
 // define gives a realm without a definition the users and the definition.
@@ -159,7 +161,11 @@ func (r *restoration) try(ctx context.Context) error {
 // last load that it has completed.
 func (r *restoration) tryCluster(ctx context.Context, name string) error {
 	for i, l := range slices.Backward(r.plan.loads[name]) {
-		loaded, err := r.load(ctx, name, l, true)
+		loaded, err := r.load(ctx, name, l, client.LoadRequest{DryRun: true})
+		if errors.Is(err, client.ErrNotEmpty) && i == len(r.plan.loads[name])-1 && r.usedByLinks(ctx, name, l) {
+			r.running[name] = true
+			return nil
+		}
 		if err != nil {
 			return err
 		}
@@ -171,15 +177,31 @@ func (r *restoration) tryCluster(ctx context.Context, name string) error {
 	return nil
 }
 
+// usedByLinks reports whether links lead to a used cluster, and l was its last load. Links deliver as soon as both ends
+// are resumed, so that use must not keep a restoration from resuming the other clusters.
+func (r *restoration) usedByLinks(ctx context.Context, name string, l load) bool {
+	fed := destinations(r.realm)
+	if !slices.ContainsFunc(l.stores, func(store string) bool { return fed[store] }) {
+		return false
+	}
+	// With Replace, a cluster gives this error only for the load that it has completed.
+	_, err := r.load(ctx, name, l, client.LoadRequest{DryRun: true, Replace: true})
+	return errors.Is(err, client.ErrNotEmpty)
+}
+
 // loadAll loads all clusters, and then resumes them. It returns the clusters that it leaves as they
 // are, because they were resumed after an earlier load.
 func (r *restoration) loadAll(ctx context.Context) (kept []string, err error) {
 	var suspended []*realm.Cluster
 	for i := range r.realm.Clusters {
 		c := &r.realm.Clusters[i]
+		if r.running[c.Name] {
+			kept = append(kept, c.Name)
+			continue
+		}
 		var last *client.LoadedState
 		for _, l := range r.plan.loads[c.Name][r.done[c.Name]:] {
-			if last, err = r.load(ctx, c.Name, l, false); err != nil {
+			if last, err = r.load(ctx, c.Name, l, client.LoadRequest{}); err != nil {
 				return nil, &UnfinishedError{Cluster: c.Name, Err: err}
 			}
 		}
@@ -208,15 +230,14 @@ func (r *restoration) loadAll(ctx context.Context) (kept []string, err error) {
 	return kept, nil
 }
 
-// load loads a cluster, or checks with dry whether that is possible. If this backup was loaded before,
+// load loads a cluster, or checks with DryRun whether that is possible. If this backup was loaded before,
 // the cluster stays as it is; if it has been used since, the servers refuse the load.
-func (r *restoration) load(ctx context.Context, cluster string, l load, dry bool) (*client.LoadedState, error) {
+func (r *restoration) load(ctx context.Context, cluster string, l load, request client.LoadRequest) (*client.LoadedState, error) {
 	step, end := r.options.follow(cluster)
 	defer end()
-	loaded, err := r.client.Admin().LoadCluster(ctx, r.realm.Request(r.realm.Cluster(cluster)), client.LoadRequest{
-		DryRun: dry, Load: l.id(), Progress: step,
-		Open: func() (io.ReadCloser, error) { return l.open(r.dir) },
-	})
+	request.Load, request.Progress = l.id(), step
+	request.Open = func() (io.ReadCloser, error) { return l.open(r.dir) }
+	loaded, err := r.client.Admin().LoadCluster(ctx, r.realm.Request(r.realm.Cluster(cluster)), request)
 	if err == nil && l.whole() && loaded.StateHash != l.from.StateHash {
 		err = errorf(Different, "%s has state hash %s, %s lists %s", l.from.File.Name, loaded.StateHash, manifestName, l.from.StateHash)
 	}

@@ -93,18 +93,19 @@ type state struct {
 	*Cluster
 	manifest *statefile.Manifest
 	durables map[uint32][]statefile.Durable // by the position of their store
+	links    *crossings
 }
 
 // read reads and checks the whole file.
 func (s *state) read(ctx context.Context, in io.Reader) error {
-	s.durables = map[uint32][]statefile.Durable{}
+	s.durables, s.links = map[uint32][]statefile.Durable{}, newCrossings()
 	var wrong error
 	if err := s.scan(ctx, in, func(in io.Reader) {
 		s.manifest, _, wrong = statefile.Verify(bufio.NewReaderSize(in, checkPiece), func(r statefile.Record) error {
 			if d, ok := r.(*statefile.Durable); ok {
 				s.durables[d.Store] = append(s.durables[d.Store], statefile.Durable{Name: d.Name, Kind: d.Kind, Matcher: d.Matcher, Dynamic: d.Dynamic})
 			}
-			return nil
+			return s.links.add(r)
 		})
 	}); err != nil {
 		return err // another sum explains all other errors

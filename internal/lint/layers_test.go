@@ -108,7 +108,7 @@ var layers = []layer{
 	{"client", of("api/perdure/v1", "api/table/v1", "message", "internal/passwords", "internal/records", "internal/socket", "internal/tablelog", "internal/eventlog")},
 	{"client/tracing", of("client", "message", "internal/spannames")},
 	{"client/health", of("client", "internal/usertext")},
-	{"client/backup", of("client", "realm", "store/statefile", "internal/wholefile", "internal/usertext")},
+	{"client/backup", of("client", "realm", "message", "store/statefile", "internal/wholefile", "internal/usertext")},
 	{"internal/outcome", of("client")},
 	{"client/importer", of("internal/wholefile", "client", "message", "message/portable", "realm", "internal/outcome", "internal/usertext")},
 	{"bench/internal/chart", nil},

@@ -1,0 +1,248 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testtier"
+	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/perduretest"
+	"github.com/perdure/perdure/realm"
+)
+
+// withLinks returns a definition with a cluster for each store, which has its name and keeps all messages.
+func withLinks(links string, stores ...string) string {
+	text := "realm: r\nlinks: [" + links + "]\nclusters:\n"
+	for _, s := range stores {
+		text += fmt.Sprintf("  - {name: %s, durability: async, suspend_grace: 1ms, services: [{name: %[1]s-1, server: s1}],\n"+
+			"     stores: [{name: %[1]s, endpoint: true, durables: [{name: keep, type: standard}]}]}\n", s)
+	}
+	return text
+}
+
+func TestOrder(t *testing.T) {
+	t.Parallel()
+	abc := func(links string) string { // realm.Parse takes no short forms
+		return strings.ReplaceAll(withLinks(links, "a", "b", "c"), " endpoint: true,", "")
+	}
+	for definition, want := range map[string]string{
+		abc(""): "a[] b[] c[]",
+		abc("{name: x, from: c, to: b}, {name: y, from: b, to: a}"):                               "c[] b[] a[]",
+		abc("{name: x, from: c, to: b, relay: true}, {name: y, from: b, to: a, relay: true}"):     "c[] b[y] a[y]",
+		abc("{name: x, from: [a, b, c], to: [a, b, c]}"):                                          "c[x] b[x] a[x]",
+		abc("{name: x, from: [b, c], to: [b, c]}, {name: y, from: b, to: a}"):                     "c[x] b[x] a[]",
+		abc("{name: up, from: [b, c], to: a}, {name: down, from: a, to: [b, c]}"):                 "b[down] c[down] a[down]",
+		withStores("a", "b, durability: memory") + "links: [{name: x, from: b, to: a}]\n":         "main/memory[] main[]",
+		withStores("a", "b") + "links: [{name: x, from: [a, b], to: [a, b], byte_limit: 1MiB}]\n": "main[]",
+	} {
+		r, err := realm.Parse("", []byte(definition))
+		if err != nil {
+			t.Fatal(err)
+		}
+		r = r.Split()
+		o := newOrder(r)
+		var got []string
+		for step, i := range o.clusters {
+			got = append(got, fmt.Sprintf("%s%v", r.Clusters[i].Name, o.pauses[step]))
+		}
+		if strings.Join(got, " ") != want {
+			t.Errorf("the order is %v, want %s, for\n%s", got, want, definition)
+		}
+	}
+}
+
+func TestReached(t *testing.T) {
+	t.Parallel()
+	branches := []position{{1, 0}, {2, 80}} // the source ends with 100
+	for _, tc := range []struct {
+		arrived []position
+		through message.ID
+		ahead   bool
+	}{
+		{nil, 0, false},
+		{[]position{{1, 70}}, 70, false},
+		{[]position{{1, 90}}, 80, true},
+		{[]position{{1, 90}, {2, 100}}, 100, false},
+		{[]position{{2, 101}}, 100, true},
+		{[]position{{2, 95}, {3, 99}}, 95, true},
+		{[]position{{3, 5}}, 0, true},
+	} {
+		if through, ahead := reached(branches, 100, tc.arrived); through != tc.through || ahead != tc.ahead {
+			t.Errorf("%+v: got %v, %v", tc, through, ahead)
+		}
+	}
+}
+
+// sites is a realm with links. Each message has the name of its first store, and a number.
+type sites struct {
+	*testing.T
+	client *client.Client
+	sent   int
+}
+
+func (s *sites) check(err error) {
+	s.Helper()
+	if err != nil {
+		s.Fatal(err)
+	}
+}
+
+// drain waits until only paused links have a backlog, and returns their names. It looks twice, because a message
+// can move to a pair that the first look has passed.
+func (s *sites) drain() (paused []string) {
+	s.Helper()
+	ctx, cancel := context.WithTimeout(s.Context(), 2*time.Minute)
+	defer cancel()
+	poll := time.NewTicker(5 * time.Millisecond)
+	defer poll.Stop()
+	for calm := 0; calm < 2; <-poll.C {
+		pairs, err := s.client.Admin().Links(ctx)
+		s.check(errors.Join(err, ctx.Err()))
+		calm, paused = calm+1, nil
+		for _, l := range pairs {
+			if l.State == "paused" {
+				paused = append(paused, l.Link)
+			} else if l.FromServer == "" || l.Backlog > 0 {
+				calm = 0
+			}
+		}
+	}
+	return slices.Compact(paused)
+}
+
+// cross publishes a message to each source, and waits until the links that run have forwarded it.
+func (s *sites) cross() {
+	s.Helper()
+	for _, store := range []string{"shop", "east", "west"} {
+		p, err := s.client.Publisher(s.Context(), store)
+		s.check(err)
+		s.sent++
+		_, err = p.Publish(s.Context(), &message.Message{Body: fmt.Appendf(nil, "%s %d", store, s.sent)})
+		s.check(errors.Join(err, p.Close(s.Context())))
+	}
+	s.drain()
+}
+
+// stored returns the messages of an origin in a store.
+func (s *sites) stored(store, origin string) (bodies []string) {
+	s.Helper()
+	for m, err := range s.client.Browse(s.Context(), store, client.OfDurable("keep")) {
+		s.check(err)
+		if body := string(m.Body()); strings.HasPrefix(body, origin) {
+			bodies = append(bodies, body)
+		}
+	}
+	return bodies
+}
+
+// backUp makes a backup, and calls between after the copy of each cluster.
+func (s *sites) backUp(ctx context.Context, dir string, between func(cluster string)) (*Manifest, error) {
+	return Create(ctx, s.client, dir, WithProgress(func(p Progress) {
+		if p.Ended {
+			between(p.Cluster)
+		}
+	}))
+}
+
+func (s *sites) wantPaused(dir string, want ...string) {
+	s.Helper()
+	if got := s.drain(); !slices.Equal(got, want) {
+		s.Errorf("links %q are paused, want %q", got, want)
+	}
+	if _, err := os.Stat(filepath.Join(dir, PausedLinksFile)); !errors.Is(err, os.ErrNotExist) {
+		s.Errorf("%s is left: %v", PausedLinksFile, err)
+	}
+}
+
+// Messages cross between the copies of the clusters. The restored realm has each of them once, or the backup has a gap.
+func TestLinks(t *testing.T) {
+	testtier.Long(t)
+	t.Parallel()
+	const links = "{name: up, from: shop, to: hq}, {name: onward, from: hq, to: east, relay: true}, {name: mesh, from: [east, west], to: [east, west]}"
+	definition := withLinks(links, "hq", "east", "west", "shop")
+	servers := perduretest.Start(t, perduretest.Realm(definition))
+	const password = "correct horse"
+	s := &sites{T: t, client: servers.Connect(t, client.WithCredentials(client.Password("saver", password)))}
+	ctx, admin := t.Context(), s.client.Admin()
+	s.cross()
+
+	dir := t.TempDir()
+	m, err := s.backUp(ctx, dir, func(string) { s.cross() })
+	s.check(err)
+	if m.Clusters[0].Name != "hq" || m.Format != formatComplete {
+		t.Errorf("the manifest is %+v", m)
+	}
+	s.wantPaused(dir)
+	b, err := Read(dir)
+	s.check(err)
+	fresh := &sites{T: t, client: perduretest.Start(t, perduretest.Realm("")).Connect(t)}
+	for range 2 { // links have used clusters before the second time
+		_, err = b.Restore(ctx, fresh.client)
+		s.check(err)
+		fresh.drain()
+	}
+	for _, p := range [][3]string{{"shop", "shop", "hq"}, {"shop", "hq", "east"}, {"east", "east", "west"}, {"west", "west", "east"}} {
+		from, to := fresh.stored(p[1], p[0]), fresh.stored(p[2], p[0])
+		if len(from) == 0 || len(to) < len(from) || !slices.Equal(to[:len(from)], from) || len(slices.Compact(slices.Sorted(slices.Values(to)))) < len(to) {
+			t.Errorf("store %s has %q, and store %s has %q", p[1], from, p[2], to)
+		}
+	}
+	if _, err := b.Restore(ctx, s.client); !errors.Is(err, NotEmpty) {
+		t.Errorf("over live data: %v", err)
+	}
+
+	// An interrupted backup resumes its own pauses, and not those of an operator.
+	_, err = admin.PauseLink(ctx, "onward")
+	s.check(err)
+	interrupted, interrupt := context.WithCancel(ctx)
+	defer interrupt()
+	var left []byte
+	dir = t.TempDir()
+	if _, err := s.backUp(interrupted, dir, func(string) {
+		if text, err := os.ReadFile(filepath.Join(dir, PausedLinksFile)); err == nil {
+			left = text
+			interrupt()
+		}
+	}); !errors.Is(err, context.Canceled) || string(left) != pausedHead+"mesh\n" {
+		t.Fatalf("interrupted with the file %q: %v", left, err)
+	}
+	s.wantPaused(dir, "onward")
+
+	// The next backup resumes the pauses of one that was killed.
+	_, err = admin.PauseLink(ctx, "mesh")
+	s.check(errors.Join(err, os.WriteFile(filepath.Join(dir, PausedLinksFile), left, 0o600)))
+	_, err = Create(ctx, s.client, dir)
+	s.check(err)
+	s.wantPaused(dir, "onward")
+	_, err = admin.ResumeLink(ctx, "onward")
+	s.check(err)
+
+	// A user who may not pause links gets a backup, and the files show its gaps.
+	_, err = admin.AddUser(ctx, "saver", password)
+	s.check(err)
+	_, err = admin.ApplyRealm(ctx, []byte(definition+`
+security:
+  users:
+    - {name: saver, allow: [{may: [write-realm]}, {may: [administer], clusters: [hq, east, west, shop]}, {may: [publish], endpoints: ['*']}]}
+`), "realm.yaml")
+	s.check(err)
+	dir = t.TempDir()
+	if _, err = s.backUp(ctx, dir, func(string) { s.cross() }); !errors.Is(err, Incomplete) {
+		t.Fatalf("without pauses: %v", err)
+	}
+	s.wantPaused(dir)
+	b, err = Read(dir)
+	s.check(err)
+	want := []string{"link onward: store east has later messages than store hq", "link mesh: store west lacks messages of store east", "the backup could not pause links"}
+	if gaps := b.Manifest.Gaps(); !slices.EqualFunc(gaps, want, strings.HasPrefix) || b.Manifest.Format != formatLinks {
+		t.Errorf("format %d has the gaps %q, want %q", b.Manifest.Format, gaps, want)
+	}
+}

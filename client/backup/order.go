@@ -1,0 +1,73 @@
+package backup
+
+import (
+	"slices"
+
+	"github.com/perdure/perdure/realm"
+)
+
+// order says when each cluster is copied, so that no message of a link is missing or doubled after a restoration.
+//
+// A source forgets what its destination has confirmed. So it is copied first, or the link is paused between the two
+// copies. A link that relays is always paused: its destination must not be ahead of its source, which may get the
+// same messages again, and relay them under new ids.
+type order struct {
+	clusters []int      // positions in the definition
+	pauses   [][]string // for each of them: the links that must be paused during its copy
+}
+
+// newOrder returns the order for a definition that is split into parts.
+func newOrder(r *realm.Realm) order {
+	home := map[string]int{}
+	for i := range r.Clusters {
+		for j := range r.Clusters[i].Stores {
+			home[r.Clusters[i].Stores[j].Name] = i
+		}
+	}
+	sources := make([][]int, len(r.Clusters))
+	for p := range r.Pairs() {
+		sources[home[p.To]] = append(sources[home[p.To]], home[p.From])
+	}
+	o := order{pauses: make([][]string, len(r.Clusters))}
+	seen, step := make([]bool, len(r.Clusters)), make([]int, len(r.Clusters))
+	var visit func(int)
+	visit = func(cluster int) {
+		if seen[cluster] {
+			return
+		}
+		seen[cluster] = true
+		for _, source := range sources[cluster] {
+			visit(source)
+		}
+		step[cluster], o.clusters = len(o.clusters), append(o.clusters, cluster)
+	}
+	for i := range r.Clusters {
+		visit(i)
+	}
+	fed := destinations(r)
+	for i := range r.Links {
+		l := &r.Links[i]
+		var ends []int
+		for p := range l.Pairs() {
+			if from, to := step[home[p.From]], step[home[p.To]]; to < from || to > from && l.Relay && fed[p.From] {
+				ends = append(ends, from, to)
+			}
+		}
+		if len(ends) == 0 {
+			continue
+		}
+		for at, last := slices.Min(ends), slices.Max(ends); at <= last; at++ {
+			o.pauses[at] = append(o.pauses[at], l.Name)
+		}
+	}
+	return o
+}
+
+// destinations returns the stores to which links lead.
+func destinations(r *realm.Realm) map[string]bool {
+	stores := map[string]bool{}
+	for p := range r.Pairs() {
+		stores[p.To] = true
+	}
+	return stores
+}

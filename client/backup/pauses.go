@@ -1,0 +1,179 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/wholefile"
+)
+
+// PausedLinksFile is in the directory of a backup while [Create] has paused links. If the program is killed, the next
+// Create with that directory resumes them.
+const PausedLinksFile = "paused-links.txt"
+
+const (
+	pausedHead = "A backup of Perdure has paused these links. If it has ended, run perdure link resume for each:\n"
+	// linkPatience bounds each request about a link, and the wait for its streams to end.
+	linkPatience = 10 * time.Second
+	linkPoll     = 20 * time.Millisecond
+)
+
+// pauses pauses links for a backup, and resumes them. A pause only makes a gap unlikely: linkGaps has the proof.
+// So the backup continues if it cannot pause a link.
+type pauses struct {
+	admin *client.Admin
+	dir   *os.Root
+	// own are the links that a backup in dir may have paused. The file lists each before it is paused.
+	own []string
+	// held are the links that the present copy needs paused.
+	held []string
+	// failed says why a link could not be paused or resumed. No further pause is tried then.
+	failed error
+}
+
+// adopt takes over the pauses of a backup that was killed.
+func (p *pauses) adopt() error {
+	text, err := p.dir.ReadFile(PausedLinksFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return fmt.Errorf("backup: %w", err)
+	}
+	lines, ours := strings.CutPrefix(string(text), pausedHead)
+	if !ours {
+		return errorf(Occupied, "%s holds something else (%s); give a new directory", p.dir.Name(), PausedLinksFile)
+	}
+	p.own = strings.FieldsFunc(lines, func(r rune) bool { return r == '\n' })
+	return nil
+}
+
+// record writes the file with own, or removes it if there are none.
+func (p *pauses) record() (err error) {
+	if len(p.own) > 0 {
+		err = wholefile.Write(p.dir, PausedLinksFile, []byte(pausedHead+strings.Join(p.own, "\n")+"\n"))
+	} else if err = p.dir.Remove(PausedLinksFile); err == nil {
+		err = wholefile.SyncDir(p.dir)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("backup: %s: %w", PausedLinksFile, err)
+	}
+	return nil
+}
+
+// hold pauses links, and resumes the others that the backup has paused. It leaves the pauses of operators alone.
+func (p *pauses) hold(ctx context.Context, links []string) error {
+	if p.failed == nil {
+		p.failed = p.resumeExcept(ctx, links) // release tries again
+	}
+	added := slices.DeleteFunc(slices.Clone(links), func(name string) bool { return slices.Contains(p.held, name) })
+	if p.held = links; len(added) == 0 || p.failed != nil {
+		return nil
+	}
+	var pairs []client.LinkStatus
+	if pairs, p.failed = p.pairs(ctx); p.failed != nil {
+		return nil
+	}
+	for _, name := range added {
+		paused := slices.ContainsFunc(pairs, func(l client.LinkStatus) bool { return l.Link == name && l.State == "paused" })
+		if paused || ctx.Err() != nil {
+			continue
+		}
+		if err := p.pause(ctx, name); err != nil || p.failed != nil {
+			return err
+		}
+	}
+	p.awaitRest(ctx, added)
+	return nil
+}
+
+// pause pauses one link. It returns only errors of the file.
+func (p *pauses) pause(ctx context.Context, name string) error {
+	before := p.own
+	if !slices.Contains(p.own, name) {
+		p.own = append(p.own, name)
+	}
+	if err := p.record(); err != nil {
+		p.own = before
+		return err
+	}
+	err := change(ctx, p.admin.PauseLink, name)
+	if p.failed = err; errors.Is(err, client.ErrPermissionDenied) { // after other errors, the link may be paused
+		p.own = before
+		return p.record()
+	}
+	return nil
+}
+
+// reason returns the text of failed.
+func (p *pauses) reason() string {
+	if answered, ok := errors.AsType[*client.Error](p.failed); ok {
+		return why(p.failed, answered)
+	}
+	return p.failed.Error()
+}
+
+// awaitRest waits until the messages that were on their way have arrived, or until its patience ends.
+func (p *pauses) awaitRest(ctx context.Context, links []string) {
+	ctx, cancel := context.WithTimeout(ctx, linkPatience)
+	defer cancel()
+	busy := func(l client.LinkStatus) bool {
+		return slices.Contains(links, l.Link) && (l.State != "paused" || l.ToServer != "")
+	}
+	for {
+		if pairs, err := p.pairs(ctx); err == nil && !slices.ContainsFunc(pairs, busy) {
+			return
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(linkPoll):
+		}
+	}
+}
+
+func (p *pauses) pairs(ctx context.Context) ([]client.LinkStatus, error) {
+	ctx, cancel := context.WithTimeout(ctx, linkPatience)
+	defer cancel()
+	return p.admin.Links(ctx)
+}
+
+// release resumes all links that the backup has paused, also after ctx has ended.
+func (p *pauses) release(ctx context.Context) error {
+	p.held = nil
+	return p.resumeExcept(ctx, nil)
+}
+
+// resumeExcept resumes the links that the backup has paused, except for some. It stops at the first failure.
+func (p *pauses) resumeExcept(ctx context.Context, keep []string) error {
+	for _, name := range slices.Clone(p.own) {
+		if slices.Contains(keep, name) {
+			continue
+		}
+		if err := change(ctx, p.admin.ResumeLink, name); err != nil {
+			return fmt.Errorf("the backup may have left links paused; run perdure link resume for %s: %w", strings.Join(p.own, ", "), err)
+		}
+		p.own = slices.DeleteFunc(p.own, func(o string) bool { return o == name })
+		if err := p.record(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// change pauses or resumes a link, unless it was deleted. The end of ctx does not interrupt it: a pause that is
+// still on its way could otherwise take effect after the request that ends it.
+func change(ctx context.Context, do func(context.Context, string) ([]string, error), link string) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), linkPatience)
+	defer cancel()
+	if _, err := do(ctx, link); !errors.Is(err, client.ErrNoSuchLink) {
+		return err
+	}
+	return nil
+}
