@@ -68,6 +68,8 @@ var onlyAtWeightZero = fault{name: "only-at-weight-zero", kind: alone, notOld: t
 		u.violate(neverLeads, "%s does not take over from %s: %v", behind.Name, zero.Name, err)
 		return errors.New("the leader has weight 0")
 	}
+	u.links.Heal() // the new leader learns that the old one has ended
+	u.cut = false
 	u.continues()
 	return nil
 }}
