@@ -225,16 +225,21 @@ func (sh *shell) drain(store, durable string, n int) map[string][]trip {
 	if has := strings.Count(sh.run("", "browse", store, "--durable", durable, "-o", "json"), "\n"); has != n || n == 0 {
 		sh.t.Fatalf("durable %s of store %s has %d flights, and the file %d", durable, store, has, n)
 	}
-	bySite := map[string][]trip{}
-	for line := range strings.Lines(sh.run("", "sub", store, "--durable", durable, "--ack", "--count", strconv.Itoa(n), "-o", "json")) {
-		var m struct {
-			Fields  trip
-			Headers struct{ Site string }
+	bySite, seen := map[string][]trip{}, map[uint64]bool{}
+	for len(seen) < n { // if the leader moves, a message may be redelivered under its id
+		for line := range strings.Lines(sh.run("", "sub", store, "--durable", durable, "--ack", "--count", strconv.Itoa(n-len(seen)), "-o", "json")) {
+			var m struct {
+				ID      uint64
+				Fields  trip
+				Headers struct{ Site string }
+			}
+			if err := json.Unmarshal([]byte(line), &m); err != nil {
+				sh.t.Fatalf("%s: %v", line, err)
+			}
+			if !seen[m.ID] {
+				seen[m.ID], bySite[m.Headers.Site] = true, append(bySite[m.Headers.Site], m.Fields)
+			}
 		}
-		if err := json.Unmarshal([]byte(line), &m); err != nil {
-			sh.t.Fatalf("%s: %v", line, err)
-		}
-		bySite[m.Headers.Site] = append(bySite[m.Headers.Site], m.Fields)
 	}
 	return bySite
 }

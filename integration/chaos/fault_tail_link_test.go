@@ -28,6 +28,9 @@ func (u *turn) useTailLink() (check, stop func(), err error) {
 	if err != nil || !u.heals() {
 		return nil, nil, errors.Join(errors.New("the second cluster does not move"), err)
 	}
+	if err := u.leadFrom(u.fleet.Nodes[4], u.partOf("tail-second")); err != nil { // without a leader, forceQuorums might form it again
+		return nil, nil, err
+	}
 	loser, keeper := u.ledger("tail-main"), u.ledger("tail-second")
 	toLoser, err1 := u.cast.auditor.Publisher(u.ctx, loser.store)
 	toKeeper, err2 := u.cast.auditor.Publisher(u.ctx, keeper.store)
@@ -64,7 +67,8 @@ func (u *turn) auditTailLink(ctx context.Context, loser, keeper *ledger) error {
 	for _, body := range bodies(atKeeper, from(loser.store)) {
 		loser.saw(0, []byte(body))
 	}
-	return judgeTailLink(atLoser, atKeeper, loser.confirmed(time.Now())[0].id)
+	confirmed := loser.confirmed(time.Now())
+	return judgeTailLink(atLoser, atKeeper, confirmed[slices.IndexFunc(confirmed, func(w write) bool { return w.id != 0 })].id)
 }
 
 // judgeTailLink compares the two stores. first is an id of tail-main from before its loss.

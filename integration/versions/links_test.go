@@ -13,7 +13,7 @@ import (
 const twoClusters = `realm: tests
 clusters:
   - name: east
-    services: [{name: e1, server: s1}, {name: e2, server: s2}, {name: e3, server: s3}]
+    services: [{name: e1, server: s1, prefer: true}, {name: e2, server: s2}, {name: e3, server: s3}]
     stores:
       - {name: orders, durables: [{name: audit, type: standard}]}
       - {name: returns, durables: [{name: audit, type: standard}, {name: work, type: standard}]}
@@ -81,7 +81,7 @@ func TestSubjectsAndLinksBesidePreviousRelease(t *testing.T) {
 	// s3 leads, and refuses the matchers itself.
 	do("cluster", "lead", "east", "e3")
 	for _, args := range withOperators {
-		refuses(t, *newProgram, f, "runs an earlier version", args...)
+		refuses(t, *newProgram, f, " an earlier ", args...) // s1 says that, too, if it has taken the leadership back
 	}
 
 	do("pub", "orders", "--field", "n:int64=1", "before")
