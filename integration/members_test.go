@@ -67,8 +67,8 @@ func TestVoterThatDoesNotLead(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer r.Body.Close()
 	metrics, err := io.ReadAll(r.Body)
+	err = errors.Join(err, r.Body.Close())
 	if confirmed := regexp.MustCompile(`perdure_cluster_publish_seconds_count\S* [1-9]\S*`).Find(metrics); err != nil || confirmed != nil {
 		t.Errorf("the service with weight 0 has confirmed batches: %s, %v", confirmed, err)
 	}
@@ -88,19 +88,22 @@ func TestReadReplicaInMemory(t *testing.T) {
 	hasAll := func() {
 		t.Helper()
 		f.AwaitIdentical("main")
-		stream, err := perdurepb.NewMessagesClient(f.Conn(reader)).Browse(within(t, 3*time.Minute), &perdurepb.BrowseRequest{Endpoint: "main"})
-		seen := 0
-		for err == nil {
-			var r *perdurepb.BrowseResponse
-			if r, err = stream.Recv(); len(r.GetBatch()) > 0 {
-				var batch message.Batch
-				batch, err = message.OpenBatch(r.GetBatch())
-				seen += batch.Count()
+		conn, seen := f.Conn(reader), 0
+		harness.Await(t, 3*time.Minute, "the read replica to answer", func(ctx context.Context) error {
+			stream, err := perdurepb.NewMessagesClient(conn).Browse(ctx, &perdurepb.BrowseRequest{Endpoint: "main"})
+			for seen = 0; err == nil; {
+				var r *perdurepb.BrowseResponse
+				if r, err = stream.Recv(); len(r.GetBatch()) > 0 {
+					var batch message.Batch
+					batch, err = message.OpenBatch(r.GetBatch())
+					seen += batch.Count()
+				}
 			}
-		}
-		if !errors.Is(err, io.EOF) {
-			t.Fatal(err)
-		}
+			if errors.Is(err, io.EOF) {
+				return nil
+			}
+			return err
+		})
 		if seen != count || f.Cluster("main").Durability != "sync" {
 			t.Fatalf("the read replica shows %d of %d messages, in a cluster with durability %s", seen, count, f.Cluster("main").Durability)
 		}

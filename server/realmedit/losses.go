@@ -106,7 +106,7 @@ func (ed *Editor) losses(ctx context.Context, v *catalog.View, next *realm.Realm
 		}
 		found := make(map[string]*perdurepb.Held, len(deletions))
 		for _, d := range deletions {
-			held := heldIn(v.Cluster(d.Cluster), d, stores[d.Cluster], cmp.Or(unknown[d.Cluster], unarrived[d]))
+			held := heldIn(v.Cluster(d.Cluster), d, stores[d.Cluster], cmp.Or(unarrived[d], unknown[d.Cluster]))
 			held.Outdated = outdated[d.Cluster]
 			if other := found[d.Path]; other != nil { // another part of the cluster, or another pair of the link
 				held.Messages, held.Bytes, held.Pending = held.Messages+other.Messages, held.Bytes+other.Bytes, held.Pending+other.Pending
