@@ -46,6 +46,7 @@ type world struct {
 
 	noconfirm bool
 	unknown   bool                                          // the endpoint does not exist
+	outside   bool                                          // Resolve names no leader, as a server outside the cluster does
 	created   bool                                          // subscribing says that it created the durable
 	onBatch   func(*perdurepb.PublishRequest) verdict       // nil: take it
 	onOpen    func(*perdurepb.PublishOpen) error            // nil: open
@@ -240,7 +241,7 @@ func (s *fakeServer) Resolve(ctx context.Context, r *perdurepb.ResolveRequest) (
 		return nil, refuse(perdurepb.Reason_REASON_NO_SUCH_ENDPOINT, "")
 	}
 	response := &perdurepb.ResolveResponse{EndpointId: 1, StoreId: 1, Store: "flights", Cluster: "main"}
-	if s.w.leader != "" {
+	if s.w.leader != "" && !s.w.outside {
 		response.Leader = &perdurepb.Leader{Server: s.w.leader, Address: s.w.leader}
 	}
 	for _, a := range []string{"s1", "s2", "s3"} {

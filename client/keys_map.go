@@ -285,7 +285,7 @@ func WithPrefix(prefix string) WatchOption {
 
 // AfterRevision watches only the changes after a revision: the ID of the last delivery that was
 // processed. If the cluster does not know all deletions since then any more, or the map was deleted and
-// created again, the error is ErrCompacted. Watch without the option then.
+// created again in its store, the error is ErrCompacted. Watch without the option then.
 //
 // The revision may be from another history: the cluster was formed again since, or the store was
 // restored from a backup that ends before the revision. Then all present values come first, and

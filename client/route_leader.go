@@ -150,7 +150,7 @@ func (s seeking) round(ctx context.Context, try func(context.Context, string) er
 			trouble = err
 		}
 		if hint := leaderHint(err); hint != "" {
-			queue = slices.Insert(queue, 0, hint)
+			queue, leader = slices.Insert(queue, 0, hint), cmp.Or(leader, hint) // a server outside the cluster resolves without a leader
 		}
 	}
 }

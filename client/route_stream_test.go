@@ -361,6 +361,14 @@ func TestStreamsResumeAlike(t *testing.T) {
 				r.wantEnd(cmp.Or(r.tooOld, client.ErrInternal))
 			}
 		},
+		"the leader is too old, and only followers name it": func(r *streamRig) {
+			r.w.with(func() { r.old, r.w.outside = []string{"s1"}, true })
+			if r.connect().begin(); r.anyServer {
+				r.wantOpen("s2", "s3")
+			} else {
+				r.wantEnd(cmp.Or(r.tooOld, client.ErrInternal))
+			}
+		},
 		"a follower is too old while the leader is busy": func(r *streamRig) {
 			r.w.with(func() {
 				if r.tooOld != nil {
