@@ -306,7 +306,8 @@ func TestLinkFollowsItsStores(t *testing.T) {
 		l.publish(3)
 		l.suspended(func() {
 			document = replace(t, document, from, to)
-			must(l.client.Admin().ApplyRealm(l.ctx(), []byte(document), "test.yaml"))
+			// A move is refused until the clusters have adopted the revision before it.
+			l.until("the move is applied", func() bool { return second(l.client.Admin().ApplyRealm(l.ctx(), []byte(document), "test.yaml")) == nil })
 			must(l.realm.Submit(l.ctx(), catalog.PauseLink{Name: "up"}.Encode(), true))
 		}, clusters...)
 		l.publish(3)
