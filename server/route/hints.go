@@ -137,7 +137,14 @@ func (fd *Finder) NextLeader(c *catalog.ClusterView) *perdurepb.Leader {
 		patience = handOverTimeout
 	}
 	for end := time.Now().Add(patience); ; {
-		if l := fd.Leader(c); l != nil && (l.Server != fd.Process.Name || fd.Services.LeaderHere(c.ID) != nil) {
+		switch l := fd.Leader(c); {
+		case l == nil:
+		case l.Server != fd.Process.Name:
+			return l
+		case fd.Services.LeaderHere(c.ID) == nil:
+		case fd.Process.Stopping():
+			return nil // no other server has taken over, and this one is of no use to the client
+		default:
 			return l
 		}
 		if fd.Process.Hasty() || !time.Now().Before(end) {
