@@ -233,3 +233,24 @@ func TestNoconfirm(t *testing.T) {
 	p.send(0, 0, bodies("d")[:20])
 	wantReason(t, p.end(), perdurepb.Reason_REASON_BATCH_CORRUPT)
 }
+
+// The leader checks each subject of a publisher that has chosen its endpoint by subject.
+func TestSubjectOfAnotherEndpoint(t *testing.T) {
+	t.Parallel()
+	n := start(t, replace(t, testRealm, "{name: small, store: small,", "{name: small, store: small, subjects: [orders.>],"))
+	p, err := n.publisher(&perdurepb.PublishOpen{Endpoint: "small", BySubject: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	about := func(subjects ...string) []byte {
+		var b message.Builder
+		for _, s := range subjects {
+			if err := b.Add(new(message.Message).SetSubject(s)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		return b.AppendTo(nil, message.Options{})
+	}
+	p.stored(1, 1, about("orders.eu"))
+	p.refused(2, 1, about("orders.uk", "returns.uk"), perdurepb.Reason_REASON_WRONG_ENDPOINT)
+}

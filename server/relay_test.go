@@ -38,10 +38,15 @@ func (n *node) through(to *node) *node {
 }
 
 // threeReaching opens three servers of which each can relay to all.
-func threeReaching(t *testing.T, network Network) (nodes []*node) {
+func threeReaching(t *testing.T, network Network) []*node {
+	t.Helper()
+	return threeReachingWith(t, threeRealm, network)
+}
+
+func threeReachingWith(t *testing.T, document string, network Network) (nodes []*node) {
 	t.Helper()
 	nodes = threeOn(t, network)
-	nodes[0].apply(threeRealm)
+	nodes[0].apply(document)
 	for _, n := range nodes {
 		for _, to := range nodes {
 			n.until("it reaches "+to.config.Name, func() bool {
@@ -138,7 +143,7 @@ func (c counted) Read(b []byte) (int, error) {
 func TestRelayedSlowReader(t *testing.T) {
 	t.Parallel()
 	var read atomic.Int64
-	nodes := threeReaching(t, Network{Dial: func(ctx context.Context, address string) (net.Conn, error) {
+	nodes := threeReachingWith(t, steadyRealm(t), Network{Dial: func(ctx context.Context, address string) (net.Conn, error) {
 		c, err := new(net.Dialer).DialContext(ctx, "tcp", address)
 		return counted{c, &read}, err
 	}})

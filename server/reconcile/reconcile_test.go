@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/cluster/peer"
+	"github.com/perdure/perdure/cluster/raftlog"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/datadir"
@@ -24,6 +25,7 @@ import (
 	"github.com/perdure/perdure/server/realmnode"
 	"github.com/perdure/perdure/server/repair"
 	"github.com/perdure/perdure/server/route"
+	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/server/upkeep"
 )
 
@@ -88,6 +90,7 @@ func TestWhatIsHereStartsBeforeClaims(t *testing.T) {
 	}
 	pr := must(process.New(t.Context(), "s1", slog.New(slog.DiscardHandler), ""))
 	r := unled(pr, peers.New(pr, data), data)
+	r.Attend = func(*service.Service, *raftlog.Log) {}
 	r.claimTimeout, r.Engines = time.Hour, must(datadir.OpenEngines(data, false, pr.Logger))
 	r.Finder = route.New(route.Options{Process: pr, Peers: r.Peers, Realm: r.Realm})
 	r.Upkeep = upkeep.New(upkeep.Options{Process: pr, Realm: r.Realm})
