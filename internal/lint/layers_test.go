@@ -142,6 +142,7 @@ var layers = []layer{
 	{"cmd/perdure/internal/benchcmd", of("cmd/perdure/internal/cli", "client", "bench", "realm", "internal/usertext")},
 	{"cmd/perdure", of("cmd/perdure/internal/...", "gateway/dataapi", "server", "server/console", "server/httpapi", "internal/fleet", "internal/heap", "internal/loglevel")},
 
+	{"integration/sitemodel", of()},
 	{"integration/...", of("api/...", "message", "realm/...", "durable/...", "store/...", "cluster/...", "server/...",
 		"client", "bench", "gateway/dataapi", "internal/flights", "internal/heap", "integration/...")},
 }
