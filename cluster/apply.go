@@ -35,13 +35,14 @@ func (r *Replica[R]) applyEntry(e *pb.Entry) error {
 	entry := Entry{Index: e.GetIndex(), Term: e.GetTerm(), Stamp: r.appliedStamp()}
 	r.results = r.results[:0]
 	var err error
-	switch {
-	case e.GetType() == pb.EntryConfChange || e.GetType() == pb.EntryConfChangeV2:
-		if err := r.applyConfChange(e); err != nil {
+	data := e.GetData()
+	if e.GetType() != pb.EntryNormal {
+		if data, err = r.applyConfChange(e); err != nil {
 			return err
 		}
-	case len(e.GetData()) > 0:
-		if err := r.open.open(e.GetData()); err != nil {
+	}
+	if len(data) > 0 {
+		if err := r.open.open(data); err != nil {
 			return err
 		}
 		// A command decided in another term than the entry's is void: its leader no
@@ -87,32 +88,71 @@ func (r *Replica[R]) answer(term uint64) {
 	}
 }
 
-func (r *Replica[R]) applyConfChange(e *pb.Entry) error {
-	if r.opts.Alone {
-		return nil
+// applyConfChange applies a change of the configuration. If that is the beginning of an era, it returns
+// the sealed commands in it.
+func (r *Replica[R]) applyConfChange(e *pb.Entry) (commands []byte, err error) {
+	c, err := readConfChange(e)
+	if err != nil || r.opts.Alone {
+		return c.commands, err
 	}
-	var cc pb.ConfChangeI
-	var context []byte
-	if e.GetType() == pb.EntryConfChange {
-		v1 := &pb.ConfChange{}
-		if err := proto.Unmarshal(e.GetData(), v1); err != nil {
-			return fmt.Errorf("configuration change: %w", err)
-		}
-		cc = v1
-	} else {
-		v2 := &pb.ConfChangeV2{}
-		if err := proto.Unmarshal(e.GetData(), v2); err != nil {
-			return fmt.Errorf("configuration change: %w", err)
-		}
-		cc, context = v2, v2.GetContext()
-	}
-	if err := r.members.apply(context, r.opts.Epoch, e.GetIndex()); err != nil {
-		return err
-	}
-	r.confState = r.rn.ApplyConfChange(cc)
-	if len(r.confState.GetVotersOutgoing()) == 0 {
-		r.members.settle()
+	if r.confState, err = c.apply(r.rn, r.confState, &r.members); err != nil {
+		return nil, err
 	}
 	r.changedMembers()
-	return nil
+	return c.commands, nil
+}
+
+// confChange is a decoded entry that changes the configuration.
+type confChange struct {
+	change   *pb.ConfChangeV2
+	index    uint64
+	begins   *membership // of an era; nil for other changes
+	commands []byte      // of that era, sealed
+}
+
+func readConfChange(e *pb.Entry) (c confChange, err error) {
+	c = confChange{change: &pb.ConfChangeV2{}, index: e.GetIndex()}
+	if e.GetType() == pb.EntryConfChange {
+		v1 := &pb.ConfChange{}
+		err = proto.Unmarshal(e.GetData(), v1)
+		c.change.Changes = v1.AsV2().GetChanges()
+	} else {
+		err = proto.Unmarshal(e.GetData(), c.change)
+	}
+	if context := c.change.GetContext(); err == nil && len(context) > 0 && context[0] == changeEra {
+		c.begins, c.commands, err = decodeEra(context)
+	}
+	if err != nil {
+		return confChange{}, fmt.Errorf("configuration change: %w", err)
+	}
+	return c, nil
+}
+
+// apply changes the members, and the configuration of rn, which is cs. It returns the new one.
+func (c confChange) apply(rn *raft.RawNode, cs *pb.ConfState, members *membership) (*pb.ConfState, error) {
+	switch {
+	case c.begins != nil:
+		*members = *c.begins
+		return force(rn, cs, members.seats), nil
+	case len(cs.GetVoters()) == 0:
+		return cs, nil // the replica began empty within an era, and does not know the members before it
+	}
+	if err := members.apply(c.change.GetContext(), c.epoch(), c.index); err != nil {
+		return nil, err
+	}
+	if cs = rn.ApplyConfChange(c.change); len(cs.GetVotersOutgoing()) == 0 {
+		members.settle()
+	}
+	return cs, nil
+}
+
+// epoch returns the epoch in the ids of the replicas that the change adds. A log that was continued in
+// place has changes of several epochs.
+func (c confChange) epoch() (epoch uint16) {
+	for _, s := range c.change.GetChanges() {
+		if s.GetType() != pb.ConfChangeRemoveNode {
+			epoch = max(epoch, uint16(s.GetNodeId()>>epochShift))
+		}
+	}
+	return epoch
 }

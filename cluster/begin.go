@@ -26,8 +26,13 @@ func Begin(ctx context.Context, log Log, b Beginning) error {
 			return errors.Join(err, in.Abort())
 		}
 	}
+	return appendAndWait(ctx, log, Write{Install: in, HardState: &pb.HardState{Term: &b.Term, Vote: new(uint64), Commit: &b.Index}})
+}
+
+// appendAndWait returns when a write is as durable as the log promises.
+func appendAndWait(ctx context.Context, log Log, w Write) error {
 	done := make(chan struct{})
-	log.Append(Write{Install: in, HardState: &pb.HardState{Term: &b.Term, Vote: new(uint64), Commit: &b.Index}}, func(bool) { close(done) })
+	log.Append(w, func(bool) { close(done) })
 	select {
 	case <-done:
 		return nil

@@ -62,12 +62,12 @@ func (r *Replica[R]) PeerDown(now Now, replica uint64) {
 	}
 }
 
-// forgetSilentLeader makes a replica without a vote forget a leader that it does not hear any
-// more. Raft does that for voters, which campaign. Without it, a server would report for
+// forgetSilentLeader makes a replica that cannot campaign forget a leader that it does not hear any
+// more. Raft does that for the others. Without it, a server would report for
 // ever that its group has a leader, and nobody could form the group again.
 func (r *Replica[R]) forgetSilentLeader(now Now) {
 	if r.role == raft.StateFollower && r.leader != 0 && now.Mono-r.heard[r.leader] > 2*r.opts.electionTimeout() &&
-		!slices.Contains(r.confState.GetVoters(), r.opts.ID) {
+		(r.beforeEra() || !slices.Contains(r.confState.GetVoters(), r.opts.ID)) {
 		_ = r.rn.ForgetLeader() // a follower always can
 	}
 }
@@ -87,7 +87,9 @@ func (r *Replica[R]) campaignDue(now Now) bool {
 		return false
 	}
 	r.election.due = 0
-	_ = r.rn.Campaign() // as above
+	if !r.beforeEra() {
+		_ = r.rn.Campaign() // as above
+	}
 	return true
 }
 

@@ -51,7 +51,9 @@ const (
 type Options struct {
 	Group uint64
 	Epoch uint16
-	ID    uint64 // replica id
+	// Era is the number of the [Era] with which the group last began in place, or 0.
+	Era uint64
+	ID  uint64 // replica id
 	// Rank is the replica's place, from 0, in the order in which replicas should
 	// campaign when there is no leader (weights, then spread over servers).
 	Rank int
@@ -90,6 +92,7 @@ func (o Options) Validate() error {
 	}
 	check(o.Group != 0, "group id is 0")
 	check(o.ID != 0, "replica id is 0")
+	check(o.Era <= MaxEra, "era is %d, must be at most %d", o.Era, MaxEra)
 	check(o.Tick > 0, "tick is %v, must be above 0", o.Tick)
 	check(o.HeartbeatTicks > 0, "heartbeat is %d ticks, must be above 0", o.HeartbeatTicks)
 	check(o.ElectionTicks >= 3*o.HeartbeatTicks, "election timeout is %d ticks, must be at least three heartbeats of %d ticks", o.ElectionTicks, o.HeartbeatTicks)

@@ -204,6 +204,9 @@ func NewReplica[R any](opts Options, log Log, machine Machine[R], leading Leadin
 	if hs.GetCommit() > last {
 		return nil, fmt.Errorf("%w: group %d knows entry %d to be committed, its log ends at %d", ErrMayHaveForgotten, opts.Group, hs.GetCommit(), last)
 	}
+	if era := EraOf(hs.GetTerm()); era > opts.Era && !opts.Alone {
+		return nil, fmt.Errorf("cluster: group %d: replica %d has reached era %d, and cannot run in era %d", opts.Group, opts.ID, era, opts.Era)
+	}
 	r.formed = last > 0
 	r.term, r.stored = hs.GetTerm(), hs.GetTerm()
 	r.rn, err = raft.NewRawNode(&raft.Config{
@@ -290,7 +293,7 @@ func (r *Replica[R]) Tick(now Now) {
 	r.forgetSilentLeader(now)
 	r.stall.tick()
 	r.trim(now)
-	if !r.formed && r.term == 0 && r.opts.Rank > 0 && now.Mono-r.born < int64(formationGrace) {
+	if r.beforeEra() || !r.formed && r.term == 0 && r.opts.Rank > 0 && now.Mono-r.born < int64(formationGrace) {
 		return
 	}
 	r.rn.Tick()
@@ -298,6 +301,9 @@ func (r *Replica[R]) Tick(now Now) {
 
 // Step takes a message from another replica. It drops messages that Raft refuses.
 func (r *Replica[R]) Step(now Now, m *pb.Message) {
+	if !r.opts.ofEra(m) {
+		return
+	}
 	r.keepContact(now)
 	r.takeClock(m)
 	// A replica that asks for votes, or is still in an earlier term, does not follow
@@ -312,7 +318,7 @@ func (r *Replica[R]) Step(now Now, m *pb.Message) {
 			r.followers.answered(m)
 		}
 	}
-	if r.members.retired(m.GetFrom()) {
+	if !r.beforeEra() && r.members.retired(m.GetFrom()) {
 		return
 	}
 	if !r.handleQuiet(now, m) {

@@ -67,6 +67,9 @@ func (g *Group[R]) receiveSnapshot(server uint64, e Envelope, m *pb.Message, bod
 	if e.Epoch != g.cfg.Epoch || e.To != g.cfg.ID {
 		return fmt.Errorf("cluster: group %s: a snapshot for replica %d of epoch %d, here is %d of epoch %d", g.cfg.Name, e.To, e.Epoch, g.cfg.ID, g.cfg.Epoch)
 	}
+	if !g.cfg.ofEra(m) {
+		return fmt.Errorf("cluster: group %s: a snapshot of era %d, here is era %d", g.cfg.Name, EraOf(m.GetTerm()), g.cfg.Era)
+	}
 	g.places.heard(e.From, server)
 	// Receive one snapshot at a time, until it is installed or refused. A second one
 	// would discard the generation of the first.
