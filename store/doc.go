@@ -104,7 +104,8 @@
 //
 // [AppendFork] is the first definition of a cluster that was formed again. Each store then
 // begins in an epoch that no lost entry can have used, and no load takes it below that epoch.
-// A store remembers where its ids jump: see [Store.Forks].
+// A store remembers where its ids jump: see [Store.Forks]. [ForkInPlace] does the same to the used
+// stores of a promoted standby, and empties all groups and locks.
 //
 // # Links
 //

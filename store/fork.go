@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -14,6 +15,8 @@ import (
 // its stores continue in a higher epoch, which the realm gives. The Fork is the first definition of
 // the new group: no store exists before it, and so no client can use one too early. A state that is
 // loaded later keeps the ids of its messages, but never takes a store back below its epoch.
+//
+// A promoted standby has lost the end of its log too, but keeps its state. Its stores fork in place.
 
 const (
 	// LevelFork adds the command Fork, and lets a load record where the ids of its file end.
@@ -29,31 +32,89 @@ const (
 // Fork is a jump in the ids of a store.
 type Fork = statefile.Fork
 
-// AppendFork appends a Fork, which needs [LevelFork]. It acts as the definition in it does. If that is
-// the first one of the group, the stores also begin at their floors.
+// AppendFork appends a Fork, which needs [LevelFork]. It acts as the definition in it does, and the
+// stores that it creates begin at their floors.
 func AppendFork(dst []byte, c *statepb.Fork) []byte { return appendProto(dst, kindFork, c) }
+
+// ForkInPlace returns the commands with which a promoted standby continues its state. Each store
+// continues at its floor, or at the common one, and keeps the lineage that it had at the former place.
+// All clients lose their locks and their places in groups, and later tokens are above tokenFloor.
+func ForkInPlace(was Place, common uint16, floors []*statepb.EpochFloor, tokenFloor uint64) [][]byte {
+	return [][]byte{AppendRaise(nil, LevelFork), AppendFork(nil, &statepb.Fork{
+		Floors: floors, TokenFloor: tokenFloor,
+		InPlace: &statepb.ForkInPlace{Realm: was.Realm[:], Cluster: was.Cluster, Epoch: uint32(was.Epoch), Floor: uint32(common)},
+	})}
+}
 
 // fork applies a Fork.
 func (m *Machine) fork(c *statepb.Fork) (Result, error) {
 	switch {
-	case len(c.Definition) == 0 || c.Definition[0] != kindDeploy && c.Definition[0] != kindDefine:
-		return invalid("a fork needs a definition"), nil
 	case slices.ContainsFunc(c.Floors, func(f *statepb.EpochFloor) bool { return f.Epoch == 0 || f.Epoch > math.MaxUint16 }):
 		return invalid("a fork has a floor that is not an epoch"), nil
+	case c.InPlace != nil:
+		return m.forkInPlace(c), nil
+	case len(c.Definition) == 0 || c.Definition[0] != kindDeploy && c.Definition[0] != kindDefine:
+		return invalid("a fork needs a definition"), nil
 	}
 	first := m.revision == 0
+	created := slices.DeleteFunc(c.Floors, func(f *statepb.EpochFloor) bool { return m.store(f.Store) != nil })
 	r, err := m.applyProto(c.Definition)
-	if err != nil || r.Code != OK || !first {
+	if err != nil || r.Code != OK {
 		return r, err
 	}
-	for _, f := range c.Floors {
+	for _, f := range created {
 		if s := m.store(f.Store); s != nil {
 			m.storeTrack.Touch(&s.mark, s.id)
 			s.epoch, s.history.forks = uint16(f.Epoch), []Fork{{Epoch: uint16(f.Epoch)}}
 		}
 	}
-	m.raiseToken(c.TokenFloor)
+	if first {
+		m.raiseToken(c.TokenFloor)
+	}
 	return r, nil
+}
+
+// forkInPlace leaves the state that a cluster has when it is formed again and has loaded its last state.
+// A saved state has no rosters, no seals and no unfinished load, so these end here too.
+func (m *Machine) forkInPlace(c *statepb.Fork) Result {
+	p := c.InPlace
+	was := Place{Cluster: p.Cluster, Epoch: uint16(p.Epoch)}
+	if len(c.Definition) > 0 || len(p.Realm) != len(was.Realm) || max(p.Epoch, p.Floor) > math.MaxUint16 {
+		return invalid("a fork in place needs a place, a floor and no definition")
+	}
+	copy(was.Realm[:], p.Realm)
+	floors := make(map[uint64]uint32, len(c.Floors))
+	for _, f := range c.Floors {
+		floors[f.Store] = f.Epoch
+	}
+	if m.loads.staged != nil {
+		m.unstage(true)
+	}
+	for _, s := range m.stores {
+		m.storeTrack.Touch(&s.mark, s.id)
+		s.sealed = 0 // the realm may have lost the move. If it has not, the next copy seals the store again
+		epoch := int(cmp.Or(floors[s.id], p.Floor))
+		if epoch <= int(s.epoch) {
+			epoch = int(s.epoch) + EpochGap // the realm did not know of that epoch, so lost loads may have used the next ones
+		}
+		if epoch > math.MaxUint16 {
+			s.history.lineage = lineageOf("perdure store without epochs %016x %d", m.Lineage(was, s.id), m.term) // it uses ids again
+		} else {
+			s.history.lineage = m.Lineage(was, s.id)
+			s.history.jump(s.last(), uint16(epoch), m.session)
+			s.epoch, s.counter = uint16(epoch), 0
+		}
+		if s.ext != nil && s.ext.branches.open != 0 {
+			s.ext.branches.touch()
+			s.ext.branches.open = 0
+		}
+	}
+	m.seals = 0
+	for _, r := range m.rosters.byName.Values() {
+		m.revise(r, func() { r.Members = nil })
+	}
+	m.raiseToken(c.TokenFloor)
+	return Result{}
 }
 
 // raiseToken makes all later tokens higher than floor.
@@ -108,12 +169,17 @@ func (a *adoption) continued(saved history, lastSession uint64) history {
 		}
 		return h
 	}
+	h.jump(last, a.epoch, lastSession)
+	return h
+}
+
+// jump records that the ids continue in an epoch after last.
+func (h *history) jump(last message.ID, epoch uint16, lastSession uint64) {
 	if newest(last, h.forks) == 0 { // an unused store needs only one fork, so it never forgets that it is unused
 		last, h.forks = 0, nil
 	}
-	h.forks = append(slices.Clone(h.forks), Fork{Last: last, Epoch: a.epoch, LastSession: lastSession})
+	h.forks = append(slices.Clone(h.forks), Fork{Last: last, Epoch: epoch, LastSession: lastSession})
 	h.forks, h.reused = h.forks[max(0, len(h.forks)-maxForks):], 0
-	return h
 }
 
 // historyOf returns the history that a load gives for one of its stores.

@@ -58,7 +58,7 @@ func TestForkKeepsMessagesAndSessionsButNoIDs(t *testing.T) {
 	old, x := withThreeFlights(t)
 	l := formedAgain(t, 8)
 	l.want(Stale, forkAt(3, 16))
-	l.want(OK, forkAt(4, 16)) // only the first definition is a fork
+	l.want(OK, forkAt(4, 16)) // it creates no store
 	l.inherit(old, 77)
 	st := l.flights()
 	if want := []Fork{{Last: 3, Epoch: 8, LastSession: x}}; !slices.Equal(st.Forks(), want) || l.m.Lineage(Place{}, 1) != 77 {

@@ -270,11 +270,14 @@ func (m *Machine) revise(r *Roster, change func()) {
 	}
 }
 
-// nextToken returns a token above all earlier ones of the cluster. It is at least T in microseconds,
-// so tokens also rise when a new cluster takes the place of a lost one.
+// tokenClock masks the bits of a token that follow the clock. The higher ones count promotions of a site.
+const tokenClock = 1<<53 - 1
+
+// nextToken returns a token above all earlier ones of the cluster. Its lower bits are at least T in
+// microseconds, so tokens also rise when a new cluster takes the place of a lost one.
 func (m *Machine) nextToken() uint64 {
 	m.rosters.touch()
-	m.rosters.token = max(m.rosters.token+1, uint64(m.time/1000))
+	m.rosters.token = max(m.rosters.token+1, m.rosters.token&^tokenClock|uint64(m.time/1000))
 	return m.rosters.token
 }
 

@@ -2998,12 +2998,13 @@ func (x *Seal) GetRevision() uint64 {
 	return 0
 }
 
-// Fork is the first definition of a cluster that was formed again. It needs level 1.
+// Fork makes the ids of stores jump, because their cluster has lost the end of its log. It needs level 1.
 type Fork struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Definition    []byte                 `protobuf:"bytes,1,opt,name=definition,proto3" json:"definition,omitempty"` // the command Deploy or Define
+	Definition    []byte                 `protobuf:"bytes,1,opt,name=definition,proto3" json:"definition,omitempty"` // the command Deploy or Define; the stores that it creates begin at their floors
 	Floors        []*EpochFloor          `protobuf:"bytes,2,rep,name=floors,proto3" json:"floors,omitempty"`
 	TokenFloor    uint64                 `protobuf:"varint,3,opt,name=token_floor,json=tokenFloor,proto3" json:"token_floor,omitempty"` // all tokens are above it
+	InPlace       *ForkInPlace           `protobuf:"bytes,4,opt,name=in_place,json=inPlace,proto3" json:"in_place,omitempty"`           // instead of a definition: all stores continue at their floors
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3059,6 +3060,82 @@ func (x *Fork) GetTokenFloor() uint64 {
 	return 0
 }
 
+func (x *Fork) GetInPlace() *ForkInPlace {
+	if x != nil {
+		return x.InPlace
+	}
+	return nil
+}
+
+// ForkInPlace says where a cluster ran before its standby site was promoted.
+type ForkInPlace struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Realm         []byte                 `protobuf:"bytes,1,opt,name=realm,proto3" json:"realm,omitempty"`
+	Cluster       uint64                 `protobuf:"varint,2,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	Epoch         uint32                 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"` // of the cluster
+	Floor         uint32                 `protobuf:"varint,4,opt,name=floor,proto3" json:"floor,omitempty"` // of the stores that have none in the Fork
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ForkInPlace) Reset() {
+	*x = ForkInPlace{}
+	mi := &file_api_state_v1_state_proto_msgTypes[46]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForkInPlace) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForkInPlace) ProtoMessage() {}
+
+func (x *ForkInPlace) ProtoReflect() protoreflect.Message {
+	mi := &file_api_state_v1_state_proto_msgTypes[46]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForkInPlace.ProtoReflect.Descriptor instead.
+func (*ForkInPlace) Descriptor() ([]byte, []int) {
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{46}
+}
+
+func (x *ForkInPlace) GetRealm() []byte {
+	if x != nil {
+		return x.Realm
+	}
+	return nil
+}
+
+func (x *ForkInPlace) GetCluster() uint64 {
+	if x != nil {
+		return x.Cluster
+	}
+	return 0
+}
+
+func (x *ForkInPlace) GetEpoch() uint32 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *ForkInPlace) GetFloor() uint32 {
+	if x != nil {
+		return x.Floor
+	}
+	return 0
+}
+
 // EpochFloor is the epoch in which a store begins. No load takes the store below it.
 type EpochFloor struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3070,7 +3147,7 @@ type EpochFloor struct {
 
 func (x *EpochFloor) Reset() {
 	*x = EpochFloor{}
-	mi := &file_api_state_v1_state_proto_msgTypes[46]
+	mi := &file_api_state_v1_state_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3082,7 +3159,7 @@ func (x *EpochFloor) String() string {
 func (*EpochFloor) ProtoMessage() {}
 
 func (x *EpochFloor) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[46]
+	mi := &file_api_state_v1_state_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3095,7 +3172,7 @@ func (x *EpochFloor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EpochFloor.ProtoReflect.Descriptor instead.
 func (*EpochFloor) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{46}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *EpochFloor) GetStore() uint64 {
@@ -3126,7 +3203,7 @@ type Link struct {
 
 func (x *Link) Reset() {
 	*x = Link{}
-	mi := &file_api_state_v1_state_proto_msgTypes[47]
+	mi := &file_api_state_v1_state_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3138,7 +3215,7 @@ func (x *Link) String() string {
 func (*Link) ProtoMessage() {}
 
 func (x *Link) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[47]
+	mi := &file_api_state_v1_state_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3151,7 +3228,7 @@ func (x *Link) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Link.ProtoReflect.Descriptor instead.
 func (*Link) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{47}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Link) GetName() string {
@@ -3203,7 +3280,7 @@ type SettleLink struct {
 
 func (x *SettleLink) Reset() {
 	*x = SettleLink{}
-	mi := &file_api_state_v1_state_proto_msgTypes[48]
+	mi := &file_api_state_v1_state_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3215,7 +3292,7 @@ func (x *SettleLink) String() string {
 func (*SettleLink) ProtoMessage() {}
 
 func (x *SettleLink) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[48]
+	mi := &file_api_state_v1_state_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3228,7 +3305,7 @@ func (x *SettleLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleLink.ProtoReflect.Descriptor instead.
 func (*SettleLink) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{48}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SettleLink) GetDurable() uint64 {
@@ -3501,14 +3578,20 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\x06ranges\x18\x03 \x03(\x04R\x06ranges\"8\n" +
 	"\x04Seal\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\x04R\x05store\x12\x1a\n" +
-	"\brevision\x18\x02 \x01(\x04R\brevision\"}\n" +
+	"\brevision\x18\x02 \x01(\x04R\brevision\"\xb7\x01\n" +
 	"\x04Fork\x12\x1e\n" +
 	"\n" +
 	"definition\x18\x01 \x01(\fR\n" +
 	"definition\x124\n" +
 	"\x06floors\x18\x02 \x03(\v2\x1c.perdure.state.v1.EpochFloorR\x06floors\x12\x1f\n" +
 	"\vtoken_floor\x18\x03 \x01(\x04R\n" +
-	"tokenFloor\"8\n" +
+	"tokenFloor\x128\n" +
+	"\bin_place\x18\x04 \x01(\v2\x1d.perdure.state.v1.ForkInPlaceR\ainPlace\"i\n" +
+	"\vForkInPlace\x12\x14\n" +
+	"\x05realm\x18\x01 \x01(\fR\x05realm\x12\x18\n" +
+	"\acluster\x18\x02 \x01(\x04R\acluster\x12\x14\n" +
+	"\x05epoch\x18\x03 \x01(\rR\x05epoch\x12\x14\n" +
+	"\x05floor\x18\x04 \x01(\rR\x05floor\"8\n" +
 	"\n" +
 	"EpochFloor\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\x04R\x05store\x12\x14\n" +
@@ -3539,7 +3622,7 @@ func file_api_state_v1_state_proto_rawDescGZIP() []byte {
 	return file_api_state_v1_state_proto_rawDescData
 }
 
-var file_api_state_v1_state_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
+var file_api_state_v1_state_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
 var file_api_state_v1_state_proto_goTypes = []any{
 	(*OpenSession)(nil),       // 0: perdure.state.v1.OpenSession
 	(*CloseSession)(nil),      // 1: perdure.state.v1.CloseSession
@@ -3587,9 +3670,10 @@ var file_api_state_v1_state_proto_goTypes = []any{
 	(*Assign)(nil),            // 43: perdure.state.v1.Assign
 	(*Seal)(nil),              // 44: perdure.state.v1.Seal
 	(*Fork)(nil),              // 45: perdure.state.v1.Fork
-	(*EpochFloor)(nil),        // 46: perdure.state.v1.EpochFloor
-	(*Link)(nil),              // 47: perdure.state.v1.Link
-	(*SettleLink)(nil),        // 48: perdure.state.v1.SettleLink
+	(*ForkInPlace)(nil),       // 46: perdure.state.v1.ForkInPlace
+	(*EpochFloor)(nil),        // 47: perdure.state.v1.EpochFloor
+	(*Link)(nil),              // 48: perdure.state.v1.Link
+	(*SettleLink)(nil),        // 49: perdure.state.v1.SettleLink
 }
 var file_api_state_v1_state_proto_depIdxs = []int32{
 	7,  // 0: perdure.state.v1.Deploy.stores:type_name -> perdure.state.v1.Store
@@ -3604,7 +3688,7 @@ var file_api_state_v1_state_proto_depIdxs = []int32{
 	25, // 9: perdure.state.v1.StoreRules.all:type_name -> perdure.state.v1.Rules
 	25, // 10: perdure.state.v1.StoreRules.durables:type_name -> perdure.state.v1.Rules
 	25, // 11: perdure.state.v1.StoreRules.templates:type_name -> perdure.state.v1.Rules
-	47, // 12: perdure.state.v1.StoreRules.links:type_name -> perdure.state.v1.Link
+	48, // 12: perdure.state.v1.StoreRules.links:type_name -> perdure.state.v1.Link
 	31, // 13: perdure.state.v1.Transact.posts:type_name -> perdure.state.v1.Post
 	32, // 14: perdure.state.v1.Transact.settles:type_name -> perdure.state.v1.SettleIn
 	34, // 15: perdure.state.v1.Transact.conditions:type_name -> perdure.state.v1.Condition
@@ -3614,13 +3698,14 @@ var file_api_state_v1_state_proto_depIdxs = []int32{
 	37, // 19: perdure.state.v1.Rewind.start:type_name -> perdure.state.v1.Start
 	2,  // 20: perdure.state.v1.CreateDurableFrom.create:type_name -> perdure.state.v1.CreateDurable
 	37, // 21: perdure.state.v1.CreateDurableFrom.start:type_name -> perdure.state.v1.Start
-	46, // 22: perdure.state.v1.Fork.floors:type_name -> perdure.state.v1.EpochFloor
-	25, // 23: perdure.state.v1.Link.limits:type_name -> perdure.state.v1.Rules
-	24, // [24:24] is the sub-list for method output_type
-	24, // [24:24] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	47, // 22: perdure.state.v1.Fork.floors:type_name -> perdure.state.v1.EpochFloor
+	46, // 23: perdure.state.v1.Fork.in_place:type_name -> perdure.state.v1.ForkInPlace
+	25, // 24: perdure.state.v1.Link.limits:type_name -> perdure.state.v1.Rules
+	25, // [25:25] is the sub-list for method output_type
+	25, // [25:25] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_api_state_v1_state_proto_init() }
@@ -3636,7 +3721,7 @@ func file_api_state_v1_state_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_state_v1_state_proto_rawDesc), len(file_api_state_v1_state_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   49,
+			NumMessages:   50,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
