@@ -51,6 +51,7 @@ var layers = []layer{
 	{"cluster/journal", nil},
 	{"cluster/raftlog", of("cluster", "cluster/journal", "internal/heap", "internal/histogram")},
 	{"cluster/peer", of("cluster", "api/peer/v1", "internal/recycle", "internal/socket")},
+	{"cluster/promotion", of("cluster")},
 	{"cluster/clustertest", of("cluster")},
 
 	// One persistence service as a deterministic object: the glue between the

@@ -1,0 +1,151 @@
+package promotion
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/perdure/perdure/cluster"
+)
+
+// Cluster is what the newest view of the realm says about a cluster with sites.
+type Cluster struct {
+	Seats   []uint64 // of its services in the promoted site
+	Leaving []uint64 // of former services there, which the group may still have
+	Sync    bool     // standby: sync
+
+	// Settled means that the cluster is active in the promoted site, and that no switch or promotion is unfinished.
+	Settled bool
+	// Lossless means that an unfinished promotion of this site had a lossless plan.
+	Lossless bool
+	// Overrules means that the other site has had a promotion that the view lacks.
+	Overrules bool
+	// Release means that the operator accepts the loss of confirmed messages.
+	Release bool
+
+	// Minority plants a bug for the simulator: one log counts as a majority.
+	Minority bool
+}
+
+// Log is the answer of a server about one of its seats.
+type Log struct {
+	Seat uint64 `json:"seat,string"`
+	// Remembers means that the data directory has held this seat. Otherwise the server may have forgotten a pledge.
+	Remembers bool `json:"remembers,omitempty"`
+	// Whole means that the replica has all that it has acknowledged. Only then is the description set.
+	Whole bool `json:"whole,omitempty"`
+	cluster.Description
+}
+
+// Plan says how a cluster continues.
+type Plan struct {
+	// Continues means that the promotion leaves the cluster as it is. Only Lossless is set then.
+	Continues bool
+	// Lossless means that the cluster has all confirmed messages, and that the other site can confirm no more.
+	Lossless bool
+
+	// Source is the seat whose log begins the next era. It is 0 if no log is whole: the cluster begins empty.
+	Source     uint64
+	Last, Term uint64 // of the last entry that stays
+	Time       int64  // of that entry
+
+	Kept  []cluster.Seat // continue under their ids, the source too
+	Fresh []uint64       // seats that have pledged and are not kept; they begin empty
+}
+
+// The refusals of Decide.
+var (
+	ErrMinority     = errors.New("too few of its services in the site can take part")
+	ErrNeedsRelease = errors.New("it may lose confirmed messages")
+)
+
+// Decide makes the plan for a cluster from the logs of the servers that have pledged.
+func Decide(c Cluster, logs []Log) (Plan, error) {
+	logs = slices.DeleteFunc(slices.Clone(logs), func(l Log) bool { return !c.has(l.Seat) })
+	slices.SortFunc(logs, func(a, b Log) int { return cmp.Compare(a.Seat, b.Seat) })
+	whole := slices.DeleteFunc(slices.Clone(logs), func(l Log) bool { return !l.Whole })
+	remembering := slices.DeleteFunc(slices.Clone(logs), func(l Log) bool { return !l.Whole && !l.Remembers })
+	// If all servers answer, none of them can know more than these answers say.
+	if !c.majority(c.Seats, remembering) && count(c.Seats, logs) < len(c.Seats) {
+		return Plan{}, fmt.Errorf("%w: %d of %d answer with their data", ErrMinority, count(c.Seats, remembering), len(c.Seats))
+	}
+	if c.Settled && !c.Overrules {
+		return Plan{Continues: true, Lossless: true}, nil
+	}
+	var p Plan
+	doubt := "no service in the site has a whole copy, so it would begin empty"
+	if len(whole) > 0 {
+		p, doubt = c.begin(whole)
+	}
+	for _, l := range logs {
+		if slices.Contains(c.Seats, l.Seat) && !slices.ContainsFunc(p.Kept, func(s cluster.Seat) bool { return s.ID == l.Seat }) {
+			p.Fresh = append(p.Fresh, l.Seat)
+		}
+	}
+	if p.Lossless = doubt == ""; !p.Lossless && (c.Sync || p.Source == 0) && !c.Release {
+		return p, fmt.Errorf("%w: %s", ErrNeedsRelease, doubt)
+	}
+	return p, nil
+}
+
+// begin chooses the beginning of an era among whole logs. doubt says why it is not lossless.
+func (c Cluster) begin(whole []Log) (p Plan, doubt string) {
+	source := slices.MaxFunc(whole, func(a, b Log) int { return a.Compare(b.Description) })
+	// A set holds the commits if each of them needs a majority of it, and so one of these logs.
+	holds := func(set []uint64) bool { return c.within(set) && c.majority(set, whole) }
+	gate := source.Newest.Gate
+	inherited := c.Lossless && holds(c.Seats)
+	switch {
+	case c.Overrules:
+		doubt = "the other site was promoted too"
+	case inherited:
+	case len(gate) == 0 || slices.ContainsFunc(gate, func(set []uint64) bool { return !c.within(set) }):
+		doubt = "the other site could confirm without this one, because of a release, a switch, or standbys that had not caught up"
+	case slices.ContainsFunc(gate, func(set []uint64) bool { return !holds(set) }):
+		doubt = "only a minority of the standbys has a whole copy"
+	}
+
+	// Raft obeys a change of the voters only when it has applied it.
+	votes := slices.ContainsFunc(source.Committed.Voters, holds) && slices.ContainsFunc(source.Newest.Voters, holds)
+	if votes || inherited || slices.ContainsFunc(gate, holds) {
+		p = Plan{Last: source.Last, Term: source.LastTerm, Time: source.Time}
+	} else { // a later leader may have replaced the rest, and confirmed other messages under the same ids
+		source = slices.MaxFunc(whole, func(a, b Log) int {
+			return cmp.Or(cmp.Compare(cluster.EraOf(a.CommitTerm), cluster.EraOf(b.CommitTerm)), cmp.Compare(a.Commit, b.Commit))
+		})
+		p = Plan{Last: source.Commit, Term: source.CommitTerm, Time: source.CommitTime}
+	}
+	p.Source = source.Seat
+	for _, l := range whole {
+		if l.Seat == source.Seat || source.Keeps(p.Last, l.Description) {
+			p.Kept = append(p.Kept, cluster.Seat{ID: l.Seat, Replica: l.Replica})
+		}
+	}
+	return p, doubt
+}
+
+// has reports whether a seat is in the promoted site.
+func (c Cluster) has(seat uint64) bool {
+	return slices.Contains(c.Seats, seat) || slices.Contains(c.Leaving, seat)
+}
+
+// within reports whether a set has seats, and only those of the promoted site.
+func (c Cluster) within(set []uint64) bool {
+	return len(set) > 0 && !slices.ContainsFunc(set, func(seat uint64) bool { return !c.has(seat) })
+}
+
+// majority reports whether the logs are those of a majority of a set.
+func (c Cluster) majority(set []uint64, logs []Log) bool {
+	n := count(set, logs)
+	return 2*n > len(set) || c.Minority && n > 0
+}
+
+func count(set []uint64, logs []Log) (n int) {
+	for _, l := range logs {
+		if slices.Contains(set, l.Seat) {
+			n++
+		}
+	}
+	return n
+}
