@@ -1,4 +1,4 @@
-// Package heap controls how the heap of a server grows.
+// Package heap controls how the heap of a server grows, and knows how much memory the process may have.
 //
 // On some machines the first touch of a page costs more than all the work that is done
 // with it. So the heap grows into huge pages, which need one page fault for 2 MiB
@@ -8,6 +8,6 @@
 // keeps little data. Otherwise it would run several times a second under the load of a
 // single publisher, and delay some of its messages.
 //
-// All of this is a hint to the kernel and the runtime. If they ignore it, the server
+// The control is a hint to the kernel and the runtime. If they ignore it, the server
 // is as fast as without it. ADR 3 has the figures.
 package heap

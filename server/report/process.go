@@ -7,6 +7,7 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/heap"
 	"github.com/perdure/perdure/server/datadir"
 )
 
@@ -32,7 +33,7 @@ func (rep *Reporter) processStatus() *perdurepb.ProcessStatus {
 			values[i] = v.Value.Uint64()
 		}
 	}
-	resident, limit := memory(os.DirFS("/"))
+	resident, limit := heap.Memory(os.DirFS("/"))
 	disk, free := datadir.DiskRoom(rep.Data)
 	return &perdurepb.ProcessStatus{
 		Incarnation: rep.Process.Incarnation, UptimeMs: uint64(time.Since(rep.Process.Began).Milliseconds()), Fsyncs: rep.Engines.Syncs(),

@@ -1,6 +1,7 @@
-package report
+package heap
 
 import (
+	"runtime/debug"
 	"testing"
 	"testing/fstest"
 )
@@ -19,11 +20,21 @@ func TestMemoryLimitIsTheLowestOne(t *testing.T) {
 		for file, text := range c.files {
 			root[file] = &fstest.MapFile{Data: []byte(text)}
 		}
-		if resident, limit := memory(root); resident != 3<<10 || limit != c.want {
+		if resident, limit := Memory(root); resident != 3<<10 || limit != c.want {
 			t.Errorf("%s: %d of %d bytes, want 3072 of %d", name, resident, limit, c.want)
 		}
 	}
-	if resident, limit := memory(fstest.MapFS{}); resident+limit != 0 {
+	if resident, limit := Memory(fstest.MapFS{}); resident+limit != 0 {
 		t.Errorf("another system: %d of %d bytes", resident, limit)
+	}
+}
+
+func TestRoomIsTightAtAThirdOfTheLimit(t *testing.T) {
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(90 << 20))
+	r := NewRoom(nil)
+	for kept, want := range map[int64]bool{29 << 20: false, 31 << 20: true} {
+		if r.kept.Store(kept); r.Tight() != want {
+			t.Errorf("with %d bytes kept: tight is %v", kept, !want)
+		}
 	}
 }

@@ -1,15 +1,34 @@
-package report
+package heap
 
 import (
 	"io/fs"
+	"os"
 	"path"
+	"runtime/debug"
 	"strconv"
 	"strings"
+	"sync"
 )
 
-// memory returns the resident memory of this process, and the most that it may have: the lowest limit of its
+// processLimit is the most memory that this process may have; 0 if that is not known.
+var processLimit = sync.OnceValue(func() uint64 {
+	_, limit := Memory(os.DirFS("/"))
+	return limit
+})
+
+// Tight reports whether the kept bytes exceed a third of the memory that this process may have. The heap
+// grows to twice its data before the garbage is collected.
+func (r *Room) Tight() bool {
+	limit := uint64(debug.SetMemoryLimit(-1)) // GOMEMLIMIT
+	if l := processLimit(); l != 0 {
+		limit = min(limit, l)
+	}
+	return r.Kept() > int64(limit/3)
+}
+
+// Memory returns the resident memory of this process, and the most that it may have: the lowest limit of its
 // control groups, or the memory of the machine. Both are 0 on other systems than Linux.
-func memory(root fs.FS) (resident, limit uint64) {
+func Memory(root fs.FS) (resident, limit uint64) {
 	read := func(name string) string {
 		text, _ := fs.ReadFile(root, name) // a file that is missing gives no number
 		return string(text)
