@@ -16,6 +16,7 @@ func (r *Replica[R]) Advance(now Now, eff *Effects) error {
 	if r.failed != nil {
 		return r.failed
 	}
+	from := len(eff.Messages)
 	r.yield(now, eff)
 	for {
 		r.seal(now)
@@ -33,6 +34,7 @@ func (r *Replica[R]) Advance(now Now, eff *Effects) error {
 		}
 	}
 	eff.Messages = r.followers.flush(now, eff.Messages)
+	r.attendStandbys(now, eff, from)
 	r.answerReaders()
 	r.dropIncoming()
 	r.maybeTrim(now)
@@ -108,6 +110,7 @@ func (r *Replica[R]) Settle(now Now) {
 // happens; 0 is never.
 func (r *Replica[R]) Deadline() int64 {
 	d := earliest(earliest(r.election.due, r.followers.due()), r.quiescence.until)
+	d = earliest(d, r.site.deadline())
 	// While Raft refuses an entry, the machine is not asked for more commands. The
 	// next tick tries again.
 	if !r.led || len(r.held.entries) > 0 {

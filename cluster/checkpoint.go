@@ -10,6 +10,9 @@ import (
 
 // maybeCheckpoint writes the state when enough has changed.
 func (r *Replica[R]) maybeCheckpoint(now Now) error {
+	if r.releasesStandbyLog(now) {
+		return r.Checkpoint(now)
+	}
 	if r.installs || r.applied == r.edges.checkpoint && !r.strands(now) {
 		r.edges.checkpointMono = now.Mono
 		return nil
@@ -23,7 +26,7 @@ func (r *Replica[R]) maybeCheckpoint(now Now) error {
 // Checkpoint writes the changed pages, moves the first index and frees dead entries,
 // in one atomic write.
 func (r *Replica[R]) Checkpoint(now Now) error {
-	c := Checkpoint{Applied: r.applied, ConfState: r.confState, First: r.firstIndex(now), Pages: []Page{r.corePage()}}
+	c := Checkpoint{Applied: r.applied, ConfState: r.confState, First: r.keepForStandbys(now, r.firstIndex(now)), Pages: []Page{r.corePage()}}
 	if len(r.members.seats) > 0 {
 		c.Pages = append(c.Pages, Page{memberPage, r.members.encode()})
 	}

@@ -15,6 +15,7 @@ const markEvery = 1 << 20
 type edges struct {
 	first          uint64 // the log's first index
 	checkpoint     uint64 // applied index of the last checkpoint
+	loaded         uint64 // that index when the state was loaded; 0 once marks cover the log up to it
 	checkpointMono int64
 	checkpointSize int   // bytes of its pages
 	since          int   // bytes applied since
@@ -60,8 +61,8 @@ func (e *edges) written(c Checkpoint, mono int64) {
 	for _, p := range c.Pages {
 		e.checkpointSize += len(p.Key) + len(p.Value)
 	}
-	// Marks further back than keep.Leader are never looked up.
-	keep := e.behind(e.keep.Leader)
+	// Marks further back than these are never looked up.
+	keep := e.behind(max(e.keep.Leader, e.keep.Standby))
 	i := 0
 	for i < len(e.marks)-1 && e.marks[i+1].index <= keep {
 		i++

@@ -32,6 +32,16 @@ const smallBytes = gatherBytes / 4
 type followers struct {
 	all     []follower
 	answers uint64
+	far     []uint64      // standbys: they always are spares
+	farFor  time.Duration // their keepFor
+}
+
+// keeps returns how long an append for a follower may be kept.
+func (fs *followers) keeps(id uint64) int64 {
+	if slices.Contains(fs.far, id) {
+		return int64(fs.farFor)
+	}
+	return int64(keepFor)
 }
 
 // follower is what a leader knows of one follower.
@@ -64,8 +74,11 @@ func (fs *followers) answered(m *pb.Message) {
 	}
 }
 
-// spare reports whether a voter is behind enough others to make a majority with the leader.
+// spare reports whether a follower is a standby, or a voter that is behind enough others to make a majority with the leader.
 func (fs *followers) spare(f *follower, voters []uint64) bool {
+	if len(voters) > 0 && slices.Contains(fs.far, f.id) {
+		return true
+	}
 	ahead := 0
 	for _, other := range fs.all {
 		if (other.match > f.match || other.match == f.match && other.place < f.place) && slices.Contains(voters, other.id) {
@@ -80,29 +93,29 @@ func (fs *followers) pass(m *pb.Message, voters []uint64, now Now, out []*pb.Mes
 	f := fs.of(m.GetTo())
 	switch k := f.kept; {
 	case k == nil:
-		f.kept, f.due = m, now.Mono+int64(keepFor)
+		f.kept, f.due = m, now.Mono+fs.keeps(f.id)
 	case len(k.Entries) == 0:
 		f.kept = m // it has the commit index too
 	case m.GetIndex() == k.Entries[len(k.Entries)-1].GetIndex() && f.size+weight(m) <= gatherBytes:
 		k.Entries, k.Commit = append(k.Entries, m.Entries...), m.Commit
 	default:
-		out = f.send(now, out)
-		f.kept, f.due = m, now.Mono+int64(keepFor)
+		out = fs.send(f, now, out)
+		f.kept, f.due = m, now.Mono+fs.keeps(f.id)
 	}
 	if len(m.Entries) == 0 {
 		return out
 	}
 	m.Entries = slices.Clip(m.Entries) // Raft may share the slice
 	if f.size += weight(m); f.size >= gatherBytes || weight(m) >= smallBytes || now.Mono >= f.rest || !fs.spare(f, voters) {
-		return f.send(now, out)
+		return fs.send(f, now, out)
 	}
 	return out
 }
 
-// send appends the kept append to out.
-func (f *follower) send(now Now, out []*pb.Message) []*pb.Message {
+// send appends the kept append of a follower to out.
+func (fs *followers) send(f *follower, now Now, out []*pb.Message) []*pb.Message {
 	if len(f.kept.Entries) > 0 {
-		f.rest = now.Mono + int64(keepFor)
+		f.rest = now.Mono + fs.keeps(f.id)
 	}
 	out = append(out, f.kept)
 	f.kept, f.due, f.size = nil, 0, 0
@@ -113,7 +126,7 @@ func (f *follower) send(now Now, out []*pb.Message) []*pb.Message {
 func (fs *followers) flush(now Now, out []*pb.Message) []*pb.Message {
 	for i := range fs.all {
 		if f := &fs.all[i]; f.kept != nil && now.Mono >= f.due {
-			out = f.send(now, out)
+			out = fs.send(f, now, out)
 		}
 	}
 	return out

@@ -85,7 +85,8 @@ type Group[R any] struct {
 	led    atomic.Bool
 	voters atomic.Pointer[[]uint64]
 	learns atomic.Bool
-	rank   atomic.Int64 // the latest one that the replica was given
+	rank   atomic.Int64         // the latest one that the replica was given
+	site   atomic.Pointer[Site] // the same
 
 	receiving   atomic.Bool   // a snapshot is on its way in
 	arrived     atomic.Uint64 // bytes of it so far
@@ -481,6 +482,9 @@ func (g *Group[R]) receive(server uint64, e Envelope, m *pb.Message, a Arrival) 
 	// Snapshots arrive by receiveSnapshot. Raft must not see one without its body.
 	if e.Epoch != g.cfg.Epoch || e.To != g.cfg.ID || m.GetType() == pb.MsgSnap || !g.cfg.takes(m) {
 		return
+	}
+	if m.GetType() > MsgHollow && g.places.of(e.From) != server {
+		return // a standby must be where the group knows it to be
 	}
 	g.places.heard(e.From, server)
 	g.mu.Lock()

@@ -141,6 +141,7 @@ type Replica[R any] struct {
 	formed     bool // the log is not empty
 	born       int64
 	followers  followers
+	site       site
 	quiescence quiescence
 	stall      stall
 	loans      loans
@@ -248,7 +249,7 @@ func (r *Replica[R]) load() error {
 	if err != nil {
 		return fmt.Errorf("cluster: group %d: first index: %w", r.opts.Group, err)
 	}
-	r.edges = edges{first: first, checkpoint: applied, stamp: r.stamp, keep: r.edges.keep}
+	r.edges = edges{first: first, checkpoint: applied, loaded: applied, stamp: r.stamp, keep: r.edges.keep}
 	return nil
 }
 
@@ -301,9 +302,13 @@ func (r *Replica[R]) Tick(now Now) {
 
 // Step takes a message from another replica. It drops messages that Raft refuses.
 func (r *Replica[R]) Step(now Now, m *pb.Message) {
-	if !r.opts.ofEra(m) {
-		return
+	if r.opts.ofEra(m) && !r.stepStandby(now, m) {
+		r.step(now, m)
 	}
+}
+
+// step takes one of Raft's own messages.
+func (r *Replica[R]) step(now Now, m *pb.Message) {
 	r.keepContact(now)
 	r.takeClock(m)
 	// A replica that asks for votes, or is still in an earlier term, does not follow

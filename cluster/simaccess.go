@@ -7,6 +7,7 @@ import "time"
 type Retention struct {
 	Leader   uint64        // bytes that a leader keeps for a voter that is behind
 	Follower uint64        // bytes that a follower keeps behind what it applied
+	Standby  uint64        // bytes that a replica keeps for standbys; SetSite sets it
 	Grain    uint64        // distance in bytes of the marks that tell how much lies behind
 	Unheard  time.Duration // how long a silent voter's place is kept
 }

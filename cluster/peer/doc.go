@@ -35,7 +35,7 @@
 //
 // All MsgApp share the append connection, empty ones too: an empty MsgApp that
 // overtook the entries before it would be rejected and cost the follower its
-// place in the pipeline.
+// place in the pipeline. cluster.MsgHollow and cluster.MsgFetched travel there too.
 //
 // If a connection is idle, Send itself writes a small message, as far as the socket
 // takes it without waiting. The connection's writer, a goroutine of its own, sends
@@ -81,6 +81,22 @@
 // version 2 of the protocol on, the receiver sends an offer frame after the head frame:
 // what it has of interrupted snapshots (cluster.Offering). A call is a request frame
 // (kind, body) and an answer or failure frame.
+//
+// # Messages for standbys
+//
+// Four types of messages beside Raft's let entries cross to a standby site once. They have the
+// form of all messages, and each comes from the server that its envelope names. Term is the
+// leader's, and Index is the index before the entries. Context is four varints: the replica
+// that has the entries (the source), their count, the term of the last one, and the size of their data.
+//
+//	type            from, to          connection  further fields
+//	64  MsgHollow   leader, standby   append      LogTerm and Commit of the MsgApp
+//	65  MsgFetch    standby, source   control
+//	66  MsgFetched  source, standby   append      the entries; none is a refusal
+//	67  MsgMissed   standby, leader   control
+//
+// A standby announces that it knows them with Vote = 1 in its MsgHeartbeatResp. LogTerm in
+// a MsgHeartbeat is the first index that a standby lacks. Earlier versions ignore both fields.
 //
 // # Who owns bytes
 //

@@ -23,6 +23,10 @@ var carried = [...]bool{
 	pb.MsgReadIndexResp:  true,
 	pb.MsgPreVote:        true,
 	pb.MsgPreVoteResp:    true,
+	cluster.MsgHollow:    true,
+	cluster.MsgFetch:     true,
+	cluster.MsgFetched:   true,
+	cluster.MsgMissed:    true,
 }
 
 // acceptable reports whether m may travel under e: its type is one that travels,
@@ -40,4 +44,7 @@ func acceptable(e cluster.Envelope, m *pb.Message) bool {
 }
 
 // isAppend reports whether m travels on the append connection.
-func isAppend(m *pb.Message) bool { return m.GetType() == pb.MsgApp }
+func isAppend(m *pb.Message) bool {
+	t := m.GetType()
+	return t == pb.MsgApp || t == cluster.MsgHollow || t == cluster.MsgFetched
+}
