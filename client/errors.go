@@ -99,6 +99,8 @@ var (
 	ErrStateNewer     = newSentinel("STATE_NEWER", "the state file is of a later version")
 	ErrNotEmpty       = newSentinel("NOT_EMPTY", "the store has been used")
 	ErrForceRefused   = newSentinel("FORCE_REFUSED", "no quorum is forced")
+	ErrNoSuchSite     = newSentinel("NO_SUCH_SITE", "no such site")
+	ErrSiteRefused    = newSentinel("SITE_REFUSED", "the site is not switched, promoted or released")
 	ErrLoadRefused    = newSentinel("LOAD_REFUSED", "the state does not fit the cluster")
 	ErrLoading        = newSentinel("LOADING", "a state is being loaded")
 	ErrNoSuchLoad     = newSentinel("NO_SUCH_LOAD", "no state is being loaded")

@@ -94,13 +94,21 @@ func keyed(field string) string {
 }
 
 // CheckServers returns a warning for every service of r whose server is not registered.
-// A new cluster cannot start without the servers of its services with a vote.
+// A new cluster cannot start without the servers of its services with a vote. The servers of sites get a
+// warning too.
 func CheckServers(r *Realm, registered func(server string) bool) []Problem {
 	c := newCollector(r.source)
+	for i, site := range r.Sites {
+		for j, server := range site.Servers {
+			if !registered(server) {
+				c.warnf(fmt.Sprintf("sites[%d].servers[%d]", i, j), "no server %q is registered; start that server, or correct the name", server)
+			}
+		}
+	}
 	for i := range r.Clusters {
 		for j, s := range r.Clusters[i].Services {
 			switch {
-			case registered(s.Server):
+			case registered(s.Server), r.SiteOf(s.Server) != "":
 			case s.Reader:
 				c.warnf(fmt.Sprintf("clusters[%d].services[%d].server", i, j),
 					"no server %q is registered; the read replica waits for it: start that server, or correct the name", s.Server)
@@ -118,7 +126,8 @@ func CheckServers(r *Realm, registered func(server string) bool) []Problem {
 // types and built-in templates that came with them. "durability" is the key of a store. "audiences" also
 // stands for users whose name begins with '_'. "durables" is the key of an endpoint. "operators" stands for
 // matchers with lists or operators, "no-lead" for weight: 0, and "service-durability" for that key of a service.
-var LaterKeys = []string{"prefer", "security", "voter", "read_write", "rules", "durability", "audiences", "durables", "subjects", "operators", "links", "no-lead", "service-durability"}
+// "sites" also stands for standby and standby_log.
+var LaterKeys = []string{"prefer", "security", "voter", "read_write", "rules", "durability", "audiences", "durables", "subjects", "operators", "links", "no-lead", "service-durability", "sites"}
 
 // Uses returns where a definition has one of [LaterKeys].
 func Uses(r *Realm, key string) (paths []string) {

@@ -157,7 +157,7 @@ func (c checker) classes(path string, cluster *Cluster, clusters *names) {
 
 // part checks a cluster that Split has made. at has the positions of the clusters.
 func (c checker) part(path string, r *Realm, at map[string]int, cluster *Cluster) {
-	if i, ok := at[cluster.PartOf]; !ok || r.Clusters[i].PartOf != "" || !slices.Equal(r.Clusters[i].Services, cluster.Services) {
+	if i, ok := at[cluster.PartOf]; !ok || r.Clusters[i].PartOf != "" || !slices.Equal(r.Clusters[i].Services, cluster.Services) || !slices.Equal(r.Clusters[i].Sites, cluster.Sites) {
 		c.errorf(path, "is a part of cluster %q, which does not have the same services", cluster.PartOf)
 	}
 }

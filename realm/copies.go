@@ -1,6 +1,9 @@
 package realm
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // Copy is a service that gets a new replica, which copies the data of its cluster.
 type Copy struct {
@@ -12,18 +15,27 @@ type Copy struct {
 
 // Copies returns the services of existing clusters that need a new replica when new
 // replaces old: those that are new, get another server, or get another durability. Each
-// durability mode has a log of its own. A service that becomes a read replica gets one, too; a
-// read replica that gets a vote keeps its own, unless that is in memory.
+// durability mode has a log of its own. A service that becomes a read replica gets one, too, unless
+// its cluster has sites; a read replica that gets a vote keeps its own, unless that is in memory.
 func Copies(old, new *Realm) (copies []Copy) {
 	replaced(old, new, func(o, n *Cluster) {
 		for _, s := range n.Services {
-			i := indexOf(o.Services, s.Name)
-			if i < 0 || o.Services[i].Server != s.Server || o.DurabilityOf(&o.Services[i]) != n.DurabilityOf(&s) || s.Reader && !o.Services[i].Reader {
+			if !KeepsReplica(o, n, &s) {
 				copies = append(copies, Copy{clusterPath(n.Defined()) + "." + byName("services", s.Name), n.Name, s.Name, s.Server})
 			}
 		}
 	})
 	return copies
+}
+
+// KeepsReplica reports whether a service of new continues with the replica that it has in old.
+func KeepsReplica(old, new *Cluster, s *Service) bool {
+	i := indexOf(old.Services, s.Name)
+	if i < 0 {
+		return false
+	}
+	was := &old.Services[i]
+	return was.Server == s.Server && old.DurabilityOf(was) == new.DurabilityOf(s) && (was.Reader || !s.Reader || len(old.Sites) > 0)
 }
 
 // Resizes returns the names of the clusters that get or lose a replica or a vote when new
@@ -34,7 +46,9 @@ func Resizes(old, new *Realm) (clusters []string) {
 		copies[c.Cluster] = true
 	}
 	replaced(old, new, func(o, n *Cluster) {
-		if copies[n.Name] || len(o.Services) != len(n.Services) || o.Voters() != n.Voters() {
+		if copies[n.Name] || len(o.Services) != len(n.Services) || slices.ContainsFunc(n.Services, func(s Service) bool {
+			return s.Reader != o.Services[indexOf(o.Services, s.Name)].Reader
+		}) {
 			clusters = append(clusters, n.Name)
 		}
 	})

@@ -55,6 +55,10 @@ func Diff(old, new *Realm) []Change {
 	}
 	d.set("read_write", spaced(old.ReadWrite), spaced(new.ReadWrite))
 	d.flush("read_write", Update)
+	pairs(old.Sites, new.Sites, func(o, n *Location) {
+		l := cmp.Or(n, o)
+		siteKeys.change(&d, byName("sites", l.Name), o, n, "servers "+list(l.Servers), "servers "+list(l.Servers))
+	})
 	d.leavers = leaversOf(old, new)
 	pairs(old.Clusters, new.Clusters, d.cluster)
 	pairs(old.Endpoints, new.Endpoints, func(o, n *Endpoint) {
@@ -150,7 +154,7 @@ func (d *differ) cluster(old, new *Cluster) {
 	switch {
 	case old == nil:
 		hosts := textsOf(new.Services, func(s Service) string { return s.Name + " " + asReader(&s) + "on " + s.Server })
-		d.add(clusterPath(new.Name), Create, false, "%s, services %s", new.Durability, strings.Join(hosts, ", "))
+		d.add(clusterPath(new.Name), Create, false, "%s, %sservices %s", new.Durability, inSites(new), strings.Join(hosts, ", "))
 		old = &Cluster{Name: new.Name}
 	case new == nil:
 		d.add(clusterPath(old.Name), Delete, len(old.Stores) > 0, "its %d stores go with it, also those that other clusters list now", len(old.Stores))
@@ -177,6 +181,14 @@ func (d *differ) cluster(old, new *Cluster) {
 		}
 		d.store(clusterPath(new.Name), o, n)
 	})
+}
+
+// inSites describes the sites of a new cluster, before other words.
+func inSites(c *Cluster) string {
+	if len(c.Sites) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("active in site %s, standby %s in site %s, ", c.Sites[0], c.Standby, c.Sites[1])
 }
 
 func clusterPath(name string) string { return byName("clusters", name) }

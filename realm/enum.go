@@ -40,17 +40,27 @@ const (
 	FastProfile
 )
 
+// Standby says whether a cluster with sites waits for its standby site.
+type Standby uint8
+
+const (
+	StandbyAsync Standby = iota + 1 // the active site confirms alone
+	StandbySync                     // it confirms only what the standby site has too
+)
+
 // The words of each enumeration, in the order of its values from 1 on.
 var (
 	durabilityWords = []string{"memory", "async", "sync"}
 	kindWords       = []string{"standard", "shared", "last-value", "map"}
 	modeWords       = []string{"confirm", "noconfirm"}
+	standbyWords    = []string{"async", "sync"}
 	profileWords    = []string{"default", "fast"}
 )
 
 func (d Durability) String() string    { return word(uint8(d), durabilityWords) }
 func (k Kind) String() string          { return word(uint8(k), kindWords) }
 func (m PublisherMode) String() string { return word(uint8(m), modeWords) }
+func (s Standby) String() string       { return word(uint8(s), standbyWords) }
 func (p Profile) String() string       { return word(uint8(p), profileWords) }
 
 func word(value uint8, words []string) string {

@@ -5,6 +5,7 @@ import "slices"
 // element is an element of a list in a definition. Its name is unique in that list.
 type element interface{ name() string }
 
+func (l Location) name() string { return l.Name }
 func (c Cluster) name() string  { return c.Name }
 func (s Service) name() string  { return s.Name }
 func (s Store) name() string    { return s.Name }

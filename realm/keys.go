@@ -13,6 +13,7 @@ import (
 
 var realmKeys = keyTable[Realm]{
 	keyOf("realm", textForm, func(r *Realm) *string { return &r.Name }),
+	keyOf("sites", listOf(siteKeys, siteKeys.inBraces).since("sites"), func(r *Realm) *[]Location { return &r.Sites }),
 	keyOf("clusters", listOf(clusterKeys, clusterKeys.inLines), func(r *Realm) *[]Cluster { return &r.Clusters }),
 	keyOf("endpoints", listOf(endpointKeys, endpointKeys.inLines).readWith(itemsOf(decoder.endpoint)), func(r *Realm) *[]Endpoint { return &r.Endpoints }),
 	keyOf("links", listOf(linkKeys, linkKeys.inBraces).since("links"), func(r *Realm) *[]Link { return &r.Links }),
@@ -26,6 +27,12 @@ var (
 	writtenIssuerKeys = issuerKeys.leading("url", "audiences")
 )
 
+var siteKeys = keyTable[Location]{
+	keyOf("name", textForm, func(l *Location) *string { return &l.Name }),
+	keyOf("servers", textsForm, func(l *Location) *[]string { return &l.Servers }),
+	keyOf("core", textsForm, func(l *Location) *[]string { return &l.Core }),
+}
+
 var clusterKeys = slices.Concat(keyTable[Cluster]{
 	keyOf("name", textForm, func(c *Cluster) *string { return &c.Name }),
 	keyOf("durability", required(oneOf[Durability](durabilityWords), plain), func(c *Cluster) *Durability { return &c.Durability }),
@@ -33,6 +40,9 @@ var clusterKeys = slices.Concat(keyTable[Cluster]{
 }, tuningRows(), keyTable[Cluster]{
 	keyOf("backup", required(decoder.backup, plain), func(c *Cluster) *Backup { return &c.Backup }),
 	keyOf("read_write", windowsForm, func(c *Cluster) *[]Window { return &c.ReadWrite }),
+	keyOf("sites", textsForm.since("sites"), func(c *Cluster) *[]string { return &c.Sites }),
+	keyOf("standby", optional(oneOf[Standby](standbyWords), plain).since("sites"), func(c *Cluster) *Standby { return &c.Standby }),
+	keyOf("standby_log", optional(sizeFrom(1), FormatSize).since("sites"), func(c *Cluster) *int64 { return &c.StandbyLog }),
 	keyOf("services", listOf(serviceKeys, serviceKeys.inBraces), func(c *Cluster) *[]Service { return &c.Services }),
 	keyOf("stores", listOf(storeKeys, storeKeys.inLines), func(c *Cluster) *[]Store { return &c.Stores }),
 })

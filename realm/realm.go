@@ -47,6 +47,7 @@ const (
 // shared.
 type Realm struct {
 	Name      string
+	Sites     []Location // none or two
 	Clusters  []Cluster
 	Endpoints []Endpoint
 	Links     []Link
@@ -69,6 +70,13 @@ type Cluster struct {
 	// PartOf is the cluster that this one is a part of, because its stores have another storage
 	// class. Only Split sets it.
 	PartOf string
+
+	// Sites are none, or the two sites of the realm. Each has 1, 3, 5 or 7 of the services. Those of one site
+	// vote, and the others stand by. A new cluster begins in the first site. Later the state of the realm
+	// says which one is active.
+	Sites      []string
+	Standby    Standby // 0 without sites
+	StandbyLog int64   // bytes of log that the cluster keeps for a standby site that is cut off; 0 without sites
 }
 
 // Backup configures scheduled backups. Each service of the cluster saves the state
@@ -204,7 +212,7 @@ func (c *Cluster) Store(name string) *Store {
 	return nil
 }
 
-// Voters returns how many services of the cluster have a vote.
+// Voters returns how many services of the cluster have a vote. Those of a standby site count too.
 func (c *Cluster) Voters() (n int) {
 	for i := range c.Services {
 		if !c.Services[i].Reader {
@@ -301,6 +309,9 @@ func (c *Cluster) fill() {
 	}
 	fillWindows(c.ReadWrite)
 	c.Tuning.fill()
+	if len(c.Sites) > 0 {
+		c.Standby, c.StandbyLog = cmp.Or(c.Standby, StandbyAsync), cmp.Or(c.StandbyLog, DefaultStandbyLog)
+	}
 	if c.Backup.Every != 0 && c.Backup.Keep == 0 {
 		c.Backup.Keep = DefaultBackupKeep
 	}

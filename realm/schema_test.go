@@ -164,7 +164,8 @@ func TestEveryKey(t *testing.T) {
 	}
 	for path, done := range changed {
 		// One change of voter alone gives an even number of voters, and a service has only one durability.
-		if !done && path != "clusters.services.voter" && path != "clusters.services.durability" {
+		// A cluster names both sites, so neither can change alone.
+		if !done && path != "clusters.sites" && path != "clusters.services.voter" && path != "clusters.services.durability" {
 			t.Errorf("no other value of %s is valid; give testdata/full.yaml another element with that key", path)
 		}
 	}

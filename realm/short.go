@@ -40,6 +40,7 @@ func (r *Realm) HasShortForms() bool { return r.source.short }
 type expander struct {
 	*collector
 	present map[string]*Cluster // of the site, by name
+	sites   []Location          // of the document, without names
 	taken   map[string]bool     // names of endpoints
 	own     []*node             // endpoints of stores
 	room    int                 // bytes; new text takes at least its own length of it
@@ -47,7 +48,7 @@ type expander struct {
 
 // expand replaces the short forms of a tree. It returns false if the result would be too large.
 func expand(root *node, c *collector) bool {
-	x := &expander{collector: c, present: map[string]*Cluster{}, taken: map[string]bool{}, room: MaxDocument}
+	x := &expander{collector: c, present: map[string]*Cluster{}, sites: sitesOf(root), taken: map[string]bool{}, room: MaxDocument}
 	if present := c.site.Present; present != nil {
 		for i := range present.Clusters {
 			x.present[present.Clusters[i].Name] = &present.Clusters[i]
@@ -92,6 +93,14 @@ func (x *expander) services(index int, cluster *node) {
 	case x.site.offline:
 		x.reported[path] = true // the servers decide
 		return
+	case len(cluster.itemsOf("sites")) > 0:
+		if services = x.inSites(name, present); len(services) == 0 {
+			x.reported[path] = true // the checker reports the sites
+			return
+		}
+	case present != nil && len(present.Sites) > 0:
+		x.errorAt(cluster.at, path, "are not listed, and the cluster has sites now; keep its key sites, or list the services that stay")
+		return
 	case present != nil:
 		services = present.Services
 		if on := voters(services); len(core) > 0 && !slices.Equal(on, slices.Sorted(slices.Values(core))) {
@@ -113,6 +122,43 @@ func (x *expander) services(index int, cluster *node) {
 	for _, s := range services {
 		list.items = append(list.items, x.service(s, cluster.at))
 	}
+}
+
+// inSites returns the services of a cluster with sites that lists none. The present ones stay. A site in which
+// none of them votes or stands by gets one on each of its core servers; a read replica there becomes that one.
+func (x *expander) inSites(name string, present *Cluster) (services []Service) {
+	if present != nil {
+		services = slices.Clone(present.Services)
+	}
+	for _, site := range x.sites {
+		if slices.ContainsFunc(services, func(s Service) bool { return !s.Reader && slices.Contains(site.Servers, s.Server) }) {
+			continue
+		}
+		for _, server := range site.CoreServers() {
+			if i := slices.IndexFunc(services, func(s Service) bool { return s.Server == server }); i >= 0 {
+				services[i].Reader, services[i].Durability = false, 0
+				continue
+			}
+			s := Service{Server: server, Weight: MaxWeight}
+			for n := 1; s.Name == "" || indexOf(services, s.Name) >= 0; n++ {
+				s.Name = fmt.Sprintf("%s-%d", name, n)
+			}
+			services = append(services, s)
+		}
+	}
+	return services
+}
+
+// sitesOf returns the servers of the sites of a document. It returns none if the checker will refuse their number.
+func sitesOf(root *node) (sites []Location) {
+	texts := func(nodes []*node) []string { return textsOf(nodes, func(n *node) string { return n.text }) }
+	for _, n := range root.itemsOf("sites") {
+		site := Location{Servers: texts(n.itemsOf("servers")), Core: texts(n.itemsOf("core"))}
+		if sites = append(sites, site); len(sites) > 2 || len(site.CoreServers()) > MaxServices {
+			return nil
+		}
+	}
+	return sites
 }
 
 // voters returns the servers of the services with a vote, sorted.

@@ -12,13 +12,14 @@ type checker struct{ *collector }
 
 func (c checker) realm(r *Realm) {
 	c.name("realm", r.Name, "realm")
+	c.sites(r.Sites)
 	clusters := newNames("cluster", "the realm")
 	stores, at := newNames("store", "the realm"), positions(r.Clusters)
 	for i := range r.Clusters {
 		path := fmt.Sprintf("clusters[%d]", i)
 		cluster := &r.Clusters[i]
 		c.unique(clusters, join(path, "name"), cluster.Name)
-		c.cluster(path, cluster, stores)
+		c.cluster(path, r, cluster, stores)
 		c.classes(path, cluster, clusters)
 		if cluster.PartOf != "" {
 			c.part(path, r, at, cluster)
@@ -91,12 +92,17 @@ func (c checker) take(n *names, path, name string) {
 	n.first[name] = path
 }
 
-func (c checker) cluster(path string, cluster *Cluster, stores *names) {
+func (c checker) cluster(path string, r *Realm, cluster *Cluster, stores *names) {
 	c.choice(join(path, "durability"), uint8(cluster.Durability), durabilityWords)
 	c.tuning(path, cluster.Tuning)
 	c.backup(join(path, "backup"), cluster.Backup)
 	c.windows(join(path, "read_write"), cluster.ReadWrite)
 	c.services(path, cluster.Services)
+	if c.standby(path, r, cluster) {
+		c.siteServices(path, r, cluster)
+	} else if len(cluster.Sites) == 0 && !c.reported[join(path, "sites")] {
+		c.voters(join(path, "services"), cluster.Services, "", func(*Service) bool { return true })
+	}
 	for i := range cluster.Stores {
 		at := fmt.Sprintf("%s.stores[%d]", path, i)
 		c.unique(stores, join(at, "name"), cluster.Stores[i].Name)
@@ -121,7 +127,7 @@ func (c checker) backup(path string, b Backup) {
 func (c checker) services(path string, services []Service) {
 	path = join(path, "services")
 	names, hosts := newNames("service", "a cluster"), map[string]string{}
-	preferred, voters, noLead := "", 0, 0
+	readers := 0
 	for i, s := range services {
 		at := fmt.Sprintf("%s[%d]", path, i)
 		c.unique(names, join(at, "name"), s.Name)
@@ -133,30 +139,44 @@ func (c checker) services(path string, services []Service) {
 			}
 		}
 		c.service(at, &s)
-		if !s.Reader {
+		if s.Reader {
+			readers++
+		}
+	}
+	if readers > MaxReaders && !c.reported[path] {
+		c.errorf(path, "there are %d read replicas; use at most %d", readers, MaxReaders)
+	}
+}
+
+// voters checks the services that vote together. among selects them, and where describes them after other words.
+func (c checker) voters(path string, services []Service, where string, among func(*Service) bool) {
+	preferred, all, voters, noLead := "", 0, 0, 0
+	for i, s := range services {
+		if !among(&s) {
+			continue
+		}
+		at := fmt.Sprintf("%s[%d]", path, i)
+		if all++; !s.Reader {
 			if voters++; s.NoLead {
 				noLead++
 			}
 		}
 		if s.Prefer && preferred != "" {
-			c.errorf(join(at, "prefer"), "is true for %s too; a cluster has one leader, so prefer one service", preferred)
+			c.errorf(join(at, "prefer"), "is true for %s too; a cluster has one leader, so prefer one service%s", preferred, where)
 		} else if s.Prefer && !s.Reader {
 			preferred = at
 		}
 	}
-	if n := len(services) - voters; n > MaxReaders && !c.reported[path] {
-		c.errorf(path, "there are %d read replicas; use at most %d", n, MaxReaders)
-	}
-	vote := ""
-	if voters < len(services) {
-		vote = " with a vote"
+	vote := where
+	if voters < all {
+		vote = " with a vote" + where
 	}
 	switch n := voters; {
 	case c.reported[path]:
-	case n == 0 && len(services) > 0:
-		c.errorf(path, "all have voter: false; 1, 3, 5 or 7 services need a vote")
+	case n == 0 && all > 0:
+		c.errorf(path, "all%s have voter: false; 1, 3, 5 or 7 services need a vote", where)
 	case n == 0:
-		c.errorf(path, "there are none; list 1, 3, 5 or 7 services")
+		c.errorf(path, "there are none%s; list 1, 3, 5 or 7 services", where)
 	case n > MaxServices:
 		c.errorf(path, "there are %d%s; use at most %d, more services make each write slower and add little safety", n, vote, MaxServices)
 	case n%2 == 0:

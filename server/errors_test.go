@@ -32,6 +32,8 @@ var producers = map[perdurepb.Reason]string{
 	perdurepb.Reason_REASON_KIND_MISMATCH:      "TestMatchersAndKinds",
 	perdurepb.Reason_REASON_NO_TEMPLATE:        "TestMatchersAndKinds",
 	perdurepb.Reason_REASON_NO_SUCH_LINK:       "TestPauseLink",
+	perdurepb.Reason_REASON_NO_SUCH_SITE:       "TestSwitchRefused",
+	perdurepb.Reason_REASON_SITE_REFUSED:       "TestSwitchRefused",
 	perdurepb.Reason_REASON_WRONG_ENDPOINT:     "TestSubjectOfAnotherEndpoint",
 	perdurepb.Reason_REASON_NO_SUCH_CLUSTER:    "TestSuspendWhatIsNotThere",
 	perdurepb.Reason_REASON_SUSPENDED:          "TestSuspended",

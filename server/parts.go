@@ -30,6 +30,7 @@ import (
 	"github.com/perdure/perdure/server/repair"
 	"github.com/perdure/perdure/server/report"
 	"github.com/perdure/perdure/server/route"
+	"github.com/perdure/perdure/server/sites"
 	"github.com/perdure/perdure/server/states"
 	"github.com/perdure/perdure/server/streaming"
 	"github.com/perdure/perdure/server/traces"
@@ -75,6 +76,7 @@ type handlers struct {
 	*readonly.Switcher
 	*repair.Repairer
 	*realmnode.Node
+	*sites.Sites
 	perdurepb.UnsafeMessagesServer
 	perdurepb.UnsafeAdminServer
 }
@@ -174,6 +176,7 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 		Process: pr, Peers: s.peers, Guard: s.guard, Realm: s.realm, Services: s.services, Finder: s.finder, States: saved,
 		Leaders: s.leaders, Transfer: s.transfer, Relay: s.relay,
 	})
+	h.Sites = sites.New(sites.Options{Process: pr, Peers: s.peers, Realm: s.realm, Services: s.services})
 	s.report, s.rpcs = h.Reporter, rpcs{h, h}
 	return nil
 }

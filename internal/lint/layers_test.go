@@ -96,13 +96,14 @@ var layers = []layer{
 	{"server/report", part("internal/certs", "internal/heap", "internal/histogram", "internal/version", "server/datadir", "server/guard", "server/hosted", "server/link", "server/listeners", "server/messaging", "server/meter", "server/metrics", "server/peers", "server/process", "server/realmnode", "server/repair", "server/route", "server/states", "server/streaming", "server/transfer", "server/translate")},
 	{"server/realmedit", part("internal/passwords", "server/guard", "server/hosted", "server/peers", "server/process", "server/realmnode", "server/report", "server/transfer", "server/translate")},
 	{"server/admin", part("server/guard", "server/hosted", "server/leaders", "server/peers", "server/process", "server/realmnode", "server/relay", "server/route", "server/states", "server/stored", "server/submit", "server/transfer", "server/translate")},
+	{"server/sites", part("server/guard", "server/hosted", "server/peers", "server/process", "server/realmnode")},
 	{"server/ops", part("server/listeners", "server/process", "server/streaming")},
 	{"server/inproc", part("server/access", "server/guard", "server/listeners", "server/ops", "server/process", "server/realmnode", "server/relay")},
 	{"server", part(
 		"cluster/peer", "internal/certs", "internal/version", "server/access", "server/admin", "server/datadir", "server/guard",
 		"server/history", "server/hosted", "server/inproc", "server/leaders", "server/link", "server/listeners", "server/messaging", "server/meter", "server/ops", "server/peers",
 		"server/placement", "server/process", "server/readonly", "server/realmedit", "server/realmnode", "server/reconcile",
-		"server/relay", "server/repair", "server/report", "server/route", "server/spans", "server/states", "server/streaming",
+		"server/relay", "server/repair", "server/report", "server/route", "server/sites", "server/spans", "server/states", "server/streaming",
 		"server/traces", "server/transfer", "server/upkeep",
 	)},
 

@@ -50,7 +50,7 @@ func CheckCoreNumber(n int) string {
 
 func (m *Machine) changeCore(c *statepb.CatalogChangeCore) Result {
 	names := slices.Sorted(slices.Values(c.GetServers()))
-	if slices.EqualFunc(m.meta.GetCore(), names, func(have *statepb.CatalogCore, name string) bool { return have.GetName() == name }) {
+	if m.hasCore(names) {
 		return m.result(OK, "") // the caller repeats the command, because the answer was lost
 	}
 	if c.GetRevision() != m.meta.GetCoreRevision()+1 {
@@ -59,6 +59,17 @@ func (m *Machine) changeCore(c *statepb.CatalogChangeCore) Result {
 	if why := m.checkCore(names); why != "" {
 		return m.result(Refused, why)
 	}
+	m.moveCore(names)
+	return m.result(OK, "")
+}
+
+// hasCore reports whether exactly these are the core servers. names are sorted.
+func (m *Machine) hasCore(names []string) bool {
+	return slices.EqualFunc(m.meta.GetCore(), names, func(have *statepb.CatalogCore, name string) bool { return have.GetName() == name })
+}
+
+// moveCore begins the next revision of the core servers. names are sorted, and registered.
+func (m *Machine) moveCore(names []string) {
 	m.seatCore()
 	known := slices.Concat(m.meta.GetCore(), m.meta.GetCoreLeaving())
 	next := make([]*statepb.CatalogCore, 0, len(names))
@@ -74,9 +85,8 @@ func (m *Machine) changeCore(c *statepb.CatalogChangeCore) Result {
 		next = append(next, &statepb.CatalogCore{Name: name, Peer: m.registered(name).GetPeer(), Seat: m.meta.GetLastSeat()})
 	}
 	m.meta.Core, m.meta.CoreLeaving = next, known
-	m.meta.CoreRevision, m.meta.CoreChanging = c.GetRevision(), true
+	m.meta.CoreRevision, m.meta.CoreChanging, m.meta.CoreFollows = m.meta.GetCoreRevision()+1, true, 0
 	m.putCore()
-	return m.result(OK, "")
 }
 
 // checkCore returns why these cannot be the core servers, or "" if they can.

@@ -39,6 +39,9 @@ func (m *Machine) define(c *statepb.CatalogApply, stamp int64, resize bool) Resu
 	if level, what := LevelOf(next); r.Code == OK && m.level() < level {
 		return m.result(Refused, fmt.Sprintf("%s needs level %d, and the realm has level %d", what, level, m.level()))
 	}
+	if r.Code == OK && len(m.meta.GetSites())+len(next.Sites) > 0 {
+		r = m.View().judgeSites(next, r)
+	}
 	if r.Code == OK && resize {
 		r = m.checkReplicas(next, r)
 	}
@@ -55,7 +58,7 @@ func (m *Machine) define(c *statepb.CatalogApply, stamp int64, resize bool) Resu
 	before := m.current
 	m.current, m.defined = next, nil
 	if resize {
-		m.moveServices(before)
+		m.moveServices(before, m.placeSites(before))
 	}
 	moved := m.movedStores(kept)
 	m.addRevision(Revision{Number: m.meta.GetRevision(), Stamp: stamp, File: c.GetFile(), Document: c.GetDocument()})
@@ -63,6 +66,7 @@ func (m *Machine) define(c *statepb.CatalogApply, stamp int64, resize bool) Resu
 	m.number()
 	m.forgetPauses()
 	m.recordMoves(moved)
+	m.followCore()
 	if needsExtended(m.current) {
 		m.extend()
 	}
@@ -134,12 +138,8 @@ func (m *Machine) number() {
 func (m *Machine) numberCluster(c *realm.Cluster, page *statepb.CatalogCluster) {
 	if page == nil {
 		m.meta.LastCluster = max(m.meta.GetLastCluster()+1, FirstCluster)
-		page = &statepb.CatalogCluster{Id: m.meta.GetLastCluster(), Name: c.Name, Created: m.meta.GetRevision()}
-		for _, s := range c.Services {
-			page.LastReplica++
-			page.Replicas = append(page.Replicas, &statepb.CatalogReplica{Service: s.Name, Id: page.GetLastReplica()})
-			claimReader(page, &s)
-		}
+		page = &statepb.CatalogCluster{Id: m.meta.GetLastCluster(), Name: c.Name, Created: m.meta.GetRevision(), Active: m.firstActive(c)}
+		m.seatAll(page, c)
 		m.clusters = append(m.clusters, page)
 	}
 	known := make(map[string]*statepb.CatalogStore, len(page.GetStores()))
@@ -154,12 +154,22 @@ func (m *Machine) numberCluster(c *realm.Cluster, page *statepb.CatalogCluster) 
 	m.put(clusterKey(page.GetId()), page)
 }
 
-// claimReader makes the newest replica of a cluster one that never runs, if it belongs to a read
-// replica: the group begins without it, and gives it another one.
-func claimReader(page *statepb.CatalogCluster, s *realm.Service) {
-	if s.Reader {
+// seatAll gives all services of a cluster the seats with which a new group begins. It begins without those
+// that have no vote.
+func (m *Machine) seatAll(page *statepb.CatalogCluster, c *realm.Cluster) {
+	page.Replicas, page.Claims = nil, nil
+	for _, s := range c.Services {
+		page.Replicas = append(page.Replicas, &statepb.CatalogReplica{Service: s.Name, Id: newSeat(page, !m.votes(page, &s))})
+	}
+}
+
+// newSeat returns the next replica id of a cluster. A late replica never runs: the group gives its seat another one.
+func newSeat(page *statepb.CatalogCluster, late bool) uint64 {
+	page.LastReplica++
+	if late {
 		page.Claims = append(page.Claims, &statepb.CatalogClaimed{Replica: page.GetLastReplica(), Tag: nobody})
 	}
+	return page.GetLastReplica()
 }
 
 // numberStore is numberCluster for a store.

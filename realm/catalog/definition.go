@@ -25,6 +25,9 @@ func definitionPage(r *realm.Realm) *statepb.CatalogDefinition {
 		}
 		out.Endpoints = append(out.Endpoints, page)
 	}
+	for _, s := range r.Sites {
+		out.Sites = append(out.Sites, &statepb.CatalogDefinedSite{Name: s.Name, Servers: s.Servers, Core: s.Core})
+	}
 	out.Links = linkPages(r.Links)
 	out.Security = securityPage(r.Security)
 	out.ReadWrite = windowPages(r.ReadWrite)
@@ -35,7 +38,7 @@ func clusterDefinition(c *realm.Cluster) *statepb.CatalogDefinedCluster {
 	out := &statepb.CatalogDefinedCluster{
 		Name: c.Name, PartOf: c.PartOf, Durability: uint32(c.Durability), Profile: uint32(c.Tuning.Profile),
 		BackupEvery: int64(c.Backup.Every), BackupKeep: uint32(c.Backup.Keep),
-		ReadWrite: windowPages(c.ReadWrite),
+		ReadWrite: windowPages(c.ReadWrite), Sites: c.Sites, Standby: uint32(c.Standby), StandbyLog: c.StandbyLog,
 	}
 	for _, t := range times(&c.Tuning) {
 		out.Times = append(out.Times, int64(*t))
@@ -93,6 +96,9 @@ func definition(p *statepb.CatalogDefinition) *realm.Realm {
 		}
 		r.Endpoints = append(r.Endpoints, out)
 	}
+	for _, s := range p.GetSites() {
+		r.Sites = append(r.Sites, realm.Location{Name: s.GetName(), Servers: s.GetServers(), Core: s.GetCore()})
+	}
 	r.Links = definedLinks(p.GetLinks())
 	r.Security = definedSecurity(p.GetSecurity())
 	r.ReadWrite = definedWindows(p.GetReadWrite())
@@ -101,6 +107,7 @@ func definition(p *statepb.CatalogDefinition) *realm.Realm {
 
 func definedCluster(p *statepb.CatalogDefinedCluster) realm.Cluster {
 	c := realm.Cluster{Name: p.GetName(), PartOf: p.GetPartOf(), Durability: realm.Durability(narrow(p.GetDurability())), ReadWrite: definedWindows(p.GetReadWrite())}
+	c.Sites, c.Standby, c.StandbyLog = p.GetSites(), realm.Standby(narrow(p.GetStandby())), p.GetStandbyLog()
 	c.Tuning.Profile = realm.Profile(narrow(p.GetProfile()))
 	for i, t := range times(&c.Tuning) {
 		if i < len(p.GetTimes()) {

@@ -39,7 +39,8 @@ func (c FormAgain) Encode() []byte {
 	}}})
 }
 
-// Begun says that a cluster has loaded the saved state with which its epoch begins.
+// Begun says that a cluster has loaded the saved state with which its epoch begins, or has carried out
+// its [Beginning].
 type Begun struct {
 	Cluster uint64
 	Epoch   uint16
@@ -56,6 +57,10 @@ func (m *Machine) begun(c *statepb.CatalogBegun) Result {
 		return m.result(OK, "") // a later epoch has begun
 	}
 	page.StateHash, page.Suspended = "", false
+	if b := page.GetBeginning(); b != nil && !b.GetBegun() {
+		b.Begun = true
+		m.extend() // the count of changes orders the views
+	}
 	m.put(clusterKey(page.GetId()), page)
 	return m.result(OK, "")
 }
@@ -78,16 +83,12 @@ func (m *Machine) formAgain(c *statepb.CatalogFormAgain) Result {
 		return m.result(Refused, fmt.Sprintf("cluster %q has no replica ids left; define a cluster with another name in its place", page.GetName()))
 	}
 	page.Epoch, page.StateHash, page.Suspended, page.Claims = c.GetEpoch(), c.GetStateHash(), c.GetSuspended(), nil
-	page.Resizing, page.Leaving = 0, nil
+	page.Resizing, page.Leaving, page.Switching, page.Beginning = 0, nil, false, nil
 	defined := m.current.Cluster(page.GetName())
 	for _, r := range page.GetReplicas() {
-		old := r.GetId()
-		page.LastReplica++
-		r.Id = page.GetLastReplica()
-		if slices.Contains(c.GetMissing(), old) || service(defined, r.GetService()).Reader {
-			page.Claims = append(page.Claims, &statepb.CatalogClaimed{Replica: r.GetId(), Tag: nobody})
-		}
+		r.Id = newSeat(page, slices.Contains(c.GetMissing(), r.GetId()) || !m.votes(page, service(defined, r.GetService())))
 	}
 	m.put(clusterKey(page.GetId()), page)
+	m.followCore()
 	return m.result(OK, "")
 }

@@ -27,6 +27,8 @@ const (
 	LevelLinks Level = 1
 	// LevelServices accepts weight: 0, and the durability of a service.
 	LevelServices Level = 1
+	// LevelSites accepts the key sites, and so [SwitchSite] and [Release]. It also adds [RaiseTokens].
+	LevelSites Level = 1
 
 	// NewestLevel is the highest level that this version knows.
 	NewestLevel Level = 1
@@ -43,6 +45,7 @@ var keyLevels = []struct {
 	{"links", LevelLinks, "a link"},
 	{"no-lead", LevelServices, "weight: 0"},
 	{"service-durability", LevelServices, "a read replica in memory"},
+	{"sites", LevelSites, "the key sites"},
 }
 
 // LevelOf returns the level that a definition needs, and what needs it. Below that level, the machine refuses the

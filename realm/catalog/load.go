@@ -45,6 +45,9 @@ func (m *Machine) check() error {
 	if n := len(m.meta.GetRealmId()); n != 0 && n != 16 {
 		return fmt.Errorf("the realm id has %d bytes", n)
 	}
+	if err := m.checkSites(); err != nil {
+		return err
+	}
 	if m.current == nil {
 		if len(m.clusters)+len(m.endpoints) > 0 {
 			return fmt.Errorf("there are ids without a definition")

@@ -63,7 +63,8 @@ func Guarded(command []byte, owner string, ignore bool) []byte {
 // guardable reports whether the edit lock protects what a command changes.
 func guardable(c *statepb.CatalogCommand) bool {
 	switch c.GetCommand().(type) {
-	case *statepb.CatalogCommand_Apply, *statepb.CatalogCommand_Resize, *statepb.CatalogCommand_Extended, *statepb.CatalogCommand_ChangeCore:
+	case *statepb.CatalogCommand_Apply, *statepb.CatalogCommand_Resize, *statepb.CatalogCommand_Extended, *statepb.CatalogCommand_ChangeCore,
+		*statepb.CatalogCommand_SwitchSite:
 		return true
 	}
 	return false
@@ -84,6 +85,8 @@ func (m *Machine) guarded(c *statepb.CatalogGuarded, stamp int64) Result {
 		return m.define(c.Extended, stamp, true)
 	case *statepb.CatalogCommand_ChangeCore:
 		return m.changeCore(c.ChangeCore)
+	case *statepb.CatalogCommand_SwitchSite:
+		return m.switchSite(c.SwitchSite, stamp)
 	case *statepb.CatalogCommand_RemoveServer:
 		return m.removeServer(c.RemoveServer.GetName())
 	}

@@ -118,6 +118,12 @@ func (m *Machine) Apply(index, term uint64, stamp int64, commands [][]byte, out 
 			r = m.pauseLink(c.PauseLink, stamp)
 		case *statepb.CatalogCommand_EndMove:
 			r = m.endMove(c.EndMove.GetStore())
+		case *statepb.CatalogCommand_SwitchSite:
+			r = m.switchSite(c.SwitchSite, stamp)
+		case *statepb.CatalogCommand_Release:
+			r = m.release(c.Release)
+		case *statepb.CatalogCommand_RaiseTokens:
+			r = m.raiseTokens(c.RaiseTokens.GetToken(), stamp)
 		case *statepb.CatalogCommand_Raise:
 			r = m.raise(Level(c.Raise.GetLevel()))
 		default:

@@ -64,5 +64,8 @@ func (v *View) Needs(server string) string {
 			return fmt.Sprintf("server %s is still leaving cluster %s; wait until the cluster has its new services, and see perdure status", server, c.Name)
 		}
 	}
+	if site := v.SiteOf(server); site != nil {
+		return fmt.Sprintf("server %s belongs to site %s; apply a definition in which the site does not list it", server, site.Name)
+	}
 	return ""
 }

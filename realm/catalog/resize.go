@@ -28,8 +28,9 @@ func (m *Machine) resized(c *statepb.CatalogResized) Result {
 	if page == nil || page.GetResizing() != c.GetRevision() {
 		return m.result(OK, "") // a newer definition changed the services again
 	}
-	page.Resizing, page.Leaving = 0, nil
+	page.Resizing, page.Leaving, page.Switching = 0, nil, false
 	m.put(clusterKey(page.GetId()), page)
+	m.followCore()
 	return m.result(OK, "")
 }
 
@@ -53,8 +54,8 @@ func begun(claims []*statepb.CatalogClaimed, replicas []*statepb.CatalogReplica)
 }
 
 // moveServices gives new replica ids to the services that existing clusters did not have
-// before, or had on another server or with another durability.
-func (m *Machine) moveServices(before *realm.Realm) {
+// before, or had on another server or with another durability. sites are those of before, by index.
+func (m *Machine) moveServices(before *realm.Realm, sites []realm.Location) {
 	for _, page := range m.clusters {
 		was, now := before.Cluster(page.GetName()), m.current.Cluster(page.GetName())
 		if now == nil || !slices.Contains(realm.Resizes(before, m.current), page.GetName()) {
@@ -62,34 +63,29 @@ func (m *Machine) moveServices(before *realm.Realm) {
 		}
 		old := page.GetReplicas()
 		page.Replicas = nil
-		if !begun(page.GetClaims(), old) {
+		if page.GetBeginning() == nil && !begun(page.GetClaims(), old) {
 			// Nobody knows the group, and the copies that exist name the old services as its
 			// first voters. So all of them begin with new ones.
-			page.Claims = nil
-			for _, s := range now.Services {
-				page.LastReplica++
-				page.Replicas = append(page.Replicas, &statepb.CatalogReplica{Service: s.Name, Id: page.GetLastReplica()})
-				claimReader(page, &s)
-			}
+			m.seatAll(page, now)
 			continue
 		}
 		for _, s := range now.Services {
 			i := slices.IndexFunc(old, func(r *statepb.CatalogReplica) bool { return r.GetService() == s.Name })
-			if o := service(was, s.Name); i >= 0 && o.Server == s.Server && was.DurabilityOf(o) == now.DurabilityOf(&s) && (o.Reader || !s.Reader) {
+			if i >= 0 && realm.KeepsReplica(was, now, &s) {
 				page.Replicas = append(page.Replicas, old[i])
 				old = slices.Delete(old, i, i+1)
 				continue
 			}
-			page.LastReplica++
-			page.Replicas = append(page.Replicas, &statepb.CatalogReplica{Service: s.Name, Id: page.GetLastReplica()})
-			page.Claims = append(page.Claims, &statepb.CatalogClaimed{Replica: page.GetLastReplica(), Tag: nobody})
+			page.Replicas = append(page.Replicas, &statepb.CatalogReplica{Service: s.Name, Id: newSeat(page, true)})
 		}
 		for _, r := range old {
 			page.Claims = slices.DeleteFunc(page.GetClaims(), func(c *statepb.CatalogClaimed) bool { return c.GetReplica() == r.GetId() })
 			s := service(was, r.GetService())
-			page.Leaving = append(page.Leaving, &statepb.CatalogLeaving{
-				Service: s.Name, Id: r.GetId(), Server: s.Server, Durability: uint32(was.DurabilityOf(s)), Reader: s.Durability != 0,
-			})
+			leaving := &statepb.CatalogLeaving{Service: s.Name, Id: r.GetId(), Server: s.Server, Durability: uint32(was.DurabilityOf(s)), Reader: s.Durability != 0}
+			if len(was.Sites) > 0 && !s.Reader {
+				leaving.Site = uint32(1 + slices.IndexFunc(sites, func(l realm.Location) bool { return slices.Contains(l.Servers, s.Server) }))
+			}
+			page.Leaving = append(page.Leaving, leaving)
 		}
 		page.Resizing = m.meta.GetRevision()
 		// number writes the page.

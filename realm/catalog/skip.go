@@ -23,9 +23,14 @@ func (m *Machine) skip(stamp int64) Result {
 	return m.result(OK, "")
 }
 
+// counters returns the counters of ids.
+func (m *Machine) counters() []*uint64 {
+	return []*uint64{&m.meta.LastCluster, &m.meta.LastStore, &m.meta.LastDurable, &m.meta.LastEndpoint, &m.meta.LastServer}
+}
+
 // leap raises the revision and the counters of ids, at least to the given values.
 func (m *Machine) leap(stamp int64, revision, id uint64) {
-	for _, last := range []*uint64{&m.meta.LastCluster, &m.meta.LastStore, &m.meta.LastDurable, &m.meta.LastEndpoint, &m.meta.LastServer} {
+	for _, last := range m.counters() {
 		*last = max(*last+skippedIDs, id)
 	}
 	if n := len(m.revisions); n > 0 {

@@ -33,25 +33,41 @@ const (
 // Succeed returns the state in which a realm group begins again that continues a view, and its
 // pages. now is the time in nanoseconds since 1970.
 func (v *View) Succeed(now int64) (*View, map[string][]byte, error) {
-	m := New()
-	for _, p := range v.pages {
-		if err := m.LoadPage([]byte(p.key), p.value); err != nil {
-			return nil, nil, err
-		}
-	}
-	if err := m.Loaded(0); err != nil {
+	m, err := v.machine()
+	if err != nil {
 		return nil, nil, err
 	}
 	for _, c := range m.clusters {
-		if c.GetLastReplica() < MaxReplica-2*skippedReplicas { // otherwise the cluster needs the rest
-			c.LastReplica += skippedReplicas
-		}
-		c.EpochBase = min(c.GetEpochBase()+skippedEpochs, math.MaxUint16)
+		leapCluster(c)
 		m.put(clusterKey(c.GetId()), c)
 	}
-	seconds := uint64(max(0, now/int64(time.Second)-leapBegin))
+	seconds := leapSeconds(now)
 	m.leap(now, seconds, seconds*idsPerSecond)
 	return m.View(), m.pages, nil
+}
+
+// machine returns a new machine with the state of the view.
+func (v *View) machine() (*Machine, error) {
+	m := New()
+	for _, p := range v.pages {
+		if err := m.LoadPage([]byte(p.key), p.value); err != nil {
+			return nil, err
+		}
+	}
+	return m, m.Loaded(0)
+}
+
+func leapSeconds(now int64) uint64 { return uint64(max(0, now/int64(time.Second)-leapBegin)) }
+
+func leapCluster(c *statepb.CatalogCluster) {
+	leapReplicas(c, skippedReplicas)
+	c.EpochBase = min(c.GetEpochBase()+skippedEpochs, math.MaxUint16)
+}
+
+func leapReplicas(c *statepb.CatalogCluster, by uint64) {
+	if c.GetLastReplica()+by < MaxReplica-skippedReplicas { // otherwise the cluster needs the rest
+		c.LastReplica += by
+	}
 }
 
 // Forced reports whether the realm group was ever formed again. Only then can a server know a

@@ -40,12 +40,18 @@ type View struct {
 	Access  Access
 	Level   Level
 
+	Sites      []SiteView // none or two, by index
+	Promotions Promotions // they stay when a definition removes the sites
+	// CoreFollows is the site whose core servers take over the realm when no cluster is switching, or "".
+	CoreFollows string
+
 	// Position says when the realm group had this state. The machine leaves it zero.
 	Position Position
 
-	pages []page // the pages that Encode writes
-	later bool   // see laterMagic
-	pairs map[realm.Pair]*PairView
+	pages     []page // the pages that Encode writes
+	later     bool   // see laterMagic
+	tokenBase uint64 // see RaiseTokens
+	pairs     map[realm.Pair]*PairView
 
 	moving   []Placed
 	departed map[uint64][]Placed // by MovedFrom
@@ -84,7 +90,7 @@ type ClusterView struct {
 	Backup          realm.Backup
 	ReadWrite       []realm.Window
 	Services        []ServiceView // those with a vote, in the order of the definition
-	Readers         []ServiceView // the read replicas, in the order of the definition
+	Readers         []ServiceView // the read replicas and the standbys, in the order of the definition
 	Stores          []StoreView   // in the order of the definition
 	CreatedRevision uint64
 	Epoch           uint16 // how often the group was formed again
@@ -95,6 +101,20 @@ type ClusterView struct {
 	// Leaving are the services of earlier revisions that the group still has.
 	Resizing uint64
 	Leaving  []ServiceView
+
+	// The services of the Active site vote, and those of the StandbySite are among the Readers. Both names are
+	// empty for a cluster without sites.
+	Active, StandbySite string
+	Standby             realm.Standby
+	StandbyLog          int64
+	Switching           bool   // with Resizing: some votes may still be in the standby site
+	Releases            uint64 // rises with each [Release], and never falls
+	// Era is the number of the last promotion that gave the cluster a new epoch, or 0. InPlace means that the
+	// present epoch is that one, and continues the log. Otherwise the epoch began with a new group.
+	Era       uint64
+	InPlace   bool
+	Beginning *Beginning // with InPlace, until [Begun]
+	Absent    []uint64   // with InPlace: the seats of the voters that took no part, so their old copies may not run
 
 	replicas []uint64
 
@@ -142,6 +162,8 @@ type ServiceView struct {
 	Reader     bool             // it is a read replica, without a vote
 	NoLead     bool             // see realm.Service; its Weight is 0
 	Durability realm.Durability // of its replica
+	Site       string           // of its server; "" if that is in none
+	Standby    bool             // with Reader: it gets a vote when its site becomes the active one
 }
 
 // ClaimView is a claim on a replica of the realm group.
@@ -340,6 +362,9 @@ func (v *View) Site() realm.Site {
 func (v *View) Judge(next *realm.Realm) (Result, *realm.Realm) {
 	next = realm.Keeping(v.Realm, next.Split())
 	r := evaluate(v.Realm, next, true)
+	if r.Code == OK {
+		r = v.judgeSites(next, r)
+	}
 	r.Revision = v.Revision
 	return r, next
 }
@@ -377,6 +402,7 @@ func (m *Machine) View() *View {
 	for _, s := range m.servers {
 		v.Servers = append(v.Servers, serverOf(s))
 	}
+	m.viewSites(v)
 	defined := m.names()
 	v.Clusters = make([]ClusterView, 0, len(m.clusters))
 	v.byID, v.byName = make(map[uint64]int, len(m.clusters)), make(map[string]int, len(m.clusters))
@@ -393,7 +419,7 @@ func (m *Machine) View() *View {
 	}
 	v.addMoves(m.clusters)
 	v.addLinks(m.links, defined)
-	v.later = defined.later
+	v.later = defined.later || v.TokenFloor() > 0
 	m.view = v
 	return v
 }
@@ -443,6 +469,7 @@ func (m *Machine) viewCluster(page *statepb.CatalogCluster, c *realm.Cluster) Cl
 		ID: page.GetId(), Name: c.Name, PartOf: c.PartOf, Durability: c.Durability, Tuning: c.Tuning, Backup: c.Backup, ReadWrite: c.ReadWrite,
 		CreatedRevision: page.GetCreated(), Epoch: uint16(page.GetEpoch()), EpochBase: uint16(page.GetEpochBase()), StateHash: page.GetStateHash(), Suspended: page.GetSuspended(), Resizing: page.GetResizing(),
 	}
+	m.viewStandby(&out, page, c)
 	for _, l := range page.GetLeaving() {
 		had := c.Durability
 		if l.GetDurability() != 0 {
@@ -451,7 +478,11 @@ func (m *Machine) viewCluster(page *statepb.CatalogCluster, c *realm.Cluster) Cl
 		if !l.GetReader() { // receipts never depended on it
 			out.Durability = min(out.Durability, had) // the constants ascend with what a message survives
 		}
-		out.Leaving = append(out.Leaving, ServiceView{Name: l.GetService(), ServerName: l.GetServer(), ServerID: m.serverID(l.GetServer()), ReplicaID: l.GetId(), Claimed: true, Reader: l.GetReader(), Durability: had})
+		standby := l.GetSite() != 0 && page.GetActive() != 0 && l.GetSite() != page.GetActive()
+		out.Leaving = append(out.Leaving, ServiceView{
+			Name: l.GetService(), ServerName: l.GetServer(), ServerID: m.serverID(l.GetServer()), ReplicaID: l.GetId(), Claimed: true,
+			Reader: l.GetReader() || standby, Durability: had, Site: m.siteName(l.GetSite()), Standby: standby,
+		})
 	}
 	for _, s := range c.Services {
 		svc := m.viewService(page, s)
@@ -477,8 +508,10 @@ func (m *Machine) viewCluster(page *statepb.CatalogCluster, c *realm.Cluster) Cl
 func (m *Machine) viewService(page *statepb.CatalogCluster, s realm.Service) ServiceView {
 	out := ServiceView{
 		Name: s.Name, ServerName: s.Server, ServerID: m.serverID(s.Server),
-		Weight: s.Weight, Description: s.Description, Prefer: s.Prefer, Reader: s.Reader, NoLead: s.NoLead,
+		Weight: s.Weight, Description: s.Description, Prefer: s.Prefer, Reader: !m.votes(page, &s), NoLead: s.NoLead,
+		Site: m.current.SiteOf(s.Server),
 	}
+	out.Standby = out.Reader && !s.Reader
 	for _, r := range page.GetReplicas() {
 		if r.GetService() == s.Name {
 			out.ReplicaID = r.GetId()

@@ -2,6 +2,9 @@
 # Diff does not notice that its value changes.
 realm: full
 read_write: [{days: mon-fri, from: "20:00", to: "22:00", zone: Europe/Zurich}]
+sites:
+  - {name: east, servers: [e1, e2, s9], core: [e1]}
+  - {name: west, servers: [w1]}
 clusters:
   - name: main
     durability: async
@@ -50,6 +53,11 @@ clusters:
       - name: failed
         durability: async
         retention: {time: 24h, bytes: 10MiB, messages: 7000}
+  - name: pair
+    sites: [east, west]
+    standby: sync
+    standby_log: 4GiB
+    services: [{name: p1, server: e1}, {name: p2, server: w1}]
 endpoints:
   - name: orders
     store: orders

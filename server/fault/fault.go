@@ -24,6 +24,8 @@ type Fault struct {
 	Last     uint64               // the last sequence that the publisher's session has stored
 	Problems []*perdurepb.Problem // of a realm definition
 	Deletes  []*perdurepb.Change  // that would delete messages
+
+	Promotion uint64 // the number of the newest promotion that the server knows
 }
 
 // Newf returns a fault with a formatted text.
@@ -54,6 +56,7 @@ var statusByReason = map[perdurepb.Reason]reasonStatus{
 	perdurepb.Reason_REASON_NO_TEMPLATE:        {codes.FailedPrecondition, false},
 	perdurepb.Reason_REASON_NO_SUCH_CLUSTER:    {codes.NotFound, false},
 	perdurepb.Reason_REASON_NO_SUCH_LINK:       {codes.NotFound, false},
+	perdurepb.Reason_REASON_NO_SUCH_SITE:       {codes.NotFound, false},
 	perdurepb.Reason_REASON_MESSAGE_TOO_LARGE:  {codes.InvalidArgument, false},
 	perdurepb.Reason_REASON_BATCH_TOO_LARGE:    {codes.InvalidArgument, false},
 	perdurepb.Reason_REASON_BATCH_CORRUPT:      {codes.InvalidArgument, false},
@@ -99,6 +102,7 @@ var statusByReason = map[perdurepb.Reason]reasonStatus{
 	perdurepb.Reason_REASON_NOT_EMPTY:          {codes.FailedPrecondition, false},
 	perdurepb.Reason_REASON_LOAD_REFUSED:       {codes.FailedPrecondition, false},
 	perdurepb.Reason_REASON_FORCE_REFUSED:      {codes.FailedPrecondition, false},
+	perdurepb.Reason_REASON_SITE_REFUSED:       {codes.FailedPrecondition, false},
 	perdurepb.Reason_REASON_LOADING:            {codes.FailedPrecondition, false},
 	perdurepb.Reason_REASON_NO_SUCH_LOAD:       {codes.NotFound, false},
 	perdurepb.Reason_REASON_NO_SUCH_FILE:       {codes.NotFound, false},
@@ -114,7 +118,7 @@ var statusByReason = map[perdurepb.Reason]reasonStatus{
 func (f *Fault) Proto() *perdurepb.Error {
 	return &perdurepb.Error{
 		Reason: f.Reason, Message: f.Text, Retryable: statusByReason[f.Reason].retry,
-		Leader: f.Leader, LastSequence: f.Last, Problems: f.Problems, Deletes: f.Deletes,
+		Leader: f.Leader, LastSequence: f.Last, Problems: f.Problems, Deletes: f.Deletes, Promotion: f.Promotion,
 	}
 }
 

@@ -11,6 +11,19 @@ import (
 // cluster's.
 func Plain(err error) string { return strings.ReplaceAll(err.Error(), "cluster: ", "") }
 
+// SiteRefused is the refusal to switch, promote or release a site.
+func SiteRefused(format string, args ...any) error {
+	return Newf(perdurepb.Reason_REASON_SITE_REFUSED, format, args...)
+}
+
+// NoSuchSite is the error for a name that none of the realm's sites has.
+func NoSuchSite(name string, sites []string) error {
+	if len(sites) == 0 {
+		return Newf(perdurepb.Reason_REASON_NO_SUCH_SITE, "the realm has no site %q, because its definition lacks the key sites", name)
+	}
+	return Newf(perdurepb.Reason_REASON_NO_SUCH_SITE, "the realm has no site %q; its sites are %s and %s", name, sites[0], sites[1])
+}
+
 // ForceRefused is the refusal of a forced quorum.
 func ForceRefused(format string, args ...any) error {
 	return Newf(perdurepb.Reason_REASON_FORCE_REFUSED, format, args...)

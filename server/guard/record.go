@@ -129,6 +129,13 @@ func objectOf(request any) string {
 		return fmt.Sprintf("user %s", m.GetName())
 	case *perdurepb.ChangeCoreServersRequest:
 		return "core servers " + strings.Join(m.GetServers(), ",")
+	case *perdurepb.PromoteSiteRequest:
+		return "site " + m.GetSite() + map[bool]string{true: " with release"}[m.GetRelease()] + map[bool]string{true: " (dry run)"}[m.GetConfirm() == ""]
+	case interface {
+		GetSite() string
+		GetCluster() string
+	}:
+		return "site " + m.GetSite() + map[bool]string{true: " of cluster " + m.GetCluster()}[m.GetCluster() != ""]
 	case interface{ GetEndpoint() string }:
 		return fmt.Sprintf("endpoint %s", m.GetEndpoint())
 	case interface{ GetCluster() string }:

@@ -42,6 +42,7 @@ const (
 	Reason_REASON_NO_TEMPLATE      Reason = 9 // the endpoint has no template of that kind
 	Reason_REASON_NO_SUCH_CLUSTER  Reason = 10
 	Reason_REASON_NO_SUCH_LINK     Reason = 12
+	Reason_REASON_NO_SUCH_SITE     Reason = 13
 	// Publishing.
 	Reason_REASON_MESSAGE_TOO_LARGE Reason = 20
 	Reason_REASON_BATCH_TOO_LARGE   Reason = 21
@@ -98,6 +99,7 @@ const (
 	Reason_REASON_FILE_FAILED     Reason = 100 // a server could not read or write a file of a state
 	// Recovery.
 	Reason_REASON_FORCE_REFUSED Reason = 110 // no quorum is forced: it is not necessary, or servers are unaccounted for
+	Reason_REASON_SITE_REFUSED  Reason = 111 // a site is not switched, promoted or released; message says why
 	// Security.
 	Reason_REASON_UNAUTHENTICATED    Reason = 120 // the client has not shown who it is, or its credentials are not valid
 	Reason_REASON_PERMISSION_DENIED  Reason = 121 // the definition does not grant this to the user
@@ -120,6 +122,7 @@ var (
 		9:   "REASON_NO_TEMPLATE",
 		10:  "REASON_NO_SUCH_CLUSTER",
 		12:  "REASON_NO_SUCH_LINK",
+		13:  "REASON_NO_SUCH_SITE",
 		20:  "REASON_MESSAGE_TOO_LARGE",
 		21:  "REASON_BATCH_TOO_LARGE",
 		22:  "REASON_BATCH_CORRUPT",
@@ -170,6 +173,7 @@ var (
 		99:  "REASON_INTERNAL",
 		100: "REASON_FILE_FAILED",
 		110: "REASON_FORCE_REFUSED",
+		111: "REASON_SITE_REFUSED",
 		120: "REASON_UNAUTHENTICATED",
 		121: "REASON_PERMISSION_DENIED",
 		122: "REASON_THROTTLED",
@@ -188,6 +192,7 @@ var (
 		"REASON_NO_TEMPLATE":        9,
 		"REASON_NO_SUCH_CLUSTER":    10,
 		"REASON_NO_SUCH_LINK":       12,
+		"REASON_NO_SUCH_SITE":       13,
 		"REASON_MESSAGE_TOO_LARGE":  20,
 		"REASON_BATCH_TOO_LARGE":    21,
 		"REASON_BATCH_CORRUPT":      22,
@@ -238,6 +243,7 @@ var (
 		"REASON_INTERNAL":           99,
 		"REASON_FILE_FAILED":        100,
 		"REASON_FORCE_REFUSED":      110,
+		"REASON_SITE_REFUSED":       111,
 		"REASON_UNAUTHENTICATED":    120,
 		"REASON_PERMISSION_DENIED":  121,
 		"REASON_THROTTLED":          122,
@@ -497,6 +503,7 @@ type Error struct {
 	LastSequence  uint64                 `protobuf:"varint,5,opt,name=last_sequence,json=lastSequence,proto3" json:"last_sequence,omitempty"` // SEQUENCE_GAP; of a transaction, whether its sequence is taken
 	Problems      []*Problem             `protobuf:"bytes,6,rep,name=problems,proto3" json:"problems,omitempty"`                              // REALM_INVALID
 	Deletes       []*Change              `protobuf:"bytes,10,rep,name=deletes,proto3" json:"deletes,omitempty"`                               // WOULD_DELETE
+	Promotion     uint64                 `protobuf:"varint,11,opt,name=promotion,proto3" json:"promotion,omitempty"`                          // as in ResolveResponse; 0 also if the error does not say
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -578,6 +585,13 @@ func (x *Error) GetDeletes() []*Change {
 		return x.Deletes
 	}
 	return nil
+}
+
+func (x *Error) GetPromotion() uint64 {
+	if x != nil {
+		return x.Promotion
+	}
+	return 0
 }
 
 // Problem is one thing wrong with a realm definition.
@@ -786,8 +800,12 @@ type ResolveResponse struct {
 	HeartbeatMs    uint64                 `protobuf:"varint,12,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"` // each side sends one after being silent for so long
 	TimeoutMs      uint64                 `protobuf:"varint,13,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`       // each side gives up after this much silence of the other
 	State          *StoreState            `protobuf:"bytes,20,opt,name=state,proto3" json:"state,omitempty"`                                 // absent if this server does not lead the cluster
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The number of the newest promotion of a site that the server knows; 0: none. A client that has seen a
+	// greater number in this realm should leave the server.
+	Promotion     uint64 `protobuf:"varint,21,opt,name=promotion,proto3" json:"promotion,omitempty"`
+	RealmId       string `protobuf:"bytes,22,opt,name=realm_id,json=realmId,proto3" json:"realm_id,omitempty"` // as in StatusResponse; only with a promotion, or if the realm has sites
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ResolveResponse) Reset() {
@@ -916,6 +934,20 @@ func (x *ResolveResponse) GetState() *StoreState {
 		return x.State
 	}
 	return nil
+}
+
+func (x *ResolveResponse) GetPromotion() uint64 {
+	if x != nil {
+		return x.Promotion
+	}
+	return 0
+}
+
+func (x *ResolveResponse) GetRealmId() string {
+	if x != nil {
+		return x.RealmId
+	}
+	return ""
 }
 
 // ResolveSubjectsRequest asks for the one endpoint that has all these subjects. The server looks only at
@@ -8675,6 +8707,1175 @@ func (x *QuorumMember) GetLastIndex() uint64 {
 	return 0
 }
 
+type ListSitesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListSitesRequest) Reset() {
+	*x = ListSitesRequest{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[110]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListSitesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListSitesRequest) ProtoMessage() {}
+
+func (x *ListSitesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[110]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListSitesRequest.ProtoReflect.Descriptor instead.
+func (*ListSitesRequest) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{110}
+}
+
+type ListSitesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Realm         string                 `protobuf:"bytes,1,opt,name=realm,proto3" json:"realm,omitempty"`
+	Server        string                 `protobuf:"bytes,2,opt,name=server,proto3" json:"server,omitempty"`        // who answers
+	Promotion     uint64                 `protobuf:"varint,3,opt,name=promotion,proto3" json:"promotion,omitempty"` // as in ResolveResponse
+	Sites         []*SiteStatus          `protobuf:"bytes,4,rep,name=sites,proto3" json:"sites,omitempty"`          // none or two
+	Clusters      []*ClusterSites        `protobuf:"bytes,5,rep,name=clusters,proto3" json:"clusters,omitempty"`    // each cluster with sites, and each of its parts
+	Conflict      string                 `protobuf:"bytes,6,opt,name=conflict,proto3" json:"conflict,omitempty"`    // set if both sites were promoted: what an operator must do
+	Warnings      []string               `protobuf:"bytes,7,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListSitesResponse) Reset() {
+	*x = ListSitesResponse{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[111]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListSitesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListSitesResponse) ProtoMessage() {}
+
+func (x *ListSitesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[111]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListSitesResponse.ProtoReflect.Descriptor instead.
+func (*ListSitesResponse) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{111}
+}
+
+func (x *ListSitesResponse) GetRealm() string {
+	if x != nil {
+		return x.Realm
+	}
+	return ""
+}
+
+func (x *ListSitesResponse) GetServer() string {
+	if x != nil {
+		return x.Server
+	}
+	return ""
+}
+
+func (x *ListSitesResponse) GetPromotion() uint64 {
+	if x != nil {
+		return x.Promotion
+	}
+	return 0
+}
+
+func (x *ListSitesResponse) GetSites() []*SiteStatus {
+	if x != nil {
+		return x.Sites
+	}
+	return nil
+}
+
+func (x *ListSitesResponse) GetClusters() []*ClusterSites {
+	if x != nil {
+		return x.Clusters
+	}
+	return nil
+}
+
+func (x *ListSitesResponse) GetConflict() string {
+	if x != nil {
+		return x.Conflict
+	}
+	return ""
+}
+
+func (x *ListSitesResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+type SiteStatus struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Servers       []*SiteServer          `protobuf:"bytes,2,rep,name=servers,proto3" json:"servers,omitempty"`
+	Promotion     uint64                 `protobuf:"varint,3,opt,name=promotion,proto3" json:"promotion,omitempty"`                     // the newest one of this site; 0: none
+	KeepsRealm    bool                   `protobuf:"varint,4,opt,name=keeps_realm,json=keepsRealm,proto3" json:"keeps_realm,omitempty"` // its core servers are those of the realm
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SiteStatus) Reset() {
+	*x = SiteStatus{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[112]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SiteStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SiteStatus) ProtoMessage() {}
+
+func (x *SiteStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[112]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SiteStatus.ProtoReflect.Descriptor instead.
+func (*SiteStatus) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{112}
+}
+
+func (x *SiteStatus) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *SiteStatus) GetServers() []*SiteServer {
+	if x != nil {
+		return x.Servers
+	}
+	return nil
+}
+
+func (x *SiteStatus) GetPromotion() uint64 {
+	if x != nil {
+		return x.Promotion
+	}
+	return 0
+}
+
+func (x *SiteStatus) GetKeepsRealm() bool {
+	if x != nil {
+		return x.KeepsRealm
+	}
+	return false
+}
+
+type SiteServer struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Core          bool                   `protobuf:"varint,2,opt,name=core,proto3" json:"core,omitempty"` // of its site
+	Answers       bool                   `protobuf:"varint,3,opt,name=answers,proto3" json:"answers,omitempty"`
+	Client        string                 `protobuf:"bytes,4,opt,name=client,proto3" json:"client,omitempty"`   // its address
+	Problem       string                 `protobuf:"bytes,5,opt,name=problem,proto3" json:"problem,omitempty"` // why it runs no replicas
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SiteServer) Reset() {
+	*x = SiteServer{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[113]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SiteServer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SiteServer) ProtoMessage() {}
+
+func (x *SiteServer) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[113]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SiteServer.ProtoReflect.Descriptor instead.
+func (*SiteServer) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{113}
+}
+
+func (x *SiteServer) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *SiteServer) GetCore() bool {
+	if x != nil {
+		return x.Core
+	}
+	return false
+}
+
+func (x *SiteServer) GetAnswers() bool {
+	if x != nil {
+		return x.Answers
+	}
+	return false
+}
+
+func (x *SiteServer) GetClient() string {
+	if x != nil {
+		return x.Client
+	}
+	return ""
+}
+
+func (x *SiteServer) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
+// ClusterSites describes the sites of a cluster. Without a leader, the fields from protected on are not known.
+type ClusterSites struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Cluster    string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	PartOf     string                 `protobuf:"bytes,2,opt,name=part_of,json=partOf,proto3" json:"part_of,omitempty"`               // as in ClusterStatus
+	Active     string                 `protobuf:"bytes,3,opt,name=active,proto3" json:"active,omitempty"`                             // a site
+	Standby    string                 `protobuf:"bytes,4,opt,name=standby,proto3" json:"standby,omitempty"`                           // the other one
+	Sync       bool                   `protobuf:"varint,5,opt,name=sync,proto3" json:"sync,omitempty"`                                // the definition has standby: sync
+	Switching  bool                   `protobuf:"varint,6,opt,name=switching,proto3" json:"switching,omitempty"`                      // the votes still move to the active site
+	Beginning  bool                   `protobuf:"varint,7,opt,name=beginning,proto3" json:"beginning,omitempty"`                      // a promotion is not finished
+	StandbyLog uint64                 `protobuf:"varint,8,opt,name=standby_log,json=standbyLog,proto3" json:"standby_log,omitempty"`  // bytes
+	Leader     string                 `protobuf:"bytes,9,opt,name=leader,proto3" json:"leader,omitempty"`                             // its server
+	Protected  bool                   `protobuf:"varint,10,opt,name=protected,proto3" json:"protected,omitempty"`                     // the cluster confirms only what the standby site has
+	Released   bool                   `protobuf:"varint,11,opt,name=released,proto3" json:"released,omitempty"`                       // with sync: it confirms without the standby site, until that has caught up
+	Waiting    bool                   `protobuf:"varint,12,opt,name=waiting,proto3" json:"waiting,omitempty"`                         // it confirms nothing, because it needs the standby site
+	Standbys   uint32                 `protobuf:"varint,13,opt,name=standbys,proto3" json:"standbys,omitempty"`                       // services in the standby site
+	StandbysUp uint32                 `protobuf:"varint,14,opt,name=standbys_up,json=standbysUp,proto3" json:"standbys_up,omitempty"` // of these: they answer the leader
+	// What a majority of the standby services lacks.
+	LagEntries    uint64 `protobuf:"varint,15,opt,name=lag_entries,json=lagEntries,proto3" json:"lag_entries,omitempty"`
+	LagMessages   uint64 `protobuf:"varint,16,opt,name=lag_messages,json=lagMessages,proto3" json:"lag_messages,omitempty"`
+	LagBytes      uint64 `protobuf:"varint,17,opt,name=lag_bytes,json=lagBytes,proto3" json:"lag_bytes,omitempty"`
+	LagMs         uint64 `protobuf:"varint,18,opt,name=lag_ms,json=lagMs,proto3" json:"lag_ms,omitempty"`             // the age of the oldest entry that it lacks
+	LastEntry     int64  `protobuf:"varint,19,opt,name=last_entry,json=lastEntry,proto3" json:"last_entry,omitempty"` // cluster time of the last entry that it has, ns since 1970; 0: not known
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ClusterSites) Reset() {
+	*x = ClusterSites{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[114]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ClusterSites) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ClusterSites) ProtoMessage() {}
+
+func (x *ClusterSites) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[114]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ClusterSites.ProtoReflect.Descriptor instead.
+func (*ClusterSites) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{114}
+}
+
+func (x *ClusterSites) GetCluster() string {
+	if x != nil {
+		return x.Cluster
+	}
+	return ""
+}
+
+func (x *ClusterSites) GetPartOf() string {
+	if x != nil {
+		return x.PartOf
+	}
+	return ""
+}
+
+func (x *ClusterSites) GetActive() string {
+	if x != nil {
+		return x.Active
+	}
+	return ""
+}
+
+func (x *ClusterSites) GetStandby() string {
+	if x != nil {
+		return x.Standby
+	}
+	return ""
+}
+
+func (x *ClusterSites) GetSync() bool {
+	if x != nil {
+		return x.Sync
+	}
+	return false
+}
+
+func (x *ClusterSites) GetSwitching() bool {
+	if x != nil {
+		return x.Switching
+	}
+	return false
+}
+
+func (x *ClusterSites) GetBeginning() bool {
+	if x != nil {
+		return x.Beginning
+	}
+	return false
+}
+
+func (x *ClusterSites) GetStandbyLog() uint64 {
+	if x != nil {
+		return x.StandbyLog
+	}
+	return 0
+}
+
+func (x *ClusterSites) GetLeader() string {
+	if x != nil {
+		return x.Leader
+	}
+	return ""
+}
+
+func (x *ClusterSites) GetProtected() bool {
+	if x != nil {
+		return x.Protected
+	}
+	return false
+}
+
+func (x *ClusterSites) GetReleased() bool {
+	if x != nil {
+		return x.Released
+	}
+	return false
+}
+
+func (x *ClusterSites) GetWaiting() bool {
+	if x != nil {
+		return x.Waiting
+	}
+	return false
+}
+
+func (x *ClusterSites) GetStandbys() uint32 {
+	if x != nil {
+		return x.Standbys
+	}
+	return 0
+}
+
+func (x *ClusterSites) GetStandbysUp() uint32 {
+	if x != nil {
+		return x.StandbysUp
+	}
+	return 0
+}
+
+func (x *ClusterSites) GetLagEntries() uint64 {
+	if x != nil {
+		return x.LagEntries
+	}
+	return 0
+}
+
+func (x *ClusterSites) GetLagMessages() uint64 {
+	if x != nil {
+		return x.LagMessages
+	}
+	return 0
+}
+
+func (x *ClusterSites) GetLagBytes() uint64 {
+	if x != nil {
+		return x.LagBytes
+	}
+	return 0
+}
+
+func (x *ClusterSites) GetLagMs() uint64 {
+	if x != nil {
+		return x.LagMs
+	}
+	return 0
+}
+
+func (x *ClusterSites) GetLastEntry() int64 {
+	if x != nil {
+		return x.LastEntry
+	}
+	return 0
+}
+
+type SwitchSiteRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Site          string                 `protobuf:"bytes,1,opt,name=site,proto3" json:"site,omitempty"`
+	Cluster       string                 `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`                          // empty: all clusters with sites, and then the core servers
+	NoWait        bool                   `protobuf:"varint,3,opt,name=no_wait,json=noWait,proto3" json:"no_wait,omitempty"`             // answer when the realm has recorded the switch
+	Owner         string                 `protobuf:"bytes,4,opt,name=owner,proto3" json:"owner,omitempty"`                              // of the edit lock
+	IgnoreLock    bool                   `protobuf:"varint,5,opt,name=ignore_lock,json=ignoreLock,proto3" json:"ignore_lock,omitempty"` // as in ApplyRealmRequest
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SwitchSiteRequest) Reset() {
+	*x = SwitchSiteRequest{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[115]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SwitchSiteRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SwitchSiteRequest) ProtoMessage() {}
+
+func (x *SwitchSiteRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[115]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SwitchSiteRequest.ProtoReflect.Descriptor instead.
+func (*SwitchSiteRequest) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{115}
+}
+
+func (x *SwitchSiteRequest) GetSite() string {
+	if x != nil {
+		return x.Site
+	}
+	return ""
+}
+
+func (x *SwitchSiteRequest) GetCluster() string {
+	if x != nil {
+		return x.Cluster
+	}
+	return ""
+}
+
+func (x *SwitchSiteRequest) GetNoWait() bool {
+	if x != nil {
+		return x.NoWait
+	}
+	return false
+}
+
+func (x *SwitchSiteRequest) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *SwitchSiteRequest) GetIgnoreLock() bool {
+	if x != nil {
+		return x.IgnoreLock
+	}
+	return false
+}
+
+type SwitchSiteResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Revision      uint64                 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"`
+	Clusters      []string               `protobuf:"bytes,2,rep,name=clusters,proto3" json:"clusters,omitempty"` // that this call has switched, or waited for; none: the site was active already
+	Core          []string               `protobuf:"bytes,3,rep,name=core,proto3" json:"core,omitempty"`         // the core servers, if they move
+	Warnings      []string               `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SwitchSiteResponse) Reset() {
+	*x = SwitchSiteResponse{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[116]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SwitchSiteResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SwitchSiteResponse) ProtoMessage() {}
+
+func (x *SwitchSiteResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[116]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SwitchSiteResponse.ProtoReflect.Descriptor instead.
+func (*SwitchSiteResponse) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{116}
+}
+
+func (x *SwitchSiteResponse) GetRevision() uint64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *SwitchSiteResponse) GetClusters() []string {
+	if x != nil {
+		return x.Clusters
+	}
+	return nil
+}
+
+func (x *SwitchSiteResponse) GetCore() []string {
+	if x != nil {
+		return x.Core
+	}
+	return nil
+}
+
+func (x *SwitchSiteResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+type PromoteSiteRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Site          string                 `protobuf:"bytes,1,opt,name=site,proto3" json:"site,omitempty"`
+	Confirm       string                 `protobuf:"bytes,2,opt,name=confirm,proto3" json:"confirm,omitempty"`  // the name of the realm; empty: only report what would happen
+	Release       bool                   `protobuf:"varint,3,opt,name=release,proto3" json:"release,omitempty"` // also promote clusters with standby: sync that may lose confirmed messages
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PromoteSiteRequest) Reset() {
+	*x = PromoteSiteRequest{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[117]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PromoteSiteRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PromoteSiteRequest) ProtoMessage() {}
+
+func (x *PromoteSiteRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[117]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PromoteSiteRequest.ProtoReflect.Descriptor instead.
+func (*PromoteSiteRequest) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{117}
+}
+
+func (x *PromoteSiteRequest) GetSite() string {
+	if x != nil {
+		return x.Site
+	}
+	return ""
+}
+
+func (x *PromoteSiteRequest) GetConfirm() string {
+	if x != nil {
+		return x.Confirm
+	}
+	return ""
+}
+
+func (x *PromoteSiteRequest) GetRelease() bool {
+	if x != nil {
+		return x.Release
+	}
+	return false
+}
+
+type PromoteSiteResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Realm         string                 `protobuf:"bytes,1,opt,name=realm,proto3" json:"realm,omitempty"`
+	Promotion     uint64                 `protobuf:"varint,2,opt,name=promotion,proto3" json:"promotion,omitempty"` // its number
+	Promoted      bool                   `protobuf:"varint,3,opt,name=promoted,proto3" json:"promoted,omitempty"`   // this call has promoted the site
+	Already       bool                   `protobuf:"varint,4,opt,name=already,proto3" json:"already,omitempty"`     // the site is active everywhere, and nothing is left to do
+	Clusters      []*PromotedCluster     `protobuf:"bytes,5,rep,name=clusters,proto3" json:"clusters,omitempty"`
+	Warnings      []string               `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Missing       []string               `protobuf:"bytes,7,rep,name=missing,proto3" json:"missing,omitempty"` // servers of the site that take no part
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PromoteSiteResponse) Reset() {
+	*x = PromoteSiteResponse{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[118]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PromoteSiteResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PromoteSiteResponse) ProtoMessage() {}
+
+func (x *PromoteSiteResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[118]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PromoteSiteResponse.ProtoReflect.Descriptor instead.
+func (*PromoteSiteResponse) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{118}
+}
+
+func (x *PromoteSiteResponse) GetRealm() string {
+	if x != nil {
+		return x.Realm
+	}
+	return ""
+}
+
+func (x *PromoteSiteResponse) GetPromotion() uint64 {
+	if x != nil {
+		return x.Promotion
+	}
+	return 0
+}
+
+func (x *PromoteSiteResponse) GetPromoted() bool {
+	if x != nil {
+		return x.Promoted
+	}
+	return false
+}
+
+func (x *PromoteSiteResponse) GetAlready() bool {
+	if x != nil {
+		return x.Already
+	}
+	return false
+}
+
+func (x *PromoteSiteResponse) GetClusters() []*PromotedCluster {
+	if x != nil {
+		return x.Clusters
+	}
+	return nil
+}
+
+func (x *PromoteSiteResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+func (x *PromoteSiteResponse) GetMissing() []string {
+	if x != nil {
+		return x.Missing
+	}
+	return nil
+}
+
+// PromotedCluster says with what a cluster, or a part of it, continues after a promotion.
+type PromotedCluster struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Cluster       string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	Continues     bool                   `protobuf:"varint,2,opt,name=continues,proto3" json:"continues,omitempty"`                          // it is active in the site, and stays as it is
+	Source        string                 `protobuf:"bytes,3,opt,name=source,proto3" json:"source,omitempty"`                                 // otherwise the service whose log it continues; empty: none has data
+	Server        string                 `protobuf:"bytes,4,opt,name=server,proto3" json:"server,omitempty"`                                 // of that service
+	LastIndex     uint64                 `protobuf:"varint,5,opt,name=last_index,json=lastIndex,proto3" json:"last_index,omitempty"`         // the last entry that stays
+	LastEntry     int64                  `protobuf:"varint,6,opt,name=last_entry,json=lastEntry,proto3" json:"last_entry,omitempty"`         // its cluster time, ns since 1970
+	Lossless      bool                   `protobuf:"varint,7,opt,name=lossless,proto3" json:"lossless,omitempty"`                            // it has all that was confirmed
+	Sync          bool                   `protobuf:"varint,8,opt,name=sync,proto3" json:"sync,omitempty"`                                    // the definition has standby: sync
+	NeedsRelease  string                 `protobuf:"bytes,9,opt,name=needs_release,json=needsRelease,proto3" json:"needs_release,omitempty"` // why it needs PromoteSiteRequest.release; empty: it does not
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PromotedCluster) Reset() {
+	*x = PromotedCluster{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[119]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PromotedCluster) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PromotedCluster) ProtoMessage() {}
+
+func (x *PromotedCluster) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[119]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PromotedCluster.ProtoReflect.Descriptor instead.
+func (*PromotedCluster) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{119}
+}
+
+func (x *PromotedCluster) GetCluster() string {
+	if x != nil {
+		return x.Cluster
+	}
+	return ""
+}
+
+func (x *PromotedCluster) GetContinues() bool {
+	if x != nil {
+		return x.Continues
+	}
+	return false
+}
+
+func (x *PromotedCluster) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
+func (x *PromotedCluster) GetServer() string {
+	if x != nil {
+		return x.Server
+	}
+	return ""
+}
+
+func (x *PromotedCluster) GetLastIndex() uint64 {
+	if x != nil {
+		return x.LastIndex
+	}
+	return 0
+}
+
+func (x *PromotedCluster) GetLastEntry() int64 {
+	if x != nil {
+		return x.LastEntry
+	}
+	return 0
+}
+
+func (x *PromotedCluster) GetLossless() bool {
+	if x != nil {
+		return x.Lossless
+	}
+	return false
+}
+
+func (x *PromotedCluster) GetSync() bool {
+	if x != nil {
+		return x.Sync
+	}
+	return false
+}
+
+func (x *PromotedCluster) GetNeedsRelease() string {
+	if x != nil {
+		return x.NeedsRelease
+	}
+	return ""
+}
+
+type ReleaseSiteRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Site          string                 `protobuf:"bytes,1,opt,name=site,proto3" json:"site,omitempty"`       // the standby site
+	Cluster       string                 `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"` // empty: all clusters that stand by there
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReleaseSiteRequest) Reset() {
+	*x = ReleaseSiteRequest{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[120]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReleaseSiteRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReleaseSiteRequest) ProtoMessage() {}
+
+func (x *ReleaseSiteRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[120]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReleaseSiteRequest.ProtoReflect.Descriptor instead.
+func (*ReleaseSiteRequest) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{120}
+}
+
+func (x *ReleaseSiteRequest) GetSite() string {
+	if x != nil {
+		return x.Site
+	}
+	return ""
+}
+
+func (x *ReleaseSiteRequest) GetCluster() string {
+	if x != nil {
+		return x.Cluster
+	}
+	return ""
+}
+
+type ReleaseSiteResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Clusters      []string               `protobuf:"bytes,1,rep,name=clusters,proto3" json:"clusters,omitempty"` // that are released
+	Warnings      []string               `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReleaseSiteResponse) Reset() {
+	*x = ReleaseSiteResponse{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[121]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReleaseSiteResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReleaseSiteResponse) ProtoMessage() {}
+
+func (x *ReleaseSiteResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[121]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReleaseSiteResponse.ProtoReflect.Descriptor instead.
+func (*ReleaseSiteResponse) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{121}
+}
+
+func (x *ReleaseSiteResponse) GetClusters() []string {
+	if x != nil {
+		return x.Clusters
+	}
+	return nil
+}
+
+func (x *ReleaseSiteResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+type SiteLostRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Cluster       string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	Store         string                 `protobuf:"bytes,2,opt,name=store,proto3" json:"store,omitempty"`          // only this one
+	Promotion     uint64                 `protobuf:"varint,3,opt,name=promotion,proto3" json:"promotion,omitempty"` // whose losses; 0: those of all promotions whose states are still set aside
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SiteLostRequest) Reset() {
+	*x = SiteLostRequest{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[122]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SiteLostRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SiteLostRequest) ProtoMessage() {}
+
+func (x *SiteLostRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[122]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SiteLostRequest.ProtoReflect.Descriptor instead.
+func (*SiteLostRequest) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{122}
+}
+
+func (x *SiteLostRequest) GetCluster() string {
+	if x != nil {
+		return x.Cluster
+	}
+	return ""
+}
+
+func (x *SiteLostRequest) GetStore() string {
+	if x != nil {
+		return x.Store
+	}
+	return ""
+}
+
+func (x *SiteLostRequest) GetPromotion() uint64 {
+	if x != nil {
+		return x.Promotion
+	}
+	return 0
+}
+
+// SiteLostResponse: one of source, delivery, warnings. An empty frame is a heartbeat. batch is as in SubscribeResponse.
+type SiteLostResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Source        *LostSource            `protobuf:"bytes,1,opt,name=source,proto3" json:"source,omitempty"`     // of the deliveries that follow
+	Store         string                 `protobuf:"bytes,2,opt,name=store,proto3" json:"store,omitempty"`       // of delivery
+	Delivery      *Delivery              `protobuf:"bytes,3,opt,name=delivery,proto3" json:"delivery,omitempty"` // only ids and stamp
+	Warnings      []string               `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Batch         []byte                 `protobuf:"bytes,15,opt,name=batch,proto3" json:"batch,omitempty"` // of delivery
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SiteLostResponse) Reset() {
+	*x = SiteLostResponse{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[123]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SiteLostResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SiteLostResponse) ProtoMessage() {}
+
+func (x *SiteLostResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[123]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SiteLostResponse.ProtoReflect.Descriptor instead.
+func (*SiteLostResponse) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{123}
+}
+
+func (x *SiteLostResponse) GetSource() *LostSource {
+	if x != nil {
+		return x.Source
+	}
+	return nil
+}
+
+func (x *SiteLostResponse) GetStore() string {
+	if x != nil {
+		return x.Store
+	}
+	return ""
+}
+
+func (x *SiteLostResponse) GetDelivery() *Delivery {
+	if x != nil {
+		return x.Delivery
+	}
+	return nil
+}
+
+func (x *SiteLostResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+func (x *SiteLostResponse) GetBatch() []byte {
+	if x != nil {
+		return x.Batch
+	}
+	return nil
+}
+
+// LostSource is a state that the old site has set aside.
+type LostSource struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Server        string                 `protobuf:"bytes,1,opt,name=server,proto3" json:"server,omitempty"`
+	File          string                 `protobuf:"bytes,2,opt,name=file,proto3" json:"file,omitempty"`
+	Cluster       string                 `protobuf:"bytes,3,opt,name=cluster,proto3" json:"cluster,omitempty"` // or a part of it
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LostSource) Reset() {
+	*x = LostSource{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[124]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LostSource) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LostSource) ProtoMessage() {}
+
+func (x *LostSource) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[124]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LostSource.ProtoReflect.Descriptor instead.
+func (*LostSource) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{124}
+}
+
+func (x *LostSource) GetServer() string {
+	if x != nil {
+		return x.Server
+	}
+	return ""
+}
+
+func (x *LostSource) GetFile() string {
+	if x != nil {
+		return x.File
+	}
+	return ""
+}
+
+func (x *LostSource) GetCluster() string {
+	if x != nil {
+		return x.Cluster
+	}
+	return ""
+}
+
 type ListStoresRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Cluster       string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
@@ -8685,7 +9886,7 @@ type ListStoresRequest struct {
 
 func (x *ListStoresRequest) Reset() {
 	*x = ListStoresRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[110]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8697,7 +9898,7 @@ func (x *ListStoresRequest) String() string {
 func (*ListStoresRequest) ProtoMessage() {}
 
 func (x *ListStoresRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[110]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8710,7 +9911,7 @@ func (x *ListStoresRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStoresRequest.ProtoReflect.Descriptor instead.
 func (*ListStoresRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{110}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *ListStoresRequest) GetCluster() string {
@@ -8737,7 +9938,7 @@ type ListStoresResponse struct {
 
 func (x *ListStoresResponse) Reset() {
 	*x = ListStoresResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[111]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8749,7 +9950,7 @@ func (x *ListStoresResponse) String() string {
 func (*ListStoresResponse) ProtoMessage() {}
 
 func (x *ListStoresResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[111]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8762,7 +9963,7 @@ func (x *ListStoresResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStoresResponse.ProtoReflect.Descriptor instead.
 func (*ListStoresResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{111}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *ListStoresResponse) GetClusters() []string {
@@ -8805,7 +10006,7 @@ type StoreInfo struct {
 
 func (x *StoreInfo) Reset() {
 	*x = StoreInfo{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[112]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8817,7 +10018,7 @@ func (x *StoreInfo) String() string {
 func (*StoreInfo) ProtoMessage() {}
 
 func (x *StoreInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[112]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8830,7 +10031,7 @@ func (x *StoreInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreInfo.ProtoReflect.Descriptor instead.
 func (*StoreInfo) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{112}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *StoreInfo) GetCluster() string {
@@ -8973,7 +10174,7 @@ type ListDurablesRequest struct {
 
 func (x *ListDurablesRequest) Reset() {
 	*x = ListDurablesRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[113]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8985,7 +10186,7 @@ func (x *ListDurablesRequest) String() string {
 func (*ListDurablesRequest) ProtoMessage() {}
 
 func (x *ListDurablesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[113]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8998,7 +10199,7 @@ func (x *ListDurablesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDurablesRequest.ProtoReflect.Descriptor instead.
 func (*ListDurablesRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{113}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *ListDurablesRequest) GetCluster() string {
@@ -9054,7 +10255,7 @@ type ListDurablesResponse struct {
 
 func (x *ListDurablesResponse) Reset() {
 	*x = ListDurablesResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[114]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9066,7 +10267,7 @@ func (x *ListDurablesResponse) String() string {
 func (*ListDurablesResponse) ProtoMessage() {}
 
 func (x *ListDurablesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[114]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9079,7 +10280,7 @@ func (x *ListDurablesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDurablesResponse.ProtoReflect.Descriptor instead.
 func (*ListDurablesResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{114}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *ListDurablesResponse) GetDurables() []*DurableInfo {
@@ -9134,7 +10335,7 @@ type DurableInfo struct {
 
 func (x *DurableInfo) Reset() {
 	*x = DurableInfo{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[115]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9146,7 +10347,7 @@ func (x *DurableInfo) String() string {
 func (*DurableInfo) ProtoMessage() {}
 
 func (x *DurableInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[115]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9159,7 +10360,7 @@ func (x *DurableInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DurableInfo.ProtoReflect.Descriptor instead.
 func (*DurableInfo) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{115}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *DurableInfo) GetCluster() string {
@@ -9331,7 +10532,7 @@ type SubscriberInfo struct {
 
 func (x *SubscriberInfo) Reset() {
 	*x = SubscriberInfo{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[116]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9343,7 +10544,7 @@ func (x *SubscriberInfo) String() string {
 func (*SubscriberInfo) ProtoMessage() {}
 
 func (x *SubscriberInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[116]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9356,7 +10557,7 @@ func (x *SubscriberInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscriberInfo.ProtoReflect.Descriptor instead.
 func (*SubscriberInfo) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{116}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *SubscriberInfo) GetProcess() uint64 {
@@ -9412,7 +10613,7 @@ type DeleteDurableRequest struct {
 
 func (x *DeleteDurableRequest) Reset() {
 	*x = DeleteDurableRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[117]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9424,7 +10625,7 @@ func (x *DeleteDurableRequest) String() string {
 func (*DeleteDurableRequest) ProtoMessage() {}
 
 func (x *DeleteDurableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[117]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9437,7 +10638,7 @@ func (x *DeleteDurableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteDurableRequest.ProtoReflect.Descriptor instead.
 func (*DeleteDurableRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{117}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *DeleteDurableRequest) GetCluster() string {
@@ -9469,7 +10670,7 @@ type DeleteDurableResponse struct {
 
 func (x *DeleteDurableResponse) Reset() {
 	*x = DeleteDurableResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[118]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9481,7 +10682,7 @@ func (x *DeleteDurableResponse) String() string {
 func (*DeleteDurableResponse) ProtoMessage() {}
 
 func (x *DeleteDurableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[118]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9494,7 +10695,7 @@ func (x *DeleteDurableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteDurableResponse.ProtoReflect.Descriptor instead.
 func (*DeleteDurableResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{118}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{133}
 }
 
 type PurgeRequest struct {
@@ -9509,7 +10710,7 @@ type PurgeRequest struct {
 
 func (x *PurgeRequest) Reset() {
 	*x = PurgeRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[119]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9521,7 +10722,7 @@ func (x *PurgeRequest) String() string {
 func (*PurgeRequest) ProtoMessage() {}
 
 func (x *PurgeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[119]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9534,7 +10735,7 @@ func (x *PurgeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeRequest.ProtoReflect.Descriptor instead.
 func (*PurgeRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{119}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *PurgeRequest) GetCluster() string {
@@ -9574,7 +10775,7 @@ type PurgeResponse struct {
 
 func (x *PurgeResponse) Reset() {
 	*x = PurgeResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[120]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9586,7 +10787,7 @@ func (x *PurgeResponse) String() string {
 func (*PurgeResponse) ProtoMessage() {}
 
 func (x *PurgeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[120]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9599,7 +10800,7 @@ func (x *PurgeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeResponse.ProtoReflect.Descriptor instead.
 func (*PurgeResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{120}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *PurgeResponse) GetMessages() uint64 {
@@ -9622,7 +10823,7 @@ type PurgeMessagesRequest struct {
 
 func (x *PurgeMessagesRequest) Reset() {
 	*x = PurgeMessagesRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[121]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9634,7 +10835,7 @@ func (x *PurgeMessagesRequest) String() string {
 func (*PurgeMessagesRequest) ProtoMessage() {}
 
 func (x *PurgeMessagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[121]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9647,7 +10848,7 @@ func (x *PurgeMessagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeMessagesRequest.ProtoReflect.Descriptor instead.
 func (*PurgeMessagesRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{121}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *PurgeMessagesRequest) GetStore() string {
@@ -9695,7 +10896,7 @@ type PurgeMessagesResponse struct {
 
 func (x *PurgeMessagesResponse) Reset() {
 	*x = PurgeMessagesResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[122]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9707,7 +10908,7 @@ func (x *PurgeMessagesResponse) String() string {
 func (*PurgeMessagesResponse) ProtoMessage() {}
 
 func (x *PurgeMessagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[122]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9720,7 +10921,7 @@ func (x *PurgeMessagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeMessagesResponse.ProtoReflect.Descriptor instead.
 func (*PurgeMessagesResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{122}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *PurgeMessagesResponse) GetMessages() uint64 {
@@ -9749,7 +10950,7 @@ type PauseDurableRequest struct {
 
 func (x *PauseDurableRequest) Reset() {
 	*x = PauseDurableRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[123]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9761,7 +10962,7 @@ func (x *PauseDurableRequest) String() string {
 func (*PauseDurableRequest) ProtoMessage() {}
 
 func (x *PauseDurableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[123]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9774,7 +10975,7 @@ func (x *PauseDurableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseDurableRequest.ProtoReflect.Descriptor instead.
 func (*PauseDurableRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{123}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *PauseDurableRequest) GetCluster() string {
@@ -9813,7 +11014,7 @@ type PauseDurableResponse struct {
 
 func (x *PauseDurableResponse) Reset() {
 	*x = PauseDurableResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[124]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9825,7 +11026,7 @@ func (x *PauseDurableResponse) String() string {
 func (*PauseDurableResponse) ProtoMessage() {}
 
 func (x *PauseDurableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[124]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9838,7 +11039,7 @@ func (x *PauseDurableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseDurableResponse.ProtoReflect.Descriptor instead.
 func (*PauseDurableResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{124}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{139}
 }
 
 type RewindDurableRequest struct {
@@ -9853,7 +11054,7 @@ type RewindDurableRequest struct {
 
 func (x *RewindDurableRequest) Reset() {
 	*x = RewindDurableRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[125]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9865,7 +11066,7 @@ func (x *RewindDurableRequest) String() string {
 func (*RewindDurableRequest) ProtoMessage() {}
 
 func (x *RewindDurableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[125]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9878,7 +11079,7 @@ func (x *RewindDurableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RewindDurableRequest.ProtoReflect.Descriptor instead.
 func (*RewindDurableRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{125}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *RewindDurableRequest) GetCluster() string {
@@ -9918,7 +11119,7 @@ type RewindDurableResponse struct {
 
 func (x *RewindDurableResponse) Reset() {
 	*x = RewindDurableResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[126]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9930,7 +11131,7 @@ func (x *RewindDurableResponse) String() string {
 func (*RewindDurableResponse) ProtoMessage() {}
 
 func (x *RewindDurableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[126]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9943,7 +11144,7 @@ func (x *RewindDurableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RewindDurableResponse.ProtoReflect.Descriptor instead.
 func (*RewindDurableResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{126}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *RewindDurableResponse) GetFromId() uint64 {
@@ -9968,7 +11169,7 @@ type UnsubscribeRequest struct {
 
 func (x *UnsubscribeRequest) Reset() {
 	*x = UnsubscribeRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[127]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9980,7 +11181,7 @@ func (x *UnsubscribeRequest) String() string {
 func (*UnsubscribeRequest) ProtoMessage() {}
 
 func (x *UnsubscribeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[127]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9993,7 +11194,7 @@ func (x *UnsubscribeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsubscribeRequest.ProtoReflect.Descriptor instead.
 func (*UnsubscribeRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{127}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *UnsubscribeRequest) GetEndpoint() string {
@@ -10053,7 +11254,7 @@ type UnsubscribeResponse struct {
 
 func (x *UnsubscribeResponse) Reset() {
 	*x = UnsubscribeResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[128]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10065,7 +11266,7 @@ func (x *UnsubscribeResponse) String() string {
 func (*UnsubscribeResponse) ProtoMessage() {}
 
 func (x *UnsubscribeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[128]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10078,7 +11279,7 @@ func (x *UnsubscribeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsubscribeResponse.ProtoReflect.Descriptor instead.
 func (*UnsubscribeResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{128}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{143}
 }
 
 type EnsureEndpointRequest struct {
@@ -10099,7 +11300,7 @@ type EnsureEndpointRequest struct {
 
 func (x *EnsureEndpointRequest) Reset() {
 	*x = EnsureEndpointRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[129]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10111,7 +11312,7 @@ func (x *EnsureEndpointRequest) String() string {
 func (*EnsureEndpointRequest) ProtoMessage() {}
 
 func (x *EnsureEndpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[129]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10124,7 +11325,7 @@ func (x *EnsureEndpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnsureEndpointRequest.ProtoReflect.Descriptor instead.
 func (*EnsureEndpointRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{129}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *EnsureEndpointRequest) GetName() string {
@@ -10209,7 +11410,7 @@ type EnsureEndpointResponse struct {
 
 func (x *EnsureEndpointResponse) Reset() {
 	*x = EnsureEndpointResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[130]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10221,7 +11422,7 @@ func (x *EnsureEndpointResponse) String() string {
 func (*EnsureEndpointResponse) ProtoMessage() {}
 
 func (x *EnsureEndpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[130]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10234,7 +11435,7 @@ func (x *EnsureEndpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnsureEndpointResponse.ProtoReflect.Descriptor instead.
 func (*EnsureEndpointResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{130}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *EnsureEndpointResponse) GetRevision() uint64 {
@@ -10273,7 +11474,7 @@ type ListClientsRequest struct {
 
 func (x *ListClientsRequest) Reset() {
 	*x = ListClientsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[131]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10285,7 +11486,7 @@ func (x *ListClientsRequest) String() string {
 func (*ListClientsRequest) ProtoMessage() {}
 
 func (x *ListClientsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[131]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10298,7 +11499,7 @@ func (x *ListClientsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListClientsRequest.ProtoReflect.Descriptor instead.
 func (*ListClientsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{131}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{146}
 }
 
 type ListClientsResponse struct {
@@ -10312,7 +11513,7 @@ type ListClientsResponse struct {
 
 func (x *ListClientsResponse) Reset() {
 	*x = ListClientsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[132]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10324,7 +11525,7 @@ func (x *ListClientsResponse) String() string {
 func (*ListClientsResponse) ProtoMessage() {}
 
 func (x *ListClientsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[132]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10337,7 +11538,7 @@ func (x *ListClientsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListClientsResponse.ProtoReflect.Descriptor instead.
 func (*ListClientsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{132}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *ListClientsResponse) GetServer() string {
@@ -10375,7 +11576,7 @@ type ClientInfo struct {
 
 func (x *ClientInfo) Reset() {
 	*x = ClientInfo{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[133]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10387,7 +11588,7 @@ func (x *ClientInfo) String() string {
 func (*ClientInfo) ProtoMessage() {}
 
 func (x *ClientInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[133]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10400,7 +11601,7 @@ func (x *ClientInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientInfo.ProtoReflect.Descriptor instead.
 func (*ClientInfo) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{133}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *ClientInfo) GetProcess() uint64 {
@@ -10459,7 +11660,7 @@ type ClientStream struct {
 
 func (x *ClientStream) Reset() {
 	*x = ClientStream{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[134]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10471,7 +11672,7 @@ func (x *ClientStream) String() string {
 func (*ClientStream) ProtoMessage() {}
 
 func (x *ClientStream) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[134]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10484,7 +11685,7 @@ func (x *ClientStream) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientStream.ProtoReflect.Descriptor instead.
 func (*ClientStream) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{134}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *ClientStream) GetWhat() string {
@@ -10539,7 +11740,7 @@ type DisconnectClientRequest struct {
 
 func (x *DisconnectClientRequest) Reset() {
 	*x = DisconnectClientRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[135]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10551,7 +11752,7 @@ func (x *DisconnectClientRequest) String() string {
 func (*DisconnectClientRequest) ProtoMessage() {}
 
 func (x *DisconnectClientRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[135]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10564,7 +11765,7 @@ func (x *DisconnectClientRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectClientRequest.ProtoReflect.Descriptor instead.
 func (*DisconnectClientRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{135}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *DisconnectClientRequest) GetClient() string {
@@ -10590,7 +11791,7 @@ type DisconnectClientResponse struct {
 
 func (x *DisconnectClientResponse) Reset() {
 	*x = DisconnectClientResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[136]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10602,7 +11803,7 @@ func (x *DisconnectClientResponse) String() string {
 func (*DisconnectClientResponse) ProtoMessage() {}
 
 func (x *DisconnectClientResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[136]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10615,7 +11816,7 @@ func (x *DisconnectClientResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectClientResponse.ProtoReflect.Descriptor instead.
 func (*DisconnectClientResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{136}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *DisconnectClientResponse) GetStreams() uint64 {
@@ -10633,7 +11834,7 @@ type CoreServersRequest struct {
 
 func (x *CoreServersRequest) Reset() {
 	*x = CoreServersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[137]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10645,7 +11846,7 @@ func (x *CoreServersRequest) String() string {
 func (*CoreServersRequest) ProtoMessage() {}
 
 func (x *CoreServersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[137]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10658,7 +11859,7 @@ func (x *CoreServersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoreServersRequest.ProtoReflect.Descriptor instead.
 func (*CoreServersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{137}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{152}
 }
 
 type CoreServersResponse struct {
@@ -10672,7 +11873,7 @@ type CoreServersResponse struct {
 
 func (x *CoreServersResponse) Reset() {
 	*x = CoreServersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10684,7 +11885,7 @@ func (x *CoreServersResponse) String() string {
 func (*CoreServersResponse) ProtoMessage() {}
 
 func (x *CoreServersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10697,7 +11898,7 @@ func (x *CoreServersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoreServersResponse.ProtoReflect.Descriptor instead.
 func (*CoreServersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{138}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *CoreServersResponse) GetRevision() uint64 {
@@ -10733,7 +11934,7 @@ type CoreServer struct {
 
 func (x *CoreServer) Reset() {
 	*x = CoreServer{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10745,7 +11946,7 @@ func (x *CoreServer) String() string {
 func (*CoreServer) ProtoMessage() {}
 
 func (x *CoreServer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10758,7 +11959,7 @@ func (x *CoreServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoreServer.ProtoReflect.Descriptor instead.
 func (*CoreServer) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{139}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *CoreServer) GetName() string {
@@ -10800,7 +12001,7 @@ type ChangeCoreServersRequest struct {
 
 func (x *ChangeCoreServersRequest) Reset() {
 	*x = ChangeCoreServersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10812,7 +12013,7 @@ func (x *ChangeCoreServersRequest) String() string {
 func (*ChangeCoreServersRequest) ProtoMessage() {}
 
 func (x *ChangeCoreServersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10825,7 +12026,7 @@ func (x *ChangeCoreServersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeCoreServersRequest.ProtoReflect.Descriptor instead.
 func (*ChangeCoreServersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{140}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *ChangeCoreServersRequest) GetServers() []string {
@@ -10858,7 +12059,7 @@ type ChangeCoreServersResponse struct {
 
 func (x *ChangeCoreServersResponse) Reset() {
 	*x = ChangeCoreServersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10870,7 +12071,7 @@ func (x *ChangeCoreServersResponse) String() string {
 func (*ChangeCoreServersResponse) ProtoMessage() {}
 
 func (x *ChangeCoreServersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10883,7 +12084,7 @@ func (x *ChangeCoreServersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeCoreServersResponse.ProtoReflect.Descriptor instead.
 func (*ChangeCoreServersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{141}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *ChangeCoreServersResponse) GetRevision() uint64 {
@@ -10904,7 +12105,7 @@ type RemoveServerRequest struct {
 
 func (x *RemoveServerRequest) Reset() {
 	*x = RemoveServerRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10916,7 +12117,7 @@ func (x *RemoveServerRequest) String() string {
 func (*RemoveServerRequest) ProtoMessage() {}
 
 func (x *RemoveServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10929,7 +12130,7 @@ func (x *RemoveServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServerRequest.ProtoReflect.Descriptor instead.
 func (*RemoveServerRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{142}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *RemoveServerRequest) GetServer() string {
@@ -10962,7 +12163,7 @@ type RemoveServerResponse struct {
 
 func (x *RemoveServerResponse) Reset() {
 	*x = RemoveServerResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10974,7 +12175,7 @@ func (x *RemoveServerResponse) String() string {
 func (*RemoveServerResponse) ProtoMessage() {}
 
 func (x *RemoveServerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10987,7 +12188,7 @@ func (x *RemoveServerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServerResponse.ProtoReflect.Descriptor instead.
 func (*RemoveServerResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{143}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *RemoveServerResponse) GetRemoved() bool {
@@ -11006,7 +12207,7 @@ type RaiseLevelRequest struct {
 
 func (x *RaiseLevelRequest) Reset() {
 	*x = RaiseLevelRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11018,7 +12219,7 @@ func (x *RaiseLevelRequest) String() string {
 func (*RaiseLevelRequest) ProtoMessage() {}
 
 func (x *RaiseLevelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11031,7 +12232,7 @@ func (x *RaiseLevelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseLevelRequest.ProtoReflect.Descriptor instead.
 func (*RaiseLevelRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{144}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *RaiseLevelRequest) GetCluster() string {
@@ -11051,7 +12252,7 @@ type RaiseLevelResponse struct {
 
 func (x *RaiseLevelResponse) Reset() {
 	*x = RaiseLevelResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11063,7 +12264,7 @@ func (x *RaiseLevelResponse) String() string {
 func (*RaiseLevelResponse) ProtoMessage() {}
 
 func (x *RaiseLevelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11076,7 +12277,7 @@ func (x *RaiseLevelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseLevelResponse.ProtoReflect.Descriptor instead.
 func (*RaiseLevelResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{145}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *RaiseLevelResponse) GetBefore() uint32 {
@@ -11105,7 +12306,7 @@ type PutUserRequest struct {
 
 func (x *PutUserRequest) Reset() {
 	*x = PutUserRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11117,7 +12318,7 @@ func (x *PutUserRequest) String() string {
 func (*PutUserRequest) ProtoMessage() {}
 
 func (x *PutUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11130,7 +12331,7 @@ func (x *PutUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutUserRequest.ProtoReflect.Descriptor instead.
 func (*PutUserRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{146}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *PutUserRequest) GetName() string {
@@ -11170,7 +12371,7 @@ type PutUserResponse struct {
 
 func (x *PutUserResponse) Reset() {
 	*x = PutUserResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11182,7 +12383,7 @@ func (x *PutUserResponse) String() string {
 func (*PutUserResponse) ProtoMessage() {}
 
 func (x *PutUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11195,7 +12396,7 @@ func (x *PutUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutUserResponse.ProtoReflect.Descriptor instead.
 func (*PutUserResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{147}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *PutUserResponse) GetDefined() bool {
@@ -11214,7 +12415,7 @@ type RemoveUserRequest struct {
 
 func (x *RemoveUserRequest) Reset() {
 	*x = RemoveUserRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11226,7 +12427,7 @@ func (x *RemoveUserRequest) String() string {
 func (*RemoveUserRequest) ProtoMessage() {}
 
 func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11239,7 +12440,7 @@ func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserRequest.ProtoReflect.Descriptor instead.
 func (*RemoveUserRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{148}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *RemoveUserRequest) GetName() string {
@@ -11257,7 +12458,7 @@ type RemoveUserResponse struct {
 
 func (x *RemoveUserResponse) Reset() {
 	*x = RemoveUserResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11269,7 +12470,7 @@ func (x *RemoveUserResponse) String() string {
 func (*RemoveUserResponse) ProtoMessage() {}
 
 func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11282,7 +12483,7 @@ func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserResponse.ProtoReflect.Descriptor instead.
 func (*RemoveUserResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{149}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{164}
 }
 
 type ListUsersRequest struct {
@@ -11293,7 +12494,7 @@ type ListUsersRequest struct {
 
 func (x *ListUsersRequest) Reset() {
 	*x = ListUsersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11305,7 +12506,7 @@ func (x *ListUsersRequest) String() string {
 func (*ListUsersRequest) ProtoMessage() {}
 
 func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11318,7 +12519,7 @@ func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersRequest.ProtoReflect.Descriptor instead.
 func (*ListUsersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{150}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{165}
 }
 
 type ListUsersResponse struct {
@@ -11331,7 +12532,7 @@ type ListUsersResponse struct {
 
 func (x *ListUsersResponse) Reset() {
 	*x = ListUsersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11343,7 +12544,7 @@ func (x *ListUsersResponse) String() string {
 func (*ListUsersResponse) ProtoMessage() {}
 
 func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11356,7 +12557,7 @@ func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersResponse.ProtoReflect.Descriptor instead.
 func (*ListUsersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{151}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *ListUsersResponse) GetUsers() []*User {
@@ -11384,7 +12585,7 @@ type User struct {
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11396,7 +12597,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11409,7 +12610,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{152}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *User) GetName() string {
@@ -11441,7 +12642,7 @@ type ExportUsersRequest struct {
 
 func (x *ExportUsersRequest) Reset() {
 	*x = ExportUsersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11453,7 +12654,7 @@ func (x *ExportUsersRequest) String() string {
 func (*ExportUsersRequest) ProtoMessage() {}
 
 func (x *ExportUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11466,7 +12667,7 @@ func (x *ExportUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportUsersRequest.ProtoReflect.Descriptor instead.
 func (*ExportUsersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{153}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{168}
 }
 
 type ExportUsersResponse struct {
@@ -11478,7 +12679,7 @@ type ExportUsersResponse struct {
 
 func (x *ExportUsersResponse) Reset() {
 	*x = ExportUsersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11490,7 +12691,7 @@ func (x *ExportUsersResponse) String() string {
 func (*ExportUsersResponse) ProtoMessage() {}
 
 func (x *ExportUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11503,7 +12704,7 @@ func (x *ExportUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportUsersResponse.ProtoReflect.Descriptor instead.
 func (*ExportUsersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{154}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *ExportUsersResponse) GetUsers() []*UserHash {
@@ -11523,7 +12724,7 @@ type UserHash struct {
 
 func (x *UserHash) Reset() {
 	*x = UserHash{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11535,7 +12736,7 @@ func (x *UserHash) String() string {
 func (*UserHash) ProtoMessage() {}
 
 func (x *UserHash) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11548,7 +12749,7 @@ func (x *UserHash) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserHash.ProtoReflect.Descriptor instead.
 func (*UserHash) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{155}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *UserHash) GetName() string {
@@ -11574,7 +12775,7 @@ type StopServerRequest struct {
 
 func (x *StopServerRequest) Reset() {
 	*x = StopServerRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11586,7 +12787,7 @@ func (x *StopServerRequest) String() string {
 func (*StopServerRequest) ProtoMessage() {}
 
 func (x *StopServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11599,7 +12800,7 @@ func (x *StopServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopServerRequest.ProtoReflect.Descriptor instead.
 func (*StopServerRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{156}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *StopServerRequest) GetServer() string {
@@ -11617,7 +12818,7 @@ type StopServerResponse struct {
 
 func (x *StopServerResponse) Reset() {
 	*x = StopServerResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11629,7 +12830,7 @@ func (x *StopServerResponse) String() string {
 func (*StopServerResponse) ProtoMessage() {}
 
 func (x *StopServerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11642,7 +12843,7 @@ func (x *StopServerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopServerResponse.ProtoReflect.Descriptor instead.
 func (*StopServerResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{157}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{172}
 }
 
 type StatusRequest struct {
@@ -11657,7 +12858,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11669,7 +12870,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11682,7 +12883,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{158}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *StatusRequest) GetProcessOnly() bool {
@@ -11731,13 +12932,14 @@ type StatusResponse struct {
 	Problems      []string               `protobuf:"bytes,14,rep,name=problems,proto3" json:"problems,omitempty"`                               // those of warnings that an operator should remedy now
 	Links         []*LinkStatus          `protobuf:"bytes,15,rep,name=links,proto3" json:"links,omitempty"`                                     // the pairs of all links; led_only and omit_idle apply to them, too
 	ReadOnly      *ReadOnly              `protobuf:"bytes,20,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`               // set if the realm is read-only
+	Promotion     uint64                 `protobuf:"varint,21,opt,name=promotion,proto3" json:"promotion,omitempty"`                            // as in ResolveResponse
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[159]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11749,7 +12951,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[159]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11762,7 +12964,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{159}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *StatusResponse) GetRealm() string {
@@ -11877,6 +13079,13 @@ func (x *StatusResponse) GetReadOnly() *ReadOnly {
 	return nil
 }
 
+func (x *StatusResponse) GetPromotion() uint64 {
+	if x != nil {
+		return x.Promotion
+	}
+	return 0
+}
+
 // ReadOnly says that something is read-only.
 type ReadOnly struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -11888,7 +13097,7 @@ type ReadOnly struct {
 
 func (x *ReadOnly) Reset() {
 	*x = ReadOnly{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[160]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11900,7 +13109,7 @@ func (x *ReadOnly) String() string {
 func (*ReadOnly) ProtoMessage() {}
 
 func (x *ReadOnly) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[160]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11913,7 +13122,7 @@ func (x *ReadOnly) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOnly.ProtoReflect.Descriptor instead.
 func (*ReadOnly) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{160}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *ReadOnly) GetUntil() string {
@@ -11950,7 +13159,7 @@ type ProcessStatus struct {
 
 func (x *ProcessStatus) Reset() {
 	*x = ProcessStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[161]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11962,7 +13171,7 @@ func (x *ProcessStatus) String() string {
 func (*ProcessStatus) ProtoMessage() {}
 
 func (x *ProcessStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[161]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11975,7 +13184,7 @@ func (x *ProcessStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessStatus.ProtoReflect.Descriptor instead.
 func (*ProcessStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{161}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *ProcessStatus) GetIncarnation() uint64 {
@@ -12066,13 +13275,14 @@ type ServerStatus struct {
 	Core          bool                   `protobuf:"varint,7,opt,name=core,proto3" json:"core,omitempty"`
 	Region        string                 `protobuf:"bytes,8,opt,name=region,proto3" json:"region,omitempty"`
 	Problem       string                 `protobuf:"bytes,9,opt,name=problem,proto3" json:"problem,omitempty"` // of who answers: why it takes no part in the realm group
+	Site          string                 `protobuf:"bytes,10,opt,name=site,proto3" json:"site,omitempty"`      // empty: it is in none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ServerStatus) Reset() {
 	*x = ServerStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[162]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12084,7 +13294,7 @@ func (x *ServerStatus) String() string {
 func (*ServerStatus) ProtoMessage() {}
 
 func (x *ServerStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[162]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12097,7 +13307,7 @@ func (x *ServerStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServerStatus.ProtoReflect.Descriptor instead.
 func (*ServerStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{162}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *ServerStatus) GetId() uint64 {
@@ -12163,6 +13373,13 @@ func (x *ServerStatus) GetProblem() string {
 	return ""
 }
 
+func (x *ServerStatus) GetSite() string {
+	if x != nil {
+		return x.Site
+	}
+	return ""
+}
+
 type ClusterStatus struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -12182,13 +13399,14 @@ type ClusterStatus struct {
 	Level         uint32                 `protobuf:"varint,14,opt,name=level,proto3" json:"level,omitempty"`                            // as the answering server's own replica knows
 	LevelWaits    string                 `protobuf:"bytes,15,opt,name=level_waits,json=levelWaits,proto3" json:"level_waits,omitempty"` // what needs a higher level, and which servers do not know it; from the leader
 	PartOf        string                 `protobuf:"bytes,21,opt,name=part_of,json=partOf,proto3" json:"part_of,omitempty"`             // the cluster whose stores of another storage class these are
+	Sites         *ClusterSites          `protobuf:"bytes,22,opt,name=sites,proto3" json:"sites,omitempty"`                             // set if the cluster has sites
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ClusterStatus) Reset() {
 	*x = ClusterStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[163]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12200,7 +13418,7 @@ func (x *ClusterStatus) String() string {
 func (*ClusterStatus) ProtoMessage() {}
 
 func (x *ClusterStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[163]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12213,7 +13431,7 @@ func (x *ClusterStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatus.ProtoReflect.Descriptor instead.
 func (*ClusterStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{163}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *ClusterStatus) GetId() uint64 {
@@ -12335,6 +13553,13 @@ func (x *ClusterStatus) GetPartOf() string {
 	return ""
 }
 
+func (x *ClusterStatus) GetSites() *ClusterSites {
+	if x != nil {
+		return x.Sites
+	}
+	return nil
+}
+
 type OldState struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	File          string                 `protobuf:"bytes,1,opt,name=file,proto3" json:"file,omitempty"`
@@ -12349,7 +13574,7 @@ type OldState struct {
 
 func (x *OldState) Reset() {
 	*x = OldState{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12361,7 +13586,7 @@ func (x *OldState) String() string {
 func (*OldState) ProtoMessage() {}
 
 func (x *OldState) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12374,7 +13599,7 @@ func (x *OldState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OldState.ProtoReflect.Descriptor instead.
 func (*OldState) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{164}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *OldState) GetFile() string {
@@ -12435,13 +13660,14 @@ type ServiceStatus struct {
 	Switched      uint64                 `protobuf:"varint,20,opt,name=switched,proto3" json:"switched,omitempty"`                             // the entry at which stores became read-only or read-write last; only of the answering server's own
 	WaitsFor      []string               `protobuf:"bytes,11,rep,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`              // servers that a fenced or rejoining service needs, and that do not answer or must be upgraded
 	Reader        bool                   `protobuf:"varint,13,opt,name=reader,proto3" json:"reader,omitempty"`                                 // it is a read replica, without a vote
+	Standby       bool                   `protobuf:"varint,14,opt,name=standby,proto3" json:"standby,omitempty"`                               // with reader: it gets a vote when its site becomes the active one
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ServiceStatus) Reset() {
 	*x = ServiceStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12453,7 +13679,7 @@ func (x *ServiceStatus) String() string {
 func (*ServiceStatus) ProtoMessage() {}
 
 func (x *ServiceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12466,7 +13692,7 @@ func (x *ServiceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceStatus.ProtoReflect.Descriptor instead.
 func (*ServiceStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{165}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *ServiceStatus) GetName() string {
@@ -12567,6 +13793,13 @@ func (x *ServiceStatus) GetReader() bool {
 	return false
 }
 
+func (x *ServiceStatus) GetStandby() bool {
+	if x != nil {
+		return x.Standby
+	}
+	return false
+}
+
 type StoreStatus struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
 	Name            string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -12585,7 +13818,7 @@ type StoreStatus struct {
 
 func (x *StoreStatus) Reset() {
 	*x = StoreStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12597,7 +13830,7 @@ func (x *StoreStatus) String() string {
 func (*StoreStatus) ProtoMessage() {}
 
 func (x *StoreStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12610,7 +13843,7 @@ func (x *StoreStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreStatus.ProtoReflect.Descriptor instead.
 func (*StoreStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{166}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *StoreStatus) GetName() string {
@@ -12707,7 +13940,7 @@ type LinkStatus struct {
 
 func (x *LinkStatus) Reset() {
 	*x = LinkStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12719,7 +13952,7 @@ func (x *LinkStatus) String() string {
 func (*LinkStatus) ProtoMessage() {}
 
 func (x *LinkStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12732,7 +13965,7 @@ func (x *LinkStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkStatus.ProtoReflect.Descriptor instead.
 func (*LinkStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{167}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *LinkStatus) GetLink() string {
@@ -12851,7 +14084,7 @@ type StatsRequest struct {
 
 func (x *StatsRequest) Reset() {
 	*x = StatsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12863,7 +14096,7 @@ func (x *StatsRequest) String() string {
 func (*StatsRequest) ProtoMessage() {}
 
 func (x *StatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12876,7 +14109,7 @@ func (x *StatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsRequest.ProtoReflect.Descriptor instead.
 func (*StatsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{168}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *StatsRequest) GetDurables() uint32 {
@@ -12911,7 +14144,7 @@ type StatsResponse struct {
 
 func (x *StatsResponse) Reset() {
 	*x = StatsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12923,7 +14156,7 @@ func (x *StatsResponse) String() string {
 func (*StatsResponse) ProtoMessage() {}
 
 func (x *StatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12936,7 +14169,7 @@ func (x *StatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse.ProtoReflect.Descriptor instead.
 func (*StatsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{169}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *StatsResponse) GetServer() string {
@@ -12976,7 +14209,7 @@ type ClusterStats struct {
 
 func (x *ClusterStats) Reset() {
 	*x = ClusterStats{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12988,7 +14221,7 @@ func (x *ClusterStats) String() string {
 func (*ClusterStats) ProtoMessage() {}
 
 func (x *ClusterStats) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13001,7 +14234,7 @@ func (x *ClusterStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStats.ProtoReflect.Descriptor instead.
 func (*ClusterStats) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{170}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *ClusterStats) GetName() string {
@@ -13073,7 +14306,7 @@ type ServiceLag struct {
 
 func (x *ServiceLag) Reset() {
 	*x = ServiceLag{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13085,7 +14318,7 @@ func (x *ServiceLag) String() string {
 func (*ServiceLag) ProtoMessage() {}
 
 func (x *ServiceLag) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13098,7 +14331,7 @@ func (x *ServiceLag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceLag.ProtoReflect.Descriptor instead.
 func (*ServiceLag) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{171}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *ServiceLag) GetName() string {
@@ -13145,7 +14378,7 @@ type StoreStats struct {
 
 func (x *StoreStats) Reset() {
 	*x = StoreStats{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13157,7 +14390,7 @@ func (x *StoreStats) String() string {
 func (*StoreStats) ProtoMessage() {}
 
 func (x *StoreStats) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13170,7 +14403,7 @@ func (x *StoreStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreStats.ProtoReflect.Descriptor instead.
 func (*StoreStats) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{172}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *StoreStats) GetName() string {
@@ -13240,7 +14473,7 @@ type DurableStats struct {
 
 func (x *DurableStats) Reset() {
 	*x = DurableStats{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13252,7 +14485,7 @@ func (x *DurableStats) String() string {
 func (*DurableStats) ProtoMessage() {}
 
 func (x *DurableStats) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13265,7 +14498,7 @@ func (x *DurableStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DurableStats.ProtoReflect.Descriptor instead.
 func (*DurableStats) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{173}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *DurableStats) GetName() string {
@@ -13309,7 +14542,7 @@ type Flow struct {
 
 func (x *Flow) Reset() {
 	*x = Flow{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13321,7 +14554,7 @@ func (x *Flow) String() string {
 func (*Flow) ProtoMessage() {}
 
 func (x *Flow) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13334,7 +14567,7 @@ func (x *Flow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flow.ProtoReflect.Descriptor instead.
 func (*Flow) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{174}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *Flow) GetPending() uint64 {
@@ -13429,7 +14662,7 @@ type LetterFilter struct {
 
 func (x *LetterFilter) Reset() {
 	*x = LetterFilter{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13441,7 +14674,7 @@ func (x *LetterFilter) String() string {
 func (*LetterFilter) ProtoMessage() {}
 
 func (x *LetterFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13454,7 +14687,7 @@ func (x *LetterFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LetterFilter.ProtoReflect.Descriptor instead.
 func (*LetterFilter) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{175}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *LetterFilter) GetStore() string {
@@ -13511,7 +14744,7 @@ type DeadLettersRequest struct {
 
 func (x *DeadLettersRequest) Reset() {
 	*x = DeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13523,7 +14756,7 @@ func (x *DeadLettersRequest) String() string {
 func (*DeadLettersRequest) ProtoMessage() {}
 
 func (x *DeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13536,7 +14769,7 @@ func (x *DeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*DeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{176}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *DeadLettersRequest) GetStore() string {
@@ -13579,7 +14812,7 @@ type DeadLettersResponse struct {
 
 func (x *DeadLettersResponse) Reset() {
 	*x = DeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13591,7 +14824,7 @@ func (x *DeadLettersResponse) String() string {
 func (*DeadLettersResponse) ProtoMessage() {}
 
 func (x *DeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13604,7 +14837,7 @@ func (x *DeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*DeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{177}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *DeadLettersResponse) GetLetters() []*DeadLetter {
@@ -13654,7 +14887,7 @@ type DeadLetter struct {
 
 func (x *DeadLetter) Reset() {
 	*x = DeadLetter{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13666,7 +14899,7 @@ func (x *DeadLetter) String() string {
 func (*DeadLetter) ProtoMessage() {}
 
 func (x *DeadLetter) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13679,7 +14912,7 @@ func (x *DeadLetter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetter.ProtoReflect.Descriptor instead.
 func (*DeadLetter) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{178}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *DeadLetter) GetId() uint64 {
@@ -13770,7 +15003,7 @@ type RedriveDeadLettersRequest struct {
 
 func (x *RedriveDeadLettersRequest) Reset() {
 	*x = RedriveDeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13782,7 +15015,7 @@ func (x *RedriveDeadLettersRequest) String() string {
 func (*RedriveDeadLettersRequest) ProtoMessage() {}
 
 func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13795,7 +15028,7 @@ func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{179}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *RedriveDeadLettersRequest) GetStore() string {
@@ -13831,7 +15064,7 @@ type RedriveDeadLettersResponse struct {
 
 func (x *RedriveDeadLettersResponse) Reset() {
 	*x = RedriveDeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13843,7 +15076,7 @@ func (x *RedriveDeadLettersResponse) String() string {
 func (*RedriveDeadLettersResponse) ProtoMessage() {}
 
 func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13856,7 +15089,7 @@ func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{180}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *RedriveDeadLettersResponse) GetLetters() uint64 {
@@ -13899,7 +15132,7 @@ type LostOrigin struct {
 
 func (x *LostOrigin) Reset() {
 	*x = LostOrigin{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13911,7 +15144,7 @@ func (x *LostOrigin) String() string {
 func (*LostOrigin) ProtoMessage() {}
 
 func (x *LostOrigin) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13924,7 +15157,7 @@ func (x *LostOrigin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostOrigin.ProtoReflect.Descriptor instead.
 func (*LostOrigin) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{181}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *LostOrigin) GetStore() string {
@@ -13958,7 +15191,7 @@ type PurgeDeadLettersRequest struct {
 
 func (x *PurgeDeadLettersRequest) Reset() {
 	*x = PurgeDeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13970,7 +15203,7 @@ func (x *PurgeDeadLettersRequest) String() string {
 func (*PurgeDeadLettersRequest) ProtoMessage() {}
 
 func (x *PurgeDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13983,7 +15216,7 @@ func (x *PurgeDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*PurgeDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{182}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *PurgeDeadLettersRequest) GetStore() string {
@@ -14011,7 +15244,7 @@ type PurgeDeadLettersResponse struct {
 
 func (x *PurgeDeadLettersResponse) Reset() {
 	*x = PurgeDeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14023,7 +15256,7 @@ func (x *PurgeDeadLettersResponse) String() string {
 func (*PurgeDeadLettersResponse) ProtoMessage() {}
 
 func (x *PurgeDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14036,7 +15269,7 @@ func (x *PurgeDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*PurgeDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{183}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *PurgeDeadLettersResponse) GetLetters() uint64 {
@@ -14084,7 +15317,7 @@ type DurableStatus struct {
 
 func (x *DurableStatus) Reset() {
 	*x = DurableStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14096,7 +15329,7 @@ func (x *DurableStatus) String() string {
 func (*DurableStatus) ProtoMessage() {}
 
 func (x *DurableStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14109,7 +15342,7 @@ func (x *DurableStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DurableStatus.ProtoReflect.Descriptor instead.
 func (*DurableStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{184}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *DurableStatus) GetName() string {
@@ -14239,7 +15472,7 @@ type StuckKeys struct {
 
 func (x *StuckKeys) Reset() {
 	*x = StuckKeys{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14251,7 +15484,7 @@ func (x *StuckKeys) String() string {
 func (*StuckKeys) ProtoMessage() {}
 
 func (x *StuckKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14264,7 +15497,7 @@ func (x *StuckKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StuckKeys.ProtoReflect.Descriptor instead.
 func (*StuckKeys) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{185}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *StuckKeys) GetCount() uint64 {
@@ -14321,7 +15554,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14333,7 +15566,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14346,7 +15579,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{186}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *EventsRequest) GetIncarnation() uint64 {
@@ -14391,7 +15624,7 @@ type EventsResponse struct {
 
 func (x *EventsResponse) Reset() {
 	*x = EventsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14403,7 +15636,7 @@ func (x *EventsResponse) String() string {
 func (*EventsResponse) ProtoMessage() {}
 
 func (x *EventsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14416,7 +15649,7 @@ func (x *EventsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsResponse.ProtoReflect.Descriptor instead.
 func (*EventsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{187}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *EventsResponse) GetServer() string {
@@ -14476,7 +15709,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14488,7 +15721,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14501,7 +15734,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{188}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *Event) GetSequence() uint64 {
@@ -14561,7 +15794,7 @@ type LogLevelsRequest struct {
 
 func (x *LogLevelsRequest) Reset() {
 	*x = LogLevelsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[189]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14573,7 +15806,7 @@ func (x *LogLevelsRequest) String() string {
 func (*LogLevelsRequest) ProtoMessage() {}
 
 func (x *LogLevelsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[189]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14586,7 +15819,7 @@ func (x *LogLevelsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevelsRequest.ProtoReflect.Descriptor instead.
 func (*LogLevelsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{189}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{204}
 }
 
 type SetLogLevelsRequest struct {
@@ -14600,7 +15833,7 @@ type SetLogLevelsRequest struct {
 
 func (x *SetLogLevelsRequest) Reset() {
 	*x = SetLogLevelsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[190]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14612,7 +15845,7 @@ func (x *SetLogLevelsRequest) String() string {
 func (*SetLogLevelsRequest) ProtoMessage() {}
 
 func (x *SetLogLevelsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[190]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14625,7 +15858,7 @@ func (x *SetLogLevelsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLogLevelsRequest.ProtoReflect.Descriptor instead.
 func (*SetLogLevelsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{190}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *SetLogLevelsRequest) GetLevels() string {
@@ -14659,7 +15892,7 @@ type LogLevelsResponse struct {
 
 func (x *LogLevelsResponse) Reset() {
 	*x = LogLevelsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[191]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14671,7 +15904,7 @@ func (x *LogLevelsResponse) String() string {
 func (*LogLevelsResponse) ProtoMessage() {}
 
 func (x *LogLevelsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[191]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14684,7 +15917,7 @@ func (x *LogLevelsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevelsResponse.ProtoReflect.Descriptor instead.
 func (*LogLevelsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{191}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *LogLevelsResponse) GetServer() string {
@@ -14713,7 +15946,7 @@ type LogLevel struct {
 
 func (x *LogLevel) Reset() {
 	*x = LogLevel{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[192]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14725,7 +15958,7 @@ func (x *LogLevel) String() string {
 func (*LogLevel) ProtoMessage() {}
 
 func (x *LogLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[192]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14738,7 +15971,7 @@ func (x *LogLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevel.ProtoReflect.Descriptor instead.
 func (*LogLevel) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{192}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *LogLevel) GetComponent() string {
@@ -14777,7 +16010,7 @@ type DiagnoseRequest struct {
 
 func (x *DiagnoseRequest) Reset() {
 	*x = DiagnoseRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[193]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14789,7 +16022,7 @@ func (x *DiagnoseRequest) String() string {
 func (*DiagnoseRequest) ProtoMessage() {}
 
 func (x *DiagnoseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[193]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14802,7 +16035,7 @@ func (x *DiagnoseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnoseRequest.ProtoReflect.Descriptor instead.
 func (*DiagnoseRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{193}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{208}
 }
 
 type DiagnoseResponse struct {
@@ -14830,7 +16063,7 @@ type DiagnoseResponse struct {
 
 func (x *DiagnoseResponse) Reset() {
 	*x = DiagnoseResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[194]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14842,7 +16075,7 @@ func (x *DiagnoseResponse) String() string {
 func (*DiagnoseResponse) ProtoMessage() {}
 
 func (x *DiagnoseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[194]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14855,7 +16088,7 @@ func (x *DiagnoseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnoseResponse.ProtoReflect.Descriptor instead.
 func (*DiagnoseResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{194}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *DiagnoseResponse) GetServer() string {
@@ -14989,7 +16222,7 @@ type DiagnosedListener struct {
 
 func (x *DiagnosedListener) Reset() {
 	*x = DiagnosedListener{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[195]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15001,7 +16234,7 @@ func (x *DiagnosedListener) String() string {
 func (*DiagnosedListener) ProtoMessage() {}
 
 func (x *DiagnosedListener) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[195]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15014,7 +16247,7 @@ func (x *DiagnosedListener) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnosedListener.ProtoReflect.Descriptor instead.
 func (*DiagnosedListener) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{195}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *DiagnosedListener) GetName() string {
@@ -15055,7 +16288,7 @@ type DiagnosedCertificate struct {
 
 func (x *DiagnosedCertificate) Reset() {
 	*x = DiagnosedCertificate{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[196]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15067,7 +16300,7 @@ func (x *DiagnosedCertificate) String() string {
 func (*DiagnosedCertificate) ProtoMessage() {}
 
 func (x *DiagnosedCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[196]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15080,7 +16313,7 @@ func (x *DiagnosedCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnosedCertificate.ProtoReflect.Descriptor instead.
 func (*DiagnosedCertificate) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{196}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *DiagnosedCertificate) GetFile() string {
@@ -15111,7 +16344,7 @@ type DiagnosedPeer struct {
 
 func (x *DiagnosedPeer) Reset() {
 	*x = DiagnosedPeer{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[197]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15123,7 +16356,7 @@ func (x *DiagnosedPeer) String() string {
 func (*DiagnosedPeer) ProtoMessage() {}
 
 func (x *DiagnosedPeer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[197]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15136,7 +16369,7 @@ func (x *DiagnosedPeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnosedPeer.ProtoReflect.Descriptor instead.
 func (*DiagnosedPeer) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{197}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *DiagnosedPeer) GetName() string {
@@ -15194,7 +16427,7 @@ type Transaction_Post struct {
 
 func (x *Transaction_Post) Reset() {
 	*x = Transaction_Post{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[198]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15206,7 +16439,7 @@ func (x *Transaction_Post) String() string {
 func (*Transaction_Post) ProtoMessage() {}
 
 func (x *Transaction_Post) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[198]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15266,7 +16499,7 @@ type Transaction_Acked struct {
 
 func (x *Transaction_Acked) Reset() {
 	*x = Transaction_Acked{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[199]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15278,7 +16511,7 @@ func (x *Transaction_Acked) String() string {
 func (*Transaction_Acked) ProtoMessage() {}
 
 func (x *Transaction_Acked) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[199]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15348,7 +16581,7 @@ type Transaction_Keys struct {
 
 func (x *Transaction_Keys) Reset() {
 	*x = Transaction_Keys{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[200]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15360,7 +16593,7 @@ func (x *Transaction_Keys) String() string {
 func (*Transaction_Keys) ProtoMessage() {}
 
 func (x *Transaction_Keys) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[200]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15414,7 +16647,7 @@ type Transaction_Condition struct {
 
 func (x *Transaction_Condition) Reset() {
 	*x = Transaction_Condition{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[201]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15426,7 +16659,7 @@ func (x *Transaction_Condition) String() string {
 func (*Transaction_Condition) ProtoMessage() {}
 
 func (x *Transaction_Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[201]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15489,7 +16722,7 @@ var File_api_perdure_v1_perdure_proto protoreflect.FileDescriptor
 const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\n" +
 	"\x1capi/perdure/v1/perdure.proto\x12\n" +
-	"perdure.v1\"\x9b\x02\n" +
+	"perdure.v1\"\xb9\x02\n" +
 	"\x05Error\x12*\n" +
 	"\x06reason\x18\x01 \x01(\x0e2\x12.perdure.v1.ReasonR\x06reason\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x1c\n" +
@@ -15498,7 +16731,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\rlast_sequence\x18\x05 \x01(\x04R\flastSequence\x12/\n" +
 	"\bproblems\x18\x06 \x03(\v2\x13.perdure.v1.ProblemR\bproblems\x12,\n" +
 	"\adeletes\x18\n" +
-	" \x03(\v2\x12.perdure.v1.ChangeR\adeletes\"}\n" +
+	" \x03(\v2\x12.perdure.v1.ChangeR\adeletes\x12\x1c\n" +
+	"\tpromotion\x18\v \x01(\x04R\tpromotion\"}\n" +
 	"\aProblem\x12\x12\n" +
 	"\x04line\x18\x01 \x01(\x05R\x04line\x12\x16\n" +
 	"\x06column\x18\x02 \x01(\x05R\x06column\x12\x12\n" +
@@ -15511,7 +16745,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x06region\x18\x03 \x01(\tR\x06region\"@\n" +
 	"\x0eResolveRequest\x12\x1a\n" +
 	"\bendpoint\x18\x01 \x01(\tR\bendpoint\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\tR\x04name\"\x93\x04\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\"\xcc\x04\n" +
 	"\x0fResolveResponse\x12\x1f\n" +
 	"\vendpoint_id\x18\x01 \x01(\x04R\n" +
 	"endpointId\x12\x19\n" +
@@ -15534,7 +16768,9 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\fheartbeat_ms\x18\f \x01(\x04R\vheartbeatMs\x12\x1d\n" +
 	"\n" +
 	"timeout_ms\x18\r \x01(\x04R\ttimeoutMs\x12,\n" +
-	"\x05state\x18\x14 \x01(\v2\x16.perdure.v1.StoreStateR\x05state\"4\n" +
+	"\x05state\x18\x14 \x01(\v2\x16.perdure.v1.StoreStateR\x05state\x12\x1c\n" +
+	"\tpromotion\x18\x15 \x01(\x04R\tpromotion\x12\x19\n" +
+	"\brealm_id\x18\x16 \x01(\tR\arealmId\"4\n" +
 	"\x16ResolveSubjectsRequest\x12\x1a\n" +
 	"\bsubjects\x18\x01 \x03(\tR\bsubjects\"Q\n" +
 	"\x17ResolveSubjectsResponse\x12\x1a\n" +
@@ -16212,7 +17448,112 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x05state\x18\x03 \x01(\tR\x05state\x12\x1b\n" +
 	"\tlast_term\x18\x04 \x01(\x04R\blastTerm\x12\x1d\n" +
 	"\n" +
-	"last_index\x18\x05 \x01(\x04R\tlastIndex\"C\n" +
+	"last_index\x18\x05 \x01(\x04R\tlastIndex\"\x12\n" +
+	"\x10ListSitesRequest\"\xfb\x01\n" +
+	"\x11ListSitesResponse\x12\x14\n" +
+	"\x05realm\x18\x01 \x01(\tR\x05realm\x12\x16\n" +
+	"\x06server\x18\x02 \x01(\tR\x06server\x12\x1c\n" +
+	"\tpromotion\x18\x03 \x01(\x04R\tpromotion\x12,\n" +
+	"\x05sites\x18\x04 \x03(\v2\x16.perdure.v1.SiteStatusR\x05sites\x124\n" +
+	"\bclusters\x18\x05 \x03(\v2\x18.perdure.v1.ClusterSitesR\bclusters\x12\x1a\n" +
+	"\bconflict\x18\x06 \x01(\tR\bconflict\x12\x1a\n" +
+	"\bwarnings\x18\a \x03(\tR\bwarnings\"\x91\x01\n" +
+	"\n" +
+	"SiteStatus\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x120\n" +
+	"\aservers\x18\x02 \x03(\v2\x16.perdure.v1.SiteServerR\aservers\x12\x1c\n" +
+	"\tpromotion\x18\x03 \x01(\x04R\tpromotion\x12\x1f\n" +
+	"\vkeeps_realm\x18\x04 \x01(\bR\n" +
+	"keepsRealm\"\x80\x01\n" +
+	"\n" +
+	"SiteServer\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04core\x18\x02 \x01(\bR\x04core\x12\x18\n" +
+	"\aanswers\x18\x03 \x01(\bR\aanswers\x12\x16\n" +
+	"\x06client\x18\x04 \x01(\tR\x06client\x12\x18\n" +
+	"\aproblem\x18\x05 \x01(\tR\aproblem\"\xa4\x04\n" +
+	"\fClusterSites\x12\x18\n" +
+	"\acluster\x18\x01 \x01(\tR\acluster\x12\x17\n" +
+	"\apart_of\x18\x02 \x01(\tR\x06partOf\x12\x16\n" +
+	"\x06active\x18\x03 \x01(\tR\x06active\x12\x18\n" +
+	"\astandby\x18\x04 \x01(\tR\astandby\x12\x12\n" +
+	"\x04sync\x18\x05 \x01(\bR\x04sync\x12\x1c\n" +
+	"\tswitching\x18\x06 \x01(\bR\tswitching\x12\x1c\n" +
+	"\tbeginning\x18\a \x01(\bR\tbeginning\x12\x1f\n" +
+	"\vstandby_log\x18\b \x01(\x04R\n" +
+	"standbyLog\x12\x16\n" +
+	"\x06leader\x18\t \x01(\tR\x06leader\x12\x1c\n" +
+	"\tprotected\x18\n" +
+	" \x01(\bR\tprotected\x12\x1a\n" +
+	"\breleased\x18\v \x01(\bR\breleased\x12\x18\n" +
+	"\awaiting\x18\f \x01(\bR\awaiting\x12\x1a\n" +
+	"\bstandbys\x18\r \x01(\rR\bstandbys\x12\x1f\n" +
+	"\vstandbys_up\x18\x0e \x01(\rR\n" +
+	"standbysUp\x12\x1f\n" +
+	"\vlag_entries\x18\x0f \x01(\x04R\n" +
+	"lagEntries\x12!\n" +
+	"\flag_messages\x18\x10 \x01(\x04R\vlagMessages\x12\x1b\n" +
+	"\tlag_bytes\x18\x11 \x01(\x04R\blagBytes\x12\x15\n" +
+	"\x06lag_ms\x18\x12 \x01(\x04R\x05lagMs\x12\x1d\n" +
+	"\n" +
+	"last_entry\x18\x13 \x01(\x03R\tlastEntry\"\x91\x01\n" +
+	"\x11SwitchSiteRequest\x12\x12\n" +
+	"\x04site\x18\x01 \x01(\tR\x04site\x12\x18\n" +
+	"\acluster\x18\x02 \x01(\tR\acluster\x12\x17\n" +
+	"\ano_wait\x18\x03 \x01(\bR\x06noWait\x12\x14\n" +
+	"\x05owner\x18\x04 \x01(\tR\x05owner\x12\x1f\n" +
+	"\vignore_lock\x18\x05 \x01(\bR\n" +
+	"ignoreLock\"|\n" +
+	"\x12SwitchSiteResponse\x12\x1a\n" +
+	"\brevision\x18\x01 \x01(\x04R\brevision\x12\x1a\n" +
+	"\bclusters\x18\x02 \x03(\tR\bclusters\x12\x12\n" +
+	"\x04core\x18\x03 \x03(\tR\x04core\x12\x1a\n" +
+	"\bwarnings\x18\x04 \x03(\tR\bwarnings\"\\\n" +
+	"\x12PromoteSiteRequest\x12\x12\n" +
+	"\x04site\x18\x01 \x01(\tR\x04site\x12\x18\n" +
+	"\aconfirm\x18\x02 \x01(\tR\aconfirm\x12\x18\n" +
+	"\arelease\x18\x03 \x01(\bR\arelease\"\xee\x01\n" +
+	"\x13PromoteSiteResponse\x12\x14\n" +
+	"\x05realm\x18\x01 \x01(\tR\x05realm\x12\x1c\n" +
+	"\tpromotion\x18\x02 \x01(\x04R\tpromotion\x12\x1a\n" +
+	"\bpromoted\x18\x03 \x01(\bR\bpromoted\x12\x18\n" +
+	"\aalready\x18\x04 \x01(\bR\aalready\x127\n" +
+	"\bclusters\x18\x05 \x03(\v2\x1b.perdure.v1.PromotedClusterR\bclusters\x12\x1a\n" +
+	"\bwarnings\x18\x06 \x03(\tR\bwarnings\x12\x18\n" +
+	"\amissing\x18\a \x03(\tR\amissing\"\x8c\x02\n" +
+	"\x0fPromotedCluster\x12\x18\n" +
+	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1c\n" +
+	"\tcontinues\x18\x02 \x01(\bR\tcontinues\x12\x16\n" +
+	"\x06source\x18\x03 \x01(\tR\x06source\x12\x16\n" +
+	"\x06server\x18\x04 \x01(\tR\x06server\x12\x1d\n" +
+	"\n" +
+	"last_index\x18\x05 \x01(\x04R\tlastIndex\x12\x1d\n" +
+	"\n" +
+	"last_entry\x18\x06 \x01(\x03R\tlastEntry\x12\x1a\n" +
+	"\blossless\x18\a \x01(\bR\blossless\x12\x12\n" +
+	"\x04sync\x18\b \x01(\bR\x04sync\x12#\n" +
+	"\rneeds_release\x18\t \x01(\tR\fneedsRelease\"B\n" +
+	"\x12ReleaseSiteRequest\x12\x12\n" +
+	"\x04site\x18\x01 \x01(\tR\x04site\x12\x18\n" +
+	"\acluster\x18\x02 \x01(\tR\acluster\"M\n" +
+	"\x13ReleaseSiteResponse\x12\x1a\n" +
+	"\bclusters\x18\x01 \x03(\tR\bclusters\x12\x1a\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"_\n" +
+	"\x0fSiteLostRequest\x12\x18\n" +
+	"\acluster\x18\x01 \x01(\tR\acluster\x12\x14\n" +
+	"\x05store\x18\x02 \x01(\tR\x05store\x12\x1c\n" +
+	"\tpromotion\x18\x03 \x01(\x04R\tpromotion\"\xbc\x01\n" +
+	"\x10SiteLostResponse\x12.\n" +
+	"\x06source\x18\x01 \x01(\v2\x16.perdure.v1.LostSourceR\x06source\x12\x14\n" +
+	"\x05store\x18\x02 \x01(\tR\x05store\x120\n" +
+	"\bdelivery\x18\x03 \x01(\v2\x14.perdure.v1.DeliveryR\bdelivery\x12\x1a\n" +
+	"\bwarnings\x18\x04 \x03(\tR\bwarnings\x12\x14\n" +
+	"\x05batch\x18\x0f \x01(\fR\x05batch\"R\n" +
+	"\n" +
+	"LostSource\x12\x16\n" +
+	"\x06server\x18\x01 \x01(\tR\x06server\x12\x12\n" +
+	"\x04file\x18\x02 \x01(\tR\x04file\x12\x18\n" +
+	"\acluster\x18\x03 \x01(\tR\acluster\"C\n" +
 	"\x11ListStoresRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x14\n" +
 	"\x05store\x18\x02 \x01(\tR\x05store\"_\n" +
@@ -16441,7 +17782,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\bled_only\x18\x02 \x01(\bR\aledOnly\x12\x1b\n" +
 	"\tomit_idle\x18\x03 \x01(\bR\bomitIdle\x12\x1d\n" +
 	"\n" +
-	"links_only\x18\x04 \x01(\bR\tlinksOnly\"\xdb\x04\n" +
+	"links_only\x18\x04 \x01(\bR\tlinksOnly\"\xf9\x04\n" +
 	"\x0eStatusResponse\x12\x14\n" +
 	"\x05realm\x18\x01 \x01(\tR\x05realm\x12\x19\n" +
 	"\brealm_id\x18\x02 \x01(\tR\arealmId\x12\x1a\n" +
@@ -16459,7 +17800,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\bwarnings\x18\r \x03(\tR\bwarnings\x12\x1a\n" +
 	"\bproblems\x18\x0e \x03(\tR\bproblems\x12,\n" +
 	"\x05links\x18\x0f \x03(\v2\x16.perdure.v1.LinkStatusR\x05links\x121\n" +
-	"\tread_only\x18\x14 \x01(\v2\x14.perdure.v1.ReadOnlyR\breadOnly\"2\n" +
+	"\tread_only\x18\x14 \x01(\v2\x14.perdure.v1.ReadOnlyR\breadOnly\x12\x1c\n" +
+	"\tpromotion\x18\x15 \x01(\x04R\tpromotion\"2\n" +
 	"\bReadOnly\x12\x14\n" +
 	"\x05until\x18\x01 \x01(\tR\x05until\x12\x10\n" +
 	"\x03why\x18\x02 \x01(\tR\x03why\"\x91\x03\n" +
@@ -16478,7 +17820,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\n" +
 	"disk_bytes\x18\n" +
 	" \x01(\x04R\tdiskBytes\x12&\n" +
-	"\x0fdisk_free_bytes\x18\v \x01(\x04R\rdiskFreeBytes\"\xc6\x01\n" +
+	"\x0fdisk_free_bytes\x18\v \x01(\x04R\rdiskFreeBytes\"\xda\x01\n" +
 	"\fServerStatus\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -16488,7 +17830,9 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x02up\x18\x06 \x01(\bR\x02up\x12\x12\n" +
 	"\x04core\x18\a \x01(\bR\x04core\x12\x16\n" +
 	"\x06region\x18\b \x01(\tR\x06region\x12\x18\n" +
-	"\aproblem\x18\t \x01(\tR\aproblem\"\xbf\x04\n" +
+	"\aproblem\x18\t \x01(\tR\aproblem\x12\x12\n" +
+	"\x04site\x18\n" +
+	" \x01(\tR\x04site\"\xef\x04\n" +
 	"\rClusterStatus\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x126\n" +
@@ -16511,14 +17855,15 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x05level\x18\x0e \x01(\rR\x05level\x12\x1f\n" +
 	"\vlevel_waits\x18\x0f \x01(\tR\n" +
 	"levelWaits\x12\x17\n" +
-	"\apart_of\x18\x15 \x01(\tR\x06partOf\"\x9f\x01\n" +
+	"\apart_of\x18\x15 \x01(\tR\x06partOf\x12.\n" +
+	"\x05sites\x18\x16 \x01(\v2\x18.perdure.v1.ClusterSitesR\x05sites\"\x9f\x01\n" +
 	"\bOldState\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\tR\x04file\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12\x1a\n" +
 	"\bmessages\x18\x03 \x01(\x04R\bmessages\x12\x1b\n" +
 	"\tset_aside\x18\x04 \x01(\bR\bsetAside\x12\x18\n" +
 	"\acluster\x18\x05 \x01(\tR\acluster\x12\x16\n" +
-	"\x06stores\x18\x06 \x03(\tR\x06stores\"\x8a\x03\n" +
+	"\x06stores\x18\x06 \x03(\tR\x06stores\"\xa4\x03\n" +
 	"\rServiceStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06server\x18\x02 \x01(\tR\x06server\x12\x14\n" +
@@ -16537,7 +17882,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\rarrived_bytes\x18\f \x01(\x04R\farrivedBytes\x12\x1a\n" +
 	"\bswitched\x18\x14 \x01(\x04R\bswitched\x12\x1b\n" +
 	"\twaits_for\x18\v \x03(\tR\bwaitsFor\x12\x16\n" +
-	"\x06reader\x18\r \x01(\bR\x06reader\"\xdc\x02\n" +
+	"\x06reader\x18\r \x01(\bR\x06reader\x12\x18\n" +
+	"\astandby\x18\x0e \x01(\bR\astandby\"\xdc\x02\n" +
 	"\vStoreStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\bmessages\x18\x02 \x01(\x04R\bmessages\x12\x14\n" +
@@ -16780,7 +18126,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\bincoming\x18\x04 \x01(\bR\bincoming\x12\x1d\n" +
 	"\n" +
 	"round_trip\x18\x05 \x01(\x04R\troundTrip\x12\x18\n" +
-	"\aproblem\x18\x06 \x01(\tR\aproblem*\x95\r\n" +
+	"\aproblem\x18\x06 \x01(\tR\aproblem*\xc7\r\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17REASON_INVALID_ARGUMENT\x10\x01\x12\x1b\n" +
@@ -16794,7 +18140,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x12REASON_NO_TEMPLATE\x10\t\x12\x1a\n" +
 	"\x16REASON_NO_SUCH_CLUSTER\x10\n" +
 	"\x12\x17\n" +
-	"\x13REASON_NO_SUCH_LINK\x10\f\x12\x1c\n" +
+	"\x13REASON_NO_SUCH_LINK\x10\f\x12\x17\n" +
+	"\x13REASON_NO_SUCH_SITE\x10\r\x12\x1c\n" +
 	"\x18REASON_MESSAGE_TOO_LARGE\x10\x14\x12\x1a\n" +
 	"\x16REASON_BATCH_TOO_LARGE\x10\x15\x12\x18\n" +
 	"\x14REASON_BATCH_CORRUPT\x10\x16\x12\x15\n" +
@@ -16844,7 +18191,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x13REASON_NO_SUCH_FILE\x10b\x12\x13\n" +
 	"\x0fREASON_INTERNAL\x10c\x12\x16\n" +
 	"\x12REASON_FILE_FAILED\x10d\x12\x18\n" +
-	"\x14REASON_FORCE_REFUSED\x10n\x12\x1a\n" +
+	"\x14REASON_FORCE_REFUSED\x10n\x12\x17\n" +
+	"\x13REASON_SITE_REFUSED\x10o\x12\x1a\n" +
 	"\x16REASON_UNAUTHENTICATED\x10x\x12\x1c\n" +
 	"\x18REASON_PERMISSION_DENIED\x10y\x12\x14\n" +
 	"\x10REASON_THROTTLED\x10z\x12\x1d\n" +
@@ -16873,7 +18221,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x05Reply\x12\x1a.perdure.v1.RepliesRequest\x1a\x1b.perdure.v1.RepliesResponse(\x010\x01\x12A\n" +
 	"\x06Browse\x12\x19.perdure.v1.BrowseRequest\x1a\x1a.perdure.v1.BrowseResponse0\x01\x12B\n" +
 	"\aGetKeys\x12\x1a.perdure.v1.GetKeysRequest\x1a\x1b.perdure.v1.GetKeysResponse\x12J\n" +
-	"\tWatchKeys\x12\x1c.perdure.v1.WatchKeysRequest\x1a\x1d.perdure.v1.WatchKeysResponse0\x012\x97\x1f\n" +
+	"\tWatchKeys\x12\x1c.perdure.v1.WatchKeysRequest\x1a\x1d.perdure.v1.WatchKeysResponse0\x012\x97\"\n" +
 	"\x05Admin\x12E\n" +
 	"\bGetRealm\x12\x1b.perdure.v1.GetRealmRequest\x1a\x1c.perdure.v1.GetRealmResponse\x12H\n" +
 	"\tPlanRealm\x12\x1c.perdure.v1.PlanRealmRequest\x1a\x1d.perdure.v1.PlanRealmResponse\x12K\n" +
@@ -16899,7 +18247,13 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\n" +
 	"MarkLoaded\x12\x1d.perdure.v1.MarkLoadedRequest\x1a\x1e.perdure.v1.MarkLoadedResponse\x12Q\n" +
 	"\fDiscardState\x12\x1f.perdure.v1.DiscardStateRequest\x1a .perdure.v1.DiscardStateResponse\x12N\n" +
-	"\vForceQuorum\x12\x1e.perdure.v1.ForceQuorumRequest\x1a\x1f.perdure.v1.ForceQuorumResponse\x12K\n" +
+	"\vForceQuorum\x12\x1e.perdure.v1.ForceQuorumRequest\x1a\x1f.perdure.v1.ForceQuorumResponse\x12H\n" +
+	"\tListSites\x12\x1c.perdure.v1.ListSitesRequest\x1a\x1d.perdure.v1.ListSitesResponse\x12K\n" +
+	"\n" +
+	"SwitchSite\x12\x1d.perdure.v1.SwitchSiteRequest\x1a\x1e.perdure.v1.SwitchSiteResponse\x12N\n" +
+	"\vPromoteSite\x12\x1e.perdure.v1.PromoteSiteRequest\x1a\x1f.perdure.v1.PromoteSiteResponse\x12N\n" +
+	"\vReleaseSite\x12\x1e.perdure.v1.ReleaseSiteRequest\x1a\x1f.perdure.v1.ReleaseSiteResponse\x12G\n" +
+	"\bSiteLost\x12\x1b.perdure.v1.SiteLostRequest\x1a\x1c.perdure.v1.SiteLostResponse0\x01\x12K\n" +
 	"\n" +
 	"ListStores\x12\x1d.perdure.v1.ListStoresRequest\x1a\x1e.perdure.v1.ListStoresResponse\x12Q\n" +
 	"\fListDurables\x12\x1f.perdure.v1.ListDurablesRequest\x1a .perdure.v1.ListDurablesResponse\x12G\n" +
@@ -16945,7 +18299,7 @@ func file_api_perdure_v1_perdure_proto_rawDescGZIP() []byte {
 }
 
 var file_api_perdure_v1_perdure_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_api_perdure_v1_perdure_proto_msgTypes = make([]protoimpl.MessageInfo, 206)
+var file_api_perdure_v1_perdure_proto_msgTypes = make([]protoimpl.MessageInfo, 221)
 var file_api_perdure_v1_perdure_proto_goTypes = []any{
 	(Reason)(0),                        // 0: perdure.v1.Reason
 	(Durability)(0),                    // 1: perdure.v1.Durability
@@ -17062,102 +18416,117 @@ var file_api_perdure_v1_perdure_proto_goTypes = []any{
 	(*ForceQuorumRequest)(nil),         // 112: perdure.v1.ForceQuorumRequest
 	(*ForceQuorumResponse)(nil),        // 113: perdure.v1.ForceQuorumResponse
 	(*QuorumMember)(nil),               // 114: perdure.v1.QuorumMember
-	(*ListStoresRequest)(nil),          // 115: perdure.v1.ListStoresRequest
-	(*ListStoresResponse)(nil),         // 116: perdure.v1.ListStoresResponse
-	(*StoreInfo)(nil),                  // 117: perdure.v1.StoreInfo
-	(*ListDurablesRequest)(nil),        // 118: perdure.v1.ListDurablesRequest
-	(*ListDurablesResponse)(nil),       // 119: perdure.v1.ListDurablesResponse
-	(*DurableInfo)(nil),                // 120: perdure.v1.DurableInfo
-	(*SubscriberInfo)(nil),             // 121: perdure.v1.SubscriberInfo
-	(*DeleteDurableRequest)(nil),       // 122: perdure.v1.DeleteDurableRequest
-	(*DeleteDurableResponse)(nil),      // 123: perdure.v1.DeleteDurableResponse
-	(*PurgeRequest)(nil),               // 124: perdure.v1.PurgeRequest
-	(*PurgeResponse)(nil),              // 125: perdure.v1.PurgeResponse
-	(*PurgeMessagesRequest)(nil),       // 126: perdure.v1.PurgeMessagesRequest
-	(*PurgeMessagesResponse)(nil),      // 127: perdure.v1.PurgeMessagesResponse
-	(*PauseDurableRequest)(nil),        // 128: perdure.v1.PauseDurableRequest
-	(*PauseDurableResponse)(nil),       // 129: perdure.v1.PauseDurableResponse
-	(*RewindDurableRequest)(nil),       // 130: perdure.v1.RewindDurableRequest
-	(*RewindDurableResponse)(nil),      // 131: perdure.v1.RewindDurableResponse
-	(*UnsubscribeRequest)(nil),         // 132: perdure.v1.UnsubscribeRequest
-	(*UnsubscribeResponse)(nil),        // 133: perdure.v1.UnsubscribeResponse
-	(*EnsureEndpointRequest)(nil),      // 134: perdure.v1.EnsureEndpointRequest
-	(*EnsureEndpointResponse)(nil),     // 135: perdure.v1.EnsureEndpointResponse
-	(*ListClientsRequest)(nil),         // 136: perdure.v1.ListClientsRequest
-	(*ListClientsResponse)(nil),        // 137: perdure.v1.ListClientsResponse
-	(*ClientInfo)(nil),                 // 138: perdure.v1.ClientInfo
-	(*ClientStream)(nil),               // 139: perdure.v1.ClientStream
-	(*DisconnectClientRequest)(nil),    // 140: perdure.v1.DisconnectClientRequest
-	(*DisconnectClientResponse)(nil),   // 141: perdure.v1.DisconnectClientResponse
-	(*CoreServersRequest)(nil),         // 142: perdure.v1.CoreServersRequest
-	(*CoreServersResponse)(nil),        // 143: perdure.v1.CoreServersResponse
-	(*CoreServer)(nil),                 // 144: perdure.v1.CoreServer
-	(*ChangeCoreServersRequest)(nil),   // 145: perdure.v1.ChangeCoreServersRequest
-	(*ChangeCoreServersResponse)(nil),  // 146: perdure.v1.ChangeCoreServersResponse
-	(*RemoveServerRequest)(nil),        // 147: perdure.v1.RemoveServerRequest
-	(*RemoveServerResponse)(nil),       // 148: perdure.v1.RemoveServerResponse
-	(*RaiseLevelRequest)(nil),          // 149: perdure.v1.RaiseLevelRequest
-	(*RaiseLevelResponse)(nil),         // 150: perdure.v1.RaiseLevelResponse
-	(*PutUserRequest)(nil),             // 151: perdure.v1.PutUserRequest
-	(*PutUserResponse)(nil),            // 152: perdure.v1.PutUserResponse
-	(*RemoveUserRequest)(nil),          // 153: perdure.v1.RemoveUserRequest
-	(*RemoveUserResponse)(nil),         // 154: perdure.v1.RemoveUserResponse
-	(*ListUsersRequest)(nil),           // 155: perdure.v1.ListUsersRequest
-	(*ListUsersResponse)(nil),          // 156: perdure.v1.ListUsersResponse
-	(*User)(nil),                       // 157: perdure.v1.User
-	(*ExportUsersRequest)(nil),         // 158: perdure.v1.ExportUsersRequest
-	(*ExportUsersResponse)(nil),        // 159: perdure.v1.ExportUsersResponse
-	(*UserHash)(nil),                   // 160: perdure.v1.UserHash
-	(*StopServerRequest)(nil),          // 161: perdure.v1.StopServerRequest
-	(*StopServerResponse)(nil),         // 162: perdure.v1.StopServerResponse
-	(*StatusRequest)(nil),              // 163: perdure.v1.StatusRequest
-	(*StatusResponse)(nil),             // 164: perdure.v1.StatusResponse
-	(*ReadOnly)(nil),                   // 165: perdure.v1.ReadOnly
-	(*ProcessStatus)(nil),              // 166: perdure.v1.ProcessStatus
-	(*ServerStatus)(nil),               // 167: perdure.v1.ServerStatus
-	(*ClusterStatus)(nil),              // 168: perdure.v1.ClusterStatus
-	(*OldState)(nil),                   // 169: perdure.v1.OldState
-	(*ServiceStatus)(nil),              // 170: perdure.v1.ServiceStatus
-	(*StoreStatus)(nil),                // 171: perdure.v1.StoreStatus
-	(*LinkStatus)(nil),                 // 172: perdure.v1.LinkStatus
-	(*StatsRequest)(nil),               // 173: perdure.v1.StatsRequest
-	(*StatsResponse)(nil),              // 174: perdure.v1.StatsResponse
-	(*ClusterStats)(nil),               // 175: perdure.v1.ClusterStats
-	(*ServiceLag)(nil),                 // 176: perdure.v1.ServiceLag
-	(*StoreStats)(nil),                 // 177: perdure.v1.StoreStats
-	(*DurableStats)(nil),               // 178: perdure.v1.DurableStats
-	(*Flow)(nil),                       // 179: perdure.v1.Flow
-	(*LetterFilter)(nil),               // 180: perdure.v1.LetterFilter
-	(*DeadLettersRequest)(nil),         // 181: perdure.v1.DeadLettersRequest
-	(*DeadLettersResponse)(nil),        // 182: perdure.v1.DeadLettersResponse
-	(*DeadLetter)(nil),                 // 183: perdure.v1.DeadLetter
-	(*RedriveDeadLettersRequest)(nil),  // 184: perdure.v1.RedriveDeadLettersRequest
-	(*RedriveDeadLettersResponse)(nil), // 185: perdure.v1.RedriveDeadLettersResponse
-	(*LostOrigin)(nil),                 // 186: perdure.v1.LostOrigin
-	(*PurgeDeadLettersRequest)(nil),    // 187: perdure.v1.PurgeDeadLettersRequest
-	(*PurgeDeadLettersResponse)(nil),   // 188: perdure.v1.PurgeDeadLettersResponse
-	(*DurableStatus)(nil),              // 189: perdure.v1.DurableStatus
-	(*StuckKeys)(nil),                  // 190: perdure.v1.StuckKeys
-	(*EventsRequest)(nil),              // 191: perdure.v1.EventsRequest
-	(*EventsResponse)(nil),             // 192: perdure.v1.EventsResponse
-	(*Event)(nil),                      // 193: perdure.v1.Event
-	(*LogLevelsRequest)(nil),           // 194: perdure.v1.LogLevelsRequest
-	(*SetLogLevelsRequest)(nil),        // 195: perdure.v1.SetLogLevelsRequest
-	(*LogLevelsResponse)(nil),          // 196: perdure.v1.LogLevelsResponse
-	(*LogLevel)(nil),                   // 197: perdure.v1.LogLevel
-	(*DiagnoseRequest)(nil),            // 198: perdure.v1.DiagnoseRequest
-	(*DiagnoseResponse)(nil),           // 199: perdure.v1.DiagnoseResponse
-	(*DiagnosedListener)(nil),          // 200: perdure.v1.DiagnosedListener
-	(*DiagnosedCertificate)(nil),       // 201: perdure.v1.DiagnosedCertificate
-	(*DiagnosedPeer)(nil),              // 202: perdure.v1.DiagnosedPeer
-	(*Transaction_Post)(nil),           // 203: perdure.v1.Transaction.Post
-	(*Transaction_Acked)(nil),          // 204: perdure.v1.Transaction.Acked
-	(*Transaction_Keys)(nil),           // 205: perdure.v1.Transaction.Keys
-	(*Transaction_Condition)(nil),      // 206: perdure.v1.Transaction.Condition
-	nil,                                // 207: perdure.v1.LoadOpen.RenameEntry
-	nil,                                // 208: perdure.v1.DurableInfo.DroppedEntry
-	nil,                                // 209: perdure.v1.LinkStatus.DroppedEntry
-	nil,                                // 210: perdure.v1.DurableStatus.DroppedEntry
+	(*ListSitesRequest)(nil),           // 115: perdure.v1.ListSitesRequest
+	(*ListSitesResponse)(nil),          // 116: perdure.v1.ListSitesResponse
+	(*SiteStatus)(nil),                 // 117: perdure.v1.SiteStatus
+	(*SiteServer)(nil),                 // 118: perdure.v1.SiteServer
+	(*ClusterSites)(nil),               // 119: perdure.v1.ClusterSites
+	(*SwitchSiteRequest)(nil),          // 120: perdure.v1.SwitchSiteRequest
+	(*SwitchSiteResponse)(nil),         // 121: perdure.v1.SwitchSiteResponse
+	(*PromoteSiteRequest)(nil),         // 122: perdure.v1.PromoteSiteRequest
+	(*PromoteSiteResponse)(nil),        // 123: perdure.v1.PromoteSiteResponse
+	(*PromotedCluster)(nil),            // 124: perdure.v1.PromotedCluster
+	(*ReleaseSiteRequest)(nil),         // 125: perdure.v1.ReleaseSiteRequest
+	(*ReleaseSiteResponse)(nil),        // 126: perdure.v1.ReleaseSiteResponse
+	(*SiteLostRequest)(nil),            // 127: perdure.v1.SiteLostRequest
+	(*SiteLostResponse)(nil),           // 128: perdure.v1.SiteLostResponse
+	(*LostSource)(nil),                 // 129: perdure.v1.LostSource
+	(*ListStoresRequest)(nil),          // 130: perdure.v1.ListStoresRequest
+	(*ListStoresResponse)(nil),         // 131: perdure.v1.ListStoresResponse
+	(*StoreInfo)(nil),                  // 132: perdure.v1.StoreInfo
+	(*ListDurablesRequest)(nil),        // 133: perdure.v1.ListDurablesRequest
+	(*ListDurablesResponse)(nil),       // 134: perdure.v1.ListDurablesResponse
+	(*DurableInfo)(nil),                // 135: perdure.v1.DurableInfo
+	(*SubscriberInfo)(nil),             // 136: perdure.v1.SubscriberInfo
+	(*DeleteDurableRequest)(nil),       // 137: perdure.v1.DeleteDurableRequest
+	(*DeleteDurableResponse)(nil),      // 138: perdure.v1.DeleteDurableResponse
+	(*PurgeRequest)(nil),               // 139: perdure.v1.PurgeRequest
+	(*PurgeResponse)(nil),              // 140: perdure.v1.PurgeResponse
+	(*PurgeMessagesRequest)(nil),       // 141: perdure.v1.PurgeMessagesRequest
+	(*PurgeMessagesResponse)(nil),      // 142: perdure.v1.PurgeMessagesResponse
+	(*PauseDurableRequest)(nil),        // 143: perdure.v1.PauseDurableRequest
+	(*PauseDurableResponse)(nil),       // 144: perdure.v1.PauseDurableResponse
+	(*RewindDurableRequest)(nil),       // 145: perdure.v1.RewindDurableRequest
+	(*RewindDurableResponse)(nil),      // 146: perdure.v1.RewindDurableResponse
+	(*UnsubscribeRequest)(nil),         // 147: perdure.v1.UnsubscribeRequest
+	(*UnsubscribeResponse)(nil),        // 148: perdure.v1.UnsubscribeResponse
+	(*EnsureEndpointRequest)(nil),      // 149: perdure.v1.EnsureEndpointRequest
+	(*EnsureEndpointResponse)(nil),     // 150: perdure.v1.EnsureEndpointResponse
+	(*ListClientsRequest)(nil),         // 151: perdure.v1.ListClientsRequest
+	(*ListClientsResponse)(nil),        // 152: perdure.v1.ListClientsResponse
+	(*ClientInfo)(nil),                 // 153: perdure.v1.ClientInfo
+	(*ClientStream)(nil),               // 154: perdure.v1.ClientStream
+	(*DisconnectClientRequest)(nil),    // 155: perdure.v1.DisconnectClientRequest
+	(*DisconnectClientResponse)(nil),   // 156: perdure.v1.DisconnectClientResponse
+	(*CoreServersRequest)(nil),         // 157: perdure.v1.CoreServersRequest
+	(*CoreServersResponse)(nil),        // 158: perdure.v1.CoreServersResponse
+	(*CoreServer)(nil),                 // 159: perdure.v1.CoreServer
+	(*ChangeCoreServersRequest)(nil),   // 160: perdure.v1.ChangeCoreServersRequest
+	(*ChangeCoreServersResponse)(nil),  // 161: perdure.v1.ChangeCoreServersResponse
+	(*RemoveServerRequest)(nil),        // 162: perdure.v1.RemoveServerRequest
+	(*RemoveServerResponse)(nil),       // 163: perdure.v1.RemoveServerResponse
+	(*RaiseLevelRequest)(nil),          // 164: perdure.v1.RaiseLevelRequest
+	(*RaiseLevelResponse)(nil),         // 165: perdure.v1.RaiseLevelResponse
+	(*PutUserRequest)(nil),             // 166: perdure.v1.PutUserRequest
+	(*PutUserResponse)(nil),            // 167: perdure.v1.PutUserResponse
+	(*RemoveUserRequest)(nil),          // 168: perdure.v1.RemoveUserRequest
+	(*RemoveUserResponse)(nil),         // 169: perdure.v1.RemoveUserResponse
+	(*ListUsersRequest)(nil),           // 170: perdure.v1.ListUsersRequest
+	(*ListUsersResponse)(nil),          // 171: perdure.v1.ListUsersResponse
+	(*User)(nil),                       // 172: perdure.v1.User
+	(*ExportUsersRequest)(nil),         // 173: perdure.v1.ExportUsersRequest
+	(*ExportUsersResponse)(nil),        // 174: perdure.v1.ExportUsersResponse
+	(*UserHash)(nil),                   // 175: perdure.v1.UserHash
+	(*StopServerRequest)(nil),          // 176: perdure.v1.StopServerRequest
+	(*StopServerResponse)(nil),         // 177: perdure.v1.StopServerResponse
+	(*StatusRequest)(nil),              // 178: perdure.v1.StatusRequest
+	(*StatusResponse)(nil),             // 179: perdure.v1.StatusResponse
+	(*ReadOnly)(nil),                   // 180: perdure.v1.ReadOnly
+	(*ProcessStatus)(nil),              // 181: perdure.v1.ProcessStatus
+	(*ServerStatus)(nil),               // 182: perdure.v1.ServerStatus
+	(*ClusterStatus)(nil),              // 183: perdure.v1.ClusterStatus
+	(*OldState)(nil),                   // 184: perdure.v1.OldState
+	(*ServiceStatus)(nil),              // 185: perdure.v1.ServiceStatus
+	(*StoreStatus)(nil),                // 186: perdure.v1.StoreStatus
+	(*LinkStatus)(nil),                 // 187: perdure.v1.LinkStatus
+	(*StatsRequest)(nil),               // 188: perdure.v1.StatsRequest
+	(*StatsResponse)(nil),              // 189: perdure.v1.StatsResponse
+	(*ClusterStats)(nil),               // 190: perdure.v1.ClusterStats
+	(*ServiceLag)(nil),                 // 191: perdure.v1.ServiceLag
+	(*StoreStats)(nil),                 // 192: perdure.v1.StoreStats
+	(*DurableStats)(nil),               // 193: perdure.v1.DurableStats
+	(*Flow)(nil),                       // 194: perdure.v1.Flow
+	(*LetterFilter)(nil),               // 195: perdure.v1.LetterFilter
+	(*DeadLettersRequest)(nil),         // 196: perdure.v1.DeadLettersRequest
+	(*DeadLettersResponse)(nil),        // 197: perdure.v1.DeadLettersResponse
+	(*DeadLetter)(nil),                 // 198: perdure.v1.DeadLetter
+	(*RedriveDeadLettersRequest)(nil),  // 199: perdure.v1.RedriveDeadLettersRequest
+	(*RedriveDeadLettersResponse)(nil), // 200: perdure.v1.RedriveDeadLettersResponse
+	(*LostOrigin)(nil),                 // 201: perdure.v1.LostOrigin
+	(*PurgeDeadLettersRequest)(nil),    // 202: perdure.v1.PurgeDeadLettersRequest
+	(*PurgeDeadLettersResponse)(nil),   // 203: perdure.v1.PurgeDeadLettersResponse
+	(*DurableStatus)(nil),              // 204: perdure.v1.DurableStatus
+	(*StuckKeys)(nil),                  // 205: perdure.v1.StuckKeys
+	(*EventsRequest)(nil),              // 206: perdure.v1.EventsRequest
+	(*EventsResponse)(nil),             // 207: perdure.v1.EventsResponse
+	(*Event)(nil),                      // 208: perdure.v1.Event
+	(*LogLevelsRequest)(nil),           // 209: perdure.v1.LogLevelsRequest
+	(*SetLogLevelsRequest)(nil),        // 210: perdure.v1.SetLogLevelsRequest
+	(*LogLevelsResponse)(nil),          // 211: perdure.v1.LogLevelsResponse
+	(*LogLevel)(nil),                   // 212: perdure.v1.LogLevel
+	(*DiagnoseRequest)(nil),            // 213: perdure.v1.DiagnoseRequest
+	(*DiagnoseResponse)(nil),           // 214: perdure.v1.DiagnoseResponse
+	(*DiagnosedListener)(nil),          // 215: perdure.v1.DiagnosedListener
+	(*DiagnosedCertificate)(nil),       // 216: perdure.v1.DiagnosedCertificate
+	(*DiagnosedPeer)(nil),              // 217: perdure.v1.DiagnosedPeer
+	(*Transaction_Post)(nil),           // 218: perdure.v1.Transaction.Post
+	(*Transaction_Acked)(nil),          // 219: perdure.v1.Transaction.Acked
+	(*Transaction_Keys)(nil),           // 220: perdure.v1.Transaction.Keys
+	(*Transaction_Condition)(nil),      // 221: perdure.v1.Transaction.Condition
+	nil,                                // 222: perdure.v1.LoadOpen.RenameEntry
+	nil,                                // 223: perdure.v1.DurableInfo.DroppedEntry
+	nil,                                // 224: perdure.v1.LinkStatus.DroppedEntry
+	nil,                                // 225: perdure.v1.DurableStatus.DroppedEntry
 }
 var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	0,   // 0: perdure.v1.Error.reason:type_name -> perdure.v1.Reason
@@ -17173,10 +18542,10 @@ var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	16,  // 10: perdure.v1.RepliesResponse.outcomes:type_name -> perdure.v1.ReplyOutcome
 	5,   // 11: perdure.v1.ReplyOutcome.error:type_name -> perdure.v1.Error
 	19,  // 12: perdure.v1.PublishRequest.open:type_name -> perdure.v1.PublishOpen
-	203, // 13: perdure.v1.Transaction.posts:type_name -> perdure.v1.Transaction.Post
-	204, // 14: perdure.v1.Transaction.acked:type_name -> perdure.v1.Transaction.Acked
-	206, // 15: perdure.v1.Transaction.conditions:type_name -> perdure.v1.Transaction.Condition
-	205, // 16: perdure.v1.Transaction.deletes:type_name -> perdure.v1.Transaction.Keys
+	218, // 13: perdure.v1.Transaction.posts:type_name -> perdure.v1.Transaction.Post
+	219, // 14: perdure.v1.Transaction.acked:type_name -> perdure.v1.Transaction.Acked
+	221, // 15: perdure.v1.Transaction.conditions:type_name -> perdure.v1.Transaction.Condition
+	220, // 16: perdure.v1.Transaction.deletes:type_name -> perdure.v1.Transaction.Keys
 	40,  // 17: perdure.v1.Transaction.fences:type_name -> perdure.v1.Fence
 	21,  // 18: perdure.v1.PublishResponse.opened:type_name -> perdure.v1.PublishOpened
 	23,  // 19: perdure.v1.PublishResponse.outcomes:type_name -> perdure.v1.PublishOutcome
@@ -17239,189 +18608,206 @@ var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	98,  // 76: perdure.v1.SaveClusterResponse.progress:type_name -> perdure.v1.StateProgress
 	99,  // 77: perdure.v1.SaveClusterResponse.saved:type_name -> perdure.v1.StateSaved
 	101, // 78: perdure.v1.LoadClusterRequest.open:type_name -> perdure.v1.LoadOpen
-	207, // 79: perdure.v1.LoadOpen.rename:type_name -> perdure.v1.LoadOpen.RenameEntry
+	222, // 79: perdure.v1.LoadOpen.rename:type_name -> perdure.v1.LoadOpen.RenameEntry
 	98,  // 80: perdure.v1.LoadClusterResponse.progress:type_name -> perdure.v1.StateProgress
 	103, // 81: perdure.v1.LoadClusterResponse.verified:type_name -> perdure.v1.LoadVerified
 	104, // 82: perdure.v1.LoadClusterResponse.loaded:type_name -> perdure.v1.StateLoaded
 	105, // 83: perdure.v1.StateLoaded.stores:type_name -> perdure.v1.StoreLoaded
 	114, // 84: perdure.v1.ForceQuorumResponse.members:type_name -> perdure.v1.QuorumMember
-	117, // 85: perdure.v1.ListStoresResponse.stores:type_name -> perdure.v1.StoreInfo
-	165, // 86: perdure.v1.StoreInfo.read_only:type_name -> perdure.v1.ReadOnly
-	120, // 87: perdure.v1.ListDurablesResponse.durables:type_name -> perdure.v1.DurableInfo
-	2,   // 88: perdure.v1.DurableInfo.kind:type_name -> perdure.v1.Kind
-	208, // 89: perdure.v1.DurableInfo.dropped:type_name -> perdure.v1.DurableInfo.DroppedEntry
-	121, // 90: perdure.v1.DurableInfo.subscribed:type_name -> perdure.v1.SubscriberInfo
-	190, // 91: perdure.v1.DurableInfo.stuck_keys:type_name -> perdure.v1.StuckKeys
-	47,  // 92: perdure.v1.RewindDurableRequest.from:type_name -> perdure.v1.From
-	6,   // 93: perdure.v1.EnsureEndpointResponse.warnings:type_name -> perdure.v1.Problem
-	138, // 94: perdure.v1.ListClientsResponse.clients:type_name -> perdure.v1.ClientInfo
-	139, // 95: perdure.v1.ClientInfo.streams:type_name -> perdure.v1.ClientStream
-	144, // 96: perdure.v1.CoreServersResponse.servers:type_name -> perdure.v1.CoreServer
-	157, // 97: perdure.v1.ListUsersResponse.users:type_name -> perdure.v1.User
-	160, // 98: perdure.v1.ExportUsersResponse.users:type_name -> perdure.v1.UserHash
-	167, // 99: perdure.v1.StatusResponse.servers:type_name -> perdure.v1.ServerStatus
-	168, // 100: perdure.v1.StatusResponse.clusters:type_name -> perdure.v1.ClusterStatus
-	166, // 101: perdure.v1.StatusResponse.process:type_name -> perdure.v1.ProcessStatus
-	169, // 102: perdure.v1.StatusResponse.set_aside:type_name -> perdure.v1.OldState
-	172, // 103: perdure.v1.StatusResponse.links:type_name -> perdure.v1.LinkStatus
-	165, // 104: perdure.v1.StatusResponse.read_only:type_name -> perdure.v1.ReadOnly
-	1,   // 105: perdure.v1.ClusterStatus.durability:type_name -> perdure.v1.Durability
-	170, // 106: perdure.v1.ClusterStatus.services:type_name -> perdure.v1.ServiceStatus
-	171, // 107: perdure.v1.ClusterStatus.stores:type_name -> perdure.v1.StoreStatus
-	169, // 108: perdure.v1.ClusterStatus.old_states:type_name -> perdure.v1.OldState
-	165, // 109: perdure.v1.ClusterStatus.read_only:type_name -> perdure.v1.ReadOnly
-	189, // 110: perdure.v1.StoreStatus.durables:type_name -> perdure.v1.DurableStatus
-	165, // 111: perdure.v1.StoreStatus.read_only:type_name -> perdure.v1.ReadOnly
-	209, // 112: perdure.v1.LinkStatus.dropped:type_name -> perdure.v1.LinkStatus.DroppedEntry
-	175, // 113: perdure.v1.StatsResponse.clusters:type_name -> perdure.v1.ClusterStats
-	167, // 114: perdure.v1.StatsResponse.servers:type_name -> perdure.v1.ServerStatus
-	176, // 115: perdure.v1.ClusterStats.services:type_name -> perdure.v1.ServiceLag
-	177, // 116: perdure.v1.ClusterStats.stores:type_name -> perdure.v1.StoreStats
-	179, // 117: perdure.v1.StoreStats.flow:type_name -> perdure.v1.Flow
-	178, // 118: perdure.v1.StoreStats.durables:type_name -> perdure.v1.DurableStats
-	179, // 119: perdure.v1.DurableStats.flow:type_name -> perdure.v1.Flow
-	180, // 120: perdure.v1.DeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	183, // 121: perdure.v1.DeadLettersResponse.letters:type_name -> perdure.v1.DeadLetter
-	180, // 122: perdure.v1.RedriveDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	186, // 123: perdure.v1.RedriveDeadLettersResponse.lost:type_name -> perdure.v1.LostOrigin
-	180, // 124: perdure.v1.PurgeDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	210, // 125: perdure.v1.DurableStatus.dropped:type_name -> perdure.v1.DurableStatus.DroppedEntry
-	190, // 126: perdure.v1.DurableStatus.stuck_keys:type_name -> perdure.v1.StuckKeys
-	193, // 127: perdure.v1.EventsResponse.events:type_name -> perdure.v1.Event
-	167, // 128: perdure.v1.EventsResponse.servers:type_name -> perdure.v1.ServerStatus
-	197, // 129: perdure.v1.LogLevelsResponse.components:type_name -> perdure.v1.LogLevel
-	200, // 130: perdure.v1.DiagnoseResponse.listeners:type_name -> perdure.v1.DiagnosedListener
-	201, // 131: perdure.v1.DiagnoseResponse.certificates:type_name -> perdure.v1.DiagnosedCertificate
-	202, // 132: perdure.v1.DiagnoseResponse.peers:type_name -> perdure.v1.DiagnosedPeer
-	8,   // 133: perdure.v1.Messages.Resolve:input_type -> perdure.v1.ResolveRequest
-	10,  // 134: perdure.v1.Messages.ResolveSubjects:input_type -> perdure.v1.ResolveSubjectsRequest
-	17,  // 135: perdure.v1.Messages.Publish:input_type -> perdure.v1.PublishRequest
-	24,  // 136: perdure.v1.Messages.Subscribe:input_type -> perdure.v1.SubscribeRequest
-	24,  // 137: perdure.v1.Messages.SubscribeInTurn:input_type -> perdure.v1.SubscribeRequest
-	58,  // 138: perdure.v1.Messages.Take:input_type -> perdure.v1.TakeRequest
-	36,  // 139: perdure.v1.Messages.Join:input_type -> perdure.v1.JoinRequest
-	13,  // 140: perdure.v1.Messages.Inbox:input_type -> perdure.v1.RepliesRequest
-	13,  // 141: perdure.v1.Messages.Reply:input_type -> perdure.v1.RepliesRequest
-	66,  // 142: perdure.v1.Messages.Browse:input_type -> perdure.v1.BrowseRequest
-	28,  // 143: perdure.v1.Messages.GetKeys:input_type -> perdure.v1.GetKeysRequest
-	30,  // 144: perdure.v1.Messages.WatchKeys:input_type -> perdure.v1.WatchKeysRequest
-	69,  // 145: perdure.v1.Admin.GetRealm:input_type -> perdure.v1.GetRealmRequest
-	71,  // 146: perdure.v1.Admin.PlanRealm:input_type -> perdure.v1.PlanRealmRequest
-	76,  // 147: perdure.v1.Admin.ApplyRealm:input_type -> perdure.v1.ApplyRealmRequest
-	76,  // 148: perdure.v1.Admin.ApplyRealmKeeping:input_type -> perdure.v1.ApplyRealmRequest
-	41,  // 149: perdure.v1.Admin.ListRosters:input_type -> perdure.v1.ListRostersRequest
-	45,  // 150: perdure.v1.Admin.ReleaseGroup:input_type -> perdure.v1.ReleaseGroupRequest
-	78,  // 151: perdure.v1.Admin.RealmHistory:input_type -> perdure.v1.RealmHistoryRequest
-	81,  // 152: perdure.v1.Admin.LockRealm:input_type -> perdure.v1.LockRealmRequest
-	84,  // 153: perdure.v1.Admin.UnlockRealm:input_type -> perdure.v1.UnlockRealmRequest
-	86,  // 154: perdure.v1.Admin.SuspendCluster:input_type -> perdure.v1.SuspendClusterRequest
-	88,  // 155: perdure.v1.Admin.ResumeCluster:input_type -> perdure.v1.ResumeClusterRequest
-	90,  // 156: perdure.v1.Admin.SetReadOnly:input_type -> perdure.v1.SetReadOnlyRequest
-	92,  // 157: perdure.v1.Admin.PauseLink:input_type -> perdure.v1.PauseLinkRequest
-	94,  // 158: perdure.v1.Admin.LeadCluster:input_type -> perdure.v1.LeadClusterRequest
-	181, // 159: perdure.v1.Admin.DeadLetters:input_type -> perdure.v1.DeadLettersRequest
-	184, // 160: perdure.v1.Admin.RedriveDeadLetters:input_type -> perdure.v1.RedriveDeadLettersRequest
-	187, // 161: perdure.v1.Admin.PurgeDeadLetters:input_type -> perdure.v1.PurgeDeadLettersRequest
-	96,  // 162: perdure.v1.Admin.SaveCluster:input_type -> perdure.v1.SaveClusterRequest
-	100, // 163: perdure.v1.Admin.LoadCluster:input_type -> perdure.v1.LoadClusterRequest
-	106, // 164: perdure.v1.Admin.ReadState:input_type -> perdure.v1.ReadStateRequest
-	108, // 165: perdure.v1.Admin.MarkLoaded:input_type -> perdure.v1.MarkLoadedRequest
-	110, // 166: perdure.v1.Admin.DiscardState:input_type -> perdure.v1.DiscardStateRequest
-	112, // 167: perdure.v1.Admin.ForceQuorum:input_type -> perdure.v1.ForceQuorumRequest
-	115, // 168: perdure.v1.Admin.ListStores:input_type -> perdure.v1.ListStoresRequest
-	118, // 169: perdure.v1.Admin.ListDurables:input_type -> perdure.v1.ListDurablesRequest
-	32,  // 170: perdure.v1.Admin.EnsureDurable:input_type -> perdure.v1.SubscribeOpen
-	122, // 171: perdure.v1.Admin.DeleteDurable:input_type -> perdure.v1.DeleteDurableRequest
-	124, // 172: perdure.v1.Admin.Purge:input_type -> perdure.v1.PurgeRequest
-	126, // 173: perdure.v1.Admin.PurgeMessages:input_type -> perdure.v1.PurgeMessagesRequest
-	128, // 174: perdure.v1.Admin.PauseDurable:input_type -> perdure.v1.PauseDurableRequest
-	130, // 175: perdure.v1.Admin.RewindDurable:input_type -> perdure.v1.RewindDurableRequest
-	132, // 176: perdure.v1.Admin.Unsubscribe:input_type -> perdure.v1.UnsubscribeRequest
-	134, // 177: perdure.v1.Admin.EnsureEndpoint:input_type -> perdure.v1.EnsureEndpointRequest
-	136, // 178: perdure.v1.Admin.ListClients:input_type -> perdure.v1.ListClientsRequest
-	140, // 179: perdure.v1.Admin.DisconnectClient:input_type -> perdure.v1.DisconnectClientRequest
-	142, // 180: perdure.v1.Admin.CoreServers:input_type -> perdure.v1.CoreServersRequest
-	145, // 181: perdure.v1.Admin.ChangeCoreServers:input_type -> perdure.v1.ChangeCoreServersRequest
-	147, // 182: perdure.v1.Admin.RemoveServer:input_type -> perdure.v1.RemoveServerRequest
-	149, // 183: perdure.v1.Admin.RaiseLevel:input_type -> perdure.v1.RaiseLevelRequest
-	151, // 184: perdure.v1.Admin.PutUser:input_type -> perdure.v1.PutUserRequest
-	153, // 185: perdure.v1.Admin.RemoveUser:input_type -> perdure.v1.RemoveUserRequest
-	155, // 186: perdure.v1.Admin.ListUsers:input_type -> perdure.v1.ListUsersRequest
-	158, // 187: perdure.v1.Admin.ExportUsers:input_type -> perdure.v1.ExportUsersRequest
-	161, // 188: perdure.v1.Admin.StopServer:input_type -> perdure.v1.StopServerRequest
-	163, // 189: perdure.v1.Admin.Status:input_type -> perdure.v1.StatusRequest
-	173, // 190: perdure.v1.Admin.Stats:input_type -> perdure.v1.StatsRequest
-	191, // 191: perdure.v1.Admin.Events:input_type -> perdure.v1.EventsRequest
-	194, // 192: perdure.v1.Admin.LogLevels:input_type -> perdure.v1.LogLevelsRequest
-	195, // 193: perdure.v1.Admin.SetLogLevels:input_type -> perdure.v1.SetLogLevelsRequest
-	198, // 194: perdure.v1.Admin.Diagnose:input_type -> perdure.v1.DiagnoseRequest
-	9,   // 195: perdure.v1.Messages.Resolve:output_type -> perdure.v1.ResolveResponse
-	11,  // 196: perdure.v1.Messages.ResolveSubjects:output_type -> perdure.v1.ResolveSubjectsResponse
-	20,  // 197: perdure.v1.Messages.Publish:output_type -> perdure.v1.PublishResponse
-	53,  // 198: perdure.v1.Messages.Subscribe:output_type -> perdure.v1.SubscribeResponse
-	53,  // 199: perdure.v1.Messages.SubscribeInTurn:output_type -> perdure.v1.SubscribeResponse
-	61,  // 200: perdure.v1.Messages.Take:output_type -> perdure.v1.TakeResponse
-	37,  // 201: perdure.v1.Messages.Join:output_type -> perdure.v1.JoinResponse
-	14,  // 202: perdure.v1.Messages.Inbox:output_type -> perdure.v1.RepliesResponse
-	14,  // 203: perdure.v1.Messages.Reply:output_type -> perdure.v1.RepliesResponse
-	67,  // 204: perdure.v1.Messages.Browse:output_type -> perdure.v1.BrowseResponse
-	29,  // 205: perdure.v1.Messages.GetKeys:output_type -> perdure.v1.GetKeysResponse
-	31,  // 206: perdure.v1.Messages.WatchKeys:output_type -> perdure.v1.WatchKeysResponse
-	70,  // 207: perdure.v1.Admin.GetRealm:output_type -> perdure.v1.GetRealmResponse
-	72,  // 208: perdure.v1.Admin.PlanRealm:output_type -> perdure.v1.PlanRealmResponse
-	77,  // 209: perdure.v1.Admin.ApplyRealm:output_type -> perdure.v1.ApplyRealmResponse
-	77,  // 210: perdure.v1.Admin.ApplyRealmKeeping:output_type -> perdure.v1.ApplyRealmResponse
-	42,  // 211: perdure.v1.Admin.ListRosters:output_type -> perdure.v1.ListRostersResponse
-	46,  // 212: perdure.v1.Admin.ReleaseGroup:output_type -> perdure.v1.ReleaseGroupResponse
-	79,  // 213: perdure.v1.Admin.RealmHistory:output_type -> perdure.v1.RealmHistoryResponse
-	82,  // 214: perdure.v1.Admin.LockRealm:output_type -> perdure.v1.LockRealmResponse
-	85,  // 215: perdure.v1.Admin.UnlockRealm:output_type -> perdure.v1.UnlockRealmResponse
-	87,  // 216: perdure.v1.Admin.SuspendCluster:output_type -> perdure.v1.SuspendClusterResponse
-	89,  // 217: perdure.v1.Admin.ResumeCluster:output_type -> perdure.v1.ResumeClusterResponse
-	91,  // 218: perdure.v1.Admin.SetReadOnly:output_type -> perdure.v1.SetReadOnlyResponse
-	93,  // 219: perdure.v1.Admin.PauseLink:output_type -> perdure.v1.PauseLinkResponse
-	95,  // 220: perdure.v1.Admin.LeadCluster:output_type -> perdure.v1.LeadClusterResponse
-	182, // 221: perdure.v1.Admin.DeadLetters:output_type -> perdure.v1.DeadLettersResponse
-	185, // 222: perdure.v1.Admin.RedriveDeadLetters:output_type -> perdure.v1.RedriveDeadLettersResponse
-	188, // 223: perdure.v1.Admin.PurgeDeadLetters:output_type -> perdure.v1.PurgeDeadLettersResponse
-	97,  // 224: perdure.v1.Admin.SaveCluster:output_type -> perdure.v1.SaveClusterResponse
-	102, // 225: perdure.v1.Admin.LoadCluster:output_type -> perdure.v1.LoadClusterResponse
-	107, // 226: perdure.v1.Admin.ReadState:output_type -> perdure.v1.ReadStateResponse
-	109, // 227: perdure.v1.Admin.MarkLoaded:output_type -> perdure.v1.MarkLoadedResponse
-	111, // 228: perdure.v1.Admin.DiscardState:output_type -> perdure.v1.DiscardStateResponse
-	113, // 229: perdure.v1.Admin.ForceQuorum:output_type -> perdure.v1.ForceQuorumResponse
-	116, // 230: perdure.v1.Admin.ListStores:output_type -> perdure.v1.ListStoresResponse
-	119, // 231: perdure.v1.Admin.ListDurables:output_type -> perdure.v1.ListDurablesResponse
-	54,  // 232: perdure.v1.Admin.EnsureDurable:output_type -> perdure.v1.SubscribeOpened
-	123, // 233: perdure.v1.Admin.DeleteDurable:output_type -> perdure.v1.DeleteDurableResponse
-	125, // 234: perdure.v1.Admin.Purge:output_type -> perdure.v1.PurgeResponse
-	127, // 235: perdure.v1.Admin.PurgeMessages:output_type -> perdure.v1.PurgeMessagesResponse
-	129, // 236: perdure.v1.Admin.PauseDurable:output_type -> perdure.v1.PauseDurableResponse
-	131, // 237: perdure.v1.Admin.RewindDurable:output_type -> perdure.v1.RewindDurableResponse
-	133, // 238: perdure.v1.Admin.Unsubscribe:output_type -> perdure.v1.UnsubscribeResponse
-	135, // 239: perdure.v1.Admin.EnsureEndpoint:output_type -> perdure.v1.EnsureEndpointResponse
-	137, // 240: perdure.v1.Admin.ListClients:output_type -> perdure.v1.ListClientsResponse
-	141, // 241: perdure.v1.Admin.DisconnectClient:output_type -> perdure.v1.DisconnectClientResponse
-	143, // 242: perdure.v1.Admin.CoreServers:output_type -> perdure.v1.CoreServersResponse
-	146, // 243: perdure.v1.Admin.ChangeCoreServers:output_type -> perdure.v1.ChangeCoreServersResponse
-	148, // 244: perdure.v1.Admin.RemoveServer:output_type -> perdure.v1.RemoveServerResponse
-	150, // 245: perdure.v1.Admin.RaiseLevel:output_type -> perdure.v1.RaiseLevelResponse
-	152, // 246: perdure.v1.Admin.PutUser:output_type -> perdure.v1.PutUserResponse
-	154, // 247: perdure.v1.Admin.RemoveUser:output_type -> perdure.v1.RemoveUserResponse
-	156, // 248: perdure.v1.Admin.ListUsers:output_type -> perdure.v1.ListUsersResponse
-	159, // 249: perdure.v1.Admin.ExportUsers:output_type -> perdure.v1.ExportUsersResponse
-	162, // 250: perdure.v1.Admin.StopServer:output_type -> perdure.v1.StopServerResponse
-	164, // 251: perdure.v1.Admin.Status:output_type -> perdure.v1.StatusResponse
-	174, // 252: perdure.v1.Admin.Stats:output_type -> perdure.v1.StatsResponse
-	192, // 253: perdure.v1.Admin.Events:output_type -> perdure.v1.EventsResponse
-	196, // 254: perdure.v1.Admin.LogLevels:output_type -> perdure.v1.LogLevelsResponse
-	196, // 255: perdure.v1.Admin.SetLogLevels:output_type -> perdure.v1.LogLevelsResponse
-	199, // 256: perdure.v1.Admin.Diagnose:output_type -> perdure.v1.DiagnoseResponse
-	195, // [195:257] is the sub-list for method output_type
-	133, // [133:195] is the sub-list for method input_type
-	133, // [133:133] is the sub-list for extension type_name
-	133, // [133:133] is the sub-list for extension extendee
-	0,   // [0:133] is the sub-list for field type_name
+	117, // 85: perdure.v1.ListSitesResponse.sites:type_name -> perdure.v1.SiteStatus
+	119, // 86: perdure.v1.ListSitesResponse.clusters:type_name -> perdure.v1.ClusterSites
+	118, // 87: perdure.v1.SiteStatus.servers:type_name -> perdure.v1.SiteServer
+	124, // 88: perdure.v1.PromoteSiteResponse.clusters:type_name -> perdure.v1.PromotedCluster
+	129, // 89: perdure.v1.SiteLostResponse.source:type_name -> perdure.v1.LostSource
+	55,  // 90: perdure.v1.SiteLostResponse.delivery:type_name -> perdure.v1.Delivery
+	132, // 91: perdure.v1.ListStoresResponse.stores:type_name -> perdure.v1.StoreInfo
+	180, // 92: perdure.v1.StoreInfo.read_only:type_name -> perdure.v1.ReadOnly
+	135, // 93: perdure.v1.ListDurablesResponse.durables:type_name -> perdure.v1.DurableInfo
+	2,   // 94: perdure.v1.DurableInfo.kind:type_name -> perdure.v1.Kind
+	223, // 95: perdure.v1.DurableInfo.dropped:type_name -> perdure.v1.DurableInfo.DroppedEntry
+	136, // 96: perdure.v1.DurableInfo.subscribed:type_name -> perdure.v1.SubscriberInfo
+	205, // 97: perdure.v1.DurableInfo.stuck_keys:type_name -> perdure.v1.StuckKeys
+	47,  // 98: perdure.v1.RewindDurableRequest.from:type_name -> perdure.v1.From
+	6,   // 99: perdure.v1.EnsureEndpointResponse.warnings:type_name -> perdure.v1.Problem
+	153, // 100: perdure.v1.ListClientsResponse.clients:type_name -> perdure.v1.ClientInfo
+	154, // 101: perdure.v1.ClientInfo.streams:type_name -> perdure.v1.ClientStream
+	159, // 102: perdure.v1.CoreServersResponse.servers:type_name -> perdure.v1.CoreServer
+	172, // 103: perdure.v1.ListUsersResponse.users:type_name -> perdure.v1.User
+	175, // 104: perdure.v1.ExportUsersResponse.users:type_name -> perdure.v1.UserHash
+	182, // 105: perdure.v1.StatusResponse.servers:type_name -> perdure.v1.ServerStatus
+	183, // 106: perdure.v1.StatusResponse.clusters:type_name -> perdure.v1.ClusterStatus
+	181, // 107: perdure.v1.StatusResponse.process:type_name -> perdure.v1.ProcessStatus
+	184, // 108: perdure.v1.StatusResponse.set_aside:type_name -> perdure.v1.OldState
+	187, // 109: perdure.v1.StatusResponse.links:type_name -> perdure.v1.LinkStatus
+	180, // 110: perdure.v1.StatusResponse.read_only:type_name -> perdure.v1.ReadOnly
+	1,   // 111: perdure.v1.ClusterStatus.durability:type_name -> perdure.v1.Durability
+	185, // 112: perdure.v1.ClusterStatus.services:type_name -> perdure.v1.ServiceStatus
+	186, // 113: perdure.v1.ClusterStatus.stores:type_name -> perdure.v1.StoreStatus
+	184, // 114: perdure.v1.ClusterStatus.old_states:type_name -> perdure.v1.OldState
+	180, // 115: perdure.v1.ClusterStatus.read_only:type_name -> perdure.v1.ReadOnly
+	119, // 116: perdure.v1.ClusterStatus.sites:type_name -> perdure.v1.ClusterSites
+	204, // 117: perdure.v1.StoreStatus.durables:type_name -> perdure.v1.DurableStatus
+	180, // 118: perdure.v1.StoreStatus.read_only:type_name -> perdure.v1.ReadOnly
+	224, // 119: perdure.v1.LinkStatus.dropped:type_name -> perdure.v1.LinkStatus.DroppedEntry
+	190, // 120: perdure.v1.StatsResponse.clusters:type_name -> perdure.v1.ClusterStats
+	182, // 121: perdure.v1.StatsResponse.servers:type_name -> perdure.v1.ServerStatus
+	191, // 122: perdure.v1.ClusterStats.services:type_name -> perdure.v1.ServiceLag
+	192, // 123: perdure.v1.ClusterStats.stores:type_name -> perdure.v1.StoreStats
+	194, // 124: perdure.v1.StoreStats.flow:type_name -> perdure.v1.Flow
+	193, // 125: perdure.v1.StoreStats.durables:type_name -> perdure.v1.DurableStats
+	194, // 126: perdure.v1.DurableStats.flow:type_name -> perdure.v1.Flow
+	195, // 127: perdure.v1.DeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	198, // 128: perdure.v1.DeadLettersResponse.letters:type_name -> perdure.v1.DeadLetter
+	195, // 129: perdure.v1.RedriveDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	201, // 130: perdure.v1.RedriveDeadLettersResponse.lost:type_name -> perdure.v1.LostOrigin
+	195, // 131: perdure.v1.PurgeDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	225, // 132: perdure.v1.DurableStatus.dropped:type_name -> perdure.v1.DurableStatus.DroppedEntry
+	205, // 133: perdure.v1.DurableStatus.stuck_keys:type_name -> perdure.v1.StuckKeys
+	208, // 134: perdure.v1.EventsResponse.events:type_name -> perdure.v1.Event
+	182, // 135: perdure.v1.EventsResponse.servers:type_name -> perdure.v1.ServerStatus
+	212, // 136: perdure.v1.LogLevelsResponse.components:type_name -> perdure.v1.LogLevel
+	215, // 137: perdure.v1.DiagnoseResponse.listeners:type_name -> perdure.v1.DiagnosedListener
+	216, // 138: perdure.v1.DiagnoseResponse.certificates:type_name -> perdure.v1.DiagnosedCertificate
+	217, // 139: perdure.v1.DiagnoseResponse.peers:type_name -> perdure.v1.DiagnosedPeer
+	8,   // 140: perdure.v1.Messages.Resolve:input_type -> perdure.v1.ResolveRequest
+	10,  // 141: perdure.v1.Messages.ResolveSubjects:input_type -> perdure.v1.ResolveSubjectsRequest
+	17,  // 142: perdure.v1.Messages.Publish:input_type -> perdure.v1.PublishRequest
+	24,  // 143: perdure.v1.Messages.Subscribe:input_type -> perdure.v1.SubscribeRequest
+	24,  // 144: perdure.v1.Messages.SubscribeInTurn:input_type -> perdure.v1.SubscribeRequest
+	58,  // 145: perdure.v1.Messages.Take:input_type -> perdure.v1.TakeRequest
+	36,  // 146: perdure.v1.Messages.Join:input_type -> perdure.v1.JoinRequest
+	13,  // 147: perdure.v1.Messages.Inbox:input_type -> perdure.v1.RepliesRequest
+	13,  // 148: perdure.v1.Messages.Reply:input_type -> perdure.v1.RepliesRequest
+	66,  // 149: perdure.v1.Messages.Browse:input_type -> perdure.v1.BrowseRequest
+	28,  // 150: perdure.v1.Messages.GetKeys:input_type -> perdure.v1.GetKeysRequest
+	30,  // 151: perdure.v1.Messages.WatchKeys:input_type -> perdure.v1.WatchKeysRequest
+	69,  // 152: perdure.v1.Admin.GetRealm:input_type -> perdure.v1.GetRealmRequest
+	71,  // 153: perdure.v1.Admin.PlanRealm:input_type -> perdure.v1.PlanRealmRequest
+	76,  // 154: perdure.v1.Admin.ApplyRealm:input_type -> perdure.v1.ApplyRealmRequest
+	76,  // 155: perdure.v1.Admin.ApplyRealmKeeping:input_type -> perdure.v1.ApplyRealmRequest
+	41,  // 156: perdure.v1.Admin.ListRosters:input_type -> perdure.v1.ListRostersRequest
+	45,  // 157: perdure.v1.Admin.ReleaseGroup:input_type -> perdure.v1.ReleaseGroupRequest
+	78,  // 158: perdure.v1.Admin.RealmHistory:input_type -> perdure.v1.RealmHistoryRequest
+	81,  // 159: perdure.v1.Admin.LockRealm:input_type -> perdure.v1.LockRealmRequest
+	84,  // 160: perdure.v1.Admin.UnlockRealm:input_type -> perdure.v1.UnlockRealmRequest
+	86,  // 161: perdure.v1.Admin.SuspendCluster:input_type -> perdure.v1.SuspendClusterRequest
+	88,  // 162: perdure.v1.Admin.ResumeCluster:input_type -> perdure.v1.ResumeClusterRequest
+	90,  // 163: perdure.v1.Admin.SetReadOnly:input_type -> perdure.v1.SetReadOnlyRequest
+	92,  // 164: perdure.v1.Admin.PauseLink:input_type -> perdure.v1.PauseLinkRequest
+	94,  // 165: perdure.v1.Admin.LeadCluster:input_type -> perdure.v1.LeadClusterRequest
+	196, // 166: perdure.v1.Admin.DeadLetters:input_type -> perdure.v1.DeadLettersRequest
+	199, // 167: perdure.v1.Admin.RedriveDeadLetters:input_type -> perdure.v1.RedriveDeadLettersRequest
+	202, // 168: perdure.v1.Admin.PurgeDeadLetters:input_type -> perdure.v1.PurgeDeadLettersRequest
+	96,  // 169: perdure.v1.Admin.SaveCluster:input_type -> perdure.v1.SaveClusterRequest
+	100, // 170: perdure.v1.Admin.LoadCluster:input_type -> perdure.v1.LoadClusterRequest
+	106, // 171: perdure.v1.Admin.ReadState:input_type -> perdure.v1.ReadStateRequest
+	108, // 172: perdure.v1.Admin.MarkLoaded:input_type -> perdure.v1.MarkLoadedRequest
+	110, // 173: perdure.v1.Admin.DiscardState:input_type -> perdure.v1.DiscardStateRequest
+	112, // 174: perdure.v1.Admin.ForceQuorum:input_type -> perdure.v1.ForceQuorumRequest
+	115, // 175: perdure.v1.Admin.ListSites:input_type -> perdure.v1.ListSitesRequest
+	120, // 176: perdure.v1.Admin.SwitchSite:input_type -> perdure.v1.SwitchSiteRequest
+	122, // 177: perdure.v1.Admin.PromoteSite:input_type -> perdure.v1.PromoteSiteRequest
+	125, // 178: perdure.v1.Admin.ReleaseSite:input_type -> perdure.v1.ReleaseSiteRequest
+	127, // 179: perdure.v1.Admin.SiteLost:input_type -> perdure.v1.SiteLostRequest
+	130, // 180: perdure.v1.Admin.ListStores:input_type -> perdure.v1.ListStoresRequest
+	133, // 181: perdure.v1.Admin.ListDurables:input_type -> perdure.v1.ListDurablesRequest
+	32,  // 182: perdure.v1.Admin.EnsureDurable:input_type -> perdure.v1.SubscribeOpen
+	137, // 183: perdure.v1.Admin.DeleteDurable:input_type -> perdure.v1.DeleteDurableRequest
+	139, // 184: perdure.v1.Admin.Purge:input_type -> perdure.v1.PurgeRequest
+	141, // 185: perdure.v1.Admin.PurgeMessages:input_type -> perdure.v1.PurgeMessagesRequest
+	143, // 186: perdure.v1.Admin.PauseDurable:input_type -> perdure.v1.PauseDurableRequest
+	145, // 187: perdure.v1.Admin.RewindDurable:input_type -> perdure.v1.RewindDurableRequest
+	147, // 188: perdure.v1.Admin.Unsubscribe:input_type -> perdure.v1.UnsubscribeRequest
+	149, // 189: perdure.v1.Admin.EnsureEndpoint:input_type -> perdure.v1.EnsureEndpointRequest
+	151, // 190: perdure.v1.Admin.ListClients:input_type -> perdure.v1.ListClientsRequest
+	155, // 191: perdure.v1.Admin.DisconnectClient:input_type -> perdure.v1.DisconnectClientRequest
+	157, // 192: perdure.v1.Admin.CoreServers:input_type -> perdure.v1.CoreServersRequest
+	160, // 193: perdure.v1.Admin.ChangeCoreServers:input_type -> perdure.v1.ChangeCoreServersRequest
+	162, // 194: perdure.v1.Admin.RemoveServer:input_type -> perdure.v1.RemoveServerRequest
+	164, // 195: perdure.v1.Admin.RaiseLevel:input_type -> perdure.v1.RaiseLevelRequest
+	166, // 196: perdure.v1.Admin.PutUser:input_type -> perdure.v1.PutUserRequest
+	168, // 197: perdure.v1.Admin.RemoveUser:input_type -> perdure.v1.RemoveUserRequest
+	170, // 198: perdure.v1.Admin.ListUsers:input_type -> perdure.v1.ListUsersRequest
+	173, // 199: perdure.v1.Admin.ExportUsers:input_type -> perdure.v1.ExportUsersRequest
+	176, // 200: perdure.v1.Admin.StopServer:input_type -> perdure.v1.StopServerRequest
+	178, // 201: perdure.v1.Admin.Status:input_type -> perdure.v1.StatusRequest
+	188, // 202: perdure.v1.Admin.Stats:input_type -> perdure.v1.StatsRequest
+	206, // 203: perdure.v1.Admin.Events:input_type -> perdure.v1.EventsRequest
+	209, // 204: perdure.v1.Admin.LogLevels:input_type -> perdure.v1.LogLevelsRequest
+	210, // 205: perdure.v1.Admin.SetLogLevels:input_type -> perdure.v1.SetLogLevelsRequest
+	213, // 206: perdure.v1.Admin.Diagnose:input_type -> perdure.v1.DiagnoseRequest
+	9,   // 207: perdure.v1.Messages.Resolve:output_type -> perdure.v1.ResolveResponse
+	11,  // 208: perdure.v1.Messages.ResolveSubjects:output_type -> perdure.v1.ResolveSubjectsResponse
+	20,  // 209: perdure.v1.Messages.Publish:output_type -> perdure.v1.PublishResponse
+	53,  // 210: perdure.v1.Messages.Subscribe:output_type -> perdure.v1.SubscribeResponse
+	53,  // 211: perdure.v1.Messages.SubscribeInTurn:output_type -> perdure.v1.SubscribeResponse
+	61,  // 212: perdure.v1.Messages.Take:output_type -> perdure.v1.TakeResponse
+	37,  // 213: perdure.v1.Messages.Join:output_type -> perdure.v1.JoinResponse
+	14,  // 214: perdure.v1.Messages.Inbox:output_type -> perdure.v1.RepliesResponse
+	14,  // 215: perdure.v1.Messages.Reply:output_type -> perdure.v1.RepliesResponse
+	67,  // 216: perdure.v1.Messages.Browse:output_type -> perdure.v1.BrowseResponse
+	29,  // 217: perdure.v1.Messages.GetKeys:output_type -> perdure.v1.GetKeysResponse
+	31,  // 218: perdure.v1.Messages.WatchKeys:output_type -> perdure.v1.WatchKeysResponse
+	70,  // 219: perdure.v1.Admin.GetRealm:output_type -> perdure.v1.GetRealmResponse
+	72,  // 220: perdure.v1.Admin.PlanRealm:output_type -> perdure.v1.PlanRealmResponse
+	77,  // 221: perdure.v1.Admin.ApplyRealm:output_type -> perdure.v1.ApplyRealmResponse
+	77,  // 222: perdure.v1.Admin.ApplyRealmKeeping:output_type -> perdure.v1.ApplyRealmResponse
+	42,  // 223: perdure.v1.Admin.ListRosters:output_type -> perdure.v1.ListRostersResponse
+	46,  // 224: perdure.v1.Admin.ReleaseGroup:output_type -> perdure.v1.ReleaseGroupResponse
+	79,  // 225: perdure.v1.Admin.RealmHistory:output_type -> perdure.v1.RealmHistoryResponse
+	82,  // 226: perdure.v1.Admin.LockRealm:output_type -> perdure.v1.LockRealmResponse
+	85,  // 227: perdure.v1.Admin.UnlockRealm:output_type -> perdure.v1.UnlockRealmResponse
+	87,  // 228: perdure.v1.Admin.SuspendCluster:output_type -> perdure.v1.SuspendClusterResponse
+	89,  // 229: perdure.v1.Admin.ResumeCluster:output_type -> perdure.v1.ResumeClusterResponse
+	91,  // 230: perdure.v1.Admin.SetReadOnly:output_type -> perdure.v1.SetReadOnlyResponse
+	93,  // 231: perdure.v1.Admin.PauseLink:output_type -> perdure.v1.PauseLinkResponse
+	95,  // 232: perdure.v1.Admin.LeadCluster:output_type -> perdure.v1.LeadClusterResponse
+	197, // 233: perdure.v1.Admin.DeadLetters:output_type -> perdure.v1.DeadLettersResponse
+	200, // 234: perdure.v1.Admin.RedriveDeadLetters:output_type -> perdure.v1.RedriveDeadLettersResponse
+	203, // 235: perdure.v1.Admin.PurgeDeadLetters:output_type -> perdure.v1.PurgeDeadLettersResponse
+	97,  // 236: perdure.v1.Admin.SaveCluster:output_type -> perdure.v1.SaveClusterResponse
+	102, // 237: perdure.v1.Admin.LoadCluster:output_type -> perdure.v1.LoadClusterResponse
+	107, // 238: perdure.v1.Admin.ReadState:output_type -> perdure.v1.ReadStateResponse
+	109, // 239: perdure.v1.Admin.MarkLoaded:output_type -> perdure.v1.MarkLoadedResponse
+	111, // 240: perdure.v1.Admin.DiscardState:output_type -> perdure.v1.DiscardStateResponse
+	113, // 241: perdure.v1.Admin.ForceQuorum:output_type -> perdure.v1.ForceQuorumResponse
+	116, // 242: perdure.v1.Admin.ListSites:output_type -> perdure.v1.ListSitesResponse
+	121, // 243: perdure.v1.Admin.SwitchSite:output_type -> perdure.v1.SwitchSiteResponse
+	123, // 244: perdure.v1.Admin.PromoteSite:output_type -> perdure.v1.PromoteSiteResponse
+	126, // 245: perdure.v1.Admin.ReleaseSite:output_type -> perdure.v1.ReleaseSiteResponse
+	128, // 246: perdure.v1.Admin.SiteLost:output_type -> perdure.v1.SiteLostResponse
+	131, // 247: perdure.v1.Admin.ListStores:output_type -> perdure.v1.ListStoresResponse
+	134, // 248: perdure.v1.Admin.ListDurables:output_type -> perdure.v1.ListDurablesResponse
+	54,  // 249: perdure.v1.Admin.EnsureDurable:output_type -> perdure.v1.SubscribeOpened
+	138, // 250: perdure.v1.Admin.DeleteDurable:output_type -> perdure.v1.DeleteDurableResponse
+	140, // 251: perdure.v1.Admin.Purge:output_type -> perdure.v1.PurgeResponse
+	142, // 252: perdure.v1.Admin.PurgeMessages:output_type -> perdure.v1.PurgeMessagesResponse
+	144, // 253: perdure.v1.Admin.PauseDurable:output_type -> perdure.v1.PauseDurableResponse
+	146, // 254: perdure.v1.Admin.RewindDurable:output_type -> perdure.v1.RewindDurableResponse
+	148, // 255: perdure.v1.Admin.Unsubscribe:output_type -> perdure.v1.UnsubscribeResponse
+	150, // 256: perdure.v1.Admin.EnsureEndpoint:output_type -> perdure.v1.EnsureEndpointResponse
+	152, // 257: perdure.v1.Admin.ListClients:output_type -> perdure.v1.ListClientsResponse
+	156, // 258: perdure.v1.Admin.DisconnectClient:output_type -> perdure.v1.DisconnectClientResponse
+	158, // 259: perdure.v1.Admin.CoreServers:output_type -> perdure.v1.CoreServersResponse
+	161, // 260: perdure.v1.Admin.ChangeCoreServers:output_type -> perdure.v1.ChangeCoreServersResponse
+	163, // 261: perdure.v1.Admin.RemoveServer:output_type -> perdure.v1.RemoveServerResponse
+	165, // 262: perdure.v1.Admin.RaiseLevel:output_type -> perdure.v1.RaiseLevelResponse
+	167, // 263: perdure.v1.Admin.PutUser:output_type -> perdure.v1.PutUserResponse
+	169, // 264: perdure.v1.Admin.RemoveUser:output_type -> perdure.v1.RemoveUserResponse
+	171, // 265: perdure.v1.Admin.ListUsers:output_type -> perdure.v1.ListUsersResponse
+	174, // 266: perdure.v1.Admin.ExportUsers:output_type -> perdure.v1.ExportUsersResponse
+	177, // 267: perdure.v1.Admin.StopServer:output_type -> perdure.v1.StopServerResponse
+	179, // 268: perdure.v1.Admin.Status:output_type -> perdure.v1.StatusResponse
+	189, // 269: perdure.v1.Admin.Stats:output_type -> perdure.v1.StatsResponse
+	207, // 270: perdure.v1.Admin.Events:output_type -> perdure.v1.EventsResponse
+	211, // 271: perdure.v1.Admin.LogLevels:output_type -> perdure.v1.LogLevelsResponse
+	211, // 272: perdure.v1.Admin.SetLogLevels:output_type -> perdure.v1.LogLevelsResponse
+	214, // 273: perdure.v1.Admin.Diagnose:output_type -> perdure.v1.DiagnoseResponse
+	207, // [207:274] is the sub-list for method output_type
+	140, // [140:207] is the sub-list for method input_type
+	140, // [140:140] is the sub-list for extension type_name
+	140, // [140:140] is the sub-list for extension extendee
+	0,   // [0:140] is the sub-list for field type_name
 }
 
 func init() { file_api_perdure_v1_perdure_proto_init() }
@@ -17435,7 +18821,7 @@ func file_api_perdure_v1_perdure_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_perdure_v1_perdure_proto_rawDesc), len(file_api_perdure_v1_perdure_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   206,
+			NumMessages:   221,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -584,6 +584,11 @@ const (
 	Admin_MarkLoaded_FullMethodName         = "/perdure.v1.Admin/MarkLoaded"
 	Admin_DiscardState_FullMethodName       = "/perdure.v1.Admin/DiscardState"
 	Admin_ForceQuorum_FullMethodName        = "/perdure.v1.Admin/ForceQuorum"
+	Admin_ListSites_FullMethodName          = "/perdure.v1.Admin/ListSites"
+	Admin_SwitchSite_FullMethodName         = "/perdure.v1.Admin/SwitchSite"
+	Admin_PromoteSite_FullMethodName        = "/perdure.v1.Admin/PromoteSite"
+	Admin_ReleaseSite_FullMethodName        = "/perdure.v1.Admin/ReleaseSite"
+	Admin_SiteLost_FullMethodName           = "/perdure.v1.Admin/SiteLost"
 	Admin_ListStores_FullMethodName         = "/perdure.v1.Admin/ListStores"
 	Admin_ListDurables_FullMethodName       = "/perdure.v1.Admin/ListDurables"
 	Admin_EnsureDurable_FullMethodName      = "/perdure.v1.Admin/EnsureDurable"
@@ -682,6 +687,20 @@ type AdminClient interface {
 	// answer. It may lose confirmed messages. Without confirm it only reports what would
 	// happen.
 	ForceQuorum(ctx context.Context, in *ForceQuorumRequest, opts ...grpc.CallOption) (*ForceQuorumResponse, error)
+	// ListSites describes the two sites of the realm, and how far each standby site lags behind.
+	ListSites(ctx context.Context, in *ListSitesRequest, opts ...grpc.CallOption) (*ListSitesResponse, error)
+	// SwitchSite makes a standby site the active one. It needs both sites, and loses nothing. It answers
+	// when the switch is complete, and may be repeated.
+	SwitchSite(ctx context.Context, in *SwitchSiteRequest, opts ...grpc.CallOption) (*SwitchSiteResponse, error)
+	// PromoteSite makes a site the active one without the other site. It may lose confirmed messages.
+	// Without confirm it only reports what would happen. It needs a server of the site, and may be repeated.
+	PromoteSite(ctx context.Context, in *PromoteSiteRequest, opts ...grpc.CallOption) (*PromoteSiteResponse, error)
+	// ReleaseSite lets clusters confirm messages without their standby site, until that has caught up.
+	// It may be repeated.
+	ReleaseSite(ctx context.Context, in *ReleaseSiteRequest, opts ...grpc.CallOption) (*ReleaseSiteResponse, error)
+	// SiteLost sends the stored messages that a promotion has lost, from the states that the old site
+	// has set aside.
+	SiteLost(ctx context.Context, in *SiteLostRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[SiteLostResponse], error)
 	// ListStores describes the stores of a cluster, and needs its leader. Without a cluster or
 	// store, it only lists the clusters that the client may manage.
 	ListStores(ctx context.Context, in *ListStoresRequest, opts ...grpc.CallOption) (*ListStoresResponse, error)
@@ -1008,6 +1027,65 @@ func (c *adminClient) ForceQuorum(ctx context.Context, in *ForceQuorumRequest, o
 	}
 	return out, nil
 }
+
+func (c *adminClient) ListSites(ctx context.Context, in *ListSitesRequest, opts ...grpc.CallOption) (*ListSitesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListSitesResponse)
+	err := c.cc.Invoke(ctx, Admin_ListSites_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminClient) SwitchSite(ctx context.Context, in *SwitchSiteRequest, opts ...grpc.CallOption) (*SwitchSiteResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SwitchSiteResponse)
+	err := c.cc.Invoke(ctx, Admin_SwitchSite_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminClient) PromoteSite(ctx context.Context, in *PromoteSiteRequest, opts ...grpc.CallOption) (*PromoteSiteResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PromoteSiteResponse)
+	err := c.cc.Invoke(ctx, Admin_PromoteSite_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminClient) ReleaseSite(ctx context.Context, in *ReleaseSiteRequest, opts ...grpc.CallOption) (*ReleaseSiteResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReleaseSiteResponse)
+	err := c.cc.Invoke(ctx, Admin_ReleaseSite_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminClient) SiteLost(ctx context.Context, in *SiteLostRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[SiteLostResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[3], Admin_SiteLost_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[SiteLostRequest, SiteLostResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Admin_SiteLostClient = grpc.ServerStreamingClient[SiteLostResponse]
 
 func (c *adminClient) ListStores(ctx context.Context, in *ListStoresRequest, opts ...grpc.CallOption) (*ListStoresResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
@@ -1348,6 +1426,20 @@ type AdminServer interface {
 	// answer. It may lose confirmed messages. Without confirm it only reports what would
 	// happen.
 	ForceQuorum(context.Context, *ForceQuorumRequest) (*ForceQuorumResponse, error)
+	// ListSites describes the two sites of the realm, and how far each standby site lags behind.
+	ListSites(context.Context, *ListSitesRequest) (*ListSitesResponse, error)
+	// SwitchSite makes a standby site the active one. It needs both sites, and loses nothing. It answers
+	// when the switch is complete, and may be repeated.
+	SwitchSite(context.Context, *SwitchSiteRequest) (*SwitchSiteResponse, error)
+	// PromoteSite makes a site the active one without the other site. It may lose confirmed messages.
+	// Without confirm it only reports what would happen. It needs a server of the site, and may be repeated.
+	PromoteSite(context.Context, *PromoteSiteRequest) (*PromoteSiteResponse, error)
+	// ReleaseSite lets clusters confirm messages without their standby site, until that has caught up.
+	// It may be repeated.
+	ReleaseSite(context.Context, *ReleaseSiteRequest) (*ReleaseSiteResponse, error)
+	// SiteLost sends the stored messages that a promotion has lost, from the states that the old site
+	// has set aside.
+	SiteLost(*SiteLostRequest, grpc.ServerStreamingServer[SiteLostResponse]) error
 	// ListStores describes the stores of a cluster, and needs its leader. Without a cluster or
 	// store, it only lists the clusters that the client may manage.
 	ListStores(context.Context, *ListStoresRequest) (*ListStoresResponse, error)
@@ -1492,6 +1584,21 @@ func (UnimplementedAdminServer) DiscardState(context.Context, *DiscardStateReque
 }
 func (UnimplementedAdminServer) ForceQuorum(context.Context, *ForceQuorumRequest) (*ForceQuorumResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ForceQuorum not implemented")
+}
+func (UnimplementedAdminServer) ListSites(context.Context, *ListSitesRequest) (*ListSitesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListSites not implemented")
+}
+func (UnimplementedAdminServer) SwitchSite(context.Context, *SwitchSiteRequest) (*SwitchSiteResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SwitchSite not implemented")
+}
+func (UnimplementedAdminServer) PromoteSite(context.Context, *PromoteSiteRequest) (*PromoteSiteResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PromoteSite not implemented")
+}
+func (UnimplementedAdminServer) ReleaseSite(context.Context, *ReleaseSiteRequest) (*ReleaseSiteResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReleaseSite not implemented")
+}
+func (UnimplementedAdminServer) SiteLost(*SiteLostRequest, grpc.ServerStreamingServer[SiteLostResponse]) error {
+	return status.Error(codes.Unimplemented, "method SiteLost not implemented")
 }
 func (UnimplementedAdminServer) ListStores(context.Context, *ListStoresRequest) (*ListStoresResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListStores not implemented")
@@ -1983,6 +2090,89 @@ func _Admin_ForceQuorum_Handler(srv interface{}, ctx context.Context, dec func(i
 	}
 	return interceptor(ctx, in, info, handler)
 }
+
+func _Admin_ListSites_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListSitesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).ListSites(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_ListSites_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).ListSites(ctx, req.(*ListSitesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Admin_SwitchSite_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SwitchSiteRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).SwitchSite(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_SwitchSite_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).SwitchSite(ctx, req.(*SwitchSiteRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Admin_PromoteSite_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PromoteSiteRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).PromoteSite(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_PromoteSite_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).PromoteSite(ctx, req.(*PromoteSiteRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Admin_ReleaseSite_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReleaseSiteRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).ReleaseSite(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_ReleaseSite_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).ReleaseSite(ctx, req.(*ReleaseSiteRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Admin_SiteLost_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(SiteLostRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(AdminServer).SiteLost(m, &grpc.GenericServerStream[SiteLostRequest, SiteLostResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Admin_SiteLostServer = grpc.ServerStreamingServer[SiteLostResponse]
 
 func _Admin_ListStores_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ListStoresRequest)
@@ -2558,6 +2748,22 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _Admin_ForceQuorum_Handler,
 		},
 		{
+			MethodName: "ListSites",
+			Handler:    _Admin_ListSites_Handler,
+		},
+		{
+			MethodName: "SwitchSite",
+			Handler:    _Admin_SwitchSite_Handler,
+		},
+		{
+			MethodName: "PromoteSite",
+			Handler:    _Admin_PromoteSite_Handler,
+		},
+		{
+			MethodName: "ReleaseSite",
+			Handler:    _Admin_ReleaseSite_Handler,
+		},
+		{
 			MethodName: "ListStores",
 			Handler:    _Admin_ListStores_Handler,
 		},
@@ -2681,6 +2887,11 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "ReadState",
 			Handler:       _Admin_ReadState_Handler,
+			ServerStreams: true,
+		},
+		{
+			StreamName:    "SiteLost",
+			Handler:       _Admin_SiteLost_Handler,
 			ServerStreams: true,
 		},
 	},

@@ -53,6 +53,9 @@ type CatalogCommand struct {
 	//	*CatalogCommand_ReserveEpochs
 	//	*CatalogCommand_PauseLink
 	//	*CatalogCommand_EndMove
+	//	*CatalogCommand_SwitchSite
+	//	*CatalogCommand_Release
+	//	*CatalogCommand_RaiseTokens
 	Command       isCatalogCommand_Command `protobuf_oneof:"command"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -302,6 +305,33 @@ func (x *CatalogCommand) GetEndMove() *CatalogEndMove {
 	return nil
 }
 
+func (x *CatalogCommand) GetSwitchSite() *CatalogSwitchSite {
+	if x != nil {
+		if x, ok := x.Command.(*CatalogCommand_SwitchSite); ok {
+			return x.SwitchSite
+		}
+	}
+	return nil
+}
+
+func (x *CatalogCommand) GetRelease() *CatalogRelease {
+	if x != nil {
+		if x, ok := x.Command.(*CatalogCommand_Release); ok {
+			return x.Release
+		}
+	}
+	return nil
+}
+
+func (x *CatalogCommand) GetRaiseTokens() *CatalogRaiseTokens {
+	if x != nil {
+		if x, ok := x.Command.(*CatalogCommand_RaiseTokens); ok {
+			return x.RaiseTokens
+		}
+	}
+	return nil
+}
+
 type isCatalogCommand_Command interface {
 	isCatalogCommand_Command()
 }
@@ -398,6 +428,18 @@ type CatalogCommand_EndMove struct {
 	EndMove *CatalogEndMove `protobuf:"bytes,40,opt,name=end_move,json=endMove,proto3,oneof"` // as above
 }
 
+type CatalogCommand_SwitchSite struct {
+	SwitchSite *CatalogSwitchSite `protobuf:"bytes,50,opt,name=switch_site,json=switchSite,proto3,oneof"` // as above
+}
+
+type CatalogCommand_Release struct {
+	Release *CatalogRelease `protobuf:"bytes,51,opt,name=release,proto3,oneof"` // as above
+}
+
+type CatalogCommand_RaiseTokens struct {
+	RaiseTokens *CatalogRaiseTokens `protobuf:"bytes,52,opt,name=raise_tokens,json=raiseTokens,proto3,oneof"` // as above
+}
+
 func (*CatalogCommand_Found) isCatalogCommand_Command() {}
 
 func (*CatalogCommand_Apply) isCatalogCommand_Command() {}
@@ -443,6 +485,12 @@ func (*CatalogCommand_ReserveEpochs) isCatalogCommand_Command() {}
 func (*CatalogCommand_PauseLink) isCatalogCommand_Command() {}
 
 func (*CatalogCommand_EndMove) isCatalogCommand_Command() {}
+
+func (*CatalogCommand_SwitchSite) isCatalogCommand_Command() {}
+
+func (*CatalogCommand_Release) isCatalogCommand_Command() {}
+
+func (*CatalogCommand_RaiseTokens) isCatalogCommand_Command() {}
 
 // CatalogRaise raises the level of the catalog. A version that does not know the level stops.
 type CatalogRaise struct {
@@ -743,6 +791,7 @@ type CatalogDefinition struct {
 	Security      *CatalogSecurity          `protobuf:"bytes,4,opt,name=security,proto3" json:"security,omitempty"`                    // only in CatalogCommand.extended
 	ReadWrite     []*CatalogWindow          `protobuf:"bytes,8,rep,name=read_write,json=readWrite,proto3" json:"read_write,omitempty"` // as above, also in clusters and stores
 	Links         []*CatalogDefinedLink     `protobuf:"bytes,9,rep,name=links,proto3" json:"links,omitempty"`                          // from level 1 on
+	Sites         []*CatalogDefinedSite     `protobuf:"bytes,10,rep,name=sites,proto3" json:"sites,omitempty"`                         // as above
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -819,6 +868,284 @@ func (x *CatalogDefinition) GetLinks() []*CatalogDefinedLink {
 	return nil
 }
 
+func (x *CatalogDefinition) GetSites() []*CatalogDefinedSite {
+	if x != nil {
+		return x.Sites
+	}
+	return nil
+}
+
+type CatalogDefinedSite struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Servers       []string               `protobuf:"bytes,2,rep,name=servers,proto3" json:"servers,omitempty"`
+	Core          []string               `protobuf:"bytes,3,rep,name=core,proto3" json:"core,omitempty"` // none: all servers
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CatalogDefinedSite) Reset() {
+	*x = CatalogDefinedSite{}
+	mi := &file_api_state_v1_catalog_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CatalogDefinedSite) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CatalogDefinedSite) ProtoMessage() {}
+
+func (x *CatalogDefinedSite) ProtoReflect() protoreflect.Message {
+	mi := &file_api_state_v1_catalog_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CatalogDefinedSite.ProtoReflect.Descriptor instead.
+func (*CatalogDefinedSite) Descriptor() ([]byte, []int) {
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *CatalogDefinedSite) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *CatalogDefinedSite) GetServers() []string {
+	if x != nil {
+		return x.Servers
+	}
+	return nil
+}
+
+func (x *CatalogDefinedSite) GetCore() []string {
+	if x != nil {
+		return x.Core
+	}
+	return nil
+}
+
+// CatalogSwitchSite makes a site the active one of some clusters.
+type CatalogSwitchSite struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Site          string                 `protobuf:"bytes,1,opt,name=site,proto3" json:"site,omitempty"`
+	Clusters      []uint64               `protobuf:"varint,2,rep,packed,name=clusters,proto3" json:"clusters,omitempty"`
+	Revision      uint64                 `protobuf:"varint,3,opt,name=revision,proto3" json:"revision,omitempty"` // for which it was decided; in another one, the command is refused
+	Core          bool                   `protobuf:"varint,4,opt,name=core,proto3" json:"core,omitempty"`         // the core servers of the site take over the realm afterwards
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CatalogSwitchSite) Reset() {
+	*x = CatalogSwitchSite{}
+	mi := &file_api_state_v1_catalog_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CatalogSwitchSite) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CatalogSwitchSite) ProtoMessage() {}
+
+func (x *CatalogSwitchSite) ProtoReflect() protoreflect.Message {
+	mi := &file_api_state_v1_catalog_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CatalogSwitchSite.ProtoReflect.Descriptor instead.
+func (*CatalogSwitchSite) Descriptor() ([]byte, []int) {
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *CatalogSwitchSite) GetSite() string {
+	if x != nil {
+		return x.Site
+	}
+	return ""
+}
+
+func (x *CatalogSwitchSite) GetClusters() []uint64 {
+	if x != nil {
+		return x.Clusters
+	}
+	return nil
+}
+
+func (x *CatalogSwitchSite) GetRevision() uint64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *CatalogSwitchSite) GetCore() bool {
+	if x != nil {
+		return x.Core
+	}
+	return false
+}
+
+// CatalogRelease lets clusters continue without their standby site.
+type CatalogRelease struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Clusters      []*CatalogReleased     `protobuf:"bytes,1,rep,name=clusters,proto3" json:"clusters,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CatalogRelease) Reset() {
+	*x = CatalogRelease{}
+	mi := &file_api_state_v1_catalog_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CatalogRelease) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CatalogRelease) ProtoMessage() {}
+
+func (x *CatalogRelease) ProtoReflect() protoreflect.Message {
+	mi := &file_api_state_v1_catalog_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CatalogRelease.ProtoReflect.Descriptor instead.
+func (*CatalogRelease) Descriptor() ([]byte, []int) {
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *CatalogRelease) GetClusters() []*CatalogReleased {
+	if x != nil {
+		return x.Clusters
+	}
+	return nil
+}
+
+type CatalogReleased struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Cluster       uint64                 `protobuf:"varint,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	Count         uint64                 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"` // one more than its releases
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CatalogReleased) Reset() {
+	*x = CatalogReleased{}
+	mi := &file_api_state_v1_catalog_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CatalogReleased) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CatalogReleased) ProtoMessage() {}
+
+func (x *CatalogReleased) ProtoReflect() protoreflect.Message {
+	mi := &file_api_state_v1_catalog_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CatalogReleased.ProtoReflect.Descriptor instead.
+func (*CatalogReleased) Descriptor() ([]byte, []int) {
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *CatalogReleased) GetCluster() uint64 {
+	if x != nil {
+		return x.Cluster
+	}
+	return 0
+}
+
+func (x *CatalogReleased) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+// CatalogRaiseTokens makes the realm continue above a token of another realm.
+type CatalogRaiseTokens struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Token         uint64                 `protobuf:"varint,1,opt,name=token,proto3" json:"token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CatalogRaiseTokens) Reset() {
+	*x = CatalogRaiseTokens{}
+	mi := &file_api_state_v1_catalog_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CatalogRaiseTokens) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CatalogRaiseTokens) ProtoMessage() {}
+
+func (x *CatalogRaiseTokens) ProtoReflect() protoreflect.Message {
+	mi := &file_api_state_v1_catalog_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CatalogRaiseTokens.ProtoReflect.Descriptor instead.
+func (*CatalogRaiseTokens) Descriptor() ([]byte, []int) {
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *CatalogRaiseTokens) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
 type CatalogDefinedLink struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -833,7 +1160,7 @@ type CatalogDefinedLink struct {
 
 func (x *CatalogDefinedLink) Reset() {
 	*x = CatalogDefinedLink{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[7]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -845,7 +1172,7 @@ func (x *CatalogDefinedLink) String() string {
 func (*CatalogDefinedLink) ProtoMessage() {}
 
 func (x *CatalogDefinedLink) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[7]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -858,7 +1185,7 @@ func (x *CatalogDefinedLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogDefinedLink.ProtoReflect.Descriptor instead.
 func (*CatalogDefinedLink) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{7}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *CatalogDefinedLink) GetName() string {
@@ -914,7 +1241,7 @@ type CatalogPauseLink struct {
 
 func (x *CatalogPauseLink) Reset() {
 	*x = CatalogPauseLink{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[8]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -926,7 +1253,7 @@ func (x *CatalogPauseLink) String() string {
 func (*CatalogPauseLink) ProtoMessage() {}
 
 func (x *CatalogPauseLink) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[8]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -939,7 +1266,7 @@ func (x *CatalogPauseLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogPauseLink.ProtoReflect.Descriptor instead.
 func (*CatalogPauseLink) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{8}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *CatalogPauseLink) GetName() string {
@@ -966,7 +1293,7 @@ type CatalogLinks struct {
 
 func (x *CatalogLinks) Reset() {
 	*x = CatalogLinks{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[9]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -978,7 +1305,7 @@ func (x *CatalogLinks) String() string {
 func (*CatalogLinks) ProtoMessage() {}
 
 func (x *CatalogLinks) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[9]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -991,7 +1318,7 @@ func (x *CatalogLinks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogLinks.ProtoReflect.Descriptor instead.
 func (*CatalogLinks) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{9}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *CatalogLinks) GetPaused() []*CatalogPaused {
@@ -1012,7 +1339,7 @@ type CatalogPaused struct {
 
 func (x *CatalogPaused) Reset() {
 	*x = CatalogPaused{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[10]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1024,7 +1351,7 @@ func (x *CatalogPaused) String() string {
 func (*CatalogPaused) ProtoMessage() {}
 
 func (x *CatalogPaused) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[10]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1037,7 +1364,7 @@ func (x *CatalogPaused) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogPaused.ProtoReflect.Descriptor instead.
 func (*CatalogPaused) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{10}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *CatalogPaused) GetName() string {
@@ -1066,7 +1393,7 @@ type CatalogSecurity struct {
 
 func (x *CatalogSecurity) Reset() {
 	*x = CatalogSecurity{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[11]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1078,7 +1405,7 @@ func (x *CatalogSecurity) String() string {
 func (*CatalogSecurity) ProtoMessage() {}
 
 func (x *CatalogSecurity) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[11]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1091,7 +1418,7 @@ func (x *CatalogSecurity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogSecurity.ProtoReflect.Descriptor instead.
 func (*CatalogSecurity) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{11}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *CatalogSecurity) GetRoles() []*CatalogRole {
@@ -1127,7 +1454,7 @@ type CatalogRole struct {
 
 func (x *CatalogRole) Reset() {
 	*x = CatalogRole{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[12]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1139,7 +1466,7 @@ func (x *CatalogRole) String() string {
 func (*CatalogRole) ProtoMessage() {}
 
 func (x *CatalogRole) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[12]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1152,7 +1479,7 @@ func (x *CatalogRole) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogRole.ProtoReflect.Descriptor instead.
 func (*CatalogRole) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{12}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *CatalogRole) GetName() string {
@@ -1188,7 +1515,7 @@ type CatalogGrant struct {
 
 func (x *CatalogGrant) Reset() {
 	*x = CatalogGrant{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[13]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1200,7 +1527,7 @@ func (x *CatalogGrant) String() string {
 func (*CatalogGrant) ProtoMessage() {}
 
 func (x *CatalogGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[13]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1213,7 +1540,7 @@ func (x *CatalogGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogGrant.ProtoReflect.Descriptor instead.
 func (*CatalogGrant) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{13}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CatalogGrant) GetMay() []uint32 {
@@ -1258,7 +1585,7 @@ type CatalogIssuer struct {
 
 func (x *CatalogIssuer) Reset() {
 	*x = CatalogIssuer{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[14]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1270,7 +1597,7 @@ func (x *CatalogIssuer) String() string {
 func (*CatalogIssuer) ProtoMessage() {}
 
 func (x *CatalogIssuer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[14]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1283,7 +1610,7 @@ func (x *CatalogIssuer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogIssuer.ProtoReflect.Descriptor instead.
 func (*CatalogIssuer) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{14}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *CatalogIssuer) GetUrl() string {
@@ -1339,7 +1666,7 @@ type CatalogUser struct {
 
 func (x *CatalogUser) Reset() {
 	*x = CatalogUser{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[15]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1351,7 +1678,7 @@ func (x *CatalogUser) String() string {
 func (*CatalogUser) ProtoMessage() {}
 
 func (x *CatalogUser) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[15]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1364,7 +1691,7 @@ func (x *CatalogUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogUser.ProtoReflect.Descriptor instead.
 func (*CatalogUser) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{15}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *CatalogUser) GetName() string {
@@ -1390,7 +1717,7 @@ type CatalogRemoveUser struct {
 
 func (x *CatalogRemoveUser) Reset() {
 	*x = CatalogRemoveUser{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[16]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1402,7 +1729,7 @@ func (x *CatalogRemoveUser) String() string {
 func (*CatalogRemoveUser) ProtoMessage() {}
 
 func (x *CatalogRemoveUser) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[16]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1415,7 +1742,7 @@ func (x *CatalogRemoveUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogRemoveUser.ProtoReflect.Descriptor instead.
 func (*CatalogRemoveUser) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{16}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *CatalogRemoveUser) GetName() string {
@@ -1438,7 +1765,7 @@ type CatalogSetAccess struct {
 
 func (x *CatalogSetAccess) Reset() {
 	*x = CatalogSetAccess{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[17]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1450,7 +1777,7 @@ func (x *CatalogSetAccess) String() string {
 func (*CatalogSetAccess) ProtoMessage() {}
 
 func (x *CatalogSetAccess) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[17]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1463,7 +1790,7 @@ func (x *CatalogSetAccess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogSetAccess.ProtoReflect.Descriptor instead.
 func (*CatalogSetAccess) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{17}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CatalogSetAccess) GetCluster() uint64 {
@@ -1500,7 +1827,7 @@ type CatalogSwitch struct {
 
 func (x *CatalogSwitch) Reset() {
 	*x = CatalogSwitch{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[18]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1512,7 +1839,7 @@ func (x *CatalogSwitch) String() string {
 func (*CatalogSwitch) ProtoMessage() {}
 
 func (x *CatalogSwitch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[18]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1525,7 +1852,7 @@ func (x *CatalogSwitch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogSwitch.ProtoReflect.Descriptor instead.
 func (*CatalogSwitch) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{18}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *CatalogSwitch) GetRevision() uint64 {
@@ -1568,7 +1895,7 @@ type CatalogReadOnly struct {
 
 func (x *CatalogReadOnly) Reset() {
 	*x = CatalogReadOnly{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[19]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1580,7 +1907,7 @@ func (x *CatalogReadOnly) String() string {
 func (*CatalogReadOnly) ProtoMessage() {}
 
 func (x *CatalogReadOnly) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[19]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1593,7 +1920,7 @@ func (x *CatalogReadOnly) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogReadOnly.ProtoReflect.Descriptor instead.
 func (*CatalogReadOnly) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{19}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CatalogReadOnly) GetCluster() uint64 {
@@ -1636,7 +1963,7 @@ type CatalogAccess struct {
 
 func (x *CatalogAccess) Reset() {
 	*x = CatalogAccess{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[20]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1648,7 +1975,7 @@ func (x *CatalogAccess) String() string {
 func (*CatalogAccess) ProtoMessage() {}
 
 func (x *CatalogAccess) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[20]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1661,7 +1988,7 @@ func (x *CatalogAccess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogAccess.ProtoReflect.Descriptor instead.
 func (*CatalogAccess) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{20}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CatalogAccess) GetHands() []*CatalogHand {
@@ -1696,7 +2023,7 @@ type CatalogHand struct {
 
 func (x *CatalogHand) Reset() {
 	*x = CatalogHand{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[21]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1708,7 +2035,7 @@ func (x *CatalogHand) String() string {
 func (*CatalogHand) ProtoMessage() {}
 
 func (x *CatalogHand) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[21]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1721,7 +2048,7 @@ func (x *CatalogHand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogHand.ProtoReflect.Descriptor instead.
 func (*CatalogHand) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{21}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *CatalogHand) GetSet() *CatalogSetAccess {
@@ -1750,7 +2077,7 @@ type CatalogExtended struct {
 
 func (x *CatalogExtended) Reset() {
 	*x = CatalogExtended{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[22]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1762,7 +2089,7 @@ func (x *CatalogExtended) String() string {
 func (*CatalogExtended) ProtoMessage() {}
 
 func (x *CatalogExtended) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[22]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1775,7 +2102,7 @@ func (x *CatalogExtended) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogExtended.ProtoReflect.Descriptor instead.
 func (*CatalogExtended) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{22}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *CatalogExtended) GetChanges() uint64 {
@@ -1804,13 +2131,16 @@ type CatalogDefinedCluster struct {
 	BackupKeep    uint32                   `protobuf:"varint,8,opt,name=backup_keep,json=backupKeep,proto3" json:"backup_keep,omitempty"`
 	PartOf        string                   `protobuf:"bytes,20,opt,name=part_of,json=partOf,proto3" json:"part_of,omitempty"` // the cluster whose stores of another storage class these are
 	ReadWrite     []*CatalogWindow         `protobuf:"bytes,12,rep,name=read_write,json=readWrite,proto3" json:"read_write,omitempty"`
+	Sites         []string                 `protobuf:"bytes,21,rep,name=sites,proto3" json:"sites,omitempty"`                              // from level 1 on, as the next two
+	Standby       uint32                   `protobuf:"varint,22,opt,name=standby,proto3" json:"standby,omitempty"`                         // async 1, sync 2
+	StandbyLog    int64                    `protobuf:"varint,23,opt,name=standby_log,json=standbyLog,proto3" json:"standby_log,omitempty"` // bytes
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CatalogDefinedCluster) Reset() {
 	*x = CatalogDefinedCluster{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[23]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1822,7 +2152,7 @@ func (x *CatalogDefinedCluster) String() string {
 func (*CatalogDefinedCluster) ProtoMessage() {}
 
 func (x *CatalogDefinedCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[23]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1835,7 +2165,7 @@ func (x *CatalogDefinedCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogDefinedCluster.ProtoReflect.Descriptor instead.
 func (*CatalogDefinedCluster) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{23}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *CatalogDefinedCluster) GetName() string {
@@ -1908,6 +2238,27 @@ func (x *CatalogDefinedCluster) GetReadWrite() []*CatalogWindow {
 	return nil
 }
 
+func (x *CatalogDefinedCluster) GetSites() []string {
+	if x != nil {
+		return x.Sites
+	}
+	return nil
+}
+
+func (x *CatalogDefinedCluster) GetStandby() uint32 {
+	if x != nil {
+		return x.Standby
+	}
+	return 0
+}
+
+func (x *CatalogDefinedCluster) GetStandbyLog() int64 {
+	if x != nil {
+		return x.StandbyLog
+	}
+	return 0
+}
+
 // CatalogWindow is a time of the week in which something is read-write.
 type CatalogWindow struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1921,7 +2272,7 @@ type CatalogWindow struct {
 
 func (x *CatalogWindow) Reset() {
 	*x = CatalogWindow{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[24]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1933,7 +2284,7 @@ func (x *CatalogWindow) String() string {
 func (*CatalogWindow) ProtoMessage() {}
 
 func (x *CatalogWindow) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[24]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1946,7 +2297,7 @@ func (x *CatalogWindow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogWindow.ProtoReflect.Descriptor instead.
 func (*CatalogWindow) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{24}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *CatalogWindow) GetDays() uint32 {
@@ -1993,7 +2344,7 @@ type CatalogDefinedService struct {
 
 func (x *CatalogDefinedService) Reset() {
 	*x = CatalogDefinedService{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[25]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2005,7 +2356,7 @@ func (x *CatalogDefinedService) String() string {
 func (*CatalogDefinedService) ProtoMessage() {}
 
 func (x *CatalogDefinedService) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[25]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2018,7 +2369,7 @@ func (x *CatalogDefinedService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogDefinedService.ProtoReflect.Descriptor instead.
 func (*CatalogDefinedService) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{25}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CatalogDefinedService) GetName() string {
@@ -2095,7 +2446,7 @@ type CatalogDefinedStore struct {
 
 func (x *CatalogDefinedStore) Reset() {
 	*x = CatalogDefinedStore{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[26]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2107,7 +2458,7 @@ func (x *CatalogDefinedStore) String() string {
 func (*CatalogDefinedStore) ProtoMessage() {}
 
 func (x *CatalogDefinedStore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[26]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2120,7 +2471,7 @@ func (x *CatalogDefinedStore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogDefinedStore.ProtoReflect.Descriptor instead.
 func (*CatalogDefinedStore) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{26}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *CatalogDefinedStore) GetName() string {
@@ -2206,7 +2557,7 @@ type CatalogDefinedDurable struct {
 
 func (x *CatalogDefinedDurable) Reset() {
 	*x = CatalogDefinedDurable{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[27]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2218,7 +2569,7 @@ func (x *CatalogDefinedDurable) String() string {
 func (*CatalogDefinedDurable) ProtoMessage() {}
 
 func (x *CatalogDefinedDurable) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[27]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2231,7 +2582,7 @@ func (x *CatalogDefinedDurable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogDefinedDurable.ProtoReflect.Descriptor instead.
 func (*CatalogDefinedDurable) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{27}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *CatalogDefinedDurable) GetName() string {
@@ -2293,7 +2644,7 @@ type CatalogRules struct {
 
 func (x *CatalogRules) Reset() {
 	*x = CatalogRules{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[28]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2305,7 +2656,7 @@ func (x *CatalogRules) String() string {
 func (*CatalogRules) ProtoMessage() {}
 
 func (x *CatalogRules) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[28]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2318,7 +2669,7 @@ func (x *CatalogRules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogRules.ProtoReflect.Descriptor instead.
 func (*CatalogRules) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{28}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *CatalogRules) GetMessageTtl() int64 {
@@ -2431,7 +2782,7 @@ type CatalogRetention struct {
 
 func (x *CatalogRetention) Reset() {
 	*x = CatalogRetention{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[29]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2443,7 +2794,7 @@ func (x *CatalogRetention) String() string {
 func (*CatalogRetention) ProtoMessage() {}
 
 func (x *CatalogRetention) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[29]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2456,7 +2807,7 @@ func (x *CatalogRetention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogRetention.ProtoReflect.Descriptor instead.
 func (*CatalogRetention) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{29}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *CatalogRetention) GetTime() int64 {
@@ -2496,7 +2847,7 @@ type CatalogDefinedEndpoint struct {
 
 func (x *CatalogDefinedEndpoint) Reset() {
 	*x = CatalogDefinedEndpoint{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[30]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2508,7 +2859,7 @@ func (x *CatalogDefinedEndpoint) String() string {
 func (*CatalogDefinedEndpoint) ProtoMessage() {}
 
 func (x *CatalogDefinedEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[30]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2521,7 +2872,7 @@ func (x *CatalogDefinedEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogDefinedEndpoint.ProtoReflect.Descriptor instead.
 func (*CatalogDefinedEndpoint) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{30}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *CatalogDefinedEndpoint) GetName() string {
@@ -2590,7 +2941,7 @@ type CatalogDefinedSubscriber struct {
 
 func (x *CatalogDefinedSubscriber) Reset() {
 	*x = CatalogDefinedSubscriber{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[31]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2602,7 +2953,7 @@ func (x *CatalogDefinedSubscriber) String() string {
 func (*CatalogDefinedSubscriber) ProtoMessage() {}
 
 func (x *CatalogDefinedSubscriber) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[31]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2615,7 +2966,7 @@ func (x *CatalogDefinedSubscriber) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogDefinedSubscriber.ProtoReflect.Descriptor instead.
 func (*CatalogDefinedSubscriber) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{31}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *CatalogDefinedSubscriber) GetName() string {
@@ -2642,7 +2993,7 @@ type CatalogRegister struct {
 
 func (x *CatalogRegister) Reset() {
 	*x = CatalogRegister{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[32]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2654,7 +3005,7 @@ func (x *CatalogRegister) String() string {
 func (*CatalogRegister) ProtoMessage() {}
 
 func (x *CatalogRegister) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[32]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2667,7 +3018,7 @@ func (x *CatalogRegister) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogRegister.ProtoReflect.Descriptor instead.
 func (*CatalogRegister) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{32}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *CatalogRegister) GetServer() *CatalogServer {
@@ -2692,7 +3043,7 @@ type CatalogServer struct {
 
 func (x *CatalogServer) Reset() {
 	*x = CatalogServer{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[33]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2704,7 +3055,7 @@ func (x *CatalogServer) String() string {
 func (*CatalogServer) ProtoMessage() {}
 
 func (x *CatalogServer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[33]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2717,7 +3068,7 @@ func (x *CatalogServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogServer.ProtoReflect.Descriptor instead.
 func (*CatalogServer) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{33}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *CatalogServer) GetId() uint64 {
@@ -2782,7 +3133,7 @@ type CatalogClaim struct {
 
 func (x *CatalogClaim) Reset() {
 	*x = CatalogClaim{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[34]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2794,7 +3145,7 @@ func (x *CatalogClaim) String() string {
 func (*CatalogClaim) ProtoMessage() {}
 
 func (x *CatalogClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[34]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2807,7 +3158,7 @@ func (x *CatalogClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogClaim.ProtoReflect.Descriptor instead.
 func (*CatalogClaim) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{34}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *CatalogClaim) GetCluster() uint64 {
@@ -2854,7 +3205,7 @@ type CatalogFormAgain struct {
 
 func (x *CatalogFormAgain) Reset() {
 	*x = CatalogFormAgain{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[35]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2866,7 +3217,7 @@ func (x *CatalogFormAgain) String() string {
 func (*CatalogFormAgain) ProtoMessage() {}
 
 func (x *CatalogFormAgain) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[35]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2879,7 +3230,7 @@ func (x *CatalogFormAgain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogFormAgain.ProtoReflect.Descriptor instead.
 func (*CatalogFormAgain) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{35}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *CatalogFormAgain) GetCluster() uint64 {
@@ -2936,7 +3287,7 @@ type CatalogReserveEpochs struct {
 
 func (x *CatalogReserveEpochs) Reset() {
 	*x = CatalogReserveEpochs{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[36]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2948,7 +3299,7 @@ func (x *CatalogReserveEpochs) String() string {
 func (*CatalogReserveEpochs) ProtoMessage() {}
 
 func (x *CatalogReserveEpochs) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[36]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2961,7 +3312,7 @@ func (x *CatalogReserveEpochs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogReserveEpochs.ProtoReflect.Descriptor instead.
 func (*CatalogReserveEpochs) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{36}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *CatalogReserveEpochs) GetCluster() uint64 {
@@ -2985,7 +3336,7 @@ func (x *CatalogReserveEpochs) GetBase() uint32 {
 	return 0
 }
 
-// CatalogBegun says that a cluster has the saved state with which an epoch begins.
+// CatalogBegun says that a cluster has the saved state, or the log, with which an epoch begins.
 type CatalogBegun struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Cluster       uint64                 `protobuf:"varint,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
@@ -2996,7 +3347,7 @@ type CatalogBegun struct {
 
 func (x *CatalogBegun) Reset() {
 	*x = CatalogBegun{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[37]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3008,7 +3359,7 @@ func (x *CatalogBegun) String() string {
 func (*CatalogBegun) ProtoMessage() {}
 
 func (x *CatalogBegun) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[37]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3021,7 +3372,7 @@ func (x *CatalogBegun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogBegun.ProtoReflect.Descriptor instead.
 func (*CatalogBegun) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{37}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *CatalogBegun) GetCluster() uint64 {
@@ -3048,7 +3399,7 @@ type CatalogEndMove struct {
 
 func (x *CatalogEndMove) Reset() {
 	*x = CatalogEndMove{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[38]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3060,7 +3411,7 @@ func (x *CatalogEndMove) String() string {
 func (*CatalogEndMove) ProtoMessage() {}
 
 func (x *CatalogEndMove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[38]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3073,7 +3424,7 @@ func (x *CatalogEndMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogEndMove.ProtoReflect.Descriptor instead.
 func (*CatalogEndMove) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{38}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *CatalogEndMove) GetStore() uint64 {
@@ -3093,7 +3444,7 @@ type CatalogSkip struct {
 
 func (x *CatalogSkip) Reset() {
 	*x = CatalogSkip{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[39]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3105,7 +3456,7 @@ func (x *CatalogSkip) String() string {
 func (*CatalogSkip) ProtoMessage() {}
 
 func (x *CatalogSkip) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[39]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3118,7 +3469,7 @@ func (x *CatalogSkip) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogSkip.ProtoReflect.Descriptor instead.
 func (*CatalogSkip) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{39}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{44}
 }
 
 // CatalogResized says that the group of a cluster has the services of a revision.
@@ -3132,7 +3483,7 @@ type CatalogResized struct {
 
 func (x *CatalogResized) Reset() {
 	*x = CatalogResized{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[40]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3144,7 +3495,7 @@ func (x *CatalogResized) String() string {
 func (*CatalogResized) ProtoMessage() {}
 
 func (x *CatalogResized) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[40]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3157,7 +3508,7 @@ func (x *CatalogResized) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogResized.ProtoReflect.Descriptor instead.
 func (*CatalogResized) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{40}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *CatalogResized) GetCluster() uint64 {
@@ -3185,7 +3536,7 @@ type CatalogChangeCore struct {
 
 func (x *CatalogChangeCore) Reset() {
 	*x = CatalogChangeCore{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[41]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3197,7 +3548,7 @@ func (x *CatalogChangeCore) String() string {
 func (*CatalogChangeCore) ProtoMessage() {}
 
 func (x *CatalogChangeCore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[41]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3210,7 +3561,7 @@ func (x *CatalogChangeCore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogChangeCore.ProtoReflect.Descriptor instead.
 func (*CatalogChangeCore) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{41}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *CatalogChangeCore) GetRevision() uint64 {
@@ -3237,7 +3588,7 @@ type CatalogCoreChanged struct {
 
 func (x *CatalogCoreChanged) Reset() {
 	*x = CatalogCoreChanged{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[42]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3249,7 +3600,7 @@ func (x *CatalogCoreChanged) String() string {
 func (*CatalogCoreChanged) ProtoMessage() {}
 
 func (x *CatalogCoreChanged) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[42]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3262,7 +3613,7 @@ func (x *CatalogCoreChanged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogCoreChanged.ProtoReflect.Descriptor instead.
 func (*CatalogCoreChanged) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{42}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *CatalogCoreChanged) GetRevision() uint64 {
@@ -3284,7 +3635,7 @@ type CatalogLock struct {
 
 func (x *CatalogLock) Reset() {
 	*x = CatalogLock{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[43]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3296,7 +3647,7 @@ func (x *CatalogLock) String() string {
 func (*CatalogLock) ProtoMessage() {}
 
 func (x *CatalogLock) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[43]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3309,7 +3660,7 @@ func (x *CatalogLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogLock.ProtoReflect.Descriptor instead.
 func (*CatalogLock) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{43}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *CatalogLock) GetOwner() string {
@@ -3336,7 +3687,7 @@ func (x *CatalogLock) GetSteal() bool {
 // CatalogGuarded is a change of the realm that respects the edit lock.
 type CatalogGuarded struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Command       *CatalogCommand        `protobuf:"bytes,1,opt,name=command,proto3" json:"command,omitempty"` // apply, resize or change_core
+	Command       *CatalogCommand        `protobuf:"bytes,1,opt,name=command,proto3" json:"command,omitempty"` // apply, resize, extended, change_core, remove_server or switch_site
 	Owner         string                 `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`     // who makes the change
 	IgnoreLock    bool                   `protobuf:"varint,3,opt,name=ignore_lock,json=ignoreLock,proto3" json:"ignore_lock,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -3345,7 +3696,7 @@ type CatalogGuarded struct {
 
 func (x *CatalogGuarded) Reset() {
 	*x = CatalogGuarded{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[44]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3357,7 +3708,7 @@ func (x *CatalogGuarded) String() string {
 func (*CatalogGuarded) ProtoMessage() {}
 
 func (x *CatalogGuarded) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[44]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3370,7 +3721,7 @@ func (x *CatalogGuarded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogGuarded.ProtoReflect.Descriptor instead.
 func (*CatalogGuarded) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{44}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *CatalogGuarded) GetCommand() *CatalogCommand {
@@ -3406,7 +3757,7 @@ type CatalogLocked struct {
 
 func (x *CatalogLocked) Reset() {
 	*x = CatalogLocked{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[45]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3418,7 +3769,7 @@ func (x *CatalogLocked) String() string {
 func (*CatalogLocked) ProtoMessage() {}
 
 func (x *CatalogLocked) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[45]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3431,7 +3782,7 @@ func (x *CatalogLocked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogLocked.ProtoReflect.Descriptor instead.
 func (*CatalogLocked) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{45}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *CatalogLocked) GetOwner() string {
@@ -3474,13 +3825,17 @@ type CatalogMeta struct {
 	LastSeat      uint64                 `protobuf:"varint,14,opt,name=last_seat,json=lastSeat,proto3" json:"last_seat,omitempty"`             // the highest in the realm group ever given; 0: the first list has them all
 	Lock          *CatalogLocked         `protobuf:"bytes,20,opt,name=lock,proto3" json:"lock,omitempty"`                                      // the edit lock; it may have expired
 	LockRevision  uint64                 `protobuf:"varint,21,opt,name=lock_revision,json=lockRevision,proto3" json:"lock_revision,omitempty"` // counts its changes
+	Sites         []string               `protobuf:"bytes,30,rep,name=sites,proto3" json:"sites,omitempty"`                                    // none or two names; the position is the index of the site. They stay when a definition has no sites
+	Promotions    []uint64               `protobuf:"varint,31,rep,packed,name=promotions,proto3" json:"promotions,omitempty"`                  // none or two: the newest promotion of each site
+	TokenBase     uint64                 `protobuf:"varint,32,opt,name=token_base,json=tokenBase,proto3" json:"token_base,omitempty"`          // is added to the number of the newest promotion, for the floor of tokens
+	CoreFollows   uint32                 `protobuf:"varint,33,opt,name=core_follows,json=coreFollows,proto3" json:"core_follows,omitempty"`    // 1 + the index of the site that gets the core servers when no cluster is switching; 0: none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CatalogMeta) Reset() {
 	*x = CatalogMeta{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[46]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3492,7 +3847,7 @@ func (x *CatalogMeta) String() string {
 func (*CatalogMeta) ProtoMessage() {}
 
 func (x *CatalogMeta) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[46]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3505,7 +3860,7 @@ func (x *CatalogMeta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogMeta.ProtoReflect.Descriptor instead.
 func (*CatalogMeta) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{46}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *CatalogMeta) GetRealmId() []byte {
@@ -3620,6 +3975,34 @@ func (x *CatalogMeta) GetLockRevision() uint64 {
 	return 0
 }
 
+func (x *CatalogMeta) GetSites() []string {
+	if x != nil {
+		return x.Sites
+	}
+	return nil
+}
+
+func (x *CatalogMeta) GetPromotions() []uint64 {
+	if x != nil {
+		return x.Promotions
+	}
+	return nil
+}
+
+func (x *CatalogMeta) GetTokenBase() uint64 {
+	if x != nil {
+		return x.TokenBase
+	}
+	return 0
+}
+
+func (x *CatalogMeta) GetCoreFollows() uint32 {
+	if x != nil {
+		return x.CoreFollows
+	}
+	return 0
+}
+
 // CatalogRevision is the page of one revision.
 type CatalogRevision struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3635,7 +4018,7 @@ type CatalogRevision struct {
 
 func (x *CatalogRevision) Reset() {
 	*x = CatalogRevision{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[47]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3647,7 +4030,7 @@ func (x *CatalogRevision) String() string {
 func (*CatalogRevision) ProtoMessage() {}
 
 func (x *CatalogRevision) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[47]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3660,7 +4043,7 @@ func (x *CatalogRevision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogRevision.ProtoReflect.Descriptor instead.
 func (*CatalogRevision) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{47}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *CatalogRevision) GetNumber() uint64 {
@@ -3722,13 +4105,18 @@ type CatalogCluster struct {
 	Leaving       []*CatalogLeaving      `protobuf:"bytes,11,rep,name=leaving,proto3" json:"leaving,omitempty"`                       // until then
 	Suspended     bool                   `protobuf:"varint,12,opt,name=suspended,proto3" json:"suspended,omitempty"`                  // with state_hash: the cluster stays suspended when it has that state
 	EpochBase     uint32                 `protobuf:"varint,20,opt,name=epoch_base,json=epochBase,proto3" json:"epoch_base,omitempty"` // is added to the floors for the epochs of its stores
+	Active        uint32                 `protobuf:"varint,30,opt,name=active,proto3" json:"active,omitempty"`                        // 1 + the index of its active site; 0: it has no sites
+	Switching     bool                   `protobuf:"varint,31,opt,name=switching,proto3" json:"switching,omitempty"`                  // with resizing: the votes move to that site
+	Releases      uint64                 `protobuf:"varint,32,opt,name=releases,proto3" json:"releases,omitempty"`                    // rises with each CatalogRelease
+	Promoted      uint64                 `protobuf:"varint,33,opt,name=promoted,proto3" json:"promoted,omitempty"`                    // the number of the last promotion that gave it a new epoch
+	Beginning     *CatalogBeginning      `protobuf:"bytes,34,opt,name=beginning,proto3" json:"beginning,omitempty"`                   // if the present epoch began in place
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CatalogCluster) Reset() {
 	*x = CatalogCluster{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[48]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3740,7 +4128,7 @@ func (x *CatalogCluster) String() string {
 func (*CatalogCluster) ProtoMessage() {}
 
 func (x *CatalogCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[48]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3753,7 +4141,7 @@ func (x *CatalogCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogCluster.ProtoReflect.Descriptor instead.
 func (*CatalogCluster) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{48}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *CatalogCluster) GetId() uint64 {
@@ -3847,6 +4235,203 @@ func (x *CatalogCluster) GetEpochBase() uint32 {
 	return 0
 }
 
+func (x *CatalogCluster) GetActive() uint32 {
+	if x != nil {
+		return x.Active
+	}
+	return 0
+}
+
+func (x *CatalogCluster) GetSwitching() bool {
+	if x != nil {
+		return x.Switching
+	}
+	return false
+}
+
+func (x *CatalogCluster) GetReleases() uint64 {
+	if x != nil {
+		return x.Releases
+	}
+	return 0
+}
+
+func (x *CatalogCluster) GetPromoted() uint64 {
+	if x != nil {
+		return x.Promoted
+	}
+	return 0
+}
+
+func (x *CatalogCluster) GetBeginning() *CatalogBeginning {
+	if x != nil {
+		return x.Beginning
+	}
+	return nil
+}
+
+// CatalogBeginning says how a promotion continues the log of a cluster.
+type CatalogBeginning struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Source        uint64                 `protobuf:"varint,1,opt,name=source,proto3" json:"source,omitempty"` // seat
+	Last          uint64                 `protobuf:"varint,2,opt,name=last,proto3" json:"last,omitempty"`     // the last entry of its log that stays
+	Term          uint64                 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`     // of that entry
+	Kept          []*CatalogKept         `protobuf:"bytes,4,rep,name=kept,proto3" json:"kept,omitempty"`
+	Fresh         []uint64               `protobuf:"varint,5,rep,packed,name=fresh,proto3" json:"fresh,omitempty"`                   // seats that begin empty
+	Absent        []uint64               `protobuf:"varint,6,rep,packed,name=absent,proto3" json:"absent,omitempty"`                 // seats whose servers took no part
+	FromEpoch     uint32                 `protobuf:"varint,7,opt,name=from_epoch,json=fromEpoch,proto3" json:"from_epoch,omitempty"` // the last one in which the cluster served
+	Lossless      bool                   `protobuf:"varint,8,opt,name=lossless,proto3" json:"lossless,omitempty"`                    // the source has all that was confirmed
+	Begun         bool                   `protobuf:"varint,9,opt,name=begun,proto3" json:"begun,omitempty"`                          // see CatalogBegun
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CatalogBeginning) Reset() {
+	*x = CatalogBeginning{}
+	mi := &file_api_state_v1_catalog_proto_msgTypes[54]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CatalogBeginning) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CatalogBeginning) ProtoMessage() {}
+
+func (x *CatalogBeginning) ProtoReflect() protoreflect.Message {
+	mi := &file_api_state_v1_catalog_proto_msgTypes[54]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CatalogBeginning.ProtoReflect.Descriptor instead.
+func (*CatalogBeginning) Descriptor() ([]byte, []int) {
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{54}
+}
+
+func (x *CatalogBeginning) GetSource() uint64 {
+	if x != nil {
+		return x.Source
+	}
+	return 0
+}
+
+func (x *CatalogBeginning) GetLast() uint64 {
+	if x != nil {
+		return x.Last
+	}
+	return 0
+}
+
+func (x *CatalogBeginning) GetTerm() uint64 {
+	if x != nil {
+		return x.Term
+	}
+	return 0
+}
+
+func (x *CatalogBeginning) GetKept() []*CatalogKept {
+	if x != nil {
+		return x.Kept
+	}
+	return nil
+}
+
+func (x *CatalogBeginning) GetFresh() []uint64 {
+	if x != nil {
+		return x.Fresh
+	}
+	return nil
+}
+
+func (x *CatalogBeginning) GetAbsent() []uint64 {
+	if x != nil {
+		return x.Absent
+	}
+	return nil
+}
+
+func (x *CatalogBeginning) GetFromEpoch() uint32 {
+	if x != nil {
+		return x.FromEpoch
+	}
+	return 0
+}
+
+func (x *CatalogBeginning) GetLossless() bool {
+	if x != nil {
+		return x.Lossless
+	}
+	return false
+}
+
+func (x *CatalogBeginning) GetBegun() bool {
+	if x != nil {
+		return x.Begun
+	}
+	return false
+}
+
+// CatalogKept is a replica that continues with its copy.
+type CatalogKept struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Seat          uint64                 `protobuf:"varint,1,opt,name=seat,proto3" json:"seat,omitempty"`
+	Replica       uint64                 `protobuf:"varint,2,opt,name=replica,proto3" json:"replica,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CatalogKept) Reset() {
+	*x = CatalogKept{}
+	mi := &file_api_state_v1_catalog_proto_msgTypes[55]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CatalogKept) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CatalogKept) ProtoMessage() {}
+
+func (x *CatalogKept) ProtoReflect() protoreflect.Message {
+	mi := &file_api_state_v1_catalog_proto_msgTypes[55]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CatalogKept.ProtoReflect.Descriptor instead.
+func (*CatalogKept) Descriptor() ([]byte, []int) {
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{55}
+}
+
+func (x *CatalogKept) GetSeat() uint64 {
+	if x != nil {
+		return x.Seat
+	}
+	return 0
+}
+
+func (x *CatalogKept) GetReplica() uint64 {
+	if x != nil {
+		return x.Replica
+	}
+	return 0
+}
+
 // CatalogLeaving is a replica that no service has any more.
 type CatalogLeaving struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3855,13 +4440,14 @@ type CatalogLeaving struct {
 	Server        string                 `protobuf:"bytes,3,opt,name=server,proto3" json:"server,omitempty"`
 	Durability    uint32                 `protobuf:"varint,4,opt,name=durability,proto3" json:"durability,omitempty"` // 0: that of the cluster
 	Reader        bool                   `protobuf:"varint,5,opt,name=reader,proto3" json:"reader,omitempty"`         // it is a read replica with a durability of its own
+	Site          uint32                 `protobuf:"varint,6,opt,name=site,proto3" json:"site,omitempty"`             // 1 + the index of the site in which it voted or stood by; 0: it did neither in a site
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CatalogLeaving) Reset() {
 	*x = CatalogLeaving{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[49]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3873,7 +4459,7 @@ func (x *CatalogLeaving) String() string {
 func (*CatalogLeaving) ProtoMessage() {}
 
 func (x *CatalogLeaving) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[49]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3886,7 +4472,7 @@ func (x *CatalogLeaving) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogLeaving.ProtoReflect.Descriptor instead.
 func (*CatalogLeaving) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{49}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *CatalogLeaving) GetService() string {
@@ -3924,6 +4510,13 @@ func (x *CatalogLeaving) GetReader() bool {
 	return false
 }
 
+func (x *CatalogLeaving) GetSite() uint32 {
+	if x != nil {
+		return x.Site
+	}
+	return 0
+}
+
 type CatalogReplica struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Service       string                 `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
@@ -3934,7 +4527,7 @@ type CatalogReplica struct {
 
 func (x *CatalogReplica) Reset() {
 	*x = CatalogReplica{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[50]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3946,7 +4539,7 @@ func (x *CatalogReplica) String() string {
 func (*CatalogReplica) ProtoMessage() {}
 
 func (x *CatalogReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[50]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3959,7 +4552,7 @@ func (x *CatalogReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogReplica.ProtoReflect.Descriptor instead.
 func (*CatalogReplica) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{50}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *CatalogReplica) GetService() string {
@@ -3992,7 +4585,7 @@ type CatalogStore struct {
 
 func (x *CatalogStore) Reset() {
 	*x = CatalogStore{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[51]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4004,7 +4597,7 @@ func (x *CatalogStore) String() string {
 func (*CatalogStore) ProtoMessage() {}
 
 func (x *CatalogStore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[51]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4017,7 +4610,7 @@ func (x *CatalogStore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogStore.ProtoReflect.Descriptor instead.
 func (*CatalogStore) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{51}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *CatalogStore) GetId() uint64 {
@@ -4087,7 +4680,7 @@ type CatalogDurable struct {
 
 func (x *CatalogDurable) Reset() {
 	*x = CatalogDurable{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[52]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4099,7 +4692,7 @@ func (x *CatalogDurable) String() string {
 func (*CatalogDurable) ProtoMessage() {}
 
 func (x *CatalogDurable) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[52]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4112,7 +4705,7 @@ func (x *CatalogDurable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogDurable.ProtoReflect.Descriptor instead.
 func (*CatalogDurable) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{52}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *CatalogDurable) GetId() uint64 {
@@ -4147,7 +4740,7 @@ type CatalogEndpoint struct {
 
 func (x *CatalogEndpoint) Reset() {
 	*x = CatalogEndpoint{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[53]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4159,7 +4752,7 @@ func (x *CatalogEndpoint) String() string {
 func (*CatalogEndpoint) ProtoMessage() {}
 
 func (x *CatalogEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[53]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4172,7 +4765,7 @@ func (x *CatalogEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogEndpoint.ProtoReflect.Descriptor instead.
 func (*CatalogEndpoint) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{53}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *CatalogEndpoint) GetId() uint64 {
@@ -4207,7 +4800,7 @@ type CatalogClaimed struct {
 
 func (x *CatalogClaimed) Reset() {
 	*x = CatalogClaimed{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[54]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4219,7 +4812,7 @@ func (x *CatalogClaimed) String() string {
 func (*CatalogClaimed) ProtoMessage() {}
 
 func (x *CatalogClaimed) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[54]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4232,7 +4825,7 @@ func (x *CatalogClaimed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogClaimed.ProtoReflect.Descriptor instead.
 func (*CatalogClaimed) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{54}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *CatalogClaimed) GetReplica() uint64 {
@@ -4270,7 +4863,7 @@ type CatalogView struct {
 
 func (x *CatalogView) Reset() {
 	*x = CatalogView{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[55]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4282,7 +4875,7 @@ func (x *CatalogView) String() string {
 func (*CatalogView) ProtoMessage() {}
 
 func (x *CatalogView) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[55]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4295,7 +4888,7 @@ func (x *CatalogView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogView.ProtoReflect.Descriptor instead.
 func (*CatalogView) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{55}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *CatalogView) GetPages() []*CatalogPage {
@@ -4329,7 +4922,7 @@ type CatalogPage struct {
 
 func (x *CatalogPage) Reset() {
 	*x = CatalogPage{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[56]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4341,7 +4934,7 @@ func (x *CatalogPage) String() string {
 func (*CatalogPage) ProtoMessage() {}
 
 func (x *CatalogPage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[56]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4354,7 +4947,7 @@ func (x *CatalogPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogPage.ProtoReflect.Descriptor instead.
 func (*CatalogPage) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{56}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *CatalogPage) GetKey() []byte {
@@ -4375,7 +4968,7 @@ var File_api_state_v1_catalog_proto protoreflect.FileDescriptor
 
 const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\n" +
-	"\x1aapi/state/v1/catalog.proto\x12\x10perdure.state.v1\"\xd1\v\n" +
+	"\x1aapi/state/v1/catalog.proto\x12\x10perdure.state.v1\"\xa2\r\n" +
 	"\x0eCatalogCommand\x126\n" +
 	"\x05found\x18\x01 \x01(\v2\x1e.perdure.state.v1.CatalogFoundH\x00R\x05found\x126\n" +
 	"\x05apply\x18\x02 \x01(\v2\x1e.perdure.state.v1.CatalogApplyH\x00R\x05apply\x12?\n" +
@@ -4405,7 +4998,11 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\x0ereserve_epochs\x18\x1e \x01(\v2&.perdure.state.v1.CatalogReserveEpochsH\x00R\rreserveEpochs\x12C\n" +
 	"\n" +
 	"pause_link\x18\x1f \x01(\v2\".perdure.state.v1.CatalogPauseLinkH\x00R\tpauseLink\x12=\n" +
-	"\bend_move\x18( \x01(\v2 .perdure.state.v1.CatalogEndMoveH\x00R\aendMoveB\t\n" +
+	"\bend_move\x18( \x01(\v2 .perdure.state.v1.CatalogEndMoveH\x00R\aendMove\x12F\n" +
+	"\vswitch_site\x182 \x01(\v2#.perdure.state.v1.CatalogSwitchSiteH\x00R\n" +
+	"switchSite\x12<\n" +
+	"\arelease\x183 \x01(\v2 .perdure.state.v1.CatalogReleaseH\x00R\arelease\x12I\n" +
+	"\fraise_tokens\x184 \x01(\v2$.perdure.state.v1.CatalogRaiseTokensH\x00R\vraiseTokensB\t\n" +
 	"\acommand\"$\n" +
 	"\fCatalogRaise\x12\x14\n" +
 	"\x05level\x18\x01 \x01(\rR\x05level\")\n" +
@@ -4426,7 +5023,7 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\n" +
 	"definition\x18\x05 \x01(\v2#.perdure.state.v1.CatalogDefinitionR\n" +
 	"definition\x12\x14\n" +
-	"\x05moves\x18\x06 \x01(\bR\x05moves\"\xef\x02\n" +
+	"\x05moves\x18\x06 \x01(\bR\x05moves\"\xab\x03\n" +
 	"\x11CatalogDefinition\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12C\n" +
 	"\bclusters\x18\x02 \x03(\v2'.perdure.state.v1.CatalogDefinedClusterR\bclusters\x12F\n" +
@@ -4434,7 +5031,25 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\bsecurity\x18\x04 \x01(\v2!.perdure.state.v1.CatalogSecurityR\bsecurity\x12>\n" +
 	"\n" +
 	"read_write\x18\b \x03(\v2\x1f.perdure.state.v1.CatalogWindowR\treadWrite\x12:\n" +
-	"\x05links\x18\t \x03(\v2$.perdure.state.v1.CatalogDefinedLinkR\x05links\"\xb4\x01\n" +
+	"\x05links\x18\t \x03(\v2$.perdure.state.v1.CatalogDefinedLinkR\x05links\x12:\n" +
+	"\x05sites\x18\n" +
+	" \x03(\v2$.perdure.state.v1.CatalogDefinedSiteR\x05sites\"V\n" +
+	"\x12CatalogDefinedSite\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
+	"\aservers\x18\x02 \x03(\tR\aservers\x12\x12\n" +
+	"\x04core\x18\x03 \x03(\tR\x04core\"s\n" +
+	"\x11CatalogSwitchSite\x12\x12\n" +
+	"\x04site\x18\x01 \x01(\tR\x04site\x12\x1a\n" +
+	"\bclusters\x18\x02 \x03(\x04R\bclusters\x12\x1a\n" +
+	"\brevision\x18\x03 \x01(\x04R\brevision\x12\x12\n" +
+	"\x04core\x18\x04 \x01(\bR\x04core\"O\n" +
+	"\x0eCatalogRelease\x12=\n" +
+	"\bclusters\x18\x01 \x03(\v2!.perdure.state.v1.CatalogReleasedR\bclusters\"A\n" +
+	"\x0fCatalogReleased\x12\x18\n" +
+	"\acluster\x18\x01 \x01(\x04R\acluster\x12\x14\n" +
+	"\x05count\x18\x02 \x01(\x04R\x05count\"*\n" +
+	"\x12CatalogRaiseTokens\x12\x14\n" +
+	"\x05token\x18\x01 \x01(\x04R\x05token\"\xb4\x01\n" +
 	"\x12CatalogDefinedLink\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04from\x18\x02 \x03(\tR\x04from\x12\x0e\n" +
@@ -4500,7 +5115,7 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\x02at\x18\x02 \x01(\x03R\x02at\"A\n" +
 	"\x0fCatalogExtended\x12\x18\n" +
 	"\achanges\x18\x01 \x01(\x04R\achanges\x12\x14\n" +
-	"\x05level\x18\x02 \x01(\rR\x05level\"\x9c\x03\n" +
+	"\x05level\x18\x02 \x01(\rR\x05level\"\xed\x03\n" +
 	"\x15CatalogDefinedCluster\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +
@@ -4515,7 +5130,11 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"backupKeep\x12\x17\n" +
 	"\apart_of\x18\x14 \x01(\tR\x06partOf\x12>\n" +
 	"\n" +
-	"read_write\x18\f \x03(\v2\x1f.perdure.state.v1.CatalogWindowR\treadWrite\"[\n" +
+	"read_write\x18\f \x03(\v2\x1f.perdure.state.v1.CatalogWindowR\treadWrite\x12\x14\n" +
+	"\x05sites\x18\x15 \x03(\tR\x05sites\x12\x18\n" +
+	"\astandby\x18\x16 \x01(\rR\astandby\x12\x1f\n" +
+	"\vstandby_log\x18\x17 \x01(\x03R\n" +
+	"standbyLog\"[\n" +
 	"\rCatalogWindow\x12\x12\n" +
 	"\x04days\x18\x01 \x01(\rR\x04days\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\rR\x04from\x12\x0e\n" +
@@ -4644,7 +5263,7 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\rCatalogLocked\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x14\n" +
 	"\x05since\x18\x02 \x01(\x03R\x05since\x12\x18\n" +
-	"\aexpires\x18\x03 \x01(\x03R\aexpires\"\x81\x05\n" +
+	"\aexpires\x18\x03 \x01(\x03R\aexpires\"\xf9\x05\n" +
 	"\vCatalogMeta\x12\x19\n" +
 	"\brealm_id\x18\x01 \x01(\fR\arealmId\x121\n" +
 	"\x04core\x18\x02 \x03(\v2\x1d.perdure.state.v1.CatalogCoreR\x04core\x12\x1a\n" +
@@ -4664,7 +5283,14 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\fcore_leaving\x18\r \x03(\v2\x1d.perdure.state.v1.CatalogCoreR\vcoreLeaving\x12\x1b\n" +
 	"\tlast_seat\x18\x0e \x01(\x04R\blastSeat\x123\n" +
 	"\x04lock\x18\x14 \x01(\v2\x1f.perdure.state.v1.CatalogLockedR\x04lock\x12#\n" +
-	"\rlock_revision\x18\x15 \x01(\x04R\flockRevision\"\xca\x01\n" +
+	"\rlock_revision\x18\x15 \x01(\x04R\flockRevision\x12\x14\n" +
+	"\x05sites\x18\x1e \x03(\tR\x05sites\x12\x1e\n" +
+	"\n" +
+	"promotions\x18\x1f \x03(\x04R\n" +
+	"promotions\x12\x1d\n" +
+	"\n" +
+	"token_base\x18  \x01(\x04R\ttokenBase\x12!\n" +
+	"\fcore_follows\x18! \x01(\rR\vcoreFollows\"\xca\x01\n" +
 	"\x0fCatalogRevision\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x14\n" +
 	"\x05stamp\x18\x02 \x01(\x03R\x05stamp\x12\x12\n" +
@@ -4673,7 +5299,7 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\n" +
 	"definition\x18\x05 \x01(\v2#.perdure.state.v1.CatalogDefinitionR\n" +
 	"definition\x12\x14\n" +
-	"\x05delta\x18\x06 \x01(\fR\x05delta\"\xeb\x03\n" +
+	"\x05delta\x18\x06 \x01(\fR\x05delta\"\x9b\x05\n" +
 	"\x0eCatalogCluster\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -4690,7 +5316,26 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\aleaving\x18\v \x03(\v2 .perdure.state.v1.CatalogLeavingR\aleaving\x12\x1c\n" +
 	"\tsuspended\x18\f \x01(\bR\tsuspended\x12\x1d\n" +
 	"\n" +
-	"epoch_base\x18\x14 \x01(\rR\tepochBase\"\x8a\x01\n" +
+	"epoch_base\x18\x14 \x01(\rR\tepochBase\x12\x16\n" +
+	"\x06active\x18\x1e \x01(\rR\x06active\x12\x1c\n" +
+	"\tswitching\x18\x1f \x01(\bR\tswitching\x12\x1a\n" +
+	"\breleases\x18  \x01(\x04R\breleases\x12\x1a\n" +
+	"\bpromoted\x18! \x01(\x04R\bpromoted\x12@\n" +
+	"\tbeginning\x18\" \x01(\v2\".perdure.state.v1.CatalogBeginningR\tbeginning\"\x84\x02\n" +
+	"\x10CatalogBeginning\x12\x16\n" +
+	"\x06source\x18\x01 \x01(\x04R\x06source\x12\x12\n" +
+	"\x04last\x18\x02 \x01(\x04R\x04last\x12\x12\n" +
+	"\x04term\x18\x03 \x01(\x04R\x04term\x121\n" +
+	"\x04kept\x18\x04 \x03(\v2\x1d.perdure.state.v1.CatalogKeptR\x04kept\x12\x14\n" +
+	"\x05fresh\x18\x05 \x03(\x04R\x05fresh\x12\x16\n" +
+	"\x06absent\x18\x06 \x03(\x04R\x06absent\x12\x1d\n" +
+	"\n" +
+	"from_epoch\x18\a \x01(\rR\tfromEpoch\x12\x1a\n" +
+	"\blossless\x18\b \x01(\bR\blossless\x12\x14\n" +
+	"\x05begun\x18\t \x01(\bR\x05begun\";\n" +
+	"\vCatalogKept\x12\x12\n" +
+	"\x04seat\x18\x01 \x01(\x04R\x04seat\x12\x18\n" +
+	"\areplica\x18\x02 \x01(\x04R\areplica\"\x9e\x01\n" +
 	"\x0eCatalogLeaving\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\x12\x16\n" +
@@ -4698,7 +5343,8 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\n" +
 	"durability\x18\x04 \x01(\rR\n" +
 	"durability\x12\x16\n" +
-	"\x06reader\x18\x05 \x01(\bR\x06reader\":\n" +
+	"\x06reader\x18\x05 \x01(\bR\x06reader\x12\x12\n" +
+	"\x04site\x18\x06 \x01(\rR\x04site\":\n" +
 	"\x0eCatalogReplica\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\"\x86\x02\n" +
@@ -4745,7 +5391,7 @@ func file_api_state_v1_catalog_proto_rawDescGZIP() []byte {
 	return file_api_state_v1_catalog_proto_rawDescData
 }
 
-var file_api_state_v1_catalog_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
+var file_api_state_v1_catalog_proto_msgTypes = make([]protoimpl.MessageInfo, 64)
 var file_api_state_v1_catalog_proto_goTypes = []any{
 	(*CatalogCommand)(nil),           // 0: perdure.state.v1.CatalogCommand
 	(*CatalogRaise)(nil),             // 1: perdure.state.v1.CatalogRaise
@@ -4754,125 +5400,139 @@ var file_api_state_v1_catalog_proto_goTypes = []any{
 	(*CatalogCore)(nil),              // 4: perdure.state.v1.CatalogCore
 	(*CatalogApply)(nil),             // 5: perdure.state.v1.CatalogApply
 	(*CatalogDefinition)(nil),        // 6: perdure.state.v1.CatalogDefinition
-	(*CatalogDefinedLink)(nil),       // 7: perdure.state.v1.CatalogDefinedLink
-	(*CatalogPauseLink)(nil),         // 8: perdure.state.v1.CatalogPauseLink
-	(*CatalogLinks)(nil),             // 9: perdure.state.v1.CatalogLinks
-	(*CatalogPaused)(nil),            // 10: perdure.state.v1.CatalogPaused
-	(*CatalogSecurity)(nil),          // 11: perdure.state.v1.CatalogSecurity
-	(*CatalogRole)(nil),              // 12: perdure.state.v1.CatalogRole
-	(*CatalogGrant)(nil),             // 13: perdure.state.v1.CatalogGrant
-	(*CatalogIssuer)(nil),            // 14: perdure.state.v1.CatalogIssuer
-	(*CatalogUser)(nil),              // 15: perdure.state.v1.CatalogUser
-	(*CatalogRemoveUser)(nil),        // 16: perdure.state.v1.CatalogRemoveUser
-	(*CatalogSetAccess)(nil),         // 17: perdure.state.v1.CatalogSetAccess
-	(*CatalogSwitch)(nil),            // 18: perdure.state.v1.CatalogSwitch
-	(*CatalogReadOnly)(nil),          // 19: perdure.state.v1.CatalogReadOnly
-	(*CatalogAccess)(nil),            // 20: perdure.state.v1.CatalogAccess
-	(*CatalogHand)(nil),              // 21: perdure.state.v1.CatalogHand
-	(*CatalogExtended)(nil),          // 22: perdure.state.v1.CatalogExtended
-	(*CatalogDefinedCluster)(nil),    // 23: perdure.state.v1.CatalogDefinedCluster
-	(*CatalogWindow)(nil),            // 24: perdure.state.v1.CatalogWindow
-	(*CatalogDefinedService)(nil),    // 25: perdure.state.v1.CatalogDefinedService
-	(*CatalogDefinedStore)(nil),      // 26: perdure.state.v1.CatalogDefinedStore
-	(*CatalogDefinedDurable)(nil),    // 27: perdure.state.v1.CatalogDefinedDurable
-	(*CatalogRules)(nil),             // 28: perdure.state.v1.CatalogRules
-	(*CatalogRetention)(nil),         // 29: perdure.state.v1.CatalogRetention
-	(*CatalogDefinedEndpoint)(nil),   // 30: perdure.state.v1.CatalogDefinedEndpoint
-	(*CatalogDefinedSubscriber)(nil), // 31: perdure.state.v1.CatalogDefinedSubscriber
-	(*CatalogRegister)(nil),          // 32: perdure.state.v1.CatalogRegister
-	(*CatalogServer)(nil),            // 33: perdure.state.v1.CatalogServer
-	(*CatalogClaim)(nil),             // 34: perdure.state.v1.CatalogClaim
-	(*CatalogFormAgain)(nil),         // 35: perdure.state.v1.CatalogFormAgain
-	(*CatalogReserveEpochs)(nil),     // 36: perdure.state.v1.CatalogReserveEpochs
-	(*CatalogBegun)(nil),             // 37: perdure.state.v1.CatalogBegun
-	(*CatalogEndMove)(nil),           // 38: perdure.state.v1.CatalogEndMove
-	(*CatalogSkip)(nil),              // 39: perdure.state.v1.CatalogSkip
-	(*CatalogResized)(nil),           // 40: perdure.state.v1.CatalogResized
-	(*CatalogChangeCore)(nil),        // 41: perdure.state.v1.CatalogChangeCore
-	(*CatalogCoreChanged)(nil),       // 42: perdure.state.v1.CatalogCoreChanged
-	(*CatalogLock)(nil),              // 43: perdure.state.v1.CatalogLock
-	(*CatalogGuarded)(nil),           // 44: perdure.state.v1.CatalogGuarded
-	(*CatalogLocked)(nil),            // 45: perdure.state.v1.CatalogLocked
-	(*CatalogMeta)(nil),              // 46: perdure.state.v1.CatalogMeta
-	(*CatalogRevision)(nil),          // 47: perdure.state.v1.CatalogRevision
-	(*CatalogCluster)(nil),           // 48: perdure.state.v1.CatalogCluster
-	(*CatalogLeaving)(nil),           // 49: perdure.state.v1.CatalogLeaving
-	(*CatalogReplica)(nil),           // 50: perdure.state.v1.CatalogReplica
-	(*CatalogStore)(nil),             // 51: perdure.state.v1.CatalogStore
-	(*CatalogDurable)(nil),           // 52: perdure.state.v1.CatalogDurable
-	(*CatalogEndpoint)(nil),          // 53: perdure.state.v1.CatalogEndpoint
-	(*CatalogClaimed)(nil),           // 54: perdure.state.v1.CatalogClaimed
-	(*CatalogView)(nil),              // 55: perdure.state.v1.CatalogView
-	(*CatalogPage)(nil),              // 56: perdure.state.v1.CatalogPage
+	(*CatalogDefinedSite)(nil),       // 7: perdure.state.v1.CatalogDefinedSite
+	(*CatalogSwitchSite)(nil),        // 8: perdure.state.v1.CatalogSwitchSite
+	(*CatalogRelease)(nil),           // 9: perdure.state.v1.CatalogRelease
+	(*CatalogReleased)(nil),          // 10: perdure.state.v1.CatalogReleased
+	(*CatalogRaiseTokens)(nil),       // 11: perdure.state.v1.CatalogRaiseTokens
+	(*CatalogDefinedLink)(nil),       // 12: perdure.state.v1.CatalogDefinedLink
+	(*CatalogPauseLink)(nil),         // 13: perdure.state.v1.CatalogPauseLink
+	(*CatalogLinks)(nil),             // 14: perdure.state.v1.CatalogLinks
+	(*CatalogPaused)(nil),            // 15: perdure.state.v1.CatalogPaused
+	(*CatalogSecurity)(nil),          // 16: perdure.state.v1.CatalogSecurity
+	(*CatalogRole)(nil),              // 17: perdure.state.v1.CatalogRole
+	(*CatalogGrant)(nil),             // 18: perdure.state.v1.CatalogGrant
+	(*CatalogIssuer)(nil),            // 19: perdure.state.v1.CatalogIssuer
+	(*CatalogUser)(nil),              // 20: perdure.state.v1.CatalogUser
+	(*CatalogRemoveUser)(nil),        // 21: perdure.state.v1.CatalogRemoveUser
+	(*CatalogSetAccess)(nil),         // 22: perdure.state.v1.CatalogSetAccess
+	(*CatalogSwitch)(nil),            // 23: perdure.state.v1.CatalogSwitch
+	(*CatalogReadOnly)(nil),          // 24: perdure.state.v1.CatalogReadOnly
+	(*CatalogAccess)(nil),            // 25: perdure.state.v1.CatalogAccess
+	(*CatalogHand)(nil),              // 26: perdure.state.v1.CatalogHand
+	(*CatalogExtended)(nil),          // 27: perdure.state.v1.CatalogExtended
+	(*CatalogDefinedCluster)(nil),    // 28: perdure.state.v1.CatalogDefinedCluster
+	(*CatalogWindow)(nil),            // 29: perdure.state.v1.CatalogWindow
+	(*CatalogDefinedService)(nil),    // 30: perdure.state.v1.CatalogDefinedService
+	(*CatalogDefinedStore)(nil),      // 31: perdure.state.v1.CatalogDefinedStore
+	(*CatalogDefinedDurable)(nil),    // 32: perdure.state.v1.CatalogDefinedDurable
+	(*CatalogRules)(nil),             // 33: perdure.state.v1.CatalogRules
+	(*CatalogRetention)(nil),         // 34: perdure.state.v1.CatalogRetention
+	(*CatalogDefinedEndpoint)(nil),   // 35: perdure.state.v1.CatalogDefinedEndpoint
+	(*CatalogDefinedSubscriber)(nil), // 36: perdure.state.v1.CatalogDefinedSubscriber
+	(*CatalogRegister)(nil),          // 37: perdure.state.v1.CatalogRegister
+	(*CatalogServer)(nil),            // 38: perdure.state.v1.CatalogServer
+	(*CatalogClaim)(nil),             // 39: perdure.state.v1.CatalogClaim
+	(*CatalogFormAgain)(nil),         // 40: perdure.state.v1.CatalogFormAgain
+	(*CatalogReserveEpochs)(nil),     // 41: perdure.state.v1.CatalogReserveEpochs
+	(*CatalogBegun)(nil),             // 42: perdure.state.v1.CatalogBegun
+	(*CatalogEndMove)(nil),           // 43: perdure.state.v1.CatalogEndMove
+	(*CatalogSkip)(nil),              // 44: perdure.state.v1.CatalogSkip
+	(*CatalogResized)(nil),           // 45: perdure.state.v1.CatalogResized
+	(*CatalogChangeCore)(nil),        // 46: perdure.state.v1.CatalogChangeCore
+	(*CatalogCoreChanged)(nil),       // 47: perdure.state.v1.CatalogCoreChanged
+	(*CatalogLock)(nil),              // 48: perdure.state.v1.CatalogLock
+	(*CatalogGuarded)(nil),           // 49: perdure.state.v1.CatalogGuarded
+	(*CatalogLocked)(nil),            // 50: perdure.state.v1.CatalogLocked
+	(*CatalogMeta)(nil),              // 51: perdure.state.v1.CatalogMeta
+	(*CatalogRevision)(nil),          // 52: perdure.state.v1.CatalogRevision
+	(*CatalogCluster)(nil),           // 53: perdure.state.v1.CatalogCluster
+	(*CatalogBeginning)(nil),         // 54: perdure.state.v1.CatalogBeginning
+	(*CatalogKept)(nil),              // 55: perdure.state.v1.CatalogKept
+	(*CatalogLeaving)(nil),           // 56: perdure.state.v1.CatalogLeaving
+	(*CatalogReplica)(nil),           // 57: perdure.state.v1.CatalogReplica
+	(*CatalogStore)(nil),             // 58: perdure.state.v1.CatalogStore
+	(*CatalogDurable)(nil),           // 59: perdure.state.v1.CatalogDurable
+	(*CatalogEndpoint)(nil),          // 60: perdure.state.v1.CatalogEndpoint
+	(*CatalogClaimed)(nil),           // 61: perdure.state.v1.CatalogClaimed
+	(*CatalogView)(nil),              // 62: perdure.state.v1.CatalogView
+	(*CatalogPage)(nil),              // 63: perdure.state.v1.CatalogPage
 }
 var file_api_state_v1_catalog_proto_depIdxs = []int32{
 	3,  // 0: perdure.state.v1.CatalogCommand.found:type_name -> perdure.state.v1.CatalogFound
 	5,  // 1: perdure.state.v1.CatalogCommand.apply:type_name -> perdure.state.v1.CatalogApply
-	32, // 2: perdure.state.v1.CatalogCommand.register:type_name -> perdure.state.v1.CatalogRegister
-	34, // 3: perdure.state.v1.CatalogCommand.claim:type_name -> perdure.state.v1.CatalogClaim
-	35, // 4: perdure.state.v1.CatalogCommand.form_again:type_name -> perdure.state.v1.CatalogFormAgain
+	37, // 2: perdure.state.v1.CatalogCommand.register:type_name -> perdure.state.v1.CatalogRegister
+	39, // 3: perdure.state.v1.CatalogCommand.claim:type_name -> perdure.state.v1.CatalogClaim
+	40, // 4: perdure.state.v1.CatalogCommand.form_again:type_name -> perdure.state.v1.CatalogFormAgain
 	5,  // 5: perdure.state.v1.CatalogCommand.resize:type_name -> perdure.state.v1.CatalogApply
-	40, // 6: perdure.state.v1.CatalogCommand.resized:type_name -> perdure.state.v1.CatalogResized
-	37, // 7: perdure.state.v1.CatalogCommand.begun:type_name -> perdure.state.v1.CatalogBegun
-	39, // 8: perdure.state.v1.CatalogCommand.skip:type_name -> perdure.state.v1.CatalogSkip
-	41, // 9: perdure.state.v1.CatalogCommand.change_core:type_name -> perdure.state.v1.CatalogChangeCore
-	42, // 10: perdure.state.v1.CatalogCommand.core_changed:type_name -> perdure.state.v1.CatalogCoreChanged
+	45, // 6: perdure.state.v1.CatalogCommand.resized:type_name -> perdure.state.v1.CatalogResized
+	42, // 7: perdure.state.v1.CatalogCommand.begun:type_name -> perdure.state.v1.CatalogBegun
+	44, // 8: perdure.state.v1.CatalogCommand.skip:type_name -> perdure.state.v1.CatalogSkip
+	46, // 9: perdure.state.v1.CatalogCommand.change_core:type_name -> perdure.state.v1.CatalogChangeCore
+	47, // 10: perdure.state.v1.CatalogCommand.core_changed:type_name -> perdure.state.v1.CatalogCoreChanged
 	5,  // 11: perdure.state.v1.CatalogCommand.extended:type_name -> perdure.state.v1.CatalogApply
-	15, // 12: perdure.state.v1.CatalogCommand.put_user:type_name -> perdure.state.v1.CatalogUser
-	16, // 13: perdure.state.v1.CatalogCommand.remove_user:type_name -> perdure.state.v1.CatalogRemoveUser
-	43, // 14: perdure.state.v1.CatalogCommand.lock:type_name -> perdure.state.v1.CatalogLock
-	44, // 15: perdure.state.v1.CatalogCommand.guarded:type_name -> perdure.state.v1.CatalogGuarded
-	17, // 16: perdure.state.v1.CatalogCommand.set_access:type_name -> perdure.state.v1.CatalogSetAccess
-	18, // 17: perdure.state.v1.CatalogCommand.switch:type_name -> perdure.state.v1.CatalogSwitch
+	20, // 12: perdure.state.v1.CatalogCommand.put_user:type_name -> perdure.state.v1.CatalogUser
+	21, // 13: perdure.state.v1.CatalogCommand.remove_user:type_name -> perdure.state.v1.CatalogRemoveUser
+	48, // 14: perdure.state.v1.CatalogCommand.lock:type_name -> perdure.state.v1.CatalogLock
+	49, // 15: perdure.state.v1.CatalogCommand.guarded:type_name -> perdure.state.v1.CatalogGuarded
+	22, // 16: perdure.state.v1.CatalogCommand.set_access:type_name -> perdure.state.v1.CatalogSetAccess
+	23, // 17: perdure.state.v1.CatalogCommand.switch:type_name -> perdure.state.v1.CatalogSwitch
 	1,  // 18: perdure.state.v1.CatalogCommand.raise:type_name -> perdure.state.v1.CatalogRaise
 	2,  // 19: perdure.state.v1.CatalogCommand.remove_server:type_name -> perdure.state.v1.CatalogRemoveServer
-	36, // 20: perdure.state.v1.CatalogCommand.reserve_epochs:type_name -> perdure.state.v1.CatalogReserveEpochs
-	8,  // 21: perdure.state.v1.CatalogCommand.pause_link:type_name -> perdure.state.v1.CatalogPauseLink
-	38, // 22: perdure.state.v1.CatalogCommand.end_move:type_name -> perdure.state.v1.CatalogEndMove
-	4,  // 23: perdure.state.v1.CatalogFound.core:type_name -> perdure.state.v1.CatalogCore
-	6,  // 24: perdure.state.v1.CatalogApply.definition:type_name -> perdure.state.v1.CatalogDefinition
-	23, // 25: perdure.state.v1.CatalogDefinition.clusters:type_name -> perdure.state.v1.CatalogDefinedCluster
-	30, // 26: perdure.state.v1.CatalogDefinition.endpoints:type_name -> perdure.state.v1.CatalogDefinedEndpoint
-	11, // 27: perdure.state.v1.CatalogDefinition.security:type_name -> perdure.state.v1.CatalogSecurity
-	24, // 28: perdure.state.v1.CatalogDefinition.read_write:type_name -> perdure.state.v1.CatalogWindow
-	7,  // 29: perdure.state.v1.CatalogDefinition.links:type_name -> perdure.state.v1.CatalogDefinedLink
-	28, // 30: perdure.state.v1.CatalogDefinedLink.limits:type_name -> perdure.state.v1.CatalogRules
-	10, // 31: perdure.state.v1.CatalogLinks.paused:type_name -> perdure.state.v1.CatalogPaused
-	12, // 32: perdure.state.v1.CatalogSecurity.roles:type_name -> perdure.state.v1.CatalogRole
-	12, // 33: perdure.state.v1.CatalogSecurity.users:type_name -> perdure.state.v1.CatalogRole
-	14, // 34: perdure.state.v1.CatalogSecurity.issuers:type_name -> perdure.state.v1.CatalogIssuer
-	13, // 35: perdure.state.v1.CatalogRole.allow:type_name -> perdure.state.v1.CatalogGrant
-	19, // 36: perdure.state.v1.CatalogSwitch.read_only:type_name -> perdure.state.v1.CatalogReadOnly
-	21, // 37: perdure.state.v1.CatalogAccess.hands:type_name -> perdure.state.v1.CatalogHand
-	19, // 38: perdure.state.v1.CatalogAccess.read_only:type_name -> perdure.state.v1.CatalogReadOnly
-	17, // 39: perdure.state.v1.CatalogHand.set:type_name -> perdure.state.v1.CatalogSetAccess
-	25, // 40: perdure.state.v1.CatalogDefinedCluster.services:type_name -> perdure.state.v1.CatalogDefinedService
-	26, // 41: perdure.state.v1.CatalogDefinedCluster.stores:type_name -> perdure.state.v1.CatalogDefinedStore
-	24, // 42: perdure.state.v1.CatalogDefinedCluster.read_write:type_name -> perdure.state.v1.CatalogWindow
-	27, // 43: perdure.state.v1.CatalogDefinedStore.durables:type_name -> perdure.state.v1.CatalogDefinedDurable
-	27, // 44: perdure.state.v1.CatalogDefinedStore.templates:type_name -> perdure.state.v1.CatalogDefinedDurable
-	24, // 45: perdure.state.v1.CatalogDefinedStore.read_write:type_name -> perdure.state.v1.CatalogWindow
-	29, // 46: perdure.state.v1.CatalogDefinedStore.retention:type_name -> perdure.state.v1.CatalogRetention
-	28, // 47: perdure.state.v1.CatalogDefinedDurable.rules:type_name -> perdure.state.v1.CatalogRules
-	31, // 48: perdure.state.v1.CatalogDefinedEndpoint.subscribers:type_name -> perdure.state.v1.CatalogDefinedSubscriber
-	33, // 49: perdure.state.v1.CatalogRegister.server:type_name -> perdure.state.v1.CatalogServer
-	0,  // 50: perdure.state.v1.CatalogGuarded.command:type_name -> perdure.state.v1.CatalogCommand
-	4,  // 51: perdure.state.v1.CatalogMeta.core:type_name -> perdure.state.v1.CatalogCore
-	54, // 52: perdure.state.v1.CatalogMeta.claims:type_name -> perdure.state.v1.CatalogClaimed
-	4,  // 53: perdure.state.v1.CatalogMeta.core_leaving:type_name -> perdure.state.v1.CatalogCore
-	45, // 54: perdure.state.v1.CatalogMeta.lock:type_name -> perdure.state.v1.CatalogLocked
-	6,  // 55: perdure.state.v1.CatalogRevision.definition:type_name -> perdure.state.v1.CatalogDefinition
-	50, // 56: perdure.state.v1.CatalogCluster.replicas:type_name -> perdure.state.v1.CatalogReplica
-	51, // 57: perdure.state.v1.CatalogCluster.stores:type_name -> perdure.state.v1.CatalogStore
-	54, // 58: perdure.state.v1.CatalogCluster.claims:type_name -> perdure.state.v1.CatalogClaimed
-	49, // 59: perdure.state.v1.CatalogCluster.leaving:type_name -> perdure.state.v1.CatalogLeaving
-	52, // 60: perdure.state.v1.CatalogStore.durables:type_name -> perdure.state.v1.CatalogDurable
-	56, // 61: perdure.state.v1.CatalogView.pages:type_name -> perdure.state.v1.CatalogPage
-	62, // [62:62] is the sub-list for method output_type
-	62, // [62:62] is the sub-list for method input_type
-	62, // [62:62] is the sub-list for extension type_name
-	62, // [62:62] is the sub-list for extension extendee
-	0,  // [0:62] is the sub-list for field type_name
+	41, // 20: perdure.state.v1.CatalogCommand.reserve_epochs:type_name -> perdure.state.v1.CatalogReserveEpochs
+	13, // 21: perdure.state.v1.CatalogCommand.pause_link:type_name -> perdure.state.v1.CatalogPauseLink
+	43, // 22: perdure.state.v1.CatalogCommand.end_move:type_name -> perdure.state.v1.CatalogEndMove
+	8,  // 23: perdure.state.v1.CatalogCommand.switch_site:type_name -> perdure.state.v1.CatalogSwitchSite
+	9,  // 24: perdure.state.v1.CatalogCommand.release:type_name -> perdure.state.v1.CatalogRelease
+	11, // 25: perdure.state.v1.CatalogCommand.raise_tokens:type_name -> perdure.state.v1.CatalogRaiseTokens
+	4,  // 26: perdure.state.v1.CatalogFound.core:type_name -> perdure.state.v1.CatalogCore
+	6,  // 27: perdure.state.v1.CatalogApply.definition:type_name -> perdure.state.v1.CatalogDefinition
+	28, // 28: perdure.state.v1.CatalogDefinition.clusters:type_name -> perdure.state.v1.CatalogDefinedCluster
+	35, // 29: perdure.state.v1.CatalogDefinition.endpoints:type_name -> perdure.state.v1.CatalogDefinedEndpoint
+	16, // 30: perdure.state.v1.CatalogDefinition.security:type_name -> perdure.state.v1.CatalogSecurity
+	29, // 31: perdure.state.v1.CatalogDefinition.read_write:type_name -> perdure.state.v1.CatalogWindow
+	12, // 32: perdure.state.v1.CatalogDefinition.links:type_name -> perdure.state.v1.CatalogDefinedLink
+	7,  // 33: perdure.state.v1.CatalogDefinition.sites:type_name -> perdure.state.v1.CatalogDefinedSite
+	10, // 34: perdure.state.v1.CatalogRelease.clusters:type_name -> perdure.state.v1.CatalogReleased
+	33, // 35: perdure.state.v1.CatalogDefinedLink.limits:type_name -> perdure.state.v1.CatalogRules
+	15, // 36: perdure.state.v1.CatalogLinks.paused:type_name -> perdure.state.v1.CatalogPaused
+	17, // 37: perdure.state.v1.CatalogSecurity.roles:type_name -> perdure.state.v1.CatalogRole
+	17, // 38: perdure.state.v1.CatalogSecurity.users:type_name -> perdure.state.v1.CatalogRole
+	19, // 39: perdure.state.v1.CatalogSecurity.issuers:type_name -> perdure.state.v1.CatalogIssuer
+	18, // 40: perdure.state.v1.CatalogRole.allow:type_name -> perdure.state.v1.CatalogGrant
+	24, // 41: perdure.state.v1.CatalogSwitch.read_only:type_name -> perdure.state.v1.CatalogReadOnly
+	26, // 42: perdure.state.v1.CatalogAccess.hands:type_name -> perdure.state.v1.CatalogHand
+	24, // 43: perdure.state.v1.CatalogAccess.read_only:type_name -> perdure.state.v1.CatalogReadOnly
+	22, // 44: perdure.state.v1.CatalogHand.set:type_name -> perdure.state.v1.CatalogSetAccess
+	30, // 45: perdure.state.v1.CatalogDefinedCluster.services:type_name -> perdure.state.v1.CatalogDefinedService
+	31, // 46: perdure.state.v1.CatalogDefinedCluster.stores:type_name -> perdure.state.v1.CatalogDefinedStore
+	29, // 47: perdure.state.v1.CatalogDefinedCluster.read_write:type_name -> perdure.state.v1.CatalogWindow
+	32, // 48: perdure.state.v1.CatalogDefinedStore.durables:type_name -> perdure.state.v1.CatalogDefinedDurable
+	32, // 49: perdure.state.v1.CatalogDefinedStore.templates:type_name -> perdure.state.v1.CatalogDefinedDurable
+	29, // 50: perdure.state.v1.CatalogDefinedStore.read_write:type_name -> perdure.state.v1.CatalogWindow
+	34, // 51: perdure.state.v1.CatalogDefinedStore.retention:type_name -> perdure.state.v1.CatalogRetention
+	33, // 52: perdure.state.v1.CatalogDefinedDurable.rules:type_name -> perdure.state.v1.CatalogRules
+	36, // 53: perdure.state.v1.CatalogDefinedEndpoint.subscribers:type_name -> perdure.state.v1.CatalogDefinedSubscriber
+	38, // 54: perdure.state.v1.CatalogRegister.server:type_name -> perdure.state.v1.CatalogServer
+	0,  // 55: perdure.state.v1.CatalogGuarded.command:type_name -> perdure.state.v1.CatalogCommand
+	4,  // 56: perdure.state.v1.CatalogMeta.core:type_name -> perdure.state.v1.CatalogCore
+	61, // 57: perdure.state.v1.CatalogMeta.claims:type_name -> perdure.state.v1.CatalogClaimed
+	4,  // 58: perdure.state.v1.CatalogMeta.core_leaving:type_name -> perdure.state.v1.CatalogCore
+	50, // 59: perdure.state.v1.CatalogMeta.lock:type_name -> perdure.state.v1.CatalogLocked
+	6,  // 60: perdure.state.v1.CatalogRevision.definition:type_name -> perdure.state.v1.CatalogDefinition
+	57, // 61: perdure.state.v1.CatalogCluster.replicas:type_name -> perdure.state.v1.CatalogReplica
+	58, // 62: perdure.state.v1.CatalogCluster.stores:type_name -> perdure.state.v1.CatalogStore
+	61, // 63: perdure.state.v1.CatalogCluster.claims:type_name -> perdure.state.v1.CatalogClaimed
+	56, // 64: perdure.state.v1.CatalogCluster.leaving:type_name -> perdure.state.v1.CatalogLeaving
+	54, // 65: perdure.state.v1.CatalogCluster.beginning:type_name -> perdure.state.v1.CatalogBeginning
+	55, // 66: perdure.state.v1.CatalogBeginning.kept:type_name -> perdure.state.v1.CatalogKept
+	59, // 67: perdure.state.v1.CatalogStore.durables:type_name -> perdure.state.v1.CatalogDurable
+	63, // 68: perdure.state.v1.CatalogView.pages:type_name -> perdure.state.v1.CatalogPage
+	69, // [69:69] is the sub-list for method output_type
+	69, // [69:69] is the sub-list for method input_type
+	69, // [69:69] is the sub-list for extension type_name
+	69, // [69:69] is the sub-list for extension extendee
+	0,  // [0:69] is the sub-list for field type_name
 }
 
 func init() { file_api_state_v1_catalog_proto_init() }
@@ -4904,6 +5564,9 @@ func file_api_state_v1_catalog_proto_init() {
 		(*CatalogCommand_ReserveEpochs)(nil),
 		(*CatalogCommand_PauseLink)(nil),
 		(*CatalogCommand_EndMove)(nil),
+		(*CatalogCommand_SwitchSite)(nil),
+		(*CatalogCommand_Release)(nil),
+		(*CatalogCommand_RaiseTokens)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -4911,7 +5574,7 @@ func file_api_state_v1_catalog_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_state_v1_catalog_proto_rawDesc), len(file_api_state_v1_catalog_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   57,
+			NumMessages:   64,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,76 @@
+package catalog
+
+import (
+	"fmt"
+
+	statepb "github.com/perdure/perdure/api/state/v1"
+)
+
+// Promotions has, for the index of each site, the number of its newest promotion, or 0. The site with index 0
+// takes odd numbers and the other one even numbers, so the two never take the same.
+type Promotions [2]uint64
+
+// MaxPromotion is the greatest number of a promotion. Each number has its own range of a cluster's epochs and
+// replica ids.
+const MaxPromotion = 500
+
+// Number returns the number of the newest promotion, or 0.
+func (p Promotions) Number() uint64 { return max(p[0], p[1]) }
+
+// Covers reports whether p includes all promotions of q.
+func (p Promotions) Covers(q Promotions) bool { return p[0] >= q[0] && p[1] >= q[1] }
+
+// Conflicts reports whether each has a promotion that the other lacks. Then both sites were promoted, and
+// neither knew of the other.
+func (p Promotions) Conflicts(q Promotions) bool { return !p.Covers(q) && !q.Covers(p) }
+
+// Join returns the least pair that covers both.
+func (p Promotions) Join(q Promotions) Promotions {
+	return Promotions{max(p[0], q[0]), max(p[1], q[1])}
+}
+
+// Next returns p with another promotion of the site with that index.
+func (p Promotions) Next(site int) Promotions {
+	n := p.Number() + 1
+	p[site] = n + (n+1+uint64(site))%2
+	return p
+}
+
+// Tokens of locks and groups follow the clock, in microseconds. A site that is cut off continues to give tokens,
+// so those after a promotion must be above every clock. Therefore the high bits of a token count promotions.
+const (
+	tokenShift = 53
+	// maxTokenBase leaves room for all promotions in an int64.
+	maxTokenBase = 1<<(63-tokenShift) - 1 - MaxPromotion
+)
+
+// TokenFloor returns a number that is above all tokens from before the newest promotion, or 0 if there was none.
+func (v *View) TokenFloor() uint64 { return (v.tokenBase + v.Promotions.Number()) << tokenShift }
+
+// ReachesToken reports whether the realm's floor of tokens is as high as that of the realm which gave a token.
+func (v *View) ReachesToken(token uint64) bool {
+	return token>>tokenShift <= v.TokenFloor()>>tokenShift
+}
+
+// RaiseTokens makes the floor of tokens as high as that of another realm, in a new revision of the same document.
+// A server proposes it before it loads a state of that realm. Repeating it is harmless.
+type RaiseTokens struct{ Token uint64 } // the last one of the state
+
+// Encode returns the command for the log.
+func (c RaiseTokens) Encode() []byte {
+	return encode(&statepb.CatalogCommand{Command: &statepb.CatalogCommand_RaiseTokens{RaiseTokens: &statepb.CatalogRaiseTokens{Token: c.Token}}})
+}
+
+func (m *Machine) raiseTokens(token uint64, stamp int64) Result {
+	switch v := m.View(); {
+	case m.level() < LevelSites || m.current == nil:
+		return m.result(Refused, fmt.Sprintf("raising tokens needs a definition and level %d, and the realm has level %d", LevelSites, m.level()))
+	case v.ReachesToken(token):
+	case token>>tokenShift-v.Promotions.Number() > maxTokenBase:
+		return m.result(Refused, fmt.Sprintf("token %d is too great: it leaves no room for the promotions of this realm", token))
+	default:
+		m.meta.TokenBase = token>>tokenShift - v.Promotions.Number()
+		m.repeatDefinition("a state with greater tokens", stamp)
+	}
+	return m.result(OK, "")
+}
