@@ -19,12 +19,14 @@ func (r *Replica[R]) Advance(now Now, eff *Effects) error {
 	from := len(eff.Messages)
 	r.yield(now, eff)
 	for {
+		r.keepGate(now, eff)
 		r.seal(now)
+		r.changeGate(now)
 		r.changeMembers(now)
 		if !r.rn.HasReady() {
 			// Campaign only after all input is processed: it may be a reason to
 			// postpone the campaign.
-			if !r.campaignDue(now) {
+			if !r.followUrge(now) && !r.campaignDue(now) {
 				break
 			}
 			continue
@@ -50,6 +52,10 @@ func (r *Replica[R]) ready(now Now, eff *Effects) error {
 	if !leads {
 		// A former leader, which may have been removed, sends the appends that it still keeps.
 		eff.Messages = r.followers.release(eff.Messages)
+	} else if r.gate.first == 0 {
+		if err := r.takeGate(); err != nil {
+			return err
+		}
 	}
 	r.toApply, r.toStep = r.toApply[:0], r.toStep[:0]
 	for _, m := range rd.Messages {
@@ -72,7 +78,9 @@ func (r *Replica[R]) ready(now Now, eff *Effects) error {
 			}
 			eff.Snapshots = append(eff.Snapshots, s)
 		case leads && m.GetType() == pb.MsgApp:
-			eff.Messages = r.followers.pass(m, r.maySpare(), now, eff.Messages)
+			if !r.delays(m) {
+				eff.Messages = r.followers.pass(m, r.maySpare(), now, eff.Messages)
+			}
 		default:
 			r.addQuietNote(now, m)
 			r.addClock(now, m)
@@ -111,9 +119,9 @@ func (r *Replica[R]) Settle(now Now) {
 func (r *Replica[R]) Deadline() int64 {
 	d := earliest(earliest(r.election.due, r.followers.due()), r.quiescence.until)
 	d = earliest(d, r.site.deadline())
-	// While Raft refuses an entry, the machine is not asked for more commands. The
+	// While Raft refuses an entry or the gate holds, the machine is not asked for more commands. The
 	// next tick tries again.
-	if !r.led || len(r.held.entries) > 0 {
+	if !r.led || len(r.held.entries) > 0 || r.gate.held {
 		return d
 	}
 	due, until := r.leading.Deadline(), r.gathering(r.now)

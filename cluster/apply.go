@@ -41,7 +41,11 @@ func (r *Replica[R]) applyEntry(e *pb.Entry) error {
 			return err
 		}
 	}
-	if len(data) > 0 {
+	if isGateEntry(e) {
+		if err := r.applyGate(e); err != nil {
+			return err
+		}
+	} else if len(data) > 0 {
 		if err := r.open.open(data); err != nil {
 			return err
 		}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"go.etcd.io/raft/v3"
 )
@@ -33,6 +34,12 @@ func (r *Replica[R]) Checkpoint(now Now) error {
 	r.machine.Changed(func(key, value []byte) { c.Pages = append(c.Pages, Page{bytes.Clone(key), value}) })
 	if m, ok := r.machine.(Extended); ok {
 		c.Later, c.Level = m.Extended(), m.StateLevel()
+	}
+	if r.gate.logged {
+		c.Pages = append(c.Pages, Page{gatePage, r.members.gate.encode()})
+	}
+	if r.gate.logged || slices.ContainsFunc(r.members.seats, Seat.demoted) {
+		c.Later, c.Level = true, max(c.Level, gateLevel)
 	}
 	c.Dead = r.edges.dead(c.First, r.machine.Dead, r.machine.Live)
 	if err := r.log.Checkpoint(c); err != nil {

@@ -164,6 +164,8 @@ func checkpointOf(log Log) (*Replica[struct{}], error) {
 		switch {
 		case bytes.Equal(key, memberPage):
 			return r.members.decode(value)
+		case bytes.Equal(key, gatePage):
+			return r.members.gate.decode(value)
 		case CorePage(key):
 			return r.loadCore(value)
 		}
@@ -220,6 +222,9 @@ func (s *survey) take(e *pb.Entry) error {
 	if len(e.GetData()) == 0 {
 		return nil
 	}
+	if isGateEntry(e) {
+		return s.members.gate.decode(e.GetData()[entryHeaderSize:])
+	}
 	err := s.open.open(e.GetData())
 	if err == nil && s.open.decided == e.GetTerm() {
 		s.stamp = max(s.stamp, s.open.stamp)
@@ -228,6 +233,7 @@ func (s *survey) take(e *pb.Entry) error {
 }
 
 func (s *survey) quorums() (q Quorums) {
+	q.Gate = s.members.gate.Sets
 	for _, half := range [...][]uint64{s.conf.GetVoters(), s.conf.GetVotersOutgoing()} {
 		var seats []uint64
 		for _, id := range half {

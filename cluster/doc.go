@@ -45,6 +45,11 @@
 // election timeout has passed, unless disks or the network are slow. See
 // election.go.
 //
+// # Standby sites
+//
+// A voter can become a learner in place (demote.go). A group can commit only what a majority
+// of some learners has, too (gate.go).
+//
 // # Quiet groups
 //
 // A group without traffic stops ticking and sends nothing. Instead of its

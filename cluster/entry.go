@@ -14,7 +14,7 @@ import (
 //	offset  size  what
 //	0       4     CRC32C of all bytes behind it
 //	4       1     version, 2
-//	5       1     kind: 1 commands
+//	5       1     kind: 1 commands, 2 a gate (see gatelog.go)
 //	6       1     flags: 1 compressed, 2 encrypted (both reserved), 4 trace id
 //	7       1     reserved, 0
 //	8       8     term in which the leader decided it

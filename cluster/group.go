@@ -85,8 +85,10 @@ type Group[R any] struct {
 	led    atomic.Bool
 	voters atomic.Pointer[[]uint64]
 	learns atomic.Bool
-	rank   atomic.Int64         // the latest one that the replica was given
-	site   atomic.Pointer[Site] // the same
+	held   atomic.Bool
+	gating atomic.Pointer[Gating] // the latest one that the replica was given
+	rank   atomic.Int64           // the latest one that the replica was given
+	site   atomic.Pointer[Site]   // the same
 
 	receiving   atomic.Bool   // a snapshot is on its way in
 	arrived     atomic.Uint64 // bytes of it so far
@@ -418,6 +420,14 @@ func (g *Group[R]) publish() {
 		g.learns.Store(learns)
 		if g.cfg.OnVoters != nil {
 			g.cfg.OnVoters()
+		}
+	}
+	if held := r.reportsHeld(); held != g.held.Load() {
+		g.held.Store(held)
+		if held {
+			g.logger.Warn("the group confirms nothing: a majority of its standby site does not answer, or does not store")
+		} else {
+			g.logger.Info("this replica does not wait for the standby site any more")
 		}
 	}
 	if quiet := r.Quiet(); quiet != g.quiet.Load() {

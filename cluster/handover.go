@@ -36,7 +36,7 @@ func (g *Group[R]) HandOver(ctx context.Context, weights map[uint64]int) error {
 // successor returns the replica of the best of the seats in weights to lead next, 0 if none of
 // them is heard.
 func (r *Replica[R]) successor(weights map[uint64]int, now Now) (best uint64) {
-	if r.role != raft.StateLeader || len(r.confState.GetVotersOutgoing()) > 0 {
+	if r.role != raft.StateLeader || r.gate.held || len(r.confState.GetVotersOutgoing()) > 0 {
 		return 0
 	}
 	var match uint64

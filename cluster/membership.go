@@ -36,7 +36,7 @@ import (
 //
 // A read replica also has a vacant seat, which never gets a vote: its replica stays a learner. A
 // leader that does not know which seats the group shall have gives no vacant seat a vote, so it
-// need not know the read replicas.
+// need not know the read replicas. A voter becomes a read replica in place: see demote.go.
 //
 // The servers learn of a new definition one after the other. So each change says which
 // revision of the definition its leader knew, and a leader that knows only an earlier one
@@ -59,7 +59,7 @@ var ErrNoSeat = errors.New("cluster: this place in the group cannot be taken")
 // Seat is the place of one member in a group.
 type Seat struct {
 	ID      uint64 // of its first replica
-	Replica uint64 // the one that has, or had, the vote
+	Replica uint64 // the one that has, or had, the vote; 0 once it is demoted
 	Learner uint64 // the one that is to take over; 0 if there is none
 	Until   uint64 // entry that Learner must have before it gets the vote; without one, the entry that removed the seat
 }
@@ -70,6 +70,7 @@ type membership struct {
 	last     uint64 // the last number that the group assigned
 	revision uint64 // the newest one that a leader knew when it changed the configuration
 	seats    []Seat // ascending
+	gate     Gate   // it has entries and a page of its own
 }
 
 // seat returns a seat as it is now.
@@ -170,6 +171,9 @@ func (m *membership) apply(context []byte, epoch uint16, index uint64) error {
 	if len(context) == 0 {
 		return nil // Raft's own change, which ends a joint configuration
 	}
+	if context[0] == changeSwitch {
+		return m.applySwitch(context, index)
+	}
 	if len(context)%8 != 1 || context[0] != changeJoin && context[0] != changeVoter {
 		return fmt.Errorf("a configuration change with the context %.40x: a later version wrote it; upgrade this server", context)
 	}
@@ -188,6 +192,8 @@ func (m *membership) apply(context []byte, epoch uint16, index uint64) error {
 			s.Learner, s.Until = 0, index
 		case context[0] == changeJoin:
 			s.Learner, s.Until = id, index
+		case number(s.Learner) == n: // it may be of an earlier epoch
+			s.Replica, s.Learner, s.Until = s.Learner, 0, 0
 		default:
 			s.Replica, s.Learner, s.Until = id, 0, 0
 		}
@@ -231,7 +237,7 @@ func (m *membership) decode(b []byte) error {
 	if len(b)%32 != 8 && len(b)%32 != 16 {
 		return fmt.Errorf("cluster: the page of members has %d bytes", len(b))
 	}
-	*m = membership{last: binary.LittleEndian.Uint64(b)}
+	*m = membership{last: binary.LittleEndian.Uint64(b), gate: m.gate}
 	if b = b[8:]; len(b)%32 == 8 {
 		m.revision = binary.LittleEndian.Uint64(b)
 		b = b[8:]
@@ -282,6 +288,10 @@ func (r *Replica[R]) admit(a readmission) {
 		a.done(0, ErrNotLeader)
 		return
 	}
+	if r.gate.held {
+		a.done(0, ErrHeld)
+		return
+	}
 	r.wake()
 	r.readmissions = append(r.readmissions, a)
 }
@@ -330,10 +340,10 @@ func (r *Replica[R]) compareSeats() {
 	r.resizes = r.resizes || len(voters) != len(r.target)
 }
 
-// Fits reports whether the group has exactly the seats that it shall have, and its
-// configuration is not joint.
+// Fits reports whether the group has exactly the seats that it shall have, and neither
+// its configuration nor its gate is joint.
 func (r *Replica[R]) Fits() bool {
-	return r.target != nil && r.revision >= r.members.revision && !r.resizes && len(r.confState.GetVotersOutgoing()) == 0
+	return r.target != nil && r.revision >= r.members.revision && !r.resizes && len(r.confState.GetVotersOutgoing()) == 0 && len(r.members.gate.Sets) < 2
 }
 
 // changeMembers proposes the next change of the configuration, if there is one to make.
@@ -341,7 +351,7 @@ func (r *Replica[R]) Fits() bool {
 // saying so, so the leader repeats a change that was not applied in time.
 func (r *Replica[R]) changeMembers(now Now) {
 	joint := len(r.confState.GetVotersOutgoing()) > 0
-	if !r.led || !joint && !r.resizes && len(r.readmissions) == 0 && len(r.confState.GetLearners()) == 0 {
+	if !r.led || r.gate.held || !joint && !r.resizes && len(r.readmissions) == 0 && len(r.confState.GetLearners()) == 0 {
 		return
 	}
 	if r.changed != 0 && now.Mono-r.changed < r.opts.electionTimeout() {
@@ -350,7 +360,7 @@ func (r *Replica[R]) changeMembers(now Now) {
 	if joint {
 		// Raft ends a joint configuration by itself. But it drops that proposal during a transfer
 		// of the leadership, and repeats it only when it applies another entry.
-		if r.rn.ProposeConfChange(nil) == nil {
+		if !r.handOverInSwitch(now) && r.rn.ProposeConfChange(nil) == nil {
 			r.changed = now.Mono
 		}
 		return
@@ -399,8 +409,11 @@ func (r *Replica[R]) caughtUp(s Seat) bool {
 // resize returns the change that gives the group the seats that it shall have, or nil if the
 // group must wait or has these seats.
 func (r *Replica[R]) resize() *pb.ConfChangeV2 {
-	if !r.resizes {
+	if !r.resizes || !r.gateLetsVote() {
 		return nil
+	}
+	if r.switches() {
+		return r.switchVotes()
 	}
 	voters := r.confState.GetVoters()
 	var seats []seated
@@ -447,12 +460,15 @@ func (r *Replica[R]) resize() *pb.ConfChangeV2 {
 		}
 	}
 	for _, s := range r.members.seats {
-		if r.unwanted(s) {
+		if r.unwanted(s) && !r.members.gate.needs(s.ID) {
 			if !slices.Contains(seats, seated{s.ID, 0}) {
 				seats = append(seats, seated{s.ID, 0})
 			}
 			singles = append(singles, single(pb.ConfChangeRemoveNode, s.Learner))
 		}
+	}
+	if len(singles) == 0 {
+		return nil // the gate still needs the learners that are to leave
 	}
 	return r.change(changeVoter, seats, singles...)
 }
@@ -494,7 +510,7 @@ func (r *Replica[R]) matched(replica uint64) (index uint64) {
 // that asked for the new replica.
 func (r *Replica[R]) changedMembers() {
 	r.changed = 0
-	if r.role == raft.StateLeader && len(r.confState.GetVotersOutgoing()) > 0 {
+	if r.role == raft.StateLeader && r.confState.GetAutoLeave() {
 		r.changed = r.now.Mono // Raft proposes the end of the joint configuration now
 	}
 	r.seated = true

@@ -84,7 +84,9 @@ func (p *places) store(next map[uint64]uint64) {
 		if server == 0 {
 			continue
 		}
-		next[s.Replica] = server
+		if s.Replica != 0 {
+			next[s.Replica] = server
+		}
 		if s.Learner != 0 {
 			next[s.Learner] = server
 		}

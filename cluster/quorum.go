@@ -40,9 +40,9 @@ func (r *Replica[R]) takeClock(m *pb.Message) {
 }
 
 // Quorum reports whether this replica leads, and a majority of the voters followed it
-// within the election timeout.
+// within the election timeout. A closed gate needs that of its standbys, too.
 func (r *Replica[R]) Quorum(now Now) bool {
-	if r.role != raft.StateLeader {
+	if r.role != raft.StateLeader || r.gate.active && !r.hearsGate(now) {
 		return false
 	}
 	return r.majority(r.confState.GetVoters(), now) &&

@@ -41,7 +41,7 @@ func (r *Replica[R]) Read(number uint64, done func()) {
 		r.wake() // its heartbeats repeat the question if it gets lost
 	}
 	if !r.startsToLead() {
-		r.rn.ReadIndex(r.readID(number))
+		r.readIndex(number)
 	}
 }
 
@@ -58,7 +58,7 @@ func (r *Replica[R]) askForReaders() {
 		last = max(last, w.number)
 	}
 	if last > 0 {
-		r.rn.ReadIndex(r.readID(last))
+		r.readIndex(last)
 	}
 }
 

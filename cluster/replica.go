@@ -126,6 +126,9 @@ type Replica[R any] struct {
 	resizes      bool     // it has others
 	changed      int64    // Mono at which a change of the configuration was proposed; 0 if none is on its way
 	haste        Haste
+	gate         gatekeeper
+	recent       recent
+	urge         urge
 	seated       bool // members has changed since the shell looked
 
 	now        Now // of the last input
@@ -233,6 +236,9 @@ func (r *Replica[R]) load() error {
 		switch {
 		case bytes.Equal(key, memberPage):
 			return r.members.decode(value)
+		case bytes.Equal(key, gatePage):
+			r.gate.logged = true
+			return r.members.gate.decode(value)
 		case CorePage(key):
 			return r.loadCore(value)
 		}
@@ -336,7 +342,9 @@ func (r *Replica[R]) step(now Now, m *pb.Message) {
 		r.votes = append(r.votes, m)
 		return
 	}
-	_ = r.rn.Step(m) // Raft ignores stale messages; the sender expects no answer to them
+	if m = r.throughGate(m); m != nil && !r.postpones(now, m) {
+		_ = r.rn.Step(m) // Raft ignores stale messages; the sender expects no answer to them
+	}
 }
 
 // StepSnapshot takes a snapshot that was received in full.
@@ -373,6 +381,9 @@ func (r *Replica[R]) Unreachable(to uint64) {
 
 // Transfer asks for leadership to move to a replica.
 func (r *Replica[R]) Transfer(to uint64) {
+	if r.gate.held {
+		return // the next leader could not commit its first entry
+	}
 	r.wake()
 	r.followers.hurry(to)
 	r.rn.TransferLeader(to)
@@ -420,7 +431,7 @@ func (r *Replica[R]) Stored(w StorageWrite, eff *Effects) error {
 	for _, m := range w.responses {
 		if m.GetTo() == r.opts.ID {
 			// A leader that has just been removed may have had a write in progress.
-			if err := r.rn.Step(m); err != nil && !errors.Is(err, raft.ErrStepPeerNotFound) {
+			if err := r.rn.Step(r.throughGate(m)); err != nil && !errors.Is(err, raft.ErrStepPeerNotFound) {
 				return fmt.Errorf("cluster: group %d: %w", r.opts.Group, err)
 			}
 		} else {
@@ -481,6 +492,7 @@ func (r *Replica[R]) unlead() {
 		r.leading.Unlead()
 	}
 	r.refuseReadmissions()
+	r.gate.watch = watch{}
 	// A panic may have interrupted the answers to an entry. Raft has the rest of that
 	// entry too. So count from what Raft has not been given: the held entries.
 	given := r.inEntries

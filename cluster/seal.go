@@ -16,7 +16,7 @@ const sealBytes = maxMessage
 // mergeTarget bytes. It gives Raft many entries in one call, because Raft makes
 // messages for every call, whatever the number of entries.
 func (r *Replica[R]) seal(now Now) {
-	if !r.led || r.gathering(now) != 0 {
+	if !r.led || r.gate.held || r.gathering(now) != 0 {
 		return
 	}
 	r.crowd.sealed(now)

@@ -16,11 +16,12 @@ func defaultRetention() Retention {
 	return Retention{Leader: retainLeader, Follower: retainFollower, Grain: markEvery, Unheard: unheard}
 }
 
-// Haste has shortcuts in replacing a replica. They lose messages. A simulation takes them
+// Haste has shortcuts of a leader. They lose messages. A simulation takes them
 // to show that it would notice.
 type Haste struct {
 	VoteAtOnce     bool // the new replica begins with a vote
 	SkipCatchingUp bool // it gets its vote before it has caught up
+	NoGate         bool // the leader logs gates, and obeys none
 }
 
 // SetHaste sets the shortcuts of this replica as a leader.
