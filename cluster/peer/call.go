@@ -39,6 +39,15 @@ func (t *Transport) CallAddress(ctx context.Context, address string, kind uint8,
 	return answer, nil
 }
 
+// CallAcross is CallAddress for a server of another realm. That server sees a stranger without a realm.
+func (t *Transport) CallAcross(ctx context.Context, address string, kind uint8, body []byte) ([]byte, error) {
+	answer, err := t.call(ctx, address, identity{foreign: true}, kind, body)
+	if err != nil {
+		return nil, fmt.Errorf("call server of another realm at %s: %w", address, err)
+	}
+	return answer, nil
+}
+
 func (t *Transport) call(ctx context.Context, address string, to identity, kind uint8, body []byte) ([]byte, error) {
 	if len(body) > MaxCall {
 		return nil, fmt.Errorf("%w: request of %d bytes, at most %d", ErrTooLarge, len(body), MaxCall)

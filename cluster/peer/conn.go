@@ -17,6 +17,8 @@ type identity struct {
 	name        string
 	realm       [16]byte
 	incarnation uint64
+
+	foreign bool // it is known to be of another realm
 }
 
 // conn is one connection. One goroutine reads and one writes.

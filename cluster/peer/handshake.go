@@ -59,6 +59,9 @@ func (t *Transport) introduce(c *conn, kind peerpb.ConnectionKind, self uint64, 
 		return err
 	}
 	realm := t.opts.Realm()
+	if want.foreign {
+		realm, self = [16]byte{}, 0
+	}
 	hello := &peerpb.Hello{
 		MinVersion: minVersion, MaxVersion: maxVersion, Kind: kind,
 		Server: self, Name: t.opts.Name, Realm: realm[:], Incarnation: t.opts.Incarnation,
@@ -92,7 +95,7 @@ func (t *Transport) checkWelcome(c *conn, w *peerpb.Welcome, want identity, prov
 	if copy(c.remote.realm[:], w.GetRealm()) != realmLen || len(w.GetRealm()) != realmLen {
 		return fmt.Errorf("%w: welcome: realm id of %d bytes", ErrCorrupt, len(w.GetRealm()))
 	}
-	if own := t.opts.Realm(); !sameRealm(own, c.remote.realm) {
+	if own := t.opts.Realm(); !sameRealm(own, c.remote.realm) && !want.foreign {
 		return fmt.Errorf("%w: server %q is of %x, this one of %x", ErrRealm, w.GetName(), c.remote.realm, own)
 	}
 	if want.server != 0 && want.server != c.remote.server ||
