@@ -116,6 +116,7 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 	s.realm = realmnode.New(realmnode.Options{
 		Process: pr, Engines: s.engines, Seats: s.seats, Identity: s.id, TLS: s.tls, Peers: s.peers,
 		WakeReconciler: wake, WakeReadOnly: wakeReadOnly, Data: c.Data, Listed: listed, Self: self,
+		OnHalt: func() { s.reconciler.Halt() },
 	})
 	tokens, _ := parseIssuerTokens(c.IssuerTokens) // the configuration is valid
 	if s.guard, err = guard.Open(guard.Options{
@@ -176,7 +177,7 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 		Process: pr, Peers: s.peers, Guard: s.guard, Realm: s.realm, Services: s.services, Finder: s.finder, States: saved,
 		Leaders: s.leaders, Transfer: s.transfer, Relay: s.relay,
 	})
-	h.Sites = sites.New(sites.Options{Process: pr, Peers: s.peers, Realm: s.realm, Services: s.services})
+	h.Sites = sites.New(sites.Options{Process: pr, Engines: s.engines, Seats: s.seats, Identity: s.id, Peers: s.peers, Realm: s.realm, Services: s.services})
 	s.report, s.rpcs = h.Reporter, rpcs{h, h}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/process"
 )
 
@@ -54,6 +55,26 @@ type Identity struct {
 	Proposed RealmID `json:"proposed"`
 	// Server is the id that the realm gave an auxiliary server.
 	Server uint64 `json:"server,string"`
+
+	Promised Promised `json:"promotions,omitzero"`
+}
+
+// Promised is what a server must remember about the promotions of sites.
+type Promised struct {
+	// Heard covers all promotions of which servers of the realm have told this one.
+	Heard catalog.Promotions `json:"heard"`
+	// Conflict means that Heard has promotions of both sites, which did not know of each other.
+	Conflict bool `json:"conflict,omitempty"`
+	// Pledge is the last promotion in which this server has taken part.
+	Pledge Pledge `json:"pledge,omitzero"`
+	// Group are the promotions after which this server's replica of the realm group began.
+	Group catalog.Promotions `json:"group"`
+}
+
+// Pledge identifies an attempt to promote a site.
+type Pledge struct {
+	Promotions catalog.Promotions `json:"promotions"`
+	Promoter   uint64             `json:"promoter,string"` // drawn for each attempt
 }
 
 // OpenIdentity reads the identity in dir, or draws a new one.

@@ -45,6 +45,10 @@ const (
 	CallRetired    = 50
 	CallReport     = 60
 	CallSamples    = 61
+	CallExchange   = 70
+	CallOtherRealm = 71
+	CallSurvey     = 72
+	CallInstall    = 73
 )
 
 // Call is a kind of call to another server, with the question Q and the answer A. The types decide the
@@ -91,6 +95,11 @@ func (c Call[Q, A]) AskAt(ctx context.Context, ps *Peers, address string, questi
 	return exchange[A](question, func(body []byte) ([]byte, error) { return ps.Transport.CallAddress(ctx, address, uint8(c), body) })
 }
 
+// AskAcross is AskAt for a server of another realm.
+func (c Call[Q, A]) AskAcross(ctx context.Context, ps *Peers, address string, question Q) (A, error) {
+	return exchange[A](question, func(body []byte) ([]byte, error) { return ps.Transport.CallAcross(ctx, address, uint8(c), body) })
+}
+
 // Tell makes the call to all other servers that are up, and waits for them. It ignores their errors.
 func (c Call[Q, A]) Tell(ctx context.Context, ps *Peers, question Q) {
 	var wg sync.WaitGroup
@@ -130,6 +139,14 @@ type askerKey struct{}
 func Asker(ctx context.Context) uint64 {
 	id, _ := ctx.Value(askerKey{}).(uint64)
 	return id
+}
+
+type callerKey struct{}
+
+// Caller describes the server whose call has ctx. remote is false if this server has asked itself.
+func Caller(ctx context.Context) (from peer.PeerIdentity, remote bool) {
+	from, remote = ctx.Value(callerKey{}).(peer.PeerIdentity)
+	return from, remote
 }
 
 // onCall answers a server.

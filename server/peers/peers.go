@@ -41,7 +41,7 @@ func (ps *Peers) Open(now func() time.Time, onUp func(), complete func(peer.Opti
 		Server: pr.ServerID(), Name: pr.Name, Incarnation: pr.Incarnation, Now: now, Beat: ps.Host.Beat, Logger: pr.PeerLog,
 		OnCall: func(ctx context.Context, from peer.PeerIdentity, kind uint8, body []byte) ([]byte, error) {
 			pr.PeerLog.Debug("call of a peer", "peer", from.Server, "kind", kind, "bytes", len(body))
-			return ps.onCall(ctx, from.Server, kind, body)
+			return ps.onCall(context.WithValue(ctx, callerKey{}, from), from.Server, kind, body)
 		},
 	}))
 	if err == nil {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/peers"
 )
 
@@ -20,6 +21,10 @@ const (
 	revisionCall = peers.Call[uint64, *perdurepb.GetRealmResponse](peers.CallRevision)
 	historyCall  = peers.Call[*perdurepb.RealmHistoryRequest, *perdurepb.RealmHistoryResponse](peers.CallHistory)
 
+	exchangeCall   = peers.Call[greeting, standing](peers.CallExchange)
+	otherRealmCall = peers.Call[greeting, peers.None](peers.CallOtherRealm)
+	installCall    = peers.Call[installation, peers.None](peers.CallInstall)
+
 	// ReadmitCall asks a leader for a new replica, of the realm group or of a cluster.
 	ReadmitCall = peers.Call[Readmission, Readmitted](peers.CallReadmit)
 )
@@ -34,6 +39,9 @@ func (n *Node) serveCalls() {
 	endCall.Serve(n.Peers, n.onEnd)
 	revisionCall.Serve(n.Peers, n.onRevision)
 	historyCall.Serve(n.Peers, n.onHistory)
+	exchangeCall.Serve(n.Peers, n.onExchange)
+	otherRealmCall.Serve(n.Peers, n.onOtherRealm)
+	installCall.Serve(n.Peers, n.onInstall)
 }
 
 // ReadmitTimeout bounds the request for a new replica. The leader answers when a majority
@@ -54,4 +62,6 @@ type Readmitted struct {
 	Replica uint64 `json:"replica,string"`
 	// Founders are the first voters of the group: its log begins with them.
 	Founders []uint64 `json:"founders"`
+	// Promotions are those after which the realm group began.
+	Promotions catalog.Promotions `json:"promotions,omitzero"`
 }

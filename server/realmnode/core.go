@@ -216,6 +216,11 @@ func (n *Node) replica() uint64 {
 func (n *Node) drop() error {
 	n.epochs.Lock()
 	defer n.epochs.Unlock()
+	return n.dropReplica()
+}
+
+// dropReplica is drop while epochs is held.
+func (n *Node) dropReplica() error {
 	n.stop()
 	seat, replica, err := n.heldReplica()
 	if err != nil && !errors.Is(err, cluster.ErrMayHaveForgotten) || err == nil && replica == 0 {

@@ -72,15 +72,15 @@ func (n *Node) askOthers(ctx context.Context) map[string]hello {
 }
 
 // superseded ends this server's replica and returns an error if the realm group was formed
-// again without this server.
+// again without this server. A promotion ends the replica in another way: see hear.
 func (n *Node) superseded(answers map[string]hello) error {
 	if !n.epochs.TryLock() {
 		return nil // a new epoch begins here
 	}
 	defer n.epochs.Unlock()
-	own := n.member().Epoch
+	own := n.member()
 	for _, h := range answers {
-		if h.Epoch > own && h.Realm == n.formation.realm() {
+		if h.Epoch > own.Epoch && h.Promotions == own.Promotions && h.Realm == n.formation.realm() {
 			n.stop()
 			return fmt.Errorf("%w: the realm group was formed again without this server", cluster.ErrMayHaveForgotten)
 		}

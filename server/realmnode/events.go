@@ -36,6 +36,7 @@ func (w watchedHost) PeerDown(id uint64) {
 		w.node.reportedDown.Store(id, true)
 		w.node.Process.Events.Add(eventlog.ServerDown, "", "lost the connection to %s", w.node.serverName(id))
 	}
+	w.node.meetAgain(id)
 	w.Host.PeerDown(id)
 }
 
@@ -44,6 +45,7 @@ func (w watchedHost) PeerUp(id uint64) {
 	if _, was := w.node.reportedDown.LoadAndDelete(id); was {
 		w.node.Process.Events.Add(eventlog.ServerUp, "", "connected to %s again", w.node.serverName(id))
 	}
+	w.node.meetAgain(id)
 	w.Host.PeerUp(id)
 }
 

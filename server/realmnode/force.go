@@ -30,6 +30,8 @@ import (
 
 // member describes a core server's replica of the realm group.
 type member struct {
+	Promotions catalog.Promotions `json:"promotions,omitzero"` // after which its group began
+
 	Epoch  uint16 `json:"epoch,omitempty"`
 	Leader bool   `json:"leader,omitempty"` // it knows a leader
 	Lost   bool   `json:"lost,omitempty"`   // it may have forgotten something
@@ -48,7 +50,7 @@ type member struct {
 
 // newer is positive if m has a later state of the realm than other.
 func (m member) newer(other member) int {
-	return cmp.Or(cmp.Compare(m.Epoch, other.Epoch), cmp.Compare(m.Term, other.Term), cmp.Compare(m.Last, other.Last))
+	return cmp.Or(cmp.Compare(m.Promotions.Number(), other.Promotions.Number()), cmp.Compare(m.Epoch, other.Epoch), cmp.Compare(m.Term, other.Term), cmp.Compare(m.Last, other.Last))
 }
 
 // epochOfReplica returns the epoch of its group in which a replica began.
@@ -59,7 +61,7 @@ func seatNumber(id uint64) uint64 { return id & (1<<48 - 1) }
 
 func (n *Node) member() member {
 	_, id, err := n.heldReplica()
-	m := member{Epoch: epochOfReplica(id), Replica: id, Lost: id == 0 || err != nil || errors.Is(n.Failure(), cluster.ErrMayHaveForgotten)}
+	m := member{Promotions: n.promised().Group, Epoch: epochOfReplica(id), Replica: id, Lost: id == 0 || err != nil || errors.Is(n.Failure(), cluster.ErrMayHaveForgotten)}
 	if n.formation.realm().Zero() {
 		m.Lost = true
 		return m
@@ -108,6 +110,9 @@ func (n *Node) stop() {
 
 // ForceGroup forms the realm group again from the core servers that answer.
 func (n *Node) ForceGroup(ctx context.Context, m *perdurepb.ForceQuorumRequest) (*perdurepb.ForceQuorumResponse, error) {
+	if why := n.PromoteInstead(nil); why != "" {
+		return nil, fault.ForceRefused("%s", why)
+	}
 	if n.self() == nil {
 		return nil, fault.ForceRefused("server %s is no core server; give the address of one with --connect", n.Process.Name)
 	}
@@ -236,6 +241,8 @@ type epochStart struct {
 	Index uint64          `json:"index,string"` // of the state
 	Term  uint64          `json:"term,string"`
 	Pages []page          `json:"pages"`
+
+	Promotions catalog.Promotions `json:"promotions,omitzero"` // of the state
 }
 
 // seat is the place of a core server in the realm group.
@@ -284,6 +291,7 @@ func (n *Node) formAgain(ctx context.Context, members map[string]member) (err er
 	if v, err = n.continueLatest(ctx, v, &m); err != nil {
 		return err
 	}
+	m.Promotions = v.Promotions
 	// The state may have a change of the core servers that no server has seen applied.
 	next := coreServersOf(v, n.Listed, n.moved.Load())
 	there := 0
@@ -305,6 +313,8 @@ func (n *Node) formAgain(ctx context.Context, members map[string]member) (err er
 			return fmt.Errorf("core server %s: %w", c.Name, err)
 		}
 	}
+	n.hearing.Lock()
+	defer n.hearing.Unlock()
 	return n.beginEpoch(ctx, &m)
 }
 
@@ -414,6 +424,9 @@ func (n *Node) continueLatest(ctx context.Context, v *catalog.View, m *epochStar
 			latest = theirs
 		}
 	}
+	if latest.Promotions != v.Promotions {
+		return nil, fmt.Errorf("site %s was promoted", promotedSite(latest, latest.Promotions))
+	}
 	if older(v, latest) {
 		n.logger.Warn("another server has a later record of the realm, which continues", "revision", latest.Revision)
 	}
@@ -439,17 +452,25 @@ func (n *Node) onEpoch(ctx context.Context, m *epochStart) error {
 		return fmt.Errorf("server %s is no core server", n.Process.Name)
 	case realm != [16]byte{} && realm != m.Realm:
 		return fmt.Errorf("it belongs to realm %x, not %s", realm, m.Realm)
-	case m.Epoch <= n.member().Epoch:
+	case m.Epoch <= n.member().Epoch && m.Promotions == n.promised().Group:
 		return fmt.Errorf("it is in epoch %d of the realm group already", n.member().Epoch)
+	}
+	if n.Colleague(ctx) == nil || n.View() == nil { // an empty server knows no others
+		n.hear(m.Promotions, false)
 	}
 	n.epochs.Lock()
 	defer n.epochs.Unlock()
+	n.hearing.Lock()
+	defer n.hearing.Unlock()
 	return n.beginEpoch(ctx, m)
 }
 
 // beginEpoch replaces this server's replica of the realm group by one of the next epoch. If this
-// server has left the core servers, it only ends.
+// server has left the core servers, it only ends. epochs and hearing are held.
 func (n *Node) beginEpoch(ctx context.Context, m *epochStart) error {
+	if m.Promotions != n.Heard() {
+		return fmt.Errorf("server %s knows other promotions of sites", n.Process.Name)
+	}
 	n.stop()
 	i := slices.IndexFunc(m.Seats, func(s seat) bool { return s.Server == n.Process.Name })
 	if i < 0 {
@@ -474,6 +495,9 @@ func (n *Node) beginEpoch(ctx context.Context, m *epochStart) error {
 		return err
 	}
 	if err := n.formation.belong(m.Realm); err != nil {
+		return err
+	}
+	if err := n.ownGroup(); err != nil {
 		return err
 	}
 	if err := n.Engines.Remove(datadir.RealmMode, n.copyNumber(old)); err != nil {

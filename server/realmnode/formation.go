@@ -61,7 +61,8 @@ type formation struct {
 	mu struct {
 		sync.Mutex
 		id      *datadir.Identity
-		waiting string // the reason for waiting, for status
+		waiting string          // the reason for waiting, for status
+		invited datadir.RealmID // see invite
 	}
 	told process.Signal // this server now belongs to a realm
 }
@@ -115,7 +116,12 @@ func (f *formation) run(ctx context.Context) error {
 		if f.founded() {
 			return nil
 		}
-		var err error
+		f.mu.Lock()
+		err := f.refusesToFound()
+		f.mu.Unlock()
+		if err != nil {
+			return err
+		}
 		if f.realm().Zero() {
 			err = f.attempt(ctx)
 		} else {
@@ -218,6 +224,9 @@ func (f *formation) coordinate(ctx context.Context, elsewhere datadir.RealmID) e
 func (f *formation) propose(elsewhere datadir.RealmID) (datadir.RealmID, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if err := f.refusesToFound(); err != nil {
+		return datadir.RealmID{}, err
+	}
 	if !elsewhere.Zero() && f.mu.id.Proposed != elsewhere {
 		return datadir.RealmID{}, fmt.Errorf("%w: this server is empty, but its realm %s exists", cluster.ErrMayHaveForgotten, elsewhere)
 	}
@@ -257,6 +266,9 @@ func (f *formation) accept(realm datadir.RealmID) error {
 	}
 	if !f.mu.id.Realm.Zero() {
 		return fmt.Errorf("this server belongs to realm %s, not %s", f.mu.id.Realm, realm)
+	}
+	if err := f.refusesToFound(); err != nil {
+		return err
 	}
 	if err := f.found(realm); err != nil {
 		return err
@@ -320,6 +332,39 @@ func (f *formation) onFound(m found) error {
 		f.number(f.self.ID)
 	}
 	return f.accept(m.Realm)
+}
+
+// invite tells this server that an existing realm has a server of its name. It reports whether this server may join that
+// realm. From then on, it founds none.
+func (f *formation) invite(realm datadir.RealmID) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !f.mu.id.Realm.Zero() {
+		return f.mu.id.Realm == realm
+	}
+	if f.mu.invited.Zero() {
+		f.mu.invited = realm
+		f.told.Send()
+	}
+	return f.mu.invited == realm
+}
+
+// refusesToFound returns an error if an existing realm has invited this server. mu is held.
+func (f *formation) refusesToFound() error {
+	if f.mu.invited.Zero() {
+		return nil
+	}
+	return fmt.Errorf("%w: this server is empty, but its realm %s exists", cluster.ErrMayHaveForgotten, f.mu.invited)
+}
+
+// promise records what this server knows of promotions.
+func (f *formation) promise(p datadir.Promised) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.mu.id.Promised == p {
+		return nil
+	}
+	return f.change(func(id *datadir.Identity) { id.Promised = p })
 }
 
 // belong records that this server belongs to a realm that is founded.

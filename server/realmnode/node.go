@@ -38,6 +38,8 @@ type Options struct {
 	WakeReconciler process.Signal
 	WakeReadOnly   process.Signal
 	Data           string // the data directory
+	// OnHalt stops the replicas of the clusters with sites, and returns when none runs: see Held.
+	OnHalt func()
 
 	Listed []CoreServer   // in --core
 	Self   catalog.Server // what this server registers: its name, addresses and region
@@ -59,7 +61,21 @@ type Node struct {
 		change chan struct{} // closed when view changes
 		group  *cluster.Group[catalog.Result]
 		err    error // why this core server does not take part
+
+		promised datadir.Promised
+		waits    bool // see Waits
+		vouches  bool // see standing
+
+		polls    context.Context // of the calls that wait for a view; see endPolls
+		endPolls context.CancelFunc
 	}
+
+	hearing      sync.Mutex // held while promised changes, and while the replica of the realm group starts
+	wakeExchange process.Signal
+	sources      chan CoreServer // servers with a view that this one lacks
+	meetings     sync.Map        // server id -> *meeting
+	vouchers     sync.Map        // name of a server that has told its standing -> whether it vouches
+	otherRealm   sync.Map        // name of a server -> sighting
 
 	portable     portable
 	reportedDown sync.Map       // the ids of servers that were reported as down
@@ -74,6 +90,8 @@ type Node struct {
 func New(o Options) *Node {
 	n := &Node{Options: o, logger: loglevel.Of(o.Process.Logger, loglevel.Realm).With("group", "realm"), lead: process.NewSignal(), reborn: process.NewSignal()}
 	n.mu.change = make(chan struct{})
+	n.mu.polls, n.mu.endPolls = context.WithCancel(context.Background())
+	n.wakeExchange, n.sources = process.NewSignal(), make(chan CoreServer, catalog.MaxCore)
 	self := CoreServer{Name: n.Process.Name}
 	for _, c := range o.Listed {
 		if c.Name == n.Process.Name {
@@ -96,6 +114,8 @@ func New(o Options) *Node {
 			n.logger.Warn("cached view of the realm is not readable", "err", err)
 		}
 	}
+	n.mu.promised, n.mu.waits = n.Identity.Promised, mustWait(n.Cached, n.Process.Name)
+	n.mu.promised.Heard = n.mu.promised.Heard.Join(promotionsOf(n.Cached))
 	n.Process.ID.Store(n.ownID(n.Identity))
 	n.serveCalls()
 	return n
@@ -106,7 +126,7 @@ func (n *Node) Start() {
 	if n.Process.ServerID() != 0 {
 		n.setCorePeers(n.known().all())
 	}
-	n.Process.Run(n.takePart, n.cache, n.register)
+	n.Process.Run(n.takePart, n.cache, n.register, n.exchange)
 }
 
 // Group returns this server's replica of the realm group, or nil if none runs.
@@ -174,6 +194,12 @@ func (n *Node) takePart(ctx context.Context) {
 		if err == nil {
 			err = n.start()
 		}
+		if errors.Is(err, errHeld) {
+			n.noteFailure(nil)
+			n.followUntilReborn(ctx)
+			err = nil
+			continue
+		}
 		if errors.Is(err, cluster.ErrMayHaveForgotten) {
 			if err = n.rejoin(ctx, err); err == nil {
 				continue
@@ -184,10 +210,25 @@ func (n *Node) takePart(ctx context.Context) {
 		}
 		if err != nil {
 			n.fail(err)
-			n.follow(ctx)
-			return
+			n.followUntilReborn(ctx)
+			n.noteFailure(nil)
+			err = nil
+			continue
 		}
 		err = n.runReplica(ctx)
+	}
+}
+
+// followUntilReborn follows the realm until there may be a replica to start.
+func (n *Node) followUntilReborn(ctx context.Context) {
+	following, stop := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	wg.Go(func() { n.follow(following) })
+	defer wg.Wait()
+	defer stop()
+	select {
+	case <-ctx.Done():
+	case <-n.reborn:
 	}
 }
 
@@ -249,12 +290,25 @@ func (n *Node) runReplica(ctx context.Context) error {
 
 // start opens this core server's replica of the realm group.
 func (n *Node) start() error {
-	_, id, err := n.heldReplica()
-	if err == nil && id == 0 {
-		err = errNoReplica
+	select {
+	case <-n.reborn: // what follows sees its cause
+	default:
 	}
-	if err != nil {
+	if err := n.dropSuperseded(); err != nil {
 		return err
+	}
+	n.hearing.Lock()
+	defer n.hearing.Unlock()
+	_, id, err := n.heldReplica()
+	switch {
+	case n.halted():
+		return errHeld
+	case err != nil:
+		return err
+	case id == 0:
+		return errNoReplica
+	case n.Halted() != "" || n.promised().Group != n.Heard(): // a view has come meanwhile
+		return errHeld
 	}
 	log, err := n.Engines.Open(datadir.RealmMode, n.copyNumber(id))
 	if err != nil {
@@ -349,6 +403,13 @@ func (n *Node) found(ctx context.Context) bool {
 
 // Unready returns why this server does not do its part in the realm, or "".
 func (n *Node) Unready() string {
+	if why := n.Halted(); why != "" {
+		return why
+	}
+	// Without a definition the server has nothing to serve, so the word of another realm may count.
+	if why, v := n.OtherRealm(n.Process.Name), n.View(); why != "" && (v == nil || v.Revision == 0) {
+		return why
+	}
 	if err := n.Failure(); err != nil {
 		return err.Error()
 	}

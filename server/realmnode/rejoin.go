@@ -42,7 +42,7 @@ func (n *Node) rejoin(ctx context.Context, why error) error {
 		wait := rejoinEvery
 		switch {
 		case v == nil || !v.Founded: // a core server that answers tells more
-			if len(n.Listed) == 1 && n.formation.self.ID != 0 {
+			if len(n.Listed) == 1 && n.formation.self.ID != 0 && !n.formation.realm().Zero() { // otherwise a realm has invited it
 				return why
 			}
 		case n.self() == nil:
@@ -142,6 +142,11 @@ func (n *Node) askForReplica(ctx context.Context) (Readmitted, error) {
 func (n *Node) replace(got Readmitted) error {
 	n.epochs.Lock()
 	defer n.epochs.Unlock()
+	n.hearing.Lock()
+	defer n.hearing.Unlock()
+	if got.Promotions != n.Heard() || n.halted() {
+		return errors.New("a site was promoted meanwhile")
+	}
 	self, id := n.self(), got.Replica
 	if self == nil {
 		return errors.New("this server is no core server any more")
@@ -151,7 +156,7 @@ func (n *Node) replace(got Readmitted) error {
 	}
 	seat, old, _ := n.heldReplica() // whatever became of it, it is replaced
 	// A server that restarts must not take itself for an auxiliary one, and delete the copy.
-	if err := n.saveView(); err != nil {
+	if err := n.SaveView(); err != nil {
 		return err
 	}
 	// And it must know its realm: without it, it says that it has lost its data.
@@ -178,12 +183,12 @@ func (n *Node) replace(got Readmitted) error {
 	if err := n.Engines.Remove(datadir.RealmMode, n.copyNumber(old)); err != nil {
 		n.logger.Warn("the copy of a replaced replica was not removed", "err", err)
 	}
-	return nil
+	return n.ownGroup()
 }
 
 // Readmit answers a core server that asks for a new replica of the realm group.
 func (n *Node) Readmit(ctx context.Context, server uint64) (Readmitted, error) {
-	g := n.Group()
+	promotions, g := n.Heard(), n.Group()
 	if g == nil || !g.Leads() {
 		return Readmitted{}, fmt.Errorf("server %s does not lead the realm group", n.Process.Name)
 	}
@@ -208,5 +213,5 @@ func (n *Node) Readmit(ctx context.Context, server uint64) (Readmitted, error) {
 		return Readmitted{}, err
 	}
 	n.logger.Info("new replica admitted", "server", core[i].Name, "replica", id)
-	return Readmitted{id, log.Copy().Voters}, nil
+	return Readmitted{id, log.Copy().Voters, promotions}, nil
 }

@@ -40,23 +40,44 @@ func (n *Node) setView(v *catalog.View) { n.advance(v) }
 // server that was asked. To act on one would remove running services.
 func (n *Node) advance(v *catalog.View) bool {
 	n.mu.Lock()
-	defer n.mu.Unlock()
-	if older(v, n.mu.view) {
-		return false
+	heard := n.mu.promised.Heard
+	same := v.Promotions == heard && promotionsOf(n.mu.view) == heard
+	newer := same && !older(v, n.mu.view)
+	if newer {
+		n.show(v)
 	}
+	n.mu.Unlock()
+	if same || v.Promotions != heard && heard.Covers(v.Promotions) {
+		return newer
+	}
+	return n.cross(v)
+}
+
+// show gives a view to the other parts. mu is held.
+func (n *Node) show(v *catalog.View) {
 	n.mu.view = v
 	close(n.mu.change)
 	n.mu.change = make(chan struct{})
-	return true
 }
 
-// older reports whether v is certainly older than have. Within a revision, registrations
+// endPolls ends the calls that wait for a view. After a promotion, they may wait for a site that is cut off.
+func (n *Node) endPolls() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.mu.endPolls()
+	n.mu.polls, n.mu.endPolls = context.WithCancel(context.Background())
+}
+
+// older reports whether v is certainly older than have. The promotions come first. Within a revision, registrations
 // are only added, clusters only finish changes, and claims are only added until the next
 // epoch of a cluster. Other changes, such as a new address of a server, leave no count.
 // Then the position decides, which views of release 0.2.0 lack.
 func older(v, have *catalog.View) bool {
 	if have == nil || !have.Founded {
 		return false
+	}
+	if v.Promotions != have.Promotions {
+		return have.Promotions.Covers(v.Promotions)
 	}
 	counts := cmp.Or(
 		cmp.Compare(v.Revision, have.Revision), cmp.Compare(v.Changes, have.Changes), cmp.Compare(v.CoreRevision, have.CoreRevision),
@@ -114,7 +135,7 @@ func claimed(v *catalog.View) int {
 
 // follow watches the core servers. It runs on servers without a replica of the realm
 // group.
-func (n *Node) follow(ctx context.Context) { n.followWhile(ctx, func() bool { return true }) }
+func (n *Node) follow(ctx context.Context) { n.followWhile(ctx, func() bool { return !n.halted() }) }
 
 // followViews follows the other core servers while this server's replica may not know the newest
 // view: it knows no leader, or leaves the group.
@@ -122,7 +143,7 @@ func (n *Node) followViews(ctx context.Context) {
 	n.followWhile(ctx, func() bool {
 		g := n.Group()
 		if g == nil || !n.IsCore() {
-			return true
+			return !n.halted()
 		}
 		leader, _ := g.Leader()
 		return leader == 0
@@ -166,11 +187,22 @@ func (n *Node) followWhile(ctx context.Context, needed func() bool) {
 func (n *Node) places() []CoreServer {
 	list := n.others()
 	for _, c := range n.Listed {
-		if c.Name != n.Process.Name && !slices.ContainsFunc(list, func(o CoreServer) bool { return o.Addr == c.Addr }) {
+		if c.Name != n.Process.Name && !slices.ContainsFunc(list, func(o CoreServer) bool { return o.Addr == c.Addr }) && !n.lostWithSite(c) {
 			list = append(list, c)
 		}
 	}
 	return list
+}
+
+// lostWithSite reports whether a server of --core is in a site, and does not answer at the address that the
+// realm knows too. After a promotion, --core may name only such servers, and each would hold a call for seconds.
+func (n *Node) lostWithSite(c CoreServer) bool {
+	v := n.View()
+	if v == nil || v.SiteOf(c.Name) == nil {
+		return false
+	}
+	srv, ok := v.Server(c.Name)
+	return ok && srv.Peer == c.Addr && n.Peers.Down()[srv.ID]
 }
 
 // fetch asks a server for a newer view, and reports whether it had one. The server answers when
@@ -187,6 +219,10 @@ func (n *Node) fetch(ctx context.Context, c CoreServer) (newer bool, err error) 
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
+	n.mu.Lock()
+	polls := n.mu.polls
+	n.mu.Unlock()
+	defer context.AfterFunc(polls, cancel)()
 	body, err := viewCall.AskAt(ctx, n.Peers, c.Addr, have)
 	if err != nil || len(body) == 0 {
 		return false, err
@@ -205,7 +241,7 @@ func (n *Node) fetch(ctx context.Context, c CoreServer) (newer bool, err error) 
 func (n *Node) cache(ctx context.Context) {
 	for {
 		_, changed := n.Watch()
-		if err := n.saveView(); err != nil {
+		if err := n.SaveView(); err != nil {
 			n.logger.Error("the view of the realm was not cached", "err", err)
 		}
 		select {
@@ -216,8 +252,8 @@ func (n *Node) cache(ctx context.Context) {
 	}
 }
 
-// saveView writes the newest view to disk.
-func (n *Node) saveView() error {
+// SaveView writes the newest view to disk.
+func (n *Node) SaveView() error {
 	n.caches.Lock()
 	defer n.caches.Unlock()
 	if v := n.View(); v != nil && v.Founded {

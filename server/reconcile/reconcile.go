@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/perdure/perdure/cluster"
@@ -57,6 +58,7 @@ type Options struct {
 type Reconciler struct {
 	Options
 	claimTimeout time.Duration // bounds the claims of one pass
+	starting     sync.Mutex    // held from the start of a service until it is in the table; see Halt
 }
 
 // New returns a Reconciler. Run does its work.
@@ -106,7 +108,7 @@ func (r *Reconciler) wanted(v *catalog.View) (list, fresh []*hosted.Service) {
 				list = append(list, h) // the request for a new replica owns its seat and its copies
 				continue
 			}
-			if h == nil || replicaTimes(h.Tuning) != replicaTimes(c.Tuning) || h.Group != nil && h.Group.Err() != nil && h.Err == nil || gaveUp(h) {
+			if h == nil || replicaTimes(h.Tuning) != replicaTimes(c.Tuning) || stopped(h) && h.Err == nil || gaveUp(h) {
 				h = r.replace(h, c, &s)
 			}
 			h.Reader.Store(s.Reader)
@@ -115,7 +117,11 @@ func (r *Reconciler) wanted(v *catalog.View) (list, fresh []*hosted.Service) {
 				again.Waiting, again.Err, again.Previous = "", nil, h.Err
 				again.Replica = r.Seats.Replica(h.Cluster, h.Seat)
 				again.Copy = datadir.CopyID(h.Cluster, again.Replica)
-				fresh = append(fresh, &again)
+				if again.Waiting = r.Realm.Held(v, c); again.Waiting != "" {
+					h = &again // nothing may touch its copy
+				} else {
+					fresh = append(fresh, &again)
+				}
 			} else {
 				h.Group.Place(hosted.Members(c)) // servers may have registered, or joined the cluster
 				h.Group.SetRank(rank(c, h.Seat))
@@ -142,8 +148,14 @@ func (r *Reconciler) startServices(ctx context.Context, v *catalog.View) []*host
 	r.Engines.SetSyncInterval(syncInterval(v, list))
 	started := slices.Clone(list)
 	startAll := func(some []*hosted.Service) {
+		r.starting.Lock()
+		defer r.starting.Unlock()
 		for i, h := range some {
-			r.start(h, v.ClusterByID(h.Cluster))
+			c := v.ClusterByID(h.Cluster)
+			if why := r.Realm.Held(v, c); why != "" {
+				h.Waiting, h.Err = why, nil
+			}
+			r.start(h, c)
 			started[places[[2]uint64{h.Cluster, h.Seat}]] = h
 			if i%startsAtOnce == startsAtOnce-1 || i == len(some)-1 {
 				r.Services.Set(slices.Clone(started))

@@ -49,6 +49,12 @@ func (rep *Reporter) Status(ctx context.Context, m *perdurepb.StatusRequest) (*p
 		if err := rep.Realm.Failure(); err != nil && srv.Name == rep.Process.Name {
 			st.Problem = err.Error()
 		}
+		if why := rep.Realm.Halted(); why != "" && srv.Name == rep.Process.Name {
+			st.Problem = why
+		}
+		if why := rep.Realm.OtherRealm(srv.Name); why != "" {
+			st.Problem, st.Up = why, srv.Name == rep.Process.Name
+		}
 		r.Servers = append(r.Servers, st)
 	}
 	if len(v.Links) > 0 && (m.GetLinksOnly() || !m.GetProcessOnly()) {
@@ -65,7 +71,7 @@ func (rep *Reporter) Status(ctx context.Context, m *perdurepb.StatusRequest) (*p
 	}
 	rep.addLevels(ctx, v, r)
 	rep.addSetAside(r, v, old)
-	r.Problems = append(r.Problems, rep.Repair.CoreProblems()...)
+	r.Problems = slices.Concat(r.Problems, rep.Realm.SiteProblems(), rep.Repair.CoreProblems())
 	r.Warnings = append(r.Warnings, r.Problems...)
 	return r, nil
 }

@@ -35,6 +35,9 @@ func (fd *Finder) Leader(c *catalog.ClusterView) *perdurepb.Leader {
 func (t *Target) NotLeader() *fault.Fault {
 	leader := t.finder.Leader(t.Cluster)
 	if leader == nil {
+		if why := t.finder.Realm.Held(t.finder.Realm.View(), t.Cluster); why != "" {
+			return fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "server %s takes no part in cluster %s: %s", t.finder.Process.Name, t.Cluster.Name, why)
+		}
 		for _, h := range t.finder.Services.Of(t.Cluster.ID) {
 			if errors.Is(h.Err, cluster.ErrMayHaveForgotten) {
 				return fault.Newf(perdurepb.Reason_REASON_MAY_HAVE_FORGOTTEN, "service %s of cluster %s takes no part, and server %s knows no leader: %v; ask another server", h.Name, t.Cluster.Name, t.finder.Process.Name, h.Err)

@@ -1,6 +1,7 @@
 package sites
 
 import (
+	"github.com/perdure/perdure/server/datadir"
 	"github.com/perdure/perdure/server/hosted"
 	"github.com/perdure/perdure/server/peers"
 	"github.com/perdure/perdure/server/process"
@@ -10,6 +11,9 @@ import (
 // Options are what Sites needs.
 type Options struct {
 	Process  *process.Process
+	Engines  *datadir.Engines
+	Seats    *datadir.Seats
+	Identity *datadir.Identity
 	Peers    *peers.Peers
 	Realm    *realmnode.Node
 	Services *hosted.Table
@@ -19,4 +23,8 @@ type Options struct {
 type Sites struct{ Options }
 
 // New returns the handlers.
-func New(o Options) *Sites { return &Sites{o} }
+func New(o Options) *Sites {
+	s := &Sites{o}
+	surveyCall.Serve(s.Peers, s.onSurvey)
+	return s
+}
