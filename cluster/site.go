@@ -73,6 +73,9 @@ func (r *Replica[R]) SetSite(s Site) {
 	}
 	sb.Site, sb.conf = s, nil
 	r.edges.keep.Standby = s.Log
+	if s.Log > 0 {
+		sb.holds, sb.review = true, r.now.Mono+int64(checkpointEvery) // an earlier run may have kept log
+	}
 	if s.Log > 0 && s.Size != nil {
 		r.edges.measure(s.Size)
 	}

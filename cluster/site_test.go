@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"hash/crc32"
 	"slices"
+	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -99,7 +101,7 @@ func (s *twoSites) start(i int) {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	n.SetRetention(cluster.Retention{Leader: 64 << 10, Follower: 64 << 10, Grain: 16 << 10, Unheard: time.Second})
+	n.SetRetention(cluster.Retention{Leader: 64 << 10, Follower: 64 << 10, Grain: 16 << 10, Unheard: 10 * time.Second})
 	n.SetSite(cluster.Site{Seats: []uint64{4, 5, 6}, Log: s.budget, Tight: func() bool { return n.tight }, Size: n.size})
 }
 
@@ -327,6 +329,20 @@ func TestStandbyLogIsBounded(t *testing.T) {
 	s.wantKept(0, littleLog, 0, 1, 2)
 }
 
+func TestIdleReplicaFreesTheLogOfAnEarlierRun(t *testing.T) {
+	s := newTwoSites(t, 64<<20)
+	s.cut = true
+	s.publish(50, 16<<10)
+	s.run(3 * time.Second)
+	s.stop(2)
+	s.start(2)
+	s.run(3 * time.Second)
+	s.wantKept(uint64(s.published), 64<<20, 2)
+	s.cut = false
+	s.run(8 * time.Second)
+	s.wantKept(0, littleLog, 0, 1, 2)
+}
+
 func TestFullDiskFreesStandbyLog(t *testing.T) {
 	s := newTwoSites(t, 64<<20)
 	s.cut = true
@@ -401,8 +417,9 @@ func TestStandbysConvergeAfterLosses(t *testing.T) {
 		for i := range 6 {
 			s.publish(40, 2<<10)
 			s.stop(i)
-			s.publish(10, 9<<10)
+			s.publish(4, 9<<10) // no more than the group keeps for a voter
 			s.start(i)
+			s.until("a voter has returned", func() bool { return i >= 3 || s.has(i) })
 		}
 		s.drops = nil
 		s.catchUp()
@@ -441,6 +458,37 @@ func TestFetchesStayAmongStandbys(t *testing.T) {
 	if s.nodes[4].Step(s.now, fetched); s.nodes[4].Fetched() == 0 {
 		t.Error("a standby refuses the entries of its source")
 	}
+}
+
+func TestServerCannotFetchInTheNameOfAnother(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTrio(t)
+		c.solo()
+		c.leader()
+		c.read(1)
+		c.read(2)
+		for _, g := range c.groups {
+			g.SetSite(cluster.Site{Seats: []uint64{2, 3}})
+		}
+		time.Sleep(time.Second)
+		<-propose(t, c.groups[0], strings.Repeat("x", 1000))
+		c.settle(0, 1, 2)
+		if got := c.groups[2].StandbyCounts(); got.Fetched < 1000 || got.Missed > 0 {
+			t.Errorf("the second standby counts %+v", got)
+		}
+		source, _ := c.groups[1].Status(t.Context())
+		other, _ := c.groups[2].Status(t.Context())
+		span := append(binary.AppendUvarint(nil, source.Replica), 1, byte(source.Term), 0)
+		for server, want := range map[uint64]int{1: 0, 3: 1} {
+			before := c.net.count(cluster.MsgFetched)
+			c.hosts[1].Receive(server, cluster.Envelope{Group: 7, From: other.Replica, To: source.Replica},
+				&pb.Message{Type: cluster.MsgFetch.Enum(), From: &other.Replica, To: &source.Replica, Term: &source.Term, Context: span}, cluster.Arrival{})
+			synctest.Wait()
+			if got := c.net.count(cluster.MsgFetched) - before; got != want {
+				t.Errorf("a fetch from server %d gets %d answers, want %d", server, got, want)
+			}
+		}
+	})
 }
 
 // FuzzSpan gives a leader and a standby messages with any span. The group must continue.

@@ -10,17 +10,13 @@ package cluster
 // standbyLog is a replica's part in keeping log for standbys.
 type standbyLog struct {
 	floor  uint64 // 0 if it is unknown
-	holds  bool   // the last checkpoint kept entries only for standbys
+	holds  bool   // the log may have entries only for standbys
 	review int64  // Mono at which to look whether they are still needed
 }
 
 // findFloor sets the floor of a leader.
 func (r *Replica[R]) findFloor() {
 	sb := &r.site
-	if len(sb.all) == 0 {
-		sb.floor = r.applied + 1
-		return
-	}
 	floor := r.applied + 1
 	for i := range sb.all {
 		switch at := max(sb.all[i].match, sb.all[i].snapshot); {
@@ -66,7 +62,7 @@ func (r *Replica[R]) releasesStandbyLog(now Now) bool {
 	if r.installs || r.applied != r.edges.checkpoint {
 		return false
 	}
-	return r.standbyFirst(r.firstIndex(now)) > r.edges.first
+	return r.keepForStandbys(now, r.firstIndex(now)) > r.edges.first
 }
 
 // deadline returns when Advance has work for standbys, or 0. It also concerns a quiet replica.
