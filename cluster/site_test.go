@@ -392,6 +392,27 @@ func TestStandbysTakeAnotherSource(t *testing.T) {
 	}
 }
 
+// Commits wait for two of the three standbys, and both fetch from the third.
+func TestClosedGateOutlivesTheSource(t *testing.T) {
+	s := newTwoSites(t, 64<<20)
+	for _, n := range s.nodes {
+		n.SetSeats(1, []uint64{1, 2, 3}, 4, 5, 6)
+		n.SetGate(cluster.Gating{Revision: 1, Seats: []uint64{4, 5, 6}})
+		n.SetSite(cluster.Site{Seats: []uint64{4, 5, 6}, Log: 64 << 20, Sync: true})
+	}
+	s.until("the gate is closed", func() bool { return s.leader().Status(s.now).Protected })
+	s.publish(100, 1<<10)
+	s.catchUp()
+	s.wantOnce()
+	s.drops = func(from, to int, _ *pb.Message) bool { return from == 3 || to == 3 }
+	want := len(s.leader().machine.commands) + 200
+	s.publish(200, 1<<10)
+	s.run(100 * time.Millisecond)
+	if got := len(s.leader().machine.commands); got != want {
+		t.Errorf("the leader has applied %d of %d commands", got, want)
+	}
+}
+
 func TestStandbyThatAnnouncesNothingGetsWholeAppends(t *testing.T) {
 	s := newTwoSites(t, 64<<20)
 	s.nodes[3].SetSite(cluster.Site{})

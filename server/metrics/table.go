@@ -70,6 +70,10 @@ var (
 	ApplyTime   = clusters.histogram("cluster_apply_seconds", "Time to apply an entry.", "cluster")
 	BackupAge   = clusters.gauge("cluster_backup_age_seconds", "Age of this server's newest scheduled backup; without one, the time since the server started.", "cluster")
 	BackupEvery = clusters.gauge("cluster_backup_interval_seconds", "Interval of the scheduled backups. A cluster without a schedule has neither metric.", "cluster")
+
+	StandbyLog     = clusters.gauge("standby_log_bytes", "Estimated size of the log that the service keeps only for standbys that are behind.", "cluster")
+	StandbyFetched = clusters.counter("standby_fetched_bytes_total", "Bytes of entries that a standby got from its own site, and not over the WAN.", "cluster")
+	StandbyMissed  = clusters.counter("standby_missed_fetches_total", "Times that a standby gave up waiting for entries from its own site. They may then cross the WAN again.", "cluster")
 )
 
 var stores = section("Stores", "Only the leader reports gauges. Every service reports counters, but counts only while it leads. "+

@@ -92,6 +92,12 @@ func (c *clusterScrape) service(view *catalog.ClusterView, h *hosted.Service, fo
 	out.Count(table.Proposals, timings.Proposals.Load(), name)
 	out.Value(table.Queued, float64(queued), name)
 	out.Value(table.QueuedBytes, float64(bytes), name)
+	if view.HasSites() {
+		counts := h.Group.StandbyCounts()
+		out.Count(table.StandbyLog, counts.Kept, name)
+		out.Count(table.StandbyFetched, counts.Fetched, name)
+		out.Count(table.StandbyMissed, counts.Missed, name)
+	}
 	c.times(name, clusterTimes{h.Publishing.Counts(), timings.Commit.Counts(), timings.Apply.Counts()})
 	if found == nil {
 		return
