@@ -86,6 +86,9 @@ func (c Call[Q, A]) Ask(ctx context.Context, ps *Peers, server uint64, question 
 		if server == ps.process.ServerID() {
 			return ps.onCall(ctx, server, uint8(c), body)
 		}
+		if err := ps.cutOff(server); err != nil {
+			return nil, err
+		}
 		return ps.Transport.Call(ctx, server, uint8(c), body)
 	})
 }

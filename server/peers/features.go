@@ -151,18 +151,6 @@ func (a *Announced) Infer(servers map[uint64]string, f Feature) {
 	}
 }
 
-// presume records the features up to the level of sites for servers that have never answered. A server cannot
-// be in a realm with sites without them, and a lost site never answers again.
-func (a *Announced) presume(servers []catalog.Server) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	for _, srv := range servers {
-		if len(a.known[srv.ID]) == 0 && a.heard[srv.ID] == 0 || slices.Equal(a.known[srv.ID], []Feature{FeatureDurables}) { // Infer records that
-			a.known[srv.ID] = features[:slices.Index(features, FeatureLevel(uint32(catalog.LevelSites)))+1]
-		}
-	}
-}
-
 func (a *Announced) has(server uint64, f Feature) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -207,9 +195,7 @@ func (ps *Peers) inquire(ctx context.Context, server uint64) bool {
 
 // Meet asks servers that have started since they were asked last. It does not wait.
 func (ps *Peers) Meet(ctx context.Context, v *catalog.View) {
-	if len(v.Sites) > 0 {
-		ps.Announced.presume(v.Servers)
-	}
+	ps.noteSites(v)
 	for _, p := range ps.Transport.Peers() {
 		if _, ok := v.ServerByID(p.Server); ok && p.Up && !ps.Announced.HasHeard(p.Server, p.Incarnation) && ps.meeting.Begin(p.Server) {
 			ps.process.Go(func() {

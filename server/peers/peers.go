@@ -3,6 +3,7 @@ package peers
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/perdure/perdure/cluster"
@@ -22,7 +23,8 @@ type Peers struct {
 
 	process  *process.Process
 	handlers map[uint8]handler
-	meeting  process.Busy[uint64] // servers that are being asked for their features
+	meeting  process.Busy[uint64]     // servers that are being asked for their features
+	far      atomic.Pointer[[]uint64] // see noteSites
 }
 
 // New reads what the data directory remembers of other servers. It connects to none.
