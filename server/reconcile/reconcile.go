@@ -125,6 +125,7 @@ func (r *Reconciler) wanted(v *catalog.View) (list, fresh []*hosted.Service) {
 			} else {
 				h.Group.Place(hosted.Members(c)) // servers may have registered, or joined the cluster
 				h.Group.SetRank(rank(c, h.Seat))
+				tellSite(h, c)
 			}
 			list = append(list, h)
 		}
@@ -296,6 +297,7 @@ func (r *Reconciler) open(h *hosted.Service, c *catalog.ClusterView) error {
 		return err
 	}
 	h.Group, h.Machine, h.Log, h.Publishing = g, svc, log, new(histogram.Histogram)
+	tellSite(h, c)
 	r.Process.Logger.Info("service started", "cluster", c.Name, "service", h.Name, "durability", h.Durability.String())
 	return nil
 }
