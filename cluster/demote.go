@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
+	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 )
@@ -107,16 +108,20 @@ func (r *Replica[R]) switchVotes() *pb.ConfChangeV2 {
 	return c
 }
 
+// nearWithin is how far standbys may lag when commits begin to wait for them. It must be more than a
+// round trip, so it grows with long election timeouts.
+const nearWithin = 500 * time.Millisecond
+
 // recent is an index that the leader had applied a moment ago.
 type recent struct {
 	index uint64
 	mono  int64
 }
 
-// near reports whether a majority of some seats is heard, and has what this leader had applied half
-// an election timeout ago. Commits that begin to wait for these seats then pause for less than that.
+// near reports whether a majority of some seats is heard, and has what this leader had applied at most
+// nearWithin ago. Commits that begin to wait for these seats then pause for less than that.
 func (r *Replica[R]) near(seats []uint64, now Now) bool {
-	if r.recent.index == 0 || now.Mono-r.recent.mono > r.opts.electionTimeout()/2 {
+	if r.recent.index == 0 || now.Mono-r.recent.mono > max(int64(nearWithin), r.opts.electionTimeout()/2) {
 		r.recent = recent{r.applied, now.Mono}
 	}
 	return reached(seats, func(seat uint64) uint64 {

@@ -31,6 +31,8 @@ type Status struct {
 	Heard   map[uint64]bool   // on the leader: replica id -> it was heard within the election timeout
 	// Snapshot says on the leader to which replicas a snapshot is on its way.
 	Snapshot map[uint64]bool
+	// Revision is the newest one of the definition that a leader knew when it changed the members.
+	Revision uint64
 	// Gate is the applied one. Protected says that it has exactly the standby site, and that no
 	// release or change is under way, as far as this replica knows.
 	Gate      Gate
@@ -55,7 +57,7 @@ func (r *Replica[R]) Status(now Now) Status {
 	s := Status{
 		Replica: r.opts.ID, Leader: r.leader, Role: roleName(r.role), Term: r.term, Commit: b.HardState.GetCommit(),
 		Applied: r.applied, First: r.edges.first, Hash: r.machine.Hash(), Quorum: r.Quorum(now), Seats: r.Seats(), Joint: len(r.confState.GetVotersOutgoing()) > 0,
-		Gate: r.members.gate, Protected: r.protected(), Held: r.reportsHeld(),
+		Revision: r.members.revision, Gate: r.members.gate, Protected: r.protected(), Held: r.reportsHeld(),
 		Rank: r.opts.Rank, ElectionTimeout: time.Duration(r.opts.electionTimeout()),
 	}
 	if s.Joint {
