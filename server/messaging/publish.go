@@ -107,6 +107,9 @@ func (msg *Messaging) Publish(stream perdurepb.Messages_PublishServer) error {
 	}
 	msg.Process.SpawnThen(p.out.End, func() error { return p.receive(ctx) })
 	err = streaming.Converse(ctx, msg.Process.Spawn, p.out, p.liveness, p.send, func() error {
+		if f := t.Held(); f != nil { // otherwise the publisher would wait without learning why
+			return fault.Newf(perdurepb.Reason_REASON_OUTCOME_UNKNOWN, "%s", f.Text)
+		}
 		return stream.Send(&perdurepb.PublishResponse{Heartbeat: true, Done: p.done.Load(), Time: p.clock.now()})
 	})
 	cancel(err)

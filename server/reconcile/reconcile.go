@@ -76,10 +76,11 @@ func (r *Reconciler) Run(ctx context.Context) {
 			if r.Process.ServerID() != 0 {
 				r.Peers.Meet(ctx, v)
 				list := r.startServices(ctx, v)
+				tellGates(v, list)
 				r.WakeLinks.Send() // a lone service may lead before it is in the table
 				r.Repair.Pass(ctx, v, list)
 				r.Transfer.Tidy(v)
-				r.deployAll(ctx, v, list)
+				r.deployAll(ctx, v, withoutHeld(list))
 			}
 		}
 		r.AfterPass()

@@ -20,8 +20,8 @@ import (
 // ready.
 func (rep *Reporter) Unready() []string { return slices.Concat(rep.problems()) }
 
-// problems lists the reasons why this server is not ready, and its suspended clusters.
-func (rep *Reporter) problems() (problems, suspensions []string) {
+// problems lists the reasons why this server is not ready, and its clusters that are suspended or wait for their standby site.
+func (rep *Reporter) problems() (problems, pauses []string) {
 	if rep.Process.Stopping() {
 		return []string{"the server is stopping"}, nil
 	}
@@ -49,10 +49,13 @@ func (rep *Reporter) problems() (problems, suspensions []string) {
 			if failed := rep.StartLoads.Why(c); failed != "" {
 				why = "cluster " + c.Name + " is suspended: " + failed
 			}
-			suspensions = append(suspensions, why)
+			pauses = append(pauses, why)
+		}
+		if why := rep.Services.WhyHeld(c); why != "" {
+			pauses = append(pauses, why)
 		}
 	}
-	return problems, suspensions
+	return problems, pauses
 }
 
 // Readiness is gRPC's health service: SERVING means what /readyz calls ready. Check
@@ -99,7 +102,7 @@ func (r *Readiness) Check(_ context.Context, m *healthpb.HealthCheckRequest) (*h
 }
 
 // Ready reports whether the server does everything that the realm requires of it. Suspended
-// clusters do not count.
+// clusters do not count, nor do those that wait for their standby site.
 func (rep *Reporter) Ready() bool {
 	problems, _ := rep.problems()
 	return len(problems) == 0

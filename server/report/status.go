@@ -103,6 +103,7 @@ func (rep *Reporter) clusterStatus(ctx context.Context, m *perdurepb.StatusReque
 			out.Problems = slices.Concat(out.Problems, h.Stall.Problems(time.Now(), "its services"), h.Saved.Load().Problems())
 		}
 	}
+	out.Problems = append(out.Problems, rep.gateProblems(c, led)...)
 	if why, _ := rep.Finder.Room(c, out.Leader); why != "" {
 		out.Problems = append(out.Problems, why)
 	}

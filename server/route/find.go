@@ -127,6 +127,9 @@ func (fd *Finder) StreamTarget(endpoint string, store uint64) (*Target, error) {
 
 // ready completes a target with the service that leads its cluster, if that is here and may use the store.
 func (fd *Finder) ready(t *Target) (*Target, error) {
+	if f := t.Held(); f != nil {
+		return nil, f
+	}
 	if t.Service = fd.Services.LeaderHere(t.Cluster.ID); t.Service == nil {
 		return nil, t.NotLeader()
 	}
@@ -217,6 +220,9 @@ func (fd *Finder) AwaitFresh(ctx context.Context, t *Target, stale time.Duration
 			return err
 		}
 	}
+	if f := t.Held(); f != nil && stale == 0 {
+		return f
+	}
 	if stale == 0 {
 		return fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "service %s on server %s cannot tell whether it has all messages of cluster %s: the leader does not answer, or is ahead; ask another server, or allow staleness", t.Service.Name, fd.Process.Name, t.Cluster.Name)
 	}
@@ -249,6 +255,9 @@ func (fd *Finder) ClusterTarget(name string) (*Target, error) {
 	t := fd.TargetOf(c, fd.Services.LeaderHere(c.ID))
 	if t.Service != nil {
 		return t, nil
+	}
+	if f := t.Held(); f != nil { // it was elected, and cannot commit its first entry
+		return nil, f
 	}
 	f := t.NotLeader()
 	if f.Leader == nil && len(fd.Services.Of(c.ID)) == 0 {

@@ -132,7 +132,7 @@ func (t *Target) CallEnd(ctx context.Context, err error, what string) error {
 // The replica on this server learns of the new leader within a round trip of the
 // election. It sends no notification, so NextLeader polls it every few milliseconds.
 func (fd *Finder) NextLeader(c *catalog.ClusterView) *perdurepb.Leader {
-	if len(c.Services) < 2 {
+	if len(c.Services) < 2 && !c.HasSites() {
 		return nil
 	}
 	patience := hintTimeout

@@ -44,6 +44,15 @@ func (t *Target) ReadOnly() *fault.Fault {
 	return nil
 }
 
+// Held returns the error for clients of a cluster whose leader is here and lacks its standby site, or nil.
+// Clients retry it, as they do while a cluster has lost its majority.
+func (t *Target) Held() *fault.Fault {
+	if why := t.finder.Services.WhyHeld(t.Cluster); why != "" {
+		return fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "%s", why)
+	}
+	return nil
+}
+
 // Arriving returns the error for clients of a store whose data has not arrived yet, or nil.
 func (t *Target) Arriving(ctx context.Context) *fault.Fault {
 	if t.finder.Services.Arrived(ctx, t.Service, t.Store) {

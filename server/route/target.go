@@ -74,6 +74,9 @@ func (t *Target) absent(svc *service.Service) *fault.Fault {
 // Propose replicates a rare command and returns its result. It returns an error if the
 // result is not OK.
 func (t *Target) Propose(ctx context.Context, command []byte) (store.Result, error) {
+	if f := t.Held(); f != nil {
+		return store.Result{}, f
+	}
 	r, err := submit.One(ctx, t.Service.Group, command)
 	if err != nil {
 		return r, err
@@ -94,6 +97,9 @@ func (t *Target) Confirm(ctx context.Context) error {
 	defer cancel()
 	err := t.Service.Group.ConfirmTogether(waiting)
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
+		if f := t.Held(); f != nil {
+			return f
+		}
 		return fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "server %s leads cluster %s, but hears no majority of its services; try again", t.finder.Process.Name, t.Cluster.Name)
 	}
 	return err
