@@ -59,6 +59,16 @@ func BeginEra(ctx context.Context, log Log, e Era) error {
 	return appendAndWait(ctx, log, w)
 }
 
+// EnterEra prepares the stopped log of a group that begins anew in an era: it raises the term into that era.
+// Repeating the call does nothing.
+func EnterEra(ctx context.Context, log Log, era uint64) error {
+	hs, _, err := log.InitialState()
+	if err != nil || EraOf(hs.GetTerm()) >= era {
+		return err
+	}
+	return appendAndWait(ctx, log, Write{HardState: &pb.HardState{Term: new(era << eraShift), Vote: new(uint64), Commit: new(hs.GetCommit())}})
+}
+
 // Write returns what [BeginEra] appends. needed is false if the log has it already.
 func (e Era) Write(log Log) (w Write, needed bool, err error) {
 	if e.Number == 0 || e.Number > MaxEra || len(e.Voters) == 0 || len(e.Voters) > 255 {
@@ -135,4 +145,11 @@ func (o *Options) ofEra(m *pb.Message) bool {
 
 // beforeEra reports whether the replica has not applied the beginning of its era yet. Its members are
 // then those of an earlier one.
-func (r *Replica[R]) beforeEra() bool { return EraOf(r.appliedT) < r.opts.Era && !r.opts.Alone }
+func (r *Replica[R]) beforeEra() bool {
+	return EraOf(r.appliedT) < r.opts.Era && !r.opts.Anew && !r.opts.Alone
+}
+
+// AssignedIn reports whether a group gave a replica its id in an epoch.
+func AssignedIn(replica uint64, epoch uint16) bool {
+	return AssignedByGroup(replica) && uint16(replica>>epochShift) == epoch
+}

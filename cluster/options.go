@@ -51,9 +51,11 @@ const (
 type Options struct {
 	Group uint64
 	Epoch uint16
-	// Era is the number of the [Era] with which the group last began in place, or 0.
-	Era uint64
-	ID  uint64 // replica id
+	ID    uint64 // replica id
+	// Era is the number of the group's [Era], 0 for the first. Anew says that the group began with empty
+	// logs in that era, and not in place: see [EnterEra].
+	Era  uint64
+	Anew bool
 	// Rank is the replica's place, from 0, in the order in which replicas should
 	// campaign when there is no leader (weights, then spread over servers).
 	Rank int

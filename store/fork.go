@@ -252,8 +252,9 @@ func (v Store) EpochAfterLoad(saved uint16) int { return v.s.epochAfterLoad(save
 func (v Store) Forks() []Fork { return v.s.history.forks }
 
 // ForkAfter returns the fork that ended an epoch. ok is false if none did, or if the store has forgotten it.
-func (v Store) ForkAfter(epoch uint16) (f Fork, ok bool) {
-	forks := v.s.history.forks
+func (v Store) ForkAfter(epoch uint16) (f Fork, ok bool) { return forkAfter(v.s.history.forks, epoch) }
+
+func forkAfter(forks []Fork, epoch uint16) (f Fork, ok bool) {
 	at := slices.IndexFunc(forks, func(f Fork) bool { return f.Epoch > epoch })
 	if at < 0 || len(forks) == maxForks && epoch < forks[0].Last.Epoch() {
 		return f, false
@@ -262,15 +263,19 @@ func (v Store) ForkAfter(epoch uint16) (f Fork, ok bool) {
 }
 
 // ForkedSince reports whether a fork has ended the epoch of an id.
-func (v Store) ForkedSince(id message.ID) bool {
-	forks := v.s.history.forks
+func (v Store) ForkedSince(id message.ID) bool { return forkedSince(v.s.history.forks, id) }
+
+func forkedSince(forks []Fork, id message.ID) bool {
 	return len(forks) > 0 && id.Epoch() < forks[len(forks)-1].Epoch
 }
 
 // Lost reports whether a fork may have cut off an id.
-func (v Store) Lost(id message.ID) bool {
-	f, ok := v.ForkAfter(id.Epoch())
-	return id != 0 && v.ForkedSince(id) && (!ok || id > f.Last)
+func (v Store) Lost(id message.ID) bool { return CutOff(v.s.history.forks, id) }
+
+// CutOff reports whether one of a store's forks may have cut off an id.
+func CutOff(forks []Fork, id message.ID) bool {
+	f, ok := forkAfter(forks, id.Epoch())
+	return id != 0 && forkedSince(forks, id) && (!ok || id > f.Last)
 }
 
 // Reused reports whether an id may also name a message from before a restore.

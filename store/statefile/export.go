@@ -3,6 +3,7 @@ package statefile
 import (
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/perdure/perdure/durable"
 	"github.com/perdure/perdure/message"
@@ -38,6 +39,30 @@ func Export(in io.Reader, sel Selection, yield func(*Message) error) error {
 		return err
 	}
 	return r.Each(x.put)
+}
+
+// ExportBatches yields the batches of a file in the order of stores and ids, each with the positions of
+// the messages that some durable wants. It decodes no message. The arguments are reused after yield returns.
+func ExportBatches(in io.Reader, yield func(store string, b *Batch, wanted []int) error) error {
+	r, err := NewReader(in)
+	if err != nil {
+		return err
+	}
+	var x exporter
+	var wanted []int
+	return r.Each(func(r Record) error {
+		b, ok := r.(*Batch)
+		if !ok {
+			return x.put(r)
+		}
+		wanted = wanted[:0]
+		for i := range int(b.Count) {
+			if slices.ContainsFunc(x.selected(b.Store), func(d *wanting) bool { return d.pending.Contains(b.First + message.ID(i)) }) {
+				wanted = append(wanted, i)
+			}
+		}
+		return yield(x.stores[b.Store], b, wanted)
+	})
 }
 
 // find returns an error if the store or durable in the selection does not exist.
@@ -103,14 +128,8 @@ func (x *exporter) put(r Record) error {
 	return nil
 }
 
-func (x *exporter) batch(r *Batch) error {
-	if x.sel.Store != "" && x.stores[r.Store] != x.sel.Store {
-		return nil
-	}
-	b, err := message.ParseBatch(r.Bytes)
-	if err != nil {
-		return err
-	}
+// selected returns the selected durables of a store. All durables have been read.
+func (x *exporter) selected(store uint32) []*wanting {
 	if x.of == nil {
 		x.of = make([][]*wanting, len(x.stores))
 		for i := range x.durables {
@@ -119,12 +138,23 @@ func (x *exporter) batch(r *Batch) error {
 			}
 		}
 	}
+	return x.of[store]
+}
+
+func (x *exporter) batch(r *Batch) error {
+	if x.sel.Store != "" && x.stores[r.Store] != x.sel.Store {
+		return nil
+	}
+	b, err := message.ParseBatch(r.Bytes)
+	if err != nil {
+		return err
+	}
 	out := &x.out
 	for i := range b.Count() {
 		out.Store, out.ID, out.Stamp = x.stores[r.Store], r.First+message.ID(i), r.Stamp
 		out.Durables, out.Ended = out.Durables[:0], 0
 		kept := false
-		for _, d := range x.of[r.Store] {
+		for _, d := range x.selected(r.Store) {
 			if !d.pending.Contains(out.ID) {
 				continue
 			}

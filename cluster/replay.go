@@ -1,0 +1,37 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+)
+
+// Replay gives a machine the state at the last entry of a stopped log, whether that was committed or not.
+// It does not change the log.
+func Replay[R any](ctx context.Context, log Log, machine Machine[R]) (err error) {
+	defer func() {
+		if p := recover(); p != nil { // as in NewReplica
+			err = fmt.Errorf("cluster: panic while replaying a log: %v", p)
+		}
+	}()
+	r := &Replica[R]{opts: Options{Alone: true}, log: log, machine: machine}
+	if err := r.load(); err != nil {
+		return err
+	}
+	last, err := log.LastIndex()
+	if err != nil {
+		return err
+	}
+	for r.applied < last && ctx.Err() == nil {
+		entries, err := log.Entries(r.applied+1, last+1, maxApply)
+		if err != nil {
+			return err
+		}
+		for _, e := range entries {
+			if err := r.applyEntry(e); err != nil {
+				return fmt.Errorf("cluster: entry %d of term %d: %w", e.GetIndex(), e.GetTerm(), err)
+			}
+			r.applied = e.GetIndex()
+		}
+	}
+	return context.Cause(ctx)
+}
