@@ -88,8 +88,8 @@ func (r *Reconciler) claimMissing(ctx context.Context, v *catalog.View, missing 
 			continue
 		}
 		c := datadir.NewCopy{ID: h.Copy, Replica: h.Seat}
-		for _, s := range v.ClusterByID(h.Cluster).Services {
-			c.Voters = append(c.Voters, s.ReplicaID)
+		if of := v.ClusterByID(h.Cluster); !of.InPlace { // otherwise the log names the voters
+			c.Voters = catalog.Seats(of.Services)
 		}
 		copies[h] = c
 	}

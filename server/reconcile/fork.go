@@ -25,9 +25,10 @@ import (
 // fall if an operator restores a backup in another realm soon afterwards.
 const tokenLead = time.Minute
 
-// proposeDefinition proposes a definition. The first one of a cluster that was formed again is its fork.
+// proposeDefinition proposes a definition. The first one of a cluster that was formed again is its fork. After a
+// promotion each one is: the old site may have used a store that this log has not defined yet.
 func (r *Reconciler) proposeDefinition(ctx context.Context, c *catalog.ClusterView, h *hosted.Service, command []byte, first bool) (_ store.Result, err error) {
-	if first && c.Epoch > 0 {
+	if first && c.Epoch > 0 || c.InPlace {
 		if command, err = r.withFork(ctx, c, h, command); err != nil {
 			return store.Result{}, err
 		}

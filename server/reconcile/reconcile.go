@@ -109,7 +109,7 @@ func (r *Reconciler) wanted(v *catalog.View) (list, fresh []*hosted.Service) {
 				list = append(list, h) // the request for a new replica owns its seat and its copies
 				continue
 			}
-			if h == nil || replicaTimes(h.Tuning) != replicaTimes(c.Tuning) || stopped(h) && h.Err == nil || gaveUp(h) {
+			if h == nil || h.Epoch != c.Epoch || replicaTimes(h.Tuning) != replicaTimes(c.Tuning) || stopped(h) && h.Err == nil || gaveUp(h) {
 				h = r.replace(h, c, &s)
 			}
 			h.Reader.Store(s.Reader)
@@ -199,7 +199,7 @@ func syncInterval(v *catalog.View, list []*hosted.Service) time.Duration {
 }
 
 // replace returns a new service to start. It stops the old one, which runs with
-// outdated times or has failed.
+// outdated times or in an earlier epoch, or has failed.
 func (r *Reconciler) replace(old *hosted.Service, c *catalog.ClusterView, s *catalog.ServiceView) *hosted.Service {
 	h := hosted.NewService(c, s, r.Seats.Replica(c.ID, s.ReplicaID))
 	if old != nil && old.Group != nil {
@@ -229,8 +229,9 @@ func (r *Reconciler) drop(v *catalog.View, h *hosted.Service) {
 // start starts a claimed service, as far as that is possible now. No other goroutine
 // sees h yet.
 func (r *Reconciler) start(h *hosted.Service, c *catalog.ClusterView) {
+	keepOut(h, c)
 	for _, s := range c.Services {
-		if h.Err == nil && h.Waiting == "" && c.Resizing == 0 && (s.ServerID == 0 || !s.Claimed) {
+		if h.Err == nil && h.Waiting == "" && c.Resizing == 0 && !c.InPlace && (s.ServerID == 0 || !s.Claimed) {
 			h.Waiting = fmt.Sprintf("service %s on server %s: a new cluster begins when all its services are there", s.Name, s.ServerName)
 		}
 	}
@@ -250,6 +251,9 @@ func (r *Reconciler) start(h *hosted.Service, c *catalog.ClusterView) {
 // open starts the replica.
 func (r *Reconciler) open(h *hosted.Service, c *catalog.ClusterView) error {
 	log, err := r.Engines.Open(h.Durability, h.Copy)
+	if err == nil {
+		err = r.enterEra(h, c, log)
+	}
 	if err != nil {
 		return err
 	}
@@ -287,7 +291,7 @@ func (r *Reconciler) open(h *hosted.Service, c *catalog.ClusterView) error {
 		Options: cluster.Options{
 			Group: c.ID, Epoch: c.Epoch, ID: h.Replica, Rank: rank(c, h.Seat), Seed: r.Process.Incarnation, Tick: c.Tuning.Tick,
 			HeartbeatTicks: hosted.Ticks(c.Tuning.Heartbeat, c.Tuning.Tick), ElectionTicks: hosted.Ticks(c.Tuning.ElectionTimeout, c.Tuning.Tick), Beat: cluster.Beat,
-			Gather: cluster.Gather, Space: log.Space,
+			Era: c.Era, Anew: !c.InPlace, Gather: cluster.Gather, Space: log.Space,
 		},
 		Name: c.Name, Members: hosted.Members(c),
 		OnVoters: r.WakeReconciler.Send,

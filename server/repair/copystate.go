@@ -12,7 +12,8 @@ import (
 
 // The state with which an epoch begins is first saved on one server. If that server were
 // lost before the cluster has loaded the state, the cluster would wait for ever. So another
-// server copies the file before the epoch begins.
+// server copies the file before the epoch begins. So does one of the standby site, which may be
+// promoted meanwhile.
 
 // stateCopy asks a server to copy a state file from the server that asks, or from another.
 type stateCopy struct {
@@ -29,10 +30,20 @@ func (rp *Repairer) copyState(ctx context.Context, c *catalog.ClusterView, seat 
 	if saved.File == "" {
 		return nil // it was copied when it was saved, for an earlier epoch
 	}
-	from := c.Service(seat).ServerID
+	from := c.Service(seat)
+	err := rp.copyStateTo(ctx, c, c.Services, from.ServerID, saved, missing)
+	if c.HasSites() && !from.Standby {
+		if err := rp.copyStateTo(ctx, c, c.Standbys(), from.ServerID, saved, missing); err != nil {
+			rp.Process.Logger.Warn("the standby site lacks the state with which the epoch begins, until the cluster has loaded it", "cluster", c.Name, "err", err)
+		}
+	}
+	return err
+}
 
+// copyStateTo has the server of one of some services copy a state from another server.
+func (rp *Repairer) copyStateTo(ctx context.Context, c *catalog.ClusterView, services []catalog.ServiceView, from uint64, saved rescued, missing []uint64) error {
 	errs := []error{errors.New("no other server of the cluster could copy it")}
-	for _, svc := range c.Services {
+	for _, svc := range services {
 		if svc.ServerID == from || slices.Contains(missing, svc.ReplicaID) {
 			continue
 		}
@@ -42,7 +53,7 @@ func (rp *Repairer) copyState(ctx context.Context, c *catalog.ClusterView, seat 
 		}
 		errs = append(errs, fmt.Errorf("server %s: %w", svc.ServerName, err))
 	}
-	if len(c.Services) == 1 && c.Services[0].ServerID == from {
+	if len(services) == 1 && services[0].ServerID == from {
 		return nil // there is no other server, also otherwise
 	}
 	return errors.Join(errs...)
@@ -53,12 +64,12 @@ func (rp *Repairer) onCopyState(ctx context.Context, m stateCopy) error {
 	c := rp.Realm.View().ClusterByID(m.Cluster)
 	at := -1
 	if c != nil && c.Epoch == m.Epoch {
-		at = slices.IndexFunc(c.Services, func(svc catalog.ServiceView) bool { return svc.ServerID == rp.Process.ServerID() })
+		at = slices.IndexFunc(c.Present(), func(svc catalog.ServiceView) bool { return svc.ServerID == rp.Process.ServerID() })
 	}
 	if at < 0 {
 		return fmt.Errorf("server %s has no service of cluster %d in epoch %d", rp.Process.Name, m.Cluster, m.Epoch)
 	}
-	name := states.FileOfEpoch(c.Name, c.Services[at].Name, c.Epoch+1)
+	name := states.FileOfEpoch(c.Name, c.Present()[at].Name, c.Epoch+1)
 	err := rp.Transfer.FetchState(ctx, m.Server, m.File, m.StateHash, name)
 	if err == nil {
 		rp.Process.Logger.Info("the state with which the next epoch begins is here too", "cluster", c.Name, "file", name)

@@ -9,6 +9,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/eventlog"
+	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/guard"
@@ -21,6 +22,11 @@ import (
 func (rp *Repairer) ForceQuorum(ctx context.Context, m *perdurepb.ForceQuorumRequest) (*perdurepb.ForceQuorumResponse, error) {
 	if m.GetCluster() == "" {
 		return rp.Realm.ForceGroup(ctx, m)
+	}
+	if c := rp.Realm.View().ClusterOrPart(m.GetCluster()); c != nil {
+		if why := rp.Realm.PromoteInstead(c); why != "" {
+			return nil, fault.ForceRefused("%s", why)
+		}
 	}
 	// With an old view, the plan would describe services that the cluster does not have any more.
 	if err := rp.Realm.Forming(); err == nil && rp.Realm.Confirm(ctx) != nil {
@@ -109,7 +115,7 @@ func weighForce(c *catalog.ClusterView, members map[uint64]hosted.Member, missin
 	}
 	out := &perdurepb.ForceQuorumResponse{}
 	var silent []string
-	present := 0 // with a vote
+	present, standbys := 0, 0 // that answer: with a vote, and in the standby site
 	for _, svc := range c.Present() {
 		m, answers := members[svc.ReplicaID]
 		state := translate.MemberWhole
@@ -130,6 +136,9 @@ func weighForce(c *catalog.ClusterView, members map[uint64]hosted.Member, missin
 		if answers && !svc.Reader {
 			present++
 		}
+		if answers && svc.Standby {
+			standbys++
+		}
 		out.Members = append(out.Members, &perdurepb.QuorumMember{Name: svc.Name, Server: svc.ServerName, State: state, LastTerm: m.Term, LastIndex: m.Last})
 	}
 	switch o := assessQuorum(c, members); {
@@ -139,6 +148,11 @@ func weighForce(c *catalog.ClusterView, members map[uint64]hosted.Member, missin
 		return nil, fault.ForceRefused("these services of cluster %s do not answer, and may have newer messages: %s; start their servers, or give each service that is gone for good as --missing", c.Name, strings.Join(silent, ", "))
 	case electable(members):
 		return nil, fault.ForceRefused("a majority of cluster %s has its data, and elects a leader by itself", c.Name)
+	case 2*present <= len(c.Services) && c.HasSites():
+		return nil, fault.ForceRefused("only %d of %d services of cluster %s in site %s are there, and a majority is needed: if the site is lost, run perdure site promote %s", present, len(c.Services), c.Name, c.Active, c.StandbySite)
+	case c.Standby == realm.StandbySync && 2*standbys <= len(c.Standbys()):
+		// The missing ones could still be promoted, in the belief that the cluster confirms nothing without them.
+		return nil, fault.ForceRefused("cluster %s has standby: sync, and site %s may have confirmed messages that site %s has lost: start its servers, or run perdure site promote %[2]s; to continue without it, first apply a definition with standby: async", c.Name, c.StandbySite, c.Active)
 	case 2*present <= len(c.Services):
 		return nil, fault.ForceRefused("only %d of %d services with a vote of cluster %s are there, and a majority is needed: start empty servers under the names of the missing ones, and keep the old data directories", present, len(c.Services), c.Name)
 	case len(o.sources) > 0:

@@ -157,6 +157,8 @@ func (rp *Repairer) formAgain(ctx context.Context, v *catalog.View, c *catalog.C
 		return why
 	}
 	switch {
+	case c.Beginning != nil: // the logs may end in different eras, and only an operator can accept that
+		return "waits for the promotion of site " + c.Active + "; if that was interrupted, run perdure site promote again"
 	case !o.dead && len(o.silent) > 0:
 		return "waits for the leader of the cluster, or for servers that do not answer: " + strings.Join(o.silent, ", ")
 	case !o.dead && c.Resizing != 0 && !electable(members):

@@ -148,6 +148,9 @@ func (rp *Repairer) newReplica(h *hosted.Service, c *catalog.ClusterView, got re
 	if err := rp.Engines.Create(h.Durability, datadir.NewCopy{ID: datadir.CopyID(c.ID, got.Replica), Replica: got.Replica, Voters: got.Founders}); err != nil {
 		return err
 	}
+	if rp.forsaken(c, h.Durability, h.Copy) {
+		return nil // retireForsaken sets it aside
+	}
 	if err := rp.Engines.Remove(h.Durability, h.Copy); err != nil {
 		rp.Process.Logger.Warn("the copy of a replaced replica was not removed", "cluster", c.Name, "service", h.Name, "err", err)
 	}

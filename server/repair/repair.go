@@ -45,6 +45,8 @@ type Repairer struct {
 	leftovers      sync.Map             // copy -> leftover; see retire
 	unretired      sync.Map             // copy -> why the leftover is still here
 	retiring       atomic.Bool          // see retireAll
+	forsaking      atomic.Bool          // see retireForsaken
+	promotion      atomic.Uint64        // the newest one in the view of the last pass
 	coreStall      hosted.Stall
 }
 
@@ -69,5 +71,6 @@ func (rp *Repairer) Pass(ctx context.Context, v *catalog.View, list []*hosted.Se
 	rp.removeOldCopies(ctx, v, list)
 	rp.retireLeftCopies(v, list)
 	rp.retireAll(ctx, v)
+	rp.retireForsaken(ctx, v)
 	rp.watchCore(v)
 }

@@ -194,7 +194,7 @@ func (rp *Repairer) retireReplica(ctx context.Context, c *catalog.ClusterView, s
 }
 
 // removeOldCopies deletes the copies from earlier epochs of a cluster, once the cluster has the
-// content with which its present epoch begins.
+// content with which its present epoch begins. Copies of earlier eras belong to retireForsaken.
 func (rp *Repairer) removeOldCopies(ctx context.Context, v *catalog.View, list []*hosted.Service) {
 	for _, h := range list {
 		c := v.ClusterByID(h.Cluster)
@@ -206,7 +206,7 @@ func (rp *Repairer) removeOldCopies(ctx context.Context, v *catalog.View, list [
 		}
 		old := map[realm.Durability][]uint64{} // which may have changed since
 		for d := range datadir.Modes {
-			if ids := rp.outdated(d, c); len(ids) > 0 {
+			if ids := slices.DeleteFunc(rp.outdated(d, c), func(id uint64) bool { return rp.forsaken(c, d, id) }); len(ids) > 0 {
 				old[d] = ids
 			}
 		}
@@ -282,11 +282,11 @@ func (rp *Repairer) discard(ctx context.Context, v *catalog.View, c *catalog.Clu
 
 // recordEpochStart records in the realm that a cluster has the state with which its epoch begins. From
 // then on its next leaders need not look for that state, and the copies from earlier epochs
-// are not needed any more.
+// are not needed any more. A cluster that begins in place has its state as soon as it has a leader.
 func (rp *Repairer) recordEpochStart(ctx context.Context, v *catalog.View, list []*hosted.Service) {
 	for _, h := range list {
 		c := v.ClusterByID(h.Cluster)
-		if c.StateHash == "" || !h.Leads() {
+		if c.StateHash == "" && c.Beginning == nil || !h.Leads() {
 			continue
 		}
 		has, err := began(ctx, c, h)
@@ -294,7 +294,7 @@ func (rp *Repairer) recordEpochStart(ctx context.Context, v *catalog.View, list 
 			err = h.Group.Do(ctx, func(cluster.Now) { has = len(h.Machine.Totals()) == 0 })
 			has = has && rp.StartLoads.Refuses(c) == nil
 		}
-		if err != nil || !has || h.Suspended.Load() && !c.Suspended {
+		if err != nil || !has || c.StateHash != "" && h.Suspended.Load() && !c.Suspended {
 			continue
 		}
 		result, err := rp.Realm.Submit(ctx, catalog.Begun{Cluster: c.ID, Epoch: c.Epoch}.Encode(), true)

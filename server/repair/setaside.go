@@ -13,6 +13,8 @@ import (
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/hosted"
+	"github.com/perdure/perdure/server/service"
+	"github.com/perdure/perdure/server/states"
 	"github.com/perdure/perdure/store"
 )
 
@@ -63,22 +65,30 @@ func (rp *Repairer) retireAll(ctx context.Context, v *catalog.View) {
 			if !rp.saving.Begin(l.cluster.ID) {
 				continue // removeOldCopies may work on the same copy
 			}
-			err := rp.saveIfLost(ctx, v, l)
-			if err == nil {
-				err = rp.removeCopy(l)
+			if rp.retireNow(ctx, v, l) {
+				rp.leftovers.Delete(l.copy)
 			}
 			rp.saving.End(l.cluster.ID)
-			if err == nil {
-				rp.leftovers.Delete(l.copy)
-				rp.unretired.Delete(l.copy)
-				continue
-			}
-			text := fmt.Sprintf("server %s keeps a copy of cluster %s that the definition lacks, because it cannot set the copy aside: %v", rp.Process.Name, l.cluster.Name, fault.Plain(err))
-			if was, _ := rp.unretired.Swap(l.copy, text); was != text && ctx.Err() == nil {
-				rp.Process.Logger.Warn("a copy that the definition lacks is not set aside yet", "cluster", l.cluster.Name, "service", l.service, "err", err)
-			}
 		}
 	})
+}
+
+// retireNow sets the messages of a leftover aside if necessary, and deletes it. It reports whether that has
+// succeeded; otherwise the status says why not. The caller has made the cluster busy with saving.
+func (rp *Repairer) retireNow(ctx context.Context, v *catalog.View, l leftover) bool {
+	err := rp.saveIfLost(ctx, v, l)
+	if err == nil {
+		err = rp.removeCopy(l)
+	}
+	if err == nil {
+		rp.unretired.Delete(l.copy)
+		return true
+	}
+	text := fmt.Sprintf("server %s keeps a copy of cluster %s that the definition lacks, because it cannot set the copy aside: %v", rp.Process.Name, l.cluster.Name, fault.Plain(err))
+	if was, _ := rp.unretired.Swap(l.copy, text); was != text && ctx.Err() == nil {
+		rp.Process.Logger.Warn("a copy that the definition lacks is not set aside yet", "cluster", l.cluster.Name, "service", l.service, "err", err)
+	}
+	return false
 }
 
 // removeCopy deletes a leftover, and the record of its seat.
@@ -111,28 +121,45 @@ func (rp *Repairer) saveIfLost(ctx context.Context, v *catalog.View, l leftover)
 	if last, err := log.LastIndex(); err != nil || last == 0 {
 		return err
 	}
-	h := &hosted.Service{Cluster: l.cluster.ID, Replica: log.Copy().ReplicaID, Name: l.service, Durability: l.durability, Copy: l.copy}
-	return rp.alone(ctx, l.cluster, h, func(h *hosted.Service) error {
-		var have uint64
-		var stores []store.StoreStats
-		if err := h.Group.Do(ctx, func(cluster.Now) { have, stores = h.Machine.Revision(), h.Machine.Stats() }); err != nil {
+	svc := service.New()
+	if err := cluster.Replay(ctx, log, svc); err != nil {
+		return err
+	}
+	id := fmt.Sprintf("%08x", crc32.ChecksumIEEE(fmt.Append(nil, l.copy, log.Copy().ReplicaID, svc.Term(), svc.Applied())))
+	file, c := states.FileOfLost(l.cluster.Name, l.service, id), v.ClusterByID(l.cluster.ID)
+	if c != nil && rp.forsaken(c, l.durability, l.copy) && svc.Revision() > 0 {
+		// Even without messages, the file tells that those in the files of other services were consumed.
+		file = states.FileOfSite(l.cluster.Name, l.service, c.Era, id)
+	} else {
+		if lost, err := rp.hasLost(ctx, v, l.cluster.ID, svc); err != nil || !lost {
 			return err
 		}
-		if !slices.ContainsFunc(stores, func(st store.StoreStats) bool { return st.Messages > 0 }) {
-			return nil
+		if c == nil && v.Promotions.Number() > 0 {
+			file = states.FileOfSite(l.cluster.Name, l.service, v.Promotions.Number(), id)
 		}
-		// A cluster also gets other replicas when it is formed again, which needs no revision. So if
-		// the cluster still exists, the history must also continue after the copy's revision.
-		revisions := []uint64{have}
-		if v.ClusterByID(l.cluster.ID) != nil && have < v.Revision {
-			revisions = append(revisions, have+1)
-		}
-		recorded, err := rp.Realm.Recorded(ctx, v, revisions...)
-		if err != nil || recorded && !v.NeverDefined(l.cluster.ID) {
-			return err
-		}
-		return rp.setAside(ctx, l.cluster, h, have, nil)
-	})
+	}
+	if err := rp.States.SaveStopped(ctx, l.cluster, file, svc.Machine, log.Command); err != nil {
+		return err
+	}
+	rp.Process.Logger.Warn("the realm has lost the revision that a service had, or has continued in another site; its messages are set aside, see perdure status",
+		"cluster", l.cluster.Name, "service", l.service, "revision", svc.Revision(), "file", file)
+	return nil
+}
+
+// hasLost reports whether a stopped service has messages, and a revision that the realm has lost.
+func (rp *Repairer) hasLost(ctx context.Context, v *catalog.View, cluster uint64, svc *service.Service) (bool, error) {
+	if !slices.ContainsFunc(svc.Stats(), func(st store.StoreStats) bool { return st.Messages > 0 }) {
+		return false, nil
+	}
+	// A cluster also gets other replicas when it is formed again, which needs no revision. So if
+	// the cluster still exists, the history must also continue after the copy's revision.
+	have := svc.Revision()
+	revisions := []uint64{have}
+	if v.ClusterByID(cluster) != nil && have < v.Revision {
+		revisions = append(revisions, have+1)
+	}
+	recorded, err := rp.Realm.Recorded(ctx, v, revisions...)
+	return !recorded || v.NeverDefined(cluster), err
 }
 
 // setAside saves stores of a service that has applied a lost revision. Without names, it saves all.

@@ -1,21 +1,101 @@
 package states
 
 import (
+	"bufio"
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
+	"regexp"
+	"strconv"
+	"strings"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/store"
+	"github.com/perdure/perdure/store/statefile"
 )
 
 // SetAside saves stores of a service that the definition lacks, because the realm has lost a
 // revision. id distinguishes the file from others of the same service. SetAside returns the name of
 // the file. No cluster loads such a file by itself.
 func (s *States) SetAside(ctx context.Context, t *Target, id string, stores []string) (file string, err error) {
-	which := fmt.Sprintf(".lost-%s", id)
-	file = fileStem(t.Cluster.Name, t.Service, len(which)+len(setAsideSuffix)) + which + stateSuffix + setAsideSuffix
+	file = FileOfLost(t.Cluster.Name, t.Service, id)
 	v := &saving{s: s, t: t, m: &perdurepb.SaveClusterRequest{Online: true, ToServer: true, Stores: stores}, own: true, last: true, file: file}
 	_, err = v.run(ctx)
 	return file, err
+}
+
+// FileOfLost returns the name for the state of a service whose revision the realm has lost. id
+// distinguishes the file from others of the same service.
+func FileOfLost(cluster, service, id string) string { return fileAside(cluster, service, ".lost-"+id) }
+
+// FileOfSite returns the name for the state of a service that a promotion has left behind.
+func FileOfSite(cluster, service string, promotion uint64, id string) string {
+	return fileAside(cluster, service, fmt.Sprintf(".site-%d-%s", promotion, id))
+}
+
+// siteFile matches the names of FileOfSite.
+var siteFile = regexp.MustCompile(`\.site-([0-9]+)-[0-9a-f]+\.state\.set-aside$`)
+
+func fileAside(cluster, service, which string) string {
+	return fileStem(cluster, service, len(which)+len(setAsideSuffix)) + which + stateSuffix + setAsideSuffix
+}
+
+// SaveStopped saves the state of a service that never runs again, unless the file is there already.
+func (s *States) SaveStopped(ctx context.Context, c *catalog.ClusterView, file string, m *store.Machine, bodies store.Bodies) error {
+	if _, err := s.openSaved(file); err == nil {
+		return nil
+	}
+	f, done, err := s.dir.create(file)
+	if err != nil {
+		return err
+	}
+	breathe := paced(ctx)
+	m.Breathe(func(_, _ uint64) error { return breathe() })
+	out := bufio.NewWriterSize(writerFunc(s.dir.into(f, file)), chunkBytes)
+	if _, _, err = m.Save(out, statefile.Manifest{Cluster: c.Name, Epoch: uint64(c.Epoch), Definition: s.definition(c, m)}, bodies); err == nil {
+		err = out.Flush()
+	}
+	return done(err)
+}
+
+// SiteState is a file of FileOfSite.
+type SiteState struct {
+	File      string              `json:"file"`
+	Promotion uint64              `json:"promotion"`
+	Manifest  *statefile.Manifest `json:"manifest"` // without the definition and the durables
+}
+
+// SiteStates returns the states of a cluster and its parts that promotions have left on this server. bad
+// describes such files that cannot be read, of any cluster.
+func (s *States) SiteStates(cluster string) (list []SiteState, bad []string) {
+	entries, err := os.ReadDir(s.options.Dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, []string{s.dir.failed("read the state directory", err).Text}
+	}
+	for _, e := range entries {
+		match := siteFile.FindStringSubmatch(e.Name())
+		if match == nil {
+			continue
+		}
+		f, err := s.openSaved(e.Name())
+		if err != nil {
+			bad = append(bad, s.badFile(e.Name(), err))
+			continue
+		}
+		if whole, _, _ := strings.Cut(f.manifest.Cluster, "/"); whole != cluster && f.manifest.Cluster != cluster {
+			continue
+		}
+		f.manifest.Definition = ""
+		for i := range f.manifest.Stores {
+			f.manifest.Stores[i].Durables = nil
+		}
+		promotion, _ := strconv.ParseUint(match[1], 10, 64) // a name with too many digits gets the greatest number
+		list = append(list, SiteState{f.name, promotion, f.manifest})
+	}
+	return list, bad
 }
 
 // StoresOf returns the names of the stores in a file of the state directory, or nil if it cannot be

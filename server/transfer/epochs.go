@@ -28,9 +28,30 @@ func (tr *Transfer) CannotFork(ctx context.Context, c *catalog.ClusterView) (old
 	return tr.Peers.KnownOlder(ctx, peers.FeatureLevel(uint32(store.LevelFork)), c.Servers())
 }
 
+// reserveTokens makes sure that the realm's floor of tokens is not below that of a state from another realm.
+// Otherwise tokens would fall if the cluster lost the load, or if its other site were promoted.
+func (tr *Transfer) reserveTokens(ctx context.Context, t *route.Target, file *statefile.Manifest) error {
+	if tr.Realm.View().ReachesToken(file.LastToken) {
+		return nil
+	}
+	if err := tr.Realm.ReachRealmLevel(ctx, catalog.LevelSites, "recording the tokens of a saved state"); err != nil {
+		return err
+	}
+	switch r, err := tr.Realm.Submit(ctx, catalog.RaiseTokens{Token: file.LastToken}.Encode(), true); {
+	case err != nil:
+		return fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "the realm has not recorded the tokens of the state for cluster %s: %v; try again", t.Cluster.Name, err)
+	case r.Code != catalog.OK:
+		return fault.Newf(perdurepb.Reason_REASON_LOAD_REFUSED, "cluster %s cannot load the state: %s", t.Cluster.Name, r.Detail)
+	}
+	return nil
+}
+
 // reserveEpochs makes sure that the next floors of a cluster are above the epochs to which a load takes its
-// stores. targets are in the order of the file's stores.
+// stores, and above its tokens. targets are in the order of the file's stores.
 func (tr *Transfer) reserveEpochs(ctx context.Context, t *route.Target, file *statefile.Manifest, targets []*statepb.LoadTarget) error {
+	if err := tr.reserveTokens(ctx, t, file); err != nil {
+		return err
+	}
 	c, base := t.Cluster, 0
 	if err := t.Do(ctx, func(svc *service.Service) {
 		for i, to := range targets {
