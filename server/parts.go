@@ -177,7 +177,10 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 		Process: pr, Peers: s.peers, Guard: s.guard, Realm: s.realm, Services: s.services, Finder: s.finder, States: saved,
 		Leaders: s.leaders, Transfer: s.transfer, Relay: s.relay,
 	})
-	h.Sites = sites.New(sites.Options{Process: pr, Engines: s.engines, Seats: s.seats, Identity: s.id, Peers: s.peers, Realm: s.realm, Services: s.services})
+	h.Sites = sites.New(sites.Options{
+		Process: pr, Engines: s.engines, Seats: s.seats, Identity: s.id, Peers: s.peers, Realm: s.realm, Services: s.services,
+		States: saved, Transfer: s.transfer, Repair: s.repair,
+	})
 	s.report, s.rpcs = h.Reporter, rpcs{h, h}
 	return nil
 }

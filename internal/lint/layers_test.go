@@ -96,7 +96,7 @@ var layers = []layer{
 	{"server/report", part("internal/certs", "internal/heap", "internal/histogram", "internal/version", "server/datadir", "server/guard", "server/hosted", "server/link", "server/listeners", "server/messaging", "server/meter", "server/metrics", "server/peers", "server/process", "server/realmnode", "server/repair", "server/route", "server/states", "server/streaming", "server/transfer", "server/translate")},
 	{"server/realmedit", part("internal/passwords", "server/guard", "server/hosted", "server/peers", "server/process", "server/realmnode", "server/report", "server/transfer", "server/translate")},
 	{"server/admin", part("server/guard", "server/hosted", "server/leaders", "server/peers", "server/process", "server/realmnode", "server/relay", "server/route", "server/states", "server/stored", "server/submit", "server/transfer", "server/translate")},
-	{"server/sites", part("cluster/promotion", "server/datadir", "server/guard", "server/hosted", "server/peers", "server/process", "server/realmnode")},
+	{"server/sites", part("cluster/promotion", "server/datadir", "server/guard", "server/hosted", "server/peers", "server/process", "server/realmnode", "server/repair", "server/states", "server/transfer", "store/statefile")},
 	{"server/ops", part("server/listeners", "server/process", "server/streaming")},
 	{"server/inproc", part("server/access", "server/guard", "server/listeners", "server/ops", "server/process", "server/realmnode", "server/relay")},
 	{"server", part(

@@ -49,6 +49,8 @@ const (
 	CallOtherRealm = 71
 	CallSurvey     = 72
 	CallInstall    = 73
+	CallSiteStates = 80
+	CallSiteForks  = 81
 )
 
 // Call is a kind of call to another server, with the question Q and the answer A. The types decide the

@@ -6,6 +6,9 @@ import (
 	"github.com/perdure/perdure/server/peers"
 	"github.com/perdure/perdure/server/process"
 	"github.com/perdure/perdure/server/realmnode"
+	"github.com/perdure/perdure/server/repair"
+	"github.com/perdure/perdure/server/states"
+	"github.com/perdure/perdure/server/transfer"
 )
 
 // Options are what Sites needs.
@@ -17,6 +20,9 @@ type Options struct {
 	Peers    *peers.Peers
 	Realm    *realmnode.Node
 	Services *hosted.Table
+	States   *states.States
+	Transfer *transfer.Transfer
+	Repair   *repair.Repairer
 }
 
 // Sites has the handlers. Its methods may be called concurrently.
@@ -26,5 +32,7 @@ type Sites struct{ Options }
 func New(o Options) *Sites {
 	s := &Sites{o}
 	surveyCall.Serve(s.Peers, s.onSurvey)
+	siteStatesCall.Serve(s.Peers, s.onSiteStates)
+	siteForksCall.Serve(s.Peers, s.onSiteForks)
 	return s
 }

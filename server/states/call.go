@@ -68,6 +68,20 @@ func (s *States) call(ctx context.Context, progress, watch func() error, work fu
 	return err
 }
 
+// Export runs work that reads state files for a client. It takes the place of a save, because it needs as much
+// memory. work passes each of its sends to turn. heartbeat sends a frame every second.
+func (s *States) Export(ctx context.Context, heartbeat func() error, work func(ctx context.Context, turn func(func() error) error) error) error {
+	return s.call(ctx, heartbeat, func() error { return nil }, func(ctx context.Context, turn func(func() error) error) error {
+		select {
+		case s.Saves <- struct{}{}:
+			defer func() { <-s.Saves }()
+			return work(ctx, turn)
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	})
+}
+
 // sends sends frames from several goroutines, one frame at a time.
 type sends struct {
 	turn  chan struct{}             // holds a value while a goroutine sends

@@ -1,0 +1,104 @@
+package sites
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/server/states"
+	"github.com/perdure/perdure/store"
+	"github.com/perdure/perdure/store/statefile"
+)
+
+// Several servers have set a state of the same store aside, perhaps after several promotions. Within an epoch of the
+// store, only the most advanced state counts: the others have messages that were consumed since, or never confirmed.
+// A message of that state is lost unless the present store, or a state with a later epoch, has had its id.
+
+// keptState is a state that a server has set aside.
+type keptState struct {
+	server string
+	id     uint64 // of the server
+	states.SiteState
+}
+
+// idHistory says which ids a store has had.
+type idHistory struct {
+	last  message.ID
+	forks []store.Fork
+}
+
+func (h idHistory) has(id message.ID) bool { return id <= h.last && !store.CutOff(h.forks, id) }
+
+// presentHistory returns what a running store shares with states of earlier eras. A promotion forks every store,
+// so a store without a fork was created later, and only has the same name.
+func presentHistory(forks []store.Fork) idHistory {
+	if len(forks) == 0 {
+		return idHistory{}
+	}
+	return idHistory{message.MakeID(forks[len(forks)-1].Epoch, 0), forks}
+}
+
+// lostSource is a state with lost messages.
+type lostSource struct {
+	*keptState
+	others map[string][]idHistory // for each store that is to be read: these have the messages that are not lost
+}
+
+// lost reports whether only this source has a message.
+func (s *lostSource) lost(store string, id message.ID) bool {
+	others, read := s.others[store]
+	return read && !slices.ContainsFunc(others, func(h idHistory) bool { return h.has(id) })
+}
+
+// storeIn is a store in a state.
+type storeIn struct {
+	*keptState
+	statefile.StoreSummary
+}
+
+// planLost returns the states that must be read, the oldest first. present has the forks of each store that is asked
+// for, and none for a store that the realm lacks.
+func planLost(kept []keptState, present map[string][]store.Fork) (plan []*lostSource) {
+	sources := map[*keptState]*lostSource{}
+	for name, found := range mostAdvanced(kept) {
+		forks, asked := present[name]
+		if !asked {
+			continue
+		}
+		others := []idHistory{presentHistory(forks)}
+		slices.SortFunc(found, func(a, b storeIn) int {
+			return cmp.Or(cmp.Compare(b.LastID, a.LastID), cmp.Compare(b.Manifest.Time, a.Manifest.Time), cmp.Compare(a.File, b.File))
+		})
+		for _, st := range found {
+			if st.Messages > 0 && !slices.ContainsFunc(others, func(h idHistory) bool { return h.has(st.LastID) }) {
+				if sources[st.keptState] == nil {
+					sources[st.keptState] = &lostSource{st.keptState, map[string][]idHistory{}}
+				}
+				sources[st.keptState].others[name] = slices.Clone(others)
+			}
+			others = append(others, idHistory{st.LastID, st.Manifest.Histories[name].Forks})
+		}
+	}
+	return slices.SortedFunc(maps.Values(sources), func(a, b *lostSource) int {
+		return cmp.Or(cmp.Compare(a.Manifest.Time, b.Manifest.Time), cmp.Compare(a.File, b.File))
+	})
+}
+
+// mostAdvanced returns, for each store, its most advanced state in each of its epochs and parts.
+func mostAdvanced(kept []keptState) map[string][]storeIn {
+	all := map[string][]storeIn{}
+	for i := range kept {
+		m := kept[i].Manifest
+		for _, st := range m.Stores {
+			found := all[st.Name]
+			switch at := slices.IndexFunc(found, func(o storeIn) bool { return o.Epoch == st.Epoch && o.Manifest.Cluster == m.Cluster }); {
+			case at < 0:
+				all[st.Name] = append(found, storeIn{&kept[i], st})
+			case cmp.Or(cmp.Compare(m.Term, found[at].Manifest.Term), cmp.Compare(m.Applied, found[at].Manifest.Applied)) > 0:
+				found[at] = storeIn{&kept[i], st}
+			}
+		}
+	}
+	return all
+}
