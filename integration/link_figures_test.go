@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -18,16 +19,17 @@ import (
 )
 
 var (
-	linkSteady  = flag.Duration("link-steady", 10*time.Second, "how long BenchmarkLinks measures without faults")
+	linkSteady  = flag.Duration("link-steady", 10*time.Second, "how long BenchmarkLinks measures without faults; 0 leaves that out")
+	linkRate    = flag.Int("link-rate", 300, "how many messages BenchmarkLinks publishes into each store in a second")
+	linkMode    = flag.String("link-durability", "sync", "the durability of the clusters of BenchmarkLinks")
 	linkKills   = flag.Int("link-kills", 30, "how many leaders BenchmarkLinks kills; it cuts off a site at every third")
-	linkBacklog = flag.Int("link-backlog-mb", 200, "the backlog that BenchmarkLinks drains, in MB")
+	linkBacklog = flag.Int("link-backlog-mb", 200, "the backlog that BenchmarkLinks drains, in MB; 0 leaves that out")
 )
 
-// The mesh has three sites. Each has three servers, a sync cluster and a store with its name.
+// The mesh has three sites. Each has three servers, a cluster and a store with its name.
 const (
 	meshSites     = 3
 	meshRoundTrip = 40 * time.Millisecond
-	meshRate      = 300 // messages a second into each store
 	meshSize      = 1024
 )
 
@@ -47,6 +49,7 @@ type mesh struct {
 	sent     [meshSites]uint64
 	received [meshSites][meshSites]uint64 // by destination and source
 	times    []time.Duration              // of the messages that have crossed
+	local    []time.Duration              // of those that a subscriber of their own site has got
 	problem  error
 }
 
@@ -55,8 +58,12 @@ type mesh struct {
 func BenchmarkLinks(b *testing.B) {
 	m := newMesh(b)
 	m.under(func() { harness.Pause(time.Second) }) // the streams open
-	m.steady()
-	m.drain()
+	if *linkSteady > 0 {
+		m.steady()
+	}
+	if *linkBacklog > 0 {
+		m.drain()
+	}
 	m.under(m.faults)
 	b.Logf("%d kills and %d cuts: each store has each of the %d messages once, in the order of its source", *linkKills, *linkKills/3, m.sent[0]+m.sent[1]+m.sent[2])
 	b.ReportMetric(0, "ns/op")
@@ -76,7 +83,7 @@ func newMesh(b *testing.B) *mesh {
 	m.StartAll()
 	var clusters []harness.Cluster
 	for site := range meshSites {
-		c := harness.Cluster{Name: siteName(site)}
+		c := harness.Cluster{Name: siteName(site), Durability: *linkMode}
 		for _, n := range m.servers(site) {
 			c.Servers = append(c.Servers, n.Name)
 		}
@@ -159,8 +166,10 @@ func (m *mesh) note(site int, body []byte) error {
 	if m.received[site][from]++; number != m.received[site][from] {
 		return fmt.Errorf("site %d has message %d of site %d in the place of %d", site, number, from, m.received[site][from])
 	}
-	if from != site {
-		m.times = append(m.times, time.Since(time.Unix(0, int64(binary.LittleEndian.Uint64(body[16:])))))
+	if took := time.Since(time.Unix(0, int64(binary.LittleEndian.Uint64(body[16:])))); from != site {
+		m.times = append(m.times, took)
+	} else {
+		m.local = append(m.local, took)
 	}
 	return nil
 }
@@ -187,7 +196,7 @@ func (m *mesh) under(f func()) {
 	var publishing sync.WaitGroup
 	for site := range meshSites {
 		publishing.Go(func() {
-			for due := time.Now(); ctx.Err() == nil; due = due.Add(time.Second / meshRate) {
+			for due := time.Now(); ctx.Err() == nil; due = due.Add(time.Second / time.Duration(*linkRate)) {
 				harness.Pause(time.Until(due))
 				m.publish(site)
 			}
@@ -212,6 +221,25 @@ func (m *mesh) between(a, b int) (sum harness.Traffic, payload int64) {
 	return sum, int64(m.sent[a]+m.sent[b]) * meshSize
 }
 
+// cores returns a function that reports how many cores the servers and this process have kept busy meanwhile. If
+// those are all cores of the machine, the other figures show its limit.
+func (m *mesh) cores(phase string) (report func()) {
+	used := func() (servers, own time.Duration) {
+		for _, n := range m.Nodes {
+			servers += n.Processor()
+		}
+		return servers, harness.Processor(os.Getpid())
+	}
+	began := time.Now()
+	serversBefore, ownBefore := used()
+	return func() {
+		servers, own := used()
+		took := time.Since(began).Seconds()
+		m.b.ReportMetric((servers-serversBefore).Seconds()/took, phase+"-server-cores")
+		m.b.ReportMetric((own-ownBefore).Seconds()/took, phase+"-test-cores")
+	}
+}
+
 // steady measures the time from a publish to the delivery in another site, and the bytes of the worst two sites.
 func (m *mesh) steady() {
 	var before [meshSites]harness.Traffic
@@ -219,8 +247,10 @@ func (m *mesh) steady() {
 	for site := range meshSites {
 		before[site], published[site] = m.between(site, (site+1)%meshSites)
 	}
-	m.times = nil // no message is on the way
+	m.times, m.local = nil, nil // no message is on the way
+	report := m.cores("steady")
 	m.under(func() { harness.Pause(*linkSteady) })
+	report()
 	var all, streams float64
 	for site := range meshSites {
 		after, payload := m.between(site, (site+1)%meshSites)
@@ -228,6 +258,8 @@ func (m *mesh) steady() {
 		streams = max(streams, float64(after.Streams-before[site].Streams)/float64(payload-published[site]))
 	}
 	slices.Sort(m.times)
+	slices.Sort(m.local)
+	m.b.ReportMetric(m.local[len(m.local)/2].Seconds()*1000, "local-p50-ms")
 	m.b.ReportMetric(m.times[len(m.times)/2].Seconds()*1000, "p50-ms")
 	m.b.ReportMetric(m.times[len(m.times)*99/100].Seconds()*1000, "p99-ms")
 	m.b.ReportMetric(all, "wan/payload")
@@ -245,6 +277,7 @@ func (m *mesh) drain() {
 		m.publish(0)
 	}
 	m.await(0)
+	defer m.cores("drain")()
 	began := time.Now()
 	_, err = admin.ResumeLink(m.b.Context(), "mesh")
 	m.check(err)
