@@ -249,7 +249,16 @@ func TestLinkWaitsForItsDestination(t *testing.T) {
 		})
 	}
 
+	rests := func(why string) {
+		t.Helper()
+		l.await("the pair rests although "+why, func(s link.State) bool { return strings.Contains(s.Err, why) && s.Idle && s.FailingSince.IsZero() })
+	}
+
 	l.setReadOnly("far", "hq", true)
+	l.pause(true)
+	l.await("the stream has ended", func(s link.State) bool { return !s.Connected })
+	l.pause(false) // the destination refuses the next stream
+	rests("read-only")
 	l.publish(3)
 	fails("read-only")
 	l.setReadOnly("far", "hq", false)

@@ -25,14 +25,16 @@ type Progress struct {
 
 	Err          string // the last error; it stays when the pair works again
 	ErrAt        time.Time
-	FailingSince time.Time // zero while the pair works or is paused
+	FailingSince time.Time // zero while the pair works, is paused or is idle
+	Idle         bool      // one of its stores is suspended, read-only or full, but there is nothing to send
 }
 
 // health has the progress of a pair. The goroutine of the pair changes it, and any goroutine reads it.
 type health struct {
 	mu      sync.Mutex
 	now     Progress
-	stalled bool // an event has said so
+	since   time.Time // of the first try in a row that has failed, also while the pair was idle
+	stalled bool      // an event has said so
 }
 
 func (h *health) progress() Progress {
@@ -58,30 +60,37 @@ func (h *health) add(bytes int) {
 func (h *health) rest() (stalled bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	stalled, h.stalled, h.now.FailingSince = h.stalled, false, time.Time{}
+	stalled, h.stalled = h.stalled, false
+	h.since, h.now.FailingSince, h.now.Idle = time.Time{}, time.Time{}, false
 	return stalled
 }
 
-// fail records a failure. It returns how long the pair waits, and reports whether it has just stalled.
-func (h *health) fail(err error, now time.Time) (pause time.Duration, stalls bool) {
+// fail records a failure; idle says that it holds up no message. fail returns how long the pair waits, and reports
+// whether it has just stalled.
+func (h *health) fail(err error, idle bool, now time.Time) (pause time.Duration, stalls bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.now.FailingSince.IsZero() {
+	if h.since.IsZero() {
+		h.since = now
+	}
+	if h.now.Idle = idle; idle {
+		h.now.FailingSince = time.Time{}
+	} else if h.now.FailingSince.IsZero() {
 		h.now.FailingSince = now
 	}
-	lasted := now.Sub(h.now.FailingSince)
+	lasted := now.Sub(h.since)
 	if lasted >= mentionAfter {
 		h.now.Err, h.now.ErrAt = err.Error(), now
 	}
-	stalls = lasted >= StallAfter && !h.stalled
+	stalls = !idle && now.Sub(h.now.FailingSince) >= StallAfter && !h.stalled
 	h.stalled = h.stalled || stalls
 	return min(max(lasted/4, shortestPause), longestPause), stalls
 }
 
 // failed records a failure, and returns how long the pair waits before it tries again.
-func (p *pair) failed(err error) time.Duration {
+func (p *pair) failed(err error, idle bool) time.Duration {
 	p.links.Process.Logger.Debug("a link tries again", "from", p.from, "to", p.to, "err", err)
-	pause, stalls := p.health.fail(err, time.Now())
+	pause, stalls := p.health.fail(err, idle, time.Now())
 	if stalls {
 		p.note(eventlog.LinkStalled, "has failed for %v: %v", StallAfter, err)
 	}

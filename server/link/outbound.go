@@ -139,6 +139,9 @@ func (o *outbound) fail(err error) {
 // redirect is the error of a server that has named the leader.
 type redirect struct{ error }
 
+// closed is the error of a store that is suspended, read-only or full. It does no harm while the pair has no backlog.
+type closed struct{ error }
+
 // explain returns the error for an operator, and corrects the guess at the leader.
 func (o *outbound) explain(err error) error {
 	l, s := o.links, status.Convert(err)
@@ -150,7 +153,7 @@ func (o *outbound) explain(err error) error {
 	}
 	switch told.GetReason() {
 	case perdurepb.Reason_REASON_SUSPENDED, perdurepb.Reason_REASON_READ_ONLY, perdurepb.Reason_REASON_STORE_FULL:
-		return errors.New(s.Message()) // only a leader says that
+		return closed{errors.New(s.Message())} // only a leader says that
 	}
 	leader, named := l.Realm.View().Server(told.GetLeader().GetServer())
 	l.ways.missed(o.cluster.ID, o.server.ID, leader.ID)

@@ -88,9 +88,18 @@ func (p *pair) run(ctx context.Context) {
 		}
 		err := p.attempt(ctx, v, defined)
 		if redirected = !redirected && errors.As(err, new(redirect)); !redirected && !errors.Is(err, errChanged) && ctx.Err() == nil {
-			process.Pause(ctx, p.failed(err))
+			process.Pause(ctx, p.failed(err, errors.As(err, new(closed)) && p.idle(ctx)))
 		}
 	}
+}
+
+// idle reports whether the pair has no backlog.
+func (p *pair) idle(ctx context.Context) (idle bool) {
+	err := p.service.Group.Do(ctx, func(cluster.Now) {
+		outlet, ok := p.service.Machine.Outlet(p.store, p.to)
+		idle = ok && outlet.Pending().Len() == 0
+	})
+	return err == nil && idle
 }
 
 // attempt sends messages over one stream, and returns why that has ended.
@@ -100,7 +109,7 @@ func (p *pair) attempt(ctx context.Context, v *catalog.View, defined *catalog.Pa
 		return err
 	}
 	if f := source.Suspended(); f != nil {
-		return f
+		return closed{f}
 	}
 	o, err := p.links.dial(ctx, v, v.ClusterByID(defined.To.ClusterID), p.wake)
 	if err != nil {
@@ -208,7 +217,7 @@ func (p *pair) takeAnswers(o *outbound) error {
 		p.works()
 	}
 	if refused != nil {
-		process.Pause(o.ctx, max(refusedPause, p.failed(refused)))
+		process.Pause(o.ctx, max(refusedPause, p.failed(refused, false)))
 	}
 	return nil
 }

@@ -64,7 +64,7 @@ func linkStatus(s *link.State, now time.Time) *perdurepb.LinkStatus {
 	switch {
 	case time.Duration(p.FailingFor) >= link.StallAfter:
 		p.State = "stalled"
-	case p.FailingFor > 0 || !s.Connected:
+	case p.FailingFor > 0 || !s.Connected && !s.Idle:
 		p.State = "connecting"
 	}
 	return p
