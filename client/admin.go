@@ -58,9 +58,11 @@ func (a *Admin) GetRealm(ctx context.Context, revision uint64) (*Realm, error) {
 // says how many messages it would delete.
 // If the definition is invalid, the error is ErrRealmInvalid, and the Error's
 // Problems list everything that is wrong. file is the name that error messages use
-// for the document.
+// for the document. If a server of an earlier release answers, and would delete a store instead of moving it
+// to another cluster, the error is ErrUnsupported.
 func (a *Admin) PlanRealm(ctx context.Context, document []byte, file string) (*Plan, error) {
-	r, err := ask(ctx, a.c.router, "plan realm", reads, rpc(perdurepb.AdminClient.PlanRealm, &perdurepb.PlanRealmRequest{Document: document, File: file}))
+	call := rpc(perdurepb.AdminClient.PlanRealm, &perdurepb.PlanRealmRequest{Document: document, File: file})
+	r, err := ask(ctx, a.c.router, "plan realm", reads, refusingLostMoves(call.withDefinition()))
 	if err != nil {
 		return nil, err
 	}
@@ -116,7 +118,7 @@ func (a *Admin) ApplyRealm(ctx context.Context, document []byte, file string, op
 	if request.keep {
 		call = rpc(perdurepb.AdminClient.ApplyRealmKeeping, request.ApplyRealmRequest)
 	}
-	r, err := ask(ctx, a.c.router, "apply realm", does, call)
+	r, err := ask(ctx, a.c.router, "apply realm", does, call.withDefinition())
 	if err != nil {
 		return nil, err
 	}

@@ -269,7 +269,7 @@ func (b *browser) openLink(ctx context.Context, to *link) (*browseLink, error) {
 		return tooOld(err, ErrInternal, "server %s runs an earlier version, which cannot browse; upgrade it", l.address)
 	})
 	if err != nil {
-		return nil, tooOldFor(b.request.Matcher, err, "server "+l.address)
+		return nil, tooOldFor(b.request.Matcher, err, l.router.namer(ctx, l.address))
 	}
 	b.request.UntilId, b.request.Lineage = l.opened.GetLastId(), l.opened.GetLineage()
 	l.watch(l.opened.GetHeartbeatMs(), l.opened.GetTimeoutMs())

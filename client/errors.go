@@ -359,12 +359,12 @@ func unknown(cause error) error {
 var errTooOld = errors.New("client: the server runs an earlier version")
 
 // tooOldFor explains err if a server has refused a valid matcher with operators, which only an earlier version does.
-// It returns other errors unchanged.
-func tooOldFor(matcher string, err error, server string) error {
+// It returns other errors unchanged. server names that server.
+func tooOldFor(matcher string, err error, server func() string) error {
 	if !errors.Is(fromStatus("", err), ErrInvalidMatcher) || !message.UsesOperators(matcher) {
 		return err
 	}
-	return refusal(ErrUnsupported, errTooOld, "%s runs an earlier version, whose matchers have no lists, operators or subjects; upgrade all servers first", server)
+	return refusal(ErrUnsupported, errTooOld, "%s runs an earlier version, whose matchers have no lists, operators or subjects; upgrade all servers first", server())
 }
 
 // tooOld explains err with a reason and a text if it says that the server does not know the call. It

@@ -63,7 +63,7 @@ func watchKeys(ctx context.Context, to *link, request *perdurepb.WatchKeysReques
 		return tooOldForKeys(err, l.address)
 	})
 	if err != nil {
-		return nil, tooOldFor(request.Matcher, err, "server "+l.address)
+		return nil, tooOldFor(request.Matcher, err, l.router.namer(ctx, l.address))
 	}
 	l.watch(l.opened.GetHeartbeatMs(), l.opened.GetTimeoutMs())
 	l.pause()

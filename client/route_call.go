@@ -37,11 +37,19 @@ func (call adminCall[R]) ifTooOld(reason error, text string) adminCall[R] {
 	}
 }
 
+// namingTooOld gives the usual error to a server that does not know the call.
+func (call adminCall[R]) namingTooOld() adminCall[R] {
+	return func(ctx context.Context, admin perdurepb.AdminClient) (R, error) {
+		answer, err := call(ctx, admin)
+		return answer, lacksCall(err, namerOf(ctx, admin, "the server"), "cannot do this")
+	}
+}
+
 // withMatcher sets the error for a server that does not know the operators of a matcher.
 func (call adminCall[R]) withMatcher(matcher string) adminCall[R] {
 	return func(ctx context.Context, admin perdurepb.AdminClient) (R, error) {
 		answer, err := call(ctx, admin)
-		return answer, tooOldFor(matcher, err, "the leader")
+		return answer, tooOldFor(matcher, err, namerOf(ctx, admin, "the leader"))
 	}
 }
 
@@ -67,7 +75,7 @@ func ask[R any](ctx context.Context, r *router, what string, does effect, call a
 
 // askWith is ask for long calls, which move the start of the retry duration while they make progress.
 func askWith[R any](ctx context.Context, r *router, what string, does effect, tries *retries, call adminCall[R]) (R, error) {
-	call = call.ifTooOld(ErrUnsupported, "the server runs an earlier version, which cannot do this; upgrade all servers first")
+	call = call.namingTooOld()
 	var none R
 	servers := func() []string {
 		if does == reads {

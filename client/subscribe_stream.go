@@ -132,7 +132,7 @@ func (s *Subscription) openLink(ctx context.Context, to *link) (*subscribeLink, 
 		err = notItsTurn(err)
 	}
 	if err != nil {
-		return nil, tooOldFor(open.Matcher, err, "server "+address)
+		return nil, tooOldFor(open.Matcher, err, s.c.router.namer(ctx, address))
 	}
 	l.watch(l.opened.HeartbeatMs, l.opened.TimeoutMs)
 	s.attach(l)

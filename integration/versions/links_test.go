@@ -61,12 +61,14 @@ func TestSubjectsAndLinksBesidePreviousRelease(t *testing.T) {
 		{"durable", "create", "orders", "some", "--match", `{"n":[1,2]}`},
 	}
 
-	// s3 follows. The servers of this version refuse each feature, and name s3. s3 itself refuses it, too.
+	// s3 follows. The servers of this version refuse each feature, and name s3. s3 itself refuses it, too, and the client names it.
+	const named = "server s3 runs an earlier version"
 	do("cluster", "lead", "east", "e1")
 	for what, change := range laterKeys {
 		file := write(t, strings.ReplaceAll(what, " ", "-")+".yaml", strings.Replace(twoClusters, change[0], change[1], 1))
 		refuses(t, *newProgram, f, "upgraded first: s3", "realm", "apply", file, "--connect", s1.Client)
 		refuses(t, *newProgram, f, "REALM_INVALID", "realm", "apply", file, "--connect", s3.Client)
+		refuses(t, *newProgram, f, named, "realm", "apply", file, "--connect", s3.Client)
 	}
 	refuses(t, *newProgram, f, "upgraded first: s3", "endpoint", "create", "news", "--cluster", "east", "--subject", "news.>", "--connect", s1.Client)
 	for _, args := range withOperators {
@@ -75,13 +77,17 @@ func TestSubjectsAndLinksBesidePreviousRelease(t *testing.T) {
 	move := write(t, "moved.yaml", moved(twoClusters))
 	eachCluster(do, "suspend")
 	refuses(t, *newProgram, f, ": s3;", "realm", "apply", move, "--connect", s1.Client)
-	refuses(t, *newProgram, f, "WOULD_DELETE", "realm", "apply", move, "--connect", s3.Client)
+	refuses(t, *newProgram, f, named, "realm", "apply", move, "--allow-delete", "--connect", s3.Client)
+	refuses(t, *newProgram, f, named, "link", "pause", "up", "--connect", s3.Client)
 	eachCluster(do, "resume")
 
 	// s3 leads, and refuses the matchers itself.
 	do("cluster", "lead", "east", "e3")
 	for _, args := range withOperators {
-		refuses(t, *newProgram, f, " an earlier ", args...) // s1 says that, too, if it has taken the leadership back
+		r := try(t, *newProgram, f, args...)
+		if r.code != 1 || !strings.Contains(r.errors, named) && !strings.Contains(r.errors, ": s3;") { // s1 may have taken the leadership back
+			t.Errorf("%q ends with %d, and must name s3:\n%s", args, r.code, r.errors)
+		}
 	}
 
 	do("pub", "orders", "--field", "n:int64=1", "before")

@@ -19,7 +19,7 @@ func TestRealmCommands(t *testing.T) {
 		old     int // how many servers run release 0.1.0
 		refused string
 	}{
-		{"release 0.1.0", 3, "the server runs an earlier version"},
+		{"release 0.1.0", 3, "runs an earlier version, which cannot do this"},
 		{"one server of release 0.1.0", 1, "these do not answer, or must be upgraded first: s3"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
