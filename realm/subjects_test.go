@@ -16,6 +16,12 @@ func readStore(store, endpoints string) (*Realm, error) {
 	return r, err
 }
 
+func TestUnquotedStarGetsAHint(t *testing.T) {
+	if _, err := readStore("", "{name: e, store: a, subjects: [*.eu]}"); err == nil || !strings.Contains(err.Error(), "quote a text that begins with *") {
+		t.Errorf("the error is %v", err)
+	}
+}
+
 func TestSubjectsOfADurableAreItsMatcher(t *testing.T) {
 	short, err := readStore(`durables: [{name: d, type: shared, subjects: [o.uk.*.new, o.eu.>], matcher: '{"n":1}'}]`, "")
 	if err != nil {

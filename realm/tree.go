@@ -178,7 +178,9 @@ func checkTokens(tokens token.Tokens, c *collector) bool {
 	}
 	for _, t := range tokens {
 		switch t.Type {
-		case token.AnchorType, token.AliasType, token.MergeKeyType:
+		case token.AliasType:
+			refuse(t, "uses a YAML anchor, alias or merge (*); write the value out, or quote a text that begins with *, as in '*.eu'")
+		case token.AnchorType, token.MergeKeyType:
 			refuse(t, "uses a YAML anchor, alias or merge (%s); write the value out", t.Value)
 		case token.TagType, token.DirectiveType:
 			refuse(t, "uses a YAML tag or directive (%s); remove it", t.Value)
