@@ -109,7 +109,7 @@ func letterOf(p *perdurepb.DeadLetter) (DeadLetter, error) {
 type Redriven struct {
 	Letters uint64 `json:"letters"` // that were moved
 	// Lost are letters that stay, because the durable that they come from does not exist any more,
-	// or keeps only the newest message of each key. Name an endpoint to move them.
+	// keeps only the newest message of each key, or is in another cluster. Name an endpoint to move them.
 	Lost []LostOrigin `json:"lost,omitempty"`
 }
 
@@ -118,6 +118,8 @@ type LostOrigin struct {
 	Store   string `json:"store"`
 	Durable string `json:"durable"`
 	Letters uint64 `json:"letters"`
+	// Cluster has the store, if the letters are in another cluster. That happens when a link has brought them.
+	Cluster string `json:"cluster,omitempty"`
 }
 
 // RedriveDeadLetters sends dead letters back to the durables that have given them up, and to no
@@ -144,7 +146,7 @@ func (a *Admin) RedriveDeadLetters(ctx context.Context, store string, which Lett
 			at, ok := lost[from]
 			if !ok {
 				at, lost[from] = len(result.Lost), len(result.Lost)
-				result.Lost = append(result.Lost, LostOrigin{Store: o.Store, Durable: o.Durable})
+				result.Lost = append(result.Lost, LostOrigin{Store: o.Store, Durable: o.Durable, Cluster: o.Cluster})
 			}
 			result.Lost[at].Letters += o.Letters
 		}

@@ -20,6 +20,9 @@ type StoreInfo struct {
 	Bytes        uint64 `json:"bytes"`
 	MessageLimit uint64 `json:"message_limit,omitempty"`
 	ByteLimit    uint64 `json:"byte_limit,omitempty"`
+	// Distinct counts each message once. Messages, which the limits use, can be higher: in a batch that is partly settled, it
+	// counts a message for each durable and link. Only [Admin.Store] reports it, and servers up to 0.2.0 do not.
+	Distinct uint64 `json:"-"`
 	// PinnedBytes estimates the bytes of settled messages that stay on disk beside pending ones, until
 	// compaction frees them. They count for no limit. Only [Admin.Store] reports them.
 	PinnedBytes uint64 `json:"pinned_bytes,omitempty"`
@@ -139,7 +142,7 @@ func (a *Admin) listStores(ctx context.Context, m *perdurepb.ListStoresRequest) 
 func storeInfoOf(s *perdurepb.StoreInfo) StoreInfo {
 	return StoreInfo{
 		Cluster: s.Cluster, Name: s.Name, Messages: s.Messages, Bytes: s.Bytes, MessageLimit: s.MessageLimit, ByteLimit: s.ByteLimit,
-		PinnedBytes: s.PinnedBytes, Retained: s.Retained, FirstID: message.ID(s.FirstId), LastID: message.ID(s.LastId), Durables: s.Durables, Dynamic: s.Dynamic,
+		Distinct: s.Distinct, PinnedBytes: s.PinnedBytes, Retained: s.Retained, FirstID: message.ID(s.FirstId), LastID: message.ID(s.LastId), Durables: s.Durables, Dynamic: s.Dynamic,
 		Pending: s.Pending, Unacked: s.Unacked, Delayed: s.Delayed, Subscribers: s.Subscribers, ReadOnly: readOnlyOf(s.ReadOnly), Endpoints: s.Endpoints,
 	}
 }

@@ -137,6 +137,8 @@ type RealmRevision struct {
 	File      string    `json:"file"`    // the name that ApplyRealm was given
 	Changes   uint64    `json:"changes"` // from the revision before it
 	Bytes     uint64    `json:"bytes"`   // of the document
+	// Moves says that the revision has moved stores to other clusters. Releases up to 0.2.0 deleted such a store, and created an empty one.
+	Moves bool `json:"moves,omitempty"`
 }
 
 // RealmHistory returns the newest revisions of the realm definition, the newest first. Limit 0 means
@@ -153,7 +155,7 @@ func (a *Admin) RealmHistory(ctx context.Context, limit int) ([]RealmRevision, e
 			return nil, err
 		}
 		for _, v := range r.Revisions {
-			list = append(list, RealmRevision{Revision: v.Revision, AppliedAt: timeOf(v.AppliedAt), File: v.File, Changes: v.Changes, Bytes: v.Bytes})
+			list = append(list, RealmRevision{Revision: v.Revision, AppliedAt: timeOf(v.AppliedAt), File: v.File, Changes: v.Changes, Bytes: v.Bytes, Moves: v.Moves})
 		}
 		if before = r.Next; before == 0 || limit > 0 && len(list) >= limit {
 			return list, nil

@@ -152,6 +152,10 @@ type ServiceStatus struct {
 	Matched uint64 `json:"matched,omitempty"`
 	// Reader says that the service is a read replica, which has no vote.
 	Reader bool `json:"reader,omitempty"`
+	// InMemory says that it is a read replica that keeps nothing on disk.
+	InMemory bool `json:"in_memory,omitempty"`
+	// NoLead says that it has weight 0: it votes, and hands the leadership on.
+	NoLead bool `json:"no_lead,omitempty"`
 	// Switched is the entry at which stores of the cluster became read-only or read-write
 	// last. It is 0 if that never happened, and the same for all services that have applied it.
 	Switched uint64 `json:"switched,omitempty"`
@@ -546,7 +550,8 @@ func clusterOf(p *perdurepb.ClusterStatus, server string) ClusterStatus {
 		}
 		c.Services = append(c.Services, ServiceStatus{
 			Name: v.Name, Server: v.Server, State: strings.ToLower(v.State), Applied: v.Applied, LagEntries: v.LagEntries,
-			StateHash: v.StateHash, Detail: v.Detail, LastIndex: v.LastIndex, Commit: v.Commit, Matched: v.Matched, Reader: v.Reader, Returning: returning, Switched: v.Switched,
+			StateHash: v.StateHash, Detail: v.Detail, LastIndex: v.LastIndex, Commit: v.Commit, Matched: v.Matched,
+			Reader: v.Reader, InMemory: v.InMemory, NoLead: v.NoLead, Returning: returning, Switched: v.Switched,
 		})
 	}
 	for _, v := range p.Stores {

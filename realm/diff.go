@@ -66,6 +66,16 @@ func Diff(old, new *Realm) []Change {
 	return d.changes
 }
 
+// DiffWithoutMoves is [Diff] as releases up to 0.2.0 apply it: a store that new lists in another cluster is
+// deleted, and created there.
+func DiffWithoutMoves(old, new *Realm) []Change {
+	kept := WithoutLeavers(old, new)
+	if kept == old {
+		return Diff(old, new)
+	}
+	return append(Diff(kept, new), Diff(old, kept)...)
+}
+
 // Adopting marks, in a list of changes, the durables that are adopted instead of
 // created: those that subscribers have created and for which CheckMade found no
 // problem.

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	statepb "github.com/perdure/perdure/api/state/v1"
+	"github.com/perdure/perdure/durable"
 	"github.com/perdure/perdure/message"
 )
 
@@ -58,6 +59,29 @@ func (d *durableState) reach(work int, end message.ID) message.ID {
 		work -= runWork + int(min(last-first, message.ID(x.pages[page].len())))
 	}
 	return end
+}
+
+// Distinct returns how many messages a store has up to an id. The store's own count is an upper bound: in a batch
+// that is partly settled, it counts a message for each durable that wants it. If counting would take longer than a piece
+// of a purge, Distinct returns that bound.
+func (m *Machine) Distinct(store uint64, last message.ID) uint64 {
+	s := m.store(store)
+	if s == nil {
+		return 0
+	}
+	var all durable.Pending
+	work := purgeWork
+	for _, d := range s.durables {
+		d.pending.Runs(0, last, func(first message.ID, n uint64) bool {
+			all.AddRange(first, n)
+			work -= runWork
+			return work > 0
+		})
+		if work <= 0 {
+			return s.messages
+		}
+	}
+	return all.Len()
 }
 
 // purge applies a Purge.

@@ -58,7 +58,7 @@ func (m *Machine) define(c *statepb.CatalogApply, stamp int64, resize bool) Resu
 		m.moveServices(before)
 	}
 	moved := m.movedStores(kept)
-	m.addRevision(Revision{Number: m.meta.GetRevision(), Stamp: stamp, File: c.GetFile(), Document: c.GetDocument()})
+	m.addRevision(Revision{Number: m.meta.GetRevision(), Stamp: stamp, File: c.GetFile(), Document: c.GetDocument(), Moves: c.GetMoves()})
 	m.pack()
 	m.number()
 	m.forgetPauses()

@@ -30,6 +30,8 @@ type Revision struct {
 	File   string
 	// Document is as applied, and not to be changed. In [View.History] it is nil if the revision is packed.
 	Document []byte
+	// Moves says that stores have moved to other clusters. Like Document, it is not set if the revision is packed.
+	Moves bool
 
 	page  []byte // whole; nil if the revision is packed
 	delta []byte // otherwise: gives that page from the one of the next revision
@@ -43,7 +45,7 @@ func revisionOf(p *statepb.CatalogRevision, page []byte) Revision {
 		}
 		return field
 	}
-	r := Revision{Number: p.GetNumber(), Stamp: p.GetStamp(), File: p.GetFile()}
+	r := Revision{Number: p.GetNumber(), Stamp: p.GetStamp(), File: p.GetFile(), Moves: p.GetMoves()}
 	if len(p.GetDelta()) > 0 {
 		r.delta = within(p.GetDelta())
 	} else {
@@ -62,7 +64,7 @@ func (m *Machine) putRevision(p *statepb.CatalogRevision) Revision {
 // addRevision makes r the newest revision, with the current definition.
 func (m *Machine) addRevision(r Revision) {
 	m.revisions = append(m.revisions, m.putRevision(&statepb.CatalogRevision{
-		Number: r.Number, Stamp: r.Stamp, File: r.File, Document: r.Document, Definition: definitionPage(m.current),
+		Number: r.Number, Stamp: r.Stamp, File: r.File, Document: r.Document, Definition: definitionPage(m.current), Moves: r.Moves,
 	}))
 }
 
@@ -139,6 +141,9 @@ func (r *Revision) Changes(before *Revision) (int, error) {
 		return len(realm.Diff(nil, next)), err
 	}
 	old, err := before.definition()
+	if !r.Moves {
+		return len(realm.DiffWithoutMoves(old, next)), err
+	}
 	return len(realm.Diff(old, next)), err
 }
 

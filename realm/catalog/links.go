@@ -61,7 +61,9 @@ func (m *Machine) pauseLink(c *statepb.CatalogPauseLink, stamp int64) Result {
 	at := slices.IndexFunc(paused, func(p *statepb.CatalogPaused) bool { return p.GetName() == c.GetName() })
 	switch {
 	case c.GetPaused() == (at >= 0):
-		return m.result(OK, "")
+		r := m.result(OK, "")
+		r.Unchanged = true
+		return r
 	case c.GetPaused():
 		m.putPaused(append(paused, &statepb.CatalogPaused{Name: c.GetName(), Since: stamp}))
 	default:

@@ -30,14 +30,15 @@ func (c Code) String() string {
 
 // Result is the result of a command. It is equal on every replica.
 type Result struct {
-	Code     Code
-	Revision uint64          // the newest, after the command
-	Changes  []realm.Change  // of an Apply
-	Problems []realm.Problem // of an Apply; with OK these are warnings
-	ServerID uint64          // of a Register
-	Detail   string          // if not OK: the cause, and what to do
-	Owner    string          // if Locked: of the edit lock
-	Lock     *Lock           // of a SetLock: the edit lock that there is now, or nil
+	Code      Code
+	Revision  uint64          // the newest, after the command
+	Changes   []realm.Change  // of an Apply
+	Problems  []realm.Problem // of an Apply; with OK these are warnings
+	ServerID  uint64          // of a Register
+	Detail    string          // if not OK: the cause, and what to do
+	Owner     string          // if Locked: of the edit lock
+	Unchanged bool            // of a PauseLink: the link had that state already
+	Lock      *Lock           // of a SetLock: the edit lock that there is now, or nil
 }
 
 func (r Result) String() string {

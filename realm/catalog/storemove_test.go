@@ -35,6 +35,13 @@ func TestStoreMovesToAnotherCluster(t *testing.T) {
 	from, was := g.View().StoreNamed("st")
 	g.must(moving)
 	v := g.reload().View()
+	for revision, want := range map[uint64]int{2: 4, 4: 1} { // a store and its durable are deleted and created, or the store moves
+		before, _ := v.At(revision - 1)
+		r, _ := v.At(revision)
+		if n, err := r.Changes(&before); n != want || err != nil || r.Moves != (revision == 4) {
+			t.Errorf("revision %d has %d changes, want %d; moves: %t; %v", revision, n, want, r.Moves, err)
+		}
+	}
 	to, st := v.StoreNamed("st")
 	if !st.Moving || st.MovedID != was.ID || !slices.Equal(v.Departed(from.ID), []catalog.Placed{{Cluster: to, Store: st}}) {
 		t.Errorf("the store is %+v, was %+v in %d", st, was, from.ID)

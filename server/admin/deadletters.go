@@ -369,7 +369,11 @@ func (adm *Admin) RedriveDeadLetters(ctx context.Context, m *perdurepb.RedriveDe
 	}
 	r := &perdurepb.RedriveDeadLettersResponse{Letters: n, NextId: uint64(b.next), UntilId: uint64(b.until)}
 	for from, letters := range d.lost {
-		r.Lost = append(r.Lost, &perdurepb.LostOrigin{Store: from[0], Durable: from[1], Letters: letters})
+		lost := &perdurepb.LostOrigin{Store: from[0], Durable: from[1], Letters: letters}
+		if c, _ := adm.Realm.View().StoreNamed(from[0]); c != nil && c.ID != b.target.Cluster.ID { // a link has brought the letters
+			lost.Cluster = c.Name
+		}
+		r.Lost = append(r.Lost, lost)
 	}
 	slices.SortFunc(r.Lost, func(a, b *perdurepb.LostOrigin) int {
 		return strings.Compare(a.Store+"\x00"+a.Durable, b.Store+"\x00"+b.Durable)

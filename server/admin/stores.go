@@ -1,7 +1,9 @@
 package admin
 
 import (
+	"cmp"
 	"context"
+	"math"
 	"slices"
 	"strings"
 
@@ -65,7 +67,7 @@ func (adm *Admin) ListStores(ctx context.Context, m *perdurepb.ListStoresRequest
 				ReadOnly: t.Service.ReadOnlyStore(st.ID), Endpoints: endpoints[st.Name],
 			}
 			if is, _ := svc.Store(st.ID); t.Store != nil {
-				p.PinnedBytes = svc.PinnedBy(is)
+				p.PinnedBytes, p.Distinct = svc.PinnedBy(is), svc.Distinct(st.ID, st.LastID)
 			}
 			if d := t.Cluster.Store(st.ID); d != nil {
 				p.MessageLimit, p.ByteLimit = uint64(d.MessageLimit), uint64(d.ByteLimit)
@@ -265,23 +267,28 @@ func purgeInPieces(ctx context.Context, t *route.Target, whole *statepb.Purge) (
 	newest := uint64(0) // the store's last id at the beginning: publishers must not prolong the purge
 	for more := true; more; {
 		piece := &statepb.Purge{Store: whole.Store, Durable: whole.Durable}
+		most := uint64(math.MaxUint64) // the result for a store may count a message for each of its durables
 		err := t.Do(ctx, func(svc *service.Service) {
 			if s, ok := svc.Store(t.Store.ID); ok && newest == 0 {
 				newest = uint64(s.LastID())
 			}
 			piece.Last, more = svc.PurgePiece(whole)
+			if more = more && piece.Last < newest; !more {
+				piece.Last = whole.Last
+			}
+			if whole.Store != 0 {
+				piece.Last = cmp.Or(piece.Last, newest)
+				most = svc.Distinct(whole.Store, message.ID(piece.Last))
+			}
 		})
 		if err != nil {
 			return n, err
-		}
-		if more = more && piece.Last < newest; !more {
-			piece = whole
 		}
 		r, err := t.Propose(ctx, store.AppendPurge(nil, piece))
 		if err != nil {
 			return n, err
 		}
-		n += r.Last
+		n += min(r.Last, most)
 	}
 	return n, nil
 }

@@ -39,8 +39,10 @@ func (ed *Editor) PauseLink(ctx context.Context, m *perdurepb.PauseLinkRequest) 
 	if m.GetPaused() {
 		kind, done = eventlog.LinkPaused, "paused"
 	}
-	ed.Process.Logger.Info("an operator paused or resumed a link", "link", m.GetLink(), "paused", m.GetPaused())
-	ed.Process.Events.Add(kind, "", "link %s was %s%s", m.GetLink(), done, guard.By(ctx))
+	if !r.Unchanged {
+		ed.Process.Logger.Info("an operator paused or resumed a link", "link", m.GetLink(), "paused", m.GetPaused())
+		ed.Process.Events.Add(kind, "", "link %s was %s%s", m.GetLink(), done, guard.By(ctx))
+	}
 	return &perdurepb.PauseLinkResponse{Warnings: ed.awaitSources(ctx, m)}, nil
 }
 

@@ -76,7 +76,7 @@ func history(v *catalog.View, m *perdurepb.RealmHistoryRequest) *perdurepb.Realm
 	add := func(before *catalog.Revision) {
 		changes, _ := last.Changes(before) // Revisions has read the pages
 		r.Revisions = append(r.Revisions, &perdurepb.RealmRevision{
-			Revision: last.Number, AppliedAt: timeText(last.Stamp), File: last.File, Changes: uint64(changes), Bytes: uint64(len(last.Document)),
+			Revision: last.Number, AppliedAt: timeText(last.Stamp), File: last.File, Changes: uint64(changes), Bytes: uint64(len(last.Document)), Moves: last.Moves,
 		})
 	}
 	for rev := range v.Revisions(upTo) {

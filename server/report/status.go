@@ -10,6 +10,7 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/internal/version"
+	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/datadir"
 	"github.com/perdure/perdure/server/hosted"
@@ -128,7 +129,8 @@ func stuckLetters(stores []*perdurepb.StoreStatus) (warnings []string) {
 // serviceStatus describes a service. For a service on this server it includes the
 // stores, and the status of the replica if that runs.
 func (rep *Reporter) serviceStatus(ctx context.Context, m *perdurepb.StatusRequest, v *catalog.View, c *catalog.ClusterView, svc catalog.ServiceView, out *perdurepb.ClusterStatus) (*perdurepb.ServiceStatus, *cluster.Status) {
-	st := &perdurepb.ServiceStatus{Name: svc.Name, Server: svc.ServerName, State: "unknown", Reader: svc.Reader}
+	st := &perdurepb.ServiceStatus{Name: svc.Name, Server: svc.ServerName, State: "unknown", Reader: svc.Reader, NoLead: svc.NoLead}
+	st.InMemory = svc.Reader && svc.Durability == realm.Memory
 	h := rep.Services.Find(c.ID, svc.ReplicaID)
 	switch {
 	case h == nil:

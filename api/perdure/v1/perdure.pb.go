@@ -6696,6 +6696,7 @@ type RealmRevision struct {
 	File          string                 `protobuf:"bytes,3,opt,name=file,proto3" json:"file,omitempty"`
 	Changes       uint64                 `protobuf:"varint,4,opt,name=changes,proto3" json:"changes,omitempty"` // from the revision before it
 	Bytes         uint64                 `protobuf:"varint,5,opt,name=bytes,proto3" json:"bytes,omitempty"`     // of the document
+	Moves         bool                   `protobuf:"varint,6,opt,name=moves,proto3" json:"moves,omitempty"`     // it has moved stores to other clusters; otherwise such a change has deleted them
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6763,6 +6764,13 @@ func (x *RealmRevision) GetBytes() uint64 {
 		return x.Bytes
 	}
 	return 0
+}
+
+func (x *RealmRevision) GetMoves() bool {
+	if x != nil {
+		return x.Moves
+	}
+	return false
 }
 
 type LockRealmRequest struct {
@@ -8798,6 +8806,7 @@ type StoreInfo struct {
 	ReadOnly      *ReadOnly              `protobuf:"bytes,15,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
 	Endpoints     []string               `protobuf:"bytes,16,rep,name=endpoints,proto3" json:"endpoints,omitempty"`                         // that lead to the store
 	PinnedBytes   uint64                 `protobuf:"varint,17,opt,name=pinned_bytes,json=pinnedBytes,proto3" json:"pinned_bytes,omitempty"` // of settled messages that the log still keeps; only if the request names the store
+	Distinct      uint64                 `protobuf:"varint,18,opt,name=distinct,proto3" json:"distinct,omitempty"`                          // messages, each counted once; only if the request names the store
 	Delayed       uint64                 `protobuf:"varint,50,opt,name=delayed,proto3" json:"delayed,omitempty"`                            // of pending, as in Flow
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -8948,6 +8957,13 @@ func (x *StoreInfo) GetEndpoints() []string {
 func (x *StoreInfo) GetPinnedBytes() uint64 {
 	if x != nil {
 		return x.PinnedBytes
+	}
+	return 0
+}
+
+func (x *StoreInfo) GetDistinct() uint64 {
+	if x != nil {
+		return x.Distinct
 	}
 	return 0
 }
@@ -12435,6 +12451,8 @@ type ServiceStatus struct {
 	Switched      uint64                 `protobuf:"varint,20,opt,name=switched,proto3" json:"switched,omitempty"`                             // the entry at which stores became read-only or read-write last; only of the answering server's own
 	WaitsFor      []string               `protobuf:"bytes,11,rep,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`              // servers that a fenced or rejoining service needs, and that do not answer or must be upgraded
 	Reader        bool                   `protobuf:"varint,13,opt,name=reader,proto3" json:"reader,omitempty"`                                 // it is a read replica, without a vote
+	InMemory      bool                   `protobuf:"varint,14,opt,name=in_memory,json=inMemory,proto3" json:"in_memory,omitempty"`             // it is a read replica that keeps nothing on disk
+	NoLead        bool                   `protobuf:"varint,15,opt,name=no_lead,json=noLead,proto3" json:"no_lead,omitempty"`                   // it has weight: 0
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -12563,6 +12581,20 @@ func (x *ServiceStatus) GetWaitsFor() []string {
 func (x *ServiceStatus) GetReader() bool {
 	if x != nil {
 		return x.Reader
+	}
+	return false
+}
+
+func (x *ServiceStatus) GetInMemory() bool {
+	if x != nil {
+		return x.InMemory
+	}
+	return false
+}
+
+func (x *ServiceStatus) GetNoLead() bool {
+	if x != nil {
+		return x.NoLead
 	}
 	return false
 }
@@ -12697,7 +12729,7 @@ type LinkStatus struct {
 	OldestAge     int64                  `protobuf:"varint,9,opt,name=oldest_age,json=oldestAge,proto3" json:"oldest_age,omitempty"`                                                       // of these, ns
 	Forwarded     uint64                 `protobuf:"varint,10,opt,name=forwarded,proto3" json:"forwarded,omitempty"`                                                                       // messages that the destination has confirmed
 	Dropped       map[string]uint64      `protobuf:"bytes,11,rep,name=dropped,proto3" json:"dropped,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // messages that left the backlog otherwise, by reason, as in DurableStatus
-	LastId        uint64                 `protobuf:"varint,12,opt,name=last_id,json=lastId,proto3" json:"last_id,omitempty"`                                                               // the last id that the destination has confirmed to this leader
+	LastId        uint64                 `protobuf:"varint,12,opt,name=last_id,json=lastId,proto3" json:"last_id,omitempty"`                                                               // the last id that the destination has confirmed
 	Error         string                 `protobuf:"bytes,13,opt,name=error,proto3" json:"error,omitempty"`                                                                                // the last one under this leader
 	ErrorAge      int64                  `protobuf:"varint,14,opt,name=error_age,json=errorAge,proto3" json:"error_age,omitempty"`                                                         // ns since then
 	FailingFor    int64                  `protobuf:"varint,15,opt,name=failing_for,json=failingFor,proto3" json:"failing_for,omitempty"`                                                   // ns since the pair has stopped working; 0: it works, or is paused
@@ -13887,12 +13919,13 @@ func (x *RedriveDeadLettersResponse) GetLost() []*LostOrigin {
 	return nil
 }
 
-// LostOrigin is a durable that does not exist any more, or does not take single messages.
+// LostOrigin is a durable that does not exist any more, does not take single messages, or is in another cluster.
 type LostOrigin struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Store         string                 `protobuf:"bytes,1,opt,name=store,proto3" json:"store,omitempty"`
 	Durable       string                 `protobuf:"bytes,2,opt,name=durable,proto3" json:"durable,omitempty"`
 	Letters       uint64                 `protobuf:"varint,3,opt,name=letters,proto3" json:"letters,omitempty"`
+	Cluster       string                 `protobuf:"bytes,4,opt,name=cluster,proto3" json:"cluster,omitempty"` // of the store, if the letters are in another one
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -13946,6 +13979,13 @@ func (x *LostOrigin) GetLetters() uint64 {
 		return x.Letters
 	}
 	return 0
+}
+
+func (x *LostOrigin) GetCluster() string {
+	if x != nil {
+		return x.Cluster
+	}
+	return ""
 }
 
 type PurgeDeadLettersRequest struct {
@@ -16080,14 +16120,15 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x05limit\x18\x02 \x01(\rR\x05limit\"c\n" +
 	"\x14RealmHistoryResponse\x127\n" +
 	"\trevisions\x18\x01 \x03(\v2\x19.perdure.v1.RealmRevisionR\trevisions\x12\x12\n" +
-	"\x04next\x18\x02 \x01(\x04R\x04next\"\x8e\x01\n" +
+	"\x04next\x18\x02 \x01(\x04R\x04next\"\xa4\x01\n" +
 	"\rRealmRevision\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x12\x1d\n" +
 	"\n" +
 	"applied_at\x18\x02 \x01(\tR\tappliedAt\x12\x12\n" +
 	"\x04file\x18\x03 \x01(\tR\x04file\x12\x18\n" +
 	"\achanges\x18\x04 \x01(\x04R\achanges\x12\x14\n" +
-	"\x05bytes\x18\x05 \x01(\x04R\x05bytes\"Y\n" +
+	"\x05bytes\x18\x05 \x01(\x04R\x05bytes\x12\x14\n" +
+	"\x05moves\x18\x06 \x01(\bR\x05moves\"Y\n" +
 	"\x10LockRealmRequest\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x19\n" +
 	"\blease_ms\x18\x02 \x01(\x04R\aleaseMs\x12\x14\n" +
@@ -16218,7 +16259,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x05store\x18\x02 \x01(\tR\x05store\"_\n" +
 	"\x12ListStoresResponse\x12\x1a\n" +
 	"\bclusters\x18\x01 \x03(\tR\bclusters\x12-\n" +
-	"\x06stores\x18\x02 \x03(\v2\x15.perdure.v1.StoreInfoR\x06stores\"\x99\x04\n" +
+	"\x06stores\x18\x02 \x03(\v2\x15.perdure.v1.StoreInfoR\x06stores\"\xb5\x04\n" +
 	"\tStoreInfo\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1a\n" +
@@ -16238,7 +16279,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\vsubscribers\x18\x0e \x01(\x04R\vsubscribers\x121\n" +
 	"\tread_only\x18\x0f \x01(\v2\x14.perdure.v1.ReadOnlyR\breadOnly\x12\x1c\n" +
 	"\tendpoints\x18\x10 \x03(\tR\tendpoints\x12!\n" +
-	"\fpinned_bytes\x18\x11 \x01(\x04R\vpinnedBytes\x12\x18\n" +
+	"\fpinned_bytes\x18\x11 \x01(\x04R\vpinnedBytes\x12\x1a\n" +
+	"\bdistinct\x18\x12 \x01(\x04R\bdistinct\x12\x18\n" +
 	"\adelayed\x182 \x01(\x04R\adelayed\"\x9d\x01\n" +
 	"\x13ListDurablesRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x14\n" +
@@ -16518,7 +16560,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\bmessages\x18\x03 \x01(\x04R\bmessages\x12\x1b\n" +
 	"\tset_aside\x18\x04 \x01(\bR\bsetAside\x12\x18\n" +
 	"\acluster\x18\x05 \x01(\tR\acluster\x12\x16\n" +
-	"\x06stores\x18\x06 \x03(\tR\x06stores\"\x8a\x03\n" +
+	"\x06stores\x18\x06 \x03(\tR\x06stores\"\xc0\x03\n" +
 	"\rServiceStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06server\x18\x02 \x01(\tR\x06server\x12\x14\n" +
@@ -16537,7 +16579,9 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\rarrived_bytes\x18\f \x01(\x04R\farrivedBytes\x12\x1a\n" +
 	"\bswitched\x18\x14 \x01(\x04R\bswitched\x12\x1b\n" +
 	"\twaits_for\x18\v \x03(\tR\bwaitsFor\x12\x16\n" +
-	"\x06reader\x18\r \x01(\bR\x06reader\"\xdc\x02\n" +
+	"\x06reader\x18\r \x01(\bR\x06reader\x12\x1b\n" +
+	"\tin_memory\x18\x0e \x01(\bR\binMemory\x12\x17\n" +
+	"\ano_lead\x18\x0f \x01(\bR\x06noLead\"\xdc\x02\n" +
 	"\vStoreStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\bmessages\x18\x02 \x01(\x04R\bmessages\x12\x14\n" +
@@ -16663,12 +16707,13 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\aletters\x18\x01 \x01(\x04R\aletters\x12\x17\n" +
 	"\anext_id\x18\x02 \x01(\x04R\x06nextId\x12\x19\n" +
 	"\buntil_id\x18\x03 \x01(\x04R\auntilId\x12*\n" +
-	"\x04lost\x18\x04 \x03(\v2\x16.perdure.v1.LostOriginR\x04lost\"V\n" +
+	"\x04lost\x18\x04 \x03(\v2\x16.perdure.v1.LostOriginR\x04lost\"p\n" +
 	"\n" +
 	"LostOrigin\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\tR\x05store\x12\x18\n" +
 	"\adurable\x18\x02 \x01(\tR\adurable\x12\x18\n" +
-	"\aletters\x18\x03 \x01(\x04R\aletters\"_\n" +
+	"\aletters\x18\x03 \x01(\x04R\aletters\x12\x18\n" +
+	"\acluster\x18\x04 \x01(\tR\acluster\"_\n" +
 	"\x17PurgeDeadLettersRequest\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\tR\x05store\x12.\n" +
 	"\x05which\x18\x02 \x01(\v2\x18.perdure.v1.LetterFilterR\x05which\"h\n" +

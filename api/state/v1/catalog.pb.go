@@ -3629,6 +3629,7 @@ type CatalogRevision struct {
 	Document      []byte                 `protobuf:"bytes,4,opt,name=document,proto3" json:"document,omitempty"`     // as applied
 	Definition    *CatalogDefinition     `protobuf:"bytes,5,opt,name=definition,proto3" json:"definition,omitempty"` // complete: later defaults do not change it
 	Delta         []byte                 `protobuf:"bytes,6,opt,name=delta,proto3" json:"delta,omitempty"`           // level 1: instead of these two; builds the whole page from that of the next revision
+	Moves         bool                   `protobuf:"varint,7,opt,name=moves,proto3" json:"moves,omitempty"`          // level 1: as in its CatalogApply; only in a whole page
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3703,6 +3704,13 @@ func (x *CatalogRevision) GetDelta() []byte {
 		return x.Delta
 	}
 	return nil
+}
+
+func (x *CatalogRevision) GetMoves() bool {
+	if x != nil {
+		return x.Moves
+	}
+	return false
 }
 
 // CatalogCluster is the page of one cluster. It has what the definition does not
@@ -4664,7 +4672,7 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\fcore_leaving\x18\r \x03(\v2\x1d.perdure.state.v1.CatalogCoreR\vcoreLeaving\x12\x1b\n" +
 	"\tlast_seat\x18\x0e \x01(\x04R\blastSeat\x123\n" +
 	"\x04lock\x18\x14 \x01(\v2\x1f.perdure.state.v1.CatalogLockedR\x04lock\x12#\n" +
-	"\rlock_revision\x18\x15 \x01(\x04R\flockRevision\"\xca\x01\n" +
+	"\rlock_revision\x18\x15 \x01(\x04R\flockRevision\"\xe0\x01\n" +
 	"\x0fCatalogRevision\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x14\n" +
 	"\x05stamp\x18\x02 \x01(\x03R\x05stamp\x12\x12\n" +
@@ -4673,7 +4681,8 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\n" +
 	"definition\x18\x05 \x01(\v2#.perdure.state.v1.CatalogDefinitionR\n" +
 	"definition\x12\x14\n" +
-	"\x05delta\x18\x06 \x01(\fR\x05delta\"\xeb\x03\n" +
+	"\x05delta\x18\x06 \x01(\fR\x05delta\x12\x14\n" +
+	"\x05moves\x18\a \x01(\bR\x05moves\"\xeb\x03\n" +
 	"\x0eCatalogCluster\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +

@@ -33,11 +33,11 @@ func TestStatusOfReadReplicas(t *testing.T) {
 		Clusters: []client.ClusterStatus{{Name: "main", Leader: "s1", Services: []client.ServiceStatus{
 			{Name: "one", Server: "s1", State: "leader", StateHash: "ab"},
 			{Name: "two", Server: "s2", State: "rejoining", Reader: true},
-		}}},
+		}}, {Name: "other", Services: []client.ServiceStatus{{Name: "small", NoLead: true}, {Name: "light", Reader: true, InMemory: true}}}},
 	}
 	var text strings.Builder
 	printStatus(&text, viewOf(s), 0)
-	for _, want := range []string{"REGION\n", "eu\n", "asia\n", "read replica; it has all entries"} {
+	for _, want := range []string{"REGION\n", "eu\n", "asia\n", "weight 0, does not lead\n", "read replica in memory\n", "read replica; it has all entries"} {
 		if !strings.Contains(text.String(), want) {
 			t.Errorf("%q is not in\n%s", want, text.String())
 		}

@@ -82,6 +82,10 @@ type ServiceStatusView struct {
 	Detail     string `json:"detail,omitempty"`
 	// Reader says that it is a read replica, which has no vote.
 	Reader bool `json:"reader,omitempty"`
+	// InMemory says that it is a read replica that keeps nothing on disk.
+	InMemory bool `json:"in_memory,omitempty"`
+	// NoLead says that it has weight 0: it votes, and hands the leadership on.
+	NoLead bool `json:"no_lead,omitempty"`
 	// ArrivedBytes is how much of a snapshot a rejoining service has received.
 	ArrivedBytes uint64 `json:"arrived_bytes,omitempty"`
 	// WaitsFor are the servers that a fenced or rejoining service needs.
@@ -93,8 +97,13 @@ type ServiceStatusView struct {
 // detail returns the detail of a service for the table.
 func (s *ServiceStatusView) detail() string {
 	list := []string{}
-	if s.Reader {
+	switch {
+	case s.InMemory:
+		list = append(list, "read replica in memory")
+	case s.Reader:
 		list = append(list, "read replica")
+	case s.NoLead:
+		list = append(list, "weight 0, does not lead")
 	}
 	if s.State == "rejoining" {
 		list = append(list, health.ToCome(s.LagEntries, s.ArrivedBytes))
@@ -167,7 +176,7 @@ func viewOf(s *client.Status) StatusView {
 		}
 		for _, y := range x.Services {
 			returning := cmp.Or(y.Returning, &client.Returning{})
-			c.Services = append(c.Services, ServiceStatusView{y.Name, y.Server, y.State, y.Applied, y.LagEntries, y.StateHash, y.Detail, y.Reader, returning.ArrivedBytes, returning.WaitsFor, y.Switched})
+			c.Services = append(c.Services, ServiceStatusView{y.Name, y.Server, y.State, y.Applied, y.LagEntries, y.StateHash, y.Detail, y.Reader, y.InMemory, y.NoLead, returning.ArrivedBytes, returning.WaitsFor, y.Switched})
 		}
 		for _, y := range x.Stores {
 			store := StoreStatusView{y.Name, y.Messages, y.Bytes, y.FirstID, y.LastID, []DurableStatusView{}, y.ReadOnly}

@@ -20,13 +20,14 @@ import (
 
 // browseOptions are the flags of perdure browse.
 type browseOptions struct {
-	durable string
-	match   string
-	id      string
-	since   string
-	count   int
-	stale   time.Duration
-	free    bool
+	durable  string
+	match    string
+	subjects []string
+	id       string
+	since    string
+	count    int
+	stale    time.Duration
+	free     bool
 }
 
 const freeUsage = "leave out the messages that subscribers of the durable hold; only the leader knows them"
@@ -39,6 +40,7 @@ func BrowseCommand(p *cli.Program) *cobra.Command {
 		Long: "Prints the messages that some durable has not acknowledged or that the store retains, in the order\n" +
 			"of their ids, and ends after the last one. With --durable it prints those that this durable has not\n" +
 			"acknowledged. It changes nothing: subscribers still receive the messages, and no delivery is counted.\n\n" +
+			"With --subject you may omit ENDPOINT, if an endpoint has these subjects.\n\n" +
 			"Any server of the store's cluster can answer, and the output has everything that was confirmed\n" +
 			"before. With --stale, messages of that last time may be missing. The command then also works\n" +
 			"while the cluster has no leader.\n\n" +
@@ -46,20 +48,24 @@ func BrowseCommand(p *cli.Program) *cobra.Command {
 		Example: "  perdure browse default\n" +
 			"  perdure browse default --durable d --count 3 -o json\n" +
 			"  perdure browse flights --match '{\"origin\":\"LAS\"}' --from-time 10m\n" +
-			"  perdure browse flights --match '{\"subject\":{\"like\":\"flights.*.SFO\"},\"delay\":{\"min\":60}}'",
-		Args: cli.OneArg("ENDPOINT"),
+			"  perdure browse flights --subject 'flights.*.SFO' --match '{\"delay\":{\"min\":60}}'",
+		Args: cli.OptionalArg("ENDPOINT"),
 	}
 	var o browseOptions
 	cmd.Flags().StringVar(&o.durable, "durable", "", "only messages that this durable has not acknowledged")
 	cmd.Flags().BoolVar(&o.free, "free", false, freeUsage)
-	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
+	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
+		if len(args) == 0 && len(o.subjects) == 0 {
+			return cli.Usagef(cmd, "no ENDPOINT given")
+		}
 		if o.free && o.durable == "" {
 			return cli.Usagef(cmd, "--free needs --durable")
 		}
 		return nil
 	}
-	return browsing(p, cmd, &o, func(_ context.Context, _ *client.Client, args []string) (string, []client.BrowseOption, error) {
-		return args[0], nil, nil
+	return browsing(p, cmd, &o, func(ctx context.Context, c *client.Client, args []string) (string, []client.BrowseOption, error) {
+		endpoint, err := chosenEndpoint(ctx, c, args, o.subjects)
+		return endpoint, nil, err
 	})
 }
 
@@ -70,6 +76,7 @@ func browsing(p *cli.Program, cmd *cobra.Command, o *browseOptions, find func(ct
 	output := cli.OutputFlag(cmd)
 	f := cmd.Flags()
 	f.StringVar(&o.match, "match", "", "only messages that match, a JSON object")
+	subjectsFlag(cmd, &o.subjects)
 	f.StringVar(&o.id, "from-id", "", "leave out the messages before this id")
 	f.StringVar(&o.since, "from-time", "", "leave out the messages before this time, such as 2026-03-04T10:00:00Z, or 10m for the last ten minutes")
 	f.IntVar(&o.count, "count", o.count, "end after this many messages; 0 is never")
@@ -106,11 +113,12 @@ func (o *browseOptions) parse(cmd *cobra.Command, now time.Time) ([]client.Brows
 	case o.stale < 0:
 		return nil, cli.Usagef(cmd, "--stale %v: it cannot be negative", o.stale)
 	}
-	if err := checkMatch(cmd, o.match); err != nil {
+	matcher, err := matcherOf(cmd, o.match, o.subjects)
+	if err != nil {
 		return nil, err
 	}
-	if o.match != "" {
-		list = append(list, client.Matching(o.match))
+	if matcher != "" {
+		list = append(list, client.Matching(matcher))
 	}
 	if o.free {
 		list = append(list, client.Free())

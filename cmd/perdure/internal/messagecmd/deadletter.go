@@ -347,8 +347,8 @@ func redriveCommand(p *cli.Program) *cobra.Command {
 			"publishes them to an endpoint instead, which must lead to a store of the same cluster. Without ids and\n" +
 			"flags, it sends all letters that the store has.\n\n" +
 			"Each letter moves in one step, so the command may be repeated after an error. Letters whose durable\n" +
-			"does not exist any more stay; then the exit status is 3. If a durable is at its message_limit or\n" +
-			"byte_limit, the command waits for room, up to --timeout.\n\n" + unknownIDsHelp,
+			"does not exist any more, or is in another cluster, stay; then the exit status is 3. If a durable is at\n" +
+			"its message_limit or byte_limit, the command waits for room, up to --timeout.\n\n" + unknownIDsHelp,
 		Example: "  perdure deadletter redrive failed\n" +
 			"  perdure deadletter redrive failed 12 13\n" +
 			"  perdure deadletter redrive failed --durable old-billing --to orders",
@@ -389,11 +389,18 @@ func redrive(ctx context.Context, p *cli.Program, a *client.Admin, store string,
 		noLetters(p, store, which, output)
 	}
 	err = p.Printf(output, done, "%s sent\n", cli.CountOf(done.Letters, "letter"))
-	var lost []string
+	var lost, distant []string
 	for _, l := range done.Lost {
-		lost = append(lost, fmt.Sprintf("%s from durable %s of store %s", cli.CountOf(l.Letters, "letter"), usertext.Shown(l.Durable), usertext.Shown(l.Store)))
+		text := fmt.Sprintf("%s from durable %s of store %s", cli.CountOf(l.Letters, "letter"), usertext.Shown(l.Durable), usertext.Shown(l.Store))
+		if l.Cluster == "" {
+			lost = append(lost, text)
+		} else {
+			distant = append(distant, text+" in cluster "+usertext.Shown(l.Cluster))
+		}
 	}
-	return errors.Join(err, cli.Incomplete("these letters stay, because their durable does not exist any more or takes no single messages; send them with --to ENDPOINT", lost))
+	return errors.Join(err,
+		cli.Incomplete("these letters stay, because their durable is in another cluster; redrive them from the dead-letter store there, or send them with --to ENDPOINT", distant),
+		cli.Incomplete("these letters stay, because their durable does not exist any more or takes no single messages; send them with --to ENDPOINT", lost))
 }
 
 // checkWanted is for letters that are published to an endpoint: its store deletes those that no durable wants. It

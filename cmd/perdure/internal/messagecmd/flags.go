@@ -89,9 +89,17 @@ func checkMatch(cmd *cobra.Command, text string) error {
 	return nil
 }
 
-// subjectsFlag declares the flag --subject of a command that creates a durable.
+// subjectsFlag declares the flag --subject of a command that selects messages.
 func subjectsFlag(cmd *cobra.Command, patterns *[]string) {
 	cmd.Flags().StringArrayVar(patterns, "subject", nil, "only subjects that match a pattern, such as 'orders.*.new' or 'orders.>'; may be repeated")
+}
+
+// chosenEndpoint returns the argument of a command, or else the endpoint of the subjects.
+func chosenEndpoint(ctx context.Context, c *client.Client, args, subjects []string) (string, error) {
+	if len(args) > 0 {
+		return args[0], nil
+	}
+	return c.EndpointOf(ctx, subjects...)
 }
 
 // matcherOf checks the values of --match and --subject, and returns the matcher that demands both.

@@ -143,6 +143,9 @@ func storePurgeCommand(p *cli.Program) *cobra.Command {
 			if err != nil {
 				return nil, err
 			}
+			if 0 < s.Distinct && s.Distinct < s.Messages {
+				s.Messages, s.Bytes = s.Distinct, s.Bytes/s.Messages*s.Distinct
+			}
 			return &DestroyedView{Store: s.Name, Messages: s.Messages, Bytes: s.Bytes, Subscribers: s.Subscribers, last: s.LastID, durables: s.Durables}, nil
 		},
 		tell: func(v *DestroyedView) string {

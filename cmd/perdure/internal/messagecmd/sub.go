@@ -29,6 +29,7 @@ type subOptions struct {
 	subjects   []string
 	joined     string // the matcher with the subjects
 	shares     []int
+	repeated   bool // the flag --durable was, so durable is not one name
 	several    bool // durable is a list
 	ack        bool
 	standby    bool
@@ -76,7 +77,7 @@ func SubCommand(p *cli.Program) *cobra.Command {
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
 	f := cmd.Flags()
-	f.StringVar(&o.durable, "durable", "", "name of the durable, or several names with commas, by priority")
+	f.Var(durablesFlag{&o}, "durable", "name of the durable; several names, with commas or repeated, by priority")
 	f.StringVar(&o.subscriber, "subscriber", "", "name that the endpoint maps to a durable")
 	typeFlag(cmd, &o.kind, "", "type that the durable must have: standard, shared, last-value or map")
 	f.StringVar(&o.match, "match", "", "matcher of the durable, a JSON object")
@@ -190,7 +191,7 @@ func sub(ctx context.Context, p *cli.Program, conn *cli.Connection, args []strin
 		return err
 	}
 	defer cli.CloseClient(c)
-	endpoint, err := o.endpoint(ctx, c, args)
+	endpoint, err := chosenEndpoint(ctx, c, args, o.subjects)
 	if err != nil {
 		return err
 	}
@@ -225,14 +226,6 @@ func sub(ctx context.Context, p *cli.Program, conn *cli.Connection, args []strin
 		return cmp.Or[error](unsettled, &cli.AlreadyReported{Err: err})
 	}
 	return cmp.Or(err, unsettled)
-}
-
-// endpoint returns the argument of the command, or else the endpoint of the subjects.
-func (o *subOptions) endpoint(ctx context.Context, c *client.Client, args []string) (string, error) {
-	if len(args) > 0 {
-		return args[0], nil
-	}
-	return c.EndpointOf(ctx, o.subjects...)
 }
 
 // open subscribes, and says what that changes.

@@ -25,9 +25,26 @@ type level struct {
 // levels are the subscriptions of the command, the most urgent one first. Most commands have one.
 type levels []level
 
+// durablesFlag is the flag --durable. It joins repeated values with commas.
+type durablesFlag struct{ o *subOptions }
+
+func (f durablesFlag) String() string { return f.o.durable }
+func (f durablesFlag) Type() string   { return "string" }
+
+func (f durablesFlag) Set(names string) error {
+	if f.o.repeated = f.o.durable != ""; f.o.repeated {
+		names = f.o.durable + "," + names
+	}
+	f.o.durable = names
+	return nil
+}
+
 // openLevels subscribes to the durable, or to each one of a list. It sets o.several.
 func (o *subOptions) openLevels(ctx context.Context, p *cli.Program, c *client.Client, endpoint string) (levels, error) {
 	names := strings.Split(o.durable, ",")
+	if o.repeated {
+		return o.openEach(ctx, p, c, endpoint, names)
+	}
 	var options []client.SubscribeOption
 	if len(names) > 1 {
 		options = append(options, client.MustExist()) // a name may have commas
@@ -40,6 +57,11 @@ func (o *subOptions) openLevels(ctx context.Context, p *cli.Program, c *client.C
 	if len(names) == 1 || !missing || errors.Is(err, client.ErrUnsupported) {
 		return nil, err
 	}
+	return o.openEach(ctx, p, c, endpoint, names)
+}
+
+// openEach subscribes to each durable of a list.
+func (o *subOptions) openEach(ctx context.Context, p *cli.Program, c *client.Client, endpoint string, names []string) (levels, error) {
 	if o.match != "" || len(o.subjects) > 0 || o.standby || o.group != "" {
 		return nil, cli.Failuref("INVALID_ARGUMENT", "--match, --subject, --standby and --group are for one durable; give each durable its matcher with perdure durable create")
 	}

@@ -40,7 +40,7 @@ func applyFlags(cmd *cobra.Command) *ApplyOptions {
 }
 
 // Impact is a plan, with the messages that each of its deletions deletes, and the data that its
-// services copy.
+// services and moves copy.
 type Impact struct {
 	Plan   *client.Plan
 	holds  map[string]cli.HeldMessages // by the path of the change
@@ -96,7 +96,7 @@ func planImpact(ctx context.Context, c *client.Client, f *File) (*Impact, error)
 	}
 	o := &Impact{Plan: plan, holds: map[string]cli.HeldMessages{}}
 	o.guarded = o.reported()
-	if !changesServices(plan) && (o.guarded || !o.deletes()) {
+	if !mayCopy(plan) && (o.guarded || !o.deletes()) {
 		return o, nil
 	}
 	old, err := cli.Definition(ctx, c, plan.Revision, "the present definition")

@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"regexp"
+	"slices"
 	"strconv"
 
 	"github.com/rogpeppe/go-internal/diff"
@@ -31,6 +33,7 @@ type side struct {
 	name     string
 	document []byte
 	parsed   *realm.Realm // nil: nothing is defined
+	revision uint64       // 0 for a file
 }
 
 var number = regexp.MustCompile(`^[0-9]+$`)
@@ -77,7 +80,11 @@ func diffCommand(p *cli.Program) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return printDiff(p, from, to, *text, *output)
+			changes, err := changesBetween(ctx, c, from, to)
+			if err != nil {
+				return err
+			}
+			return printDiff(p, from, to, changes, *text, *output)
 		})
 	})
 }
@@ -91,7 +98,7 @@ func sides(ctx context.Context, cmd *cobra.Command, c *client.Client, args []str
 			if err != nil {
 				return nil, nil, err
 			}
-			list[i] = &side{f.Name, f.data, f.Parsed}
+			list[i] = &side{f.Name, f.data, f.Parsed, 0}
 			continue
 		}
 		revision, err := strconv.ParseUint(arg, 10, 64)
@@ -132,12 +139,29 @@ func revisionSide(r *client.Realm, err error) (*side, error) {
 	}
 	name := fmt.Sprintf("revision %d", r.Revision)
 	parsed, err := realm.Parse(name, r.Document)
-	return &side{name, r.Document, parsed}, err
+	return &side{name, r.Document, parsed, r.Revision}, err
 }
 
-func printDiff(p *cli.Program, from, to *side, text bool, output cli.Format) error {
+// changesBetween compares two sides. Between two revisions, a store in another cluster has moved only if the history says so.
+func changesBetween(ctx context.Context, c *client.Client, from, to *side) ([]realm.Change, error) {
+	if from.revision == 0 || to.revision <= from.revision || !realm.ChangesClusters(from.parsed, to.parsed) {
+		return realm.Diff(from.parsed, to.parsed), nil
+	}
+	history, err := c.Admin().RealmHistory(ctx, 0)
+	if err != nil && !errors.Is(err, client.ErrUnsupported) {
+		return nil, err
+	}
+	if slices.ContainsFunc(history, func(r client.RealmRevision) bool {
+		return r.Moves && from.revision < r.Revision && r.Revision <= to.revision
+	}) {
+		return realm.Diff(from.parsed, to.parsed), nil
+	}
+	return realm.DiffWithoutMoves(from.parsed, to.parsed), nil
+}
+
+func printDiff(p *cli.Program, from, to *side, changes []realm.Change, text bool, output cli.Format) error {
 	v := DiffView{From: from.name, To: to.name, Changes: []client.Change{}}
-	for _, c := range realm.Diff(from.parsed, to.parsed) {
+	for _, c := range changes {
 		v.Changes = append(v.Changes, client.Change{Path: c.Path, Action: string(c.Action), Detail: c.Detail, Destroys: c.Destroys})
 	}
 	if text {

@@ -70,7 +70,7 @@ function clusterCard(cluster) {
     }));
 }
 
-const successors = cluster => cluster.services.filter(service => service.state === 'follower' && !service.reader);
+const successors = cluster => cluster.services.filter(service => service.state === 'follower' && !service.reader && !service.no_lead);
 const serviceOption = service => [service.name, `${service.name} on ${service.server}`];
 
 function moveLeader(cluster) {
