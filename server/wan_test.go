@@ -1,0 +1,184 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/cluster/peer"
+	"github.com/perdure/perdure/internal/testtier"
+)
+
+const wanRealm = `
+realm: test
+sites:
+  - {name: east, servers: [s1, s2, s3]}
+  - {name: west, servers: [s4, s5, s6]}
+clusters:
+  - name: main
+    durability: async
+    sites: [east, west]
+    services: [{name: e1, server: s1}, {name: e2, server: s2, weight: 5}, {name: e3, server: s3, weight: 5},
+               {name: w1, server: s4}, {name: w2, server: s5}, {name: w3, server: s6}]
+    stores:
+      - {name: flights, durables: [{name: audit, type: standard}]}
+endpoints:
+  - {name: flights, store: flights, default_durable: audit}
+`
+
+// wanConn counts the bytes of both directions.
+type wanConn struct {
+	net.Conn
+	bytes *atomic.Int64
+}
+
+func (c wanConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	c.bytes.Add(int64(n))
+	return n, err
+}
+
+func (c wanConn) Write(b []byte) (int, error) {
+	n, err := c.Conn.Write(b)
+	c.bytes.Add(int64(n))
+	return n, err
+}
+
+// wanRig is six servers in two sites.
+type wanRig struct {
+	nodes   []*node
+	addrs   []string
+	wan     cutter
+	crossed atomic.Int64
+}
+
+func openWAN(t testing.TB) *wanRig {
+	w := &wanRig{addrs: freeAddresses(t, 6), wan: cutter{broken: map[string]bool{}, conns: map[string][]net.Conn{}}}
+	for i, address := range w.addrs {
+		config := single(t)
+		config.Name, config.ListenPeer = fmt.Sprintf("s%d", i+1), address
+		config.Core = fmt.Sprintf("s1=%s,s2=%s,s3=%s", w.addrs[0], w.addrs[1], w.addrs[2])
+		config.Data = filepath.Join(t.TempDir(), config.Name)
+		w.nodes = append(w.nodes, openOn(t, Network{Dial: func(ctx context.Context, to string) (net.Conn, error) {
+			if slices.Index(w.addrs, to)/3 == i/3 {
+				return new(net.Dialer).DialContext(ctx, "tcp", to)
+			}
+			c, err := w.wan.dial(ctx, to)
+			if err != nil {
+				return nil, err
+			}
+			return wanConn{c, &w.crossed}, nil
+		}}, config))
+	}
+	for _, n := range w.nodes {
+		n.until("it has met the others", func() bool {
+			others := n.peers.Transport.Peers()
+			return len(others) == 5 && !slices.ContainsFunc(others, func(p peer.PeerStatus) bool { return !p.Up })
+		})
+	}
+	w.nodes[0].apply(wanRealm)
+	for _, n := range w.nodes {
+		n.until("its service is ready", func() bool { return n.Ready() && len(n.services.All()) == 1 && n.services.All()[0].Joined() })
+	}
+	first := w.nodes[0]
+	first.until("it leads", func() bool {
+		_, err := first.admin.LeadCluster(first.ctx(), &perdurepb.LeadClusterRequest{Cluster: "main", Service: "e1"})
+		return err == nil && first.services.All()[0].Group.Leads()
+	})
+	return w
+}
+
+func (w *wanRig) group(i int) cluster.Status {
+	n := w.nodes[i]
+	s, err := n.services.All()[0].Group.Status(n.ctx())
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	return s
+}
+
+// catchUp waits until the standbys have all that a voter has applied.
+func (w *wanRig) catchUp() {
+	applied := max(w.group(0).Applied, w.group(1).Applied, w.group(2).Applied)
+	for i := 3; i < 6; i++ {
+		w.nodes[i].until("it has caught up", func() bool { return w.group(i).Applied >= applied })
+	}
+}
+
+func (w *wanRig) snapshots() (sent int) {
+	for _, n := range w.nodes {
+		for line := range strings.Lines(n.log.String()) {
+			if strings.Contains(line, "sending snapshot") && strings.Contains(line, "group=main") {
+				sent++
+			}
+		}
+	}
+	return sent
+}
+
+// The backlog of the outage is larger than the log that a follower keeps without standbys.
+func TestBacklogCrossesTheWANOnce(t *testing.T) {
+	testtier.Long(t)
+	t.Parallel()
+	w := openWAN(t)
+	p := w.nodes[0].mustPublisher("flights")
+	batch, sent := bodies(slices.Repeat([]string{strings.Repeat("x", 1<<10)}, 60)...), uint64(0)
+	publish := func(batches int) {
+		for range batches {
+			sent++
+			p.stored(sent, 1, batch)
+		}
+	}
+	publish(100)
+	w.catchUp()
+	before := w.snapshots()
+	w.wan.cut(w.addrs...)
+	publish(1200)
+	follower := w.nodes[1]
+	kept := func() uint64 { return follower.services.All()[0].Group.StandbyCounts().Kept }
+	follower.until("it keeps log for the standbys", func() bool { return kept() > 0 })
+	w.wan.cut()
+	w.catchUp()
+	follower.until("it has freed that log", func() bool { return kept() == 0 })
+
+	if n := w.snapshots() - before; n > 0 {
+		t.Errorf("the outage has cost %d snapshots", n)
+	}
+	published, crossed := int64(sent)*60<<10, w.crossed.Load()
+	t.Logf("%d bytes have crossed for %d published ones", crossed, published)
+	// A stalled machine may make a standby give up its source once, so the bound is not that of a calm one.
+	if crossed > published*3/2 {
+		t.Error("the entries have crossed more than once")
+	}
+	for _, n := range w.nodes[3:] {
+		if _, body := n.get("/metrics"); !strings.Contains(body, `perdure_standby_fetched_bytes_total{cluster="main"}`) {
+			t.Errorf("server %s has no metric of its fetches", n.config.Name)
+		}
+	}
+}
+
+// BenchmarkWANBytes publishes 1,000 single messages of 1 KiB a second, and counts all bytes between the sites.
+func BenchmarkWANBytes(b *testing.B) {
+	w := openWAN(b)
+	p := w.nodes[0].mustPublisher("flights")
+	batch, sent := bodies(strings.Repeat("x", 1<<10)), uint64(0)
+	w.catchUp()
+	before := w.crossed.Load()
+	pace := time.NewTicker(time.Millisecond)
+	defer pace.Stop()
+	for b.Loop() {
+		<-pace.C
+		sent++
+		p.stored(sent, 1, batch)
+	}
+	w.catchUp()
+	b.ReportMetric(float64(w.crossed.Load()-before)/float64(sent<<10), "crossed/published")
+}
