@@ -150,6 +150,10 @@ func TestEraAfterAnInterruptedOne(t *testing.T) {
 			t.Fatal(err)
 		}
 		first, second = c.pledge(1), c.pledge(2)
+		var all tally
+		if err := cluster.Replay(t.Context(), c.logs[2], &all); err != nil || !slices.Equal(all.commands, []string{"a", "b", "in doubt"}) || c.pledge(2).Compare(second) != 0 {
+			t.Errorf("a replay applies %q, or changes the log: %v", all.commands, err)
+		}
 		if second.Keeps(second.Last, first) || !first.Keeps(first.Last, second) || second.Time != second.CommitTime+1 {
 			t.Fatalf("first %+v, second %+v", first, second)
 		}

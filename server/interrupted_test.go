@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"slices"
@@ -26,7 +27,7 @@ type seated struct {
 func (n *node) sit(m *perdurepb.JoinRequest) (x seated, err error) {
 	ctx, cancel := context.WithCancel(n.ctx())
 	n.t.Cleanup(cancel)
-	x.cancel, m.Endpoint = cancel, "flights"
+	x.cancel, m.Endpoint = cancel, cmp.Or(m.Endpoint, "flights")
 	if m.LeaseMs == 0 {
 		m.LeaseMs = maxLease
 	}

@@ -164,3 +164,26 @@ func clusterOf(services int) *catalog.ClusterView {
 	}
 	return c
 }
+
+// With standby: sync, the missing standbys could be promoted while the new group confirms without them.
+func TestWeighForceWithSites(t *testing.T) {
+	c := &catalog.ClusterView{
+		Name: "main", Active: "east", StandbySite: "west", Standby: realm.StandbySync,
+		Services: []catalog.ServiceView{{Name: "e", ReplicaID: 1, ServerID: 1}},
+		Readers:  []catalog.ServiceView{{Name: "w", ReplicaID: 2, ServerID: 2, Reader: true, Standby: true}},
+	}
+	lost, standby := hosted.Member{Seat: 1, Replica: 1, Lost: true}, hosted.Member{Seat: 2, Replica: 9, Term: 1, Last: 5, Voters: []uint64{1}}
+	if out, err := weighForce(c, map[uint64]hosted.Member{1: lost, 2: standby}, nil); err != nil || out.GetSource() != "w" {
+		t.Errorf("with the standby: %v, %v", out, err)
+	}
+	if _, err := weighForce(c, map[uint64]hosted.Member{2: standby}, []string{"e"}); err == nil || !strings.Contains(err.Error(), "perdure site promote west") {
+		t.Errorf("without the active site: %v", err)
+	}
+	if _, err := weighForce(c, map[uint64]hosted.Member{1: lost}, []string{"w"}); err == nil || !strings.Contains(err.Error(), "standby: async") {
+		t.Errorf("without the standby: %v", err)
+	}
+	c.Standby = realm.StandbyAsync
+	if _, err := weighForce(c, map[uint64]hosted.Member{1: lost}, []string{"w"}); err != nil {
+		t.Errorf("without the standby, with async: %v", err)
+	}
+}
