@@ -24,6 +24,11 @@ func Marshal(r *Realm) ([]byte, error) {
 func (r *Realm) Clone() *Realm {
 	out := *r
 	out.ReadWrite = slices.Clone(r.ReadWrite)
+	out.Sites = slices.Clone(r.Sites)
+	for i := range out.Sites {
+		s := &out.Sites[i]
+		s.Servers, s.Core = slices.Clone(s.Servers), slices.Clone(s.Core)
+	}
 	out.Endpoints, out.Links = slices.Clone(r.Endpoints), slices.Clone(r.Links)
 	for i := range out.Endpoints {
 		e := &out.Endpoints[i]

@@ -15,7 +15,7 @@ import (
 )
 
 // Servers returns, after Verify, the servers that Restore needs with these options, in the order of their
-// names. A server that has only read replicas is not among them: it can come later.
+// names. A server that has only read replicas or standbys is not among them: it can come later.
 func (b *Backup) Servers(opts ...Option) ([]string, error) {
 	if b.realm == nil {
 		return nil, errors.New("backup: call Verify before Servers")
@@ -27,13 +27,18 @@ func (b *Backup) Servers(opts ...Option) ([]string, error) {
 	return servers(r, false), nil
 }
 
-// servers returns the servers that have services with a vote; with readers, those that have any service.
+// servers returns the servers that have services with a vote in a new realm; with readers, all servers of the definition.
 func servers(r *realm.Realm, readers bool) (names []string) {
 	for _, c := range r.Clusters {
 		for _, s := range c.Services {
-			if readers || !s.Reader {
+			if readers || !s.Reader && (len(c.Sites) == 0 || r.SiteOf(s.Server) == c.Sites[0]) {
 				names = append(names, s.Server)
 			}
+		}
+	}
+	for _, site := range r.Sites {
+		if readers {
+			names = append(names, site.Servers...)
 		}
 	}
 	slices.Sort(names)
@@ -56,7 +61,14 @@ func (b *Backup) definition(to map[string]string) (*realm.Realm, []byte, error) 
 	if err != nil {
 		return nil, nil, err
 	}
-	r = r.Clone()
+	r, to = r.Clone(), exchanging(r, to)
+	for _, site := range r.Sites {
+		for _, list := range [][]string{site.Servers, site.Core} {
+			for i, server := range list {
+				list[i] = cmp.Or(to[server], server)
+			}
+		}
+	}
 	var moves []realm.Move
 	for _, c := range r.Clusters {
 		for i, s := range c.Services {
@@ -71,12 +83,24 @@ func (b *Backup) definition(to map[string]string) (*realm.Realm, []byte, error) 
 		return nil, nil, fmt.Errorf("the definition with the other servers: %w", err)
 	}
 	// The user's text has the comments. Editing it fails if it has an unusual form, or a name needs quotes.
-	if text, err := realm.MoveServices("", b.document, moves); err == nil {
+	if text, err := realm.ReplaceServers("", b.document, moves, to); err == nil {
 		if edited, _, err := realm.Read("", text); err == nil && len(realm.Diff(r, edited)) == 0 {
 			document = text
 		}
 	}
 	return r.Split(), document, nil
+}
+
+// exchanging completes a mapping of servers for a realm with sites. A server is in one site only. So if it
+// gets the place of another one, that one gets its place.
+func exchanging(r *realm.Realm, to map[string]string) map[string]string {
+	all := maps.Clone(to)
+	for _, old := range slices.Sorted(maps.Keys(to)) {
+		if _, mapped := all[to[old]]; !mapped && r.SiteOf(old) != "" && r.SiteOf(to[old]) != "" {
+			all[to[old]] = old
+		}
+	}
+	return all
 }
 
 const (

@@ -46,3 +46,20 @@ func TestAdviceMapsEveryMissingServer(t *testing.T) {
 		}
 	}
 }
+
+// The east is gone, and the backup is restored on the servers of the west.
+func TestRestoreInTheOtherSite(t *testing.T) {
+	text := func(first, second string) string {
+		return "realm: shop # ask first\nsites: [{name: east, servers: [" + first + "]}, {name: west, servers: [" + second + "]}]\n" +
+			"clusters: [{name: main, sites: [east, west], services: [{name: a, server: " + first + "}, {name: b, server: " + second + "}]}]\n"
+	}
+	saved, err := realm.Parse("", []byte(text("e1", "w1")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	b := &Backup{Manifest: &Manifest{}, realm: saved, document: []byte(text("e1", "w1"))}
+	r, document, err := b.definition(map[string]string{"e1": "w1"})
+	if err != nil || string(document) != text("w1", "e1") || strings.Join(servers(r, false), " ") != "w1" {
+		t.Errorf("%v:\n%s", err, document)
+	}
+}

@@ -56,7 +56,7 @@ func ReplaceCommand(p *cli.Program) *cobra.Command {
 		Use:   "replace SERVER NEW",
 		Short: "Move all services of a server to another, also if the old server is dead",
 		Long: "Does what perdure server drain SERVER --to NEW does. The services on NEW copy their data from the\n" +
-			"others, so SERVER need not run.",
+			"others, so SERVER need not run. If NEW is in no site, it also takes the place of SERVER in its site.",
 		Example: "  perdure server replace s1 s4",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 2 {
@@ -126,10 +126,14 @@ func move(ctx context.Context, c *client.Client, why, from, to string, edit []cl
 	for _, s := range status.Servers {
 		view.Core = view.Core || s.Name == from && s.Core
 	}
-	if len(moves) == 0 {
+	inSites := map[string]string{}
+	if joinsSite(r, from, to) {
+		inSites[from] = to
+	}
+	if len(moves)+len(inSites) == 0 {
 		return view, "", nil
 	}
-	next, err := realm.MoveServices("realm", current.Document, moves)
+	next, err := realm.ReplaceServers("realm", current.Document, moves, inSites)
 	if err != nil {
 		return nil, "", err
 	}
@@ -142,6 +146,11 @@ func move(ctx context.Context, c *client.Client, why, from, to string, edit []cl
 		view.Moved = append(view.Moved, MovedService{m.Cluster, m.Service, m.To})
 	}
 	return view, changedLines(current.Document, next), nil
+}
+
+// joinsSite reports whether the new server takes the place of the old one in its site.
+func joinsSite(r *realm.Realm, from, to string) bool {
+	return to != "" && r.SiteOf(from) != "" && r.SiteOf(to) == ""
 }
 
 // changedLines shows the lines that differ. Both documents have the same number of lines.
@@ -157,7 +166,7 @@ func changedLines(before, after []byte) string {
 }
 
 // planMoves chooses a server for each service on from. Without to, it takes the server with the
-// fewest services among those that have none of the cluster.
+// fewest services among those that have none of the cluster. A service that votes or stands by stays in its site.
 func planMoves(r *realm.Realm, servers []client.ServerStatus, from, to string) ([]realm.Move, error) {
 	known := func(name string) bool {
 		return slices.ContainsFunc(servers, func(s client.ServerStatus) bool { return s.Name == name })
@@ -186,11 +195,18 @@ func planMoves(r *realm.Realm, servers []client.ServerStatus, from, to string) (
 			if s.Server != from {
 				continue
 			}
-			target := ""
+			target, site := "", ""
+			if len(c.Sites) > 0 && !s.Reader && !joinsSite(r, from, to) {
+				site = r.SiteOf(from)
+			}
 			for _, o := range servers {
-				if o.Up && hosts[o.Name] == "" && (to == "" || to == o.Name) && (target == "" || load[o.Name] < load[target]) {
+				if o.Up && hosts[o.Name] == "" && (to == "" || to == o.Name) && (site == "" || r.SiteOf(o.Name) == site) && (target == "" || load[o.Name] < load[target]) {
 					target = o.Name
 				}
+			}
+			if target == "" && site != "" && (to == "" || r.SiteOf(to) != site) {
+				return nil, fmt.Errorf("nothing was changed: service %s of cluster %s must stay in site %s, which has no free server; "+
+					"start a server that is in no site, and run perdure server replace %s NEW", s.Name, c.Name, site, from)
 			}
 			if target == "" {
 				return nil, fmt.Errorf("nothing was changed: service %s of cluster %s cannot move: %s", s.Name, c.Name, whyNoTarget(to, hosts[to]))
