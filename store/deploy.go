@@ -44,6 +44,9 @@ func (m *Machine) deploy(c *statepb.Deploy, rules *statepb.RuleSet) (Result, err
 		return isSuspended("no definition that deletes a store or a durable is deployed"), nil
 	}
 	m.revision = c.Revision
+	if m.level >= LevelFork {
+		m.raiseToken(c.TokenFloor)
+	}
 	if rules == nil && m.rules.there {
 		m.setRules(nil, new(statepb.RuleSet))
 	}

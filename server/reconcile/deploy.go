@@ -2,6 +2,7 @@ package reconcile
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -93,7 +94,7 @@ func (r *Reconciler) deploy(ctx context.Context, h *hosted.Service, v *catalog.V
 			rules, define = translate.RuleSet(v, c)
 		}
 	}
-	if err := r.reachLevel(ctx, h, c, definition); err != nil {
+	if err := errors.Join(r.reachLevel(ctx, h, c, definition), r.floorTokens(ctx, h, v, c, definition)); err != nil {
 		r.Process.Logger.Warn("definition not deployed", "cluster", c.Name, "revision", v.Revision, "err", err)
 		return
 	}

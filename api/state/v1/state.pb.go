@@ -382,6 +382,7 @@ type Deploy struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Revision      uint64                 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"`
 	Stores        []*Store               `protobuf:"bytes,2,rep,name=stores,proto3" json:"stores,omitempty"`
+	TokenFloor    uint64                 `protobuf:"varint,3,opt,name=token_floor,json=tokenFloor,proto3" json:"token_floor,omitempty"` // from level 1 on: all later tokens are above it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -428,6 +429,13 @@ func (x *Deploy) GetStores() []*Store {
 		return x.Stores
 	}
 	return nil
+}
+
+func (x *Deploy) GetTokenFloor() uint64 {
+	if x != nil {
+		return x.TokenFloor
+	}
+	return 0
 }
 
 type Store struct {
@@ -3369,10 +3377,12 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\x05nonce\x18\x03 \x01(\x04R\x05nonce\":\n" +
 	"\x06Detach\x12\x18\n" +
 	"\adurable\x18\x01 \x01(\x04R\adurable\x12\x16\n" +
-	"\x06attach\x18\x02 \x01(\x04R\x06attach\"U\n" +
+	"\x06attach\x18\x02 \x01(\x04R\x06attach\"v\n" +
 	"\x06Deploy\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x12/\n" +
-	"\x06stores\x18\x02 \x03(\v2\x17.perdure.state.v1.StoreR\x06stores\"\xdc\x02\n" +
+	"\x06stores\x18\x02 \x03(\v2\x17.perdure.state.v1.StoreR\x06stores\x12\x1f\n" +
+	"\vtoken_floor\x18\x03 \x01(\x04R\n" +
+	"tokenFloor\"\xdc\x02\n" +
 	"\x05Store\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1d\n" +
