@@ -50,6 +50,8 @@ var (
 	RealmApplied   = kind("realm-applied", Info, "the realm definition has a new revision")
 	RealmUnsecured = kind("realm-unsecured", Warning, "a new revision lacks the section security, which the previous one had")
 	RealmCore      = kind("realm-core", Info, "the realm has other core servers")
+	SiteSwitched   = kind("site-switched", Info, "an operator has made the standby site of a cluster the active one")
+	SiteReleased   = kind("site-released", Warning, "an operator lets a cluster confirm messages without its standby site")
 	SitePromoted   = kind("site-promoted", Warning, "an operator has promoted a site")
 	SiteStopped    = kind("site-stopped", Warning, "a server runs no voters, because a site was or may have been promoted")
 	SecondRealm    = kind("second-realm", Error, "two realms have a server of the same name and address")

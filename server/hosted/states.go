@@ -24,6 +24,8 @@ type ClusterState struct {
 	Known [2]uint64 `json:"known,omitzero"`
 	// Unplaced says which durables of the definition the cluster does not have, and why.
 	Unplaced []string `json:"unplaced,omitempty"`
+	// Switch is the revision of the cluster's switch of sites, if the server has that on disk.
+	Switch uint64 `json:"switch,omitempty"`
 	// Members are the services of the cluster on the server.
 	Members []Member `json:"members,omitempty"`
 }
@@ -48,6 +50,8 @@ type Member struct {
 	// Voters are the replicas with a vote, as this one knows them, in ascending order. There
 	// are none while the configuration is joint.
 	Voters []uint64 `json:"voters,omitempty"`
+	// Told is the revision whose services the replica was told to have last, or 0.
+	Told uint64 `json:"told,omitempty"`
 	// Joint has the voters of both halves of a joint configuration, if the replica knows no leader.
 	Joint [][]uint64 `json:"joint,omitempty"`
 }
@@ -59,7 +63,7 @@ const clustersCall = peers.Call[[]uint64, []ClusterState](peers.CallClusters)
 func (tb *Table) clusterStates(_ context.Context, ids []uint64) ([]ClusterState, error) {
 	states := make([]ClusterState, len(ids))
 	for i, id := range ids {
-		states[i].Members = tb.members(id)
+		states[i].Members, states[i].Switch = tb.members(id), tb.savedSwitch(id)
 		for _, h := range tb.Of(id) {
 			if !h.Running() {
 				continue
@@ -83,7 +87,7 @@ func (tb *Table) clusterStates(_ context.Context, ids []uint64) ([]ClusterState,
 func (tb *Table) members(cluster uint64) []Member {
 	list := make([]Member, 0, 1)
 	for _, h := range tb.Of(cluster) {
-		m := Member{Seat: h.Seat, Replica: h.Replica, Lost: h.Lost()}
+		m := Member{Seat: h.Seat, Replica: h.Replica, Lost: h.Lost(), Told: h.Resizing.Load()}
 		if h.Running() {
 			leader, _ := h.Group.Leader()
 			if leader == 0 {

@@ -23,6 +23,7 @@ type Table struct {
 	Occupied Occupations
 
 	services      atomic.Pointer[services] // replaced as a whole, never modified
+	savedRevision atomic.Uint64            // of a view that is on disk; see savedSwitch
 	arrivedStores sync.Map                 // the keys are of type arrival
 }
 

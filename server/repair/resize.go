@@ -36,6 +36,7 @@ func (lateError) Is(target error) bool { return target == cluster.ErrMayHaveForg
 
 // resize tells the groups which services they shall have, and the realm when they have them.
 func (rp *Repairer) resize(ctx context.Context, v *catalog.View, list []*hosted.Service) {
+	answers := rp.tellSwitches(ctx, v, list)
 	for _, h := range list {
 		c := v.ClusterByID(h.Cluster)
 		if c.Resizing == 0 || !h.Running() {
@@ -43,8 +44,12 @@ func (rp *Repairer) resize(ctx context.Context, v *catalog.View, list []*hosted.
 			h.Stall.End()
 			continue
 		}
-		if h.Resizing.Swap(c.Resizing) != c.Resizing {
-			h.Group.SetMembers(hosted.Members(c), c.Resizing, catalog.Seats(c.Services), catalog.Seats(c.Readers)...)
+		if h.Resizing.Load() != c.Resizing {
+			if c.Switching {
+				rp.awaitSaved(h, c, answers[c.ID])
+				continue
+			}
+			tell(h, c)
 		}
 		if !h.Group.Leads() {
 			h.Stall.End()
@@ -58,7 +63,7 @@ func (rp *Repairer) resize(ctx context.Context, v *catalog.View, list []*hosted.
 		stage, awaits := resizeStage(c, &st, now)
 		h.Stall.Note(now, stage, awaits)
 		h.Changing.Store(changes(c, &st))
-		if !h.Group.Fits(ctx) || !rp.agreed(ctx, c, h.Group.Voters()) {
+		if !rp.resized(ctx, c, h, &st) {
 			time.AfterFunc(realmnode.SettleEvery, rp.WakeReconciler.Send)
 			continue
 		}
@@ -68,8 +73,27 @@ func (rp *Repairer) resize(ctx context.Context, v *catalog.View, list []*hosted.
 			continue
 		}
 		rp.Process.Logger.Info("the cluster has its new services", "cluster", c.Name, "revision", c.Resizing)
-		rp.Process.Events.Add(eventlog.Resized, c.Name, "cluster %s has the services of revision %d", c.Name, c.Resizing)
+		if c.Switching {
+			rp.Process.Events.Add(eventlog.Resized, c.Name, "cluster %s has its votes in site %s", c.Name, c.Active)
+		} else {
+			rp.Process.Events.Add(eventlog.Resized, c.Name, "cluster %s has the services of revision %d", c.Name, c.Resizing)
+		}
 	}
+}
+
+// tell tells the group of a service which seats it shall have.
+func tell(h *hosted.Service, c *catalog.ClusterView) {
+	h.Group.SetMembers(hosted.Members(c), c.Resizing, catalog.Seats(c.Services), catalog.Seats(c.Readers)...)
+	h.Resizing.Store(c.Resizing)
+}
+
+// resized reports whether the realm may record that a cluster has its new services. h leads the cluster, and st is
+// its status.
+func (rp *Repairer) resized(ctx context.Context, c *catalog.ClusterView, h *hosted.Service, st *cluster.Status) bool {
+	if c.Switching {
+		return rp.switched(ctx, c, h, st)
+	}
+	return h.Group.Fits(ctx) && rp.agreed(ctx, c, h.Group.Voters())
 }
 
 // agreed reports whether all services of a cluster have applied that exactly these replicas
@@ -167,6 +191,9 @@ func resizeStage(c *catalog.ClusterView, st *cluster.Status, now time.Time) (sta
 	}
 	if len(waits) == 0 {
 		return stage, "the old or the new services, or the core servers, do not confirm it; see that all servers run and reach each other"
+	}
+	if c.Switching {
+		return stage, strings.Join(waits, ", ") + "; start that server and see its log, or run perdure site switch " + c.StandbySite
 	}
 	return stage, strings.Join(waits, ", ") + "; start that server and see its log, or apply a definition without it"
 }
