@@ -73,6 +73,18 @@ func TestSwitchInPlace(t *testing.T) {
 	}
 }
 
+// In an idle group, the request to lead overtakes the commit that gives the heir its vote.
+func TestSwitchOfAnIdleGroup(t *testing.T) {
+	eachSize(t, func(t *testing.T, n uint64) {
+		s := wholeGateNet(t, n, true)
+		s.switchSites()
+		s.pass(500 * time.Millisecond) // half an election timeout
+		if l := s.leader(); l == nil || !slices.Contains(s.west, l.seat) || !l.Fits() {
+			t.Error("the switch waits for a timeout")
+		}
+	})
+}
+
 // A switch needs only a majority of each site. The others return later, or get new replicas.
 func TestSwitchWithoutAMinority(t *testing.T) {
 	for _, admitted := range []bool{true, false} {

@@ -43,6 +43,7 @@ type watch struct {
 	active    bool // the newest or the applied gate is closed, or a change is under way
 	newest    Gate
 	unapplied int    // gates in the log
+	reseats   bool   // this leader has proposed a change of the members, and has not applied it
 	first     uint64 // the index of this leader's first entry
 	stored    uint64 // the last index on its own disk
 	counts    uint64 // Raft gets acknowledgements of voters up to here

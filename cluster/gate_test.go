@@ -3,6 +3,7 @@ package cluster_test
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -13,6 +14,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // majority returns the least majority of some seats.
@@ -183,13 +185,15 @@ func TestGateAfterMoreThanAWindow(t *testing.T) {
 func TestNewLeaderWithAFollowerFarBehind(t *testing.T) {
 	s := wholeGateNet(t, 3, true)
 	l := s.leader().seat
-	s.stop(l%3 + 1)
-	for range 4 {
-		s.propose(strings.Repeat("x", 200<<10))
+	s.stop(l%3+1, (l+1)%3+1)
+	s.stop(s.west...)
+	for range 12 { // more than Raft sends without an answer
+		s.propose(strings.Repeat("x", 1<<20))
 	}
-	s.confirms()
+	s.pass(100 * time.Millisecond)
 	s.stop(l)
-	s.start(l%3 + 1)
+	s.start(l)
+	s.start(l%3+1, 4, 5, 6)
 	s.until("a leader", func() bool { return s.leader() != nil })
 }
 
@@ -230,6 +234,25 @@ func TestStepsOfTheGate(t *testing.T) {
 		if got := s.gates(); got != c.want {
 			t.Fatalf("%s: gates and voters\n%s, want\n%s", c.what, got, c.want)
 		}
+	}
+}
+
+// The operator switches back at any moment. No commit may then do without one of the sites.
+func TestEarlySwitchBack(t *testing.T) {
+	for after := time.Duration(0); after < 300*time.Millisecond; after += 15 * time.Millisecond {
+		s := wholeGateNet(t, 1, true)
+		s.switchSites()
+		s.pass(after)
+		s.switchSites()
+		for range 200 {
+			s.step()
+			for seat := range uint64(2) {
+				if q := s.describe(seat + 1).Newest; len(q.Voters) == 1 && fmt.Sprint(q.Voters) == fmt.Sprint(q.Gate) {
+					t.Fatalf("back after %v: one site is both the voter and the gate: %+v", after, q)
+				}
+			}
+		}
+		s.settle()
 	}
 }
 
@@ -314,4 +337,64 @@ func TestQuietGate(t *testing.T) {
 			t.Error(a.err)
 		}
 	})
+}
+
+// Servers stop and start, messages get lost, and the sites switch. Without a release, majorities of both sites have
+// each command when it is confirmed. With and without one, the group recovers and loses nothing.
+func TestGateUnderRandomFaults(t *testing.T) {
+	for seed := range uint64(testtier.Size(8, 200)) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		n, releases := 1+seed%2*2, seed%4 >= 2
+		s := wholeGateNet(t, n, true)
+		s.loses = func(*pb.Message) bool { return random.IntN(50) == 0 }
+		var confirmed []string
+		for range 40 {
+			switch seat := 1 + random.Uint64N(2*n); {
+			case s.at[seat].Replica == nil:
+				s.start(seat)
+			case random.IntN(4) == 0:
+				s.stop(seat)
+			case random.IntN(3) == 0:
+				s.switchSites()
+			case random.IntN(3) == 0 && releases:
+				s.release()
+			}
+			for range random.IntN(40) {
+				if l, command := s.leader(), fmt.Sprint(s.now.Mono); l != nil {
+					l.Propose(cluster.Proposal[string]{Command: []byte(command), Done: func(_ string, err error) {
+						if err != nil {
+							return
+						}
+						confirmed = append(confirmed, command)
+						if index := l.machine.applied; !releases && (!s.majorityHas(s.east, index, command) || !s.majorityHas(s.west, index, command)) {
+							t.Fatalf("seed %d: entry %d is confirmed without a majority of each site", seed, index)
+						}
+					}})
+				}
+				s.pass(20 * time.Millisecond)
+			}
+		}
+		s.loses = nil
+		for _, p := range s.at[1:] {
+			if p.Replica == nil {
+				s.start(p.seat)
+			}
+		}
+		s.settle()
+		have := s.leader().machine.commands
+		if i := slices.IndexFunc(confirmed, func(c string) bool { return !slices.Contains(have, c) }); i >= 0 || !s.confirms() {
+			t.Fatalf("seed %d: the group confirms nothing, or has lost its confirmed command %d", seed, i)
+		}
+	}
+}
+
+// majorityHas reports whether the logs of a majority of some seats have a command at an index.
+func (s *gateNet) majorityHas(seats []uint64, index uint64, command string) bool {
+	n := 0
+	for _, seat := range seats {
+		if data, err := s.at[seat].log.Command(index); err == nil && strings.Contains(string(data), command) {
+			n++
+		}
+	}
+	return 2*n > len(seats)
 }

@@ -69,6 +69,8 @@ func (r *Replica[R]) nextSets(now Now) [][]uint64 {
 	switch {
 	case g.newest.is(want), g.unapplied > 0, g.held, g.want.Beginning:
 		return nil
+	case g.reseats:
+		return nil // that change may give votes to the set that would stay
 	case g.want.Revision < max(1, g.newest.Revision, r.revision, r.members.revision):
 		return nil // this leader's view is out of date
 	case len(sets) == 2:

@@ -366,7 +366,7 @@ func (r *Replica[R]) changeMembers(now Now) {
 		return
 	}
 	if c := r.nextChange(); c != nil && r.rn.ProposeConfChange(c) == nil {
-		r.changed = now.Mono
+		r.changed, r.gate.reseats = now.Mono, true
 	}
 }
 
@@ -509,7 +509,7 @@ func (r *Replica[R]) matched(replica uint64) (index uint64) {
 // changedMembers is called when a configuration change was applied. It tells the server
 // that asked for the new replica.
 func (r *Replica[R]) changedMembers() {
-	r.changed = 0
+	r.changed, r.gate.reseats = 0, false
 	if r.role == raft.StateLeader && r.confState.GetAutoLeave() {
 		r.changed = r.now.Mono // Raft proposes the end of the joint configuration now
 	}
