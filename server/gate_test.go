@@ -109,7 +109,7 @@ func TestGateOfAStandbySite(t *testing.T) {
 	p := n.mustPublisher("flights")
 	p.stored(1, 1, bodies("protected"))
 	nodes[3].stop()
-	p.send(2, 1, bodies("held"))
+	_ = p.stream.Send(&perdurepb.PublishRequest{Sequence: 2, Attempt: 1, Batch: bodies("held")}) // Recv tells if the stream has ended already
 	for {
 		r, err := p.stream.Recv()
 		if len(r.GetOutcomes()) > 0 {
