@@ -208,6 +208,26 @@ func (n *node) promote(site string) *perdurepb.PromoteSiteResponse {
 	return out
 }
 
+// switchBack switches to the east as soon as that has caught up.
+func (n *node) switchBack() {
+	n.t.Helper()
+	n.until("the east is active", func() bool {
+		_, err := n.admin.SwitchSite(n.ctx(), &perdurepb.SwitchSiteRequest{Site: "east"})
+		if err != nil {
+			n.t.Log(err)
+		}
+		return err == nil
+	})
+}
+
+// reaches waits until a server has connections to others.
+func (n *node) reaches(others ...*node) {
+	n.t.Helper()
+	for _, o := range others {
+		n.until("it reaches "+o.config.Name, func() bool { down, known := n.peers.Down()[o.process.ServerID()]; return o == n || known && !down })
+	}
+}
+
 func wantRefusal(t *testing.T, err error, reason perdurepb.Reason, text string) {
 	t.Helper()
 	if e := wantReason(t, err, reason); !strings.Contains(e.Message, text) {
@@ -272,7 +292,7 @@ func TestPromoteAPair(t *testing.T) {
 	}
 	r.want("w", "both", "west")
 
-	must(w1.admin.SwitchSite(w1.ctx(), &perdurepb.SwitchSiteRequest{Site: "east"}))
+	w1.switchBack()
 	e1.awaitCore("e1")
 	r.want("e", "both", "west")
 }
@@ -308,7 +328,7 @@ func TestPromoteWithPermissions(t *testing.T) {
 		t.Error(out)
 	}
 	must(w1.admin.RaiseLevel(admin, &perdurepb.RaiseLevelRequest{}))
-	saving := must(w1.admin.SaveCluster(admin, &perdurepb.SaveClusterRequest{Cluster: "main"}))
+	saving := must(w1.admin.SaveCluster(admin, &perdurepb.SaveClusterRequest{Cluster: "main", Online: true}))
 	must(saving.Recv())
 	r.start("e1")
 	r.follow(2, "e1")
@@ -452,10 +472,7 @@ func TestPromotionIsInterrupted(t *testing.T) {
 	r.start("w2", "w3")
 	w1, w2, w3 := r.nodes["w1"], r.nodes["w2"], r.nodes["w3"]
 	for _, n := range []*node{w1, w2, w3} {
-		n.until("it reaches its site", func() bool {
-			down := n.peers.Down()
-			return !down[w1.process.ServerID()] && !down[w2.process.ServerID()] && !down[w3.process.ServerID()] && len(down) == 5
-		})
+		n.reaches(w1, w2, w3)
 	}
 
 	// One server pledges, and the WAN heals: the east stops.
@@ -482,9 +499,20 @@ func TestPromotionIsInterrupted(t *testing.T) {
 	wantRefusal(t, err, siteRefused, "repeat the command")
 	r.stop("w1")
 
+	// The next promoter stops when the realm group has begun.
 	r.cut(wan)
-	out := w2.promote("west")
-	if !out.Clusters[0].Lossless || !slices.Equal(out.Missing, []string{"w1"}) {
+	var asking sync.WaitGroup
+	asking.Go(func() { _, _ = w2.tryPromote("west", false) }) // it ends with its server, unless it is faster
+	w3.until("it has the view of the promotion", func() bool { return w3.realm.View().Promotions.Number() == 6 })
+	r.stop("w2")
+	asking.Wait()
+	r.start("w2")
+	w2 = r.nodes["w2"]
+	w2.reaches(w3)
+	w3.reaches(w2)
+
+	out := w3.promote("west") // without a release
+	if !slices.Equal(out.Missing, []string{"w1"}) {
 		t.Error(out)
 	}
 	r.publish("w", "c")
@@ -505,10 +533,11 @@ func TestPromotionIsInterrupted(t *testing.T) {
 	r.start("e1")
 	r.nodes["e1"].until("it knows the realm", func() bool { return r.nodes["e1"].realm.View() != nil })
 	r.start("e2", "e3")
+	r.nodes["e3"].until("it knows the realm", func() bool { return r.nodes["e3"].realm.View() != nil })
 	must(w2.admin.ReleaseSite(w2.ctx(), &perdurepb.ReleaseSiteRequest{Site: "east"}))
 	r.follow(out.Promotion, "e1", "e2", "e3")
 
-	must(w2.admin.SwitchSite(w2.ctx(), &perdurepb.SwitchSiteRequest{Site: "east"}))
+	w3.switchBack()
 	r.nodes["e1"].awaitCore("e1", "e2", "e3")
 	r.want("e", "a", "b", "c")
 }

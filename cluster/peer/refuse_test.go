@@ -104,6 +104,30 @@ func TestRealmMayBeFormedLater(t *testing.T) {
 	}
 }
 
+// A server without a realm accepts every connection. It must end the idle ones, too, when it founds its own.
+func TestSecondRealmEndsIdleConnections(t *testing.T) {
+	founded := make(chan struct{})
+	a, b := pair(t, func(o *Options) {
+		id := byte(o.Server)
+		o.Realm = func() [16]byte {
+			select {
+			case <-founded:
+				return [16]byte{id}
+			default:
+				return [16]byte{id % 2}
+			}
+		}
+	})
+	close(founded)
+	expect(t, a.links, "down 2")
+	if _, err := a.CallAddress(t.Context(), b.Addr().String(), 1, nil); !errors.Is(err, ErrRealm) {
+		t.Errorf("an ordinary call: %v", err)
+	}
+	if _, err := a.CallAcross(t.Context(), b.Addr().String(), 1, nil); !errors.As(err, new(*RemoteError)) {
+		t.Errorf("a call across the realms: %v", err)
+	}
+}
+
 func TestWrongIdentityIsRefused(t *testing.T) {
 	t.Run("name", func(t *testing.T) {
 		a, b := start(t, 1, "s1", nil), start(t, 2, "other", nil)

@@ -182,14 +182,17 @@ func (n *Node) onExchange(ctx context.Context, m greeting) (standing, error) {
 	if m.To != n.Process.Name {
 		return standing{}, fmt.Errorf("this is server %s", n.Process.Name)
 	}
-	if from, _ := peers.Caller(ctx); !n.standing().HasView && m.HasView && from.Realm == m.Realm && n.formation.invite(m.Realm) {
+	from, _ := peers.Caller(ctx)
+	if !n.standing().HasView && m.HasView && from.Realm == m.Realm && n.formation.invite(m.Realm) {
 		n.seek(CoreServer{Name: m.Name, Addr: m.Addr}) // without a view, it knows no servers
 		return n.standing(), nil
 	}
-	if err := n.Colleague(ctx); err != nil {
+	// A server that the realm has removed may still run in the old site. Its word does not count, but it must hear this one's.
+	if err := n.Colleague(ctx); err == nil {
+		n.learn(m.standing, m.Addr)
+	} else if from.Realm != n.ID() {
 		return standing{}, err
 	}
-	n.learn(m.standing, m.Addr)
 	return n.standing(), nil
 }
 
@@ -224,7 +227,7 @@ func (n *Node) weighVouchers(v *catalog.View) {
 		return
 	}
 	told := func(name string) bool { _, ok := n.vouchers.Load(name); return ok }
-	vouches := func(name string) bool { yes, _ := n.vouchers.Load(name); return yes == true }
+	vouches := func(name string) bool { yes, ok := n.vouchers.Load(name); return ok && yes.(bool) }
 	var leader uint64
 	if g := n.Group(); g != nil {
 		leader, _ = g.Leader()

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -114,11 +115,14 @@ func (n *Node) ForceGroup(ctx context.Context, m *perdurepb.ForceQuorumRequest) 
 		return nil, fault.ForceRefused("%s", why)
 	}
 	if n.self() == nil {
-		return nil, fault.ForceRefused("server %s is no core server; give the address of one with --connect", n.Process.Name)
+		return nil, fault.ForceRefused("server %s is no core server; give the address of one with --connect%s", n.Process.Name, n.OrPromote())
 	}
 	members := n.askMembers(ctx)
 	out, err := weighForce(n.known(), members, m.GetMissing())
 	if err != nil {
+		if !slices.ContainsFunc(slices.Collect(maps.Values(members)), func(m member) bool { return m.Leader }) {
+			err = fault.ForceRefused("%s%s", fault.Of(err).Text, n.OrPromote())
+		}
 		return nil, err
 	}
 	if out.GetSource() != n.Process.Name {

@@ -211,3 +211,17 @@ func (n *Node) PromoteInstead(c *catalog.ClusterView) string {
 	}
 	return ""
 }
+
+// OrPromote returns the end of an advice for a realm without a leader. It is empty unless one site has the core servers.
+func (n *Node) OrPromote() string {
+	v := n.View()
+	if v == nil {
+		return ""
+	}
+	for _, site := range v.Sites {
+		if !slices.ContainsFunc(v.Core, func(c catalog.CoreServer) bool { return !slices.Contains(site.Servers, c.Name) }) {
+			return fmt.Sprintf("; if site %s has lost its data, run perdure site promote %s instead", site.Name, v.Sites[1-site.Index].Name)
+		}
+	}
+	return ""
+}

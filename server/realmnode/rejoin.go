@@ -114,7 +114,7 @@ func (n *Node) cannotReturn(ctx context.Context, why error) error {
 	if 2*lost < len(n.known().core) {
 		return why
 	}
-	return fmt.Errorf("cannot return: a majority of the core servers has lost its data; run perdure realm force-quorum: %w", why)
+	return fmt.Errorf("cannot return: a majority of the core servers has lost its data; run perdure realm force-quorum%s: %w", n.OrPromote(), why)
 }
 
 // askForReplica asks the other core servers, one of which leads the realm group.

@@ -99,3 +99,22 @@ func TestLateViewDoesNotBringBackAnAddress(t *testing.T) {
 		t.Errorf("the sum is %x, and %x without the position", v.Sum(), earlier)
 	}
 }
+
+// A site that is cut off may reach any revision. So promotions come first.
+func TestPromotionsOrderViews(t *testing.T) {
+	view := func(revision uint64, p ...uint64) *catalog.View {
+		return &catalog.View{Founded: true, Revision: revision, Promotions: catalog.Promotions(p)}
+	}
+	cutOff, west, east := view(1<<40, 0, 0), view(5, 0, 2), view(9, 3, 0)
+	if !older(cutOff, west) || older(west, cutOff) {
+		t.Error("the revision outweighs a promotion")
+	}
+	if !Precedes(east, west, 1) || !Precedes(west, east, 0) || Precedes(west, east, 1) {
+		t.Error("after a conflict, a site does not continue its own history")
+	}
+	n := &Node{}
+	n.mu.change, n.mu.view, n.mu.promised.Heard = make(chan struct{}), view(1, 0, 0), west.Promotions
+	if n.advance(cutOff) {
+		t.Error("a server that has heard of a promotion takes a view without it")
+	}
+}

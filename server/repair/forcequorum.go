@@ -30,7 +30,7 @@ func (rp *Repairer) ForceQuorum(ctx context.Context, m *perdurepb.ForceQuorumReq
 	}
 	// With an old view, the plan would describe services that the cluster does not have any more.
 	if err := rp.Realm.Forming(); err == nil && rp.Realm.Confirm(ctx) != nil {
-		return nil, fault.ForceRefused("the realm has no leader, and services of cluster %s cannot start without one; see perdure status, and perdure realm force-quorum --help", m.GetCluster())
+		return nil, fault.ForceRefused("the realm has no leader, and services of cluster %s cannot start without one; see perdure status, and perdure realm force-quorum --help%s", m.GetCluster(), rp.Realm.OrPromote())
 	}
 	c, err := rp.Finder.ClusterNamed(m.GetCluster())
 	if err != nil {

@@ -44,7 +44,8 @@ func (s *Sites) PromoteSite(ctx context.Context, m *perdurepb.PromoteSiteRequest
 		return p.report, nil
 	}
 	if !p.report.GetAlready() {
-		if p, err = s.promote(ctx, p, m.GetRelease()); err != nil {
+		// A client that gives up must not leave the site with stopped replicas.
+		if p, err = s.promote(context.WithoutCancel(ctx), p, m.GetRelease()); err != nil {
 			return nil, fault.SiteRefused("site %s is not promoted yet, and its servers may have stopped their replicas; repeat the command: %v", site.Name, err)
 		}
 	}
@@ -134,6 +135,8 @@ func (s *Sites) promote(ctx context.Context, preview *plan, release bool) (*plan
 	for _, t := range answers {
 		epoch = max(epoch, t.Epoch)
 	}
+	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
+	defer cancel()
 	if err := s.Realm.Install(ctx, pledge, p.next, p.pages, epoch, slices.Collect(maps.Keys(answers))); err != nil {
 		return nil, err
 	}

@@ -19,7 +19,7 @@ import (
 const surveyCall = peers.Call[survey, testimony](peers.CallSurvey)
 
 const (
-	// surveyTimeout bounds the wait for a server that describes its logs.
+	// surveyTimeout bounds the wait for a server that describes its logs, or begins the realm group.
 	surveyTimeout = 20 * time.Second
 	// downTimeout bounds the wait for a server to which this one has no connection.
 	downTimeout = time.Second
