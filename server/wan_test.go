@@ -159,7 +159,7 @@ func TestBacklogCrossesTheWANOnce(t *testing.T) {
 		t.Error("the entries have crossed more than once")
 	}
 	for _, n := range w.nodes[3:] {
-		if _, body := n.get("/metrics"); !strings.Contains(body, `perdure_standby_fetched_bytes_total{cluster="main"}`) {
+		if _, body := n.get("/metrics"); !strings.Contains(body, `perdure_standby_fetched_bytes_total{cluster="main",`) {
 			t.Errorf("server %s has no metric of its fetches", n.config.Name)
 		}
 	}
