@@ -10,15 +10,24 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 )
 
-// faultSeeds returns how many seeds a test with random faults runs.
-func faultSeeds() uint64 {
-	if testing.Short() {
-		return 10
+// faultSeeds is how many seeds a quick test with random faults runs.
+const faultSeeds uint64 = 10
+
+// TestMoreRandomFaults runs the next seeds of the two tests below.
+func TestMoreRandomFaults(t *testing.T) {
+	testtier.Long(t)
+	for seed := faultSeeds; seed < 50; seed++ {
+		t.Run(fmt.Sprint("publishing/", seed), func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) { publishUnderFaults(t, w, rand.New(rand.NewPCG(seed, 7))) })
+		})
+		t.Run(fmt.Sprint("subscription/", seed), func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) { subscribeUnderFaults(t, w, rand.New(rand.NewPCG(seed, 8))) })
+		})
 	}
-	return 50
 }
 
 // TestPublishingUnderRandomFaults checks the outcomes that a publisher reports.
@@ -27,7 +36,7 @@ func faultSeeds() uint64 {
 // publishing.
 func TestPublishingUnderRandomFaults(t *testing.T) {
 	confirmed := 0
-	for seed := range faultSeeds() {
+	for seed := range faultSeeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
 				confirmed += publishUnderFaults(t, w, rand.New(rand.NewPCG(seed, 7)))
@@ -149,7 +158,7 @@ func checkAnswers(t *testing.T, w *world, ids []message.ID, errs []error) (confi
 // once, that redelivered messages have a count, and that a message is never
 // delivered again after AckSync has confirmed it.
 func TestSubscriptionUnderRandomFaults(t *testing.T) {
-	for seed := range faultSeeds() {
+	for seed := range faultSeeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) { subscribeUnderFaults(t, w, rand.New(rand.NewPCG(seed, 8))) })
 		})

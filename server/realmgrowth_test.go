@@ -69,6 +69,7 @@ func TestRealmChangeReadsOnce(t *testing.T) { // not parallel: it counts the obj
 
 // A large history makes the leader raise the level, and stays readable.
 func TestLargeHistoryIsPacked(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	n := start(t, emptyRealm)
 	read, padding := n.realm.View().Realm, strings.Repeat("#", realm.MaxDocument-100)

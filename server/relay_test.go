@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // relayed sends calls to one server that another one relays.
@@ -141,6 +142,7 @@ func (c counted) Read(b []byte) (int, error) {
 // A client that does not read holds up the server that sends, and does not fill the memory of
 // the one that relays. Other clients continue over the same connection.
 func TestRelayedSlowReader(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	var read atomic.Int64
 	nodes := threeReachingWith(t, steadyRealm(t), Network{Dial: func(ctx context.Context, address string) (net.Conn, error) {
