@@ -81,7 +81,7 @@ links: ## a mesh of three sites, 40 ms apart: times, bytes, the drain of a backl
 
 greedy: ## what one greedy client with 10,000 connections costs the others, and the memory of the servers
 	go build -o $(GREEDY) ./cmd/perdure
-	go test -tags long ./integration/greedy -run GreedyClient -v -count 1 -program $(GREEDY) -connections 10000 -lasting 10s; status=$$?; rm -f $(GREEDY); exit $$status
+	go test -tags long ./integration/greedy -run GreedyClient -v -count 1 -program $(GREEDY) -connections 10000 -lasting 10s -flat-out; status=$$?; rm -f $(GREEDY); exit $$status
 
 polls: ## the memory and the processor time of 10,000 waiting receives of the data API
 	go build -o $(GREEDY) ./cmd/perdure

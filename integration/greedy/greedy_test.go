@@ -21,6 +21,7 @@ var (
 	connections = flag.Int("connections", 900, "connections of the greedy client, 10,000 at most")
 	lasting     = flag.Duration("lasting", 4*time.Second, "how long each load is measured, 20 s at most")
 	actions     = flag.Int("actions", 500, "what the greedy client does a second, besides opening connections: each is up to 10 calls or 64 KiB")
+	flatOut     = flag.Bool("flat-out", false, "the well-behaved client publishes as fast as it can, and not 100 messages a second")
 	program     = flag.String("program", "", "the program perdure; unless given, the test binary runs the servers")
 	only        = flag.Int("only", -1, "number of the only waste to measure; -1 for all")
 )
@@ -58,8 +59,8 @@ func bound(connections int) int64 {
 }
 
 // TestGreedyClient compares a load alone with the same load beside the greedy client. It fails if a
-// server uses more memory than it may. It prints the throughput, which means something only on a
-// machine that does nothing else. The processor time of the servers says more on others.
+// server uses more memory than it may. It prints the throughput, which means something only with
+// -flat-out, on a machine that does nothing else. The processor time of the servers says more on others.
 func TestGreedyClient(t *testing.T) {
 	testtier.Long(t)
 	if *only >= 0 {
@@ -142,12 +143,16 @@ func fill(t *testing.T, f *harness.Fleet) {
 
 func measure(t *testing.T, f *harness.Fleet) *bench.Figures {
 	t.Helper()
-	figures, err := bench.Run(t.Context(), bench.Load{
+	load := bench.Load{
 		Scenario: "stream", Endpoint: "good", Size: 128, Publishers: 2, Warmup: time.Second, Duration: min(*lasting, 20*time.Second),
 		Connect: func(ctx context.Context, name string) (*clients.Client, error) {
 			return clients.Connect(ctx, f.Connect(), clients.WithName(name))
 		},
-	})
+	}
+	if !*flatOut {
+		load.Scenario, load.Rate = "latency", 100
+	}
+	figures, err := bench.Run(t.Context(), load)
 	if err != nil {
 		t.Fatal(err)
 	}
