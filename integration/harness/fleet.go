@@ -282,14 +282,12 @@ func Await(t testing.TB, limit time.Duration, what string, check func(context.Co
 }
 
 // await calls check until it returns nil. If that takes too long, await returns the last
-// error.
+// error. A check may ask all servers, so the pauses grow with the wait.
 func await(limit time.Duration, check func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
 	var last error
-	for {
+	for began := time.Now(); ; {
 		err := check(ctx)
 		if err == nil {
 			return nil
@@ -300,7 +298,7 @@ func await(limit time.Duration, check func(context.Context) error) error {
 		select {
 		case <-ctx.Done():
 			return last
-		case <-tick.C:
+		case <-time.After(min(20*time.Millisecond+time.Since(began)/8, 100*time.Millisecond)):
 		}
 	}
 }
