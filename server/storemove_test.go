@@ -4,12 +4,15 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/states"
+	"github.com/perdure/perdure/server/transfer"
 	"github.com/perdure/perdure/store"
 )
 
@@ -142,5 +145,65 @@ func TestDeadLettersWaitForTheirStore(t *testing.T) {
 	release()
 	if st := must(n.admin.ListStores(n.ctx(), &perdurepb.ListStoresRequest{Store: "orders"})).Stores[0]; st.Messages < 2 {
 		t.Errorf("the store has lost its messages: %v", st)
+	}
+}
+
+// The realm is formed again from a record that lacks a move. The store then serves again where it was sealed, and
+// its copy is set aside.
+func TestStoreOfALostMoveServesAgain(t *testing.T) {
+	testtier.Long(t)
+	t.Parallel()
+	onS2 := strings.NewReplacer("server: s1", "server: s2", "memory", "async").Replace
+	core, s2 := coreAndAuxiliary(t)
+	core.define(onS2(mainAndWest(movedStore, stayingStore)))
+	s2.follows(core)
+	id := s2.mustPublisher("orders").stored(1, 1, bodies("a")).FirstId
+	core.stop()
+	record := core.config
+	record.Data = t.TempDir()
+	if err := os.CopyFS(record.Data, os.DirFS(core.config.Data)); err != nil {
+		t.Fatal(err)
+	}
+	core = open(t, core.config)
+	core.until("it is ready", core.Ready)
+	s2.suspend()
+	must(s2.admin.SuspendCluster(s2.ctx(), &perdurepb.SuspendClusterRequest{Cluster: "west"}))
+	move := &perdurepb.ApplyRealmRequest{Document: []byte(onS2(mainAndWest("", movedStore+","+stayingStore)))}
+	core.until("the move is applied", func() bool { return second(core.admin.ApplyRealm(core.ctx(), move)) == nil })
+	s2.until("it knows the move", func() bool { return len(s2.realm.View().Moving()) > 0 })
+	moving := s2.realm.View().Moving()[0].Store
+	seal := func() bool {
+		question := transfer.MoveQuestion{What: transfer.MoveSeal, Store: moving.MovedID, Revision: moving.CreatedRevision}
+		a, _ := s2.transfer.AskMover(s2.ctx(), s2.realm.View().Cluster("main"), question)
+		return a.Sealed
+	}
+	s2.until("the store is copied", func() bool { late, _ := s2.transfer.LateStore(s2.ctx(), "west"); return late == nil && seal() })
+	s2.stop()
+	core.stop()
+
+	core = open(t, record)
+	core.until("it is ready", core.Ready)
+	if err := core.realm.FormAgain(core.ctx()); err != nil {
+		t.Fatal(err)
+	}
+	core.until("the realm is formed again", func() bool { return core.realm.View().Forced() })
+	s2 = open(t, s2.config)
+	s2.until("it knows the realm", func() bool { return s2.realm.View().Forced() })
+	for _, c := range []string{"main", "west"} {
+		s2.until(c+" is resumed", func() bool {
+			return second(s2.admin.ResumeCluster(s2.ctx(), &perdurepb.ResumeClusterRequest{Cluster: c})) == nil
+		})
+	}
+	s2.follows(core)
+	s2.until("the store serves", func() bool { return second(s2.publisher(&perdurepb.PublishOpen{Endpoint: "orders"})) == nil })
+	if stores, messages := s2.keptAside(); !slices.Equal(stores, []string{"orders"}) || messages != 1 {
+		t.Errorf("%d messages of %q are set aside, want 1 of orders", messages, stores)
+	}
+	if seal() {
+		t.Error("a server that still believes in the move has sealed the store again")
+	}
+	next := s2.mustPublisher("orders").stored(1, 1, bodies("b")).FirstId
+	if got := s2.mustSubscriber(&perdurepb.SubscribeOpen{Endpoint: "orders"}).receive(2); got[0] != id || got[1] != next {
+		t.Errorf("got %v, want %d and %d", got, id, next)
 	}
 }

@@ -10,12 +10,19 @@ import (
 
 // A store that moves to another group is sealed before it is copied. From that entry on, the log
 // refuses every change of the store, whatever its leader believes about the realm. So the copy has
-// everything that the store ever confirmed. Only the definition that deletes the store ends the seal.
+// everything that the store ever confirmed. The definition that deletes the store ends the seal.
+// Otherwise it is only lifted if the realm has lost the move.
 
 // AppendSeal appends a Seal. revision is the one of the realm that moves the store. The command
 // needs [LevelSeal], and may be repeated.
 func AppendSeal(dst []byte, store, revision uint64) []byte {
 	return appendProto(dst, kindSeal, &statepb.Seal{Store: store, Revision: revision})
+}
+
+// AppendLift appends a Seal that ends the seal of a lost move. revision is one of the realm that has the store in this
+// group. A store never returns under its id, so no move up to that revision counts. The seal of a later move stays.
+func AppendLift(dst []byte, store, revision uint64) []byte {
+	return appendProto(dst, kindSeal, &statepb.Seal{Store: store, Revision: revision, Lift: true})
 }
 
 // seal applies a Seal.
@@ -26,8 +33,14 @@ func (m *Machine) seal(c *statepb.Seal) Result {
 		return invalid("a seal needs a revision")
 	case s == nil:
 		return noStore(c.Store)
-	case s.sealed != 0:
+	case c.Lift:
+		return m.lift(s, c.Revision)
+	case s.sealed >= c.Revision:
 		return Result{Duplicate: true}
+	case s.sealed != 0: // for a lost move, whose lift may still come
+		m.storeTrack.Touch(&s.mark, s.id)
+		s.sealed = c.Revision
+		return Result{}
 	case g != nil && slices.ContainsFunc(g.targets, func(t target) bool { return t.store == s.id }):
 		return Result{Code: Loading, Detail: fmt.Sprintf("load %016x replaces store %q: go on with it, or abort it", g.load, s.spec.name)}
 	}
@@ -37,6 +50,17 @@ func (m *Machine) seal(c *statepb.Seal) Result {
 	for _, d := range m.durablesOf(s) {
 		m.events.sealed = append(m.events.sealed, d.id)
 	}
+	return Result{}
+}
+
+func (m *Machine) lift(s *storeState, revision uint64) Result {
+	if s.sealed == 0 || s.sealed > revision {
+		return Result{Duplicate: true}
+	}
+	m.storeTrack.Touch(&s.mark, s.id)
+	s.sealed = 0
+	m.seals--
+	m.alarms.running = 1 // an Advance finds what is due
 	return Result{}
 }
 

@@ -16,6 +16,25 @@ func twoStores() []*statepb.Store {
 	}
 }
 
+// A lift ends only the seal of a move that the realm has lost.
+func TestLiftEndsTheSealOfALostMove(t *testing.T) {
+	l := newLoader(t, 2, twoStores()...)
+	l.want(OK, AppendResume(nil))
+	l.want(OK, AppendRaise(nil, LevelSeal))
+	publish := AppendPublish(nil, 1, 0, 0, 0, plainBatch(t, 1, 1))
+	l.want(OK, AppendSeal(nil, 1, 4))
+	l.want(OK, AppendLift(nil, 1, 3))
+	l.want(Sealed, publish)
+	l.want(OK, AppendLift(nil, 1, 100))
+	l.want(OK, publish)
+
+	l.want(OK, AppendSeal(nil, 1, 4))
+	l.want(OK, AppendSeal(nil, 1, 101)) // the store moves again before the lift arrives
+	l.restart()
+	l.want(OK, AppendLift(nil, 1, 100))
+	l.want(Sealed, publish)
+}
+
 // A sealed store stays as it was copied, also in a cluster that runs and after a restart.
 func TestSealedStoreRefusesEveryChange(t *testing.T) {
 	l := newLoader(t, 2, twoStores()...)

@@ -33,6 +33,9 @@ import (
 //  4. Both parts can be resumed when the store has arrived. The old part adopts no definition before
 //     that, and deletes its store with the next one.
 //  5. The realm records that. So neither part needs the other any more, also if it is formed again.
+//
+// A realm that is formed again may have lost the move. The old part then lifts its seal, and the new part sets
+// its copy aside, as it does with every store that the definition lacks.
 
 // MoveQuestion is a question about a store that moves.
 type MoveQuestion struct {
@@ -71,7 +74,8 @@ func (tr *Transfer) answerMove(ctx context.Context, m MoveQuestion) (a moveAnswe
 		tr.States.Remove(m.File)
 		return a
 	}
-	c := tr.Realm.View().ClusterByID(m.Cluster)
+	v := tr.Realm.View()
+	c := v.ClusterByID(m.Cluster)
 	h := tr.Services.LeaderHere(m.Cluster)
 	if c == nil || h == nil {
 		return a
@@ -84,6 +88,10 @@ func (tr *Transfer) answerMove(ctx context.Context, m MoveQuestion) (a moveAnswe
 	}
 	if c.StateHash != "" {
 		a.Why = "cluster " + c.Name + " was formed again, and is loading its saved messages"
+		return a
+	}
+	if v.Revision >= m.Revision && c.Store(m.Store) != nil {
+		a.Why = fmt.Sprintf("the realm has lost revision %d, which moved the store", m.Revision)
 		return a
 	}
 	name, err := tr.sealStore(ctx, tr.Finder.TargetOf(c, h), m, &a)
@@ -104,7 +112,7 @@ func (tr *Transfer) sealStore(ctx context.Context, t *route.Target, m MoveQuesti
 		st, ok := svc.Store(m.Store)
 		a.Gone, a.Running = !ok && svc.Revision() >= m.Revision, !svc.Suspended()
 		if ok {
-			name, a.Sealed, a.Lineage = st.Name(), st.Sealed() != 0, svc.Lineage(t.Place(), m.Store)
+			name, a.Sealed, a.Lineage = st.Name(), st.Sealed() >= max(1, m.Revision), svc.Lineage(t.Place(), m.Store)
 		}
 	}
 	if err := t.Do(ctx, look); err != nil || a.Sealed || name == "" {
@@ -162,6 +170,7 @@ func (tr *Transfer) storeMoveAt(ctx context.Context, server uint64, m MoveQuesti
 // left it. h leads the part. TakeStores does not wait.
 func (tr *Transfer) TakeStores(ctx context.Context, h *hosted.Service, v *catalog.View, c *catalog.ClusterView) {
 	tr.endMoves(ctx, h, v, c)
+	tr.liftSeals(ctx, h, v, c)
 	if c.StateHash != "" || tr.StartLoads.Refuses(c) != nil {
 		return // the part's own saved state comes first: it may have the stores, with later messages
 	}
@@ -266,6 +275,33 @@ func (tr *Transfer) endMoves(ctx context.Context, h *hosted.Service, v *catalog.
 			if _, err := tr.Realm.Submit(ctx, catalog.EndMove{Store: to.Store.ID}.Encode(), true); err != nil {
 				return // the next pass tries again
 			}
+		}
+	})
+}
+
+// liftSeals lets the stores serve again whose moves the realm has lost. h leads their part.
+func (tr *Transfer) liftSeals(ctx context.Context, h *hosted.Service, v *catalog.View, c *catalog.ClusterView) {
+	if !v.Forced() || !tr.ending.Begin(c.ID) {
+		return
+	}
+	tr.Process.Go(func() {
+		defer tr.ending.End(c.ID)
+		var sealed []*catalog.StoreView
+		if h.Group.Do(ctx, func(cluster.Now) {
+			h.Machine.Stores(func(st store.Store) bool {
+				if st.Sealed() != 0 && st.Sealed() <= v.Revision && c.Store(st.ID()) != nil {
+					sealed = append(sealed, c.Store(st.ID()))
+				}
+				return true
+			})
+		}) != nil {
+			return
+		}
+		for _, st := range sealed {
+			if _, err := submit.One(ctx, h.Group, store.AppendLift(nil, st.ID, v.Revision)); err != nil {
+				return // the next pass tries again
+			}
+			tr.Process.Logger.Warn("the realm has lost the move of a store, so it stays where it was", "store", st.Name, "cluster", c.Name)
 		}
 	})
 }

@@ -2950,6 +2950,7 @@ type Seal struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Store         uint64                 `protobuf:"varint,1,opt,name=store,proto3" json:"store,omitempty"`
 	Revision      uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"` // of the realm, which gives the store to the other group
+	Lift          bool                   `protobuf:"varint,3,opt,name=lift,proto3" json:"lift,omitempty"`         // revision has the store in this group, so a seal up to that revision ends
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2996,6 +2997,13 @@ func (x *Seal) GetRevision() uint64 {
 		return x.Revision
 	}
 	return 0
+}
+
+func (x *Seal) GetLift() bool {
+	if x != nil {
+		return x.Lift
+	}
+	return false
 }
 
 // Fork is the first definition of a cluster that was formed again. It needs level 1.
@@ -3498,10 +3506,11 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\x06Assign\x12\x18\n" +
 	"\adurable\x18\x01 \x01(\x04R\adurable\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x16\n" +
-	"\x06ranges\x18\x03 \x03(\x04R\x06ranges\"8\n" +
+	"\x06ranges\x18\x03 \x03(\x04R\x06ranges\"L\n" +
 	"\x04Seal\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\x04R\x05store\x12\x1a\n" +
-	"\brevision\x18\x02 \x01(\x04R\brevision\"}\n" +
+	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x12\n" +
+	"\x04lift\x18\x03 \x01(\bR\x04lift\"}\n" +
 	"\x04Fork\x12\x1e\n" +
 	"\n" +
 	"definition\x18\x01 \x01(\fR\n" +
