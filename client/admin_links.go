@@ -33,7 +33,7 @@ type LinkStatus struct {
 	// Forwarded counts the messages that the destination has confirmed, and Dropped those that left the backlog otherwise.
 	Forwarded uint64  `json:"forwarded"`
 	Dropped   Dropped `json:"dropped,omitzero"`
-	// LastID is the last id of the source that the destination has confirmed to this leader.
+	// LastID is the last id of the source that the destination has confirmed.
 	LastID uint64 `json:"last_id,omitempty"`
 
 	// Error is the last one under this leader. It stays when the pair works again, but FailingFor is 0 then.

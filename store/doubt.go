@@ -11,6 +11,22 @@ import (
 //
 // The functions of this file change a machine outside its log. Such a machine is only good for being saved.
 
+// ExpectDoubt lets doubted messages keep their origins, so that links do not send them twice. Call it before m has
+// any state. Until EndDoubt, a second machine gets the same pages and entries, and doubts nothing. So it knows the ids
+// that the old leader gave. m cannot count them itself: with other ids, it may accept other commands.
+func (m *Machine) ExpectDoubt() {
+	m.original = New()
+	m.original.owned = map[uint32]stretch{}
+}
+
+// ownOrigin returns the origin that an original has given to the batch at an offset of its last entry. m may be nil.
+func (m *Machine) ownOrigin(offset uint32) (s stretch, ok bool) {
+	if m != nil {
+		s, ok = m.owned[offset]
+	}
+	return s, ok
+}
+
 // Doubt makes each store continue in a higher epoch, which is at least its floor. It keeps its lineage.
 func (m *Machine) Doubt(at Place, floor func(store uint64) int) {
 	m.doubted = map[uint64]bool{}
@@ -26,6 +42,7 @@ func (m *Machine) Doubt(at Place, floor func(store uint64) int) {
 
 // EndDoubt takes the forks of Doubt back in the stores that have assigned no id since.
 func (m *Machine) EndDoubt() {
+	m.original = nil
 	for _, s := range m.stores {
 		h := &s.history
 		if !m.doubted[s.id] || len(h.forks) == 0 {

@@ -101,6 +101,9 @@ func (m *Machine) dropDurable(d *durableState) error {
 	}
 	m.dropPages(d)
 	m.unlink(d)
+	if d.outlet() {
+		d.store.sweepOrigins()
+	}
 	return nil
 }
 

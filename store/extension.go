@@ -30,6 +30,8 @@ type storeExtensions struct {
 	keys     publishKeys
 	branches branches // of a source of links
 	inlets   inlets   // of a destination
+	origins  origins  // of a source
+	arrivals arrivals // of a destination
 }
 
 func (x *storeExtensions) each(yield func(kind byte, p extension)) {
@@ -40,6 +42,8 @@ func (x *storeExtensions) each(yield func(kind byte, p extension)) {
 		yield(pagePublishKeys, &x.keys)
 		yield(pageBranches, &x.branches)
 		yield(pageInlets, &x.inlets)
+		yield(pageOrigins, &x.origins)
+		yield(pageArrivals, &x.arrivals)
 	}
 }
 

@@ -134,6 +134,7 @@ func (m *Machine) settleLink(c *statepb.SettleLink) (Result, error) {
 	}
 	m.trimCrossed(d)
 	_, err := m.acknowledge(d, Range{1, last})
+	d.store.sweepOrigins()
 	return Result{Durable: d.id}, err
 }
 
@@ -148,15 +149,25 @@ func lastUpTo(p *durable.Pending, limit message.ID) (last message.ID) {
 
 // trimCrossed makes an outlet forget the confirmed messages that are older than the retained ones.
 func (m *Machine) trimCrossed(d *durableState) {
-	limit := ^message.ID(0)
-	if all := m.retained(d.store); all != nil && all.pending.Len() > 0 {
-		limit = all.pending.Floor() - 1
-	}
-	if x, last := d.ext, lastUpTo(&d.ext.crossed.ids.Pending, limit); last != 0 {
+	if x, last := d.ext, m.lastUnretained(d); last != 0 {
 		x.outlet.touch()
 		x.outlet.gone = max(x.outlet.gone, last)
 		x.crossed.remove(0, last)
 	}
+}
+
+// lastUnretained returns the last message that trimCrossed would forget, or 0.
+func (m *Machine) lastUnretained(d *durableState) message.ID {
+	limit := ^message.ID(0)
+	if all := m.retained(d.store); all != nil && all.pending.Len() > 0 {
+		limit = all.pending.Floor() - 1
+	}
+	return lastUpTo(&d.extensions().crossed.ids.Pending, limit)
+}
+
+// Gone returns the last message that has crossed, and that the outlet cannot send again. It is 0 if there is none.
+func (m *Machine) Gone(o Outlet) message.ID {
+	return max(o.d.extensions().outlet.gone, m.lastUnretained(o.d))
 }
 
 // rewindOutlet makes the retained messages pending again that have crossed after an id.
@@ -260,7 +271,7 @@ func ofLink(r statefile.Record) bool {
 	case *statefile.Durable:
 		return statefile.IsOutlet(r.Name)
 	case *statefile.Page:
-		return r.Kind == pageBranches || r.Kind == pageInlets || r.Kind == pageOutlet || r.Kind == pageCrossed
+		return r.Kind == pageBranches || r.Kind == pageInlets || r.Kind == pageOrigins || r.Kind == pageArrivals || r.Kind == pageOutlet || r.Kind == pageCrossed
 	}
 	return false
 }

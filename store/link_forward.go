@@ -17,10 +17,14 @@ const MaxInlets = 2048
 // Forward is a command that stores a batch which a link has brought. It does so only if After is the last
 // position that the store has of that source. So nothing is stored twice, and a batch that is lost or
 // refused stops those behind it. Without a batch, it changes nothing, and its result has [Result.Positions].
+//
+// If the store knows all messages by their origin, only the position moves. If it knows only the first ones, the
+// result is [SequenceReused], and the sender must cut the batch.
 type Forward struct {
 	Store       uint64
 	From        string // the name of the source
 	After, Last Position
+	Origin      Origin
 	Batch       []byte
 }
 
@@ -29,7 +33,7 @@ func AppendForward(dst []byte, f Forward) []byte {
 	dst = putText(binary.LittleEndian.AppendUint64(append(dst, kindForward), f.Store), f.From)
 	// A branch has ten bytes, and seldom changes.
 	dst = putInts(dst, f.Last.Branch, uint64(f.Last.ID), f.After.Branch^f.Last.Branch, uint64(f.After.ID))
-	return append(dst, f.Batch...)
+	return append(f.Origin.appendTo(dst), f.Batch...)
 }
 
 // DecodeForward decodes a Forward. Its batch shares the bytes of the command, and is not checked.
@@ -40,6 +44,7 @@ func DecodeForward(c []byte) (f Forward, ok bool) {
 	d := decoder{b: c[1+8:]}
 	f = Forward{Store: binary.LittleEndian.Uint64(c[1:]), From: d.text(), Last: Position{d.uint64(), message.ID(d.uint64())}}
 	f.After = Position{d.uint64() ^ f.Last.Branch, message.ID(d.uint64())}
+	f.Origin.decode(&d)
 	f.Batch = d.b
 	return f, !d.failed && message.ValidName(f.From) == nil
 }
@@ -66,9 +71,12 @@ func (m *Machine) forward(c []byte, index uint64, offset uint32) Result {
 		return noStore(f.Store)
 	}
 	have := s.extensions().inlets.of(f.From)
+	someMap := slices.IndexFunc(s.keyed, func(d *durableState) bool { return d.options.Kind == durable.KindMap })
 	switch at := have.index(f.Last.Branch); {
 	case m.suspended: // a load may follow, so the positions mean nothing yet
 		return isSuspended("no link delivers")
+	case someMap >= 0: // a client has created it just before the link, or a load has brought it
+		return Result{Code: KindMismatch, Detail: fmt.Sprintf("store %q has the map %q, and a link does not forward deletions of keys; delete the map", s.spec.name, s.keyed[someMap].name)}
 	case len(f.Batch) == 0:
 		var r Result
 		for _, p := range have {
@@ -80,10 +88,32 @@ func (m *Machine) forward(c []byte, index uint64, offset uint32) Result {
 	case f.Last.Branch == 0 || at >= 0 && f.Last.ID <= have[at].ID:
 		return invalid(fmt.Sprintf("a forward from %v to %v does not advance", f.After, f.Last))
 	}
-	r := m.accept(s, f.Batch, index, offset+uint32(len(c)-len(f.Batch)), posting{control: true, via: f.From}).result
+	r := m.arrive(s, f, index, offset+uint32(len(c)-len(f.Batch)))
+	if r.Code == OK {
+		s.ext.inlets.advance(f.From, f.Last, m.time)
+	}
+	return r
+}
+
+// arrive stores the batch of a Forward, unless s knows its messages. offset is that of the batch.
+func (m *Machine) arrive(s *storeState, f Forward, index uint64, offset uint32) Result {
+	origin := f.Origin.via(f.From)
+	b, err := message.OpenBatch(f.Batch)
+	switch some, all := s.extensions().arrivals.knows(origin); {
+	case err != nil:
+		return Result{Code: Corrupt, Detail: err.Error()}
+	case origin.Series != 0 && origin.count() != uint64(b.Count()):
+		return invalid(fmt.Sprintf("a forward has %d messages and %d origins", b.Count(), origin.count()))
+	case m.access.of(s.id) != nil: // accept refuses it
+	case all:
+		return Result{Duplicate: true}
+	case some:
+		return Result{Code: SequenceReused, Detail: fmt.Sprintf("store %q has the first messages of the batch", s.spec.name)}
+	}
+	r := m.accept(s, f.Batch, index, offset, posting{control: true, via: f.From, origin: origin}).result
 	if r.Code == OK {
 		m.timed(s)
-		s.ext.inlets.advance(f.From, f.Last, m.time)
+		s.ext.arrivals.add(origin)
 	}
 	return r
 }

@@ -52,6 +52,9 @@ type Machine struct {
 	doubted  map[uint64]bool // the stores that Doubt has forked; for look-ups only. Not nil after Doubt
 	breathe  func(written, total uint64) error
 
+	original *Machine           // see ExpectDoubt; nil otherwise
+	owned    map[uint32]stretch // of such an original: the origins of its last entry's batches, by offset; for look-ups only
+
 	droppedKeys string // a keyed durable that was deleted since the start; Forecast tells the leader
 }
 
@@ -93,10 +96,14 @@ func New() *Machine {
 	return m
 }
 
-// Reset makes m as New returns it.
+// Reset makes m as New returns it. Only the effect of [Machine.ExpectDoubt] stays.
 func (m *Machine) Reset() {
+	expects := m.original != nil
 	*m = Machine{byID: make(map[uint64]*durableState)}
 	m.sessions = newSessions()
+	if expects {
+		m.ExpectDoubt()
+	}
 }
 
 // Apply applies the entry at index, and appends one result for each command to out.
@@ -116,6 +123,12 @@ func (m *Machine) Apply(index, term uint64, stamp int64, commands [][]byte, offs
 		}
 		if to := raisesTo(c); to > NewestLevel {
 			return out, fmt.Errorf("%w: command %d of entry %d raises the level to %d", ErrUnknownCommand, i, index, to)
+		}
+	}
+	if m.original != nil {
+		clear(m.original.owned)
+		if _, err := m.original.Apply(index, term, stamp, commands, offsets, nil); err != nil {
+			return out, err
 		}
 	}
 	m.applied, m.stamp = index, stamp

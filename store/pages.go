@@ -31,6 +31,8 @@ const (
 	pagePublishKeys = 19
 	pageBranches    = 20
 	pageInlets      = 21
+	pageOrigins     = 22
+	pageArrivals    = 23
 
 	// Kinds of extensions of durables; see durableExtensions.
 	pagesOfDurables = 32
@@ -212,6 +214,11 @@ func (m *Machine) dropContent(s *storeState) {
 // LoadPage takes a page that [Machine.Changed] of an equal machine yielded. Pages may
 // come in any order. It does not keep key and value. Call Loaded after the last page.
 func (m *Machine) LoadPage(key, value []byte) error {
+	if m.original != nil {
+		if err := m.original.LoadPage(key, value); err != nil {
+			return err
+		}
+	}
 	kind, owner, page, ok := durable.ParseKey(key)
 	if !ok {
 		return fmt.Errorf("%w: page key %x", ErrState, key)

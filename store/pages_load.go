@@ -66,6 +66,11 @@ func (x *index) load(number uint64, value []byte) error {
 // Loaded ends loading. It checks that the pages fit together, and rebuilds what is not
 // saved. applied is the entry at which the pages were taken.
 func (m *Machine) Loaded(applied uint64) error {
+	if m.original != nil {
+		if err := m.original.Loaded(applied); err != nil {
+			return err
+		}
+	}
 	defer m.entries.loaded()
 	return m.loadedState(applied, &m.entries)
 }

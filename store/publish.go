@@ -91,6 +91,7 @@ type posting struct {
 	control bool   // TTL, time of delivery and key of the messages count
 	from    uint64 // the publisher's session; 0: none
 	via     string // the store from which a link has brought the batch; "": none
+	origin  Origin // of such a batch
 }
 
 // accept assigns ids to the messages of a batch and stores it for the durables that
@@ -127,6 +128,7 @@ func (m *Machine) accept(s *storeState, data []byte, entry uint64, offset uint32
 	m.storeTrack.Touch(&s.mark, s.id)
 	if len(s.outlets) > 0 {
 		m.grow(s, b)
+		m.noteOrigin(s, first, offset, &how)
 	}
 	s.counter += n
 	m.tallyPublished(s, n, len(data))

@@ -30,7 +30,7 @@ func TestChecksOfLinks(t *testing.T) {
 	whole := contents{"a0 a1 a2 a3", "a1 a2 a3", "a1 a2 a3"}
 	audits := func(realm contents, backups ...contents) func(*scene) {
 		return func(s *scene) {
-			n := newNetwork(s.run, "b", "a", "b", "c")
+			n := newNetwork(s.run, "a", "b", "c")
 			var began time.Time
 			for i, what := range []string{"a stays", "a goes", "a goes", "a goes"} {
 				sleep(s.ctx, time.Second)
@@ -56,19 +56,22 @@ func TestChecksOfLinks(t *testing.T) {
 		{"one is invented", notInvented, audits(contents{whole.a, "a1 x0 a2 a3", whole.c})},
 		{"a restored destination is ahead", "", audits(whole, contents{"a0 a1 a2", "a1 a2", whole.c})},
 		{"a restored destination stays behind", crossesOnce, audits(whole, contents{whole.a, whole.b, "a1 a2"})},
-		{"a restored relay repeats", "", audits(whole, contents{whole.a, whole.b, "a1 a2 a3 a2 a3"})},
+		{"a restored relay repeats", crossesOnce, audits(whole, contents{whole.a, whole.b, "a1 a2 a3 a2 a3"})},
 		{"a restored source repeats", crossesOnce, audits(whole, contents{whole.a, "a1 a2 a3 a3", whole.c})},
 	})
 }
 
 func TestChecksOfLinksAfterALoss(t *testing.T) {
 	sources := map[byte]string{'m': "tail-main", 's': "tail-second"}
+	once := map[string]bool{"tail-main goes p#1": true, "tail-main goes p#2": true}
 	for _, c := range []struct {
 		name, loser, keeper string
 		right               bool
 	}{
 		{"a lost message has crossed", "m1 s1 | s2 m3", "m1 s1 m2 s2 m3", true},
-		{"it crosses again with a new id", "m1 | m2 m3", "m1 m2 m2 m3", true},
+		{"it has a new id", "m1 | m2 m3", "m1 m2 m3", true},
+		{"it crosses again with a new id", "m1 | m2 m3", "m1 m2 m2 m3", false},
+		{"the publisher repeats a message without a confirmation", "m1 | m3 m4", "m1 m2 m3 m3 m4", true},
 		{"all was lost", "| s1 m3", "s1 m1 m3", true},
 		{"the destination does not catch up", "m1 s1 | s3 m3", "m1 s1 s2 s3 m3", false},
 		{"the destination gets a message twice", "s1 | s1 s2 m3", "s1 s2 m3", false},
@@ -77,7 +80,7 @@ func TestChecksOfLinksAfterALoss(t *testing.T) {
 		{"a new message does not cross", "m1 | m3 m4", "m1 m2 m4", false},
 		{"a lost message returns", "m1 | m2 m3", "m1 m2 m3 m2", false},
 	} {
-		if err := judgeTailLink(stock(c.loser, sources), stock(c.keeper, sources), 1); (err == nil) != c.right {
+		if err := judgeTailLink(stock(c.loser, sources), stock(c.keeper, sources), 1, once); (err == nil) != c.right {
 			t.Errorf("%s: %v", c.name, err)
 		}
 	}

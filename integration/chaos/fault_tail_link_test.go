@@ -68,15 +68,21 @@ func (u *turn) auditTailLink(ctx context.Context, loser, keeper *ledger) error {
 		loser.saw(0, []byte(body))
 	}
 	confirmed := loser.confirmed(time.Now())
-	return judgeTailLink(atLoser, atKeeper, confirmed[slices.IndexFunc(confirmed, func(w write) bool { return w.id != 0 })].id)
+	first := confirmed[slices.IndexFunc(confirmed, func(w write) bool { return w.id != 0 })].id
+	once := map[string]bool{}
+	for _, w := range confirmed {
+		once[w.body] = w.id != 0 && w.id.Epoch() == first.Epoch()
+	}
+	return judgeTailLink(atLoser, atKeeper, first, once)
 }
 
-// judgeTailLink compares the two stores. first is an id of tail-main from before its loss.
+// judgeTailLink compares the two stores. first is an id of tail-main from before its loss. once has the
+// messages that tail-main has confirmed before its loss, and that the publisher has therefore sent only once.
 //
 // As a destination, tail-main loses nothing, because the source retains its messages. As a source, it has sent the messages
-// that it has kept, some that it has lost, and then those of its new epoch. A lost message may be among the last ones
-// again, with a new id. No other message is there twice.
-func judgeTailLink(atLoser, atKeeper []stored, first message.ID) error {
+// that it has kept, some that it has lost, and then those of its new epoch. The first of those may have crossed under their
+// old ids. No message crosses twice, but the publisher may publish a lost one again whose confirmation it has missed.
+func judgeTailLink(atLoser, atKeeper []stored, first message.ID, once map[string]bool) error {
 	if text := difference(bodies(atLoser, from("tail-second")), bodies(atKeeper, from("tail-second"))); text != "" {
 		return fmt.Errorf("of tail-second, tail-main has %s", text)
 	}
@@ -86,9 +92,22 @@ func judgeTailLink(atLoser, atKeeper []stored, first message.ID) error {
 	}
 	kept, later := bodies(atLoser[:fork], from("tail-main")), bodies(atLoser[fork:], from("tail-main"))
 	got := bodies(atKeeper, from("tail-main"))
-	earlier := got[:max(0, len(got)-len(later))]
-	lost := earlier[min(len(kept), len(earlier)):]
-	if text := difference(got, slices.Concat(firsts(slices.Concat(kept, lost)), later)); text != "" {
+	if text := difference(got[:min(len(got), len(kept))], kept); text != "" {
+		return fmt.Errorf("of the messages that tail-main has kept, tail-second has %s", text)
+	}
+	times := map[string]int{}
+	for _, body := range got {
+		if times[body]++; times[body] > 2 || times[body] == 2 && (once[body] || slices.Contains(kept, body) || !slices.Contains(later, body)) {
+			return fmt.Errorf("tail-second has %q %d times", body, times[body])
+		}
+	}
+	var last []string // of each message of the new epoch
+	for _, body := range got {
+		if times[body]--; times[body] == 0 && slices.Contains(later, body) {
+			last = append(last, body)
+		}
+	}
+	if text := difference(last, later); text != "" {
 		return fmt.Errorf("of tail-main, tail-second has %s", text)
 	}
 	return nil

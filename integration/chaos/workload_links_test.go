@@ -14,16 +14,16 @@ import (
 
 // mesh links each of three stores to the others. Each store has each message of the others exactly once, in the order of
 // its source, unless the link's matcher keeps it there. No message returns to its source.
-var mesh = linked("mesh", "",
+var mesh = linked("mesh",
 	`{name: mesh, from: [mesh-1, mesh-2, mesh-3], to: [mesh-1, mesh-2, mesh-3], matcher: '{"crosses":{"is":true}}'}`)
 
 // hub promises the same with two spokes, whose messages the first store relays.
-var hub = linked("hub", "hub-1",
+var hub = linked("hub",
 	`{name: up, from: [hub-2, hub-3], to: hub-1, matcher: '{"crosses":{"is":true}}'}`,
 	`{name: down, from: hub-1, to: [hub-2, hub-3], relay: true, matcher: '{"crosses":{"not":false}}'}`)
 
 // linked returns a workload of three stores. The first one begins in the second cluster, and the last one has a subscriber.
-func linked(name, relay string, links ...string) workload {
+func linked(name string, links ...string) workload {
 	const keys = "retention: {time: 720h}, durables: [" + archive + "%s]" // a restored destination needs the retention
 	w := workload{name: name, links: links, apart: true, notOld: true, drains: []string{name + "-3/work"}, stores: []store{
 		{name: name + "-1", mayLimit: true, keys: fmt.Sprintf(keys, ""), second: true},
@@ -32,7 +32,7 @@ func linked(name, relay string, links ...string) workload {
 	}}
 	stores := storesOf([]workload{w})
 	w.start = func(r *run) checks {
-		n, got := newNetwork(r, relay, stores...), guard(map[string]bool{})
+		n, got := newNetwork(r, stores...), guard(map[string]bool{})
 		r.sources(name+"-publisher", 1, n.publish)
 		r.sinks(name+"-worker", 1, func(l *life) error {
 			s, err := l.c.Subscribe(l.ctx, stores[2], client.Durable("work"))
@@ -59,12 +59,11 @@ func linked(name, relay string, links ...string) workload {
 // network is a set of stores in which the messages of each reach all others. A body begins with the name of its source.
 type network struct {
 	ledgers []*ledger
-	relay   string              // the store through which all messages go, or ""
 	sent    map[string][]string // by source: the messages that cross, in its order; the audit of the realm sets it
 }
 
-func newNetwork(r *run, relay string, stores ...string) *network {
-	n := &network{relay: relay, sent: map[string][]string{}}
+func newNetwork(r *run, stores ...string) *network {
+	n := &network{sent: map[string][]string{}}
 	for _, store := range stores {
 		n.ledgers = append(n.ledgers, r.ledger(store))
 	}
@@ -143,7 +142,6 @@ func (n *network) read(a *audit) map[string][]stored {
 // judge compares the messages of the stores with the ledgers, and with each other.
 //
 // A backup captures each cluster at its own moment. So a restored destination may have later messages than its source.
-// And a restored relay may get messages again, and relays them again.
 func (n *network) judge(a *audit, lists map[string][]stored) {
 	for _, g := range n.ledgers {
 		own := slices.DeleteFunc(slices.Clone(lists[g.store]), func(m stored) bool {
@@ -159,9 +157,6 @@ func (n *network) judge(a *audit, lists map[string][]stored) {
 				continue
 			}
 			if a.restored {
-				if n.relay != "" && n.relay != g.store && n.relay != to.store {
-					got = firsts(got)
-				}
 				want = want[:min(len(want), max(len(has), len(got)))]
 			}
 			if text := difference(got, want); text != "" {
@@ -169,13 +164,4 @@ func (n *network) judge(a *audit, lists map[string][]stored) {
 			}
 		}
 	}
-}
-
-// firsts returns a list without its repeats.
-func firsts(list []string) []string {
-	seen := map[string]bool{}
-	return slices.DeleteFunc(slices.Clone(list), func(body string) bool {
-		defer func() { seen[body] = true }()
-		return seen[body]
-	})
 }

@@ -114,9 +114,15 @@ func (x *wan) nextID() uint64 {
 
 func (x *wan) anySite() *site { return x.sites[x.rng.IntN(len(x.sites))] }
 
-// publish stores a batch: plainly, or in a transaction that may have a publish key and come twice. Some
-// messages are delayed beyond the end of the run.
 func (x *wan) publish(s *site) {
+	for _, command := range x.publication(s) {
+		s.home.apply(command)
+	}
+}
+
+// publication returns the commands that store a batch: plainly, or in a transaction that may have a publish key and come
+// twice. Some messages are delayed beyond the end of the run.
+func (x *wan) publication(s *site) [][]byte {
 	var b message.Builder
 	for range 1 + x.rng.IntN(1+x.rng.IntN(20)) {
 		x.numbers++
@@ -131,18 +137,16 @@ func (x *wan) publish(s *site) {
 	switch x.rng.IntN(6) {
 	case 0:
 		t.Key = &statepb.PublishKey{Store: s.id, Digest: binary.LittleEndian.AppendUint64(make([]byte, 8), uint64(x.numbers))}
-		s.home.apply(store.AppendTransact(nil, 0, 0, 0, t, batch))
-		fallthrough
+		return slices.Repeat([][]byte{store.AppendTransact(nil, 0, 0, 0, t, batch)}, 2)
 	case 1:
-		s.home.apply(store.AppendTransact(nil, 0, 0, 0, t, batch))
-	default:
-		s.home.apply(append(store.AppendPublishMoreHeader(nil, s.id, 0, 0, 0), batch...))
+		return [][]byte{store.AppendTransact(nil, 0, 0, 0, t, batch)}
 	}
+	return [][]byte{append(store.AppendPublishMoreHeader(nil, s.id, 0, 0, 0), batch...)}
 }
 
 // learn tells the judge of the messages that a command has stored.
 func (x *wan) learn(c *siteCluster, index uint64, command []byte, r store.Result) {
-	if f, ok := store.DecodeForward(command); ok && r.Code == store.OK && len(f.Batch) > 0 {
+	if f, ok := store.DecodeForward(command); ok && r.Code == store.OK && !r.Duplicate && len(f.Batch) > 0 {
 		x.arrive(c.site(f.Store), x.sites[f.From[0]-'a'], index, f.Batch)
 	}
 	store.EachPosted(command, &r, func(p store.Posted) { x.arrive(c.site(p.Store()), nil, index, p.Batch) })
@@ -165,22 +169,16 @@ func (x *wan) arrive(at, from *site, index uint64, batch []byte) {
 	x.judge.Check(err)
 }
 
-// audit checks that a store has nothing twice, out of order, or from the wrong source. A source that has lost its
-// tail may store a message again under a new id. Then the message may cross again.
+// audit checks that a store has nothing twice, out of order, or from the wrong source. A hub that has lost its
+// tail gets the messages of its spokes again, and may mix them otherwise. Each spoke's order still holds.
 func (x *wan) audit(s *site) {
-	times := map[int64]int{}
-	for _, a := range s.line {
-		if a.from == nil {
-			continue
-		}
-		if times[a.number]++; times[a.number] > a.from.stored[a.number] {
-			x.judge.Failf("store %s has message %d of store %s %d times", s.name, a.number, a.from.name, times[a.number])
-		}
-	}
 	places := map[int64]int{}
 	for at, a := range s.line {
-		if _, again := places[a.number]; again && (a.from == nil || a.from != s.line[places[a.number]].from) {
-			x.judge.Failf("message %d has reached store %s on two paths", a.number, s.name)
+		if _, again := places[a.number]; again {
+			x.judge.Failf("store %s has message %d twice", s.name, a.number)
+		}
+		if a.from != nil && a.from.stored[a.number] == 0 {
+			x.judge.Failf("store %s has message %d, which store %s never had", s.name, a.number, a.from.name)
 		}
 		places[a.number] = at
 	}
@@ -192,9 +190,28 @@ func (x *wan) audit(s *site) {
 			case p.to != s || !has || s.line[at].from != p.from:
 			case !p.wants(a):
 				x.judge.Failf("store %s has message %d of store %s, which the link must not carry", s.name, a.number, p.from.name)
-			case p.from.stored[a.number] > 1 || x.excused[wanted{s, a.number}]:
+			case x.excused[wanted{s, a.number}]:
+			case p.from.stored[a.number] > 1: // auditRelayed has its order
 			case at < before:
 				x.judge.Failf("store %s has message %d of store %s before message %d", s.name, a.number, p.from.name, s.line[before].number)
+			default:
+				before = at
+			}
+		}
+	}
+	x.auditRelayed(s, places)
+}
+
+// auditRelayed checks that a store has the messages of each other store in the order in which they were published.
+func (x *wan) auditRelayed(s *site, places map[int64]int) {
+	for _, origin := range x.sites {
+		before := -1
+		for _, a := range origin.line {
+			at, has := places[a.number]
+			switch {
+			case origin == s || a.from != nil || !has || x.excused[wanted{s, a.number}] || x.excused[wanted{s.line[at].from, a.number}]:
+			case at < before:
+				x.judge.Failf("store %s has message %d of store %s before message %d", s.name, a.number, origin.name, s.line[before].number)
 			default:
 				before = at
 			}

@@ -161,10 +161,16 @@ func (k *carrier) send(command []byte) {
 func (k *carrier) deliver(peer *siteCluster, command []byte) forward.Answer {
 	mutant := k.x.opts.Mutant
 	o, ok := k.m.Outlet(k.source, k.to.name)
-	if !ok || mutant != NoPosition && mutant != OtherLineage {
+	if !ok || mutant.Workload() != Links {
 		return forward.AnswerOf(peer.apply(command))
 	}
 	f, _ := store.DecodeForward(command)
+	if mutant != OtherLineage { // origins would hide a missing position
+		f.Origin = store.Origin{}
+	}
+	if mutant == NoOrigin {
+		return forward.AnswerOf(peer.apply(store.AppendForward(nil, f)))
+	}
 	answer := forward.AnswerOf(peer.apply(store.AppendForward(nil, store.Forward{Store: f.Store, From: f.From})))
 	last := store.Positions(answer.Positions).Last()
 	switch {

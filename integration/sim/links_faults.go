@@ -135,8 +135,17 @@ func (x *wan) relocate(s *site, b *siteBackup) {
 // formAgain lets a cluster lose its last entries. Some entries before them are doubted, and their messages get new ids.
 func (x *wan) formAgain(at *site) {
 	old, m := at.home, store.New()
-	kept := max(old.stable, len(old.log)-x.rng.IntN(60))
-	sure := max(old.stable, kept-x.rng.IntN(2)*x.rng.IntN(10))
+	kept := len(old.log) - x.rng.IntN(60)
+	var replaced []logged
+	if x.chance(0.3) {
+		kept, replaced = len(old.log), x.replaceEntries(at)
+	}
+	if kept < old.stable {
+		kept, replaced = old.stable, nil
+	}
+	best := &siteCluster{x: x, log: slices.Concat(old.log[:kept], replaced)} // the replica that is left
+	sure := max(old.stable, kept-x.rng.IntN(2)*x.rng.IntN(30))
+	m.ExpectDoubt()
 	for i := range sure {
 		old.replay(m, uint64(i+1))
 	}
@@ -146,8 +155,8 @@ func (x *wan) formAgain(at *site) {
 	}
 	floor := 8 * x.nextID()
 	m.Doubt(store.Place{}, func(uint64) int { return int(floor) })
-	for i := sure; i < kept; i++ {
-		x.learn(old, uint64(i+1), old.log[i].command, old.replay(m, uint64(i+1)))
+	for i := sure; i < len(best.log); i++ {
+		x.learn(best, uint64(i+1), best.log[i].command, best.replay(m, uint64(i+1)))
 	}
 	m.EndDoubt()
 	old.ended = true
@@ -159,7 +168,19 @@ func (x *wan) formAgain(at *site) {
 	fork.Definition = c.definition(nil)
 	c.must(store.AppendFork(nil, fork))
 	for _, s := range sites {
-		c.load(s, old.save(m, s))
+		c.load(s, best.save(m, s))
 	}
 	c.staff()
+}
+
+// replaceEntries returns entries that the leader of a store never commits. The next leader gives their ids to other
+// messages, which may cross.
+func (x *wan) replaceEntries(s *site) (entries []logged) {
+	for _, command := range slices.Concat(x.publication(s), x.publication(s)) {
+		entries = append(entries, logged{s.home.term, wallStart + x.now, command})
+	}
+	s.home.elect()
+	x.publish(s)
+	x.pass(x.draw(300 * ms))
+	return entries
 }

@@ -72,6 +72,7 @@ const (
 const (
 	NoPosition   Mutant = "no-position"   // the destination keeps no position, so only the source's settlements prevent repeats
 	OtherLineage Mutant = "other-lineage" // a position counts in another lineage of the source too
+	NoOrigin     Mutant = "no-origin"     // the destination does not recognize a message that its source has under a new id
 )
 
 var kindsMutants = []Mutant{ForgetKey, SkipReplayed, LoseLetter, LaxTransaction, KeyOfSession, WatchBehind, StaleGet, ForgetHeld, DropInterrupted, ShortLease, LoseExtension}
@@ -84,7 +85,7 @@ func (m Mutant) Workload() Workload {
 	if m == NoFence || m == AnyGroup {
 		return Groups
 	}
-	if m == NoPosition || m == OtherLineage {
+	if m == NoPosition || m == OtherLineage || m == NoOrigin {
 		return Links
 	}
 	return Streams
@@ -95,7 +96,7 @@ func Mutants() []Mutant {
 	return append([]Mutant{
 		AckUnstored, ForgetHard, ApplyTwice, DropPending, DropSessions, MapOrder, KeepSuffix, CollectPending, LocalClock,
 		CompactFar, ConfirmEarly, SecondSession, LoseRelease, RejoinOld, UnknownRefused, DeafQuiet, EchoHears, AdoptUnasked, VoteEarly, PromoteEarly, ReuseReplica,
-		LeastSource, OldMessages, OldAck, ReadLocally, HollowPending, NoFence, AnyGroup, NoPosition, OtherLineage,
+		LeastSource, OldMessages, OldAck, ReadLocally, HollowPending, NoFence, AnyGroup, NoPosition, OtherLineage, NoOrigin,
 	}, kindsMutants...)
 }
 

@@ -143,6 +143,9 @@ func (rp *Repairer) aloneFor(ctx context.Context, c *catalog.ClusterView, h *hos
 			return err
 		}
 	}
+	if machine.entries.Lo < machine.entries.Hi && len(rp.Realm.View().Links) > 0 {
+		svc.ExpectDoubt()
+	}
 	svc.OnLead, svc.OnSuspend = func() {}, func(bool) {}
 	g, err := cluster.StartGroup[store.Result](rp.Peers.Host, cluster.GroupConfig{
 		Options: cluster.Options{

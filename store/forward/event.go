@@ -20,18 +20,21 @@ const (
 type Event struct {
 	Kind        EventKind
 	After, Last message.ID
-	Resent      uint64     // DestinationLost: how many the source retains, and sends again
-	Gone        message.ID // DestinationLost: the last one that it does not retain; 0 if it has all
+	Resent      uint64     // DestinationLost: how many the source sends again; 0 in an event before the rewind
+	Gone        message.ID // DestinationLost: the last one that it does not retain; 0 if it has all, or an event has said so
 }
 
 // String describes the event in a sentence.
 func (e *Event) String() string {
 	if e.Kind == SourceLost {
-		return fmt.Sprintf("the source has lost its messages after %v, which the destination has up to %v; if the source gets them again, they cross again", e.After, e.Last)
+		return fmt.Sprintf("the source has lost its ids after %v, whose messages the destination has up to %v; those that get new ids do not cross again", e.After, e.Last)
 	}
-	lost := fmt.Sprintf("the destination has lost the source's messages after %v and up to %v; the source sends %d of them again", e.After, e.Last, e.Resent)
+	lost := fmt.Sprintf("the destination has lost the source's messages after %v and up to %v", e.After, e.Last)
 	if e.Gone != 0 {
-		return fmt.Sprintf("%s, and does not retain those up to %v", lost, e.Gone)
+		lost += fmt.Sprintf("; the source does not retain those up to %v", e.Gone)
+	}
+	if e.Resent != 0 {
+		lost += fmt.Sprintf("; the source sends %d of them again", e.Resent)
 	}
 	return lost
 }

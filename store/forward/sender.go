@@ -54,6 +54,7 @@ type Sender struct {
 	proposing bool           // a command of the source is under way
 	rewind    *Event         // if that command is a rewind
 	told      store.Position // of the last event SourceLost
+	gap       Event          // the last event for messages that the source cannot send again
 }
 
 // flight is a parcel on its way.
@@ -119,7 +120,7 @@ func (s *Sender) Next(m *store.Machine) (step Step) {
 		return step
 	}
 	if s.phase == answered && !s.proposing {
-		s.compare(o, &step)
+		s.compare(m, o, &step)
 	}
 	if s.phase == sending {
 		s.send(m, o, st.Name(), &step)
@@ -134,15 +135,23 @@ func (s *Sender) Next(m *store.Machine) (step Step) {
 
 // compare finds out whether one end has lost messages. The destination has lost only what it had confirmed
 // before the question. Later confirmations may be newer than its answer.
-func (s *Sender) compare(o store.Outlet, step *Step) {
-	s.phase = sending
+//
+// The rewind erases the evidence of a gap, and its outcome may be unknown. So the event for a gap comes before it.
+func (s *Sender) compare(m *store.Machine, o store.Outlet, step *Step) {
 	through, by := o.Reached(s.have)
 	if through < by.ID && by != s.told {
-		s.told, step.Event = by, &Event{Kind: SourceLost, After: through, Last: by.ID}
+		s.told, step.Event, step.More = by, &Event{Kind: SourceLost, After: through, Last: by.ID}, true
+		return // a step has only one event
 	}
-	if through < min(s.before, o.Confirmed()) {
-		s.rewind = &Event{Kind: DestinationLost, After: through, Last: o.Confirmed()}
-		step.Command = s.settle(o, by)
+	s.phase = sending
+	if through >= min(s.before, o.Confirmed()) {
+		return
+	}
+	s.rewind = &Event{Kind: DestinationLost, After: through, Last: o.Confirmed()}
+	step.Command = s.settle(o, by)
+	gap := *s.rewind
+	if gap.Gone = m.Gone(o); gap.Gone > through && gap != s.gap {
+		s.gap, step.Event = gap, &gap
 	}
 }
 
@@ -177,7 +186,7 @@ func (s *Sender) send(m *store.Machine, o store.Outlet, from string, step *Step)
 	}
 	for _, batch := range found {
 		p, cut := pack(batch, s.piece)
-		p.head = store.Forward{Store: s.destination, From: from, After: s.sent.Last(), Last: o.PositionOf(p.lastID())}
+		p.head = store.Forward{Store: s.destination, From: from, After: s.sent.Last(), Last: o.PositionOf(p.lastID()), Origin: o.OriginOf(p.batch.Runs)}
 		s.sent, s.bytes = s.sent.With(p.head.Last), s.bytes+p.Bytes
 		s.flights = append(s.flights, flight{last: p.head.Last, messages: p.Messages, bytes: p.Bytes, cut: cut})
 		if step.Parcels = append(step.Parcels, p); s.bytes >= Window {
@@ -199,6 +208,9 @@ func (s *Sender) Answered(a Answer) error {
 	case f.void:
 	case a.Code == store.Stale: // another sender was quicker, or the destination was restored
 		s.doubt()
+	case a.Code == store.SequenceReused && f.messages > 1: // halving finds the first message that the destination lacks
+		s.doubt()
+		s.piece = (f.messages + 1) / 2
 	case a.Code != store.OK:
 		s.doubt()
 		s.refused = true
@@ -224,10 +236,15 @@ func (s *Sender) Answered(a Answer) error {
 func (s *Sender) Applied(r store.Result, err error) *Event {
 	e := s.rewind
 	s.proposing, s.rewind = false, nil
-	if e == nil || err != nil || r.Code != store.OK || r.Last == 0 && r.First == 0 {
+	if e == nil || err != nil || r.Code != store.OK {
 		return nil
 	}
-	e.Resent, e.Gone = r.Last, r.First
+	if r.First > s.gap.Gone || e.After != s.gap.After { // more has expired since the event for the gap
+		e.Gone = r.First
+	}
+	if s.gap, e.Resent = (Event{}), r.Last; e.Resent == 0 && e.Gone == 0 {
+		return nil
+	}
 	return e
 }
 

@@ -119,6 +119,53 @@ func TestFullDestinationGetsPieces(t *testing.T) {
 	}
 }
 
+// The destination has got the first messages of a batch under other ids. It stores only the others.
+func TestKnownMessagesAreCutOff(t *testing.T) {
+	r := newRig(t, 0)
+	r.publish(1, 1000, 1)
+	o, _ := r.m.Outlet(source, "hq")
+	var known message.Builder
+	for range 333 {
+		if err := known.Add(&message.Message{}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	r.apply(store.AppendForward(nil, store.Forward{
+		Store: destination, From: "shop", Last: store.Position{Branch: 7, ID: 1},
+		Origin: o.OriginOf([]store.Range{{First: 1, Last: 333}}), Batch: known.AppendTo(nil, message.Options{}),
+	}))
+	for i := 0; o.Pending().Len() > 0; i++ {
+		if _, refusals := r.round(); refusals > 0 || i == 100 {
+			t.Fatalf("round %d has %d refusals, and the outlet has %v", i, refusals, o.Pending())
+		}
+	}
+	if r.stored() != 1000 {
+		t.Errorf("the destination has %v messages", r.stored())
+	}
+}
+
+// The operator learns of a gap, although the leader may never learn the outcome of the rewind.
+func TestGapIsToldBeforeTheRewind(t *testing.T) {
+	r := newRig(t, 0)
+	r.publish(1, 5, 1)
+	for range 3 {
+		r.round()
+	}
+	o, _ := r.m.Outlet(source, "hq")
+	r.Open(destination)
+	r.Next(r.m)
+	if err := r.Answered(Answer{Positions: []store.Position{o.PositionOf(2)}}); err != nil {
+		t.Fatal(err)
+	}
+	step := r.Next(r.m)
+	if step.Event == nil || *step.Event != (Event{Kind: DestinationLost, After: 2, Last: 5, Gone: 5}) {
+		t.Fatalf("the event is %v", step.Event)
+	}
+	if again := r.Applied(r.apply(step.Command), nil); again != nil {
+		t.Errorf("a second event: %v", again)
+	}
+}
+
 func TestSourceStalls(t *testing.T) {
 	r := newRig(t, 0)
 	r.publish(1, 1, 1)
