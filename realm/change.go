@@ -2,6 +2,7 @@ package realm
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -189,11 +190,17 @@ type Made struct {
 }
 
 // CheckMade returns a problem for each durable of r that cannot adopt the durable that
-// a subscriber created under its name, because their types, matchers or keys differ.
+// a subscriber created under its name, because their types, matchers or keys differ. A map
+// in the destination of a link is a problem too.
 func CheckMade(r *Realm, made []Made) []Problem {
 	c, byName := newCollector(r.source), make(map[[3]string]Made, len(made))
+	fed := r.Destinations()
 	for _, m := range made {
 		byName[[3]string{m.Cluster, m.Store, m.Name}] = m
+		if m.Kind == Map && fed[m.Store] {
+			at := slices.IndexFunc(r.Links, func(l Link) bool { return slices.Contains(l.To, m.Store) })
+			c.errorf(fmt.Sprintf("links[%d].to", at), "a client made the map %q in store %q, and a link does not forward deletions of keys; delete the map, or link to another store", m.Name, m.Store)
+		}
 	}
 	for i, cluster := range r.Clusters {
 		for j, s := range cluster.Stores {

@@ -71,6 +71,15 @@ func (r *Realm) Pairs() iter.Seq2[Pair, *Link] {
 	}
 }
 
+// Destinations returns the stores to which links lead.
+func (r *Realm) Destinations() map[string]bool {
+	stores := map[string]bool{}
+	for p := range r.Pairs() {
+		stores[p.To] = true
+	}
+	return stores
+}
+
 // rulesByPair returns the rules of each pair.
 func (r *Realm) rulesByPair() map[Pair]*LinkRules {
 	rules := map[Pair]*LinkRules{}

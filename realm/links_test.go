@@ -71,6 +71,26 @@ func TestLinksAreChecked(t *testing.T) {
 	}
 }
 
+// The newest scheduled backups of two clusters fit together only if the source can send their difference again.
+func TestSourcesCoverScheduledBackups(t *testing.T) {
+	for _, tc := range []struct {
+		link, retention string
+		refused         bool
+	}{
+		{"from: d, to: a", "", true},
+		{"from: d, to: a", ", retention: {time: 119m}", true},
+		{"from: d, to: a", ", retention: {time: 2h}", false},
+		{"from: a, to: d", "", false},
+		{"from: c, to: a", "", false}, // one file has both
+		{"from: b, to: a", "", true},  // each storage class has its own
+	} {
+		text := strings.NewReplacer("{name: east,", "{name: east, backup: {every: 1h},", "{name: d}", "{name: d"+tc.retention+"}").Replace(string(linkedText("{name: x, " + tc.link + "}")))
+		if _, err := Parse("", []byte(text)); (err != nil) != tc.refused || err != nil && !strings.Contains(err.Error(), "retention with a time of at least 2h") {
+			t.Errorf("%+v: %v", tc, err)
+		}
+	}
+}
+
 // arrivesTwice sends a message from each store, as servers would.
 func arrivesTwice(r *Realm, stores []string) bool {
 	var send func(has map[string]bool, from, at string) bool

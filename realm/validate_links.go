@@ -33,6 +33,7 @@ func (c checker) links(r *Realm, stores map[string]*indexedStore) {
 			c.errorf(join(path, "to"), "names only the source; name another store")
 		default:
 			c.destinations(join(path, "to"), sources, destinations)
+			c.coversBackups(join(path, "from"), sources, destinations)
 		}
 	}
 	if c.errors == errors && len(r.Links) > 0 {
@@ -137,6 +138,26 @@ func (c checker) destinations(path string, sources, destinations []*indexedStore
 				s.Name, FormatSize(s.MaxMessageSize), largest.Name, FormatSize(largest.MaxMessageSize))
 		case s.someMap != "":
 			c.errorf(path, "store %q has the map %q, and a link does not forward deletions of keys; move the map to another store, or use type: last-value", s.Name, s.someMap)
+		}
+	}
+}
+
+// coversBackups checks that the sources can make up for the age of their destinations' scheduled backups. Each
+// cluster is saved at its own times. So the file of a source may say that messages have crossed which the newest file
+// of the destination lacks. The second interval is for the time that a backup takes, or for one that fails.
+func (c checker) coversBackups(path string, sources, destinations []*indexedStore) {
+	for _, to := range destinations {
+		need := 2 * to.home.Backup.Every
+		if need <= 0 {
+			continue
+		}
+		for _, from := range sources {
+			oneFile := from.home == to.home && from.home.Class(from.Store) == to.home.Class(to.Store)
+			if !oneFile && from.Retention.Time < need {
+				c.errorf(path, "a scheduled backup of store %q lacks the messages that cross after it, and store %q could not send them again; give that source retention with a time of at least %s",
+					to.Name, from.Name, need)
+				return
+			}
 		}
 	}
 }

@@ -172,6 +172,9 @@ func (p *subscribeStream) durable(ctx context.Context, open *perdurepb.Subscribe
 		if !ok {
 			return d, false, fault.Newf(perdurepb.Reason_REASON_NO_TEMPLATE, "durable %s does not exist, and endpoint %s has no template to make a %v one; add one under templates, or create the durable in the realm", name, t.Endpoint.Name, kind)
 		}
+		if pairs := t.Store.Incoming; kind == durable.KindMap && len(pairs) > 0 {
+			return d, false, fault.Newf(perdurepb.Reason_REASON_KIND_MISMATCH, "durable %s cannot be a map: link %s leads to store %s, and does not forward deletions of keys; use a last-value durable, or another store", name, pairs[0].Link, t.Store.Name)
+		}
 		if operators {
 			if err := t.ReachLevel(ctx, store.LevelOperators, "the matcher of durable "+name); err != nil {
 				return d, false, err

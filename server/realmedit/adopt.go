@@ -6,10 +6,12 @@ import (
 	"slices"
 
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/durable"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/peers"
 	"github.com/perdure/perdure/server/translate"
+	"github.com/perdure/perdure/store"
 )
 
 // madeQuery asks which durables of these names in a store were created by subscribers.
@@ -17,6 +19,7 @@ type madeQuery struct {
 	Cluster uint64   `json:"cluster"`
 	Store   uint64   `json:"store"`
 	Names   []string `json:"names"`
+	Maps    bool     `json:"maps,omitempty"` // also all its maps, because a link is to lead there
 }
 
 // madeAnswer lists them, for the clusters that the answering server leads.
@@ -36,7 +39,16 @@ func (ed *Editor) localDynamicDurables(ctx context.Context, queries []madeQuery)
 			}
 			err := h.Group.Do(ctx, func(cluster.Now) {
 				st, ok := h.Machine.Store(q.Store)
-				for _, name := range q.Names {
+				names := slices.Clip(q.Names)
+				if q.Maps {
+					h.Machine.Durables(q.Store, func(d store.Durable) bool {
+						if d.Kind() == durable.KindMap && !slices.Contains(q.Names, d.Name()) {
+							names = append(names, d.Name())
+						}
+						return true
+					})
+				}
+				for _, name := range names {
 					if d, made := h.Machine.DurableByName(q.Store, name); ok && made && d.Dynamic() {
 						a.Made = append(a.Made, realm.Made{Cluster: c.Name, Store: st.Name(), Name: name, Kind: translate.RealmKind(d.Kind()), Matcher: d.Matcher(), Key: d.Rules().GetKey()})
 					}
@@ -50,18 +62,19 @@ func (ed *Editor) localDynamicDurables(ctx context.Context, queries []madeQuery)
 	return a, nil
 }
 
-// dynamicDurables returns the durables that subscribers created under names that next newly lists.
+// dynamicDurables returns the durables that subscribers created under names that next newly lists, and
+// their maps in the stores that next makes destinations of links.
 // It also returns the clusters whose leader did not answer: it runs an earlier version,
 // or there is none.
 func (ed *Editor) dynamicDurables(ctx context.Context, v *catalog.View, next *realm.Realm) (made []realm.Made, silent []string) {
 	queries := map[uint64][]madeQuery{} // by server
-	asked := map[uint64]string{}
+	asked, fed := map[uint64]string{}, next.Destinations()
 	for i := range next.Clusters {
 		c := v.Cluster(next.Clusters[i].Name)
 		if c == nil {
 			continue
 		}
-		for _, q := range newlyListed(c, &next.Clusters[i]) {
+		for _, q := range newlyListed(c, &next.Clusters[i], fed) {
 			asked[c.ID] = c.Name
 			for id := range c.Servers() {
 				queries[id] = append(queries[id], q)
@@ -84,20 +97,20 @@ func (ed *Editor) dynamicDurables(ctx context.Context, v *catalog.View, next *re
 }
 
 // newlyListed returns a query for each store of a cluster in which next lists durables
-// that the present definition does not.
-func newlyListed(c *catalog.ClusterView, next *realm.Cluster) (queries []madeQuery) {
+// that the present definition does not, or that gets its first link. fed has the next destinations.
+func newlyListed(c *catalog.ClusterView, next *realm.Cluster, fed map[string]bool) (queries []madeQuery) {
 	for _, st := range next.Stores {
 		was := c.StoreByName(st.Name)
 		if was == nil {
 			continue
 		}
-		q := madeQuery{Cluster: c.ID, Store: was.ID}
+		q := madeQuery{Cluster: c.ID, Store: was.ID, Maps: fed[st.Name] && len(was.Incoming) == 0}
 		for _, d := range st.Durables {
 			if was.Durable(d.Name) == nil {
 				q.Names = append(q.Names, d.Name)
 			}
 		}
-		if len(q.Names) > 0 {
+		if len(q.Names) > 0 || q.Maps {
 			queries = append(queries, q)
 		}
 	}
