@@ -61,7 +61,7 @@ func prepare(path string) (*os.Root, error) {
 // services, or omits the cluster if no service runs. Then Create returns the manifest together
 // with an error that is [Incomplete].
 //
-// Create pauses links that form a cycle between clusters, or that relay, while it copies their clusters. It resumes
+// Create pauses links that form a cycle between clusters, while it copies their clusters. It resumes
 // them also after a failure or the end of ctx. If it cannot, it returns an error that names them, together with the
 // manifest of a finished backup. After all other errors the manifest is nil.
 func Create(ctx context.Context, c *client.Client, dir string, opts ...Option) (*Manifest, error) {

@@ -13,7 +13,8 @@ import (
 	"github.com/perdure/perdure/store/statefile"
 )
 
-// The kinds of the pages in which package store saves how far links have come. See docs/internals/links.md.
+// The kinds of the pages in which package store saves how far links have come. TestCrossingsAgreeWithTheStore
+// compares this file with that package.
 const (
 	pageBranches = 20 // of a source: each branch, with the last id before it
 	pageInlets   = 21 // of a destination: for each source, the last id of each branch
@@ -117,19 +118,19 @@ func (r *pageReader) positions() (list []position) {
 }
 
 // reached returns the id after which a link continues when both files are loaded, as store.Outlet.Reached does.
-// ahead reports that the last message of the destination is not in the history of the source, which ends with last.
-func reached(branches []position, last message.ID, arrived []position) (through message.ID, ahead bool) {
+// The history of the source ends with last.
+func reached(branches []position, last message.ID, arrived []position) message.ID {
 	for _, b := range slices.Backward(branches) {
 		if at := slices.IndexFunc(arrived, func(p position) bool { return p.branch == b.branch }); at >= 0 {
-			return min(arrived[at].id, last), arrived[at].id > last || at < len(arrived)-1
+			return min(arrived[at].id, last)
 		}
 		last = b.id
 	}
-	return 0, len(arrived) > 0
+	return 0
 }
 
 // linkGaps compares the files of the two ends of each pair, after Verify. It returns a text for each link that
-// would lose or repeat messages after a restoration.
+// would lose messages after a restoration.
 func (b *Backup) linkGaps() (gaps []string) {
 	files, last := map[string]*state{}, map[string]message.ID{} // by store
 	for _, loads := range b.plan.loads {
@@ -144,7 +145,6 @@ func (b *Backup) linkGaps() (gaps []string) {
 			}
 		}
 	}
-	fed := destinations(b.realm)
 	for i := range b.realm.Links {
 		l := &b.realm.Links[i]
 		var found []string
@@ -153,12 +153,9 @@ func (b *Backup) linkGaps() (gaps []string) {
 			if from == nil || to == nil || from == to { // a gap or a note names a store without a file
 				continue
 			}
-			through, ahead := reached(from.links.branches[p.From], last[p.From], to.links.arrived[p])
-			switch confirmed := from.links.confirmed[p]; {
-			case through < confirmed:
+			through := reached(from.links.branches[p.From], last[p.From], to.links.arrived[p])
+			if confirmed := from.links.confirmed[p]; through < confirmed {
 				found = append(found, fmt.Sprintf("store %s lacks messages of store %s after id %v and up to %v, and gets them only if that store retains them", p.To, p.From, through, confirmed))
-			case ahead && l.Relay && fed[p.From]:
-				found = append(found, fmt.Sprintf("store %s has later messages than store %s, and may get them a second time", p.To, p.From))
 			}
 		}
 		if len(found) > 1 {

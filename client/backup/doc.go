@@ -73,7 +73,7 @@
 //	missing_clusters   only if there are any: an array with an object for each omitted cluster:
 //	  name             the name of the cluster
 //	  why              the reason, for people
-//	link_gaps          only if links would lose or repeat messages: an array of texts, for people
+//	link_gaps          only if links would lose messages: an array of texts, for people
 //
 // A backup has a gap if it has realm_doubt or link_gaps, or if a cluster has from_service or is in missing_clusters. Each
 // cluster of the definition is in one of the two arrays. Readers refuse a format above the one that they know,

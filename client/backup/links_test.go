@@ -36,7 +36,7 @@ func TestOrder(t *testing.T) {
 	for definition, want := range map[string]string{
 		abc(""): "a[] b[] c[]",
 		abc("{name: x, from: c, to: b}, {name: y, from: b, to: a}"):                               "c[] b[] a[]",
-		abc("{name: x, from: c, to: b, relay: true}, {name: y, from: b, to: a, relay: true}"):     "c[] b[y] a[y]",
+		abc("{name: x, from: c, to: b, relay: true}, {name: y, from: b, to: a, relay: true}"):     "c[] b[] a[]",
 		abc("{name: x, from: [a, b, c], to: [a, b, c]}"):                                          "c[x] b[x] a[x]",
 		abc("{name: x, from: [b, c], to: [b, c]}, {name: y, from: b, to: a}"):                     "c[x] b[x] a[]",
 		abc("{name: up, from: [b, c], to: a}, {name: down, from: a, to: [b, c]}"):                 "b[down] c[down] a[down]",
@@ -65,18 +65,17 @@ func TestReached(t *testing.T) {
 	for _, tc := range []struct {
 		arrived []position
 		through message.ID
-		ahead   bool
 	}{
-		{nil, 0, false},
-		{[]position{{1, 70}}, 70, false},
-		{[]position{{1, 90}}, 80, true},
-		{[]position{{1, 90}, {2, 100}}, 100, false},
-		{[]position{{2, 101}}, 100, true},
-		{[]position{{2, 95}, {3, 99}}, 95, true},
-		{[]position{{3, 5}}, 0, true},
+		{nil, 0},
+		{[]position{{1, 70}}, 70},
+		{[]position{{1, 90}}, 80},
+		{[]position{{1, 90}, {2, 100}}, 100},
+		{[]position{{2, 101}}, 100},
+		{[]position{{2, 95}, {3, 99}}, 95},
+		{[]position{{3, 5}}, 0},
 	} {
-		if through, ahead := reached(branches, 100, tc.arrived); through != tc.through || ahead != tc.ahead {
-			t.Errorf("%+v: got %v, %v", tc, through, ahead)
+		if through := reached(branches, 100, tc.arrived); through != tc.through {
+			t.Errorf("%+v: got %v", tc, through)
 		}
 	}
 }
@@ -241,7 +240,7 @@ security:
 	s.wantPaused(dir)
 	b, err = Read(dir)
 	s.check(err)
-	want := []string{"link onward: store east has later messages than store hq", "link mesh: store west lacks messages of store east", "the backup could not pause links"}
+	want := []string{"link mesh: store west lacks messages of store east", "the backup could not pause links"}
 	if gaps := b.Manifest.Gaps(); !slices.EqualFunc(gaps, want, strings.HasPrefix) || b.Manifest.Format != formatLinks {
 		t.Errorf("format %d has the gaps %q, want %q", b.Manifest.Format, gaps, want)
 	}

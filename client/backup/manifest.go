@@ -53,7 +53,7 @@ type Manifest struct {
 	Users    *File     `json:"users_file,omitempty"`
 	Clusters []Cluster `json:"clusters"`
 	Missing  []Missing `json:"missing_clusters,omitempty"`
-	// LinkGaps describes the links that lose or repeat messages after a restoration, because these crossed
+	// LinkGaps describes the links that lose messages after a restoration, because these crossed
 	// between the copies of two clusters.
 	LinkGaps []string `json:"link_gaps,omitempty"`
 }

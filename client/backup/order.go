@@ -6,11 +6,10 @@ import (
 	"github.com/perdure/perdure/realm"
 )
 
-// order says when each cluster is copied, so that no message of a link is missing or doubled after a restoration.
+// order says when each cluster is copied, so that no message of a link is missing after a restoration.
 //
 // A source forgets what its destination has confirmed. So it is copied first, or the link is paused between the two
-// copies. A link that relays is always paused: its destination must not be ahead of its source, which may get the
-// same messages again, and relay them under new ids.
+// copies. A destination may be ahead of its source: it recognizes the messages that a relay sends again.
 type order struct {
 	clusters []int      // positions in the definition
 	pauses   [][]string // for each of them: the links that must be paused during its copy
@@ -44,12 +43,11 @@ func newOrder(r *realm.Realm) order {
 	for i := range r.Clusters {
 		visit(i)
 	}
-	fed := destinations(r)
 	for i := range r.Links {
 		l := &r.Links[i]
 		var ends []int
 		for p := range l.Pairs() {
-			if from, to := step[home[p.From]], step[home[p.To]]; to < from || to > from && l.Relay && fed[p.From] {
+			if from, to := step[home[p.From]], step[home[p.To]]; to < from {
 				ends = append(ends, from, to)
 			}
 		}
@@ -61,13 +59,4 @@ func newOrder(r *realm.Realm) order {
 		}
 	}
 	return o
-}
-
-// destinations returns the stores to which links lead.
-func destinations(r *realm.Realm) map[string]bool {
-	stores := map[string]bool{}
-	for p := range r.Pairs() {
-		stores[p.To] = true
-	}
-	return stores
 }

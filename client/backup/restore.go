@@ -180,7 +180,7 @@ func (r *restoration) tryCluster(ctx context.Context, name string) error {
 // usedByLinks reports whether links lead to a used cluster, and l was its last load. Links deliver as soon as both ends
 // are resumed, so that use must not keep a restoration from resuming the other clusters.
 func (r *restoration) usedByLinks(ctx context.Context, name string, l load) bool {
-	fed := destinations(r.realm)
+	fed := r.realm.Destinations()
 	if !slices.ContainsFunc(l.stores, func(store string) bool { return fed[store] }) {
 		return false
 	}

@@ -25,7 +25,7 @@ func BackupCommand(p *cli.Program) *cobra.Command {
 			"perdure restore to load it. perdure cluster backup copies a single cluster.\n\n" +
 			"If a cluster has no leader, the command copies one of its services. If none of its services\n" +
 			"runs, the command omits the cluster. It reports both, and ends with 3.\n\n" +
-			"The command pauses links that relay or form a cycle, while it copies their clusters. If it is\n" +
+			"The command pauses links that form a cycle, while it copies their clusters. If it is\n" +
 			"killed, repeat it with the same DIR, or resume the links in DIR/" + backup.PausedLinksFile + ".",
 		Example: "  perdure backup /backups/2026-11-22\n" +
 			"  perdure backup /backups/2026-11-22 -o json",
