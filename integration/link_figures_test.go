@@ -20,13 +20,14 @@ import (
 
 var (
 	linkSteady  = flag.Duration("link-steady", 10*time.Second, "how long BenchmarkLinks measures without faults; 0 leaves that out")
+	linkServers = flag.Int("link-servers", 3, "the servers of each site of BenchmarkLinks: 1 or 3")
 	linkRate    = flag.Int("link-rate", 300, "how many messages BenchmarkLinks publishes into each store in a second")
 	linkMode    = flag.String("link-durability", "sync", "the durability of the clusters of BenchmarkLinks")
 	linkKills   = flag.Int("link-kills", 30, "how many leaders BenchmarkLinks kills; it cuts off a site at every third")
 	linkBacklog = flag.Int("link-backlog-mb", 200, "the backlog that BenchmarkLinks drains, in MB; 0 leaves that out")
 )
 
-// The mesh has three sites. Each has three servers, a cluster and a store with its name.
+// The mesh has three sites. Each has its servers, a cluster and a store with its name.
 const (
 	meshSites     = 3
 	meshRoundTrip = 40 * time.Millisecond
@@ -77,7 +78,7 @@ func newMesh(b *testing.B) *mesh {
 		}
 		return meshRoundTrip / 2
 	})
-	for i := meshSites; i < 3*meshSites; i++ {
+	for i := meshSites; i < *linkServers*meshSites; i++ {
 		m.Add(fmt.Sprintf("s%d", i+1))
 	}
 	m.StartAll()
