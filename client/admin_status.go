@@ -36,6 +36,8 @@ type Status struct {
 	// NewestLevel is the highest level that the answering server knows. If merged, it is the
 	// highest level that all answering servers know.
 	NewestLevel uint32 `json:"newest_level"`
+	// Promotion is the number of the newest promotion of a site, or 0.
+	Promotion uint64 `json:"promotion,omitempty"`
 	// SetAside are states of clusters that the definition lacks.
 	SetAside []SetAsideState `json:"set_aside,omitempty"`
 	// Warnings are about the realm as a whole.
@@ -56,6 +58,7 @@ type ServerStatus struct {
 	Up     bool   `json:"up"`
 	Core   bool   `json:"core"`
 	Region string `json:"region,omitempty"`
+	Site   string `json:"site,omitempty"`
 	// Problem says why a core server takes no part in the realm group, which keeps the
 	// realm definition. Only the server itself knows it.
 	Problem string `json:"problem,omitempty"`
@@ -116,6 +119,8 @@ type ClusterStatus struct {
 	Level uint32 `json:"level"`
 	// LevelWaits says what needs a higher level, and which servers do not know that level.
 	LevelWaits string `json:"level_waits,omitempty"`
+	// Sites is nil if the cluster has no standby site.
+	Sites *ClusterSites `json:"sites,omitempty"`
 }
 
 // OldState is a state file that a server keeps from an earlier epoch of a cluster. Only
@@ -152,6 +157,8 @@ type ServiceStatus struct {
 	Matched uint64 `json:"matched,omitempty"`
 	// Reader says that the service is a read replica, which has no vote.
 	Reader bool `json:"reader,omitempty"`
+	// Standby says that it is a read replica which gets a vote when its site becomes the active one.
+	Standby bool `json:"standby,omitempty"`
 	// InMemory says that it is a read replica that keeps nothing on disk.
 	InMemory bool `json:"in_memory,omitempty"`
 	// NoLead says that it has weight 0: it votes, and hands the leadership on.
@@ -349,7 +356,7 @@ func merge(answers map[string]*Status) *Status {
 		if merged.Realm == "" || s.NewestLevel < merged.NewestLevel {
 			merged.NewestLevel = s.NewestLevel
 		}
-		merged.Level = max(merged.Level, s.Level)
+		merged.Level, merged.Promotion = max(merged.Level, s.Level), max(merged.Promotion, s.Promotion)
 		merged.SetAside = append(merged.SetAside, s.SetAside...)
 		merged.Warnings, merged.Problems = appendNew(merged.Warnings, s.Warnings), appendNew(merged.Problems, s.Problems)
 		if merged.Realm == "" || s.Revision > merged.Revision {
@@ -431,6 +438,9 @@ func mergeCluster(views []*ClusterStatus, said map[*ClusterStatus]*Status) Clust
 		c.OldStates = append(c.OldStates, v.OldStates...)
 		c.Warnings, c.Problems = appendNew(c.Warnings, v.Warnings), appendNew(c.Problems, v.Problems)
 		c.Level = max(c.Level, v.Level)
+		if v.Sites != nil && v.Sites.Leader != "" && v.Term == c.Term {
+			c.Sites = v.Sites
+		}
 	}
 	measureLag(&c, views, said)
 	return c
@@ -496,7 +506,7 @@ func statusOf(r *perdurepb.StatusResponse) *Status {
 		Realm: r.Realm, RealmID: r.RealmId, Revision: r.Revision, Server: r.Server, Version: r.Version,
 		Servers: []ServerStatus{}, Clusters: []ClusterStatus{}, ReadOnly: readOnlyOf(r.ReadOnly),
 		BuildRevision: r.BuildRevision, Level: r.Level, NewestLevel: r.NewestLevel,
-		Warnings: r.Warnings, Problems: r.Problems,
+		Warnings: r.Warnings, Problems: r.Problems, Promotion: r.Promotion,
 	}
 	for _, p := range r.Links {
 		s.Links = append(s.Links, linkOf(p, r.Server))
@@ -506,7 +516,7 @@ func statusOf(r *perdurepb.StatusResponse) *Status {
 	}
 	for _, p := range r.Servers {
 		server := ServerStatus{
-			ID: p.Id, Name: p.Name, Client: p.Client, Peer: p.Peer, Ops: p.Ops, Up: p.Up, Core: p.Core, Region: p.Region, Problem: p.Problem,
+			ID: p.Id, Name: p.Name, Client: p.Client, Peer: p.Peer, Ops: p.Ops, Up: p.Up, Core: p.Core, Region: p.Region, Site: p.Site, Problem: p.Problem,
 		}
 		if p.Name == r.Server {
 			server.Version, server.BuildRevision, server.NewestLevel = r.Version, r.BuildRevision, r.NewestLevel
@@ -538,7 +548,7 @@ func clusterOf(p *perdurepb.ClusterStatus, server string) ClusterStatus {
 		ID: p.Id, Name: p.Name, PartOf: p.PartOf, Durability: durabilityOf(p.Durability).String(), Leader: p.Leader,
 		Epoch: p.Epoch, Term: p.Term, Services: []ServiceStatus{}, Stores: []StoreStatus{}, Warnings: p.Warnings,
 		Suspended: p.Suspended, Resizing: p.Resizing, Problems: p.Problems, ReadOnly: readOnlyOf(p.ReadOnly),
-		Level: p.Level, LevelWaits: p.LevelWaits,
+		Level: p.Level, LevelWaits: p.LevelWaits, Sites: clusterSitesOf(p.Sites),
 	}
 	for _, f := range p.OldStates {
 		c.OldStates = append(c.OldStates, oldStateOf(f, server))
@@ -551,7 +561,7 @@ func clusterOf(p *perdurepb.ClusterStatus, server string) ClusterStatus {
 		c.Services = append(c.Services, ServiceStatus{
 			Name: v.Name, Server: v.Server, State: strings.ToLower(v.State), Applied: v.Applied, LagEntries: v.LagEntries,
 			StateHash: v.StateHash, Detail: v.Detail, LastIndex: v.LastIndex, Commit: v.Commit, Matched: v.Matched,
-			Reader: v.Reader, InMemory: v.InMemory, NoLead: v.NoLead, Returning: returning, Switched: v.Switched,
+			Reader: v.Reader, Standby: v.Standby, InMemory: v.InMemory, NoLead: v.NoLead, Returning: returning, Switched: v.Switched,
 		})
 	}
 	for _, v := range p.Stores {

@@ -220,7 +220,7 @@ func TestSlowEventFunction(t *testing.T) {
 			seen++
 		}))
 		p := publisher(t, c)
-		const changes = 270 // the client keeps 256 events
+		const changes = 270   // the client keeps 256 events
 		pass(2 * time.Second) // the client knows the first leader
 		for i := range changes {
 			w.lead([]string{"s2", "s1"}[i%2])

@@ -30,6 +30,7 @@ const (
 type router struct {
 	cfg     *clientConfig
 	servers []string // as given to Connect
+	sites   sites
 
 	mu struct {
 		sync.Mutex
@@ -44,6 +45,7 @@ type router struct {
 // newRouter returns a router for a list of addresses with commas. It connects to none yet.
 func newRouter(cfg *clientConfig, addrs string) *router {
 	r := &router{cfg: cfg}
+	r.sites.init()
 	for a := range strings.SplitSeq(addrs, ",") {
 		if a = strings.TrimSpace(a); a != "" && !slices.Contains(r.servers, a) {
 			r.servers = append(r.servers, a)
@@ -59,9 +61,11 @@ func (r *router) close() (err error) {
 	conns := r.mu.conns
 	r.mu.conns = nil
 	r.mu.Unlock()
+	r.sites.stop()
 	for _, cc := range conns {
 		err = errors.Join(err, cc.Close())
 	}
+	r.sites.asking.Wait()
 	return err
 }
 
@@ -236,7 +240,7 @@ func (r *router) inOrder() []string {
 	if i := slices.Index(order, preferred); i > 0 {
 		order = slices.Insert(slices.Delete(order, i, i+1), 0, preferred)
 	}
-	return order
+	return r.currentFirst(order)
 }
 
 // learn remembers servers that another server has named.

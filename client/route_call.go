@@ -58,9 +58,10 @@ func (call adminCall[R]) withMatcher(matcher string) adminCall[R] {
 type effect uint8
 
 const (
-	reads   effect = iota // may be repeated, and has no outcome
-	repeats               // changes, but may be repeated
-	once                  // changes, and must not be repeated
+	reads    effect = iota // may be repeated, and has no outcome
+	repeats                // changes, but may be repeated
+	once                   // changes, and must not be repeated
+	promotes               // as repeats; a server that the client has left will do
 )
 
 // ask calls one server after the other until one gives a definite answer. It
@@ -76,6 +77,7 @@ func ask[R any](ctx context.Context, r *router, what string, does effect, call a
 // askWith is ask for long calls, which move the start of the retry duration while they make progress.
 func askWith[R any](ctx context.Context, r *router, what string, does effect, tries *retries, call adminCall[R]) (R, error) {
 	call = call.namingTooOld()
+	r.orient(ctx)
 	var none R
 	servers := func() []string {
 		if does == reads {
@@ -99,6 +101,12 @@ func askWith[R any](ctx context.Context, r *router, what string, does effect, tr
 			queue = queue[1:]
 			if round.silent[address] != nil {
 				continue
+			}
+			if does != promotes && round.named[address] == nil {
+				if err := r.admit(ctx, address); err != nil {
+					round.note(err, nil)
+					continue
+				}
 			}
 			answer, sent, err := askAt(ctx, r, address, call)
 			if err == nil {

@@ -30,6 +30,8 @@ type connection struct {
 	cfg     *clientConfig
 	login   Credentials // of each call and stream
 	detour  detour
+	// outdated says that the server lacks a promotion that the client knows; see sites.
+	outdated atomic.Bool
 
 	ctx      context.Context // ends with Close
 	stop     context.CancelFunc

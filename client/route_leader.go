@@ -131,7 +131,10 @@ func (s seeking) round(ctx context.Context, try func(context.Context, string) er
 			continue
 		}
 		tried = append(tried, address)
-		err := try(ctx, address)
+		err := s.router.admit(ctx, address)
+		if err == nil {
+			err = try(ctx, address)
+		}
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
@@ -259,7 +262,11 @@ func (r *router) resolveAt(ctx context.Context, address, endpoint string) (*perd
 	if err != nil {
 		return nil, err
 	}
-	return r.resolveOver(ctx, &path{cc, cc}, endpoint)
+	route, err := r.resolveOver(ctx, &path{cc, cc}, endpoint)
+	if err == nil {
+		err = r.vet(ctx, cc, route)
+	}
+	return route, err
 }
 
 func (r *router) resolveOver(ctx context.Context, p *path, endpoint string) (*perdurepb.ResolveResponse, error) {

@@ -75,6 +75,7 @@ func (l *link) watch(heartbeatMillis, silenceMillis uint64) {
 
 // heard is called for each frame of the server.
 func (l *link) heard() {
+	l.leaveOutdated()
 	l.frames.Add(1)
 	l.watchdog.Reset(l.silence)
 	l.doubt.timer.Reset(l.doubt.idle)

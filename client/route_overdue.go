@@ -68,6 +68,7 @@ func awaitFrame[F any](l *link, stream grpc.ServerStreamingClient[F]) (*F, error
 
 // pause stops counting silence after a frame, until the next awaitFrame.
 func (l *link) pause() {
+	l.leaveOutdated()
 	l.frames.Add(1)
 	l.watchdog.Stop()
 	l.doubt.timer.Stop()

@@ -16,7 +16,7 @@ import (
 var nouns = map[string]string{
 	"store": "STORE", "durable": "STORE", "deadletter": "STORE",
 	"endpoint": "ENDPOINT", "map": "ENDPOINT", "group": "ENDPOINT", "lock": "ENDPOINT",
-	"cluster": "CLUSTER", "link": "LINK", "server": "SERVER", "dev": "SERVER", "client": "CLIENT", "user": "USER", "context": "CONTEXT",
+	"cluster": "CLUSTER", "link": "LINK", "site": "SITE", "server": "SERVER", "dev": "SERVER", "client": "CLIENT", "user": "USER", "context": "CONTEXT",
 }
 
 // subjects are the other commands with verbs. They have nothing to list.
@@ -48,7 +48,8 @@ func TestGrammarOfCommands(t *testing.T) {
 				t.Errorf("%s: the verb is %s", verb.CommandPath(), word)
 			}
 			arguments := cli.ArgumentKinds(verb, nil)
-			if noun && (len(arguments) > 0 && strings.TrimRight(arguments[0], "].") != first || len(arguments) == 0 && verb.Name() != "ls") {
+			// A cluster has lost the messages, whichever site had them.
+			if noun && verb.Name() != "lost" && (len(arguments) > 0 && strings.TrimRight(arguments[0], "].") != first || len(arguments) == 0 && verb.Name() != "ls") {
 				t.Errorf("%s: the first argument must be %s", verb.UseLine(), first)
 			}
 			if verb.Name() == "purge" && (verb.Flag("yes") == nil || verb.Flag("dry-run") == nil) {

@@ -2,6 +2,7 @@ package messaging
 
 import (
 	"context"
+	"strings"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/server/fault"
@@ -23,6 +24,9 @@ func (msg *Messaging) Resolve(ctx context.Context, m *perdurepb.ResolveRequest) 
 		MaxMessageSize: uint64(t.Store.MaxMessageSize), Noconfirm: t.Noconfirm(),
 		HeartbeatMs: uint64(t.Cluster.Tuning.ClientHeartbeat.Milliseconds()), TimeoutMs: uint64(t.Cluster.Tuning.ClientTimeout.Milliseconds()),
 		State: msg.stateOf(t),
+	}
+	if r.Promotion = v.Promotions.Number(); msg.Realm.Sited() {
+		r.RealmId, _, _ = strings.Cut(msg.Realm.Standing(), " ")
 	}
 	for _, svc := range t.Cluster.Present() {
 		if srv, ok := v.ServerByID(svc.ServerID); ok && srv.Client != "" {

@@ -51,6 +51,7 @@ const (
 	CallInstall    = 73
 	CallSiteStates = 80
 	CallSiteForks  = 81
+	CallListSites  = 85
 )
 
 // Call is a kind of call to another server, with the question Q and the answer A. The types decide the

@@ -113,6 +113,9 @@ func (r *Relay) Close() {
 
 // Reach implements perdurepb.RelayServer.
 func (r *Relay) Reach(ctx context.Context, m *perdurepb.ReachRequest) (*perdurepb.ReachResponse, error) {
+	if standing := r.Realm.Standing(); standing != "" {
+		_ = grpc.SetHeader(ctx, metadata.Pairs(realmnode.StandingHeader, standing)) // it fails only outside a call
+	}
 	to, err := r.find(m.GetAddress())
 	if err != nil {
 		return &perdurepb.ReachResponse{Problem: err.Error()}, nil

@@ -6,14 +6,17 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/health"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/hosted"
+	"github.com/perdure/perdure/server/realmnode"
 )
 
 // Unready lists the reasons why this server is not ready. It is empty if the server is
@@ -92,7 +95,10 @@ func (r *Readiness) status() healthpb.HealthCheckResponse_ServingStatus {
 func (r *Readiness) Refresh() { r.set(r.status()) }
 
 // Check implements healthpb.HealthServer.
-func (r *Readiness) Check(_ context.Context, m *healthpb.HealthCheckRequest) (*healthpb.HealthCheckResponse, error) {
+func (r *Readiness) Check(ctx context.Context, m *healthpb.HealthCheckRequest) (*healthpb.HealthCheckResponse, error) {
+	if r.reporter.Realm.Sited() {
+		_ = grpc.SetHeader(ctx, metadata.Pairs(realmnode.StandingHeader, "yes")) // a stranger learns no more; it fails only outside a call
+	}
 	for _, name := range healthNames {
 		if name == m.GetService() {
 			return &healthpb.HealthCheckResponse{Status: r.status()}, nil

@@ -31,6 +31,7 @@ func (rep *Reporter) Status(ctx context.Context, m *perdurepb.StatusRequest) (*p
 		return r, nil
 	}
 	r.RealmId, r.Revision = datadir.RealmID(v.RealmID).String(), v.Revision
+	r.Promotion = v.Promotions.Number()
 	if v.Realm != nil {
 		r.Realm = v.Realm.Name
 	}
@@ -46,6 +47,9 @@ func (rep *Reporter) Status(ctx context.Context, m *perdurepb.StatusRequest) (*p
 		}
 		st := &perdurepb.ServerStatus{
 			Id: srv.ID, Name: srv.Name, Client: srv.Client, Peer: srv.Peer, Ops: srv.Ops, Up: up[srv.ID], Core: srv.Core, Region: srv.Region,
+		}
+		if site := v.SiteOf(srv.Name); site != nil {
+			st.Site = site.Name
 		}
 		if err := rep.Realm.Failure(); err != nil && srv.Name == rep.Process.Name {
 			st.Problem = err.Error()
@@ -98,6 +102,7 @@ func (rep *Reporter) clusterStatus(ctx context.Context, m *perdurepb.StatusReque
 	if led != nil {
 		addMatched(out, c, led)
 	}
+	out.Sites = rep.Services.SitesOf(ctx, c)
 	out.Problems = slices.Clone(rep.unplaced(ctx, v, c, m.GetLedOnly()))
 	for _, h := range rep.Services.Of(c.ID) {
 		if h.Leads() {
@@ -136,7 +141,7 @@ func stuckLetters(stores []*perdurepb.StoreStatus) (warnings []string) {
 // serviceStatus describes a service. For a service on this server it includes the
 // stores, and the status of the replica if that runs.
 func (rep *Reporter) serviceStatus(ctx context.Context, m *perdurepb.StatusRequest, v *catalog.View, c *catalog.ClusterView, svc catalog.ServiceView, out *perdurepb.ClusterStatus) (*perdurepb.ServiceStatus, *cluster.Status) {
-	st := &perdurepb.ServiceStatus{Name: svc.Name, Server: svc.ServerName, State: "unknown", Reader: svc.Reader, NoLead: svc.NoLead}
+	st := &perdurepb.ServiceStatus{Name: svc.Name, Server: svc.ServerName, State: "unknown", Reader: svc.Reader, Standby: svc.Standby, NoLead: svc.NoLead}
 	st.InMemory = svc.Reader && svc.Durability == realm.Memory
 	h := rep.Services.Find(c.ID, svc.ReplicaID)
 	switch {

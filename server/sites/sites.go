@@ -32,6 +32,7 @@ type Sites struct{ Options }
 func New(o Options) *Sites {
 	s := &Sites{o}
 	surveyCall.Serve(s.Peers, s.onSurvey)
+	listCall.Serve(s.Peers, s.onList)
 	siteStatesCall.Serve(s.Peers, s.onSiteStates)
 	siteForksCall.Serve(s.Peers, s.onSiteForks)
 	return s

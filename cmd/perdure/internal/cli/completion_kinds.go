@@ -22,6 +22,9 @@ var kinds = map[string]func(*scope) []string{
 	"LINK": inRealm(func(_ *scope, r *realm.Realm) []string {
 		return namesOf(r.Links, func(l realm.Link) string { return l.Name })
 	}),
+	"SITE": inRealm(func(_ *scope, r *realm.Realm) []string {
+		return namesOf(r.Sites, func(l realm.Location) string { return l.Name })
+	}),
 	"SERVICE":      inRealm(services),
 	"SERVICE-LIST": inRealm(services),
 	"STORE":        inRealm(stores),

@@ -96,6 +96,17 @@ func (f *StateFile) Export(p *cli.Program, sel statefile.Selection, format Expor
 
 // export prints the selected messages of a verified state file.
 func export(p *cli.Program, in io.Reader, sel statefile.Selection, f ExportFormat) error {
+	return f.print(p, func(w *portable.Writer) error {
+		return statefile.Export(in, sel, func(m *statefile.Message) error {
+			return w.Write(&portable.Record{
+				Store: m.Store, Durables: m.Durables, ID: m.ID, Stamp: time.Unix(0, m.Stamp), Count: uint64(m.Ended), Message: &m.Message,
+			})
+		})
+	})
+}
+
+// print prints the records that fill writes.
+func (f ExportFormat) print(p *cli.Program, fill func(*portable.Writer) error) error {
 	out := bufio.NewWriterSize(p.Stdout, 1<<16)
 	to := io.Writer(out)
 	if f.format != portable.CSV {
@@ -105,11 +116,7 @@ func export(p *cli.Program, in io.Reader, sel statefile.Selection, f ExportForma
 	if f.spreadsheet {
 		w.ForSpreadsheet()
 	}
-	err := statefile.Export(in, sel, func(m *statefile.Message) error {
-		return w.Write(&portable.Record{
-			Store: m.Store, Durables: m.Durables, ID: m.ID, Stamp: time.Unix(0, m.Stamp), Count: uint64(m.Ended), Message: &m.Message,
-		})
-	})
+	err := fill(w)
 	if err == nil {
 		err = w.Close()
 	}

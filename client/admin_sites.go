@@ -1,0 +1,273 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+)
+
+const (
+	// sitesTimeout is how long Sites waits for a server, which asks all others.
+	sitesTimeout = 4 * time.Second
+	// promoteTimeout is how long a promotion waits for a server, which waits until the clusters serve.
+	promoteTimeout = 2 * time.Minute
+)
+
+// Sites describes the sites of a realm, and the clusters that have a standby site.
+type Sites struct {
+	Realm  string `json:"realm"`
+	Server string `json:"server"` // the server that answered
+	// Promotion is the number of the newest promotion, or 0.
+	Promotion uint64         `json:"promotion"`
+	Sites     []Site         `json:"sites"` // none or two
+	Clusters  []ClusterSites `json:"clusters"`
+	// Conflict says what an operator must do, if both sites were promoted.
+	Conflict string   `json:"conflict,omitempty"`
+	Warnings []string `json:"warnings,omitempty"`
+}
+
+// Site is one of the two sites of a realm.
+type Site struct {
+	Name    string       `json:"name"`
+	Servers []SiteServer `json:"servers"`
+	// Promotion is the number of the newest promotion of this site, or 0.
+	Promotion uint64 `json:"promotion"`
+	// KeepsRealm says that its core servers keep the realm definition now.
+	KeepsRealm bool `json:"keeps_realm"`
+}
+
+// SiteServer is a server of a site.
+type SiteServer struct {
+	Name    string `json:"name"`
+	Core    bool   `json:"core"` // while its site keeps the realm
+	Answers bool   `json:"answers"`
+	Client  string `json:"client"`
+	Problem string `json:"problem,omitempty"` // why it runs no replicas
+}
+
+// ClusterSites describes the sites of a cluster, or of one of its storage classes.
+type ClusterSites struct {
+	Cluster    string `json:"cluster"`
+	PartOf     string `json:"part_of,omitempty"` // as in ClusterStatus
+	Active     string `json:"active"`
+	Standby    string `json:"standby"`
+	Sync       bool   `json:"sync"`                // the definition has standby: sync
+	Switching  bool   `json:"switching,omitempty"` // the votes still move to the active site
+	Beginning  bool   `json:"beginning,omitempty"` // a promotion is not finished
+	StandbyLog uint64 `json:"standby_log"`
+	Standbys   int    `json:"standbys"` // services in the standby site
+	// LastEntry is the time of the last change that the standby site has. It is zero if that is not known.
+	LastEntry time.Time `json:"last_entry,omitzero"`
+
+	// Leader is the server that has reported all that follows. It is empty if no leader answered.
+	Leader string `json:"leader"`
+	// Protected says that the cluster confirms only what the standby site has.
+	Protected bool `json:"protected"`
+	// Released says that it has standby: sync, and confirms without the standby site until that has caught up.
+	Released bool `json:"released"`
+	// Waiting says that it confirms nothing, because it needs the standby site.
+	Waiting    bool `json:"waiting"`
+	StandbysUp int  `json:"standbys_up"`
+	// The lag is what a majority of the standby services lacks. A large one has estimates of messages and bytes.
+	LagEntries  uint64        `json:"lag_entries"`
+	LagMessages uint64        `json:"lag_messages"`
+	LagBytes    uint64        `json:"lag_bytes"`
+	Lag         time.Duration `json:"lag"` // the age of the oldest of these entries
+}
+
+// Sites describes the sites. Any server answers, also in a standby site whose other site is gone.
+func (a *Admin) Sites(ctx context.Context) (*Sites, error) {
+	a.c.router.preferAnswering(ctx)
+	r, err := ask(ctx, a.c.router, "list sites", reads, rpc(perdurepb.AdminClient.ListSites, &perdurepb.ListSitesRequest{}).within(sitesTimeout))
+	if err != nil {
+		return nil, err
+	}
+	all := &Sites{Realm: r.Realm, Server: r.Server, Promotion: r.Promotion, Sites: []Site{}, Clusters: []ClusterSites{}, Conflict: r.Conflict, Warnings: r.Warnings}
+	for _, p := range r.Sites {
+		site := Site{Name: p.Name, Promotion: p.Promotion, KeepsRealm: p.KeepsRealm}
+		for _, s := range p.Servers {
+			site.Servers = append(site.Servers, SiteServer{Name: s.Name, Core: s.Core, Answers: s.Answers, Client: s.Client, Problem: s.Problem})
+		}
+		all.Sites = append(all.Sites, site)
+	}
+	for _, p := range r.Clusters {
+		all.Clusters = append(all.Clusters, *clusterSitesOf(p))
+	}
+	return all, nil
+}
+
+func clusterSitesOf(p *perdurepb.ClusterSites) *ClusterSites {
+	if p == nil {
+		return nil
+	}
+	return &ClusterSites{
+		Cluster: p.Cluster, PartOf: p.PartOf, Active: p.Active, Standby: p.Standby, Sync: p.Sync, Switching: p.Switching, Beginning: p.Beginning,
+		StandbyLog: p.StandbyLog, Standbys: int(p.Standbys), LastEntry: entryTime(p.LastEntry),
+		Leader: p.Leader, Protected: p.Protected, Released: p.Released, Waiting: p.Waiting, StandbysUp: int(p.StandbysUp),
+		LagEntries: p.LagEntries, LagMessages: p.LagMessages, LagBytes: p.LagBytes, Lag: time.Duration(p.LagMs) * time.Millisecond,
+	}
+}
+
+func entryTime(stamp int64) time.Time {
+	if stamp == 0 {
+		return time.Time{}
+	}
+	return time.Unix(0, stamp).UTC()
+}
+
+// SiteSwitch is the result of SwitchSite.
+type SiteSwitch struct {
+	Revision uint64   `json:"revision"`
+	Clusters []string `json:"clusters"`       // none if the site was active already
+	Core     []string `json:"core,omitempty"` // the new core servers, if they move
+	Warnings []string `json:"warnings,omitempty"`
+}
+
+// SwitchSite makes a site the active one of a cluster. An empty cluster stands for all clusters with sites, and for the
+// core servers. A switch needs both sites, and loses nothing: clients see a change of leader. SwitchSite returns when
+// the votes have moved. If ctx ends before that, the switch continues. It may be called again.
+func (a *Admin) SwitchSite(ctx context.Context, site, cluster string, opts ...EditOption) (*SiteSwitch, error) {
+	var edit perdurepb.ChangeCoreServersRequest
+	for _, o := range opts {
+		o.changeCore(&edit)
+	}
+	r, err := ask(ctx, a.c.router, "switch site", repeats,
+		rpc(perdurepb.AdminClient.SwitchSite, &perdurepb.SwitchSiteRequest{Site: site, Cluster: cluster, Owner: edit.GetOwner(), IgnoreLock: edit.GetIgnoreLock()}))
+	if err != nil {
+		return nil, err
+	}
+	return &SiteSwitch{Revision: r.Revision, Clusters: append([]string{}, r.Clusters...), Core: r.Core, Warnings: r.Warnings}, nil
+}
+
+// Promotion says what PromoteSite did, or would do.
+type Promotion struct {
+	Realm    string `json:"realm"`
+	Number   uint64 `json:"promotion"`
+	Promoted bool   `json:"promoted"`
+	// Already says that the site is active everywhere, so that nothing is left to do.
+	Already  bool              `json:"already"`
+	Clusters []PromotedCluster `json:"clusters"`
+	Missing  []string          `json:"missing,omitempty"` // servers of the site that take no part
+	Warnings []string          `json:"warnings,omitempty"`
+}
+
+// PromotedCluster says with what a cluster, or one of its storage classes, continues after a promotion.
+type PromotedCluster struct {
+	Cluster string `json:"cluster"`
+	// Continues says that it is active in the site, and stays as it is. Otherwise it takes the log of the service
+	// Source, up to the entry LastIndex of the time LastEntry. Source is empty if no service has data.
+	Continues bool      `json:"continues"`
+	Source    string    `json:"source,omitempty"`
+	Server    string    `json:"server,omitempty"`
+	LastIndex uint64    `json:"last_index,omitempty"`
+	LastEntry time.Time `json:"last_entry,omitzero"`
+	Lossless  bool      `json:"lossless"` // it has all that was confirmed
+	Sync      bool      `json:"sync"`
+	// NeedsRelease says why it may lose confirmed messages in spite of standby: sync.
+	NeedsRelease string `json:"needs_release,omitempty"`
+}
+
+// PlanPromotion returns what PromoteSite would do, and changes nothing.
+func (a *Admin) PlanPromotion(ctx context.Context, site string) (*Promotion, error) {
+	return a.promote(ctx, "plan promotion", reads, &perdurepb.PromoteSiteRequest{Site: site})
+}
+
+// PromoteSite makes a site the active one of all its clusters without the other site, which stops at its next contact.
+// Confirmed messages that only the other site has are lost. The caller consents with the name of the realm. If a cluster
+// has [PromotedCluster.NeedsRelease], release must be true. PromoteSite returns when the clusters serve. It refuses with
+// ErrSiteRefused while a leader in the other site answers. A second call finishes an interrupted promotion.
+func (a *Admin) PromoteSite(ctx context.Context, site, realm string, release bool) (*Promotion, error) {
+	if realm == "" {
+		return nil, refusal(ErrInvalidArgument, nil, "a promotion needs the name of the realm")
+	}
+	return a.promote(ctx, "promote site", promotes, &perdurepb.PromoteSiteRequest{Site: site, Confirm: realm, Release: release})
+}
+
+func (a *Admin) promote(ctx context.Context, what string, does effect, request *perdurepb.PromoteSiteRequest) (*Promotion, error) {
+	a.c.router.preferAnswering(ctx)
+	r, err := ask(ctx, a.c.router, what, does, rpc(perdurepb.AdminClient.PromoteSite, request).within(promoteTimeout))
+	if err != nil {
+		return nil, err
+	}
+	p := &Promotion{Realm: r.Realm, Number: r.Promotion, Promoted: r.Promoted, Already: r.Already, Clusters: []PromotedCluster{}, Missing: r.Missing, Warnings: r.Warnings}
+	for _, c := range r.Clusters {
+		p.Clusters = append(p.Clusters, PromotedCluster{
+			Cluster: c.Cluster, Continues: c.Continues, Source: c.Source, Server: c.Server, LastIndex: c.LastIndex, LastEntry: entryTime(c.LastEntry),
+			Lossless: c.Lossless, Sync: c.Sync, NeedsRelease: c.NeedsRelease,
+		})
+	}
+	if p.Promoted {
+		a.c.router.survey(ctx) // so that the next call avoids the old site
+	}
+	return p, nil
+}
+
+// SiteRelease is the result of ReleaseSite.
+type SiteRelease struct {
+	Clusters []string `json:"clusters"`
+	Warnings []string `json:"warnings,omitempty"`
+}
+
+// ReleaseSite lets a cluster with standby: sync confirm messages without its standby site, until that has caught up. An
+// empty cluster stands for all that stand by in the site. If the site is promoted meanwhile, both sites confirm messages.
+func (a *Admin) ReleaseSite(ctx context.Context, site, cluster string) (*SiteRelease, error) {
+	a.c.router.preferAnswering(ctx)
+	r, err := ask(ctx, a.c.router, "release site", repeats, rpc(perdurepb.AdminClient.ReleaseSite, &perdurepb.ReleaseSiteRequest{Site: site, Cluster: cluster}))
+	if err != nil {
+		return nil, err
+	}
+	return &SiteRelease{Clusters: append([]string{}, r.Clusters...), Warnings: r.Warnings}, nil
+}
+
+// LostQuery selects the messages of SiteLost.
+type LostQuery struct {
+	Cluster   string
+	Store     string // empty: all
+	Promotion uint64 // 0: all whose states are still set aside
+}
+
+// SiteLost calls each for the messages that only the old site had stored when the other one was promoted. The old site
+// must have returned with its data. The warnings say why these may not be all. An error of each ends the call. If the
+// server fails after the first message, SiteLost returns an error and does not begin again.
+func (a *Admin) SiteLost(ctx context.Context, q LostQuery, each func(Stored) error) (warnings []string, err error) {
+	request := &perdurepb.SiteLostRequest{Cluster: q.Cluster, Store: q.Store, Promotion: q.Promotion}
+	return ask(ctx, a.c.router, "lost messages", reads, func(ctx context.Context, admin perdurepb.AdminClient) (warnings []string, err error) {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		stream, err := admin.SiteLost(ctx, request)
+		begun := false
+		for err == nil {
+			var r *perdurepb.SiteLostResponse
+			r, err = stream.Recv()
+			if warnings = append(warnings, r.GetWarnings()...); r.GetDelivery() != nil {
+				begun, err = true, eachLost(r, each)
+				if err != nil {
+					return nil, &ownSide{err}
+				}
+			}
+		}
+		switch {
+		case errors.Is(err, io.EOF):
+			return warnings, nil
+		case begun:
+			return nil, &ownSide{fromStatus("with the states", err)}
+		}
+		return nil, err
+	})
+}
+
+func eachLost(r *perdurepb.SiteLostResponse, each func(Stored) error) error {
+	f, err := newBrowseFrame(&perdurepb.BrowseOpened{Store: r.Store}, &perdurepb.BrowseResponse{Delivery: r.Delivery, Batch: r.Batch})
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrCorrupt, err)
+	}
+	f.all(func(m Stored, _ error) bool {
+		err = each(m)
+		return err == nil
+	})
+	return err
+}

@@ -1,0 +1,300 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/metadata"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+)
+
+// An old site that is cut off from the promoted one still answers its clients. So in a realm with sites, the client
+// asks servers of both for their promotion numbers. It remembers the highest, and leaves the servers with a lower
+// one. It also leaves servers of another realm, which empty servers under the names of a lost site may have founded.
+// Safety does not depend on any of this: it only shortens the time in which a client writes to the old site.
+
+const (
+	// siteHeader is the metadata in which a server of a realm with sites says where it stands.
+	siteHeader = "perdure-site"
+	// watchSites is how often the client asks one server of each site.
+	watchSites = time.Second
+	// surveyPatience is how long the first call waits for a site that may be gone.
+	surveyPatience = 400 * time.Millisecond
+)
+
+// standing is what a server has said of itself. It is zero if the server knows no realm yet.
+type standing struct {
+	realm     string
+	promotion uint64
+	site      int
+}
+
+// sites is what a router knows of sites.
+type sites struct {
+	ctx      context.Context // ends when the router closes
+	stop     context.CancelFunc
+	asking   sync.WaitGroup
+	checked  atomic.Bool // a server has said whether the realm has sites
+	watching atomic.Bool
+	surveyed chan struct{} // closed after the first survey
+
+	mu     sync.Mutex
+	newest standing
+	said   map[*connection]standing // of the servers that have answered their last question
+	realms map[*connection]string   // of all that have ever answered
+}
+
+func (s *sites) init() {
+	s.ctx, s.stop = context.WithCancel(context.Background())
+	s.surveyed, s.said, s.realms = make(chan struct{}), map[*connection]standing{}, map[*connection]string{}
+}
+
+// inBackground runs f, unless the router is closed.
+func (r *router) inBackground(f func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.mu.conns != nil {
+		r.sites.asking.Go(f)
+	}
+}
+
+// orient finds out once whether the realm has sites, and which is current. Its question needs no credentials, so that a
+// refusal is that of the caller's own request.
+func (r *router) orient(ctx context.Context) {
+	if len(r.servers) < 2 || r.sites.checked.Load() {
+		return
+	}
+	cc, err := r.conn(r.inOrder()[0])
+	if err != nil {
+		return
+	}
+	brief, cancel := context.WithTimeout(ctx, surveyPatience)
+	defer cancel()
+	var header metadata.MD
+	_, err = healthpb.NewHealthClient(cc.first()).Check(brief, &healthpb.HealthCheckRequest{}, grpc.Header(&header))
+	if len(header[siteHeader]) > 0 {
+		r.watch(ctx)
+	}
+	r.sites.checked.Store(err == nil || errors.Is(fromStatus("", err), ErrInternal)) // a proxy may not pass the question on
+}
+
+// watch begins to follow the sites, unless the router does that already. It waits for the first survey.
+func (r *router) watch(ctx context.Context) {
+	s := &r.sites
+	if s.watching.CompareAndSwap(false, true) {
+		r.inBackground(func() {
+			r.survey(s.ctx)
+			close(s.surveyed)
+			for turn := 0; sleep(s.ctx, watchSites); turn++ {
+				r.askSome(turn)
+			}
+		})
+	}
+	select {
+	case <-s.surveyed:
+	case <-s.ctx.Done():
+	case <-ctx.Done():
+	}
+}
+
+// connections returns those to all known servers.
+func (r *router) connections() (all []*connection) {
+	for _, address := range r.known() {
+		if cc, err := r.conn(address); err == nil {
+			all = append(all, cc)
+		}
+	}
+	return all
+}
+
+// survey asks all servers. It returns when both sites have answered, or soon. Later answers still count.
+func (r *router) survey(ctx context.Context) {
+	all := r.connections()
+	answers := make(chan standing, len(all)) // one each, so that none blocks
+	for _, cc := range all {
+		r.inBackground(func() {
+			said, _ := r.probe(r.sites.ctx, cc)
+			answers <- said
+		})
+	}
+	ctx, cancel := context.WithTimeout(ctx, surveyPatience)
+	defer cancel()
+	var heard [2]bool
+	for range all {
+		select {
+		case said := <-answers:
+			if said.realm != "" && said.site >= 0 {
+				heard[said.site%2] = true
+			}
+			if heard[0] && heard[1] {
+				return
+			}
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// askSome asks one server of each site, and one of those that have not answered.
+func (r *router) askSome(turn int) {
+	s, all := &r.sites, r.connections()
+	slices.SortFunc(all, func(a, b *connection) int { return cmp.Compare(a.address, b.address) })
+	groups := map[standing][]*connection{}
+	s.mu.Lock()
+	for _, cc := range all {
+		groups[s.said[cc]] = append(groups[s.said[cc]], cc)
+	}
+	s.mu.Unlock()
+	for _, group := range groups {
+		r.inBackground(func() { _, _ = r.probe(s.ctx, group[turn%len(group)]) }) // probe records a failure
+	}
+}
+
+// probe asks a server where it stands, and records the answer.
+func (r *router) probe(ctx context.Context, cc *connection) (said standing, err error) {
+	brief, cancel := context.WithTimeout(ctx, openTimeout)
+	defer cancel()
+	var header metadata.MD
+	_, err = perdurepb.NewRelayClient(cc).Reach(brief, &perdurepb.ReachRequest{}, grpc.Header(&header))
+	if values := header[siteHeader]; err == nil && len(values) > 0 {
+		_, err = fmt.Sscan(values[0], &said.realm, &said.promotion, &said.site)
+	}
+	if ctx.Err() == nil && r.sites.note(cc, said, err == nil) {
+		r.cfg.log.Warn("a site was promoted; the client follows it", "promotion", said.promotion, "server", cc.address)
+		r.inBackground(func() { r.survey(r.sites.ctx) })
+	}
+	return said, fromStatus(cc.address, err)
+}
+
+// note records whether a server has answered, and what. It reports whether that was news of a promotion.
+func (s *sites) note(from *connection, said standing, answered bool) (news bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !answered {
+		delete(s.said, from)
+		return false
+	}
+	s.said[from], s.realms[from] = said, said.realm
+	if s.supersedes(said) {
+		news, s.newest = s.newest.realm != "" && said.promotion > s.newest.promotion, said
+	}
+	for cc, other := range s.said {
+		cc.outdated.Store(other.realm != s.newest.realm || other.promotion < s.newest.promotion)
+	}
+	return news
+}
+
+// supersedes reports whether the client must follow the server that has said something. It also changes to
+// another realm when that has taken all addresses of its own, as after a restore. mu is held.
+func (s *sites) supersedes(said standing) bool {
+	if said.realm == s.newest.realm || s.newest.realm == "" {
+		return said.promotion >= s.newest.promotion
+	}
+	for _, realm := range s.realms {
+		if realm == s.newest.realm {
+			return said.promotion > s.newest.promotion
+		}
+	}
+	return true
+}
+
+// admit returns an error if the client has left a server, and that has not caught up meanwhile.
+func (r *router) admit(ctx context.Context, address string) error {
+	if !r.sites.watching.Load() {
+		return nil
+	}
+	cc, err := r.conn(address)
+	if err != nil || !cc.outdated.Load() {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, surveyPatience)
+	defer cancel()
+	if _, _ = r.probe(ctx, cc); cc.outdated.Load() { // without an answer, the server stays outdated
+		return outdated(address)
+	}
+	return nil
+}
+
+// vet is admit for a server that has just resolved an endpoint.
+func (r *router) vet(ctx context.Context, cc *connection, route *perdurepb.ResolveResponse) error {
+	s := &r.sites
+	if route.RealmId == "" && !s.watching.Load() {
+		return nil
+	}
+	r.watch(ctx)
+	s.mu.Lock()
+	said, known := s.said[cc]
+	s.mu.Unlock()
+	if !known || said.promotion != route.Promotion || said.realm != route.RealmId || cc.outdated.Load() {
+		if _, err := r.probe(ctx, cc); err != nil {
+			return err
+		}
+	}
+	if cc.outdated.Load() {
+		return outdated(cc.address)
+	}
+	return nil
+}
+
+func outdated(address string) error {
+	return &Error{
+		Reason: "NO_LEADER", Retryable: true,
+		Message: fmt.Sprintf("server %s has missed the promotion of the other site, or belongs to another realm", address),
+	}
+}
+
+// leaveOutdated ends a link whose server, or whose relay, the client has left.
+func (l *link) leaveOutdated() {
+	if p := l.path.Load(); p != nil && (p.target.outdated.Load() || p.outdated.Load()) {
+		l.cancel(outdated(l.address))
+	}
+}
+
+// currentFirst sorts addresses: servers that have answered, then silent ones, and last those that the client has left.
+func (r *router) currentFirst(list []string) []string {
+	s := &r.sites
+	if !s.watching.Load() {
+		return list
+	}
+	rank := make(map[string]int, len(list))
+	for _, address := range list {
+		cc, err := r.conn(address)
+		s.mu.Lock()
+		if _, answers := s.said[cc]; err != nil || cc.outdated.Load() {
+			rank[address] = 2
+		} else if !answers {
+			rank[address] = 1
+		}
+		s.mu.Unlock()
+	}
+	slices.SortStableFunc(list, func(a, b string) int { return cmp.Compare(rank[a], rank[b]) })
+	return list
+}
+
+// preferAnswering makes the next call begin with a server that answers now. A call to a site that has just
+// vanished would wait until gRPC gives the connection up.
+func (r *router) preferAnswering(ctx context.Context) {
+	if r.orient(ctx); !r.sites.watching.Load() {
+		return
+	}
+	_, by, err := firstAnswer(ctx, r.inOrder(), "", "", func(ctx context.Context, address string) (*standing, error) {
+		cc, err := r.conn(address)
+		if err != nil {
+			return nil, err
+		}
+		said, err := r.probe(ctx, cc)
+		return &said, err
+	})
+	if err == nil {
+		r.prefer(by)
+	}
+}

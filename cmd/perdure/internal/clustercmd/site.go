@@ -1,0 +1,262 @@
+package clustercmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/internal/usertext"
+	"github.com/perdure/perdure/message/portable"
+)
+
+// SiteCommand returns perdure site.
+func SiteCommand(p *cli.Program) *cobra.Command {
+	cmd := p.Group(&cobra.Command{
+		Use:   "site",
+		Short: "Watch the standby site, switch to it, or promote it after a disaster",
+		Long: "A cluster with the key sites works in one site, and keeps a copy of all its state in the other.\n" +
+			"A switch needs both sites, and loses nothing. A promotion continues without the active site.\n" +
+			"Neither is automatic. perdure dev --sites 2 starts two sites for a rehearsal.",
+		Example: "  perdure site ls\n" +
+			"  perdure site switch west\n" +
+			"  perdure site promote west --dry-run",
+	})
+	cmd.AddCommand(siteListCommand(p), siteSwitchCommand(p), sitePromoteCommand(p), siteLostCommand(p), siteReleaseCommand(p))
+	return cmd
+}
+
+func siteListCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "ls",
+		Short: "List the sites, with the active site and the lag of each cluster",
+		Long: "The lag is what a majority of the standby services lacks. A protected cluster confirms only what\n" +
+			"its standby site has. Any server answers, also one of a standby site whose other site is gone.",
+		Example: "  perdure site ls\n  perdure site ls -o json",
+		Args:    cli.NoArgs,
+	}
+	conn := cli.ConnectionFlags(cmd)
+	output := cli.OutputFlag(cmd)
+	return conn.RunCall(func(ctx context.Context, c *client.Client, _ []string) error {
+		all, err := c.Admin().Sites(ctx)
+		if err != nil {
+			return err
+		}
+		return p.Print(*output, all, func(w io.Writer) {
+			l := &layout{w: w, width: p.Width()}
+			defer l.end()
+			printSites(l, all)
+		})
+	})
+}
+
+func printSites(l *layout, all *client.Sites) {
+	if len(all.Sites) == 0 {
+		l.say("the realm definition has no sites")
+		return
+	}
+	var rows [][]any
+	var notes []string
+	for _, site := range all.Sites {
+		var names []string
+		up := 0
+		for _, s := range site.Servers {
+			if names = append(names, s.Name); s.Answers {
+				up++
+			}
+			if s.Problem != "" && s.Problem != all.Conflict {
+				notes = append(notes, "server "+s.Name+": "+s.Problem)
+			}
+		}
+		realm, promotion := "-", "-"
+		if site.KeepsRealm {
+			realm = "here"
+		}
+		if site.Promotion > 0 {
+			promotion = fmt.Sprint(site.Promotion)
+		}
+		rows = append(rows, []any{cli.Cell(site.Name), cli.Cell(strings.Join(names, ",")), fmt.Sprintf("%d of %d", up, len(names)), realm, promotion})
+	}
+	l.table([]cli.Column{{Title: "site"}, {Title: "servers", Elastic: true}, {Title: "answer"}, {Title: "realm"}, {Title: "promotion"}}, rows)
+	l.say("")
+	printStandbys(l, all.Clusters)
+	for _, c := range all.Clusters {
+		if c.Leader == "" && !c.LastEntry.IsZero() {
+			l.say("site %s has cluster %s up to %s", cli.Cell(c.Standby), cli.Cell(c.Cluster), entryText(c.LastEntry))
+		}
+	}
+	if all.Conflict != "" {
+		notes = append(notes, all.Conflict)
+	}
+	for _, note := range append(notes, all.Warnings...) {
+		l.say("warning: %s", usertext.Shown(note))
+	}
+}
+
+// printStandbys prints a row for each cluster with sites.
+func printStandbys(l *layout, clusters []client.ClusterSites) {
+	var rows [][]any
+	for _, c := range clusters {
+		row := []any{cli.Cell(c.Cluster), cli.Cell(c.Active), cli.Cell(c.Standby), protection(&c), "-", "-", "-", "-"}
+		if c.Leader != "" {
+			copy(row[4:], []any{fmt.Sprintf("%d of %d", c.StandbysUp, c.Standbys), cli.Grouped(c.LagMessages), cli.BytesText(c.LagBytes), fmt.Sprintf("%.1fs", c.Lag.Seconds())})
+		}
+		rows = append(rows, row)
+	}
+	l.table([]cli.Column{
+		{Title: "cluster", Elastic: true}, {Title: "active"}, {Title: "standby"}, {Title: "state"},
+		{Title: "standbys", Spare: 1}, {Title: "lag"}, {Title: "size", Spare: 2}, {Title: "behind"},
+	}, rows)
+}
+
+// protection says in a word what a cluster promises of its standby site now.
+func protection(c *client.ClusterSites) string {
+	switch {
+	case c.Waiting:
+		return "waiting"
+	case c.Beginning:
+		return "promoting"
+	case c.Switching:
+		return "switching"
+	case c.Leader == "":
+		return "no leader"
+	case !c.Sync:
+		return "async"
+	case c.Protected:
+		return "protected"
+	case c.Released:
+		return "released"
+	}
+	return "unprotected"
+}
+
+func entryText(at time.Time) string {
+	return fmt.Sprintf("%s (%s ago)", at.Local().Format("2006-01-02 15:04:05.000"), cli.BriefTime(max(time.Since(at), 0)))
+}
+
+func warn(p *cli.Program, warnings ...string) {
+	for _, warning := range warnings {
+		fmt.Fprintf(p.Stderr, "perdure: warning: %s\n", usertext.Shown(warning))
+	}
+}
+
+// switchPatience is how long site switch waits for the votes to move, unless --timeout is longer.
+const switchPatience = 2 * time.Minute
+
+func siteSwitchCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "switch SITE",
+		Short: "Make a site the active one, without a loss",
+		Long: "Moves the votes of all clusters with sites, and then the core servers, to the site. The other site\n" +
+			"stands by afterwards. A switch needs a majority in both sites. It loses and copies nothing: clients\n" +
+			"see a change of leader. It is also the way back after a promotion. You can repeat the command.",
+		Example: "  perdure site switch west\n  perdure site switch west --cluster main",
+		Args:    cli.OneArg("SITE"),
+	}
+	conn := cli.ConnectionFlags(cmd)
+	output := cli.OutputFlag(cmd)
+	owner := cli.EditFlags(cmd)
+	cluster := cmd.Flags().String("cluster", "", "only this cluster; the core servers stay where they are")
+	return conn.RunWork(func(ctx context.Context, c *client.Client, args []string) error {
+		ctx, cancel := context.WithTimeout(ctx, max(conn.Timeout, switchPatience))
+		defer cancel()
+		done, err := c.Admin().SwitchSite(ctx, args[0], *cluster, owner.Options(p)...)
+		if err != nil {
+			return err
+		}
+		return p.Print(*output, done, func(w io.Writer) {
+			for _, name := range done.Clusters {
+				fmt.Fprintf(w, "cluster %s is active in site %s\n", cli.Cell(name), cli.Cell(args[0]))
+			}
+			if len(done.Core) > 0 {
+				fmt.Fprintf(w, "the core servers are %s\n", cli.Cell(strings.Join(done.Core, ",")))
+			} else if len(done.Clusters) == 0 {
+				fmt.Fprintf(w, "site %s is active already\n", cli.Cell(args[0]))
+			}
+			warn(p, done.Warnings...)
+		})
+	})
+}
+
+func siteReleaseCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "release SITE",
+		Short: "Let clusters with standby: sync continue without their standby site",
+		Long: "A cluster with standby: sync confirms nothing while its standby site is away. After this command\n" +
+			"it continues alone. It is protected again, by itself, when the site has caught up.\n\n" +
+			"Make sure that nobody promotes the site meanwhile. A release in one site and a promotion in the\n" +
+			"other split the brain: both sites confirm messages, and those of one are set aside later.",
+		Example: "  perdure site release west\n  perdure site release west --cluster main",
+		Args:    cli.OneArg("SITE"),
+	}
+	conn := cli.ConnectionFlags(cmd)
+	output := cli.OutputFlag(cmd)
+	cluster := cmd.Flags().String("cluster", "", "only this cluster")
+	return conn.RunCall(func(ctx context.Context, c *client.Client, args []string) error {
+		done, err := c.Admin().ReleaseSite(ctx, args[0], *cluster)
+		if err != nil {
+			return err
+		}
+		if len(done.Clusters) > 0 {
+			done.Warnings = append([]string{"this release and a promotion of site " + args[0] + " together split the brain"}, done.Warnings...)
+		}
+		return p.Print(*output, done, func(w io.Writer) {
+			for _, name := range done.Clusters {
+				fmt.Fprintf(w, "cluster %s continues without site %s until that has caught up\n", cli.Cell(name), cli.Cell(args[0]))
+			}
+			if len(done.Clusters) == 0 {
+				fmt.Fprintln(w, "no cluster has standby: sync, so none waits for the site")
+			}
+			warn(p, done.Warnings...)
+		})
+	})
+}
+
+func siteLostCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "lost CLUSTER",
+		Short: "Export the messages that only the old site had before a promotion",
+		Long: "When the old site returns, its servers set their data aside. This command prints the messages in\n" +
+			"that data which the promoted site never got, as store export does. It changes nothing. It leaves\n" +
+			"out the messages that subscribers in the old site have acknowledged.\n\n" +
+			"store import publishes a whole file into one store, so export each store with --store. Publishers\n" +
+			"may have repeated some of these messages. The exit status is 3 if the export may be incomplete.",
+		Example: "  perdure site lost main\n" +
+			"  perdure site lost main --store orders > lost.jsonl",
+		Args: cli.OneArg("CLUSTER"),
+	}
+	var q client.LostQuery
+	conn := cli.ConnectionFlags(cmd)
+	format := ExportFlag(cmd)
+	cmd.Flags().StringVar(&q.Store, "store", "", "only the messages of this store")
+	cmd.Flags().Uint64Var(&q.Promotion, "promotion", 0, "only the losses of the promotion with this number")
+	return conn.RunWork(func(ctx context.Context, c *client.Client, args []string) error {
+		q.Cluster = args[0]
+		var warnings []string
+		count, stores := 0, map[string]bool{}
+		err := format.print(p, func(w *portable.Writer) (err error) {
+			warnings, err = c.Admin().SiteLost(ctx, q, func(s client.Stored) error {
+				m, err := s.Message()
+				if err != nil {
+					return fmt.Errorf("message %v: %w", s.ID(), err)
+				}
+				count, stores[s.Store()] = count+1, true
+				return w.Write(&portable.Record{Store: s.Store(), ID: s.ID(), Stamp: s.Stamp(), Message: &m})
+			})
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		fmt.Fprintf(p.Stderr, "perdure: %s that only the old site had\n", cli.CountOf(count, "message"))
+		if len(stores) > 1 {
+			warn(p, fmt.Sprintf("they are of %d stores; for store import, export each with --store", len(stores)))
+		}
+		return cli.Incomplete("the export may lack messages", warnings)
+	})
+}

@@ -1,0 +1,100 @@
+package clustercmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/internal/usertext"
+)
+
+func sitePromoteCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "promote SITE",
+		Short: "Continue in the standby site after the active site was lost",
+		Long: "Makes the site the active one of the realm and of all clusters with sites. What only the other\n" +
+			"site has is lost, unless the cluster was protected by standby: sync. All locks are lost. The other\n" +
+			"site stops at its first contact, and sets its data aside for perdure site lost.\n\n" +
+			"The command first shows what each cluster continues with, and asks you to type the name of the\n" +
+			"realm. It refuses while a leader in the other site answers. Repeat it after an interruption.\n\n" +
+			"Make sure that the other site is down. If it is only cut off, it continues for its own clients\n" +
+			"with standby: async, or after perdure site release. That splits the brain.",
+		Example: "  perdure site promote west --dry-run\n" +
+			"  perdure site promote west --yes-lose-data shop",
+		Args: cli.OneArg("SITE"),
+	}
+	conn := cli.ConnectionFlags(cmd)
+	output := cli.OutputFlag(cmd)
+	yes := cmd.Flags().String("yes-lose-data", "", "name of the realm, for scripts: do not ask")
+	release := cmd.Flags().Bool("release", false, "also promote clusters with standby: sync that may lose confirmed messages")
+	dryRun := cmd.Flags().Bool("dry-run", false, "only show what each cluster would continue with")
+	return conn.RunWork(func(ctx context.Context, c *client.Client, args []string) error {
+		site := args[0]
+		plan, err := c.Admin().PlanPromotion(ctx, site)
+		switch {
+		case err != nil:
+			return err
+		case plan.Already:
+			return p.Printf(*output, plan, "site %s is active already; nothing was changed\n", cli.Cell(site))
+		case *dryRun || *output == cli.FormatTable:
+			if err := p.Print(*output, plan, func(w io.Writer) { printPromotion(&layout{w: w, width: p.Width()}, site, plan) }); err != nil || *dryRun {
+				return err
+			}
+		}
+		if i := slices.IndexFunc(plan.Clusters, func(c client.PromotedCluster) bool { return c.NeedsRelease != "" }); i >= 0 && !*release {
+			return cli.Failuref("SITE_REFUSED", "nothing was changed: cluster %s has standby: sync, but may lose confirmed messages; add --release to accept that", cli.Cell(plan.Clusters[i].Cluster))
+		}
+		if err := cli.Consent(p, cmd, "realm", plan.Realm, *yes); err != nil {
+			return err
+		}
+		done, err := c.Admin().PromoteSite(ctx, site, plan.Realm, *release)
+		if err != nil {
+			return err
+		}
+		return p.Print(*output, done, func(w io.Writer) {
+			fmt.Fprintf(w, "site %s is active, with promotion %d; start the other site with its data when you can\n", cli.Cell(site), done.Number)
+			warn(p, slices.DeleteFunc(done.Warnings, func(text string) bool { return slices.Contains(plan.Warnings, text) })...)
+		})
+	})
+}
+
+// printPromotion says what a promotion would keep and lose.
+func printPromotion(l *layout, site string, plan *client.Promotion) {
+	defer l.end()
+	var rows [][]any
+	for _, c := range plan.Clusters {
+		source, last, loses := cli.Cell(c.Source), "-", "all later changes"
+		if !c.LastEntry.IsZero() {
+			last = entryText(c.LastEntry)
+		}
+		switch {
+		case c.Continues:
+			source, loses = "its own data", "nothing"
+		case c.Source == "":
+			source, loses = "no data", "everything"
+		case c.Lossless:
+			loses = "nothing confirmed"
+		}
+		rows = append(rows, []any{cli.Cell(c.Cluster), source, last, loses})
+	}
+	l.table([]cli.Column{{Title: "cluster", Elastic: true}, {Title: "continues with"}, {Title: "last change"}, {Title: "loses"}}, rows)
+	l.say("")
+	for _, c := range plan.Clusters {
+		if c.NeedsRelease != "" {
+			l.say("cluster %s needs --release: %s", cli.Cell(c.Cluster), usertext.Shown(c.NeedsRelease))
+		}
+	}
+	if len(plan.Missing) > 0 {
+		l.say("these servers of site %s take no part: %s", cli.Cell(site), cli.Cell(strings.Join(plan.Missing, ",")))
+	}
+	for _, warning := range plan.Warnings {
+		l.say("warning: %s", usertext.Shown(warning))
+	}
+	l.say("warning: if the other site still runs, with standby: async or after perdure site release, this splits the brain")
+}
