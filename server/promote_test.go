@@ -299,6 +299,7 @@ func TestPromoteAPair(t *testing.T) {
 
 // The promoted site needs nothing of the lost one, which returns with its old flags.
 func TestPromoteWithPermissions(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	r := openSites(t, 1, "async")
 	r.publish("e", "a", "w1")
@@ -339,6 +340,7 @@ func TestPromoteWithPermissions(t *testing.T) {
 }
 
 func TestStartWaitsForTheOtherSite(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	r := openSites(t, 1, "async")
 	r.publish("e", "a", "w1")
@@ -366,6 +368,7 @@ func TestStartWaitsForTheOtherSite(t *testing.T) {
 }
 
 func TestBothSitesArePromoted(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	r := openSites(t, 1, "async")
 	r.publish("e", "a", "w1")
@@ -395,6 +398,7 @@ func TestBothSitesArePromoted(t *testing.T) {
 
 // Neither a stranger nor a server of another realm can stop a server.
 func TestStrangersPromoteNothing(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	r := openSites(t, 1, "async")
 	e1 := r.nodes["e1"]
@@ -417,6 +421,7 @@ func TestStrangersPromoteNothing(t *testing.T) {
 }
 
 func TestEmptyServerFoundsASecondRealm(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	r := openSites(t, 1, "async")
 	r.publish("e", "a", "w1")
