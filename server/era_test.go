@@ -146,6 +146,7 @@ func TestOldSiteReturnsWithWhatOnlyItHad(t *testing.T) {
 	r.cut(nil)
 	w1.wantLost(main, "added:a1", "flights:f2", "flights:f3", "quick:q2")
 	e1.wantLost(&perdurepb.SiteLostRequest{Cluster: "main", Store: "quick", Promotion: 2}, "quick:q2")
+	w1.wantLost(&perdurepb.SiteLostRequest{Cluster: "main/memory"}, "quick:q2")
 	w1.wantLost(&perdurepb.SiteLostRequest{Cluster: "side"}, "aside:x1")
 	_, _, err = w1.lost(&perdurepb.SiteLostRequest{Cluster: "none"})
 	wantReason(t, err, perdurepb.Reason_REASON_NO_SUCH_CLUSTER)
@@ -153,7 +154,7 @@ func TestOldSiteReturnsWithWhatOnlyItHad(t *testing.T) {
 	wantReason(t, err, perdurepb.Reason_REASON_NO_SUCH_STORE)
 	files := must(filepath.Glob(filepath.Join(e1.config.stateDir(), "*.site-2-*")))
 	status := must(e1.admin.Status(e1.ctx(), &perdurepb.StatusRequest{})).String()
-	if len(files) != 4 || slices.ContainsFunc(files, func(f string) bool { return !strings.Contains(status, filepath.Base(f)) }) {
+	if len(files) != 4 || !strings.Contains(status, "perdure site lost side exports") || slices.ContainsFunc(files, func(f string) bool { return !strings.Contains(status, filepath.Base(f)) }) {
 		t.Errorf("files %q; status %s", files, status)
 	}
 

@@ -48,6 +48,9 @@ func (rep *Reporter) oldState(part string, f states.OldState) *perdurepb.OldStat
 // waysBack says what an operator can do with a file that was set aside.
 func (rep *Reporter) waysBack(part, file string) string {
 	name, _, _ := strings.Cut(part, "/")
+	if states.IsOfSite(file) {
+		return fmt.Sprintf("perdure site lost %s exports those that the promotion has lost, perdure cluster discard %[1]s deletes the file", name)
+	}
 	return fmt.Sprintf("perdure cluster load %s --from-server %s %s loads them in place of what their stores have, perdure state export shows them, perdure cluster discard %s deletes them",
 		name, rep.Process.Name, file, name)
 }

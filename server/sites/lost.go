@@ -38,7 +38,10 @@ func (s *Sites) onSiteStates(_ context.Context, cluster string) (a siteStates, e
 	if v == nil {
 		return a, nil
 	}
-	a.Promotions, a.Pending = v.Promotions, s.Repair.SetsAside(v, cluster) // before the files are listed: a copy may just become one
+	if c := v.ClusterOrPart(cluster); c != nil {
+		cluster = c.Name // the first part has two names
+	}
+	a.Promotions, a.Pending = v.Promotions, s.Repair.SetsAside(v, v.WholeName(cluster)) // before the files are listed: a copy may just become one
 	a.States, a.Bad = s.States.SiteStates(cluster)
 	return a, nil
 }

@@ -39,6 +39,9 @@ func FileOfSite(cluster, service string, promotion uint64, id string) string {
 // siteFile matches the names of FileOfSite.
 var siteFile = regexp.MustCompile(`\.site-([0-9]+)-[0-9a-f]+\.state\.set-aside$`)
 
+// IsOfSite reports whether a file has a name of FileOfSite.
+func IsOfSite(file string) bool { return siteFile.MatchString(file) }
+
 func fileAside(cluster, service, which string) string {
 	return fileStem(cluster, service, len(which)+len(setAsideSuffix)) + which + stateSuffix + setAsideSuffix
 }
