@@ -130,6 +130,9 @@ const (
 	LinkedStoreMoved
 	LinkSourceRestored
 	LinkRewound
+	SiteSwitched
+	PromotedLossless
+	PromotionRepeated
 	events
 )
 
@@ -168,6 +171,7 @@ var eventNames = [events]string{
 	"write with a token stored", "write fenced",
 	"link refused by its destination", "late command of a link refused", "link cut for two hours before an answer", "batch moved while a link read it",
 	"linked store moved", "source of a link restored", "link sent retained messages again",
+	"site switched", "lossless promotion", "unfinished promotion repeated",
 }
 
 func (e Event) String() string { return eventNames[e] }

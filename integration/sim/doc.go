@@ -39,6 +39,10 @@
 // and deposed leaders continue to send. Stores are moved, restored, purged and made again, and clusters lose their
 // last entries. Its files begin with "links", and it has a judge of its own.
 //
+// The workload [Sites] has one cluster in two sites, with real replicas, state machines and [promotion.Decide].
+// An operator switches, releases and promotes, while servers crash and the WAN is cut. The realm group and the
+// servers' decisions are simulated. Its files begin with "sites", and it has a judge of its own too.
+//
 // Package model checks the run while it happens. The same seed gives the same run,
 // to the last event; compare [Result.Hash] to see that. A failed run prints the
 // command that repeats it.

@@ -75,6 +75,13 @@ const (
 	NoOrigin     Mutant = "no-origin"     // the destination does not recognize a message that its source has under a new id
 )
 
+// The bugs that can be planted in the workload Sites.
+const (
+	NoGate          Mutant = "no-gate"          // a leader does not wait for the standbys
+	NoFork          Mutant = "no-fork"          // a promoted site continues the ids and tokens of the old one
+	PromoteMinority Mutant = "promote-minority" // one server's pledge counts as a majority
+)
+
 var kindsMutants = []Mutant{ForgetKey, SkipReplayed, LoseLetter, LaxTransaction, KeyOfSession, WatchBehind, StaleGet, ForgetHeld, DropInterrupted, ShortLease, LoseExtension}
 
 // Workload returns the workload that finds the bug.
@@ -88,6 +95,9 @@ func (m Mutant) Workload() Workload {
 	if m == NoPosition || m == OtherLineage || m == NoOrigin {
 		return Links
 	}
+	if m == NoGate || m == NoFork || m == PromoteMinority {
+		return Sites
+	}
 	return Streams
 }
 
@@ -96,7 +106,7 @@ func Mutants() []Mutant {
 	return append([]Mutant{
 		AckUnstored, ForgetHard, ApplyTwice, DropPending, DropSessions, MapOrder, KeepSuffix, CollectPending, LocalClock,
 		CompactFar, ConfirmEarly, SecondSession, LoseRelease, RejoinOld, UnknownRefused, DeafQuiet, EchoHears, AdoptUnasked, VoteEarly, PromoteEarly, ReuseReplica,
-		LeastSource, OldMessages, OldAck, ReadLocally, HollowPending, NoFence, AnyGroup, NoPosition, OtherLineage, NoOrigin,
+		LeastSource, OldMessages, OldAck, ReadLocally, HollowPending, NoFence, AnyGroup, NoPosition, OtherLineage, NoOrigin, NoGate, NoFork, PromoteMinority,
 	}, kindsMutants...)
 }
 

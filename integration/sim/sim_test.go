@@ -21,13 +21,13 @@ var (
 	seedsFlag    = flag.Int("seeds", few(8, 3), "how many seeds")
 	stepsFlag    = flag.Int("steps", 2000, "steps of a run")
 	faultsFlag   = flag.String("faults", "default", "what goes wrong: none, default (a subset drawn from the seed) or all")
-	workloadFlag = flag.String("workload", "streams", "the clients: streams, kinds, groups or links")
+	workloadFlag = flag.String("workload", "streams", "the clients: streams, kinds, groups, links or sites")
 	mutantFlag   = flag.String("mutant", "", "a bug to plant")
 	workersFlag  = flag.Int("workers", 1, "processes that share the seeds: seeds of one process run one after the other")
 	traceFlag    = flag.Bool("trace", false, "print the last events also of runs in which all is well")
 )
 
-var workloads = []Workload{Streams, Kinds, Groups, Links}
+var workloads = []Workload{Streams, Kinds, Groups, Links, Sites}
 
 // few returns the number of runs: n, or raced with the race detector.
 func few(n, raced int) int {
@@ -148,6 +148,20 @@ func TestLinks(t *testing.T) {
 	}
 }
 
+// Switches and lossless promotions keep one history, and no promotion uses an id or a token again.
+func TestSites(t *testing.T) {
+	for seed := uint64(1); seed <= uint64(few(8, 2)); seed++ {
+		o := Options{Seed: seed, Steps: 1000, Faults: []Faults{NoFaults, AllFaults, AllFaults, DefaultFaults}[seed%4], Workload: Sites}
+		r := run(t, o)
+		if r.Err != nil {
+			t.Fatalf("seed %d: %v\n%s\nreplay with\n\t%s", seed, r.Err, r.Last, o.Replay())
+		}
+		if seed == 1 && run(t, o).Hash != r.Hash {
+			t.Error("the same seed gives another run")
+		}
+	}
+}
+
 // seldom lists events that may not happen in a few seeds.
 var seldom = map[Event]bool{SessionGivenUp: true}
 
@@ -184,6 +198,8 @@ func TestSometimes(t *testing.T) {
 // workloadOf returns a workload in which an event happens.
 func workloadOf(e Event) Workload {
 	switch {
+	case e >= SiteSwitched:
+		return Sites
 	case e >= LinkRefused:
 		return Links
 	case e >= TurnCame:

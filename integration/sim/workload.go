@@ -9,7 +9,7 @@ import (
 )
 
 // Workload selects the clients of a run. Replicas, faults and the checks of the log are the same
-// for all workloads but Links.
+// for all workloads but Links and Sites.
 type Workload string
 
 // The workloads.
@@ -18,6 +18,7 @@ const (
 	Kinds   Workload = "kinds"   // every kind of durable, transactions, dead letters and replays
 	Groups  Workload = "groups"  // a lock, groups with their work, and standbys
 	Links   Workload = "links"   // links between the stores of several clusters
+	Sites   Workload = "sites"   // a cluster with a standby site: switches, releases and promotions
 )
 
 // workload is the clients of a run, with their model.

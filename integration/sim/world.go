@@ -78,16 +78,24 @@ type Result struct {
 func Run(o Options) Result {
 	w := newWorld(o)
 	var links *wan
-	if o.Workload == Links {
+	var sites *twins
+	switch o.Workload {
+	case Links:
 		links = &wan{world: w}
 		w.protect(links.run)
-	} else {
+	case Sites:
+		sites = &twins{world: w}
+		w.protect(sites.run)
+	default:
 		w.protect(w.run)
 	}
 	r := Result{Err: w.judge.Err(), Hash: w.hash.Sum64(), Seen: w.seen.Seen(), Entries: int(w.judge.Last()), Virtual: w.now}
 	r.Published, _, r.Confirmed = w.judge.Messages()
 	if links != nil {
 		r.Published, r.Confirmed, r.Entries = int(links.numbers), links.confirmed, links.applied
+	}
+	if sites != nil {
+		r.Published, r.Confirmed, r.Entries = int(sites.numbers), sites.confirmed, len(sites.entries)
 	}
 	if r.Err != nil {
 		r.Err = fmt.Errorf("step %d, %.6f s: %w", w.step, float64(w.now)/1e9, r.Err)
@@ -102,8 +110,8 @@ func newWorld(o Options) *world {
 		now: second, homes: map[uint64]uint64{}, cuts: map[[2]uint64]int64{}, holes: map[[2]uint64]int64{}, proposed: map[uint64]*tally{}, reigns: map[uint64]*reign{}, hash: xxhash.New(), trace: make([]note, 0, traceLen),
 	}
 	switch o.Workload {
-	case Links:
-		return w // it has clusters of its own
+	case Links, Sites:
+		return w // they have clusters of their own
 	case Kinds:
 		w.work = &kinds{w: w}
 	case Groups:
