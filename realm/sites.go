@@ -5,8 +5,12 @@ import (
 	"slices"
 )
 
-// DefaultStandbyLog is the default of [Cluster.StandbyLog], in bytes.
-const DefaultStandbyLog = 1 << 30
+const (
+	// DefaultStandbyLog is the default of [Cluster.StandbyLog], in bytes.
+	DefaultStandbyLog = 1 << 30
+	// MaxSiteServers bounds the servers of a site, because each service is looked up among them.
+	MaxSiteServers = 256
+)
 
 // Location is an item of the key sites: servers that can run the realm without those of the other site.
 type Location struct {

@@ -29,6 +29,7 @@ func TestSitesAreChecked(t *testing.T) {
 		{"name: west", "name: east", `site name "east" is taken`},
 		{"[w1, w2]", "[w1, e2]", `sites[1].servers[1]: server "e2" is listed by sites[0].servers[1] too`},
 		{"[w1, w2], core: [w1]", "[]", "sites[1].servers: there are none"},
+		{"[w1, w2]", "[w1" + strings.Repeat(", w", MaxSiteServers) + "]", "has 257 servers; list at most 256"},
 		{", core: [w1]", "", "sites[1].servers: there are 2, but 1, 3, 5 or 7"},
 		{"core: [w1]", "core: [w1, w2]", "sites[1].core: there are 2"},
 		{"core: [w1]", "core: [e1]", `"e1" is not a server of this site`},

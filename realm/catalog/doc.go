@@ -29,6 +29,11 @@
 // reads them back. The hash of the state is the sum of the hashes of its pages. From
 // [LevelPack] on, the page of an older revision has only its difference from the next one.
 //
+// # Sites
+//
+// The definition lists the sites, but the state says in which of them a cluster is active. [SwitchSite]
+// changes that in the log. [View.Promote] does it in the first state of a new realm group.
+//
 // # Views
 //
 // [Machine.View] is a snapshot that never changes and may be shared with other

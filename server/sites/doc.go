@@ -1,2 +1,3 @@
-// Package sites has the handlers for a realm with a standby site: they list, switch and release the sites.
+// Package sites has the handlers for a realm with a standby site: they list, switch, promote and release
+// the sites, and export what a promotion has lost.
 package sites
