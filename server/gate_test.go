@@ -154,3 +154,21 @@ func TestGateOfAStandbySite(t *testing.T) {
 		t.Errorf("received %v", got)
 	}
 }
+
+// The log of a cluster that is formed again begins with an open gate. That must not act as a release.
+func TestFormedAgainServesOnlyBehindItsGate(t *testing.T) {
+	testtier.Long(t)
+	t.Parallel()
+	r := openSites(t, 1, "sync\n    durability: memory")
+	r.protected("e")
+	r.publish("e", "before", "w1")
+	r.stop("e1")
+	r.start("e1")
+	n := r.nodes["e1"]
+	n.until("the cluster has resumed", func() bool { return strings.Contains(n.log.String(), "cluster resumed with its saved state") })
+	if st := n.replicaStatus(); !st.Protected {
+		t.Errorf("the cluster has resumed with the gate %v", st.Gate.Sets)
+	}
+	r.publish("e", "after", "w1")
+	r.want("e", "before", "after")
+}
