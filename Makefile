@@ -1,6 +1,6 @@
 # Few verbs. What each check does stands in .ci/run.
 
-.PHONY: check ci cross lint test long short race watermill chaos members moves fuzz sim soak long-soak poison fencing takeover urgent links greedy flights polls bench proto fmt demo release deploy-check deploy-all
+.PHONY: check ci cross lint test long short race watermill chaos members moves fuzz sim soak long-soak poison fencing takeover urgent links sites greedy flights polls bench proto fmt demo release deploy-check deploy-all
 
 SEED ?= 1
 SEEDS ?= 1
@@ -53,9 +53,11 @@ fuzz: ## guided fuzzing, two seconds for each target; the ordinary tests run onl
 sim: ## make sim SEED=42 replays a seed; SEEDS= STEPS= FAULTS=default|all WORKLOAD=streams|kinds|groups
 	go test ./integration/sim -run TestSim -seed $(SEED) -seeds $(SEEDS) -steps $(STEPS) -workload $(WORKLOAD) -faults $(FAULTS)
 
-soak: ## all tests with their large sizes, the chaos test in each mode, and 5,000 seeds of the simulator
+soak: ## all tests with their large sizes, the chaos test in each mode, also with sites, and 5,000 seeds of the simulator
 	go test -tags long,soak -timeout 0 ./...
 	$(MAKE) chaos SEEDS=3
+	$(MAKE) chaos SEEDS=3 ARGS='-sites sync'
+	$(MAKE) chaos SEEDS=3 ARGS='-sites async'
 	go test ./integration/sim -run TestSim -seed $(SEED) -seeds 5000 -steps $(STEPS) -workload $(WORKLOAD) -faults all -timeout 0
 
 long-soak: ## 20,000 seeds in eight chunks, at low priority; SEED= is the first one
@@ -78,6 +80,9 @@ urgent: ## how long an urgent message waits behind 100,000 others, with client.M
 
 links: ## a mesh of three sites, 40 ms apart: times, bytes, the drain of a backlog, and 30 killed leaders; ARGS=
 	go test ./integration -run '^$$' -bench Links -benchtime 1x $(ARGS)
+
+sites: ## a standby site, 40 ms away: times, bytes, switches, promotions and outages; needs root. PART= names one part; ARGS=
+	go test ./integration -run '^$$' -bench 'Sites/$(PART)' -benchtime 1x -timeout 0 -v $(ARGS)
 
 greedy: ## what one greedy client with 10,000 connections costs the others, and the memory of the servers
 	go build -o $(GREEDY) ./cmd/perdure

@@ -4,7 +4,8 @@
 // A Fleet is a set of servers on loopback, each in its own process. The process is the
 // test binary itself, which Main turns into a server, so that a test needs no other
 // program. A test can kill, pause, stop, wipe and restart the nodes. The nodes of
-// NewDisturbed can also lose power and connections, and have bad disks and clocks. Meanwhile a History
+// NewDisturbed can also lose power and connections, and have bad disks and clocks. Those of
+// NewInSites are in two network namespaces, with a slow link between them. Meanwhile a History
 // publishes and subscribes, and records confirmations and deliveries. At the end it
 // reports messages that were lost, invented, changed or out of order.
 //

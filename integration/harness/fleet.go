@@ -25,7 +25,7 @@ type Fleet struct {
 	Nodes []*Node
 
 	t        testing.TB
-	regions  []*Region // of the core servers; nil: they have none
+	regions  []*Region // of the first servers; nil: they have none
 	links    *Links    // nil: the servers connect directly
 	dir      string
 	core     string
@@ -71,6 +71,8 @@ func (f *Fleet) Add(name string) *Node {
 	var region *Region
 	if i := len(f.Nodes); i < len(f.regions) {
 		region = f.regions[i]
+	}
+	if region != nil && region.inside != "" {
 		addrs = []string{region.inside + ":7400", region.outside + ":7401", region.inside + ":7402", region.inside + ":7403"}
 	} else {
 		addrs = FreeAddresses(f.t, 4)

@@ -53,7 +53,13 @@ type way struct{ from, to string }
 func (l *Links) attach(n *Node) {
 	n.t.Helper()
 	n.behind = FreeAddresses(n.t, 1)[0]
-	newProxy(n.t, n.Peer, n.behind, func(in net.Conn) (passage, error) {
+	l.proxy(n, nil, n.behind)
+}
+
+// proxy forwards connections to the peer address of a server from a region to its listener.
+func (l *Links) proxy(n *Node, from *Region, listener string) {
+	n.t.Helper()
+	newProxy(n.t, from, n.Peer, n.Region, listener, func(in net.Conn) (passage, error) {
 		frame, hello, err := readHello(in)
 		if err != nil {
 			return passage{}, err
@@ -124,6 +130,21 @@ func (l *Links) gate(w way) *Gate {
 // Cut stops what one server sends to another, until mend or Heal is called. Cuts of one way
 // may overlap.
 func (l *Links) Cut(from, to *Node) (mend func()) { return l.gate(way{from.Name, to.Name}).Shut() }
+
+// Separate cuts all ways between two sets of servers, until mend or Heal is called.
+func (l *Links) Separate(some, others []*Node) (mend func()) {
+	var cuts []func()
+	for _, a := range some {
+		for _, b := range others {
+			cuts = append(cuts, l.Cut(a, b), l.Cut(b, a))
+		}
+	}
+	return func() {
+		for _, mend := range cuts {
+			mend()
+		}
+	}
+}
 
 // Heal opens all ways.
 func (l *Links) Heal() {

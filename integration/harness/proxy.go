@@ -2,6 +2,7 @@ package harness
 
 import (
 	"bytes"
+	"context"
 	"io"
 	"net"
 	"sync"
@@ -12,6 +13,7 @@ import (
 // Proxy forwards connections to a listener, and may change the bytes.
 type Proxy struct {
 	target string
+	there  *Region                            // of the target
 	admit  func(in net.Conn) (passage, error) // may read from a new connection
 
 	listener net.Listener
@@ -41,16 +43,16 @@ func NewProxy(t testing.TB, address, target string, mutate func([]byte)) *Proxy 
 			mutate(b)
 		}
 	}
-	return newProxy(t, address, target, func(net.Conn) (passage, error) { return passage{there: hook, back: hook}, nil })
+	return newProxy(t, nil, address, nil, target, func(net.Conn) (passage, error) { return passage{there: hook, back: hook}, nil })
 }
 
-func newProxy(t testing.TB, address, target string, admit func(net.Conn) (passage, error)) *Proxy {
+func newProxy(t testing.TB, here *Region, address string, there *Region, target string, admit func(net.Conn) (passage, error)) *Proxy {
 	t.Helper()
-	l, err := net.Listen("tcp", address)
+	l, err := here.listen(address)
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &Proxy{target: target, admit: admit, listener: l, conns: map[net.Conn]struct{}{}}
+	p := &Proxy{target: target, there: there, admit: admit, listener: l, conns: map[net.Conn]struct{}{}}
 	p.wg.Go(p.accept)
 	t.Cleanup(p.close)
 	return p
@@ -107,7 +109,7 @@ func (p *Proxy) forward(in net.Conn) {
 		return
 	}
 	way.there(way.read)
-	out, err := net.Dial("tcp", p.target)
+	out, err := p.there.Dial(context.Background(), "tcp", p.target)
 	if err != nil {
 		return
 	}

@@ -15,7 +15,7 @@ import (
 // Region is the network of this process.
 type Region struct {
 	Name            string
-	inside, outside string      // addresses, for clients and for other servers
+	inside, outside string      // addresses, for clients and for other servers; a site has only loopback
 	calls           chan func() // run in the region
 	ended           chan struct{}
 	http            *http.Client
@@ -42,6 +42,15 @@ func (r *Region) Dial(ctx context.Context, network, address string) (c net.Conn,
 		return err
 	})
 	return c, err
+}
+
+// listen listens in the region.
+func (r *Region) listen(address string) (l net.Listener, err error) {
+	err = r.do(func() (err error) {
+		l, err = net.Listen("tcp", address)
+		return err
+	})
+	return l, err
 }
 
 // Run runs a program in the region, such as ip or tc, and returns what it prints.

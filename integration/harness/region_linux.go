@@ -7,9 +7,11 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"slices"
 	"strconv"
 	"syscall"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -43,6 +45,32 @@ func NewInRegions(t testing.TB, size int) *Fleet {
 		regions[i] = r
 	}
 	return newFleet(t, size, regions)
+}
+
+// NewInSites prepares two sites with size servers each, and starts none. The first size servers are the core servers,
+// and are in the region east. The others are in the region west. Each region is a network namespace with only loopback.
+// So the links are the only way between the sites, and have no part in the traffic within one.
+func NewInSites(t testing.TB, size int, roundTrip time.Duration) (*Fleet, *Links) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("starts servers")
+	}
+	var regions []*Region
+	for _, name := range []string{"east", "west"} {
+		r, _ := newRegion(t, name)
+		if output, err := r.Run("ip", "link", "set", "lo", "up"); err != nil {
+			t.Fatalf("region %s: %v: %s", name, err, output)
+		}
+		regions = append(regions, slices.Repeat([]*Region{r}, size)...)
+	}
+	f, wan := newFleet(t, size, regions), &Links{delay: func(_, _ string) time.Duration { return roundTrip / 2 }}
+	for i := range size {
+		f.Add(fmt.Sprintf("s%d", size+i+1))
+	}
+	for i, n := range f.Nodes {
+		wan.proxy(n, regions[(i+size)%len(regions)], n.Peer)
+	}
+	return f, wan
 }
 
 // newRegion creates a network namespace, which exists until the test ends. thread is the id
