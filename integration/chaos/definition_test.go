@@ -26,11 +26,15 @@ func (r *run) definition() []byte {
 	for _, w := range r.workloads {
 		stores, links = append(stores, w.stores...), append(links, w.links...)
 	}
+	top, services := "", "    services: [{name: m1, server: s1}, {name: m2, server: s2}, {name: m3, server: s3}]\n"
+	if r.sites != "" {
+		top, services, stores = definedSites, fmt.Sprintf(servicesInSites, r.sites), append(stores, consumedStore)
+	}
 	var b strings.Builder
-	b.WriteString("realm: chaos\nclusters:\n")
+	b.WriteString("realm: chaos\n" + top + "clusters:\n")
 	for _, name := range clusters {
 		fmt.Fprintf(&b, "  - name: %s\n    durability: %s\n    suspend_grace: 1s\n", name, r.mode)
-		b.WriteString("    services: [{name: m1, server: s1}, {name: m2, server: s2}, {name: m3, server: s3}]\n    stores:\n")
+		b.WriteString(services + "    stores:\n")
 		for _, s := range stores {
 			if s.second == (name == "second") {
 				fmt.Fprintf(&b, "      - {name: %s, %s}\n", s.name, s.keys)

@@ -14,6 +14,8 @@
 //
 // Before that, no fault may lose a confirmed write. So at most one server lacks its data at a time.
 //
+// With -sites, the clusters have a standby site, and the realm has eight servers. See sites_test.go.
+//
 // # Adding to it
 //
 // A workload is a file workload_NAME_test.go, and a fault is a file fault_NAME_test.go. Both need a

@@ -7,9 +7,12 @@ import (
 	"github.com/perdure/perdure/realm"
 )
 
-// resize puts the cluster on three other servers, or on all five.
+// resize puts the cluster on three other servers, or on all five. With sites, it chooses three in each.
 var resize = fault{name: "resize", kind: operation, routine: true, notOld: true, do: func(u *turn) error {
 	servers := shuffled(u.rng, u.fleet.Nodes)[:pick(u.rng, []int{3, 3, 3, 5})]
+	if u.sites != "" {
+		servers = slices.Concat(shuffled(u.rng, u.site(east).servers)[:3], shuffled(u.rng, u.site(west).servers)[:3])
+	}
 	u.say("%v", names(servers))
 	return u.edit(u.call(), func(c *realm.Cluster) error { place(c, servers...); return nil })
 }}
@@ -18,7 +21,7 @@ var resize = fault{name: "resize", kind: operation, routine: true, notOld: true,
 var readReplica = fault{name: "read-replica", kind: operation, routine: true, notOld: true, do: func(u *turn) error {
 	return u.edit(u.call(), func(c *realm.Cluster) error {
 		i := slices.IndexFunc(c.Services, func(s realm.Service) bool { return s.Reader })
-		if other := u.rng.IntN(len(c.Services)); i >= 0 && !c.Services[other].Reader {
+		if other := u.rng.IntN(len(c.Services)); i >= 0 && !c.Services[other].Reader && u.together(c.Services[i].Server, c.Services[other].Server) {
 			u.say("%s gets the vote of %s", c.Services[i].Server, c.Services[other].Server)
 			c.Services[i] = serviceOn(u.fleet.Node(c.Services[i].Server), c.Services)
 			c.Services[other] = serviceOn(u.fleet.Node(c.Services[other].Server), c.Services)
@@ -63,7 +66,7 @@ func (u *turn) addReader(c *realm.Cluster, d realm.Durability) error {
 }
 
 // replace moves the services of a server to another one, with the command.
-var replace = fault{name: "replace", kind: operation, routine: true, notOld: true, do: func(u *turn) error {
+var replace = fault{name: "replace", kind: operation, routine: true, notOld: true, notSites: true, do: func(u *turn) error {
 	c, err := u.cluster(u.call())
 	if err != nil {
 		return err

@@ -11,7 +11,7 @@ import (
 	"github.com/perdure/perdure/realm"
 )
 
-// These stores never move, so no cluster becomes empty. Only the fault lost-tail uses them.
+// These stores never move, so no cluster becomes empty. Only the last faults use them.
 var tailStores = []store{{name: "tail-main", keys: "retention: {time: 24h}"}, {name: "tail-second", keys: "retention: {time: 24h}", second: true}}
 
 const tailLink = "{name: tail, from: [tail-main, tail-second], to: [tail-main, tail-second]}"
@@ -31,6 +31,11 @@ func (u *turn) useTailLink() (check, stop func(), err error) {
 	if err := u.leadFrom(u.fleet.Nodes[4], u.partOf("tail-second")); err != nil { // without a leader, forceQuorums might form it again
 		return nil, nil, err
 	}
+	return u.publishAtBothEnds()
+}
+
+// publishAtBothEnds is useTailLink for clusters that are in their places.
+func (u *turn) publishAtBothEnds() (check, stop func(), err error) {
 	loser, keeper := u.ledger("tail-main"), u.ledger("tail-second")
 	toLoser, err1 := u.cast.auditor.Publisher(u.ctx, loser.store)
 	toKeeper, err2 := u.cast.auditor.Publisher(u.ctx, keeper.store)

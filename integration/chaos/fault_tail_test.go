@@ -17,7 +17,7 @@ import (
 // async, all lose power. In sync, two lose their disks, and the third was cut off. Only the newest messages
 // may be missing then, no id may name two messages, and the publisher learns exactly which ones are lost.
 // The second cluster keeps its majority. So fault_tail_link_test.go can check a link between the two.
-var lostTail = fault{name: "lost-tail", kind: last, do: func(u *turn) error {
+var lostTail = fault{name: "lost-tail", kind: last, notSites: true, do: func(u *turn) error {
 	if u.mode == "async" && u.program != "" {
 		return errNotNow
 	}
@@ -30,12 +30,7 @@ var lostTail = fault{name: "lost-tail", kind: last, do: func(u *turn) error {
 		return err
 	}
 	defer stopLink()
-	reports := guard(new([]client.Event))
-	p, err := u.connect(u.fleet, client.OnEvent(func(e client.Event) {
-		if e.Name == client.EventDataLoss {
-			reports.with(func(list *[]client.Event) { *list = append(*list, e) })
-		}
-	})).Publisher(u.ctx, "witness")
+	p, reports, err := u.reportingWitness()
 	if err != nil {
 		return err
 	}
@@ -60,6 +55,17 @@ var lostTail = fault{name: "lost-tail", kind: last, do: func(u *turn) error {
 	}
 	return errors.Join(err, failed)
 }}
+
+// reportingWitness returns a publisher to the store witness, and the losses that its client reports.
+func (u *turn) reportingWitness() (p *client.Publisher, reports *guarded[*[]client.Event], err error) {
+	reports = guard(new([]client.Event))
+	p, err = u.connect(u.fleet, client.OnEvent(func(e client.Event) {
+		if e.Name == client.EventDataLoss {
+			reports.with(func(list *[]client.Event) { *list = append(*list, e) })
+		}
+	})).Publisher(u.ctx, "witness")
+	return p, reports, err
+}
 
 // keepPublishing publishes until stop is called. continues waits for the confirmations of more than half a second.
 func (u *turn) keepPublishing(g *ledger, p *client.Publisher, pause time.Duration) (continues func() bool, stop func()) {

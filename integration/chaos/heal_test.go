@@ -131,6 +131,9 @@ func (r *run) healthy(ctx context.Context) error {
 			return fmt.Errorf("cluster %s has the leader %q, the warnings %q and the services %+v", part.Name, part.Leader, part.Warnings, part.Services)
 		}
 	}
+	if err := r.standsBy(ctx); err != nil {
+		return err
+	}
 	for _, n := range r.fleet.Nodes {
 		if err := n.Readyz(ctx); err != nil {
 			return err

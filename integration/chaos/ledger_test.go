@@ -109,6 +109,15 @@ func (g *ledger) saw(id message.ID, body []byte) {
 	g.name(w, id)
 }
 
+// sawInOldSite is saw for a message that a promotion may have lost before its confirmation. The new site may
+// have given it another id, but no other message has this one.
+func (g *ledger) sawInOldSite(id message.ID, body []byte) {
+	g.saw(0, body)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.name(&write{body: string(body)}, id)
+}
+
 func (g *ledger) name(w *write, id message.ID) {
 	if id == 0 {
 		return

@@ -20,6 +20,7 @@ var (
 	seedsFlag     = flag.Uint64("seeds", 1, "how many seeds run, one after the other")
 	modeFlag      = flag.String("mode", "", "memory, async or sync; by default the seeds take turns")
 	tlsFlag       = flag.String("tls", "", "on or off: clients use TLS and tokens that expire; by default every fourth seed does")
+	sitesFlag     = flag.String("sites", "", "sync or async: the clusters have a standby site of that kind")
 	programFlag   = flag.String("program", "", "the program perdure for servers and commands; by default the servers are this test, and their disks and clocks can fail")
 	commandFlag   = flag.String("command", "", "the program perdure for commands; by default -program, or the test builds it")
 	oldFlag       = flag.String("old", "", "the program of the previous release: the servers begin with it, and are upgraded during the run")
@@ -36,6 +37,7 @@ type options struct {
 	seed                  uint64
 	time, patience        time.Duration
 	mode                  string
+	sites                 string // the key standby; "": the realm has no sites
 	secure                bool
 	program, command, old string
 	faults                []fault
@@ -95,7 +97,7 @@ func TestBrokenPromisesAreReported(t *testing.T) {
 }
 
 func fromFlags(t *testing.T) options {
-	o := options{time: *timeFlag, patience: *patienceFlag, program: *programFlag, old: *oldFlag}
+	o := options{time: *timeFlag, patience: *patienceFlag, sites: *sitesFlag, program: *programFlag, old: *oldFlag}
 	var routine []string
 	for _, f := range faults {
 		if f.routine {
@@ -103,6 +105,7 @@ func fromFlags(t *testing.T) options {
 		}
 	}
 	o.faults = choose(t, faults, func(f fault) string { return f.name }, strings.ReplaceAll(*faultsFlag, "routine", strings.Join(routine, ",")))
+	o.faults = slices.DeleteFunc(o.faults, func(f fault) bool { return f.onlySites && o.sites == "" || f.notSites && o.sites != "" })
 	o.workloads = choose(t, workloads, func(w workload) string { return w.name }, *workloadsFlag)
 	o.workloads = slices.DeleteFunc(o.workloads, func(w workload) bool { return w.notOld && o.old != "" })
 	if *offFlag != "" {
@@ -110,6 +113,9 @@ func fromFlags(t *testing.T) options {
 	}
 	if !slices.Contains([]string{"", "memory", "async", "sync"}, *modeFlag) || !slices.Contains([]string{"", "on", "off"}, *tlsFlag) {
 		t.Fatal("-mode is memory, async or sync, and -tls is on or off")
+	}
+	if o.sites != "" && (o.sites != "sync" && o.sites != "async" || o.old != "") {
+		t.Fatal("-sites is sync or async, and the previous release has no sites")
 	}
 	return o
 }

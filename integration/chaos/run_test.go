@@ -135,10 +135,13 @@ func open(t *testing.T, o options) *run {
 	return r
 }
 
-// startServers adds two auxiliary servers to a fleet, and starts all five.
+// startServers adds two auxiliary servers to a fleet, and starts all five. A run with sites has eight.
 func (r *run) startServers(f *harness.Fleet, program, logPrefix string) {
 	f.Add("s4")
 	f.Add("s5")
+	for r.sites != "" && len(f.Nodes) < 2*siteSize {
+		f.Add(fmt.Sprintf("s%d", len(f.Nodes)+1))
+	}
 	for _, n := range f.Nodes {
 		n.Program, n.Log = program, filepath.Join(r.dir, logPrefix+n.Name+".log")
 		n.ServesHTTP = program == r.program // the previous release lacks the flag

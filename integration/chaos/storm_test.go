@@ -23,7 +23,9 @@ type fault struct {
 	inside  bool // needs servers that are the test binary
 	notOld  bool // the previous release has a known defect here, or lacks the feature
 	early   bool // its deck deals it first, so that short runs have it, too
-	do      func(*turn) error
+	// A run with -sites has other faults than one without.
+	onlySites, notSites bool
+	do                  func(*turn) error
 }
 
 type kind int

@@ -18,6 +18,8 @@ var faults = []fault{
 	minorityDown, lostMajority, failedSync, fullDisks, classBehindLink, backupAtDeposed, durabilityAndWipe, onlyAtWeightZero,
 	// Last.
 	lostTail,
+	// With -sites.
+	switchSite, releaseSite, cutWAN, wanDown, lostSite, lostSiteTail,
 }
 
 // invariant names a promise of the product.
@@ -74,6 +76,9 @@ var (
 	onlyTheTail      = promise("only-the-tail")
 	crossesOnce      = promise("crosses-once")
 	neverLeads       = promise("never-leads")
+	gateHolds        = promise("gate-holds")
+	promotes         = promise("promotes")
+	accountedFor     = promise("accounted-for")
 )
 
 // The promises to healthy clients. See excuse_test.go and the workload steady.
