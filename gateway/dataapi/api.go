@@ -6,11 +6,14 @@ import (
 	"net/http"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
 
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/gateway/httpjson"
+	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/inproc"
 )
 
@@ -60,6 +63,9 @@ func (a *api) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		err = a.checkOrigin(h, r)
 	}
+	if err == nil {
+		err = a.checkPromotion(h, r)
+	}
 	switch given := r.URL.EscapedPath(); {
 	case err != nil:
 		httpjson.WriteFailure(w, httpjson.Describe(err))
@@ -67,7 +73,7 @@ func (a *api) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		httpjson.WriteFailure(w, httpjson.Invalid("the path %.200q has an empty part, . or ..; give each name, percent-encode it, and put _ before . and ..", given))
 	case r.Method == http.MethodOptions && h.Get("Access-Control-Allow-Origin") != "":
 		h.Set("Access-Control-Allow-Methods", "GET, POST, PUT, DELETE")
-		h.Set("Access-Control-Allow-Headers", "Accept, Authorization, Content-Type, Idempotency-Key, If-Match, If-None-Match, Last-Event-ID")
+		h.Set("Access-Control-Allow-Headers", "Accept, Authorization, Content-Type, Idempotency-Key, If-Match, If-None-Match, Last-Event-ID, "+promotionHeader)
 		h.Set("Access-Control-Max-Age", "600")
 		w.WriteHeader(http.StatusNoContent)
 	default:
@@ -80,10 +86,35 @@ func (a *api) checkOrigin(answer http.Header, r *http.Request) error {
 	switch origin := r.Header.Get("Origin"); {
 	case slices.Contains(a.web.Origins, origin):
 		answer.Set("Access-Control-Allow-Origin", origin)
-		answer.Set("Access-Control-Expose-Headers", "ETag, Retry-After")
+		answer.Set("Access-Control-Expose-Headers", "ETag, Retry-After, "+promotionHeader)
 		answer.Set("Vary", "Origin")
 	case httpjson.FromOtherOrigin(r) || origin != "" && otherHost(origin, r):
 		return httpjson.Failuref("PERMISSION_DENIED", "a page of another origin, %.100q, sent this request; add that origin to --http-origins", origin)
+	}
+	return nil
+}
+
+// promotionHeader has the number of the newest promotion of a site that its sender knows.
+const promotionHeader = "Perdure-Promotion"
+
+// checkPromotion tells a client the promotion number, and refuses its request if the client knows a greater one. That
+// affects no other request: a client's word stops no server.
+func (a *api) checkPromotion(answer http.Header, r *http.Request) error {
+	own, sited := a.host.Promotion()
+	if !sited {
+		return nil
+	}
+	answer.Set(promotionHeader, strconv.FormatUint(own, 10))
+	text := r.Header.Get(promotionHeader)
+	if text == "" {
+		return nil
+	}
+	seen, err := strconv.ParseUint(text, 10, 64)
+	switch {
+	case err != nil:
+		return httpjson.Invalid("the header %s is %.40q; give the greatest number that an answer had", promotionHeader, text)
+	case seen > own:
+		return fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "the client knows promotion %d, and this server only %d; ask a server of the other site", seen, own)
 	}
 	return nil
 }

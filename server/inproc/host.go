@@ -67,6 +67,15 @@ func (h *Host) Dial(who access.Principal) net.Conn { return h.relay.Dial(who) }
 // Forming returns an error while the server does not know its realm, and so does not know who may do what.
 func (h *Host) Forming() error { return h.guard.Closed(false) }
 
+// Promotion returns the number of the newest promotion that the server knows. sited is false if the realm has no
+// sites, and never had a promotion.
+func (h *Host) Promotion() (number uint64, sited bool) {
+	if !h.realm.Sited() {
+		return 0, false
+	}
+	return h.realm.View().Promotions.Number(), true
+}
+
 // Stopping returns an error if the server takes no more calls.
 func (h *Host) Stopping() error {
 	if h.process.Stopping() {

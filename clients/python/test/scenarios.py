@@ -12,6 +12,7 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
 from datetime import UTC, datetime
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from types import SimpleNamespace
 
 from perdure import Client, Error, Message, NotDoneError, OutcomeUnknownError
@@ -302,6 +303,42 @@ class Scenarios(unittest.TestCase):
     def test_consume_ends_at_a_permanent_error(self):
         with self.fails(NotDoneError, "NO_SUCH_DURABLE"):
             self.client.durable(ORDERS, "missing").consume(print)
+
+    def site(self, promotion, release=None):
+        """Starts a fake server. It holds each publish until release. It returns its address and the numbers it got."""
+        got = []
+
+        class Handler(BaseHTTPRequestHandler):
+            def do_HEAD(self):
+                self.send_response(200)
+                self.send_header("Perdure-Promotion", promotion)
+                self.end_headers()
+
+            def do_POST(self):
+                self.rfile.read(int(self.headers["Content-Length"]))
+                got.append(self.headers["Perdure-Promotion"])
+                if release:
+                    release.wait()
+                    return
+                self.do_HEAD()
+                self.wfile.write(b'{"ids":["1"],"interested":1,"duplicate":false}')
+
+            def log_message(self, *_):
+                pass
+
+        server = self.enterContext(ThreadingHTTPServer(("127.0.0.1", 0), Handler))
+        threading.Thread(target=server.serve_forever).start()
+        self.addCleanup(server.shutdown)
+        return f"http://127.0.0.1:{server.server_port}", got
+
+    def test_promotion_is_followed(self):
+        release = threading.Event()
+        (east, in_east), (west, in_west) = self.site("0", release), self.site("2")
+        self.addCleanup(release.set)
+        client = self.connect([east, east, east, west], timeout=300)
+        client.publish(ORDERS, "a")
+        client.publish(ORDERS, "b")
+        self.assertEqual((in_east, in_west), ([None], ["2", "2"]))
 
     def test_logins(self):
         tls = ssl.create_default_context(cafile=rig.ca)

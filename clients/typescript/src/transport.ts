@@ -2,6 +2,7 @@
 
 import { type ErrorJson, fromJson, NotDoneError, OutcomeUnknownError, PerdureError } from "./errors.js";
 import { duration, isPlain, toBase64 } from "./message.js";
+import { promotionHeader, Sites } from "./sites.js";
 
 /** A store remembers an idempotency key for 10 minutes. An attempt takes a third of the timeout, so the last one ends in time. */
 const maxTimeout = 300_000;
@@ -80,6 +81,9 @@ class Limit extends AbortController {
     this.abort(this.caller?.reason);
   };
 
+  /** Runs when the attempt has ended. */
+  ended?: () => void;
+
   constructor(private readonly caller?: AbortSignal) {
     super();
     caller?.addEventListener("abort", this.#follow);
@@ -97,6 +101,7 @@ class Limit extends AbortController {
 
   end(): void {
     this.allow();
+    this.ended?.();
     this.caller?.removeEventListener("abort", this.#follow);
   }
 }
@@ -105,6 +110,7 @@ export class Transport {
   readonly #urls: string[];
   readonly #options: ClientOptions;
   readonly #timeout: number;
+  readonly #sites: Sites;
   #current = 0; // the server to ask first
 
   constructor(addresses: string | readonly string[], options: ClientOptions) {
@@ -125,6 +131,9 @@ export class Transport {
     this.#urls = urls.map((u) => u.origin + u.pathname.replace(/\/$/, ""));
     this.#options = options;
     this.#timeout = timeout;
+    this.#sites = new Sites(urls.length, (server, signal) =>
+      (options.fetch ?? fetch)(`${this.#urls[server] ?? ""}/v1/openapi.json`, { method: "HEAD", redirect: "manual", signal }),
+    );
   }
 
   call<T>(call: Call): Promise<T> {
@@ -171,9 +180,9 @@ export class Transport {
     const [steady, wall, servers] = [performance.now(), Date.now(), this.#urls.length];
     const stop = call.stop ?? call.signal;
     for (let failures = 1; ; failures++) {
-      const server = this.#current;
+      const server = this.#sites.choose(this.#current);
       try {
-        return await this.#attempt(this.#urls[server] ?? "", call, timeout / 3, read);
+        return await this.#attempt(server, call, timeout / 3, read);
       } catch (error) {
         if (!(error instanceof PerdureError)) throw error;
         const doubtful = error instanceof OutcomeUnknownError;
@@ -190,7 +199,8 @@ export class Transport {
   }
 
   /** Sends a request, and gives `read` an answer that has the status 200. If `read` succeeds, it owns the limit. */
-  async #attempt<T>(url: string, call: Call, patience: number, read: (response: Response, limit: Limit) => Promise<T>): Promise<T> {
+  async #attempt<T>(server: number, call: Call, patience: number, read: (response: Response, limit: Limit) => Promise<T>): Promise<T> {
+    const url = this.#urls[server] ?? "";
     const query = new URLSearchParams();
     // The server gives up first, because it knows whether it has made the change.
     for (const [name, value] of Object.entries({ timeout: duration(patience * 0.8), ...call.query })) {
@@ -199,12 +209,15 @@ export class Transport {
     const headers = new Headers({ ...call.headers, ...(await this.#authorization()) });
     const body = call.body && JSON.stringify(call.body);
     if (body) headers.set("Content-Type", "application/json");
+    if (this.#sites.highest > 0) headers.set(promotionHeader, String(this.#sites.highest));
     if (call.signal?.aborted) throw interrupted(call.signal);
     const limit = new Limit(call.signal);
+    limit.ended = this.#sites.watch(server, limit);
     limit.allow(patience + (call.wait ?? 0));
     try {
       const init: RequestInit = { method: call.method, headers, body, redirect: "manual", signal: limit.signal };
       const response = await (this.#options.fetch ?? fetch)(`${url}${call.path}?${query.toString()}`, init);
+      this.#sites.note(server, response);
       if (response.status !== 200) throw refusal(url, response.status, await response.text());
       return await read(response, limit);
     } catch (error) {

@@ -315,6 +315,23 @@ scenario("logins", async ({ t }) => {
   await publish({ ca, cert, key }, { token: async () => rig.token });
 });
 
+test("a promotion is followed", async () => {
+  const got = [];
+  const fetch = async (url, { method, headers, signal }) => {
+    const site = new URL(url).hostname;
+    if (method !== "HEAD") got.push(`${site} ${headers.get("Perdure-Promotion")}`);
+    if (site === "east") {
+      await aborted(signal); // it swallows packets
+      throw signal.reason;
+    }
+    return new Response('{"ids":["1"]}', { headers: { "Perdure-Promotion": "2" } });
+  };
+  const client = new Client("http://east:1,http://east:2,http://east:3,http://west", { fetch, timeout: 300_000 });
+  await client.publish(orders, "a");
+  await client.publish(orders, "b");
+  same(got, ["east null", "west 2", "west 2"]);
+});
+
 scenario("a signal ends calls", async ({ work, stop, signal }) => {
   const receiving = notDone(work.receive({ wait: 60_000, signal }), "INTERRUPTED");
   for await (const change of (await client.map(seatStore, "seats").create()).watch({ prefix: "nothing", signal })) {

@@ -21,6 +21,7 @@ from urllib.parse import SplitResult, quote, urlencode, urlsplit
 
 from ._errors import Error, NotDoneError, from_json, unknown
 from ._message import Json, duration
+from ._sites import HEADER, SURVEY_EVERY, Sites
 
 # A store remembers an idempotency key for 600 s. An attempt takes a third of the timeout, so the last one ends in time.
 MAX_TIMEOUT = 300.0
@@ -78,6 +79,7 @@ class Transport:
             raise ValueError(f"give a timeout of at most {MAX_TIMEOUT:g} s, because stores forget idempotency keys")
         self._login, self._tls, self._timeout, self._auto_keys = login, tls, timeout, auto_keys
         self._current = 0  # the server to ask first
+        self._sites = Sites(len(self._urls), self._head)
         self._lock = threading.Lock()
         # By process, so that the child of a fork does not use the connections of its parent.
         self._idle: defaultdict[tuple[int, SplitResult], list[HTTPConnection]] = defaultdict(list)
@@ -114,13 +116,15 @@ class Transport:
                     yield line.decode().rstrip("\r\n")
             except (OSError, HTTPException):
                 return
+            finally:
+                self._sites.end(connection)
 
     def _retry(self, request: Request, attempt: Callable[[SplitResult, Request, float], T]) -> T:
         timeout = min(self._timeout, request.timeout)
         steady, wall = time.monotonic(), time.time()
         failures = 0
         while True:
-            server = self._current
+            server = self._sites.choose(self._current)
             try:
                 return attempt(self._urls[server], request, timeout / 3)
             except Error as e:
@@ -150,8 +154,11 @@ class Transport:
 
     def _exchange(self, url: SplitResult, request: Request, patience: float) -> Json:
         connection, response = self._open(url, request, patience)
-        with _in_flight(url, connection):
-            answer: Json = json.loads(response.read())
+        try:
+            with _in_flight(url, connection):
+                answer: Json = json.loads(response.read())
+        finally:
+            self._sites.end(connection)
         with self._lock:
             idle = self._idle[os.getpid(), url]
             if connection.sock and len(idle) < MAX_IDLE:
@@ -169,16 +176,34 @@ class Transport:
         if request.body is not None:
             body = json.dumps(request.body, separators=(",", ":"), ensure_ascii=False, allow_nan=False).encode()
             headers["Content-Type"] = "application/json"
-        connection = self._connect(url, patience)
-        with _in_flight(url, connection):
-            connection.sock.settimeout(patience + request.wait)
-            # A server refuses a large body before it has read all. Its answer may have arrived.
-            with suppress(ConnectionError, ssl.SSLEOFError):
-                connection.request(request.method, f"{url.path}{request.path}?{query}", body, headers)
-            response = connection.getresponse()
-            if response.status != 200:
-                raise _refusal(url, response.status, response.read())
+        if self._sites.highest:
+            headers[HEADER] = str(self._sites.highest)
+        server = self._urls.index(url)
+        self._sites.use()
+        # A lost site may swallow packets at several addresses.
+        connection = self._connect(url, min(patience, SURVEY_EVERY) if self._sites.possible() else patience)
+        self._sites.begin(server, connection)
+        try:
+            with _in_flight(url, connection):
+                connection.sock.settimeout(patience + request.wait)
+                # A server refuses a large body before it has read all. Its answer may have arrived.
+                with suppress(ConnectionError, ssl.SSLEOFError):
+                    connection.request(request.method, f"{url.path}{request.path}?{query}", body, headers)
+                response = connection.getresponse()
+                self._sites.note(server, response)
+                if response.status != 200:
+                    raise _refusal(url, response.status, response.read())
+        except BaseException:
+            self._sites.end(connection)
+            raise
         return connection, response
+
+    def _head(self, server: int, patience: float) -> HTTPResponse:
+        """Returns the headers of some answer. The request needs no login."""
+        url = self._urls[server]
+        with closing(self._dial(url, patience)) as connection:
+            connection.request("HEAD", f"{url.path}/v1/openapi.json")
+            return connection.getresponse()
 
     def _connect(self, url: SplitResult, patience: float) -> HTTPConnection:
         with self._lock:
@@ -190,6 +215,9 @@ class Transport:
                     if not selector.select(0):  # an idle connection becomes readable when the server closes it
                         return connection
                 connection.close()
+        return self._dial(url, patience)
+
+    def _dial(self, url: SplitResult, patience: float) -> HTTPConnection:
         if url.scheme == "https":
             self._tls = self._tls or ssl.create_default_context()
             connection = HTTPSConnection(url.netloc, timeout=patience, context=self._tls)
