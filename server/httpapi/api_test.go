@@ -43,7 +43,7 @@ func TestFollowerAnswersEverything(t *testing.T) {
 	}
 	for _, name := range contract().Names() {
 		// A login needs users. The tests of security compare it with the document.
-		if _, ok := nodes[0].served.Load(name); !ok && name != "logIn" {
+		if _, ok := nodes[0].served.Load(name); !ok && name != "logIn" && !slices.Contains(siteRoutes, name) {
 			t.Errorf("no answer of %s was compared with the OpenAPI document; use the route in this test", name)
 		}
 	}

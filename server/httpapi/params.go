@@ -16,7 +16,7 @@ const yamlType = "application/yaml"
 
 // readParams checks the names in the path, and reads the parameters.
 func readParams(route *route, w http.ResponseWriter, r *http.Request) (httpjson.Params, error) {
-	for _, key := range []string{"cluster", "store", "durable", "endpoint", "client", "server", "link"} {
+	for _, key := range []string{"cluster", "store", "durable", "endpoint", "client", "server", "link", "site"} {
 		if r.PathValue(key) != "" && httpjson.PathName(r, key) == "" {
 			return nil, httpjson.Failuref("INVALID_NAME", "the name of the %s is empty", key)
 		}
@@ -74,7 +74,7 @@ var kinds = map[string]httpjson.Kind{
 	"timeout": httpjson.Duration(httpjson.MaxTimeout), "stale": httpjson.Duration(math.MaxInt64), "keep_out": httpjson.Duration(math.MaxInt64), "for": httpjson.Duration(math.MaxInt64),
 	"ids": httpjson.List[message.ID](httpjson.ID), "stores": httpjson.List[string](httpjson.Text), "messages": httpjson.List[*message.Message](httpjson.Record),
 	"matcher": httpjson.Matcher, "fields": httpjson.OneOf("json", "text"), "free": httpjson.Flag, "lineage": lineageKind,
-	"brief": httpjson.Flag, "sum": httpjson.Flag, "rates": httpjson.Flag, "endpoints": httpjson.Flag, "newest_first": httpjson.Flag,
+	"brief": httpjson.Flag, "sum": httpjson.Flag, "rates": httpjson.Flag, "endpoints": httpjson.Flag, "newest_first": httpjson.Flag, "release": httpjson.Flag,
 }
 
 var durablesKind = httpjson.Kind{Parse: parseDurables, Schema: httpjson.Number(0, httpjson.MaxLimit).Schema}

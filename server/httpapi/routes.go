@@ -102,6 +102,11 @@ var routes = []route{
 	{pattern: "POST /links/{link}/pause", name: "pauseLink", serve: typed(pauseLink)},
 	{pattern: "POST /links/{link}/resume", name: "resumeLink", serve: typed(resumeLink)},
 
+	{pattern: "GET /sites", name: "listSites", serve: typed(listSites)},
+	{pattern: "POST /sites/{site}/switch", name: "switchSite", serve: typed(switchSite), params: "cluster owner ignore_lock", long: true},
+	{pattern: "POST /sites/{site}/promote", name: "promoteSite", serve: typed(promoteSite), params: "yes_lose_data release", long: true},
+	{pattern: "POST /sites/{site}/release", name: "releaseSite", serve: typed(releaseSite), params: "cluster"},
+
 	{pattern: "GET /clients", name: "listClients", serve: typed(listClients), params: "offset limit"},
 	{pattern: "POST /clients/{client}/disconnect", name: "disconnectClient", serve: typed(disconnectClient), params: "keep_out"},
 	{pattern: "GET /groups", name: "listGroups", serve: typed(listGroups), params: "offset limit", needs: readRealm},

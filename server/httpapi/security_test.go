@@ -116,7 +116,7 @@ func TestEveryRouteNeedsItsPermission(t *testing.T) {
 		visitors[user] = as(user)
 	}
 	anonymous, forged := nodes[0].visit(t, a.trusted()), nodes[0].visit(t, a.trusted(newAuthority(t).issue("root")))
-	names := strings.NewReplacer("{cluster}", "main", "{store}", "orders", "{durable}", "kitchen", "{endpoint}", "orders", "{client}", "nobody", "{revision}", "1", "{link}", "up")
+	names := strings.NewReplacer("{cluster}", "main", "{store}", "orders", "{durable}", "kitchen", "{endpoint}", "orders", "{client}", "nobody", "{revision}", "1", "{link}", "up", "{site}", "west")
 	values := object{"service": "main-1", "messages": []any{object{}}, "document": document, "from_id": 1, "ids": []any{1}, "reset": true}
 	documented := documentedRoutes(t)
 	for _, route := range routes {

@@ -1,0 +1,25 @@
+package httpapi
+
+import (
+	"context"
+
+	"github.com/perdure/perdure/client"
+)
+
+func listSites(ctx context.Context, c *call) (*client.Sites, error) { return c.admin.Sites(ctx) }
+
+func switchSite(ctx context.Context, c *call) (*client.SiteSwitch, error) {
+	return c.admin.SwitchSite(ctx, c.name("site"), c.Text("cluster"), c.editOptions()...)
+}
+
+// promoteSite only shows its plan unless the request has the name of the realm.
+func promoteSite(ctx context.Context, c *call) (*client.Promotion, error) {
+	if realm := c.Text("yes_lose_data"); realm != "" {
+		return c.admin.PromoteSite(ctx, c.name("site"), realm, c.Flag("release"))
+	}
+	return c.admin.PlanPromotion(ctx, c.name("site"))
+}
+
+func releaseSite(ctx context.Context, c *call) (*client.SiteRelease, error) {
+	return c.admin.ReleaseSite(ctx, c.name("site"), c.Text("cluster"))
+}
