@@ -119,6 +119,9 @@ func healthOf(s *client.Status, c *client.ClusterStatus, before committed) Clust
 		down := slices.ContainsFunc(c.Services, func(svc client.ServiceStatus) bool { return isDown(s, svc.Server) })
 		h.Problems = slices.Insert(h.Problems, 0, withoutLeader(&h, fenced, down))
 	}
+	if p := siteProblem(s, c); p != nil {
+		h.Problems = append(h.Problems, *p)
+	}
 	if c.Suspended {
 		h.Problems = append(h.Problems, Problem{What: "the cluster is suspended", Do: "perdure cluster resume " + usertext.ShellQuote(c.Name) + " ends that"})
 	}
@@ -127,6 +130,24 @@ func healthOf(s *client.Status, c *client.ClusterStatus, before committed) Clust
 	}
 	h.Healthy = len(h.Problems) == 0
 	return h
+}
+
+// siteProblem says that a cluster lacks one of its sites, or returns nil. With standby: sync, the leader says more itself.
+func siteProblem(s *client.Status, c *client.ClusterStatus) *Problem {
+	switch sites := c.Sites; {
+	case sites == nil:
+	case !slices.ContainsFunc(c.Voters(), func(svc client.ServiceStatus) bool { return !isDown(s, svc.Server) }):
+		return &Problem{
+			What: "no server of the active site " + usertext.Cell(sites.Active) + " answers",
+			Do:   "if that site is lost, perdure site promote " + usertext.ShellQuote(sites.Standby) + " continues without it",
+		}
+	case sites.Leader != "" && !sites.Sync && 2*sites.StandbysUp <= sites.Standbys:
+		return &Problem{
+			What: fmt.Sprintf("the leader reaches %d of %s in the standby site %s", sites.StandbysUp, usertext.Count(sites.Standbys, "service"), usertext.Cell(sites.Standby)),
+			Do:   "start them, or repair the network; perdure site ls shows what a promotion would lose",
+		}
+	}
+	return nil
 }
 
 // withoutLeader says why a cluster has no leader, and what to do. down says that a server of the

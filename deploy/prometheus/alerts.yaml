@@ -117,6 +117,29 @@ groups:
         annotations:
           summary: "Link {{ $labels.link }} dropped messages of store {{ $labels.from }}, which {{ $labels.to }} will not get."
           description: "Repair or resume the link, or raise its limits and message_ttl."
+  - name: perdure-sites
+    rules:
+      - alert: PerdureWaitsForStandbySite
+        expr: max by (job, cluster) (perdure_standby_waiting) == 1
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} confirms nothing, because it lacks its standby site."
+          description: "Start that site, or repair the network. perdure site release continues without it."
+      - alert: PerdureClusterUnprotected
+        expr: max by (job, cluster) (perdure_standby_unprotected) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} has standby: sync, and confirms without its standby site."
+          description: "It is protected again when that site has caught up. perdure site ls shows how far it is."
+      - alert: PerdureStandbySiteBehind
+        expr: max by (job, cluster) (perdure_standby_lag_seconds) > 60
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The standby site of cluster {{ $labels.cluster }} is {{ $value | humanizeDuration }} behind."
+          description: "A promotion would lose that much. perdure site ls says whether the site answers. If it does, the network is too slow."
   - name: perdure-resources
     rules:
       - alert: PerdureDiskFull

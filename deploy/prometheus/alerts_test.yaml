@@ -23,6 +23,9 @@ tests:
       - {series: 'perdure_link_failing_seconds{job="p",server="s1",link="l",from="a",to="b"}', values: 121x60}
       - {series: 'perdure_link_oldest_pending_seconds{job="p",server="s1",link="l",from="a",to="b"}', values: 1801x60}
       - {series: 'perdure_link_dropped_messages_total{job="p",server="s1",link="l",from="a",to="b"}', values: 0x50 1x9}
+      - {series: 'perdure_standby_waiting{job="p",server="s1",cluster="c"}', values: 1x60}
+      - {series: 'perdure_standby_unprotected{job="p",server="s1",cluster="c"}', values: 1x60}
+      - {series: 'perdure_standby_lag_seconds{job="p",server="s1",cluster="c"}', values: 61x60}
       - {series: 'perdure_log_disk_full{job="p",server="s1",durability="sync"}', values: 1x60}
       - {series: 'perdure_log_disk_free_bytes{job="p",server="s1",durability="sync"}', values: 9x60}
       - {series: 'perdure_log_disk_size_bytes{job="p",server="s1",durability="sync"}', values: 100x60}
@@ -54,6 +57,9 @@ tests:
           - {labels: '{alertname="PerdureLinkStalled"}', value: 1}
           - {labels: '{alertname="PerdureLinkBehind"}', value: 1}
           - {labels: '{alertname="PerdureLinkDropsMessages"}', value: 1}
+          - {labels: '{alertname="PerdureWaitsForStandbySite"}', value: 1}
+          - {labels: '{alertname="PerdureClusterUnprotected"}', value: 1}
+          - {labels: '{alertname="PerdureStandbySiteBehind"}', value: 1}
           - {labels: '{alertname="PerdureDiskFull"}', value: 1}
           - {labels: '{alertname="PerdureDiskNearlyFull"}', value: 1}
           - {labels: '{alertname="PerdureSlowFsync"}', value: 1}
@@ -83,6 +89,9 @@ tests:
       - {series: 'perdure_link_failing_seconds{job="p",server="s1",link="l",from="a",to="b"}', values: 120x60}
       - {series: 'perdure_link_oldest_pending_seconds{job="p",server="s1",link="l",from="a",to="b"}', values: 1800x60}
       - {series: 'perdure_link_dropped_messages_total{job="p",server="s1",link="l",from="a",to="b"}', values: 3x60}
+      - {series: 'perdure_standby_waiting{job="p",server="s1",cluster="c"}', values: 0x60}
+      - {series: 'perdure_standby_unprotected{job="p",server="s1",cluster="c"}', values: 0x52 1x7}
+      - {series: 'perdure_standby_lag_seconds{job="p",server="s1",cluster="c"}', values: 60x60}
       - {series: 'perdure_log_disk_full{job="p",server="s1",durability="sync"}', values: 0x60}
       - {series: 'perdure_log_disk_free_bytes{job="p",server="s1",durability="sync"}', values: 10x60}
       - {series: 'perdure_log_disk_size_bytes{job="p",server="s1",durability="sync"}', values: 100x60}

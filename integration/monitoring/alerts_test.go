@@ -28,12 +28,15 @@ func TestAlertsFire(t *testing.T) {
 	s := openShop(t, fleet, linkedDefinition)
 	lone := harness.New(t, 1)
 	lone.Tolerate("backup failed", "state directory")
+	pair := harness.New(t, 1)
+	pair.Tolerate("")
+	pair.Add("s2")
 	limit, err := s.sum(s.ctx, `client_connections_limit server="s1"`)
 	s.must(err)
 	p := startPrometheus(t, hastened(t, map[string]string{
 		"_entries > 10000": "_entries > 20", "seconds) > 900": "seconds) > 2", "+ 600": "+ 1", "_limit > 0.9": fmt.Sprintf("_limit > %g", 15/limit),
-		"failing_seconds) > 120": "failing_seconds) > 0", "seconds) > 1800": "seconds) > 1",
-	}), map[string][]*harness.Node{"shop": s.Nodes, "lone": lone.Nodes})
+		"failing_seconds) > 120": "failing_seconds) > 0", "seconds) > 1800": "seconds) > 1", "lag_seconds) > 60": "lag_seconds) > 1",
+	}), map[string][]*harness.Node{"shop": s.Nodes, "lone": lone.Nodes, "pair": pair.Nodes})
 
 	s.publish("orders", 1)
 	sub := s.subscribe()
@@ -45,6 +48,7 @@ func TestAlertsFire(t *testing.T) {
 	s.troubleResources(p)
 	troubleLoneServer(t, p, lone)
 	s.troubleClusters(p)
+	troubleSites(t, p, pair)
 
 	for _, name := range alertNames(t) {
 		if !p.fired[name] {
@@ -215,6 +219,24 @@ func (s *shop) troubleClusters(p *prometheus) {
 	s1.Kill()
 	s3.Kill()
 	p.fires("PerdureMetricsMissing", `job="shop"`, nil)
+}
+
+// troubleSites starts two sites of one server each, and kills the standby.
+func troubleSites(t *testing.T, p *prometheus, f *harness.Fleet) {
+	const main = `job="pair", cluster="main"`
+	s := openShop(t, f, `realm: pair
+sites: [{name: east, servers: [s1]}, {name: west, servers: [s2]}]
+clusters:
+  - {name: main, sites: [east, west], standby: sync, stores: [{name: orders, endpoint: true}]}
+`)
+	p.until(`perdure_standby_unprotected == 0 and perdure_standby_waiting == 0`, nil)
+	f.Node("s2").Kill()
+	p.fires("PerdureWaitsForStandbySite", main, nil)
+	_, err := s.client.Admin().ReleaseSite(s.ctx, "west", "")
+	s.must(err)
+	p.fires("PerdureClusterUnprotected", main, nil)
+	s.publish("orders", 1)
+	p.fires("PerdureStandbySiteBehind", main, nil)
 }
 
 // settings are metrics that only change with the configuration or the machine.

@@ -1,6 +1,7 @@
 package fleet
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,11 +11,12 @@ import (
 	"sync/atomic"
 )
 
-// Fleet is a set of core servers on this machine, each a process of its own:
+// Fleet is a set of servers on this machine, each a process of its own:
 // s1, s2 and so on.
 type Fleet struct {
 	Nodes   []*Node
 	More    []string // additional arguments of every server
+	Core    int      // how many of the first servers found the realm; 0: all
 	binary  string
 	environ []string
 }
@@ -60,8 +62,8 @@ func (f *Fleet) ServeHTTP(ports []int) (err error) {
 
 // core returns the value of --core for every server.
 func (f *Fleet) core() string {
-	list := make([]string, len(f.Nodes))
-	for i, n := range f.Nodes {
+	list := make([]string, cmp.Or(f.Core, len(f.Nodes)))
+	for i, n := range f.Nodes[:len(list)] {
 		list[i] = n.Name + "=" + n.Peer
 	}
 	return strings.Join(list, ",")

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/histogram"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/hosted"
@@ -34,6 +35,7 @@ func (rep *Reporter) collectClusters(ctx context.Context, out *table.Scrape, v *
 			continue
 		}
 		c.service(view, h, surveys[h])
+		reportStandby(out, rep.Services.SitesOf(ctx, view))
 		if every := view.Backup.Every; every > 0 {
 			newest := rep.States.NewestBackup(view.ID)
 			if newest.IsZero() {
@@ -49,6 +51,19 @@ func (rep *Reporter) collectClusters(ctx context.Context, out *table.Scrape, v *
 		c.otherStores = nil
 	}
 	c.rest()
+}
+
+// reportStandby reports the standby site of a cluster that this server leads. sites may be nil.
+func reportStandby(out *table.Scrape, sites *perdurepb.ClusterSites) {
+	if sites.GetLeader() == "" {
+		return
+	}
+	out.Count(table.StandbyMessages, sites.LagMessages, sites.Cluster)
+	out.Count(table.StandbyBytes, sites.LagBytes, sites.Cluster)
+	out.Value(table.StandbySeconds, float64(sites.LagMs)/1000, sites.Cluster)
+	out.Value(table.StandbyUp, float64(sites.StandbysUp), sites.Cluster)
+	out.Flag(table.StandbyWaiting, sites.Waiting, sites.Cluster)
+	out.Flag(table.StandbyUnprotected, sites.Released, sites.Cluster)
 }
 
 // standing ranks the replicas of one cluster on a server.

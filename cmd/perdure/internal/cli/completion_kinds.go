@@ -194,7 +194,13 @@ func devServers(s *scope) []string {
 	if state == nil {
 		return nil
 	}
-	return namesOf(state.Servers, func(s DevServer) string { return s.Name })
+	names := namesOf(state.Servers, func(s DevServer) string { return s.Name })
+	for _, server := range state.Servers {
+		if server.Site != "" && !slices.Contains(names, server.Site) {
+			names = append(names, server.Site)
+		}
+	}
+	return names
 }
 
 // saved looks into the manifest of the state file of the command line.

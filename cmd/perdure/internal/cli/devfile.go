@@ -25,6 +25,7 @@ type DevState struct {
 // DevServer is a server of perdure dev.
 type DevServer struct {
 	Name   string `json:"name"`
+	Site   string `json:"site,omitempty"`
 	State  string `json:"state"` // running, paused, stopped
 	PID    int    `json:"pid"`   // 0 while stopped
 	Client string `json:"client"`

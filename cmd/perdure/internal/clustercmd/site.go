@@ -114,6 +114,15 @@ func printStandbys(l *layout, clusters []client.ClusterSites) {
 	}, rows)
 }
 
+// standbyText says the same as a row of printStandbys.
+func standbyText(c *client.ClusterSites) string {
+	text := fmt.Sprintf("active in site %s, standby in %s: %s", cli.Cell(c.Active), cli.Cell(c.Standby), protection(c))
+	if c.Leader == "" {
+		return text
+	}
+	return fmt.Sprintf("%s; lag %s, %s, %.1fs", text, cli.CountOf(c.LagMessages, "message"), cli.BytesText(c.LagBytes), c.Lag.Seconds())
+}
+
 // protection says in a word what a cluster promises of its standby site now.
 func protection(c *client.ClusterSites) string {
 	switch {

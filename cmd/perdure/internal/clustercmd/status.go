@@ -141,6 +141,10 @@ func printServers(l *layout, v StatusView) {
 	if regions {
 		columns = append(columns, cli.Column{Title: "region", Elastic: true, Spare: 1})
 	}
+	sites := slices.ContainsFunc(v.Servers, func(s ServerStatusView) bool { return s.Site != "" })
+	if sites {
+		columns = append(columns, cli.Column{Title: "site", Elastic: true})
+	}
 	for _, s := range v.Servers {
 		up := "up"
 		if !s.Up {
@@ -153,6 +157,9 @@ func printServers(l *layout, v StatusView) {
 		row := []any{cli.Cell(s.Name), up, since, cli.Cell(s.Client), cli.Cell(s.Peer), cli.Cell(s.Ops)}
 		if regions {
 			row = append(row, cli.Cell(s.Region))
+		}
+		if sites {
+			row = append(row, cli.Cell(s.Site))
 		}
 		rows = append(rows, row)
 	}
@@ -172,6 +179,9 @@ func printCluster(l *layout, c ClusterStatusView, down bool) {
 		suspended = ", suspended"
 	}
 	l.say("\ncluster %s, %s, %s, term %d, epoch %d%s", cli.ShortName(cli.Cell(c.Name), l.width), usertext.Shown(c.Durability), leader, c.Term, c.Epoch, suspended)
+	if c.Sites != nil {
+		l.say("%s", standbyText(c.Sites))
+	}
 	for _, warning := range c.Warnings {
 		l.say("warning: %s", usertext.Shown(warning))
 	}

@@ -18,6 +18,8 @@ type StatusView struct {
 	Links    []client.LinkStatus `json:"links,omitempty"`
 	ReadOnly *client.ReadOnly    `json:"read_only,omitempty"` // nil if the realm itself is read-write
 	Level    uint32              `json:"level"`               // of the realm group
+	// Promotion is the number of the newest promotion of a site.
+	Promotion uint64 `json:"promotion,omitempty"`
 	// SetAside are files with messages of clusters that the definition lacks.
 	SetAside []client.SetAsideState `json:"set_aside,omitempty"`
 	Warnings []string               `json:"warnings,omitempty"` // about the realm as a whole
@@ -31,6 +33,7 @@ type ServerStatusView struct {
 	Ops    string `json:"ops"`
 	Up     bool   `json:"up"`
 	Region string `json:"region,omitempty"`
+	Site   string `json:"site,omitempty"`
 	// Problem says why a core server takes no part in keeping the realm definition.
 	Problem string `json:"problem,omitempty"`
 	// Version is empty if the server did not answer. NewestLevel is the highest level that it knows.
@@ -69,6 +72,8 @@ type ClusterStatusView struct {
 	Level       uint32   `json:"level"`
 	// LevelWaits says what needs a higher level, and which servers do not know it.
 	LevelWaits string `json:"level_waits,omitempty"`
+	// Sites is nil if the cluster has no standby site.
+	Sites *client.ClusterSites `json:"sites,omitempty"`
 }
 
 // ServiceStatusView is a service in the output of `status -o json`.
@@ -92,12 +97,16 @@ type ServiceStatusView struct {
 	WaitsFor []string `json:"waits_for,omitempty"`
 	// Switched is the entry at which stores became read-only or read-write last.
 	Switched uint64 `json:"switched,omitempty"`
+	// Standby says that it is a read replica in the standby site.
+	Standby bool `json:"standby,omitempty"`
 }
 
 // detail returns the detail of a service for the table.
 func (s *ServiceStatusView) detail() string {
 	list := []string{}
 	switch {
+	case s.Standby:
+		list = append(list, "standby")
 	case s.InMemory:
 		list = append(list, "read replica in memory")
 	case s.Reader:
@@ -152,9 +161,9 @@ type DurableStatusView struct {
 // viewOf returns the stable part of a status. Lists can be empty, but not null in JSON.
 func viewOf(s *client.Status) StatusView {
 	v := StatusView{Realm: s.Realm, Revision: s.Revision, Servers: []ServerStatusView{}, Clusters: []ClusterStatusView{}, ReadOnly: s.ReadOnly, Level: s.Level}
-	v.Links, v.SetAside, v.Warnings = s.Links, s.SetAside, s.Warnings
+	v.Links, v.SetAside, v.Warnings, v.Promotion = s.Links, s.SetAside, s.Warnings, s.Promotion
 	for _, x := range s.Servers {
-		server := ServerStatusView{Name: x.Name, Client: x.Client, Peer: x.Peer, Ops: x.Ops, Up: x.Up, Region: x.Region, Problem: x.Problem}
+		server := ServerStatusView{Name: x.Name, Client: x.Client, Peer: x.Peer, Ops: x.Ops, Up: x.Up, Region: x.Region, Site: x.Site, Problem: x.Problem}
 		server.Version, server.BuildRevision, server.NewestLevel = x.Version, x.BuildRevision, x.NewestLevel
 		if y := x.Process; y != nil {
 			server.Process = &ProcessView{
@@ -167,7 +176,7 @@ func viewOf(s *client.Status) StatusView {
 	for i, x := range s.Clusters {
 		c := ClusterStatusView{
 			Name: x.Name, PartOf: x.PartOf, Durability: x.Durability, Leader: x.Leader, Epoch: x.Epoch, Term: x.Term, Suspended: x.Suspended, ReadOnly: x.ReadOnly,
-			Services: []ServiceStatusView{}, Stores: []StoreStatusView{}, Warnings: x.Warnings, Level: x.Level, LevelWaits: x.LevelWaits,
+			Services: []ServiceStatusView{}, Stores: []StoreStatusView{}, Warnings: x.Warnings, Level: x.Level, LevelWaits: x.LevelWaits, Sites: x.Sites,
 		}
 		if h := judged[i]; h.Leader == "" {
 			for _, problem := range h.Problems {
@@ -176,7 +185,7 @@ func viewOf(s *client.Status) StatusView {
 		}
 		for _, y := range x.Services {
 			returning := cmp.Or(y.Returning, &client.Returning{})
-			c.Services = append(c.Services, ServiceStatusView{y.Name, y.Server, y.State, y.Applied, y.LagEntries, y.StateHash, y.Detail, y.Reader, y.InMemory, y.NoLead, returning.ArrivedBytes, returning.WaitsFor, y.Switched})
+			c.Services = append(c.Services, ServiceStatusView{y.Name, y.Server, y.State, y.Applied, y.LagEntries, y.StateHash, y.Detail, y.Reader, y.InMemory, y.NoLead, returning.ArrivedBytes, returning.WaitsFor, y.Switched, y.Standby})
 		}
 		for _, y := range x.Stores {
 			store := StoreStatusView{y.Name, y.Messages, y.Bytes, y.FirstID, y.LastID, []DurableStatusView{}, y.ReadOnly}

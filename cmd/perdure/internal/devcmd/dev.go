@@ -1,6 +1,7 @@
 package devcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,6 +24,8 @@ import (
 // devOptions are the flags of perdure dev.
 type devOptions struct {
 	servers  int
+	sites    int
+	standby  string
 	data     string
 	realm    string
 	portBase int
@@ -46,16 +49,22 @@ func Command(p *cli.Program) *cobra.Command {
 			"permits it to delete them.\n\n" +
 			"With --secure the servers use TLS, and clients log in. dev creates the certificates and passwords in\n" +
 			"DIR/tls, and prints how to connect. The next dev with this DIR is secured, too.\n\n" +
+			"With --sites 2, each of the sites east and west has that many servers, and west stands by. The\n" +
+			"commands below also take the name of a site: perdure dev kill east rehearses a disaster.\n\n" +
 			"DIR is perdure/dev in the user's cache directory, or ./perdure-dev if there is no such directory.\n" +
 			"Other terminals find the servers through DIR/dev.json. The commands below list, kill, pause,\n" +
 			"resume and restart them.",
 		Example: "  perdure dev\n" +
 			"  perdure dev --servers 5 --data ./five --realm realm.yaml\n" +
+			"  perdure dev --sites 2 --standby sync --data ./sites\n" +
 			"  perdure dev kill leader          # in another terminal",
 		Args: cli.KnownCommand,
 	}
 	f := cmd.Flags()
 	f.IntVar(&o.servers, "servers", 3, "how many servers: 1, 3 or 5")
+	f.IntVar(&o.sites, "sites", 1, "how many sites: 1 or 2")
+	f.StringVar(&o.standby, "standby", "async", "with --sites 2, for the default realm: async or sync")
+	cli.Choices(cmd, "standby", "async", "sync")
 	f.StringVar(&o.data, "data", "", "directory for all files")
 	f.StringVar(&o.realm, "realm", "", "realm definition to apply")
 	realmcmd.AllowDeleteFlag(cmd, &o.allow)
@@ -65,6 +74,12 @@ func Command(p *cli.Program) *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if o.servers != 1 && o.servers != 3 && o.servers != 5 {
 			return cli.Usagef(cmd, "--servers %d: it must be 1, 3 or 5", o.servers)
+		}
+		if o.sites != 1 && o.sites != 2 {
+			return cli.Usagef(cmd, "--sites %d: it must be 1 or 2", o.sites)
+		}
+		if o.standby != "async" && (o.standby != "sync" || o.sites == 1) {
+			return cli.Usagef(cmd, "--standby %s: it must be async or sync, and needs --sites 2", o.standby)
 		}
 		if o.portBase < 0 || o.portBase > 65_000 {
 			return cli.Usagef(cmd, "--port-base %d: it must be 0, or 1 to 65000", o.portBase)
@@ -84,6 +99,7 @@ type dev struct {
 	fleet   *fleet.Fleet
 	dir     string
 	control string // path of the socket
+	standby string // of the default realm, if there are sites
 
 	allowDelete bool // the definition may delete messages
 	someLost    bool // a cluster has no majority left, so it cannot adopt a definition
@@ -104,16 +120,19 @@ func run(ctx context.Context, p *cli.Program, o devOptions) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("data: cannot create %s: %w; choose another --data", dir, err)
 	}
-	if err := devVacant(ctx, dir, o.servers); err != nil {
+	if err := devVacant(ctx, dir, o.servers*o.sites); err != nil {
 		return err
 	}
 	ports, web, err := choosePorts(o)
 	if err != nil {
 		return err
 	}
-	d := &dev{p: p, dir: dir, allowDelete: o.allow}
+	d := &dev{p: p, dir: dir, allowDelete: o.allow, standby: o.standby}
 	if d.fleet, err = p.NewFleet(dir, ports); err != nil {
 		return err
+	}
+	if o.sites == 2 {
+		d.fleet.Core = o.servers
 	}
 	if err := d.fleet.ServeHTTP(web); err != nil {
 		return err
@@ -146,7 +165,9 @@ func devVacant(ctx context.Context, dir string, servers int) error {
 	if now, err := askControl(ctx, dir, devRequest{Verb: "ls"}); err == nil {
 		return fmt.Errorf("a dev runs in %s already, process %d; end it, or choose another --data", dir, now.State.PID)
 	}
-	if n := len(last.Servers); n != servers {
+	if n := len(last.Servers); n != servers && n > 0 && last.Servers[0].Site != "" {
+		return fmt.Errorf("%s belongs to two sites; give --sites 2 --servers %d, choose another --data, or remove it", dir, n/2)
+	} else if n != servers {
 		return fmt.Errorf("%s belongs to a cluster of %s; give --servers %d, choose another --data, or remove it", dir, cli.CountOf(n, "server"), n)
 	}
 	return nil
@@ -155,10 +176,10 @@ func devVacant(ctx context.Context, dir string, servers int) error {
 // choosePorts returns the arguments of fleet.New and Fleet.ServeHTTP.
 func choosePorts(o devOptions) (ports, web []int, err error) {
 	if o.portBase == 0 {
-		ports, err = fleet.FreePorts(o.servers)
+		ports, err = fleet.FreePorts(o.servers * o.sites)
 		return ports, nil, err
 	}
-	ports = fleet.FixedPorts(o.portBase, o.servers)
+	ports = fleet.FixedPorts(o.portBase, o.servers*o.sites)
 	for own := range slices.Chunk(ports, 3) {
 		web = append(web, own[2]+1)
 	}
@@ -250,11 +271,22 @@ func (d *dev) state() cli.DevState {
 	for _, n := range d.fleet.Nodes {
 		state, pid := n.State()
 		s.Servers = append(s.Servers, cli.DevServer{
-			Name: n.Name, State: state, PID: pid,
+			Name: n.Name, Site: d.siteOf(n), State: state, PID: pid,
 			Client: n.Client, Peer: n.Peer, Ops: n.Ops, HTTP: n.HTTP, Data: n.Data, Log: n.Log,
 		})
 	}
 	return s
+}
+
+// siteOf returns the site of a server, or "" if there are no sites. The east founds the realm.
+func (d *dev) siteOf(n *fleet.Node) string {
+	switch {
+	case d.fleet.Core == 0:
+		return ""
+	case slices.Index(d.fleet.Nodes, n) < d.fleet.Core:
+		return "east"
+	}
+	return "west"
 }
 
 // report reports a server that ended unexpectedly.
@@ -294,8 +326,8 @@ func (d *dev) answer(ctx context.Context, r devRequest) devResponse {
 }
 
 func (d *dev) do(ctx context.Context, r devRequest) error {
-	n := d.fleet.Node(r.Server)
-	if n == nil {
+	nodes := slices.DeleteFunc(slices.Clone(d.fleet.Nodes), func(n *fleet.Node) bool { return n.Name != r.Server && (d.siteOf(n) != r.Server || r.Server == "") })
+	if len(nodes) == 0 {
 		var names []string
 		for _, n := range d.fleet.Nodes {
 			names = append(names, n.Name)
@@ -306,9 +338,15 @@ func (d *dev) do(ctx context.Context, r devRequest) error {
 	if at < 0 {
 		return errors.New("unknown request; this perdure and the one that runs dev are of different versions")
 	}
-	err := devVerbs[at].do(ctx, d, n)
+	errs := make([]error, len(nodes))
+	var doing sync.WaitGroup // the servers of a site need each other to become ready
+	for i, n := range nodes {
+		doing.Go(func() { errs[i] = devVerbs[at].do(ctx, d, n) })
+	}
+	doing.Wait()
+	err := cmp.Or(errs...)
 	if err == nil || errors.As(err, new(*fleet.FencedError)) || errors.As(err, new(*minorityError)) {
-		d.say("%s %s", n.Name, devVerbs[at].done)
+		d.say("%s %s", r.Server, devVerbs[at].done)
 	}
 	return err
 }
@@ -356,6 +394,13 @@ func printDevTable(w io.Writer, s cli.DevState) {
 			pid = fmt.Sprint(n.PID)
 		}
 		rows = append(rows, []any{n.Name, n.State, pid, n.Client, n.Peer, n.Ops, n.Log})
+		if n.Site != "" {
+			rows[len(rows)-1] = append(rows[len(rows)-1], n.Site)
+		}
 	}
-	cli.PrintTable(w, []string{"server", "state", "pid", "clients", "peers", "operators", "log"}, rows)
+	header := []string{"server", "state", "pid", "clients", "peers", "operators", "log"}
+	if len(rows) > 0 && len(rows[0]) > len(header) {
+		header = append(header, "site")
+	}
+	cli.PrintTable(w, header, rows)
 }

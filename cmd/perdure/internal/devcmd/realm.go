@@ -27,6 +27,21 @@ func DefaultRealm(nodes []*fleet.Node) string {
 	return b.String()
 }
 
+// defaultRealm is DefaultRealm, with the sites if there are any.
+func (d *dev) defaultRealm() string {
+	document := DefaultRealm(d.fleet.Nodes)
+	if d.fleet.Core == 0 {
+		return document
+	}
+	servers := map[string][]string{}
+	for _, n := range d.fleet.Nodes {
+		servers[d.siteOf(n)] = append(servers[d.siteOf(n)], n.Name)
+	}
+	const cluster = "clusters:\n  - name: main\n"
+	return strings.Replace(document, cluster, fmt.Sprintf("sites:\n  - {name: east, servers: [%s]}\n  - {name: west, servers: [%s]}\n%s    sites: [east, west]\n    standby: %s\n",
+		strings.Join(servers["east"], ", "), strings.Join(servers["west"], ", "), cluster, d.standby), 1)
+}
+
 // establish applies the definition given, or the default one if the servers have none. It returns
 // the realm that the servers then have.
 func (d *dev) establish(ctx context.Context, given *realmcmd.File) (*realm.Realm, error) {
@@ -35,7 +50,7 @@ func (d *dev) establish(ctx context.Context, given *realmcmd.File) (*realm.Realm
 		return nil, err
 	}
 	defer cli.CloseClient(c)
-	document := DefaultRealm(d.fleet.Nodes)
+	document := d.defaultRealm()
 	if d.security != nil {
 		document += rights
 		if err := d.security.addUsers(ctx, c); err != nil {
@@ -107,6 +122,9 @@ func hints(r *realm.Realm, list []clusterHealth, connect, dir string, s *securit
 		fmt.Fprintf(&b, "  perdure pub %s hi%s\n", name, connect)
 	}
 	fmt.Fprintf(&b, "  perdure status%s\n", connect)
+	if len(r.Sites) > 0 {
+		fmt.Fprintf(&b, "  perdure site ls%s\n", connect)
+	}
 	for _, c := range r.Clusters {
 		if !ready(c.Name) {
 			continue

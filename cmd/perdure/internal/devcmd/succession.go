@@ -44,18 +44,22 @@ func (s Succession) String() string {
 	return fmt.Sprintf("%s leads %s now, after %d ms", s.Server, cli.Cell(s.Cluster), s.After)
 }
 
-// majorityDown returns the servers that do not run, if the others are no majority.
+// majorityDown returns the servers that do not run, if the others are no majority. With sites, it
+// returns those of the first site that has no majority.
 func majorityDown(state cli.DevState) []string {
-	var down []string
-	for _, s := range state.Servers {
-		if s.State != fleet.Running {
-			down = append(down, s.Name)
+	for _, site := range []string{"", "east", "west"} {
+		all := slices.DeleteFunc(slices.Clone(state.Servers), func(s cli.DevServer) bool { return s.Site != site })
+		var down []string
+		for _, s := range all {
+			if s.State != fleet.Running {
+				down = append(down, s.Name)
+			}
+		}
+		if len(down) > 0 && 2*len(down) >= len(all) {
+			return down
 		}
 	}
-	if 2*len(down) < len(state.Servers) {
-		return nil
-	}
-	return down
+	return nil
 }
 
 // whyNoLeader says what to do about a cluster without a leader.
@@ -63,6 +67,9 @@ func whyNoLeader(state cli.DevState) string {
 	down := majorityDown(state)
 	if len(down) == 0 {
 		return "perdure status shows when it has one"
+	}
+	if state.Servers[0].Site != "" {
+		return "a site has no majority: perdure site ls says what to do, and perdure dev restart " + down[0] + " starts a server"
 	}
 	return fmt.Sprintf("%d of %d servers do not run, and a leader needs a majority: perdure dev restart %s", len(down), len(state.Servers), down[0])
 }

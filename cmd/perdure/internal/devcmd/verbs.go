@@ -110,6 +110,7 @@ func devSignalCommand(p *cli.Program, v devVerb) *cobra.Command {
 		cmd.Flags().StringVar(&cluster, "cluster", "", "the cluster whose leader is meant")
 		_ = cmd.RegisterFlagCompletionFunc("cluster", completeCluster(p, &data)) // the flag exists
 	}
+	cmd.Long += "\n\nWith perdure dev --sites 2, the name of a site stands for all its servers."
 	if v.name == "restart" {
 		cmd.Use, cmd.Args = "restart [SERVER|leader]", cli.OptionalArg("server")
 		cmd.Long += "\n\nWithout an argument, the command starts all servers that are stopped."
@@ -220,7 +221,7 @@ type Result struct {
 }
 
 func verbResult(verb, server string, r devResponse, led []Succession) Result {
-	done := Result{Verb: verb, Warning: r.Warning, Leaders: led}
+	done := Result{Verb: verb, Server: cli.DevServer{Site: server}, Warning: r.Warning, Leaders: led}
 	for _, s := range r.State.Servers {
 		if s.Name == server {
 			done.Server = s

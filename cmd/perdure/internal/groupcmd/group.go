@@ -16,6 +16,7 @@ import (
 type groupView struct {
 	Name       string       `json:"name"`
 	Token      uint64       `json:"token"`
+	TokenText  uint64       `json:"token_text,string"` // JavaScript and jq round large numbers
 	Sticky     bool         `json:"sticky"`
 	Members    []memberView `json:"members"`
 	Unfinished uint64       `json:"unfinished"`
@@ -45,7 +46,7 @@ func groups(ctx context.Context, c *client.Client, endpoint string) ([]groupView
 	list, err := c.Admin().Groups(ctx, endpoint)
 	views := make([]groupView, len(list))
 	for i, g := range list {
-		views[i] = groupView{Name: g.Name, Token: g.Token, Sticky: g.Sticky, Members: viewsOf(g.Members), Work: []workView{}}
+		views[i] = groupView{Name: g.Name, Token: g.Token, TokenText: g.Token, Sticky: g.Sticky, Members: viewsOf(g.Members), Work: []workView{}}
 		for _, w := range g.Work {
 			views[i].Unfinished += w.Messages
 			views[i].Work = append(views[i].Work, workView(w))

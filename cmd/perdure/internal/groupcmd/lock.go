@@ -14,10 +14,11 @@ import (
 
 // lockView is a lock. Its JSON keys are stable.
 type lockView struct {
-	Name    string       `json:"name"`
-	Token   uint64       `json:"token"`
-	Holder  memberView   `json:"holder"`
-	Waiting []memberView `json:"waiting"`
+	Name      string       `json:"name"`
+	Token     uint64       `json:"token"`
+	TokenText uint64       `json:"token_text,string"` // JavaScript and jq round large numbers
+	Holder    memberView   `json:"holder"`
+	Waiting   []memberView `json:"waiting"`
 }
 
 // LockCommand returns perdure lock.
@@ -38,7 +39,7 @@ func locks(ctx context.Context, c *client.Client, endpoint string) ([]lockView, 
 	views := []lockView{}
 	for _, l := range list {
 		if members := viewsOf(l.Members); len(members) > 0 {
-			views = append(views, lockView{l.Name, l.Token, members[0], members[1:]})
+			views = append(views, lockView{l.Name, l.Token, l.Token, members[0], members[1:]})
 		}
 	}
 	return views, err
@@ -91,7 +92,7 @@ func lockStealCommand(p *cli.Program) *cobra.Command {
 			return err
 		}
 		_ = l.Return(ctx) // it fails only if the lock has passed on already
-		view := map[string]any{"lock": args[1], "from": list[at].Holder.Client, "token": l.Token()}
+		view := map[string]any{"lock": args[1], "from": list[at].Holder.Client, "token": l.Token(), "token_text": fmt.Sprint(l.Token())}
 		return p.Printf(output, view, "stole lock %s from %s; tokens up to %d are outdated\n", cli.Cell(args[1]), list[at].Holder.name(), l.Token())
 	})
 }

@@ -20,7 +20,7 @@ const (
 )
 
 // checks lists the checks in the order of the output.
-var checks = []string{"config", "reach", "peers", "ready", "status", "versions", "quorum", "durability", "security", "certificates", "clock", "fsync", "disk", "files", "production"}
+var checks = []string{"config", "reach", "peers", "ready", "status", "versions", "quorum", "durability", "sites", "security", "certificates", "clock", "fsync", "disk", "files", "production"}
 
 // finding is the result of one check for one thing.
 type finding struct {
@@ -99,7 +99,7 @@ func doctorCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "doctor",
 		Short: "Check servers, disks, clocks and certificates, and give advice",
-		Long: "Checks that all servers answer and reach each other, their versions, quorums, durability,\n" +
+		Long: "Checks that all servers answer and reach each other, their versions, quorums, durability, sites,\n" +
 			"security, certificates, clocks, fsync times, disk room and limits of open files. Each server\n" +
 			"writes a small file for that. The command also shows the warnings of perdure status. The exit\n" +
 			"status is 4 if something needs attention.\n\n" +

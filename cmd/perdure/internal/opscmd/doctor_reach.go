@@ -34,6 +34,7 @@ func (r *report) examineRealm(ctx context.Context, conn *cli.Connection) (answer
 	var e examination
 	err := conn.CallLong(ctx, "doctor", func(ctx context.Context, c *client.Client) (err error) {
 		e, err = examine(ctx, c, conn.Timeout)
+		e.given = addresses
 		return err
 	})
 	if err != nil {
@@ -55,6 +56,7 @@ type examination struct {
 	servers []client.Diagnosis
 	status  *client.Status
 	realm   *realm.Realm // nil if there is no definition, or it is not known
+	given   []string     // the addresses with which the command has connected
 }
 
 func examine(ctx context.Context, c *client.Client, timeout time.Duration) (e examination, err error) {

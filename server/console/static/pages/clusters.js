@@ -56,6 +56,7 @@ function clusterCard(cluster) {
   return card({title: cluster.name, badges: clusterBadges(cluster), actions},
     h('div.padded.stack',
       facts(['Leader', leaderOf(cluster)?.server ?? 'none'], ['Durability', cluster.durability], ['Term', cluster.term], ['Epoch', cluster.epoch], ['Stores', cluster.store_count]),
+      cluster.sites && siteFacts(cluster.sites),
       notes.length > 0 && banner('warning', 'The servers report', h('ul', notes.map(text => h('li', format.sentence(text)))))),
     table({
       label: `Services of ${cluster.name}`, rows: cluster.services, key: service => service.name,
@@ -68,6 +69,12 @@ function clusterCard(cluster) {
         {title: 'State hash', kind: 'number', cell: s => h('code', s.state_hash?.slice(0, 8) || format.UNKNOWN)},
       ],
     }));
+}
+
+function siteFacts(sites) {
+  const lag = `${format.count(sites.lag_messages, 'message')}, ${format.bytes(sites.lag_bytes)}, ${format.duration(sites.lag / 1e9)}`;
+  return facts(['Active site', sites.active], ['Standby site', `${sites.standby}, ${sites.sync ? 'sync' : 'async'}`],
+    ['Standbys that answer', sites.leader ? `${sites.standbys_up} of ${sites.standbys}` : format.UNKNOWN], ['Lag of the standby site', sites.leader ? lag : format.UNKNOWN]);
 }
 
 const successors = cluster => cluster.services.filter(service => service.state === 'follower' && !service.reader && !service.no_lead);

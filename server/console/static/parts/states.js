@@ -7,7 +7,7 @@ const TONES = {leader: 'info', follower: 'plain', candidate: 'warning', rejoinin
 export const serviceTone = service => TONES[service.state] ?? 'bad';
 
 /** The status calls a service unknown if its server does not answer. */
-export const serviceState = service => service.state === 'unknown' ? 'no answer' : service.reader && service.state === 'follower' ? 'read replica' : service.state;
+export const serviceState = service => service.state === 'unknown' ? 'no answer' : service.standby && service.state === 'follower' ? 'standby' : service.reader && service.state === 'follower' ? 'read replica' : service.state;
 
 export const runs = service => ['leader', 'follower', 'candidate'].includes(service.state);
 
@@ -20,6 +20,9 @@ export function clusterBadges(cluster) {
     !leaderOf(cluster) ? badge('bad', 'No leader') : impaired ? badge('warning', 'Degraded') : !cluster.suspended && badge('good', 'Running'),
     cluster.suspended && badge('warning', 'Suspended'),
     cluster.read_only && badge('warning', 'Read-only'),
+    cluster.sites?.protected && badge('good', 'Protected'),
+    cluster.sites?.released && badge('warning', 'Unprotected'),
+    cluster.sites?.waiting && badge('bad', 'Waits for its standby site'),
     cluster.resizing && badge('info', 'Resizing'),
   ];
 }
