@@ -102,7 +102,8 @@ func (x *twins) release(p *post) {
 
 // promote promotes the site of a server. The command may miss servers, and may end at any point.
 func (x *twins) promote(at *post) {
-	asked := slices.DeleteFunc(slices.Clone(x.in(at.site)), func(p *post) bool { return !x.reaches(at, p) || x.fault(0.15) })
+	misses := []float64{0, 0.15, 0.6}[x.rng.IntN(3)]
+	asked := slices.DeleteFunc(slices.Clone(x.in(at.site)), func(p *post) bool { return !x.reaches(at, p) || x.fault(misses) })
 	if len(asked) == 0 {
 		return
 	}

@@ -29,6 +29,7 @@ type post struct {
 	view     *siteView
 	heard    catalog.Promotions
 	seat, id uint64
+	admitted uint64              // the entry that gave the seat this replica
 	log      *clustertest.MemLog // nil until the group has given the seat a replica
 
 	replica *cluster.Replica[store.Result] // nil while it does not run
@@ -100,6 +101,10 @@ func (p *post) reconcile() {
 		}
 		p.id, p.log = 0, nil
 	}
+	if p.removed() {
+		p.stop()
+		p.id, p.log = 0, nil
+	}
 	if p.log == nil {
 		p.join()
 		return
@@ -116,11 +121,28 @@ func (p *post) reconcile() {
 	}
 }
 
+// leader returns a leader of the server's history that it reaches, or nil.
+func (p *post) leader() *post {
+	for _, l := range p.x.posts {
+		if l.leads() && p.x.reaches(p, l) && l.told.promotions == p.view.promotions {
+			return l
+		}
+	}
+	return nil
+}
+
+// removed reports whether a switch has removed the server's new replica before that got its vote.
+func (p *post) removed() bool {
+	l := p.leader()
+	return l != nil && cluster.AssignedIn(p.id, p.view.epoch()) && slices.ContainsFunc(l.replica.Seats(), func(s cluster.Seat) bool {
+		return s.ID == p.seat && s.Replica == 0 && s.Learner != p.id && s.Until > p.admitted
+	})
+}
+
 // join asks a leader for a new replica.
 func (p *post) join() {
-	x, v := p.x, p.view
-	at := slices.IndexFunc(x.posts, func(l *post) bool { return l.leads() && x.reaches(p, l) && l.told.promotions == v.promotions })
-	if at < 0 || p.asks {
+	x, v, l := p.x, p.view, p.leader()
+	if l == nil || p.asks {
 		return
 	}
 	p.asks = true
@@ -133,9 +155,10 @@ func (p *post) join() {
 			founders = nil
 		}
 		p.id, p.log = id, clustertest.NewMemLog(clustertest.Sync, id, founders)
+		p.admitted = l.machine.last.index
 		x.note(p.name, "admitted", p.seat, id, 0)
 	}
-	if l := x.posts[at]; p.site == v.active {
+	if p.site == v.active {
 		l.replica.Readmit(p.seat, done)
 	} else {
 		l.replica.AdmitReader(p.seat, v.revision, done)
@@ -246,7 +269,8 @@ func (p *post) turn() {
 	for _, s := range eff.Snapshots {
 		p.send(s.Message, func(to *post, m *pb.Message) {
 			err := errors.New("the snapshot was lost")
-			if to != nil && p.replica == r && to.log.Queued() == 0 {
+			if to != nil && p.replica == r {
+				to.log.Flush() // an earlier snapshot may wait to be installed
 				var in cluster.Receiver
 				in, err = to.log.Receive(m.GetSnapshot().GetMetadata())
 				p.must(err)
