@@ -324,7 +324,7 @@ test("a promotion is followed", async () => {
       await aborted(signal); // it swallows packets
       throw signal.reason;
     }
-    return new Response('{"ids":["1"]}', { headers: { "Perdure-Promotion": "2" } });
+    return new globalThis.Response('{"ids":["1"]}', { headers: { "Perdure-Promotion": "2" } });
   };
   const client = new Client("http://east:1,http://east:2,http://east:3,http://west", { fetch, timeout: 300_000 });
   await client.publish(orders, "a");

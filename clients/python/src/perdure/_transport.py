@@ -218,6 +218,7 @@ class Transport:
         return self._dial(url, patience)
 
     def _dial(self, url: SplitResult, patience: float) -> HTTPConnection:
+        connection: HTTPConnection
         if url.scheme == "https":
             self._tls = self._tls or ssl.create_default_context()
             connection = HTTPSConnection(url.netloc, timeout=patience, context=self._tls)
