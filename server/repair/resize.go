@@ -42,6 +42,7 @@ func (rp *Repairer) resize(ctx context.Context, v *catalog.View, list []*hosted.
 		if c.Resizing == 0 || !h.Running() {
 			h.Changing.Store(nil)
 			h.Stall.End()
+			retell(h, c)
 			continue
 		}
 		if h.Resizing.Load() != c.Resizing {
@@ -85,6 +86,15 @@ func (rp *Repairer) resize(ctx context.Context, v *catalog.View, list []*hosted.
 func tell(h *hosted.Service, c *catalog.ClusterView) {
 	h.Group.SetMembers(hosted.Members(c), c.Resizing, catalog.Seats(c.Services), catalog.Seats(c.Readers)...)
 	h.Resizing.Store(c.Resizing)
+}
+
+// retell tells the group of a service the seats with which a resize has ended. A later definition may have undone
+// the one that the service knows. The log need not say so, and the replica would pursue that one when it leads.
+func retell(h *hosted.Service, c *catalog.ClusterView) {
+	if told := h.Resizing.Load(); told != 0 && h.Running() {
+		h.Group.SetMembers(hosted.Members(c), told, catalog.Seats(c.Services), catalog.Seats(c.Readers)...)
+		h.Resizing.Store(0)
+	}
 }
 
 // resized reports whether the realm may record that a cluster has its new services. h leads the cluster, and st is
