@@ -65,12 +65,13 @@ func Decide(c Cluster, logs []Log) (Plan, error) {
 	logs = slices.DeleteFunc(slices.Clone(logs), func(l Log) bool { return !c.has(l.Seat) })
 	slices.SortFunc(logs, func(a, b Log) int { return cmp.Compare(a.Seat, b.Seat) })
 	whole := slices.DeleteFunc(slices.Clone(logs), func(l Log) bool { return !l.Whole })
-	remembering := slices.DeleteFunc(slices.Clone(logs), func(l Log) bool { return !l.Whole && !l.Remembers })
+	remembering := remembering(logs)
 	// If all servers answer, none of them can know more than these answers say.
 	if !c.majority(c.Seats, remembering) && count(c.Seats, logs) < len(c.Seats) {
 		return Plan{}, fmt.Errorf("%w: %d of %d answer with their data", ErrMinority, count(c.Seats, remembering), len(c.Seats))
 	}
-	if c.Settled && !c.Overrules {
+	// Only a majority is sure to know of a switch to the other site.
+	if c.Settled && !c.Overrules && c.majority(c.Seats, remembering) {
 		return Plan{Continues: true, Lossless: true}, nil
 	}
 	var p Plan
@@ -87,6 +88,15 @@ func Decide(c Cluster, logs []Log) (Plan, error) {
 		return p, fmt.Errorf("%w: %s", ErrNeedsRelease, doubt)
 	}
 	return p, nil
+}
+
+// Forgetful reports whether no majority of some seats answers with its data.
+func Forgetful(seats []uint64, logs []Log) bool {
+	return 2*count(seats, remembering(logs)) <= len(seats)
+}
+
+func remembering(logs []Log) []Log {
+	return slices.DeleteFunc(slices.Clone(logs), func(l Log) bool { return !l.Whole && !l.Remembers })
 }
 
 // begin chooses the beginning of an era among whole logs. doubt says why it is not lossless.

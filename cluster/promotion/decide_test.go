@@ -73,6 +73,8 @@ func TestDecide(t *testing.T) {
 
 		"an active cluster":         {c: Cluster{Sync: true, Settled: true}, logs: []Log{standby(4, 5, 9), forgetful}, want: stays},
 		"its minority":              {c: Cluster{Settled: true}, logs: []Log{standby(4, 5, 9)}, err: ErrMinority},
+		"its lost disks":            {c: Cluster{Settled: true}, logs: []Log{standby(4, 5, 9), wiped, {Seat: 6}}, want: plan(4, 5, 2, false, west[:1], 5, 6)},
+		"all its disks":             {c: Cluster{Settled: true}, logs: []Log{{Seat: 4}, wiped, {Seat: 6}}, err: ErrNeedsRelease},
 		"a conflict":                {c: Cluster{Settled: true, Overrules: true}, logs: []Log{begun(4), begun(5)}, want: plan(4, 8, era2, false, two)},
 		"a conflict under sync":     {c: Cluster{Sync: true, Overrules: true, Lossless: true}, logs: []Log{begun(4), begun(5)}, err: ErrNeedsRelease},
 		"a repetition":              {c: Cluster{Sync: true, Lossless: true}, logs: []Log{begun(4), standby(5, 7, 7, west)}, want: plan(4, 8, era2, true, two)},

@@ -12,9 +12,12 @@ import (
 // The other site may run on after a promotion, and may even be promoted itself. It then assigns ids and epochs
 // of which this site never hears in time. So each number of a promotion has ranges of its own.
 const (
-	// promotedEpochs is the range of a cluster's epochs. A site that is cut off can form the cluster again
-	// one time less than this.
+	// promotedEpochs is the range of a cluster's epochs.
 	promotedEpochs = 16
+	// asideEpochs is half of store.EpochGap. A site that is cut off leaves its range if it forms a cluster again
+	// often, or forces the realm. But it moves the floors of its stores by whole gaps, and the site that takes a
+	// cluster over continues between these.
+	asideEpochs = 4
 	// promotedReplicas is the range of its replica ids.
 	promotedReplicas = 32
 	// promotedIDs is the range of revisions and of all other ids. The ranges of all numbers repeat after promotedCycle.
@@ -67,6 +70,8 @@ func (v *View) Promote(now int64, p Promote) (*View, map[string][]byte, error) {
 		return nil, nil, fmt.Errorf("the realm has no site %q", p.Site)
 	case !p.Promotions.Covers(v.Promotions) || number == v.Promotions.Number() || number != p.Promotions[site.Index] || int(number%2) == site.Index:
 		return nil, nil, fmt.Errorf("the promotions %v are no promotion of site %s after %v", p.Promotions, p.Site, v.Promotions)
+	case number <= v.left:
+		return nil, nil, fmt.Errorf("the former core servers of a site may have taken the number %d for a promotion", number)
 	case number > MaxPromotion:
 		return nil, nil, fmt.Errorf("the realm has used all %d numbers for promotions; restore a backup into a new realm", MaxPromotion)
 	}
@@ -134,6 +139,9 @@ func (m *Machine) beginEra(page *statepb.CatalogCluster, c *ClusterView, p *Prom
 	page.LastReplica += numbers * promotedReplicas
 	if epoch > math.MaxUint16 || page.GetLastReplica()+uint64(len(page.GetReplicas())) > MaxReplica {
 		return fmt.Errorf("it has no epochs or replica ids left; restore a backup into a new realm")
+	}
+	if c.Active != p.Site {
+		page.EpochBase = min(page.GetEpochBase()+asideEpochs, math.MaxUint16)
 	}
 	page.Active, page.Promoted, page.Epoch = m.siteNumber(p.Site), p.Promotions.Number(), uint32(epoch)
 	page.Switching, page.Resizing = false, 0

@@ -2,8 +2,10 @@ package catalog
 
 import (
 	"fmt"
+	"slices"
 
 	statepb "github.com/perdure/perdure/api/state/v1"
+	"github.com/perdure/perdure/realm"
 )
 
 // Promotions has, for the index of each site, the number of its newest promotion, or 0. The site with index 0
@@ -30,10 +32,44 @@ func (p Promotions) Join(q Promotions) Promotions {
 }
 
 // Next returns p with another promotion of the site with that index.
-func (p Promotions) Next(site int) Promotions {
-	n := p.Number() + 1
-	p[site] = n + (n+1+uint64(site))%2
+func (p Promotions) Next(site int) Promotions { return p.after(p.Number(), site) }
+
+// after returns p with the first promotion of a site that is above a number.
+func (p Promotions) after(number uint64, site int) Promotions {
+	p[site] = number + 1 + (number+uint64(site))%2
 	return p
+}
+
+// A majority of a site's core servers knows the site's last promotion, with two exceptions. Former core servers
+// can be promoted from an old view. And servers that have lost their data have forgotten their promotions. Two
+// promotions with one number would give the same ids, and neither would stop the other. So the site skips numbers.
+
+// skippedPromotions covers two promotions of one site.
+const skippedPromotions = 4
+
+// NextPromotion returns heard with another promotion of the site with that index. forgetful says that
+// no majority of the site's servers has its data.
+func (v *View) NextPromotion(heard Promotions, site int, forgetful bool) Promotions {
+	number := max(heard.Number(), v.left)
+	if forgetful {
+		number += skippedPromotions
+	}
+	return heard.after(number, site)
+}
+
+// leavePromotions leaves the next numbers to the former core servers of a site. Definitions take at most half
+// of all numbers, so they never prevent a promotion.
+func (m *Machine) leavePromotions() {
+	var p Promotions
+	copy(p[:], m.meta.GetPromotions())
+	m.meta.PromotionsLeft = max(p.Number(), m.meta.GetPromotionsLeft())
+	if m.meta.GetPromotionsLeft() < MaxPromotion/2 {
+		m.meta.PromotionsLeft += skippedPromotions
+	}
+}
+
+func sameCore(a, b realm.Location) bool {
+	return slices.Equal(slices.Sorted(slices.Values(a.CoreServers())), slices.Sorted(slices.Values(b.CoreServers())))
 }
 
 // Tokens of locks and groups follow the clock, in microseconds. A site that is cut off continues to give tokens,

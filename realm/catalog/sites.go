@@ -115,6 +115,9 @@ func (m *Machine) placeSites(before *realm.Realm) []realm.Location {
 	if len(m.current.Sites) > 0 {
 		next := realm.Successors(old, m.current.Sites)
 		m.meta.Sites = []string{next[0].Name, next[1].Name}
+		if len(old) > 0 && !slices.EqualFunc(old, next, sameCore) {
+			m.leavePromotions()
+		}
 	} else {
 		m.meta.CoreFollows = 0
 	}
@@ -143,7 +146,7 @@ func (m *Machine) firstActive(c *realm.Cluster) uint32 {
 
 func (m *Machine) viewSites(v *View) {
 	copy(v.Promotions[:], m.meta.GetPromotions())
-	v.tokenBase, v.CoreFollows = m.meta.GetTokenBase(), m.siteName(m.meta.GetCoreFollows())
+	v.tokenBase, v.left, v.CoreFollows = m.meta.GetTokenBase(), m.meta.GetPromotionsLeft(), m.siteName(m.meta.GetCoreFollows())
 	if m.current == nil || len(m.current.Sites) == 0 {
 		return
 	}

@@ -224,7 +224,7 @@ func TestPromotions(t *testing.T) {
 func (g *group) promoted(site string, heard catalog.Promotions, b *catalog.Beginning) *group {
 	g.t.Helper()
 	v := g.View()
-	p := catalog.Promote{Site: site, Promotions: v.Promotions.Join(heard).Next(v.SiteNamed(site).Index)}
+	p := catalog.Promote{Site: site, Promotions: v.NextPromotion(v.Promotions.Join(heard), v.SiteNamed(site).Index, false)}
 	if b != nil {
 		p.Eras = map[uint64]catalog.Beginning{g.main().ID: *b}
 	}
@@ -314,6 +314,55 @@ func TestPromotedSitesShareNoIDs(t *testing.T) {
 				seen[id] = true
 			}
 		}
+	}
+}
+
+// The east is cut off, and leaves its range of epochs.
+func TestOldSiteNeverReachesThePromotedFloors(t *testing.T) {
+	east := sitesGroup(t, withSites)
+	floor := func(g *group) uint16 { return g.main().EpochBase + 8*g.main().Epoch }
+	promoted := floor(east.promoted("west", catalog.Promotions{}, from(4)))
+	_, pages, err := east.View().Succeed(0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	forced := &group{t: t, disk: pages}
+	forced.Machine = forced.reload()
+	for _, g := range []*group{east, forced} {
+		for floor(g) < promoted {
+			g.must(catalog.FormAgain{Cluster: g.main().ID, Epoch: g.main().Epoch + 1, Replicas: g.main().Replicas()}.Encode())
+		}
+		if floor(g) == promoted {
+			t.Errorf("both sites give ids in epoch %d", promoted)
+		}
+	}
+}
+
+// The former core servers of the west may be promoted twice from their old view.
+func TestPromotionSkipsTheNumbersOfOthers(t *testing.T) {
+	g := sitesGroup(t, withSites)
+	var none catalog.Promotions
+	theirs := none.Next(1).Next(1).Number()
+	g.define(changed("orders", "other"))
+	if got := g.View().NextPromotion(none, 1, false); got != none.Next(1) {
+		t.Errorf("with the same core servers: %v", got)
+	}
+	if got := g.View().NextPromotion(none, 1, true); got.Number() != theirs+2 {
+		t.Errorf("after servers have lost their data: %v", got)
+	}
+	g.define(changed("[w1, w2, w3]", "[w1, w2, w3], core: [w1]"))
+	g.survives()
+	if got := g.promoted("west", none, from(4)).View().Promotions; got.Number() != theirs+2 {
+		t.Errorf("with other core servers: %v", got)
+	}
+	if _, _, err := g.View().Promote(0, catalog.Promote{Site: "east", Promotions: none.Next(0)}); err == nil {
+		t.Error("a promotion takes a skipped number")
+	}
+	for i := range catalog.MaxPromotion / 4 {
+		g.define(changed("[w1, w2, w3]", fmt.Sprintf("[w1, w2, w3], core: [w%d]", 2+i%2)))
+	}
+	if got := g.View().NextPromotion(none, 1, false).Number(); got > catalog.MaxPromotion/2+4 {
+		t.Errorf("definitions have taken %d numbers", got)
 	}
 }
 

@@ -51,6 +51,7 @@ type View struct {
 	pages     []page // the pages that Encode writes
 	later     bool   // see laterMagic
 	tokenBase uint64 // see RaiseTokens
+	left      uint64 // see NextPromotion
 	pairs     map[realm.Pair]*PairView
 
 	moving   []Placed

@@ -80,10 +80,8 @@ func (p *plan) anyone(ok func(testimony) bool) bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(p.answers)), ok)
 }
 
-// checkCore returns an error unless enough core servers of the site have answered. One that has lost its
-// data directory may have forgotten a pledge, so it counts only if all answer.
-func (p *plan) checkCore() error {
-	there, counted := 0, 0
+// core counts the core servers of the site that have answered, and those of them that have their data.
+func (p *plan) core() (there, counted int) {
 	for _, name := range p.site.Core {
 		t, ok := p.answers[name]
 		if !ok {
@@ -94,6 +92,24 @@ func (p *plan) checkCore() error {
 			counted++
 		}
 	}
+	return there, counted
+}
+
+// forgetful reports whether so many servers have lost their data that the site may have forgotten a promotion.
+func (p *plan) forgetful() bool {
+	for c := range withSites(p.view) {
+		if promotion.Forgetful(catalog.Seats(c.In(p.site.Name)), p.logs(c)) {
+			return true
+		}
+	}
+	_, counted := p.core()
+	return 2*counted <= len(p.site.Core)
+}
+
+// checkCore returns an error unless enough core servers of the site have answered. One that has lost its
+// data directory may have forgotten a pledge, so it counts only if all answer.
+func (p *plan) checkCore() error {
+	there, counted := p.core()
 	if 2*counted <= len(p.site.Core) && there < len(p.site.Core) {
 		return fmt.Errorf("only %d of the %d core servers of site %s answer with their data, and a majority is needed; %s", counted, len(p.site.Core), p.site.Name, p.advice())
 	}

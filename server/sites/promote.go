@@ -105,7 +105,7 @@ func (s *Sites) preview(ctx context.Context, v *catalog.View, site *catalog.Site
 			return nil, nil, fmt.Errorf("site %s is not lost: its server %s answers, and leads; perdure site switch %s moves the work without a loss", v.Sites[1-site.Index].Name, name, site.Name)
 		}
 	}
-	if err := p.decide(heard.Next(site.Index), m.GetRelease()); err != nil {
+	if err := p.decide(p.view.NextPromotion(heard, site.Index, p.forgetful()), m.GetRelease()); err != nil {
 		return nil, nil, err
 	}
 	if m.GetConfirm() != "" && !m.GetRelease() {

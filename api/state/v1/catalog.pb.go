@@ -3808,29 +3808,30 @@ func (x *CatalogLocked) GetExpires() int64 {
 
 // CatalogMeta is the page of everything that exists only once.
 type CatalogMeta struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	RealmId       []byte                 `protobuf:"bytes,1,opt,name=realm_id,json=realmId,proto3" json:"realm_id,omitempty"`
-	Core          []*CatalogCore         `protobuf:"bytes,2,rep,name=core,proto3" json:"core,omitempty"`
-	Revision      uint64                 `protobuf:"varint,3,opt,name=revision,proto3" json:"revision,omitempty"`                          // the newest; 0: none
-	LastCluster   uint64                 `protobuf:"varint,4,opt,name=last_cluster,json=lastCluster,proto3" json:"last_cluster,omitempty"` // highest id ever given
-	LastStore     uint64                 `protobuf:"varint,5,opt,name=last_store,json=lastStore,proto3" json:"last_store,omitempty"`
-	LastDurable   uint64                 `protobuf:"varint,6,opt,name=last_durable,json=lastDurable,proto3" json:"last_durable,omitempty"`
-	LastEndpoint  uint64                 `protobuf:"varint,7,opt,name=last_endpoint,json=lastEndpoint,proto3" json:"last_endpoint,omitempty"`
-	LastServer    uint64                 `protobuf:"varint,8,opt,name=last_server,json=lastServer,proto3" json:"last_server,omitempty"`
-	Undecodable   uint64                 `protobuf:"varint,9,opt,name=undecodable,proto3" json:"undecodable,omitempty"`                        // invalid commands, which were skipped
-	Claims        []*CatalogClaimed      `protobuf:"bytes,10,rep,name=claims,proto3" json:"claims,omitempty"`                                  // of the realm group's own replicas
-	CoreRevision  uint64                 `protobuf:"varint,11,opt,name=core_revision,json=coreRevision,proto3" json:"core_revision,omitempty"` // counts the changes of the core servers
-	CoreChanging  bool                   `protobuf:"varint,12,opt,name=core_changing,json=coreChanging,proto3" json:"core_changing,omitempty"` // the realm group does not have these core servers yet
-	CoreLeaving   []*CatalogCore         `protobuf:"bytes,13,rep,name=core_leaving,json=coreLeaving,proto3" json:"core_leaving,omitempty"`     // those that it had before, until then
-	LastSeat      uint64                 `protobuf:"varint,14,opt,name=last_seat,json=lastSeat,proto3" json:"last_seat,omitempty"`             // the highest in the realm group ever given; 0: the first list has them all
-	Lock          *CatalogLocked         `protobuf:"bytes,20,opt,name=lock,proto3" json:"lock,omitempty"`                                      // the edit lock; it may have expired
-	LockRevision  uint64                 `protobuf:"varint,21,opt,name=lock_revision,json=lockRevision,proto3" json:"lock_revision,omitempty"` // counts its changes
-	Sites         []string               `protobuf:"bytes,30,rep,name=sites,proto3" json:"sites,omitempty"`                                    // none or two names; the position is the index of the site. They stay when a definition has no sites
-	Promotions    []uint64               `protobuf:"varint,31,rep,packed,name=promotions,proto3" json:"promotions,omitempty"`                  // none or two: the newest promotion of each site
-	TokenBase     uint64                 `protobuf:"varint,32,opt,name=token_base,json=tokenBase,proto3" json:"token_base,omitempty"`          // is added to the number of the newest promotion, for the floor of tokens
-	CoreFollows   uint32                 `protobuf:"varint,33,opt,name=core_follows,json=coreFollows,proto3" json:"core_follows,omitempty"`    // 1 + the index of the site that gets the core servers when no cluster is switching; 0: none
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	RealmId        []byte                 `protobuf:"bytes,1,opt,name=realm_id,json=realmId,proto3" json:"realm_id,omitempty"`
+	Core           []*CatalogCore         `protobuf:"bytes,2,rep,name=core,proto3" json:"core,omitempty"`
+	Revision       uint64                 `protobuf:"varint,3,opt,name=revision,proto3" json:"revision,omitempty"`                          // the newest; 0: none
+	LastCluster    uint64                 `protobuf:"varint,4,opt,name=last_cluster,json=lastCluster,proto3" json:"last_cluster,omitempty"` // highest id ever given
+	LastStore      uint64                 `protobuf:"varint,5,opt,name=last_store,json=lastStore,proto3" json:"last_store,omitempty"`
+	LastDurable    uint64                 `protobuf:"varint,6,opt,name=last_durable,json=lastDurable,proto3" json:"last_durable,omitempty"`
+	LastEndpoint   uint64                 `protobuf:"varint,7,opt,name=last_endpoint,json=lastEndpoint,proto3" json:"last_endpoint,omitempty"`
+	LastServer     uint64                 `protobuf:"varint,8,opt,name=last_server,json=lastServer,proto3" json:"last_server,omitempty"`
+	Undecodable    uint64                 `protobuf:"varint,9,opt,name=undecodable,proto3" json:"undecodable,omitempty"`                              // invalid commands, which were skipped
+	Claims         []*CatalogClaimed      `protobuf:"bytes,10,rep,name=claims,proto3" json:"claims,omitempty"`                                        // of the realm group's own replicas
+	CoreRevision   uint64                 `protobuf:"varint,11,opt,name=core_revision,json=coreRevision,proto3" json:"core_revision,omitempty"`       // counts the changes of the core servers
+	CoreChanging   bool                   `protobuf:"varint,12,opt,name=core_changing,json=coreChanging,proto3" json:"core_changing,omitempty"`       // the realm group does not have these core servers yet
+	CoreLeaving    []*CatalogCore         `protobuf:"bytes,13,rep,name=core_leaving,json=coreLeaving,proto3" json:"core_leaving,omitempty"`           // those that it had before, until then
+	LastSeat       uint64                 `protobuf:"varint,14,opt,name=last_seat,json=lastSeat,proto3" json:"last_seat,omitempty"`                   // the highest in the realm group ever given; 0: the first list has them all
+	Lock           *CatalogLocked         `protobuf:"bytes,20,opt,name=lock,proto3" json:"lock,omitempty"`                                            // the edit lock; it may have expired
+	LockRevision   uint64                 `protobuf:"varint,21,opt,name=lock_revision,json=lockRevision,proto3" json:"lock_revision,omitempty"`       // counts its changes
+	Sites          []string               `protobuf:"bytes,30,rep,name=sites,proto3" json:"sites,omitempty"`                                          // none or two names; the position is the index of the site. They stay when a definition has no sites
+	Promotions     []uint64               `protobuf:"varint,31,rep,packed,name=promotions,proto3" json:"promotions,omitempty"`                        // none or two: the newest promotion of each site
+	TokenBase      uint64                 `protobuf:"varint,32,opt,name=token_base,json=tokenBase,proto3" json:"token_base,omitempty"`                // is added to the number of the newest promotion, for the floor of tokens
+	CoreFollows    uint32                 `protobuf:"varint,33,opt,name=core_follows,json=coreFollows,proto3" json:"core_follows,omitempty"`          // 1 + the index of the site that gets the core servers when no cluster is switching; 0: none
+	PromotionsLeft uint64                 `protobuf:"varint,34,opt,name=promotions_left,json=promotionsLeft,proto3" json:"promotions_left,omitempty"` // the numbers of promotions up to this one are left to former core servers of the sites
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *CatalogMeta) Reset() {
@@ -3999,6 +4000,13 @@ func (x *CatalogMeta) GetTokenBase() uint64 {
 func (x *CatalogMeta) GetCoreFollows() uint32 {
 	if x != nil {
 		return x.CoreFollows
+	}
+	return 0
+}
+
+func (x *CatalogMeta) GetPromotionsLeft() uint64 {
+	if x != nil {
+		return x.PromotionsLeft
 	}
 	return 0
 }
@@ -5271,7 +5279,7 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\rCatalogLocked\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x14\n" +
 	"\x05since\x18\x02 \x01(\x03R\x05since\x12\x18\n" +
-	"\aexpires\x18\x03 \x01(\x03R\aexpires\"\xf9\x05\n" +
+	"\aexpires\x18\x03 \x01(\x03R\aexpires\"\xa2\x06\n" +
 	"\vCatalogMeta\x12\x19\n" +
 	"\brealm_id\x18\x01 \x01(\fR\arealmId\x121\n" +
 	"\x04core\x18\x02 \x03(\v2\x1d.perdure.state.v1.CatalogCoreR\x04core\x12\x1a\n" +
@@ -5298,7 +5306,8 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"promotions\x12\x1d\n" +
 	"\n" +
 	"token_base\x18  \x01(\x04R\ttokenBase\x12!\n" +
-	"\fcore_follows\x18! \x01(\rR\vcoreFollows\"\xe0\x01\n" +
+	"\fcore_follows\x18! \x01(\rR\vcoreFollows\x12'\n" +
+	"\x0fpromotions_left\x18\" \x01(\x04R\x0epromotionsLeft\"\xe0\x01\n" +
 	"\x0fCatalogRevision\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x14\n" +
 	"\x05stamp\x18\x02 \x01(\x03R\x05stamp\x12\x12\n" +
