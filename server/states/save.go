@@ -278,7 +278,11 @@ func (s *States) definition(c *catalog.ClusterView, m *store.Machine) string {
 		_, has := m.StoreByName(st.Name)
 		return !has
 	})
-	text, err := realm.Marshal(&realm.Realm{Name: v.Realm.Name, Clusters: []realm.Cluster{alone}})
+	part := &realm.Realm{Name: v.Realm.Name, Clusters: []realm.Cluster{alone}}
+	if len(alone.Sites) > 0 {
+		part.Sites = v.Realm.Sites
+	}
+	text, err := realm.Marshal(part)
 	if err != nil {
 		s.options.Logger.Error("definition not written into a state file", "cluster", c.Name, "err", err)
 	}
