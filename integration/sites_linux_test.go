@@ -33,8 +33,8 @@ func TestSiteIsLostAndReturns(t *testing.T) {
 	mend := r.cut()
 	app.continues()
 	r.east.each((*harness.Node).Kill)
-	mend()
 	r.promote()
+	mend() // the links now deliver what they have held
 	app.continues()
 	r.east.each((*harness.Node).Start)
 	r.settle(r.west)
