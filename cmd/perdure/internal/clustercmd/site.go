@@ -120,7 +120,7 @@ func standbyText(c *client.ClusterSites) string {
 	if c.Leader == "" {
 		return text
 	}
-	return fmt.Sprintf("%s; lag %s, %s, %.1fs", text, cli.CountOf(c.LagMessages, "message"), cli.BytesText(c.LagBytes), c.Lag.Seconds())
+	return fmt.Sprintf("%s; lag in messages %s, size %s, behind %.1fs", text, cli.Grouped(c.LagMessages), cli.BytesText(c.LagBytes), c.Lag.Seconds())
 }
 
 // protection says in a word what a cluster promises of its standby site now.
