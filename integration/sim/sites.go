@@ -92,7 +92,7 @@ func (x *twins) run() {
 				f.do(x, p)
 			}
 		}
-		if p := x.anyPost(); p.halted() && x.chance(0.03) {
+		if p := x.anyPost(); p.awaitsPromotion() && x.chance(0.03) {
 			x.promote(p)
 		}
 	}
@@ -224,7 +224,7 @@ func (x *twins) finish() {
 	before := x.confirmed
 	for end := x.now + 40*second; x.judge.Err() == nil && (x.confirmed == before || !x.atRest()); x.live() {
 		p := x.anyPost()
-		if p.halted() && x.chance(0.01) {
+		if p.awaitsPromotion() && x.chance(0.01) {
 			x.promote(p)
 		}
 		if x.now > end {

@@ -44,6 +44,11 @@ func (p *post) up() bool     { return p.x.now >= p.downUntil }
 func (p *post) halted() bool { return p.heard != p.view.promotions }
 func (p *post) leads() bool  { return p.replica != nil && p.machine.leads }
 
+// awaitsPromotion reports whether the server would advise an operator to repeat a promotion.
+func (p *post) awaitsPromotion() bool {
+	return p.halted() || p.view.plan != nil && p.site == p.view.active
+}
+
 func (p *post) tick() {
 	p.x.after(twinTick, p.tick)
 	if p.reconcile(); p.replica != nil {
