@@ -50,15 +50,17 @@ moves: ## moves 200 MB to another cluster with two kills; 50 kills beside a vote
 fuzz: ## guided fuzzing, two seconds for each target; the ordinary tests run only their seeds
 	.ci/run fuzz
 
-sim: ## make sim SEED=42 replays a seed; SEEDS= STEPS= FAULTS=default|all WORKLOAD=streams|kinds|groups
-	go test ./integration/sim -run TestSim -seed $(SEED) -seeds $(SEEDS) -steps $(STEPS) -workload $(WORKLOAD) -faults $(FAULTS)
+sim: ## make sim SEED=42 replays a seed; SEEDS= STEPS= FAULTS=default|all WORKLOAD=streams|kinds|groups|links|sites
+	go test ./integration/sim -run TestSim -seed $(SEED) -seeds $(SEEDS) -steps $(STEPS) -workload $(WORKLOAD) -faults $(FAULTS) -timeout 0
 
-soak: ## all tests with their large sizes, the chaos test in each mode, also with sites, and 5,000 seeds of the simulator
+soak: ## all tests with their large sizes, the chaos test in each mode, also with sites, and 9,000 seeds of the simulator
 	go test -tags long,soak -timeout 0 ./...
 	$(MAKE) chaos SEEDS=3
 	$(MAKE) chaos SEEDS=3 ARGS='-sites sync'
 	$(MAKE) chaos SEEDS=3 ARGS='-sites async'
 	go test ./integration/sim -run TestSim -seed $(SEED) -seeds 5000 -steps $(STEPS) -workload $(WORKLOAD) -faults all -timeout 0
+	$(MAKE) sim WORKLOAD=links SEEDS=2000
+	$(MAKE) sim WORKLOAD=sites SEEDS=2000
 
 long-soak: ## 20,000 seeds in eight chunks, at low priority; SEED= is the first one
 	for first in $$(seq $(SEED) 2500 $$(($(SEED) + 19999))); do \
