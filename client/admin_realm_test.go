@@ -41,7 +41,10 @@ func TestKeepMessages(t *testing.T) {
 		newer := ""
 		w.admin = func(server string, request any) (any, error) {
 			r, guarded := request.(keeping)
+			_, asksName := request.(*perdurepb.StatusRequest)
 			switch {
+			case asksName:
+				return &perdurepb.StatusResponse{Server: server}, nil
 			case !guarded:
 				t.Errorf("asked for %T", request)
 			case server != newer:

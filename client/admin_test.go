@@ -7,6 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
 )
@@ -20,6 +23,9 @@ func administer[R any](s *fakeServer, ctx context.Context, request any) (R, erro
 	s.w.mu.Lock()
 	f := s.w.admin
 	s.w.mu.Unlock()
+	if f == nil {
+		return none, status.Error(codes.Unimplemented, "unknown method")
+	}
 	response, err := f(s.address, request)
 	if err != nil {
 		return none, err
