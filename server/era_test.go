@@ -178,6 +178,36 @@ func TestOldSiteReturnsWithWhatOnlyItHad(t *testing.T) {
 	wantRefusal(t, err, perdurepb.Reason_REASON_FILE_FAILED, "the export is incomplete")
 }
 
+// The west does not know that a cluster without sites has deleted a store, so its promotion defines that store again.
+func TestRevivedStoreGetsNewIDs(t *testing.T) {
+	t.Parallel()
+	r := openSites(t, 1, "async")
+	const near = ", {name: near, endpoint: true}"
+	r.document = replace(t, r.document, "clusters:\n", "clusters:\n  - {name: local, services: [{name: l, server: e1}], stores: [{name: other}"+near+"]}\n")
+	e1, w1 := r.nodes["e1"], r.nodes["w1"]
+	e1.define(r.document)
+	first := r.post("e", "near", "n1")
+	r.publish("e", "a", "w1")
+	w1.until("it knows the store", func() bool { return w1.realm.View().Cluster("local") != nil })
+	r.cut(wan)
+	e1.define(replace(t, r.document, near, ""))
+	e1.until("it has deleted the store", func() bool {
+		v := e1.realm.View()
+		local := v.Cluster("local")
+		return len(local.Stores) == 1 && e1.services.Of(local.ID)[0].Revision.Load() == v.Revision
+	})
+	promotion := w1.promote("west").Promotion
+	r.cut(nil)
+	e1.until("it has the store again", func() bool {
+		v := e1.realm.View()
+		target, err := e1.finder.StreamTarget("near", 0)
+		return err == nil && v.Promotions.Number() == promotion && target.Service.Revision.Load() == v.Revision
+	})
+	if id := message.ID(e1.mustPublisher("near").stored(1, 1, bodies("n2")).FirstId); id <= first {
+		t.Errorf("the store has given id %v, and now gives %v", first, id)
+	}
+}
+
 // The standby's log has a store that its view of the realm lacks.
 func TestPromotedViewLacksAStore(t *testing.T) {
 	t.Parallel()

@@ -61,8 +61,10 @@ func (r *Reconciler) deploy(ctx context.Context, h *hosted.Service, v *catalog.V
 	rules, define := translate.RuleSet(v, c)
 	var have uint64
 	waits := false // the definition has to wait until the cluster is resumed
+	revives := false
 	if err := h.Group.Do(ctx, func(cluster.Now) {
 		have = h.Machine.Revision()
+		revives = v.Forced() && revivesStore(h.Machine.Machine, c)
 		waits = h.Machine.Suspended() && h.Machine.Deletes(definition, rules)
 	}); err != nil {
 		return
@@ -106,7 +108,7 @@ func (r *Reconciler) deploy(ctx context.Context, h *hosted.Service, v *catalog.V
 		}
 		command = store.AppendDefine(nil, definition, rules)
 	}
-	result, err := r.proposeDefinition(ctx, c, h, command, have == 0)
+	result, err := r.proposeDefinition(ctx, c, h, command, have == 0, revives)
 	switch {
 	case err != nil:
 		r.Process.Logger.Warn("definition not deployed", "cluster", c.Name, "revision", v.Revision, "err", err)

@@ -3,6 +3,7 @@ package reconcile
 import (
 	"context"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -26,14 +27,24 @@ import (
 const tokenLead = time.Minute
 
 // proposeDefinition proposes a definition. The first one of a cluster that was formed again is its fork. After a
-// promotion each one is: the old site may have used a store that this log has not defined yet.
-func (r *Reconciler) proposeDefinition(ctx context.Context, c *catalog.ClusterView, h *hosted.Service, command []byte, first bool) (_ store.Result, err error) {
-	if first && c.Epoch > 0 || c.InPlace {
+// promotion each one is: the old site may have used a store that this log has not defined yet. So is one that
+// revives a store.
+func (r *Reconciler) proposeDefinition(ctx context.Context, c *catalog.ClusterView, h *hosted.Service, command []byte, first, revives bool) (_ store.Result, err error) {
+	if first && c.Epoch > 0 || c.InPlace || revives {
 		if command, err = r.withFork(ctx, c, h, command); err != nil {
 			return store.Result{}, err
 		}
 	}
 	return submit.One(ctx, h.Group, command)
+}
+
+// revivesStore reports whether a definition creates a store that the machine has had before. A revision that the realm
+// has lost has then deleted the store, or moved it away.
+func revivesStore(m *store.Machine, c *catalog.ClusterView) bool {
+	return slices.ContainsFunc(c.Stores, func(st catalog.StoreView) bool {
+		_, has := m.Store(st.ID)
+		return !has && st.CreatedRevision <= m.Revision()
+	})
 }
 
 // withFork puts a definition into a fork, if the cluster can have one. After an error the leader tries again.
