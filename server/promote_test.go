@@ -321,7 +321,9 @@ func TestPromoteWithPermissions(t *testing.T) {
 	_, err = w1.admin.PromoteSite(w1.as("keeper", password), request)
 	wantReason(t, err, perdurepb.Reason_REASON_PERMISSION_DENIED)
 	admin := w1.as("admin", password)
-	must(w1.admin.PromoteSite(admin, request))
+	if out := must(w1.admin.PromoteSite(admin, request)); !strings.Contains(strings.Join(out.GetWarnings(), "\n"), "a deleted user") {
+		t.Errorf("the warnings are %q", out.GetWarnings())
+	}
 
 	must(w1.admin.PutUser(admin, &perdurepb.PutUserRequest{Name: "bob", Hash: hash, Create: true}))
 	more := replace(t, secured, "stores: [", "stores: [{name: later}, ")
