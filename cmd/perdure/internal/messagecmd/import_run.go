@@ -44,6 +44,7 @@ func (r *importing) run(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = in.Close() }() // errors do not matter: the session file is complete after each line
+	lost := watchLosses(r.conn)
 	c, err := r.conn.Open(ctx, "store import")
 	if err != nil {
 		return err
@@ -68,7 +69,11 @@ func (r *importing) run(ctx context.Context) error {
 	case report == nil:
 		return err
 	case err != nil:
-		return &cli.PartialError{Err: err, Progress: r.progress(t, report)}
+		err = &cli.PartialError{Err: err, Progress: r.progress(t, report)}
+	}
+	cli.CloseClient(c)
+	if err := lost.explain(err); err != nil {
+		return err
 	}
 	return r.print(target, t, report)
 }

@@ -160,6 +160,7 @@ func parseFields(cmd *cobra.Command, given []string) ([]message.Field, error) {
 
 // pub publishes all messages of the input and prints the result.
 func pub(ctx context.Context, p *cli.Program, conn *cli.Connection, to *pubTarget, in *pubInput, output cli.Format) error {
+	lost := watchLosses(conn)
 	c, err := conn.Open(ctx, "pub")
 	if err != nil {
 		return err
@@ -174,7 +175,8 @@ func pub(ctx context.Context, p *cli.Program, conn *cli.Connection, to *pubTarge
 	} else {
 		t, err = pubEach(ctx, p, to, in, conn.Timeout)
 	}
-	if err != nil {
+	closeAtOnceAfter(ctx, c)
+	if err := lost.explain(err); err != nil {
 		return err
 	}
 	if in.odd != "" && output != cli.FormatJSON {
