@@ -18,6 +18,7 @@ import (
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/datadir"
+	"github.com/perdure/perdure/server/guard"
 	"github.com/perdure/perdure/server/peers"
 )
 
@@ -331,6 +332,27 @@ func TestPromoteWithPermissions(t *testing.T) {
 		t.Error(out)
 	}
 	must(w1.admin.RaiseLevel(admin, &perdurepb.RaiseLevelRequest{}))
+
+	// The export of lost messages ends with its permission. It waits meanwhile, because all places for saves are taken.
+	lost := &perdurepb.SiteLostRequest{Cluster: "main"}
+	_, _, err = w1.lost(lost)
+	wantReason(t, err, perdurepb.Reason_REASON_UNAUTHENTICATED)
+	for range cap(w1.transfer.States.Saves) {
+		w1.transfer.States.Saves <- struct{}{}
+	}
+	export := must(w1.admin.SiteLost(w1.as("keeper", password), lost))
+	w1.until("the export is open", func() bool {
+		return slices.ContainsFunc(w1.guard.Streams(), func(s guard.Stream) bool { return s.Who.Name == "keeper" && s.Granted })
+	})
+	must(w1.admin.ApplyRealm(admin, &perdurepb.ApplyRealmRequest{Document: []byte(replace(t, more, "keeper, allow: [{may: [administer], clusters: ['*']}]", "keeper, allow: [{may: [read-realm]}]"))}))
+	for err = nil; err == nil; {
+		_, err = export.Recv()
+	}
+	wantReason(t, err, perdurepb.Reason_REASON_PERMISSION_DENIED)
+	for range cap(w1.transfer.States.Saves) {
+		<-w1.transfer.States.Saves
+	}
+
 	saving := must(w1.admin.SaveCluster(admin, &perdurepb.SaveClusterRequest{Cluster: "main", Online: true}))
 	must(saving.Recv())
 	r.start("e1")

@@ -172,6 +172,9 @@ func (r *reviewed) openAll(t *testing.T, ctx context.Context, conn grpc.ClientCo
 			if needs, ok := documented[m.Name]; !m.IsClientStream && !m.IsServerStream || ok && len(needs) == 0 {
 				continue
 			}
+			if m.Name == "SiteLost" {
+				continue // it opens only after a promotion: see TestPromoteWithPermissions
+			}
 			s := openStream{firstRequest: known[m.Name], path: "/" + service + "/" + m.Name}
 			if s.request == nil {
 				t.Fatalf("firstRequests does not say how to open a stream of %s", m.Name)

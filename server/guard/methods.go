@@ -125,7 +125,7 @@ var methods = map[string]method{
 	perdurepb.Admin_PauseLink_FullMethodName:      {ofNames, onAllClusters, byView},
 	perdurepb.Admin_RaiseLevel_FullMethodName:     {ofNames, onGroup, byView},
 
-	perdurepb.Admin_ListSites_FullMethodName:   {ofNames, onRealm(realm.MayReadRealm), unaudited | diagnosis},
+	perdurepb.Admin_ListSites_FullMethodName:   {ofNames, onRealm(realm.MayReadRealm), unaudited},
 	perdurepb.Admin_SwitchSite_FullMethodName:  {ofNames, onGroup, byView},
 	perdurepb.Admin_ReleaseSite_FullMethodName: {ofNames, onGroup, byView},
 	perdurepb.Admin_PromoteSite_FullMethodName: {ofNames, onRealm(realm.MayWriteRealm), 0},
