@@ -2,6 +2,7 @@ package hosted
 
 import (
 	"context"
+	"math"
 	"slices"
 	"time"
 
@@ -15,8 +16,6 @@ import (
 const (
 	// lagEntries and lagBytes bound what a status reads of a standby's lag. Of a larger lag it reads a sample.
 	lagEntries, lagBytes = 2048, 4 << 20
-	// lagStride is a prime. Steps of this length visit each entry once, and spread a sample over all.
-	lagStride = 1_000_003
 	// nearEntries bounds the search for an entry with a time. Changes of members have none.
 	nearEntries = 16
 )
@@ -95,10 +94,25 @@ func measureLag(out *perdurepb.ClusterSites, read func(index uint64) ([]byte, er
 		}
 	}
 	all := commit - from + 1
+	stride := strideOver(all)
 	var seen, messages, bytes uint64
 	for ; seen < min(all, lagEntries) && bytes < lagBytes; seen++ {
-		_, m, b := open(from + seen*lagStride%all)
+		_, m, b := open(from + seen*stride%all)
 		messages, bytes = messages+m, bytes+b
 	}
 	out.LagMessages, out.LagBytes = messages*all/seen, bytes*all/seen
+}
+
+// strideOver returns a length of steps that visit each of n places once. It is near the golden section of n, so the
+// first steps are spread over all places.
+func strideOver(n uint64) uint64 {
+	for stride := uint64(float64(n) / math.Phi); ; stride++ {
+		a, b := n, stride
+		for b != 0 {
+			a, b = b, a%b
+		}
+		if a == 1 {
+			return stride
+		}
+	}
 }
