@@ -46,6 +46,9 @@ func TestExtendSamples(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		extendable(t, name, formatted)
+		if _, document, err = Read(name, formatted); err != nil { // Format keeps short forms
+			t.Fatal(err)
+		}
+		extendable(t, name, document)
 	}
 }
