@@ -19,8 +19,8 @@ func sitePromoteCommand(p *cli.Program) *cobra.Command {
 		Use:   "promote SITE",
 		Short: "Continue in the standby site after the active site was lost",
 		Long: "Makes the site the active one of the realm and of all clusters with sites. What only the other\n" +
-			"site has is lost, unless the cluster was protected by standby: sync. All locks are lost. The other\n" +
-			"site stops at its first contact, and sets its data aside for perdure site lost.\n\n" +
+			"site has is lost, unless the cluster was protected by standby: sync, and not released. All locks\n" +
+			"are lost. The other site stops at its first contact, and sets its data aside for perdure site lost.\n\n" +
 			"The command first shows what each cluster continues with, and asks you to type the name of the\n" +
 			"realm. It refuses while a leader in the other site answers. Repeat it after an interruption.\n\n" +
 			"Make sure that the other site is down. If it is only cut off, it continues for its own clients\n" +
@@ -48,7 +48,7 @@ func sitePromoteCommand(p *cli.Program) *cobra.Command {
 			}
 		}
 		if i := slices.IndexFunc(plan.Clusters, func(c client.PromotedCluster) bool { return c.NeedsRelease != "" }); i >= 0 && !*release {
-			return cli.Failuref("SITE_REFUSED", "nothing was changed: cluster %s has standby: sync, but may lose confirmed messages; add --release to accept that", cli.Cell(plan.Clusters[i].Cluster))
+			return cli.Failuref("SITE_REFUSED", "nothing was changed: cluster %s has standby: sync, but may lose confirmed messages; start the other site if you can, or add --release to accept that", cli.Cell(plan.Clusters[i].Cluster))
 		}
 		if err := cli.Consent(p, cmd, "realm", plan.Realm, *yes); err != nil {
 			return err
@@ -79,7 +79,7 @@ func printPromotion(l *layout, site string, plan *client.Promotion) {
 		case c.Source == "":
 			source, loses = "no data", "everything"
 		case c.Lossless:
-			loses = "nothing confirmed"
+			loses = "nothing confirmed, unless released since"
 		}
 		rows = append(rows, []any{cli.Cell(c.Cluster), source, last, loses})
 	}
@@ -95,6 +95,9 @@ func printPromotion(l *layout, site string, plan *client.Promotion) {
 	}
 	for _, warning := range plan.Warnings {
 		l.say("warning: %s", usertext.Shown(warning))
+	}
+	if slices.ContainsFunc(plan.Clusters, func(c client.PromotedCluster) bool { return c.Lossless && !c.Continues }) {
+		l.say("warning: a site that is away does not learn of perdure site release; after one, all later changes are lost")
 	}
 	l.say("warning: if the other site still runs, with standby: async or after perdure site release, this splits the brain")
 }
