@@ -266,8 +266,10 @@ func TestGateStaysWithoutItsStandbys(t *testing.T) {
 		s := wholeGateNet(t, 1, true)
 		s.stop(2)
 		s.change(func() { change(s) })
-		if s.confirms() || s.confirms() {
-			t.Errorf("%s: the gate is open", name)
+		for range 2 {
+			if s.confirms() {
+				t.Errorf("%s: the gate is open", name)
+			}
 		}
 		s.start(2)
 		if s.settle(); !s.confirms() {
