@@ -29,41 +29,41 @@ const (
 // next, so its own proposals never overtake each other.
 //
 // It has no lock and no clock of its own.
-type admission[R any] struct {
-	now     func() int64          // monotonic, ns; called for large proposals only
-	waiting []*waitingProposal[R] // by due, and by arrival where that is equal
-	passed  int                   // bytes that were let in since the start
-	load    int                   // bytes let in and not done; a large proposal counts largeBytes
-	began   int64                 // when the last large proposal was let in
-	company bool                  // smaller ones were let in since
-	pause   bool                  // large ones are not let in
+type admission struct {
+	now     func() int64       // monotonic, ns; called for large proposals only
+	waiting []*waitingProposal // by due, and by arrival where that is equal
+	passed  int                // bytes that were let in since the start
+	load    int                // bytes let in and not done; a large proposal counts largeBytes
+	began   int64              // when the last large proposal was let in
+	company bool               // smaller ones were let in since
+	pause   bool               // large ones are not let in
 }
 
 // waitingProposal is a proposal that waits for its turn. let is closed when it was let in.
-type waitingProposal[R any] struct {
-	proposal Proposal[R]
+type waitingProposal struct {
+	proposal Proposal
 	due      int // proposals with a smaller due go first
 	let      chan struct{}
 }
 
 // fits reports whether the replica takes n more bytes now. If it has nothing to do, and
 // there is no pause, it takes any number.
-func (a *admission[R]) fits(n int) bool {
+func (a *admission) fits(n int) bool {
 	return a.load+min(n, largeBytes) < 2*largeBytes && (n < largeBytes || !a.pause)
 }
 
 // due returns the place in the order of a proposal of n bytes that arrives now.
-func (a *admission[R]) due(n int) int { return a.passed + n*(len(a.waiting)+1) }
+func (a *admission) due(n int) int { return a.passed + n*(len(a.waiting)+1) }
 
 // free reports whether a proposal of n bytes that arrives now need not wait.
-func (a *admission[R]) free(n int) bool {
+func (a *admission) free(n int) bool {
 	return a.fits(n) && (len(a.waiting) == 0 || a.due(n) < a.waiting[0].due)
 }
 
 // wait puts p among the waiting proposals.
-func (a *admission[R]) wait(p Proposal[R]) *waitingProposal[R] {
-	w := &waitingProposal[R]{p, a.due(p.size()), make(chan struct{})}
-	at, _ := slices.BinarySearchFunc(a.waiting, w.due+1, func(o *waitingProposal[R], due int) int { return o.due - due })
+func (a *admission) wait(p Proposal) *waitingProposal {
+	w := &waitingProposal{p, a.due(p.size()), make(chan struct{})}
+	at, _ := slices.BinarySearchFunc(a.waiting, w.due+1, func(o *waitingProposal, due int) int { return o.due - due })
 	a.waiting = slices.Insert(a.waiting, at, w)
 	return w
 }
@@ -71,7 +71,7 @@ func (a *admission[R]) wait(p Proposal[R]) *waitingProposal[R] {
 // next removes the proposal whose turn it is, and returns it. It returns nil if none
 // waits, or if there is no room for that one: a smaller one behind it must not keep a
 // large one out.
-func (a *admission[R]) next() *waitingProposal[R] {
+func (a *admission) next() *waitingProposal {
 	if len(a.waiting) == 0 || !a.fits(a.waiting[0].proposal.size()) {
 		return nil
 	}
@@ -81,7 +81,7 @@ func (a *admission[R]) next() *waitingProposal[R] {
 }
 
 // leave removes w, and reports whether it was still waiting.
-func (a *admission[R]) leave(w *waitingProposal[R]) bool {
+func (a *admission) leave(w *waitingProposal) bool {
 	at := slices.Index(a.waiting, w)
 	if at >= 0 {
 		a.waiting = slices.Delete(a.waiting, at, at+1)
@@ -90,7 +90,7 @@ func (a *admission[R]) leave(w *waitingProposal[R]) bool {
 }
 
 // enter notes that n bytes were let in.
-func (a *admission[R]) enter(n int) {
+func (a *admission) enter(n int) {
 	a.passed += n
 	a.load += min(n, largeBytes)
 	if a.company = n < largeBytes; !a.company {
@@ -100,7 +100,7 @@ func (a *admission[R]) enter(n int) {
 
 // done notes that n bytes are done. If it returns a time above 0, a pause begins, and
 // the caller ends it with resume after that time.
-func (a *admission[R]) done(n int) time.Duration {
+func (a *admission) done(n int) time.Duration {
 	a.load -= min(n, largeBytes)
 	if n < largeBytes || !a.company {
 		return 0
@@ -111,4 +111,4 @@ func (a *admission[R]) done(n int) time.Duration {
 }
 
 // resume ends a pause.
-func (a *admission[R]) resume() { a.pause = false }
+func (a *admission) resume() { a.pause = false }

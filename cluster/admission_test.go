@@ -9,7 +9,7 @@ import (
 // queue drives an admission like a replica that handles one proposal after another, at
 // one byte per nanosecond.
 type queue struct {
-	admission[int]
+	admission
 	t       *testing.T
 	clock   int64
 	running []int // sizes of what was let in, the oldest first
@@ -24,11 +24,11 @@ func newQueue(t *testing.T) *queue {
 
 var body = make([]byte, 1<<24)
 
-func sized(n int) Proposal[int] { return Proposal[int]{Body: body[:n]} }
+func sized(n int) Proposal { return Proposal{Body: body[:n]} }
 
 // come adds a proposal of n bytes. It returns the waiting proposal, or nil if it need
 // not wait.
-func (q *queue) come(n int) *waitingProposal[int] {
+func (q *queue) come(n int) *waitingProposal {
 	if q.free(n) {
 		q.enter(n)
 		q.running = append(q.running, n)
@@ -39,7 +39,7 @@ func (q *queue) come(n int) *waitingProposal[int] {
 
 // step completes the oldest proposal, or ends a pause, and returns the proposals that
 // are let in.
-func (q *queue) step() (in []*waitingProposal[int]) {
+func (q *queue) step() (in []*waitingProposal) {
 	if len(q.running) > 0 {
 		n := q.running[0]
 		q.running = q.running[1:]
@@ -129,7 +129,7 @@ func TestAdmissionEndsAllWaits(t *testing.T) {
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		q := newQueue(t)
-		waits := map[*waitingProposal[int]]bool{}
+		waits := map[*waitingProposal]bool{}
 		for range 500 {
 			n := 1 << r.IntN(24)
 			if w := q.come(n); w != nil {

@@ -11,7 +11,7 @@ import (
 // Advance does all the work that is possible now. It seals proposals, applies
 // committed entries, and adds to eff what the shell must do. The shell calls it after
 // feeding inputs, and again after Stored. An error is final.
-func (r *Replica[R]) Advance(now Now, eff *Effects) error {
+func (r *Replica) Advance(now Now, eff *Effects) error {
 	r.now = now
 	if r.failed != nil {
 		return r.failed
@@ -44,7 +44,7 @@ func (r *Replica[R]) Advance(now Now, eff *Effects) error {
 	return r.maybeCheckpoint(now)
 }
 
-func (r *Replica[R]) ready(now Now, eff *Effects) error {
+func (r *Replica) ready(now Now, eff *Effects) error {
 	rd := r.rn.Ready()
 	r.observe(rd)
 	r.confirmReads(rd.ReadStates)
@@ -99,7 +99,7 @@ func (r *Replica[R]) ready(now Now, eff *Effects) error {
 }
 
 // maySpare returns the voters, if some of them may get their entries later.
-func (r *Replica[R]) maySpare() []uint64 {
+func (r *Replica) maySpare() []uint64 {
 	if r.opts.Gather == 0 {
 		return nil
 	}
@@ -108,7 +108,7 @@ func (r *Replica[R]) maySpare() []uint64 {
 
 // Settle lets the leader's machine deliver messages. The shell calls it after a round
 // of inputs, when nothing is left to advance.
-func (r *Replica[R]) Settle(now Now) {
+func (r *Replica) Settle(now Now) {
 	if r.led {
 		r.leading.Settled(r.Quorum(now), now)
 	}
@@ -116,7 +116,7 @@ func (r *Replica[R]) Settle(now Now) {
 
 // Deadline returns when, in Now.Mono, Advance should run even if nothing else
 // happens; 0 is never.
-func (r *Replica[R]) Deadline() int64 {
+func (r *Replica) Deadline() int64 {
 	d := earliest(earliest(r.election.due, r.followers.due()), r.quiescence.until)
 	d = earliest(d, r.site.deadline())
 	// While Raft refuses an entry or the gate holds, the machine is not asked for more commands. The

@@ -9,7 +9,7 @@ import (
 )
 
 // apply applies committed entries and answers their proposers.
-func (r *Replica[R]) apply(now Now, entries []*pb.Entry) error {
+func (r *Replica) apply(now Now, entries []*pb.Entry) error {
 	if len(entries) == 0 {
 		return nil
 	}
@@ -31,9 +31,8 @@ func (r *Replica[R]) apply(now Now, entries []*pb.Entry) error {
 	return nil
 }
 
-func (r *Replica[R]) applyEntry(e *pb.Entry) error {
+func (r *Replica) applyEntry(e *pb.Entry) error {
 	entry := Entry{Index: e.GetIndex(), Term: e.GetTerm(), Stamp: r.appliedStamp()}
-	r.results = r.results[:0]
 	var err error
 	data := e.GetData()
 	if e.GetType() != pb.EntryNormal {
@@ -56,12 +55,12 @@ func (r *Replica[R]) applyEntry(e *pb.Entry) error {
 			entry.Commands, entry.Offsets = r.open.commands, r.open.offsets
 		}
 	}
-	r.results, err = r.machine.Apply(entry, r.results)
+	results, err := r.applier.apply(entry)
 	if err != nil {
 		return err
 	}
-	if len(r.results) != len(entry.Commands) {
-		return fmt.Errorf("%d results for %d commands", len(r.results), len(entry.Commands))
+	if results != len(entry.Commands) {
+		return fmt.Errorf("%d results for %d commands", results, len(entry.Commands))
 	}
 	r.edges.stamp = entry.Stamp
 	if len(entry.Commands) > 0 {
@@ -72,11 +71,11 @@ func (r *Replica[R]) applyEntry(e *pb.Entry) error {
 }
 
 // appliedStamp is T of the last entry applied.
-func (r *Replica[R]) appliedStamp() int64 { return r.edges.stamp }
+func (r *Replica) appliedStamp() int64 { return r.edges.stamp }
 
 // answer gives the results to the proposals of the oldest sealed entry. This replica
 // sealed all entries of the term in which it leads, and they are applied in order.
-func (r *Replica[R]) answer(term uint64) {
+func (r *Replica) answer(term uint64) {
 	if r.role != raft.StateLeader || r.sealed.len() == 0 || term != r.sealedTerm || term != r.term {
 		return
 	}
@@ -87,14 +86,14 @@ func (r *Replica[R]) answer(term uint64) {
 		p := r.queue.pop()
 		r.inEntries--
 		if p.Done != nil {
-			p.Done(r.results[s.internal+i], nil)
+			p.Done.tell(r.applier.result(s.internal+i), nil)
 		}
 	}
 }
 
 // applyConfChange applies a change of the configuration. If that is the beginning of an era, it returns
 // the sealed commands in it.
-func (r *Replica[R]) applyConfChange(e *pb.Entry) (commands []byte, err error) {
+func (r *Replica) applyConfChange(e *pb.Entry) (commands []byte, err error) {
 	c, err := readConfChange(e)
 	if err != nil || r.opts.Alone {
 		return c.commands, err

@@ -10,7 +10,7 @@ import (
 )
 
 // maybeCheckpoint writes the state when enough has changed.
-func (r *Replica[R]) maybeCheckpoint(now Now) error {
+func (r *Replica) maybeCheckpoint(now Now) error {
 	if r.releasesStandbyLog(now) {
 		return r.Checkpoint(now)
 	}
@@ -26,7 +26,7 @@ func (r *Replica[R]) maybeCheckpoint(now Now) error {
 
 // Checkpoint writes the changed pages, moves the first index and frees dead entries,
 // in one atomic write.
-func (r *Replica[R]) Checkpoint(now Now) error {
+func (r *Replica) Checkpoint(now Now) error {
 	c := Checkpoint{Applied: r.applied, ConfState: r.confState, First: r.keepForStandbys(now, r.firstIndex(now)), Pages: []Page{r.corePage()}}
 	if len(r.members.seats) > 0 {
 		c.Pages = append(c.Pages, Page{memberPage, r.members.encode()})
@@ -52,7 +52,7 @@ func (r *Replica[R]) Checkpoint(now Now) error {
 // CheckpointNow makes the applied state the log's last checkpoint. It returns
 // [ErrInstalling] while a snapshot is being installed. The next Advance returns any
 // other error too.
-func (r *Replica[R]) CheckpointNow(now Now) error {
+func (r *Replica) CheckpointNow(now Now) error {
 	switch {
 	case r.installs:
 		return ErrInstalling
@@ -65,7 +65,7 @@ func (r *Replica[R]) CheckpointNow(now Now) error {
 
 // firstIndex returns how far the first index may rise. A voter should not need a
 // snapshot if it is heard and not hopelessly behind.
-func (r *Replica[R]) firstIndex(now Now) uint64 {
+func (r *Replica) firstIndex(now Now) uint64 {
 	limit, keep := r.applied, r.retention()
 	if r.role == raft.StateLeader {
 		floor := r.edges.behind(keep.Leader)
@@ -93,12 +93,12 @@ var corePage = []byte{0}
 // machine's.
 func CorePage(key []byte) bool { return len(key) > 0 && key[0] == corePage[0] }
 
-func (r *Replica[R]) corePage() Page {
+func (r *Replica) corePage() Page {
 	v := binary.LittleEndian.AppendUint64(make([]byte, 0, 16), r.appliedT)
 	return Page{corePage, binary.LittleEndian.AppendUint64(v, uint64(r.edges.stamp))}
 }
 
-func (r *Replica[R]) loadCore(v []byte) error {
+func (r *Replica) loadCore(v []byte) error {
 	if len(v) != 16 {
 		return fmt.Errorf("cluster: the replica's page has %d bytes, want 16", len(v))
 	}

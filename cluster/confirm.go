@@ -20,7 +20,7 @@ type confirmation struct {
 }
 
 // ConfirmTogether is [Group.Confirm] for many readers.
-func (g *Group[R]) ConfirmTogether(ctx context.Context) error {
+func (g *Group) ConfirmTogether(ctx context.Context) error {
 	for {
 		c, ask, before := g.confirming.join()
 		if ask {
@@ -50,7 +50,7 @@ func (s *confirming) join() (c *confirmation, ask bool, before *confirmation) {
 }
 
 // confirmFor asks the group on behalf of all who wait for c.
-func (g *Group[R]) confirmFor(ctx context.Context, c, before *confirmation) error {
+func (g *Group) confirmFor(ctx context.Context, c, before *confirmation) error {
 	defer close(c.done)
 	if before != nil {
 		select {

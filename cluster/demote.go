@@ -62,13 +62,13 @@ func (m *membership) applySwitch(context []byte, index uint64) error {
 func (s Seat) demoted() bool { return s.Replica == 0 && s.Learner != 0 }
 
 // switches reports whether the next change of the voters demotes one, or gives a demoted one its vote.
-func (r *Replica[R]) switches() bool {
+func (r *Replica) switches() bool {
 	return slices.ContainsFunc(r.readerSeats, func(seat uint64) bool { return r.votesNow(r.members.seat(seat).Replica) }) ||
 		slices.ContainsFunc(r.target, func(seat uint64) bool { return r.members.seat(seat).demoted() })
 }
 
 // switchVotes is resize for a group that switches.
-func (r *Replica[R]) switchVotes() *pb.ConfChangeV2 {
+func (r *Replica) switchVotes() *pb.ConfChangeV2 {
 	if !r.near(r.target, r.now) {
 		return nil
 	}
@@ -120,7 +120,7 @@ type recent struct {
 
 // near reports whether a majority of some seats is heard, and has what this leader had applied at most
 // nearWithin ago. Commits that begin to wait for these seats then pause for less than that.
-func (r *Replica[R]) near(seats []uint64, now Now) bool {
+func (r *Replica) near(seats []uint64, now Now) bool {
 	if r.recent.index == 0 || now.Mono-r.recent.mono > max(int64(nearWithin), r.opts.electionTimeout()/2) {
 		r.recent = recent{r.applied, now.Mono}
 	}
@@ -135,7 +135,7 @@ func (r *Replica[R]) near(seats []uint64, now Now) bool {
 
 // handOverInSwitch asks a new voter to lead, if this leader loses its vote when the joint
 // configuration ends. It reports whether that is so.
-func (r *Replica[R]) handOverInSwitch(now Now) bool {
+func (r *Replica) handOverInSwitch(now Now) bool {
 	if r.confState.GetAutoLeave() || slices.Contains(r.confState.GetVoters(), r.opts.ID) {
 		return false
 	}
@@ -160,7 +160,7 @@ type urge struct {
 }
 
 // postpones keeps a message that is such a request, and reports whether it is one.
-func (r *Replica[R]) postpones(now Now, m *pb.Message) bool {
+func (r *Replica) postpones(now Now, m *pb.Message) bool {
 	if m.GetType() != pb.MsgTimeoutNow || m.GetTerm() != r.term || r.votesNow(r.opts.ID) {
 		return false
 	}
@@ -169,7 +169,7 @@ func (r *Replica[R]) postpones(now Now, m *pb.Message) bool {
 }
 
 // followUrge gives Raft the postponed request when this replica has its vote, and reports whether it did.
-func (r *Replica[R]) followUrge(now Now) bool {
+func (r *Replica) followUrge(now Now) bool {
 	u := r.urge
 	if u.m == nil || !r.votesNow(r.opts.ID) {
 		return false

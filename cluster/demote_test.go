@@ -24,11 +24,11 @@ func (s *gateNet) switchUnderLoad() (gap time.Duration) {
 			return false
 		}
 		command := fmt.Sprint(s.now.Mono)
-		l.Propose(cluster.Proposal[string]{Command: []byte(command), Done: func(_ string, err error) {
+		l.Propose(cluster.Proposal{Command: []byte(command), Done: cluster.Then(func(_ string, err error) {
 			if err == nil {
 				gap, last, confirmed = max(gap, time.Duration(s.now.Mono-last)), s.now.Mono, append(confirmed, command)
 			}
-		}})
+		})})
 		return l.Fits() && last == s.now.Mono
 	}
 	s.until("the switch", load)

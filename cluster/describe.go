@@ -80,7 +80,7 @@ func Describe(log Log, replica uint64) (Description, error) {
 }
 
 // Describe describes the log of the running replica. The result may be out of date at once.
-func (g *Group[R]) Describe(ctx context.Context) (d Description, err error) {
+func (g *Group) Describe(ctx context.Context) (d Description, err error) {
 	if do := g.Do(ctx, func(Now) { d, err = Describe(g.log, g.cfg.ID) }); do != nil {
 		return d, do
 	}
@@ -154,12 +154,12 @@ func termsOf(log Log) (terms []TermStart, last uint64, err error) {
 var errBehindCore = errors.New("cluster: behind the replica's own pages")
 
 // checkpointOf returns a replica that has only its own part of a log's checkpoint. These pages come first.
-func checkpointOf(log Log) (*Replica[struct{}], error) {
+func checkpointOf(log Log) (*Replica, error) {
 	c, err := log.Capture()
 	if err != nil {
 		return nil, err
 	}
-	r := &Replica[struct{}]{applied: c.Applied()}
+	r := &Replica{applied: c.Applied()}
 	err = c.Pages(func(key, value []byte) error {
 		switch {
 		case bytes.Equal(key, memberPage):

@@ -44,7 +44,7 @@ type election struct {
 // or this one had voted for it, this replica campaigns at once instead of waiting for
 // the election timeout. PreVote lets it win only if the others have lost the leader
 // too. If this replica leads, the other no longer counts for its quorum.
-func (r *Replica[R]) PeerDown(now Now, replica uint64) {
+func (r *Replica) PeerDown(now Now, replica uint64) {
 	r.keepContact(now)
 	r.gone[replica] = true
 	if r.role == raft.StateLeader {
@@ -65,7 +65,7 @@ func (r *Replica[R]) PeerDown(now Now, replica uint64) {
 // forgetSilentLeader makes a replica that cannot campaign forget a leader that it does not hear any
 // more. Raft does that for the others. Without it, a server would report for
 // ever that its group has a leader, and nobody could form the group again.
-func (r *Replica[R]) forgetSilentLeader(now Now) {
+func (r *Replica) forgetSilentLeader(now Now) {
 	if r.role == raft.StateFollower && r.leader != 0 && now.Mono-r.heard[r.leader] > 2*r.opts.electionTimeout() &&
 		(r.beforeEra() || !slices.Contains(r.confState.GetVoters(), r.opts.ID)) {
 		_ = r.rn.ForgetLeader() // a follower always can
@@ -74,7 +74,7 @@ func (r *Replica[R]) forgetSilentLeader(now Now) {
 
 // scheduleCampaign plans a campaign after a time. Rank and a random part keep it
 // apart from those of other replicas.
-func (r *Replica[R]) scheduleCampaign(now Now, after time.Duration, spread int64) {
+func (r *Replica) scheduleCampaign(now Now, after time.Duration, spread int64) {
 	delay := int64(r.opts.Rank)*int64(rankDelay) + r.rand.Int64N(int64(rankDelay)/2)
 	r.election.due = now.Mono + 1 + int64(after) + spread*delay
 }
@@ -82,7 +82,7 @@ func (r *Replica[R]) scheduleCampaign(now Now, after time.Duration, spread int64
 // campaignDue campaigns if it is time, and reports whether it was. Raft refuses while
 // a configuration change is unapplied, or if this replica is not a voter. Then the
 // election timeout remains.
-func (r *Replica[R]) campaignDue(now Now) bool {
+func (r *Replica) campaignDue(now Now) bool {
 	if r.election.due == 0 || now.Mono < r.election.due {
 		return false
 	}
@@ -95,7 +95,7 @@ func (r *Replica[R]) campaignDue(now Now) bool {
 
 // voting examines the answers to candidates that are about to be sent, and plans or
 // cancels this replica's own campaign accordingly.
-func (r *Replica[R]) voting(now Now, answers []*pb.Message) {
+func (r *Replica) voting(now Now, answers []*pb.Message) {
 	if r.leader != 0 {
 		return
 	}

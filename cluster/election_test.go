@@ -32,7 +32,7 @@ type hustings struct {
 
 // seat is a replica with its log.
 type seat struct {
-	*Replica[string]
+	*Replica
 	log     plainLog
 	dead    bool
 	armed   int64         // Mono of the turn that is to come at the latest, 0 none
@@ -214,7 +214,7 @@ func (h *hustings) kill(gone int) {
 // publish makes the leader propose now and then.
 func (h *hustings) publish() {
 	if i := h.leader(); i >= 0 {
-		h.seats[i].Propose(Proposal[string]{Command: []byte("x")})
+		h.seats[i].Propose(Proposal{Command: []byte("x")})
 		h.turn(i)
 	}
 	h.in(h.up(3*time.Millisecond), h.publish)

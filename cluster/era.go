@@ -145,7 +145,7 @@ func (o *Options) ofEra(m *pb.Message) bool {
 
 // beforeEra reports whether the replica has not applied the beginning of its era yet. Its members are
 // then those of an earlier one.
-func (r *Replica[R]) beforeEra() bool {
+func (r *Replica) beforeEra() bool {
 	return EraOf(r.appliedT) < r.opts.Era && !r.opts.Anew && !r.opts.Alone
 }
 

@@ -55,7 +55,7 @@ func (p *pending) last() uint64 {
 func (f *fetcher) drop() { f.queue, f.bytes = nil, 0 }
 
 // enqueue puts an append behind those that wait. It reports false if Raft can have the append at once.
-func (r *Replica[R]) enqueue(p pending) bool {
+func (r *Replica) enqueue(p pending) bool {
 	f := &r.site.fetcher
 	if n := len(f.queue); n > 0 {
 		switch tail := &f.queue[n-1]; {
@@ -81,7 +81,7 @@ func (r *Replica[R]) enqueue(p pending) bool {
 }
 
 // takeHollow begins to fetch the entries of a hollow append.
-func (r *Replica[R]) takeHollow(now Now, m *pb.Message, s span) {
+func (r *Replica) takeHollow(now Now, m *pb.Message, s span) {
 	switch {
 	case m.GetTerm() < r.term || r.opts.space() == SpaceNone:
 	case s.source == r.opts.ID || r.site.find(s.source) == nil:
@@ -94,7 +94,7 @@ func (r *Replica[R]) takeHollow(now Now, m *pb.Message, s span) {
 
 // takeFetched completes the appends that wait for these entries from this source, and gives Raft those
 // whose turn has come.
-func (r *Replica[R]) takeFetched(now Now, m *pb.Message, s span) {
+func (r *Replica) takeFetched(now Now, m *pb.Message, s span) {
 	sb := &r.site
 	for i := range sb.queue {
 		p := &sb.queue[i]
@@ -129,7 +129,7 @@ func (s span) describes(m *pb.Message) bool {
 }
 
 // miss gives up the fetch for an append and all appends that wait, and tells the leader.
-func (r *Replica[R]) miss(m *pb.Message, s span) {
+func (r *Replica) miss(m *pb.Message, s span) {
 	sb := &r.site
 	sb.out = append(sb.out, r.spanMessage(MsgMissed, m.GetFrom(), m, s))
 	sb.missed.Add(1)
@@ -137,7 +137,7 @@ func (r *Replica[R]) miss(m *pb.Message, s span) {
 }
 
 // awaitFetches gives up a fetch that takes too long. It returns when to look again, or 0.
-func (r *Replica[R]) awaitFetches(now Now) int64 {
+func (r *Replica) awaitFetches(now Now) int64 {
 	f := &r.site.fetcher
 	if len(f.queue) == 0 {
 		return 0
@@ -155,7 +155,7 @@ func (r *Replica[R]) awaitFetches(now Now) int64 {
 }
 
 // takeFetch accepts the fetch of another standby. serveFetches answers it.
-func (r *Replica[R]) takeFetch(m *pb.Message, s span) {
+func (r *Replica) takeFetch(m *pb.Message, s span) {
 	sb := &r.site
 	if s.source != r.opts.ID || sb.find(m.GetFrom()) == nil {
 		return
@@ -167,7 +167,7 @@ func (r *Replica[R]) takeFetch(m *pb.Message, s span) {
 }
 
 // serveFetches answers the fetches whose entries the log has, or will never have. It forgets those of earlier terms.
-func (r *Replica[R]) serveFetches() {
+func (r *Replica) serveFetches() {
 	sb := &r.site
 	if len(sb.parked) == 0 || r.installs {
 		return

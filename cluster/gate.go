@@ -67,7 +67,7 @@ type gatedRead struct {
 
 // takeGate is called when this replica is elected. Its term is on disk, and so are all entries that
 // it got before. Its first entry is not written yet.
-func (r *Replica[R]) takeGate() error {
+func (r *Replica) takeGate() error {
 	g := &r.gate
 	g.watch = watch{newest: r.members.gate, moved: r.now.Mono}
 	gates, last, err := g.newest.follow(r.log, r.applied)
@@ -79,7 +79,7 @@ func (r *Replica[R]) takeGate() error {
 	return nil
 }
 
-func (r *Replica[R]) applyGate(e *pb.Entry) error {
+func (r *Replica) applyGate(e *pb.Entry) error {
 	g := &r.gate
 	g.logged, g.unapplied, r.recent = true, max(0, g.unapplied-1), recent{}
 	return r.members.gate.decode(e.GetData()[entryHeaderSize:])
@@ -89,7 +89,7 @@ func (r *Replica[R]) applyGate(e *pb.Entry) error {
 func (g *gatekeeper) released() bool { return g.want.Releases > g.newest.Releases && !g.newest.Open() }
 
 // obeyed returns the sets that this leader must wait for.
-func (r *Replica[R]) obeyed() [][]uint64 {
+func (r *Replica) obeyed() [][]uint64 {
 	if r.gate.released() || r.haste.NoGate {
 		return nil
 	}
@@ -97,7 +97,7 @@ func (r *Replica[R]) obeyed() [][]uint64 {
 }
 
 // keepGate lets everything go on that waited for the gate, as far as it may now.
-func (r *Replica[R]) keepGate(now Now, eff *Effects) {
+func (r *Replica) keepGate(now Now, eff *Effects) {
 	g := &r.gate
 	if !g.active {
 		return
@@ -136,7 +136,7 @@ func reached(set []uint64, value func(member uint64) uint64) uint64 {
 }
 
 // gateReached returns the greatest value that the replicas of a majority of each set have reached.
-func (r *Replica[R]) gateReached(value func(replica uint64) uint64) uint64 {
+func (r *Replica) gateReached(value func(replica uint64) uint64) uint64 {
 	least := uint64(math.MaxUint64)
 	for _, set := range r.obeyed() {
 		least = min(least, reached(set, func(seat uint64) uint64 { return value(r.occupant(seat)) }))
@@ -145,7 +145,7 @@ func (r *Replica[R]) gateReached(value func(replica uint64) uint64) uint64 {
 }
 
 // occupant returns the replica that stands for a seat: the one with its vote, or else its learner.
-func (r *Replica[R]) occupant(seat uint64) uint64 {
+func (r *Replica) occupant(seat uint64) uint64 {
 	s := r.members.seat(seat)
 	if s.Learner == 0 || r.votesNow(s.Replica) {
 		return s.Replica
@@ -154,12 +154,12 @@ func (r *Replica[R]) occupant(seat uint64) uint64 {
 }
 
 // votesNow reports whether a replica has a vote, in either half of a joint configuration.
-func (r *Replica[R]) votesNow(replica uint64) bool {
+func (r *Replica) votesNow(replica uint64) bool {
 	return slices.Contains(r.confState.GetVoters(), replica) || slices.Contains(r.confState.GetVotersOutgoing(), replica)
 }
 
 // stores returns the last entry that a replica has acknowledged to this leader. Raft may know less.
-func (r *Replica[R]) stores(replica uint64) uint64 {
+func (r *Replica) stores(replica uint64) uint64 {
 	if replica == r.opts.ID {
 		return r.gate.stored
 	}
@@ -172,7 +172,7 @@ func (r *Replica[R]) stores(replica uint64) uint64 {
 }
 
 // hearsGate reports whether a majority of each set followed this leader within the election timeout.
-func (r *Replica[R]) hearsGate(now Now) bool {
+func (r *Replica) hearsGate(now Now) bool {
 	return r.gateReached(func(id uint64) uint64 {
 		if id == r.opts.ID || r.hears(id, now) && !r.answersLate(id, now) {
 			return 1
@@ -182,7 +182,7 @@ func (r *Replica[R]) hearsGate(now Now) bool {
 }
 
 // throughGate gets a message of this term before Raft does. It returns what Raft may see of it, or nil.
-func (r *Replica[R]) throughGate(m *pb.Message) *pb.Message {
+func (r *Replica) throughGate(m *pb.Message) *pb.Message {
 	g := &r.gate
 	switch t := m.GetType(); {
 	case t == pb.MsgHeartbeatResp && len(m.GetContext()) == probeSize:
@@ -204,12 +204,12 @@ func (r *Replica[R]) throughGate(m *pb.Message) *pb.Message {
 	return m
 }
 
-func (r *Replica[R]) acknowledgement(from, index uint64) *pb.Message {
+func (r *Replica) acknowledgement(from, index uint64) *pb.Message {
 	return &pb.Message{Type: pb.MsgAppResp.Enum(), From: &from, To: &r.opts.ID, Term: new(r.term), Index: &index}
 }
 
 // count gives Raft the acknowledgements up to an index that it has not got yet.
-func (r *Replica[R]) count(upTo uint64) {
+func (r *Replica) count(upTo uint64) {
 	counted := r.gate.counts
 	if r.gate.counts = upTo; upTo <= counted {
 		return
@@ -224,7 +224,7 @@ func (r *Replica[R]) count(upTo uint64) {
 }
 
 // delays takes an append that Raft wants sent, if it must wait until its entries are chosen.
-func (r *Replica[R]) delays(m *pb.Message) bool {
+func (r *Replica) delays(m *pb.Message) bool {
 	g := &r.gate
 	if !g.active || r.votesNow(m.GetTo()) {
 		return false
@@ -251,7 +251,7 @@ func (r *Replica[R]) delays(m *pb.Message) bool {
 
 // sendChosen sends the chosen entries of the delayed appends. It does not wait for the rest of an
 // append: Raft may send that to the voters only after the gate has passed the first part.
-func (r *Replica[R]) sendChosen(now Now, eff *Effects) {
+func (r *Replica) sendChosen(now Now, eff *Effects) {
 	g := &r.gate
 	g.delayed = slices.DeleteFunc(g.delayed, func(m *pb.Message) bool {
 		if m.GetIndex() >= g.chosen {
@@ -275,7 +275,7 @@ const probeSize = 9
 
 // passReads asks the standbys on behalf of new requests for a read index, and gives Raft those
 // that the standbys have answered. An answer to a later round serves as well.
-func (r *Replica[R]) passReads(now Now, eff *Effects) {
+func (r *Replica) passReads(now Now, eff *Effects) {
 	g := &r.gate
 	if len(g.reads) == 0 {
 		return
@@ -307,23 +307,23 @@ func (r *Replica[R]) passReads(now Now, eff *Effects) {
 }
 
 // readIndex asks for the read index of a reader of this replica.
-func (r *Replica[R]) readIndex(number uint64) {
+func (r *Replica) readIndex(number uint64) {
 	if m := r.throughGate(&pb.Message{Type: pb.MsgReadIndex.Enum(), Entries: []*pb.Entry{{Data: r.readID(number)}}}); m != nil {
 		_ = r.rn.Step(m) // as in Step
 	}
 }
 
 // reportsHeld is Status.Held. A new leader first gives the standbys time to answer.
-func (r *Replica[R]) reportsHeld() bool {
+func (r *Replica) reportsHeld() bool {
 	return r.gate.held && (r.led || r.now.Mono-r.since > r.opts.electionTimeout()/2)
 }
 
 // protected is Status.Protected.
-func (r *Replica[R]) protected() bool {
+func (r *Replica) protected() bool {
 	g := &r.gate
 	return len(g.want.Seats) > 0 && r.members.gate.is(g.want.Seats) && g.want.Releases <= r.members.gate.Releases &&
 		(r.role != raft.StateLeader || g.unapplied == 0)
 }
 
 // Held is [Status.Held], without a turn.
-func (g *Group[R]) Held() bool { return g.held.Load() }
+func (g *Group) Held() bool { return g.held.Load() }

@@ -363,7 +363,7 @@ func TestGateUnderRandomFaults(t *testing.T) {
 			}
 			for range random.IntN(40) {
 				if l, command := s.leader(), fmt.Sprint(s.now.Mono); l != nil {
-					l.Propose(cluster.Proposal[string]{Command: []byte(command), Done: func(_ string, err error) {
+					l.Propose(cluster.Proposal{Command: []byte(command), Done: cluster.Then(func(_ string, err error) {
 						if err != nil {
 							return
 						}
@@ -371,7 +371,7 @@ func TestGateUnderRandomFaults(t *testing.T) {
 						if index := l.machine.applied; !releases && (!s.majorityHas(s.east, index, command) || !s.majorityHas(s.west, index, command)) {
 							t.Fatalf("seed %d: entry %d is confirmed without a majority of each site", seed, index)
 						}
-					}})
+					})})
 				}
 				s.pass(20 * time.Millisecond)
 			}

@@ -28,7 +28,7 @@ type Gating struct {
 
 // SetGate says which gate the group shall have. Every replica needs that, because a new leader may
 // have to release the gate before it can commit anything. Without it, the group keeps its gate.
-func (r *Replica[R]) SetGate(want Gating) {
+func (r *Replica) SetGate(want Gating) {
 	if want.Revision >= r.gate.want.Revision {
 		want.Seats = slices.Sorted(slices.Values(want.Seats))
 		r.gate.want = want
@@ -36,7 +36,7 @@ func (r *Replica[R]) SetGate(want Gating) {
 }
 
 // SetGate is [Replica.SetGate]. Repeating the call costs little.
-func (g *Group[R]) SetGate(want Gating) {
+func (g *Group) SetGate(want Gating) {
 	was := g.gating.Swap(&want)
 	if was == nil || was.Revision != want.Revision || was.Releases != want.Releases || was.Beginning != want.Beginning || !slices.Equal(was.Seats, want.Seats) {
 		g.Go(func(Now) { g.replica.SetGate(want) })
@@ -44,7 +44,7 @@ func (g *Group[R]) SetGate(want Gating) {
 }
 
 // changeGate proposes the next gate, if there is one. If Raft refuses it for now, a later turn tries again.
-func (r *Replica[R]) changeGate(now Now) {
+func (r *Replica) changeGate(now Now) {
 	g := &r.gate
 	if !r.led || !g.active && len(g.want.Seats) == 0 {
 		return
@@ -63,7 +63,7 @@ func (r *Replica[R]) changeGate(now Now) {
 }
 
 // nextSets returns the sets of the next gate, or nil if the gate stays for now.
-func (r *Replica[R]) nextSets(now Now) [][]uint64 {
+func (r *Replica) nextSets(now Now) [][]uint64 {
 	g := &r.gate
 	want, sets := g.want.Seats, g.newest.Sets
 	switch {
@@ -97,7 +97,7 @@ func (r *Replica[R]) nextSets(now Now) [][]uint64 {
 }
 
 // someVote reports whether one of some seats has a vote.
-func (r *Replica[R]) someVote(seats []uint64) bool {
+func (r *Replica) someVote(seats []uint64) bool {
 	return slices.ContainsFunc(seats, func(seat uint64) bool { return r.votesNow(r.occupant(seat)) })
 }
 
@@ -107,7 +107,7 @@ func overlap(a, b []uint64) bool {
 
 // gateLetsVote reports whether the votes may move to the seats that shall have them. A closed gate
 // must keep a set elsewhere, or one site would commit alone.
-func (r *Replica[R]) gateLetsVote() bool {
+func (r *Replica) gateLetsVote() bool {
 	gate := r.members.gate
 	return r.gate.unapplied == 0 && (gate.Open() ||
 		slices.ContainsFunc(gate.Sets, func(set []uint64) bool { return len(set) > 0 && !overlap(set, r.target) }))

@@ -35,12 +35,12 @@ type gateNet struct {
 
 // post is a seat's server.
 type post struct {
-	*cluster.Replica[string] // nil while it is down
-	seat, id                 uint64
-	log                      *clustertest.MemLog
-	machine                  *tally
-	stalls                   bool // its disk
-	eff                      cluster.Effects
+	*cluster.Replica // nil while it is down
+	seat, id         uint64
+	log              *clustertest.MemLog
+	machine          *tally
+	stalls           bool // its disk
+	eff              cluster.Effects
 }
 
 type travel struct {
@@ -275,7 +275,7 @@ func (s *gateNet) fly(from *post, m *pb.Message, snapshot *cluster.SnapshotSend)
 func (s *gateNet) propose(command string) *bool {
 	confirmed := new(bool)
 	if l := s.leader(); l != nil {
-		l.Propose(cluster.Proposal[string]{Command: []byte(command), Done: func(_ string, err error) { *confirmed = err == nil }})
+		l.Propose(cluster.Proposal{Command: []byte(command), Done: cluster.Then(func(_ string, err error) { *confirmed = err == nil })})
 	}
 	return confirmed
 }

@@ -21,7 +21,7 @@ func gatheringLeader(t *testing.T, voters ...uint64) *puppet {
 // proposeEach proposes commands of size bytes, each in a turn of its own.
 func (p *puppet) proposeEach(n, size int) {
 	for range n {
-		p.Propose(Proposal[string]{Command: make([]byte, size)})
+		p.Propose(Proposal{Command: make([]byte, size)})
 		p.advance(time.Microsecond)
 	}
 }
@@ -71,7 +71,7 @@ func TestLargeProposalsAreNotGathered(t *testing.T) {
 // It returns the number of entries.
 func (p *puppet) crowded(n int, step time.Duration, seldom bool) (entries int) {
 	for range n {
-		p.Propose(Proposal[string]{Command: make([]byte, 100), Seldom: seldom})
+		p.Propose(Proposal{Command: make([]byte, 100), Seldom: seldom})
 		p.advance(step)
 		entries += p.appended(2)
 		p.store()

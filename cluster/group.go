@@ -48,10 +48,10 @@ type GroupConfig struct {
 // All input reaches them through the inbox. The group's own goroutine, the loop, runs
 // most turns. The goroutine that brings a lone message may run the turn for it (see
 // runInline).
-type Group[R any] struct {
+type Group struct {
 	cfg     GroupConfig
 	host    *Host
-	replica *Replica[R]
+	replica *Replica
 	log     Log
 	logger  *slog.Logger
 	places  *places
@@ -59,15 +59,15 @@ type Group[R any] struct {
 
 	mu struct {
 		sync.Mutex
-		inbox[R]
+		inbox
 		bytes     int // of proposals accepted and not done
 		count     int // of them
-		admission admission[R]
+		admission admission
 	}
 	// turns is held during a turn, by the loop or by the goroutine that brought a
 	// lone message. It guards the replica, its machine and the following fields.
 	turns    sync.Mutex
-	taken    inbox[R] // by the turn
+	taken    inbox    // by the turn
 	effects  Effects  // of the turn
 	armed    int64    // Mono at which the loop wakes by itself, 0 never
 	failed   error    // of a turn on another goroutine; the loop then ends the group
@@ -108,11 +108,11 @@ type Group[R any] struct {
 }
 
 // inbox has the input that waits for the next turn. A turn takes all of it at once.
-type inbox[R any] struct {
+type inbox struct {
 	ticks     int
 	messages  []received
 	snapshots []arrived
-	proposals []Proposal[R]
+	proposals []Proposal
 	stored    []StorageWrite
 	calls     []func(Now)
 	down      []uint64
@@ -133,8 +133,12 @@ type arrived struct {
 
 // StartGroup starts the replica of a group on log. A replica that may have
 // forgotten is not started: see ErrMayHaveForgotten. The group must be closed.
-func StartGroup[R any](h *Host, cfg GroupConfig, log Log, machine Machine[R], leading Leading) (*Group[R], error) {
-	g := &Group[R]{
+func StartGroup[R any](h *Host, cfg GroupConfig, log Log, machine Machine[R], leading Leading) (*Group, error) {
+	return startGroup(h, cfg, log, applierOf(machine), leading)
+}
+
+func startGroup(h *Host, cfg GroupConfig, log Log, machine applier, leading Leading) (*Group, error) {
+	g := &Group{
 		cfg: cfg, host: h, log: log,
 		logger: h.opts.Logger.With("group", cfg.Name, "replica", cfg.ID),
 		places: newPlaces(cfg.Members),
@@ -144,7 +148,7 @@ func StartGroup[R any](h *Host, cfg GroupConfig, log Log, machine Machine[R], le
 	g.rank.Store(int64(cfg.Rank))
 	cfg.logger = g.logger
 	var err error
-	if g.replica, err = NewReplica(cfg.Options, log, machine, heralded{leading, &g.led}, h.now()); err != nil {
+	if g.replica, err = newReplica(cfg.Options, log, machine, heralded{leading, &g.led}, h.now()); err != nil {
 		return nil, err
 	}
 	g.replica.timings = &g.timings
@@ -178,18 +182,18 @@ func (h heralded) Unlead() {
 
 // Close stops the replica and waits until it has stopped. If an error had stopped it
 // before, Close returns that error. Closing twice is allowed.
-func (g *Group[R]) Close() error {
-	g.post(func(in *inbox[R]) { in.stop = true })
+func (g *Group) Close() error {
+	g.post(func(in *inbox) { in.stop = true })
 	<-g.done
 	return g.err
 }
 
 // Done is closed when the replica has stopped.
-func (g *Group[R]) Done() <-chan struct{} { return g.done }
+func (g *Group) Done() <-chan struct{} { return g.done }
 
 // Err returns why the replica stopped. It is nil while the replica runs and after a
 // normal Close.
-func (g *Group[R]) Err() error {
+func (g *Group) Err() error {
 	select {
 	case <-g.done:
 		return g.err
@@ -200,26 +204,26 @@ func (g *Group[R]) Err() error {
 
 // Leader returns the term and the server that leads it, as far as this replica knows.
 // The server is 0 if the replica knows no leader.
-func (g *Group[R]) Leader() (server, term uint64) {
+func (g *Group) Leader() (server, term uint64) {
 	return g.places.of(g.leader.Load()), g.term.Load()
 }
 
 // Leads reports whether this replica leads and has applied everything that an
 // earlier leader promised.
-func (g *Group[R]) Leads() bool { return g.led.Load() }
+func (g *Group) Leads() bool { return g.led.Load() }
 
 // SetRank changes [Options.Rank] for later campaigns. Repeating the call costs little.
-func (g *Group[R]) SetRank(rank int) {
+func (g *Group) SetRank(rank int) {
 	if g.rank.Swap(int64(rank)) != int64(rank) {
 		g.Go(func(Now) { g.replica.opts.Rank = int(g.rank.Load()) })
 	}
 }
 
 // Log returns the group's log, for reading.
-func (g *Group[R]) Log() Log { return g.log }
+func (g *Group) Log() Log { return g.log }
 
 // post puts something into the inbox, unless the loop has ended.
-func (g *Group[R]) post(put func(*inbox[R])) bool {
+func (g *Group) post(put func(*inbox)) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.stopped() {
@@ -230,7 +234,7 @@ func (g *Group[R]) post(put func(*inbox[R])) bool {
 	return true
 }
 
-func (g *Group[R]) signal() {
+func (g *Group) signal() {
 	select {
 	case g.wake <- struct{}{}:
 	default:
@@ -239,7 +243,7 @@ func (g *Group[R]) signal() {
 
 // stopped reports whether the group takes no more input. The caller has locked the
 // inbox.
-func (g *Group[R]) stopped() bool {
+func (g *Group) stopped() bool {
 	select {
 	case <-g.done:
 		return true
@@ -250,7 +254,7 @@ func (g *Group[R]) stopped() bool {
 
 // Do runs f in a turn of the group, where the machine may be read, and waits for it.
 // On an error f has not run and will not run.
-func (g *Group[R]) Do(ctx context.Context, f func(Now)) error {
+func (g *Group) Do(ctx context.Context, f func(Now)) error {
 	ran := make(chan struct{})
 	var once atomic.Int32 // 0 waiting, 1 running, 2 given up
 	g.Go(func(now Now) {
@@ -278,10 +282,10 @@ func (g *Group[R]) Do(ctx context.Context, f func(Now)) error {
 
 // Go runs f in a later turn of the group, unless the replica stops first. Callers
 // limit how many calls they have waiting.
-func (g *Group[R]) Go(f func(Now)) { g.post(func(in *inbox[R]) { in.calls = append(in.calls, f) }) }
+func (g *Group) Go(f func(Now)) { g.post(func(in *inbox) { in.calls = append(in.calls, f) }) }
 
 // run is the loop. It runs turns until the group is closed or fails.
-func (g *Group[R]) run() {
+func (g *Group) run() {
 	defer g.end()
 	a := alarm{timer: time.NewTimer(time.Hour)}
 	defer a.timer.Stop()
@@ -311,7 +315,7 @@ type alarm struct {
 // rest waits until there is something to do, or until a deadline unless it is 0. It leaves the
 // timer as it is if that fires before the deadline. After each Reset of a timer that has not
 // fired, the runtime looks through all timers, and thousands of connections have many.
-func (g *Group[R]) rest(a *alarm, due int64) {
+func (g *Group) rest(a *alarm, due int64) {
 	for {
 		now := g.host.now().Mono
 		if due == 0 {
@@ -334,7 +338,7 @@ func (g *Group[R]) rest(a *alarm, due int64) {
 
 // end answers all callers that still wait, even after a panic. A fault in one group
 // must not end the process or other groups.
-func (g *Group[R]) end() {
+func (g *Group) end() {
 	if p := recover(); p != nil {
 		g.err = fmt.Errorf("cluster: group %s: panic: %v", g.cfg.Name, p)
 		g.logger.Error("replica panicked", "err", g.err, "stack", string(debug.Stack()))
@@ -356,7 +360,7 @@ func (g *Group[R]) end() {
 	g.mu.Lock()
 	close(g.done)
 	rest := g.mu.inbox
-	g.mu.inbox = inbox[R]{}
+	g.mu.inbox = inbox{}
 	g.mu.Unlock()
 	for _, p := range rest.proposals {
 		p.finish(ErrStopped)
@@ -374,7 +378,7 @@ func (g *Group[R]) end() {
 }
 
 // survives runs f and reports whether it did not panic.
-func (g *Group[R]) survives(f func()) (ok bool) {
+func (g *Group) survives(f func()) (ok bool) {
 	defer func() {
 		if p := recover(); p != nil {
 			g.err = errors.Join(g.err, fmt.Errorf("cluster: group %s: panic while stopping: %v", g.cfg.Name, p))
@@ -384,12 +388,12 @@ func (g *Group[R]) survives(f func()) (ok bool) {
 	return true
 }
 
-func (g *Group[R]) envelope(m *pb.Message) Envelope {
+func (g *Group) envelope(m *pb.Message) Envelope {
 	return Envelope{Group: g.cfg.Group, Epoch: g.cfg.Epoch, From: g.cfg.ID, To: m.GetTo(), Incarnation: g.host.opts.Incarnation}
 }
 
 // publish makes role and term visible to other goroutines.
-func (g *Group[R]) publish() {
+func (g *Group) publish() {
 	r := g.replica
 	if g.leader.Load() != r.leader || g.term.Load() != r.term {
 		if r.leader == 0 {
@@ -441,10 +445,10 @@ func (g *Group[R]) publish() {
 
 // tick returns false when the group wants no more ticks. Host.arrive then puts it
 // back on the ticker's list. Only the host's ticker calls tick.
-func (g *Group[R]) tick(now int64) bool {
+func (g *Group) tick(now int64) bool {
 	if now >= g.nextTick {
 		g.nextTick = now + int64(g.cfg.Tick)
-		if !g.post(func(in *inbox[R]) { in.ticks++ }) {
+		if !g.post(func(in *inbox) { in.ticks++ }) {
 			return false
 		}
 	}
@@ -458,7 +462,7 @@ func (g *Group[R]) tick(now int64) bool {
 
 // watch tells a quiet replica which servers are silent. Only the host's ticker calls
 // it.
-func (g *Group[R]) watch(silence func(server uint64, asks bool) int64) {
+func (g *Group) watch(silence func(server uint64, asks bool) int64) {
 	if !g.quiet.Load() {
 		return
 	}
@@ -471,7 +475,7 @@ func (g *Group[R]) watch(silence func(server uint64, asks bool) int64) {
 		if replica == g.cfg.ID || !leads && leader != replica || silence(server, leads) < patience {
 			continue
 		}
-		g.post(func(in *inbox[R]) {
+		g.post(func(in *inbox) {
 			if !slices.Contains(in.silent, server) {
 				in.silent = append(in.silent, server)
 			}
@@ -481,14 +485,14 @@ func (g *Group[R]) watch(silence func(server uint64, asks bool) int64) {
 
 // patience returns after how long the host must tell the group that a server is
 // silent.
-func (g *Group[R]) patience() int64 {
+func (g *Group) patience() int64 {
 	if !g.cfg.mayBeQuiet() {
 		return math.MaxInt64
 	}
 	return g.cfg.electionTimeout()
 }
 
-func (g *Group[R]) receive(server uint64, e Envelope, m *pb.Message, a Arrival) {
+func (g *Group) receive(server uint64, e Envelope, m *pb.Message, a Arrival) {
 	// Snapshots arrive by receiveSnapshot. Raft must not see one without its body.
 	if e.Epoch != g.cfg.Epoch || e.To != g.cfg.ID || m.GetType() == pb.MsgSnap || !g.cfg.takes(m) {
 		return
@@ -509,8 +513,8 @@ func (g *Group[R]) receive(server uint64, e Envelope, m *pb.Message, a Arrival) 
 	g.signal()
 }
 
-func (g *Group[R]) peerDown(server uint64) {
-	g.post(func(in *inbox[R]) {
+func (g *Group) peerDown(server uint64) {
+	g.post(func(in *inbox) {
 		if !slices.Contains(in.down, server) {
 			in.down = append(in.down, server)
 		}

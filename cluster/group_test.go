@@ -44,9 +44,9 @@ type answer struct {
 }
 
 // propose returns a channel that gets the outcome.
-func propose(t *testing.T, g *cluster.Group[string], command string) <-chan answer {
+func propose(t *testing.T, g *cluster.Group, command string) <-chan answer {
 	ch := make(chan answer, 1)
-	err := g.Propose(t.Context(), cluster.Proposal[string]{Command: []byte(command), Done: func(r string, err error) { ch <- answer{r, err} }})
+	err := g.Propose(t.Context(), cluster.Proposal{Command: []byte(command), Done: cluster.Then(func(r string, err error) { ch <- answer{r, err} })})
 	if err != nil {
 		ch <- answer{"", err}
 	}
@@ -333,7 +333,7 @@ func TestProposersWaitForRoom(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
-		err := c.groups[at].Propose(ctx, cluster.Proposal[string]{Command: []byte(big)})
+		err := c.groups[at].Propose(ctx, cluster.Proposal{Command: []byte(big)})
 		if !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("the 4th MiB was taken: %v", err)
 		}
@@ -348,8 +348,8 @@ func TestACommandInTwoPartsIsOne(t *testing.T) {
 		c := newTrio(t)
 		at := c.leader()
 		ch := make(chan answer, 1)
-		err := c.groups[at].Propose(t.Context(), cluster.Proposal[string]{
-			Command: []byte("head"), Body: []byte("+body"), Done: func(r string, err error) { ch <- answer{r, err} },
+		err := c.groups[at].Propose(t.Context(), cluster.Proposal{
+			Command: []byte("head"), Body: []byte("+body"), Done: cluster.Then(func(r string, err error) { ch <- answer{r, err} }),
 		})
 		if err != nil {
 			t.Fatal(err)

@@ -10,7 +10,7 @@ import (
 // HandOver moves leadership to the seat in weights whose replica has most of the log; among
 // equals, to the one with the greatest weight. It waits until this replica does not
 // lead or ctx ends. Proposals wait meanwhile.
-func (g *Group[R]) HandOver(ctx context.Context, weights map[uint64]int) error {
+func (g *Group) HandOver(ctx context.Context, weights map[uint64]int) error {
 	changed := make(chan struct{})
 	err := g.Do(ctx, func(now Now) {
 		if to := g.replica.successor(weights, now); to != 0 {
@@ -35,7 +35,7 @@ func (g *Group[R]) HandOver(ctx context.Context, weights map[uint64]int) error {
 
 // successor returns the replica of the best of the seats in weights to lead next, 0 if none of
 // them is heard.
-func (r *Replica[R]) successor(weights map[uint64]int, now Now) (best uint64) {
+func (r *Replica) successor(weights map[uint64]int, now Now) (best uint64) {
 	if r.role != raft.StateLeader || r.gate.held || len(r.confState.GetVotersOutgoing()) > 0 {
 		return 0
 	}

@@ -80,7 +80,7 @@ func decodeSpan(m *pb.Message) (s span, ok bool) {
 }
 
 // spanMessage returns a message about the span of another one.
-func (r *Replica[R]) spanMessage(t pb.MessageType, to uint64, about *pb.Message, s span) *pb.Message {
+func (r *Replica) spanMessage(t pb.MessageType, to uint64, about *pb.Message, s span) *pb.Message {
 	return &pb.Message{Type: t.Enum(), From: new(r.opts.ID), To: new(to), Term: new(about.GetTerm()), Index: new(about.GetIndex()), Context: s.encode()}
 }
 
@@ -91,7 +91,7 @@ type owing struct {
 }
 
 // hollowOut replaces the appends for standbys among messages[from:], as far as other standbys have their entries.
-func (r *Replica[R]) hollowOut(now Now, messages []*pb.Message, from int) []*pb.Message {
+func (r *Replica) hollowOut(now Now, messages []*pb.Message, from int) []*pb.Message {
 	sb := &r.site
 	if len(sb.all) < 2 {
 		return messages
@@ -116,7 +116,7 @@ func (r *Replica[R]) hollowOut(now Now, messages []*pb.Message, from int) []*pb.
 
 // hollow appends to out what leaves for an append: a hollow one for the entries that a source has, and a
 // whole one for the rest.
-func (r *Replica[R]) hollow(now Now, to *standby, m *pb.Message, out []*pb.Message) []*pb.Message {
+func (r *Replica) hollow(now Now, to *standby, m *pb.Message, out []*pb.Message) []*pb.Message {
 	if m.GetIndex() < to.sent {
 		r.restart(to) // Raft repeats itself, so the earlier appends may be lost
 	}
@@ -145,7 +145,7 @@ func (r *Replica[R]) hollow(now Now, to *standby, m *pb.Message, out []*pb.Messa
 // bestSource returns the standby that has, or was sent, most of what another one was sent, and up to which
 // index. It prefers one that has confirmed these entries. last is 0 if there is none. The two must know
 // each other from their logs. The append begins after prev.
-func (r *Replica[R]) bestSource(now Now, to *standby, prev uint64) (source, last uint64) {
+func (r *Replica) bestSource(now Now, to *standby, prev uint64) (source, last uint64) {
 	at := to.match
 	if at == 0 {
 		at = prev // a new leader can only guess
@@ -171,7 +171,7 @@ func (r *Replica[R]) bestSource(now Now, to *standby, prev uint64) (source, last
 }
 
 // restart forgets the appends that a standby has not confirmed. Others must not wait for them.
-func (r *Replica[R]) restart(s *standby) {
+func (r *Replica) restart(s *standby) {
 	s.sent = s.match
 	for source, o := range s.owes {
 		s.owes[source] = owing{shunned: o.shunned}
@@ -180,7 +180,7 @@ func (r *Replica[R]) restart(s *standby) {
 }
 
 // recall makes Raft repeat its appends to the standbys that are to fetch entries above an index from a source.
-func (r *Replica[R]) recall(source *standby, above uint64) {
+func (r *Replica) recall(source *standby, above uint64) {
 	for i := range r.site.all {
 		if s := &r.site.all[i]; s.owes[source.id].last > max(s.match, above) {
 			r.repeat(s)
@@ -189,14 +189,14 @@ func (r *Replica[R]) recall(source *standby, above uint64) {
 }
 
 // repeat makes Raft send again what a standby has not confirmed.
-func (r *Replica[R]) repeat(s *standby) {
+func (r *Replica) repeat(s *standby) {
 	r.Unreachable(s.id)
 	s.streams = false
 	r.restart(s)
 }
 
 // takeMissed gives a standby another source. The one that failed becomes the last choice for all.
-func (r *Replica[R]) takeMissed(now Now, m *pb.Message, missed span) {
+func (r *Replica) takeMissed(now Now, m *pb.Message, missed span) {
 	sb := &r.site
 	s, source := sb.find(m.GetFrom()), sb.find(missed.source)
 	if r.role != raft.StateLeader || m.GetTerm() != r.term || s == nil || source == nil || now.Mono < s.owes[source.id].shunned {

@@ -75,7 +75,7 @@ func (m *blank) Settled(bool, Now)                           { /* nobody waits *
 
 // puppet is replica 1 with followers that the test plays.
 type puppet struct {
-	*Replica[string]
+	*Replica
 	t   *testing.T
 	log plainLog
 	now Now
@@ -187,7 +187,7 @@ func TestAllThatIsSealedLeavesAtOnce(t *testing.T) {
 		p.lead()
 		entries := 0
 		for _, n := range sizes {
-			p.Propose(Proposal[string]{Command: make([]byte, n)})
+			p.Propose(Proposal{Command: make([]byte, n)})
 		}
 		p.advance(0)
 		for _, s := range p.sealed.all() {
@@ -234,7 +234,7 @@ func TestAnElectedReplicaIsLeaderOnceItHasAppliedAll(t *testing.T) {
 func TestAFollowerKeepsNoNews(t *testing.T) {
 	p := newPuppet(t, 1, 2, 3)
 	p.lead()
-	p.Propose(Proposal[string]{Command: []byte("x")})
+	p.Propose(Proposal{Command: []byte("x")})
 	p.advance(0)
 	p.store()
 	p.answer() // commits
@@ -260,7 +260,7 @@ func TestALeaderIsRemovedDuringAWrite(t *testing.T) {
 	}
 	p.advance(0)
 	p.store()
-	p.Propose(Proposal[string]{Command: []byte("x")})
+	p.Propose(Proposal{Command: []byte("x")})
 	p.advance(0)
 	p.answer()
 	p.advance(0)
@@ -305,12 +305,12 @@ func TestAPanicInDoneLeavesTheOutcomeUnknown(t *testing.T) {
 	for _, entry := range []string{"a", "b"} {
 		for i := range 3 {
 			name := fmt.Sprint(entry, i)
-			p.Propose(Proposal[string]{Command: []byte(name), Done: func(_ string, err error) {
+			p.Propose(Proposal{Command: []byte(name), Done: Then(func(_ string, err error) {
 				if name == "a0" && err == nil {
 					panic("planted")
 				}
 				got[name] = err
-			}})
+			})})
 		}
 		p.advance(0)
 	}
@@ -386,9 +386,9 @@ func proposeNumbered(t *testing.T, p *puppet, rng *rand.Rand, n int, last *int) 
 		size = 1 << 20
 	}
 	o := &outcome{}
-	p.Propose(Proposal[string]{
+	p.Propose(Proposal{
 		Command: binary.LittleEndian.AppendUint32(nil, uint32(n)), Body: make([]byte, size),
-		Done: func(_ string, err error) {
+		Done: Then(func(_ string, err error) {
 			if o.told {
 				t.Fatalf("proposal %d is told twice", n)
 			}
@@ -398,7 +398,7 @@ func proposeNumbered(t *testing.T, p *puppet, rng *rand.Rand, n int, last *int) 
 			} else if err == nil {
 				*last = n
 			}
-		},
+		}),
 	})
 	return o
 }

@@ -30,7 +30,7 @@ type loans struct{ open []loan }
 // StepLent is Step for a message whose entries lie in memory that can be reused;
 // release returns that memory (see [Arrival]). A nil release is allowed. If the log
 // keeps the entries, release is never called.
-func (r *Replica[R]) StepLent(now Now, m *pb.Message, release func()) {
+func (r *Replica) StepLent(now Now, m *pb.Message, release func()) {
 	if n := len(m.GetEntries()); release != nil && n > 0 && r.borrows && m.GetType() == pb.MsgApp {
 		r.loans.open = append(r.loans.open, loan{term: m.GetTerm(), last: m.GetEntries()[n-1].GetIndex(), release: release})
 	}
@@ -58,7 +58,7 @@ func (l *loans) giveBack(applied uint64) {
 }
 
 // trim tells the log which entries need not stay in memory, and returns buffers.
-func (r *Replica[R]) trim(now Now) {
+func (r *Replica) trim(now Now) {
 	r.borrows = r.log.Trim(r.neededFrom(now))
 	r.loans.giveBack(r.applied)
 	r.trimmed = r.edges.total
@@ -68,7 +68,7 @@ func (r *Replica[R]) trim(now Now) {
 const trimEvery = 256 << 10
 
 // maybeTrim trims when enough was applied.
-func (r *Replica[R]) maybeTrim(now Now) {
+func (r *Replica) maybeTrim(now Now) {
 	if r.edges.total-r.trimmed >= trimEvery {
 		r.trim(now)
 	}
@@ -76,7 +76,7 @@ func (r *Replica[R]) maybeTrim(now Now) {
 
 // neededFrom returns the lowest index of an entry that is to be applied here, or sent
 // to a replica that this leader hears.
-func (r *Replica[R]) neededFrom(now Now) uint64 {
+func (r *Replica) neededFrom(now Now) uint64 {
 	from := r.applied
 	if r.role == raft.StateLeader {
 		r.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr trackerProgress) {

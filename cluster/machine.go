@@ -31,7 +31,11 @@ type Machine[R any] interface {
 	// Apply applies e, appends one result for each command to out and returns
 	// it. It does not wait for a disk.
 	Apply(e Entry, out []R) ([]R, error)
+	State
+}
 
+// State is the part of a [Machine] that checkpoints and snapshots use.
+type State interface {
 	// Changed yields the pages that changed since the last call, in any order, with a
 	// nil value for a removed page. The key is valid during the call of yield only. The
 	// log keeps the value, so nobody may change it. No key is empty or begins with a zero byte.

@@ -24,7 +24,7 @@ type Timings struct {
 }
 
 // Timings returns the group's timings.
-func (g *Group[R]) Timings() *Timings { return &g.timings }
+func (g *Group) Timings() *Timings { return &g.timings }
 
 // processStart lets Timings use time.Since, which reads only the monotonic clock.
 var processStart = time.Now()
@@ -55,7 +55,7 @@ func (t *Timings) committed(nanoseconds int64) {
 
 // Queued returns the number and the bytes of the proposals that wait for admission or for
 // their results.
-func (g *Group[R]) Queued() (proposals, bytes int) {
+func (g *Group) Queued() (proposals, bytes int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	proposals, bytes = g.mu.count, g.mu.bytes
@@ -80,7 +80,7 @@ type Lag struct {
 }
 
 // Position returns the position of the replica. Call it only in a turn: see Do.
-func (g *Group[R]) Position() Position {
+func (g *Group) Position() Position {
 	r := g.replica
 	p := Position{Commit: r.rn.BasicStatus().HardState.GetCommit(), Applied: r.applied}
 	if !r.led {

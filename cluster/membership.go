@@ -263,7 +263,7 @@ type readmission struct {
 // something, and must never run again. done gets the id under which the new replica must
 // start, with an empty log. From then on the group does the rest. done runs once, in a turn
 // of the group. A new request for the same seat replaces the replica of the previous one.
-func (r *Replica[R]) Readmit(seat uint64, done func(replica uint64, err error)) {
+func (r *Replica) Readmit(seat uint64, done func(replica uint64, err error)) {
 	at := r.members.seat(seat).Replica
 	if r.led && (at == r.opts.ID || !slices.Contains(r.confState.GetVoters(), at) && !slices.Contains(r.target, seat)) {
 		done(0, fmt.Errorf("%w: seat %d of group %d", ErrNoSeat, seat, r.opts.Group))
@@ -275,7 +275,7 @@ func (r *Replica[R]) Readmit(seat uint64, done func(replica uint64, err error)) 
 // AdmitReader gives the seat of a read replica a new replica, as Readmit does for others. The
 // caller must know that the group shall have that read replica, according to a revision of the
 // definition. From then on, leaders that know only earlier revisions do not remove it.
-func (r *Replica[R]) AdmitReader(seat, revision uint64, done func(replica uint64, err error)) {
+func (r *Replica) AdmitReader(seat, revision uint64, done func(replica uint64, err error)) {
 	if r.led && slices.Contains(r.confState.GetVoters(), r.members.seat(seat).Replica) {
 		done(0, fmt.Errorf("%w: seat %d of group %d has a vote", ErrNoSeat, seat, r.opts.Group))
 		return
@@ -283,7 +283,7 @@ func (r *Replica[R]) AdmitReader(seat, revision uint64, done func(replica uint64
 	r.admit(readmission{seat: seat, revision: revision, done: done})
 }
 
-func (r *Replica[R]) admit(a readmission) {
+func (r *Replica) admit(a readmission) {
 	if !r.led {
 		a.done(0, ErrNotLeader)
 		return
@@ -298,7 +298,7 @@ func (r *Replica[R]) admit(a readmission) {
 
 // SetSeats says which seats the group shall have according to a revision of the definition:
 // those with a vote, and those of read replicas. Without it, the group keeps its seats.
-func (r *Replica[R]) SetSeats(revision uint64, seats []uint64, readers ...uint64) {
+func (r *Replica) SetSeats(revision uint64, seats []uint64, readers ...uint64) {
 	if revision < r.revision {
 		return
 	}
@@ -308,24 +308,24 @@ func (r *Replica[R]) SetSeats(revision uint64, seats []uint64, readers ...uint64
 }
 
 // unwanted reports whether a seat has a learner, and the group shall not have it.
-func (r *Replica[R]) unwanted(s Seat) bool {
+func (r *Replica) unwanted(s Seat) bool {
 	return s.Learner != 0 && !slices.Contains(r.target, s.ID) && !slices.Contains(r.readerSeats, s.ID)
 }
 
 // awaitsVote reports whether some learner is to get a vote.
-func (r *Replica[R]) awaitsVote() bool {
+func (r *Replica) awaitsVote() bool {
 	return slices.ContainsFunc(r.members.seats, func(s Seat) bool {
 		return s.Learner != 0 && (slices.Contains(r.confState.GetVoters(), s.Replica) || slices.Contains(r.target, s.ID))
 	})
 }
 
 // others returns the other replicas of the configuration, with and without a vote.
-func (r *Replica[R]) others() []uint64 {
+func (r *Replica) others() []uint64 {
 	return slices.DeleteFunc(slices.Concat(r.confState.GetVoters(), r.confState.GetLearners()), func(id uint64) bool { return id == r.opts.ID })
 }
 
 // compareSeats notes whether the group has other seats than it shall have.
-func (r *Replica[R]) compareSeats() {
+func (r *Replica) compareSeats() {
 	r.resizes = false
 	if r.target == nil || r.revision < r.members.revision {
 		return
@@ -342,14 +342,14 @@ func (r *Replica[R]) compareSeats() {
 
 // Fits reports whether the group has exactly the seats that it shall have, and neither
 // its configuration nor its gate is joint.
-func (r *Replica[R]) Fits() bool {
+func (r *Replica) Fits() bool {
 	return r.target != nil && r.revision >= r.members.revision && !r.resizes && len(r.confState.GetVotersOutgoing()) == 0 && len(r.members.gate.Sets) < 2
 }
 
 // changeMembers proposes the next change of the configuration, if there is one to make.
 // Raft takes one change at a time. It turns another one into an empty entry without
 // saying so, so the leader repeats a change that was not applied in time.
-func (r *Replica[R]) changeMembers(now Now) {
+func (r *Replica) changeMembers(now Now) {
 	joint := len(r.confState.GetVotersOutgoing()) > 0
 	if !r.led || r.gate.held || !joint && !r.resizes && len(r.readmissions) == 0 && len(r.confState.GetLearners()) == 0 {
 		return
@@ -371,7 +371,7 @@ func (r *Replica[R]) changeMembers(now Now) {
 }
 
 // nextChange returns the change to propose now, or nil.
-func (r *Replica[R]) nextChange() *pb.ConfChangeV2 {
+func (r *Replica) nextChange() *pb.ConfChangeV2 {
 	for _, s := range r.members.seats {
 		if slices.Contains(r.confState.GetVoters(), s.Replica) && r.caughtUp(s) {
 			return r.change(changeVoter, []seated{{s.ID, number(s.Learner)}},
@@ -402,13 +402,13 @@ func (r *Replica[R]) nextChange() *pb.ConfChangeV2 {
 }
 
 // caughtUp reports whether a seat has a learner that may get the vote.
-func (r *Replica[R]) caughtUp(s Seat) bool {
+func (r *Replica) caughtUp(s Seat) bool {
 	return s.Learner != 0 && (r.haste.SkipCatchingUp || r.matches(s.Learner, s.Until))
 }
 
 // resize returns the change that gives the group the seats that it shall have, or nil if the
 // group must wait or has these seats.
-func (r *Replica[R]) resize() *pb.ConfChangeV2 {
+func (r *Replica) resize() *pb.ConfChangeV2 {
 	if !r.resizes || !r.gateLetsVote() {
 		return nil
 	}
@@ -475,7 +475,7 @@ func (r *Replica[R]) resize() *pb.ConfChangeV2 {
 
 // heir returns the most advanced of the other voters that are there and keep their votes, 0 if
 // there is none.
-func (r *Replica[R]) heir() (best uint64) {
+func (r *Replica) heir() (best uint64) {
 	for _, id := range r.confState.GetVoters() {
 		seat, _ := r.members.seatOf(id)
 		if id != r.opts.ID && slices.Contains(r.target, seat) && r.hears(id, r.now) && (best == 0 || r.matched(id) > r.matched(best)) {
@@ -489,15 +489,15 @@ func single(t pb.ConfChangeType, replica uint64) *pb.ConfChangeSingle {
 	return &pb.ConfChangeSingle{Type: t.Enum(), NodeId: new(replica)}
 }
 
-func (r *Replica[R]) change(kind byte, seats []seated, singles ...*pb.ConfChangeSingle) *pb.ConfChangeV2 {
+func (r *Replica) change(kind byte, seats []seated, singles ...*pb.ConfChangeSingle) *pb.ConfChangeV2 {
 	return &pb.ConfChangeV2{Changes: singles, Context: memberChange{kind, r.revision, seats}.encode()}
 }
 
 // matches reports whether a replica is known to have an entry.
-func (r *Replica[R]) matches(replica, index uint64) bool { return r.matched(replica) >= index }
+func (r *Replica) matches(replica, index uint64) bool { return r.matched(replica) >= index }
 
 // matched returns the last entry that a replica is known to have.
-func (r *Replica[R]) matched(replica uint64) (index uint64) {
+func (r *Replica) matched(replica uint64) (index uint64) {
 	r.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr trackerProgress) {
 		if id == replica {
 			index = pr.Match
@@ -508,7 +508,7 @@ func (r *Replica[R]) matched(replica uint64) (index uint64) {
 
 // changedMembers is called when a configuration change was applied. It tells the server
 // that asked for the new replica.
-func (r *Replica[R]) changedMembers() {
+func (r *Replica) changedMembers() {
 	r.changed, r.gate.reseats = 0, false
 	if r.role == raft.StateLeader && r.confState.GetAutoLeave() {
 		r.changed = r.now.Mono // Raft proposes the end of the joint configuration now
@@ -526,7 +526,7 @@ func (r *Replica[R]) changedMembers() {
 }
 
 // refuseReadmissions answers all servers that wait for a new replica.
-func (r *Replica[R]) refuseReadmissions() {
+func (r *Replica) refuseReadmissions() {
 	waiting := r.readmissions
 	r.readmissions, r.changed = nil, 0
 	for _, a := range waiting {
@@ -536,7 +536,7 @@ func (r *Replica[R]) refuseReadmissions() {
 
 // voters returns the replicas that have a vote, as far as this one knows. It returns nil
 // while the configuration is joint.
-func (r *Replica[R]) voters() []uint64 {
+func (r *Replica) voters() []uint64 {
 	if len(r.confState.GetVotersOutgoing()) > 0 {
 		return nil
 	}
@@ -544,17 +544,17 @@ func (r *Replica[R]) voters() []uint64 {
 }
 
 // Readmit asks for a new replica, as [Replica.Readmit] does, and returns its id.
-func (g *Group[R]) Readmit(ctx context.Context, seat uint64) (uint64, error) {
+func (g *Group) Readmit(ctx context.Context, seat uint64) (uint64, error) {
 	return g.takeSeat(ctx, func(done func(uint64, error)) { g.replica.Readmit(seat, done) })
 }
 
 // AdmitReader asks for a new replica for the seat of a read replica, as [Replica.AdmitReader]
 // does, and returns its id.
-func (g *Group[R]) AdmitReader(ctx context.Context, seat, revision uint64) (uint64, error) {
+func (g *Group) AdmitReader(ctx context.Context, seat, revision uint64) (uint64, error) {
 	return g.takeSeat(ctx, func(done func(uint64, error)) { g.replica.AdmitReader(seat, revision, done) })
 }
 
-func (g *Group[R]) takeSeat(ctx context.Context, ask func(done func(uint64, error))) (uint64, error) {
+func (g *Group) takeSeat(ctx context.Context, ask func(done func(uint64, error))) (uint64, error) {
 	type answer struct {
 		id  uint64
 		err error
@@ -573,40 +573,40 @@ func (g *Group[R]) takeSeat(ctx context.Context, ask func(done func(uint64, erro
 
 // SetMembers says which seats the group shall have, as [Replica.SetSeats] does, and on which
 // servers all seats are. The group adapts while it runs.
-func (g *Group[R]) SetMembers(all []Member, revision uint64, seats []uint64, readers ...uint64) {
+func (g *Group) SetMembers(all []Member, revision uint64, seats []uint64, readers ...uint64) {
 	g.Place(all)
 	g.Go(func(Now) { g.replica.SetSeats(revision, seats, readers...) })
 }
 
 // Place says on which servers seats are. A group sends nothing to the replica of a seat before
 // it knows that. Repeating the call costs little.
-func (g *Group[R]) Place(all []Member) { g.places.add(all) }
+func (g *Group) Place(all []Member) { g.places.add(all) }
 
 // Retired reports whether the group has certainly replaced a replica of its epoch, or removed
 // its seat. That is final, so any member may be asked.
-func (g *Group[R]) Retired(ctx context.Context, replica uint64) (retired bool) {
+func (g *Group) Retired(ctx context.Context, replica uint64) (retired bool) {
 	err := g.Do(ctx, func(Now) { retired = g.replica.members.retired(replica) })
 	return err == nil && retired && uint16(replica>>epochShift) == g.cfg.Epoch
 }
 
 // Fits reports whether the group has exactly the seats that it shall have, as far as this
 // replica has applied.
-func (g *Group[R]) Fits(ctx context.Context) (fits bool) {
+func (g *Group) Fits(ctx context.Context) (fits bool) {
 	err := g.Do(ctx, func(Now) { fits = g.replica.Fits() })
 	return err == nil && fits
 }
 
 // Voters returns the replicas that have a vote, as far as this server's replica knows. It
 // returns none while the configuration is joint. The caller must not change the slice.
-func (g *Group[R]) Voters() []uint64 { return *g.voters.Load() }
+func (g *Group) Voters() []uint64 { return *g.voters.Load() }
 
 // Learns reports whether this replica is a member without a vote, and has everything that the
 // group had confirmed when it became one.
-func (g *Group[R]) Learns() bool { return g.learns.Load() }
+func (g *Group) Learns() bool { return g.learns.Load() }
 
 // Seats returns the seats of the configuration that this replica has applied: those with a
 // vote, and vacant ones with a learner.
-func (r *Replica[R]) Seats() []Seat {
+func (r *Replica) Seats() []Seat {
 	var out []Seat
 	voters := r.confState.GetVoters()
 	for _, id := range voters {

@@ -8,13 +8,13 @@ import (
 
 // lent returns a proposal in memory that has front bytes before the body. The memory is
 // overwritten as soon as it is released.
-func lent(front, size, n int, released *int) Proposal[string] {
+func lent(front, size, n int, released *int) Proposal {
 	memory := make([]byte, front+size)
 	body := memory[front:]
 	for i := range body {
 		body[i] = byte(n)
 	}
-	return Proposal[string]{
+	return Proposal{
 		Command: []byte{byte(n)}, Body: body, Memory: memory,
 		Release: func() {
 			*released++
@@ -108,8 +108,8 @@ func TestEntryIsMadeAroundItsBody(t *testing.T) {
 func TestAppliedEntriesAreLetGo(t *testing.T) {
 	p := newPuppet(t, 1)
 	p.lead()
-	p.Propose(Proposal[string]{Command: make([]byte, 1000)})
-	p.Propose(Proposal[string]{Command: make([]byte, 1000)})
+	p.Propose(Proposal{Command: make([]byte, 1000)})
+	p.Propose(Proposal{Command: make([]byte, 1000)})
 	p.advance(0)
 	p.store()
 	commands := p.open.commands[:cap(p.open.commands)]

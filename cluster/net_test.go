@@ -211,7 +211,7 @@ type trio struct {
 	t         *testing.T
 	net       *network
 	hosts     [3]*cluster.Host
-	groups    [3]*cluster.Group[string]
+	groups    [3]*cluster.Group
 	machines  [3]*tally
 	logs      [3]*clustertest.MemLog
 	fails     chan error

@@ -63,8 +63,8 @@ func (p *pace) rest(delay, worked time.Duration) time.Duration {
 func (p *pace) holds(keeps uint64) bool { return p.debt > 0 && p.grown > keeps/2 }
 
 // pacer applies a pace to the group of a snapshot's sender. One goroutine uses it.
-type pacer[R any] struct {
-	g       *Group[R]
+type pacer struct {
+	g       *Group
 	pace    pace
 	sent    int    // since the last measurement
 	applied uint64 // bytes of log, at the last measurement
@@ -74,7 +74,7 @@ type pacer[R any] struct {
 
 // wait is called between the pieces of a snapshot. An error ends the snapshot. resumes says
 // that the next snapshot can resume this one.
-func (p *pacer[R]) wait(sent int, resumes bool) error {
+func (p *pacer) wait(sent int, resumes bool) error {
 	g := p.g
 	if g.leader.Load() != g.cfg.ID {
 		return errDeposed // the receiver would ignore the snapshot
@@ -106,7 +106,7 @@ func (p *pacer[R]) wait(sent int, resumes bool) error {
 }
 
 // hold begins or ends holding proposals back.
-func (p *pacer[R]) hold(on bool) {
+func (p *pacer) hold(on bool) {
 	p.g.mu.Lock()
 	defer p.g.mu.Unlock()
 	if on == p.holding {

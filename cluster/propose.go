@@ -11,14 +11,14 @@ import (
 // If p is alone, Propose runs the group's turn before it returns. That turn may write
 // inline, and runs the callbacks of every proposal that it completes. So the caller
 // must not hold a lock that these callbacks need, and ctx does not bound this part.
-func (g *Group[R]) Propose(ctx context.Context, p Proposal[R]) error {
+func (g *Group) Propose(ctx context.Context, p Proposal) error {
 	n, done := p.size(), p.Done
-	p.Done = func(r R, err error) {
+	p.Done = untyped(func(result any, err error) {
 		g.release(n)
 		if done != nil {
-			done(r, err)
+			done.tell(result, err)
 		}
-	}
+	})
 	g.mu.Lock()
 	if g.stopped() {
 		g.mu.Unlock()
@@ -58,7 +58,7 @@ func (g *Group[R]) Propose(ctx context.Context, p Proposal[R]) error {
 
 // accept puts a proposal into the inbox. The caller has locked the inbox, as for
 // admit.
-func (g *Group[R]) accept(p Proposal[R]) {
+func (g *Group) accept(p Proposal) {
 	g.mu.admission.enter(p.size())
 	g.mu.bytes += p.size()
 	g.mu.count++
@@ -67,7 +67,7 @@ func (g *Group[R]) accept(p Proposal[R]) {
 }
 
 // admit accepts the waiting proposals whose turn it is.
-func (g *Group[R]) admit() {
+func (g *Group) admit() {
 	for !g.stopped() {
 		w := g.mu.admission.next()
 		if w == nil {
@@ -80,7 +80,7 @@ func (g *Group[R]) admit() {
 }
 
 // release frees the room of a completed proposal. It runs where the proposal is answered.
-func (g *Group[R]) release(n int) {
+func (g *Group) release(n int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.mu.bytes -= n
@@ -92,7 +92,7 @@ func (g *Group[R]) release(n int) {
 }
 
 // resume ends a pause for large proposals.
-func (g *Group[R]) resume() {
+func (g *Group) resume() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.mu.admission.resume()

@@ -107,17 +107,17 @@ type quiescence struct {
 
 // Quiet reports whether the replica is quiet and needs no ticks. Meanwhile its shell
 // must report the state of the other servers: see Silent and Hear.
-func (r *Replica[R]) Quiet() bool { return r.quiescence.quiet }
+func (r *Replica) Quiet() bool { return r.quiescence.quiet }
 
 // wake ends quiet, or the attempt to become quiet.
-func (r *Replica[R]) wake() {
+func (r *Replica) wake() {
 	r.quiescence.quiet, r.quiescence.asking, r.quiescence.idle, r.quiescence.until = false, false, 0, 0
 	r.quiescence.asked = quietNote{}
 }
 
 // Silent says that the server of a replica was not heard for the election timeout. It
 // matters only to a quiet replica: others notice by themselves.
-func (r *Replica[R]) Silent(now Now, replica uint64) {
+func (r *Replica) Silent(now Now, replica uint64) {
 	if r.quiescence.quiet {
 		r.PeerDown(now, replica)
 	}
@@ -125,7 +125,7 @@ func (r *Replica[R]) Silent(now Now, replica uint64) {
 
 // Hear says that the server of a replica was heard at a moment, and heard this
 // server. For a quiet replica that counts as an answer.
-func (r *Replica[R]) Hear(replica uint64, at int64) {
+func (r *Replica) Hear(replica uint64, at int64) {
 	if r.quiescence.quiet && r.role == raft.StateLeader && replica != r.opts.ID {
 		r.heard[replica] = max(r.heard[replica], at)
 		if sent, known := r.echoed[replica]; known {
@@ -136,7 +136,7 @@ func (r *Replica[R]) Hear(replica uint64, at int64) {
 
 // Farewell returns the messages that tell others that this replica stops while its
 // server keeps running.
-func (r *Replica[R]) Farewell() (out []*pb.Message) {
+func (r *Replica) Farewell() (out []*pb.Message) {
 	switch {
 	case r.role == raft.StateLeader:
 		for _, id := range r.others() {
@@ -151,13 +151,13 @@ func (r *Replica[R]) Farewell() (out []*pb.Message) {
 	return out
 }
 
-func (r *Replica[R]) quietMessage(t pb.MessageType, to uint64, s quietNote) *pb.Message {
+func (r *Replica) quietMessage(t pb.MessageType, to uint64, s quietNote) *pb.Message {
 	return &pb.Message{Type: t.Enum(), From: new(r.opts.ID), To: new(to), Term: new(r.term), Context: s.context()}
 }
 
 // handleQuiet processes a message before Raft does. The message may wake the replica,
 // or be an agreement to be quiet. handleQuiet reports whether Raft gets the message.
-func (r *Replica[R]) handleQuiet(now Now, m *pb.Message) bool {
+func (r *Replica) handleQuiet(now Now, m *pb.Message) bool {
 	s, q := takeQuietNote(m), &r.quiescence
 	if m.GetTerm() != r.term {
 		s = quietNote{}
@@ -197,7 +197,7 @@ func (r *Replica[R]) handleQuiet(now Now, m *pb.Message) bool {
 }
 
 // addQuietNote adds a note to a heartbeat, or to its answer, that Raft wants sent.
-func (r *Replica[R]) addQuietNote(now Now, m *pb.Message) {
+func (r *Replica) addQuietNote(now Now, m *pb.Message) {
 	q := &r.quiescence
 	switch {
 	case m.GetType() == pb.MsgHeartbeat && len(m.GetContext()) == 0:
@@ -219,7 +219,7 @@ func (r *Replica[R]) addQuietNote(now Now, m *pb.Message) {
 }
 
 // maybeQuiet makes the leader quiet when all others are.
-func (r *Replica[R]) maybeQuiet(now Now) {
+func (r *Replica) maybeQuiet(now Now) {
 	q := &r.quiescence
 	for _, id := range r.others() {
 		if !q.agreed[id] {
@@ -232,7 +232,7 @@ func (r *Replica[R]) maybeQuiet(now Now) {
 }
 
 // mayBeQuiet reports whether this leader may ask for quiet, or be quiet.
-func (r *Replica[R]) mayBeQuiet(now Now) bool {
+func (r *Replica) mayBeQuiet(now Now) bool {
 	if !r.led || !r.opts.mayBeQuiet() || r.quiescence.idle < quietAfter*r.opts.ElectionTicks || r.busy() ||
 		len(r.confState.GetVotersOutgoing()) > 0 || r.awaitsVote() || r.rn.BasicStatus().LeadTransferee != 0 {
 		return false
@@ -245,13 +245,13 @@ func (r *Replica[R]) mayBeQuiet(now Now) bool {
 }
 
 // busy reports whether this replica has work in progress.
-func (r *Replica[R]) busy() bool {
+func (r *Replica) busy() bool {
 	return r.queue.len() > 0 || r.sealed.len() > 0 || len(r.held.entries) > 0 || r.followers.due() != 0 || r.election.due != 0 ||
 		r.installs || r.incoming != nil || len(r.readmissions) > 0 || r.applied != r.edges.checkpoint
 }
 
 // agrees reports whether this follower may be quiet as its leader asked.
-func (r *Replica[R]) agrees() bool {
+func (r *Replica) agrees() bool {
 	q := &r.quiescence
 	last, err := r.log.LastIndex()
 	return err == nil && r.opts.mayBeQuiet() && r.role == raft.StateFollower && r.leader == q.with && r.term == q.term && !r.busy() &&
@@ -260,7 +260,7 @@ func (r *Replica[R]) agrees() bool {
 
 // reviewQuiet wakes a replica that must not be quiet any more. A follower that was
 // woken by a candidate tells its leader.
-func (r *Replica[R]) reviewQuiet(now Now, eff *Effects) {
+func (r *Replica) reviewQuiet(now Now, eff *Effects) {
 	q := &r.quiescence
 	if q.nudges && (r.role != raft.StateFollower || r.leader != q.with || r.term != q.term) {
 		q.nudges, q.nudge = false, false
@@ -280,7 +280,7 @@ func (r *Replica[R]) reviewQuiet(now Now, eff *Effects) {
 }
 
 // countIdle counts a tick of a replica that is not quiet.
-func (r *Replica[R]) countIdle(now Now) {
+func (r *Replica) countIdle(now Now) {
 	q := &r.quiescence
 	q.idle++
 	if r.busy() {

@@ -14,7 +14,7 @@ type ensemble struct {
 	t    *testing.T
 	now  Now
 	logs [3]plainLog
-	r    [3]*Replica[string]
+	r    [3]*Replica
 	lose func(m *pb.Message) bool
 	dead [3]bool
 	sent int // messages
@@ -147,7 +147,7 @@ func (e *ensemble) calm() int {
 }
 
 func (e *ensemble) propose(i int) (done bool) {
-	e.r[i].Propose(Proposal[string]{Command: []byte("x"), Done: func(_ string, err error) { done = err == nil }})
+	e.r[i].Propose(Proposal{Command: []byte("x"), Done: Then(func(_ string, err error) { done = err == nil })})
 	e.settle()
 	return done
 }
@@ -202,8 +202,8 @@ func TestQuietIsAgreed(t *testing.T) {
 
 // The other replicas wake and elect a leader, for every fault of the leader's server.
 func TestQuietFollowersWake(t *testing.T) {
-	for what, tell := range map[string]func(*Replica[string], Now, uint64){
-		"gone": (*Replica[string]).PeerDown, "silent": (*Replica[string]).Silent,
+	for what, tell := range map[string]func(*Replica, Now, uint64){
+		"gone": (*Replica).PeerDown, "silent": (*Replica).Silent,
 	} {
 		e := newEnsemble(t)
 		l := e.calm()
@@ -285,10 +285,10 @@ func TestQuietReplicaStops(t *testing.T) {
 // A follower is woken and stops before it can campaign. It must tell its leader, which
 // is quiet because this follower agreed.
 func TestWokenFollowerStops(t *testing.T) {
-	for what, wake := range map[string]func(*Replica[string], Now, uint64){
-		"awake":      func(r *Replica[string], _ Now, _ uint64) { r.wake() },
-		"leaderless": (*Replica[string]).Silent,
-		"campaigns": func(r *Replica[string], now Now, leader uint64) {
+	for what, wake := range map[string]func(*Replica, Now, uint64){
+		"awake":      func(r *Replica, _ Now, _ uint64) { r.wake() },
+		"leaderless": (*Replica).Silent,
+		"campaigns": func(r *Replica, now Now, leader uint64) {
 			r.Silent(now, leader)
 			r.election.due = 1
 		},

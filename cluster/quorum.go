@@ -17,7 +17,7 @@ import (
 type echo struct{ term, clock uint64 }
 
 // addClock puts the leader's clock into a heartbeat, or into its answer.
-func (r *Replica[R]) addClock(now Now, m *pb.Message) {
+func (r *Replica) addClock(now Now, m *pb.Message) {
 	switch t := m.GetType(); {
 	case t == pb.MsgHeartbeat:
 		m.Index = new(uint64(now.Mono))
@@ -27,7 +27,7 @@ func (r *Replica[R]) addClock(now Now, m *pb.Message) {
 }
 
 // takeClock notes the leader's clock in a heartbeat, or in its answer.
-func (r *Replica[R]) takeClock(m *pb.Message) {
+func (r *Replica) takeClock(m *pb.Message) {
 	switch t := m.GetType(); {
 	case t == pb.MsgHeartbeat && m.GetTerm() >= r.echo.term:
 		r.echo = echo{m.GetTerm(), m.GetIndex()}
@@ -41,7 +41,7 @@ func (r *Replica[R]) takeClock(m *pb.Message) {
 
 // Quorum reports whether this replica leads, and a majority of the voters followed it
 // within the election timeout. A closed gate needs that of its standbys, too.
-func (r *Replica[R]) Quorum(now Now) bool {
+func (r *Replica) Quorum(now Now) bool {
 	if r.role != raft.StateLeader || r.gate.active && !r.hearsGate(now) {
 		return false
 	}
@@ -49,7 +49,7 @@ func (r *Replica[R]) Quorum(now Now) bool {
 		(len(r.confState.GetVotersOutgoing()) == 0 || r.majority(r.confState.GetVotersOutgoing(), now))
 }
 
-func (r *Replica[R]) majority(voters []uint64, now Now) bool {
+func (r *Replica) majority(voters []uint64, now Now) bool {
 	n := 0
 	for _, id := range voters {
 		if id == r.opts.ID || r.hears(id, now) && !r.answersLate(id, now) {
@@ -61,13 +61,13 @@ func (r *Replica[R]) majority(voters []uint64, now Now) bool {
 
 // hears reports whether this leader heard a replica within the election timeout, and
 // that replica's process has not ended since.
-func (r *Replica[R]) hears(id uint64, now Now) bool {
+func (r *Replica) hears(id uint64, now Now) bool {
 	return !r.gone[id] && r.heard[id] != 0 && now.Mono-r.heard[id] < r.opts.electionTimeout()
 }
 
 // answersLate reports whether the newest heartbeat that a replica has answered is older than the
 // election timeout.
-func (r *Replica[R]) answersLate(id uint64, now Now) bool {
+func (r *Replica) answersLate(id uint64, now Now) bool {
 	sent, known := r.echoed[id]
 	return known && now.Mono-sent >= r.opts.electionTimeout()
 }

@@ -29,7 +29,7 @@ type reader struct {
 // Read calls done, in a turn of the group, when this replica has applied everything that the
 // group had confirmed when Read was called. Numbers name readers, and ascend. A message may be
 // lost, so the shell calls Read again for a reader that waits for long, until it calls Unread.
-func (r *Replica[R]) Read(number uint64, done func()) {
+func (r *Replica) Read(number uint64, done func()) {
 	at := slices.IndexFunc(r.readers, func(w reader) bool { return w.number == number })
 	switch {
 	case at < 0:
@@ -47,12 +47,12 @@ func (r *Replica[R]) Read(number uint64, done func()) {
 
 // startsToLead reports whether this replica was elected, and may not know yet what earlier leaders
 // had committed. Raft answers readers then if there is a single voter, so it must not be asked.
-func (r *Replica[R]) startsToLead() bool {
+func (r *Replica) startsToLead() bool {
 	return !r.led && r.rn.BasicStatus().RaftState == raft.StateLeader
 }
 
 // askForReaders asks for the readers that came while this replica started to lead.
-func (r *Replica[R]) askForReaders() {
+func (r *Replica) askForReaders() {
 	last := uint64(0)
 	for _, w := range r.readers {
 		last = max(last, w.number)
@@ -64,19 +64,19 @@ func (r *Replica[R]) askForReaders() {
 
 // readID names a reader in messages. An answer to an earlier run of this replica may arrive late,
 // and must not confirm a reader of this one.
-func (r *Replica[R]) readID(number uint64) []byte {
+func (r *Replica) readID(number uint64) []byte {
 	b := binary.LittleEndian.AppendUint64(nil, r.opts.Seed)
 	b = binary.LittleEndian.AppendUint64(b, uint64(r.born))
 	return binary.LittleEndian.AppendUint64(b, number)
 }
 
 // Unread forgets a reader.
-func (r *Replica[R]) Unread(number uint64) {
+func (r *Replica) Unread(number uint64) {
 	r.readers = slices.DeleteFunc(r.readers, func(w reader) bool { return w.number == number })
 }
 
 // confirmReads records the answers of the leader. An answer also confirms the earlier readers.
-func (r *Replica[R]) confirmReads(states []raft.ReadState) {
+func (r *Replica) confirmReads(states []raft.ReadState) {
 	for _, s := range states {
 		own := r.readID(0)[:16]
 		if len(s.RequestCtx) != 24 || !bytes.Equal(s.RequestCtx[:16], own) {
@@ -92,7 +92,7 @@ func (r *Replica[R]) confirmReads(states []raft.ReadState) {
 }
 
 // answerReaders calls done for the readers whose entries are applied.
-func (r *Replica[R]) answerReaders() {
+func (r *Replica) answerReaders() {
 	if len(r.readers) == 0 {
 		return
 	}
@@ -110,7 +110,7 @@ const nothingTold = math.MaxUint64
 
 // hearLeader notes a message of the leader. Only appends have its commit index: that in
 // heartbeats is cut to what this replica has.
-func (r *Replica[R]) hearLeader(now Now, m *pb.Message) {
+func (r *Replica) hearLeader(now Now, m *pb.Message) {
 	r.contact = now.Mono
 	if m.GetType() == pb.MsgApp {
 		r.told = m.GetCommit()
@@ -120,7 +120,7 @@ func (r *Replica[R]) hearLeader(now Now, m *pb.Message) {
 // Contact returns when, in Now.Mono, this replica last heard its leader. It returns 0 if it did
 // not since it has started, or has not applied everything that the leader had committed then.
 // It helps to judge a replica that has lost its leader.
-func (r *Replica[R]) Contact(now Now) int64 {
+func (r *Replica) Contact(now Now) int64 {
 	switch {
 	case r.installs || r.applied < r.told && r.role != raft.StateLeader:
 		return 0
@@ -132,7 +132,7 @@ func (r *Replica[R]) Contact(now Now) int64 {
 
 // keepContact is called before a quiet follower may wake. Until then the host heard its
 // leader's server, so the follower was in contact.
-func (r *Replica[R]) keepContact(now Now) {
+func (r *Replica) keepContact(now Now) {
 	if r.quiescence.quiet && r.role == raft.StateFollower {
 		r.contact = now.Mono
 	}
@@ -143,7 +143,7 @@ const readAgain = 200 * time.Millisecond
 
 // Confirm waits until this replica has applied everything that the group had confirmed when
 // Confirm was called. Without a leader it waits until ctx ends.
-func (g *Group[R]) Confirm(ctx context.Context) error {
+func (g *Group) Confirm(ctx context.Context) error {
 	began := g.host.mono(time.Now())
 	number := g.reads.Add(1)
 	answered := make(chan struct{})
@@ -185,14 +185,14 @@ func raise(v *atomic.Int64, n int64) {
 
 // Confirmed reports whether this replica has everything that the group had confirmed a certain
 // time ago, because a call of Confirm that began since then has succeeded.
-func (g *Group[R]) Confirmed(within time.Duration) bool {
+func (g *Group) Confirmed(within time.Duration) bool {
 	at := g.confirmed.Load()
 	return at != 0 && g.host.mono(time.Now())-at <= int64(within)
 }
 
 // Contact returns how long ago this replica last heard its leader. ok is false if it did not
 // since it has started, or has not applied everything that the leader had committed then.
-func (g *Group[R]) Contact(ctx context.Context) (ago time.Duration, ok bool) {
+func (g *Group) Contact(ctx context.Context) (ago time.Duration, ok bool) {
 	err := g.Do(ctx, func(now Now) {
 		if at := g.replica.Contact(now); at != 0 {
 			ago, ok = time.Duration(now.Mono-at), true

@@ -122,7 +122,7 @@ func TestReadReplicasChange(t *testing.T) {
 			c.groups[i].SetMembers(members, 6, []uint64{1})
 		}
 		c.until("only one has a vote", func() bool {
-			return slices.ContainsFunc(c.groups[:], func(g *cluster.Group[string]) bool {
+			return slices.ContainsFunc(c.groups[:], func(g *cluster.Group) bool {
 				return g.Leads() && slices.Equal(g.Voters(), []uint64{1}) && g.Fits(t.Context())
 			})
 		})

@@ -7,13 +7,17 @@ import (
 
 // Replay gives a machine the state at the last entry of a stopped log, whether that was committed or not.
 // It does not change the log.
-func Replay[R any](ctx context.Context, log Log, machine Machine[R]) (err error) {
+func Replay[R any](ctx context.Context, log Log, machine Machine[R]) error {
+	return replay(ctx, log, applierOf(machine))
+}
+
+func replay(ctx context.Context, log Log, machine applier) (err error) {
 	defer func() {
 		if p := recover(); p != nil { // as in NewReplica
 			err = fmt.Errorf("cluster: panic while replaying a log: %v", p)
 		}
 	}()
-	r := &Replica[R]{opts: Options{Alone: true}, log: log, machine: machine}
+	r := &Replica{opts: Options{Alone: true}, log: log, machine: machine.state(), applier: machine}
 	if err := r.load(); err != nil {
 		return err
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // Proposal asks for a command to be replicated.
-type Proposal[R any] struct {
+type Proposal struct {
 	// Command is replicated, followed by Body. The two parts save a caller that
 	// received Body from elsewhere a copy. Both belong to the replica until Done or
 	// Release has run.
@@ -32,18 +32,18 @@ type Proposal[R any] struct {
 	// Done, if not nil, runs once in a turn of the group and must not block. Its
 	// error is ErrNotLeader or ErrStopped if nothing happened, and ErrUnknownOutcome
 	// if the command may still be carried out.
-	Done func(R, error)
+	Done Waiter
 }
 
 // giveBack returns the memory of Body to its owner.
-func (p *Proposal[R]) giveBack() {
+func (p *Proposal) giveBack() {
 	if p.Release != nil {
 		p.Release()
 	}
 	p.Body, p.Memory, p.Release = nil, nil, nil
 }
 
-func (p *Proposal[R]) size() int { return len(p.Command) + len(p.Body) }
+func (p *Proposal) size() int { return len(p.Command) + len(p.Body) }
 
 // Effects is the work that a replica wants done. Order matters in two places only.
 // Writes are carried out in order. The responses of a write leave only after the write
@@ -86,10 +86,11 @@ type SnapshotSend struct {
 //  3. a leader seals nothing before it has applied the first entry of its own
 //     term, so it knows everything that earlier leaders promised;
 //  4. the first index rises to at most the checkpoint's applied index plus one.
-type Replica[R any] struct {
+type Replica struct {
 	opts    Options
 	log     Log
-	machine Machine[R]
+	machine State
+	applier applier
 	leading Leading
 	rn      *raft.RawNode
 	rand    *rand.Rand
@@ -99,9 +100,9 @@ type Replica[R any] struct {
 	role   raft.StateType
 	leader uint64 // replica id, 0 if unknown
 
-	queue       fifo[Proposal[R]] // not answered yet
-	inEntries   int               // of queue's first: those in sealed and held
-	unsealed    int               // bytes of the others, with their headers
+	queue       fifo[Proposal] // not answered yet
+	inEntries   int            // of queue's first: those in sealed and held
+	unsealed    int            // bytes of the others, with their headers
 	crowd       crowd
 	sealed      fifo[sealed] // sealed in sealedTerm
 	sealedTerm  uint64
@@ -116,7 +117,6 @@ type Replica[R any] struct {
 	sealMono  int64  // when stamp was given, 0 before the first of a term
 	confState *pb.ConfState
 	open      opened
-	results   []R
 
 	members      membership // of the applied state
 	readmissions []readmission
@@ -173,7 +173,11 @@ type sealed struct {
 
 // NewReplica returns a replica on log, with the state of the log's last
 // checkpoint loaded into machine. It campaigns in the order of ranks.
-func NewReplica[R any](opts Options, log Log, machine Machine[R], leading Leading, now Now) (_ *Replica[R], err error) {
+func NewReplica[R any](opts Options, log Log, machine Machine[R], leading Leading, now Now) (*Replica, error) {
+	return newReplica(opts, log, applierOf(machine), leading, now)
+}
+
+func newReplica(opts Options, log Log, machine applier, leading Leading, now Now) (_ *Replica, err error) {
 	defer func() {
 		// A log that Raft or the machine cannot make sense of must not end the process.
 		if p := recover(); p != nil {
@@ -187,8 +191,8 @@ func NewReplica[R any](opts Options, log Log, machine Machine[R], leading Leadin
 	if err != nil {
 		return nil, fmt.Errorf("cluster: group %d: initial state: %w", opts.Group, err)
 	}
-	r := &Replica[R]{
-		opts: opts, log: log, borrows: log.Trim(0), machine: machine, leading: leading, confState: cs,
+	r := &Replica{
+		opts: opts, log: log, borrows: log.Trim(0), machine: machine.state(), applier: machine, leading: leading, confState: cs,
 		rand: rand.New(rand.NewPCG(opts.Seed, opts.ID)), heard: map[uint64]int64{}, echoed: map[uint64]int64{}, gone: map[uint64]bool{}, still: map[uint64]standstill{}, born: now.Mono, told: nothingTold,
 		edges: edges{keep: defaultRetention()},
 	}
@@ -215,7 +219,7 @@ func NewReplica[R any](opts Options, log Log, machine Machine[R], leading Leadin
 	r.term, r.stored = hs.GetTerm(), hs.GetTerm()
 	r.rn, err = raft.NewRawNode(&raft.Config{
 		ID: opts.ID, ElectionTick: opts.ElectionTicks, HeartbeatTick: opts.HeartbeatTicks,
-		Storage: storage[R]{log, r}, Applied: r.applied, AsyncStorageWrites: true,
+		Storage: storage{log, r}, Applied: r.applied, AsyncStorageWrites: true,
 		MaxSizePerMsg: maxMessage, MaxCommittedSizePerReady: maxApply,
 		MaxUncommittedEntriesSize: maxUncommitted, MaxInflightMsgs: maxInflightMessages, MaxInflightBytes: maxInflight,
 		CheckQuorum: true, PreVote: true, DisableProposalForwarding: true, StepDownOnRemoval: true,
@@ -229,7 +233,7 @@ func NewReplica[R any](opts Options, log Log, machine Machine[R], leading Leadin
 }
 
 // load fills the machine from the log's last checkpoint.
-func (r *Replica[R]) load() error {
+func (r *Replica) load() error {
 	r.machine.Reset()
 	r.appliedT, r.stamp, r.members, r.seated = 0, 0, membership{}, true
 	applied, err := r.log.Pages(func(key, value []byte) error {
@@ -261,15 +265,15 @@ func (r *Replica[R]) load() error {
 
 // storage is the log as Raft reads it. Its snapshot is the applied state, and all
 // applied entries count as committed.
-type storage[R any] struct {
+type storage struct {
 	Log
-	r *Replica[R]
+	r *Replica
 }
 
 // InitialState raises the commit index to at least the applied index. A checkpoint
 // may be written before the hard state that records its last entries as committed,
 // and only the checkpoint may survive a crash.
-func (s storage[R]) InitialState() (*pb.HardState, *pb.ConfState, error) {
+func (s storage) InitialState() (*pb.HardState, *pb.ConfState, error) {
 	hs, cs, err := s.Log.InitialState()
 	if s.r.opts.Alone {
 		cs = &pb.ConfState{Voters: []uint64{s.r.opts.ID}}
@@ -280,7 +284,7 @@ func (s storage[R]) InitialState() (*pb.HardState, *pb.ConfState, error) {
 	return &pb.HardState{Term: new(hs.GetTerm()), Vote: new(hs.GetVote()), Commit: new(s.r.applied)}, cs, nil
 }
 
-func (s storage[R]) Snapshot() (*pb.Snapshot, error) {
+func (s storage) Snapshot() (*pb.Snapshot, error) {
 	r := s.r
 	if r.applied == 0 {
 		return nil, raft.ErrSnapshotTemporarilyUnavailable
@@ -292,7 +296,7 @@ func (s storage[R]) Snapshot() (*pb.Snapshot, error) {
 
 // Tick is called every Options.Tick. It need not be called while the replica is
 // quiet.
-func (r *Replica[R]) Tick(now Now) {
+func (r *Replica) Tick(now Now) {
 	if r.quiescence.quiet {
 		return
 	}
@@ -307,14 +311,14 @@ func (r *Replica[R]) Tick(now Now) {
 }
 
 // Step takes a message from another replica. It drops messages that Raft refuses.
-func (r *Replica[R]) Step(now Now, m *pb.Message) {
+func (r *Replica) Step(now Now, m *pb.Message) {
 	if r.opts.ofEra(m) && !r.stepStandby(now, m) {
 		r.step(now, m)
 	}
 }
 
 // step takes one of Raft's own messages.
-func (r *Replica[R]) step(now Now, m *pb.Message) {
+func (r *Replica) step(now Now, m *pb.Message) {
 	r.keepContact(now)
 	r.takeClock(m)
 	// A replica that asks for votes, or is still in an earlier term, does not follow
@@ -348,13 +352,13 @@ func (r *Replica[R]) step(now Now, m *pb.Message) {
 }
 
 // StepSnapshot takes a snapshot that was received in full.
-func (r *Replica[R]) StepSnapshot(now Now, m *pb.Message, received Receiver) {
+func (r *Replica) StepSnapshot(now Now, m *pb.Message, received Receiver) {
 	r.dropIncoming()
 	r.incoming = received
 	r.Step(now, m)
 }
 
-func (r *Replica[R]) dropIncoming() {
+func (r *Replica) dropIncoming() {
 	if r.incoming != nil {
 		_ = r.incoming.Abort() // the next opening removes unreferenced generations
 		r.incoming = nil
@@ -362,7 +366,7 @@ func (r *Replica[R]) dropIncoming() {
 }
 
 // SnapshotSent reports the outcome of streaming a snapshot to a replica.
-func (r *Replica[R]) SnapshotSent(to uint64, err error) {
+func (r *Replica) SnapshotSent(to uint64, err error) {
 	r.wake()
 	status := raft.SnapshotFinish
 	if err != nil {
@@ -372,7 +376,7 @@ func (r *Replica[R]) SnapshotSent(to uint64, err error) {
 }
 
 // Unreachable says that a message to a replica was dropped.
-func (r *Replica[R]) Unreachable(to uint64) {
+func (r *Replica) Unreachable(to uint64) {
 	if r.role == raft.StateLeader {
 		r.wake()
 	}
@@ -380,7 +384,7 @@ func (r *Replica[R]) Unreachable(to uint64) {
 }
 
 // Transfer asks for leadership to move to a replica.
-func (r *Replica[R]) Transfer(to uint64) {
+func (r *Replica) Transfer(to uint64) {
 	if r.gate.held {
 		return // the next leader could not commit its first entry
 	}
@@ -391,7 +395,7 @@ func (r *Replica[R]) Transfer(to uint64) {
 
 // Propose queues p. Its Done runs in a later Advance, or at once if this
 // replica does not lead.
-func (r *Replica[R]) Propose(p Proposal[R]) {
+func (r *Replica) Propose(p Proposal) {
 	switch {
 	case r.role != raft.StateLeader || p.Term != 0 && p.Term != r.term:
 		p.finish(ErrNotLeader)
@@ -405,16 +409,15 @@ func (r *Replica[R]) Propose(p Proposal[R]) {
 	}
 }
 
-func (p Proposal[R]) finish(err error) {
+func (p Proposal) finish(err error) {
 	if p.Done != nil {
-		var zero R
-		p.Done(zero, err)
+		p.Done.tell(nil, err)
 	}
 }
 
 // Stored says that a write is now as durable as the log promises. If the write
 // installed a snapshot, the replica loads its state.
-func (r *Replica[R]) Stored(w StorageWrite, eff *Effects) error {
+func (r *Replica) Stored(w StorageWrite, eff *Effects) error {
 	r.stall.stored()
 	if w.Write.Install != nil {
 		meta := w.Write.Install.Meta()
@@ -445,7 +448,7 @@ func (r *Replica[R]) Stored(w StorageWrite, eff *Effects) error {
 // written. A candidate must not lead before that. If it did and crashed in that moment,
 // it would return in the earlier term, and the others would elect it once more in the
 // same one. It would then write other entries with the same index and term.
-func (r *Replica[R]) countVotes() {
+func (r *Replica) countVotes() {
 	for _, m := range r.votes {
 		_ = r.rn.Step(m) // as in Step
 	}
@@ -455,7 +458,7 @@ func (r *Replica[R]) countVotes() {
 
 // observe records role, term and leader. When a leadership is over, it ends
 // everything that belongs to it.
-func (r *Replica[R]) observe(rd raft.Ready) {
+func (r *Replica) observe(rd raft.Ready) {
 	term := r.term
 	if !raft.IsEmptyHardState(rd.HardState) {
 		term = rd.HardState.GetTerm()
@@ -485,7 +488,7 @@ func (r *Replica[R]) observe(rd raft.Ready) {
 
 // unlead ends the leadership. Sealed proposals may still be committed, so their
 // outcome is unknown. For all others nothing happened.
-func (r *Replica[R]) unlead() {
+func (r *Replica) unlead() {
 	if r.led {
 		r.led = false
 		r.contact, r.told = max(1, r.now.Mono-r.opts.electionTimeout()), 0 // a majority was heard until then
@@ -500,7 +503,7 @@ func (r *Replica[R]) unlead() {
 		given -= s.proposals
 	}
 	queue := r.queue.all()
-	r.queue, r.inEntries, r.sealed, r.held = fifo[Proposal[R]]{}, 0, fifo[sealed]{}, held{}
+	r.queue, r.inEntries, r.sealed, r.held = fifo[Proposal]{}, 0, fifo[sealed]{}, held{}
 	r.uncommitted, r.unsealed, r.sealMono, r.crowd = 0, 0, 0, crowd{}
 	for i, p := range queue {
 		if i < given {
@@ -513,14 +516,14 @@ func (r *Replica[R]) unlead() {
 
 // Stop ends the replica and answers all proposals. For queued proposals nothing
 // happened; the outcome of sealed ones is unknown.
-func (r *Replica[R]) Stop() {
+func (r *Replica) Stop() {
 	r.unlead()
 	r.followers.release(nil)
 	r.dropIncoming()
 	r.role = raft.StateFollower
 }
 
-func (r *Replica[R]) storageWrite(m *pb.Message) (StorageWrite, error) {
+func (r *Replica) storageWrite(m *pb.Message) (StorageWrite, error) {
 	w := StorageWrite{Write: Write{Entries: m.GetEntries(), Summed: true, Lent: len(m.GetEntries()) > 0 && len(r.loans.open) > 0}, responses: m.GetResponses()}
 	// If the hard state is unchanged, all three are 0 and must not overwrite it.
 	hs := &pb.HardState{Term: m.Term, Vote: m.Vote, Commit: m.Commit}

@@ -14,7 +14,7 @@ type alone struct {
 	t       *testing.T
 	log     *clustertest.MemLog
 	machine *tally
-	*cluster.Replica[string]
+	*cluster.Replica
 	now cluster.Now
 	eff cluster.Effects
 }
@@ -61,7 +61,7 @@ func TestACrashRightAfterACheckpointIsRecovered(t *testing.T) {
 	a.advance(time.Second) // campaigns
 	a.perform()
 	for i := range 5 {
-		a.Propose(cluster.Proposal[string]{Command: fmt.Append(nil, i)})
+		a.Propose(cluster.Proposal{Command: fmt.Append(nil, i)})
 		a.advance(2 * time.Second) // every other advance makes a checkpoint
 		writes := a.eff.Writes
 		a.eff = cluster.Effects{}
@@ -90,8 +90,8 @@ func TestEntriesAreSealedWithTheirSum(t *testing.T) {
 	a.advance(time.Second) // campaigns
 	a.perform()
 	for _, n := range []int{1, 100, 70 << 10, 200 << 10} {
-		a.Propose(cluster.Proposal[string]{Command: make([]byte, n), Body: []byte("body")})
-		a.Propose(cluster.Proposal[string]{Command: []byte("another")})
+		a.Propose(cluster.Proposal{Command: make([]byte, n), Body: []byte("body")})
+		a.Propose(cluster.Proposal{Command: []byte("another")})
 	}
 	a.advance(0)
 	sealed := 0

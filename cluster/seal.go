@@ -15,7 +15,7 @@ const sealBytes = maxMessage
 // seal puts queued proposals, and the commands of the machine, into entries of up to
 // mergeTarget bytes. It gives Raft many entries in one call, because Raft makes
 // messages for every call, whatever the number of entries.
-func (r *Replica[R]) seal(now Now) {
+func (r *Replica) seal(now Now) {
 	if !r.led || r.gate.held || r.gathering(now) != 0 {
 		return
 	}
@@ -40,7 +40,7 @@ const gatherBytes = 32 << 10
 // gathering returns until when the next entry waits for more proposals, or 0. An entry costs each
 // replica a write and a round trip, whatever it holds. So small proposals wait for the entry before
 // them, and those of a crowd also for each other. An idle group has neither, and seals at once.
-func (r *Replica[R]) gathering(now Now) (until int64) {
+func (r *Replica) gathering(now Now) (until int64) {
 	switch {
 	case r.crowd.lingers():
 		until = r.sealMono + lingerGathers*int64(r.opts.Gather)
@@ -71,7 +71,7 @@ type held struct {
 // For the entries of one call, Raft sends one message to each follower at once, and
 // the rest only after the answer. So no call has more entries than fit into one
 // message.
-func (r *Replica[R]) give() bool {
+func (r *Replica) give() bool {
 	h := &r.held
 	for len(h.entries) > 0 {
 		n, size := 0, 0
@@ -114,7 +114,7 @@ func (r *Replica[R]) give() bool {
 const entryOverhead = 32
 
 // sealNext makes the next entry, and reports whether there was anything to put into it.
-func (r *Replica[R]) sealNext(now Now) bool {
+func (r *Replica) sealNext(now Now) bool {
 	n, size := r.take()
 	proposals := r.queue.all()[r.inEntries : r.inEntries+n]
 	if m, ok := r.machine.(Previewing); ok {
@@ -159,7 +159,7 @@ const EntryFront = entryHeaderSize + commandHeader
 
 // sealInPlace makes an entry of size bytes in the memory that ends with the body of
 // p. Only Raft sees that memory. Once Raft has copied it, it is released.
-func (r *Replica[R]) sealInPlace(p *Proposal[R], size int, now Now) {
+func (r *Replica) sealInPlace(p *Proposal, size int, now Now) {
 	data := p.Memory[len(p.Memory)-size:]
 	head := beginEntry(data[:0], r.term, r.nextStamp(now))
 	head = binary.LittleEndian.AppendUint32(head, uint32(p.size()))
@@ -176,7 +176,7 @@ func (h *held) hold(data []byte, s sealed) {
 }
 
 // take returns how many proposals go into the next entry, and its size so far.
-func (r *Replica[R]) take() (n, size int) {
+func (r *Replica) take() (n, size int) {
 	size = entryHeaderSize
 	if r.uncommitted+r.held.bytes >= publishUncommitted {
 		return 0, size
@@ -196,7 +196,7 @@ func (r *Replica[R]) take() (n, size int) {
 // twice as fast as the leader's monotonic clock, so a wall clock that jumps expires
 // nothing. It advances at least half as fast, so what waits for its time does not wait
 // for a wall clock that was set back.
-func (r *Replica[R]) nextStamp(now Now) int64 {
+func (r *Replica) nextStamp(now Now) int64 {
 	next := now.Wall
 	if r.sealMono != 0 {
 		passed := now.Mono - r.sealMono

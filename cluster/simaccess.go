@@ -25,8 +25,8 @@ type Haste struct {
 }
 
 // SetHaste sets the shortcuts of this replica as a leader.
-func (r *Replica[R]) SetHaste(h Haste) { r.haste = h }
+func (r *Replica) SetHaste(h Haste) { r.haste = h }
 
 // SetRetention replaces the default retention. It is called once, before the
 // replica takes any input.
-func (r *Replica[R]) SetRetention(k Retention) { r.edges.keep = k }
+func (r *Replica) SetRetention(k Retention) { r.edges.keep = k }

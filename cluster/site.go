@@ -62,7 +62,7 @@ type standby struct {
 }
 
 // SetSite tells the replica which seats are standbys. Every replica of the group needs it.
-func (r *Replica[R]) SetSite(s Site) {
+func (r *Replica) SetSite(s Site) {
 	sb := &r.site
 	if len(s.Seats) == 0 {
 		s.Log = 0
@@ -83,7 +83,7 @@ func (r *Replica[R]) SetSite(s Site) {
 }
 
 // SetSite calls [Replica.SetSite] in a later turn. Repeating the call costs little.
-func (g *Group[R]) SetSite(s Site) {
+func (g *Group) SetSite(s Site) {
 	old := g.site.Swap(&s)
 	if old == nil {
 		old = &Site{}
@@ -94,7 +94,7 @@ func (g *Group[R]) SetSite(s Site) {
 }
 
 // StandbyCounts returns the counts of the replica. It does not wait for a turn.
-func (g *Group[R]) StandbyCounts() StandbyCounts {
+func (g *Group) StandbyCounts() StandbyCounts {
 	sb := &g.replica.site
 	return StandbyCounts{Kept: sb.kept.Load(), Fetched: sb.fetched.Load(), Missed: sb.missed.Load()}
 }
@@ -110,7 +110,7 @@ func (sb *site) find(id uint64) *standby {
 }
 
 // listStandbys finds the replicas in the seats of standbys, if the configuration or the term has changed.
-func (r *Replica[R]) listStandbys() {
+func (r *Replica) listStandbys() {
 	sb := &r.site
 	if sb.conf == r.confState && sb.term == r.term {
 		return
@@ -137,7 +137,7 @@ func (r *Replica[R]) listStandbys() {
 
 // attendStandbys does the work for standbys at the end of an Advance, which has added the messages of eff
 // from a position on.
-func (r *Replica[R]) attendStandbys(now Now, eff *Effects, from int) {
+func (r *Replica) attendStandbys(now Now, eff *Effects, from int) {
 	sb := &r.site
 	if len(sb.Seats) == 0 && len(sb.queue)+len(sb.parked)+len(sb.out) == 0 {
 		sb.due = 0
@@ -161,7 +161,7 @@ func (r *Replica[R]) attendStandbys(now Now, eff *Effects, from int) {
 }
 
 // watchStandbys copies what Raft knows of the standbys.
-func (r *Replica[R]) watchStandbys(now Now) {
+func (r *Replica) watchStandbys(now Now) {
 	sb := &r.site
 	r.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr trackerProgress) {
 		if s := sb.find(id); s != nil {
@@ -178,7 +178,7 @@ func (r *Replica[R]) watchStandbys(now Now) {
 
 // addStandbyNote fills fields that Raft does not use. A heartbeat has the floor of the log in LogTerm. Its
 // answer has 1 in Vote if the replica is a standby that knows hollow appends.
-func (r *Replica[R]) addStandbyNote(m *pb.Message) {
+func (r *Replica) addStandbyNote(m *pb.Message) {
 	switch sb := &r.site; {
 	case m.GetType() == pb.MsgHeartbeat && sb.floor != 0:
 		m.LogTerm = new(sb.floor)
@@ -188,7 +188,7 @@ func (r *Replica[R]) addStandbyNote(m *pb.Message) {
 }
 
 // stepStandby sees each message before Raft does. It reports whether it has taken the message.
-func (r *Replica[R]) stepStandby(now Now, m *pb.Message) bool {
+func (r *Replica) stepStandby(now Now, m *pb.Message) bool {
 	sb := &r.site
 	switch m.GetType() {
 	case pb.MsgHeartbeat:

@@ -1,4 +1,4 @@
 package cluster
 
 // Fetched returns the bytes of entries that the replica has got from other standbys.
-func (r *Replica[R]) Fetched() uint64 { return r.site.fetched.Load() }
+func (r *Replica) Fetched() uint64 { return r.site.fetched.Load() }

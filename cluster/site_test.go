@@ -30,7 +30,7 @@ func (d *digests) Apply(e cluster.Entry, out []string) ([]string, error) {
 
 // outpost is a replica in twoSites.
 type outpost struct {
-	*cluster.Replica[string]
+	*cluster.Replica
 	id      uint64
 	log     *clustertest.MemLog
 	machine *digests
@@ -232,7 +232,7 @@ func (s *twoSites) publish(n, size int) {
 	for range n {
 		command := make([]byte, size)
 		binary.LittleEndian.PutUint64(command, uint64(s.now.Mono))
-		s.leader().Propose(cluster.Proposal[string]{Command: command})
+		s.leader().Propose(cluster.Proposal{Command: command})
 		s.published += size
 		s.step()
 	}

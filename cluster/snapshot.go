@@ -38,7 +38,7 @@ var (
 // now. The group only makes a checkpoint and continues. While the replica installs a
 // snapshot, Capture fails with [ErrInstalling]. The caller must close the capture
 // before the log is closed.
-func (g *Group[R]) Capture(ctx context.Context) (Capture, error) {
+func (g *Group) Capture(ctx context.Context) (Capture, error) {
 	var err error
 	if e := g.Do(ctx, func(now Now) { err = g.replica.CheckpointNow(now) }); e != nil {
 		return nil, e
@@ -51,7 +51,7 @@ func (g *Group[R]) Capture(ctx context.Context) (Capture, error) {
 
 // capture makes a checkpoint and pins it, to be streamed to a replica that is too far
 // behind.
-func (r *Replica[R]) capture(m *pb.Message) (SnapshotSend, error) {
+func (r *Replica) capture(m *pb.Message) (SnapshotSend, error) {
 	// Raft may have asked for this snapshot some entries ago. A newer one serves as well.
 	meta := m.GetSnapshot().GetMetadata()
 	meta.Index, meta.Term, meta.ConfState = new(r.applied), new(r.appliedT), r.confState

@@ -47,7 +47,7 @@ func (o *Options) takes(m *pb.Message) bool {
 }
 
 // retention is how much log this replica keeps now for others.
-func (r *Replica[R]) retention() Retention {
+func (r *Replica) retention() Retention {
 	keep := r.edges.keep
 	if r.opts.space() != SpaceEnough {
 		keep.Leader, keep.Follower = min(keep.Leader, retainShort), min(keep.Follower, retainShort)
@@ -66,7 +66,7 @@ type standstill struct {
 // voter, but the voter has accepted no entry for as long as the log is kept for a
 // silent one. The leader then stops keeping the log for it, and sends it a snapshot,
 // which may be much smaller than the log.
-func (r *Replica[R]) stranded(id uint64, pr trackerProgress, now Now) bool {
+func (r *Replica) stranded(id uint64, pr trackerProgress, now Now) bool {
 	if id == r.opts.ID || pr.Match >= r.applied || pr.State == tracker.StateSnapshot {
 		delete(r.still, id)
 		return false
@@ -82,7 +82,7 @@ func (r *Replica[R]) stranded(id uint64, pr trackerProgress, now Now) bool {
 // strands reports whether a checkpoint is due although nothing was applied. Only a
 // checkpoint can free the log that was kept for a stranded voter. The voters are
 // examined at most once in checkpointEvery.
-func (r *Replica[R]) strands(now Now) (any bool) {
+func (r *Replica) strands(now Now) (any bool) {
 	if r.role != raft.StateLeader || now.Mono-r.looked < int64(checkpointEvery) {
 		return false
 	}

@@ -24,7 +24,7 @@ func (s *stall) tick() {
 
 // yield hands leadership over if the oldest write has waited for longer than an election
 // timeout. If the transfer fails, yield tries again after another timeout.
-func (r *Replica[R]) yield(now Now, eff *Effects) {
+func (r *Replica) yield(now Now, eff *Effects) {
 	if r.role != raft.StateLeader || r.stall.ticks <= r.opts.ElectionTicks {
 		return
 	}
@@ -39,7 +39,7 @@ func (r *Replica[R]) yield(now Now, eff *Effects) {
 // of the voters are heard and have stored entries that this leader has not: the others
 // must be able to elect and to commit without this disk, and their disks must not be
 // stalled, too.
-func (r *Replica[R]) ahead(now Now) (best uint64) {
+func (r *Replica) ahead(now Now) (best uint64) {
 	if len(r.confState.GetVotersOutgoing()) > 0 {
 		return 0
 	}

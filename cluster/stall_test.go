@@ -38,7 +38,7 @@ func TestLeaderWithStalledDiskHandsOver(t *testing.T) {
 			p := newPuppet(t, test.voters...)
 			p.lead()
 			p.store()
-			p.Propose(Proposal[string]{Command: []byte("x")})
+			p.Propose(Proposal{Command: []byte("x")})
 			p.advance(time.Millisecond)
 			if test.followers {
 				p.answer()
@@ -56,7 +56,7 @@ func TestLeaderWithStalledDiskHandsOver(t *testing.T) {
 				}
 				if test.pause > 0 && n%test.pause == 0 {
 					p.store()
-					p.Propose(Proposal[string]{Command: []byte("x")})
+					p.Propose(Proposal{Command: []byte("x")})
 					p.advance(0)
 				}
 				p.answerAs(test.followers)

@@ -9,7 +9,7 @@ import (
 // that was set back lets it run away or stand still.
 func TestClusterTimeAdvances(t *testing.T) {
 	const year = int64(365 * 24 * time.Hour)
-	r := &Replica[int]{stamp: 50 * year}
+	r := &Replica{stamp: 50 * year}
 	for _, tc := range []struct {
 		mono, wall, want int64 // in seconds; wall and want after 50 years
 	}{

@@ -15,7 +15,7 @@ type standbyLog struct {
 }
 
 // findFloor sets the floor of a leader.
-func (r *Replica[R]) findFloor() {
+func (r *Replica) findFloor() {
 	sb := &r.site
 	floor := r.applied + 1
 	for i := range sb.all {
@@ -30,7 +30,7 @@ func (r *Replica[R]) findFloor() {
 }
 
 // standbyFirst lowers a first index to what the standbys need.
-func (r *Replica[R]) standbyFirst(first uint64) uint64 {
+func (r *Replica) standbyFirst(first uint64) uint64 {
 	sb := &r.site
 	if sb.Log == 0 {
 		return first
@@ -43,7 +43,7 @@ func (r *Replica[R]) standbyFirst(first uint64) uint64 {
 }
 
 // keepForStandbys returns the first index of a checkpoint, which would be first without standbys.
-func (r *Replica[R]) keepForStandbys(now Now, first uint64) uint64 {
+func (r *Replica) keepForStandbys(now Now, first uint64) uint64 {
 	sb := &r.site
 	needed := r.standbyFirst(first)
 	sb.holds, sb.review = needed < first, now.Mono+int64(checkpointEvery)
@@ -53,7 +53,7 @@ func (r *Replica[R]) keepForStandbys(now Now, first uint64) uint64 {
 
 // releasesStandbyLog reports whether a checkpoint would free log that was kept for standbys. An idle
 // group has no other reason for one.
-func (r *Replica[R]) releasesStandbyLog(now Now) bool {
+func (r *Replica) releasesStandbyLog(now Now) bool {
 	sb := &r.site
 	if !sb.holds || now.Mono < sb.review {
 		return false

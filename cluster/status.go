@@ -46,13 +46,13 @@ type Status struct {
 }
 
 // Status describes the group's replica. It waits for a turn of the group.
-func (g *Group[R]) Status(ctx context.Context) (s Status, err error) {
+func (g *Group) Status(ctx context.Context) (s Status, err error) {
 	err = g.Do(ctx, func(now Now) { s = g.replica.Status(now) })
 	return s, err
 }
 
 // Status describes the replica.
-func (r *Replica[R]) Status(now Now) Status {
+func (r *Replica) Status(now Now) Status {
 	b := r.rn.BasicStatus()
 	s := Status{
 		Replica: r.opts.ID, Leader: r.leader, Role: roleName(r.role), Term: r.term, Commit: b.HardState.GetCommit(),
@@ -93,7 +93,7 @@ func roleName(s raft.StateType) string {
 
 // Arrived returns how many bytes of a snapshot have arrived that the replica is taking
 // over. It returns 0 if there is none.
-func (g *Group[R]) Arrived() uint64 {
+func (g *Group) Arrived() uint64 {
 	if !g.receiving.Load() {
 		return 0
 	}

@@ -34,8 +34,8 @@ func TestABigProposalGetsRoom(t *testing.T) {
 		done := make(chan answer, 3)
 		for i, size := range []int{20 << 20, 12 << 20, 8 << 20} {
 			go func() {
-				err := c.groups[at].Propose(t.Context(), cluster.Proposal[string]{
-					Command: []byte(strings.Repeat("b", size)), Done: func(r string, err error) { done <- answer{r[:min(len(r), 1)], err} },
+				err := c.groups[at].Propose(t.Context(), cluster.Proposal{
+					Command: []byte(strings.Repeat("b", size)), Done: cluster.Then(func(r string, err error) { done <- answer{r[:min(len(r), 1)], err} }),
 				})
 				accepted <- outcome{[]string{"20", "12", "8"}[i], err}
 			}()
@@ -43,7 +43,7 @@ func TestABigProposalGetsRoom(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
-		if err := c.groups[at].Propose(ctx, cluster.Proposal[string]{Command: make([]byte, 1<<20)}); !errors.Is(err, context.DeadlineExceeded) {
+		if err := c.groups[at].Propose(ctx, cluster.Proposal{Command: make([]byte, 1<<20)}); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("a small proposal overtook those that wait: %v", err)
 		}
 		close(release)

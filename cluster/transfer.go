@@ -20,10 +20,10 @@ var (
 )
 
 // send streams a snapshot to another replica.
-func (g *Group[R]) send(s SnapshotSend) {
+func (g *Group) send(s SnapshotSend) {
 	to := s.Message.GetTo()
 	g.logger.Info("sending snapshot", "to", to, "index", s.Message.GetSnapshot().GetMetadata().GetIndex())
-	p := &pacer[R]{g: g, applied: g.replica.edges.total, rested: time.Now()}
+	p := &pacer{g: g, applied: g.replica.edges.total, rested: time.Now()}
 	o := &outgoing{capture: s.Capture, live: s.Live, pace: p.wait, stale: func() error { return g.stale(s.Capture.Applied()) }}
 	g.host.sendSnapshot(g.places.of(to), g.envelope(s.Message), s.Message, o.stream, func(err error) {
 		p.hold(false)
@@ -40,7 +40,7 @@ func (g *Group[R]) send(s SnapshotSend) {
 // receiver has installed it. The receiver would need another one at once, and that could go
 // on for ever. Instead, the next snapshot resumes this one. It is smaller, so the log grows
 // less meanwhile.
-func (g *Group[R]) stale(applied uint64) (err error) {
+func (g *Group) stale(applied uint64) (err error) {
 	do := g.Do(context.Background(), func(Now) {
 		if g.replica.outruns(applied) {
 			err = errOutrun
@@ -51,7 +51,7 @@ func (g *Group[R]) stale(applied uint64) (err error) {
 
 // outruns reports whether more than half of the log that a leader keeps for others lies
 // behind an index. The other half is for the time until the receiver asks for it.
-func (r *Replica[R]) outruns(index uint64) bool {
+func (r *Replica) outruns(index uint64) bool {
 	return r.edges.behind(r.retention().Leader/2) > index
 }
 
@@ -63,7 +63,7 @@ type interrupted struct {
 }
 
 // receiveSnapshot receives a snapshot and hands it to the replica.
-func (g *Group[R]) receiveSnapshot(server uint64, e Envelope, m *pb.Message, body io.Reader) error {
+func (g *Group) receiveSnapshot(server uint64, e Envelope, m *pb.Message, body io.Reader) error {
 	if e.Epoch != g.cfg.Epoch || e.To != g.cfg.ID {
 		return fmt.Errorf("cluster: group %s: a snapshot for replica %d of epoch %d, here is %d of epoch %d", g.cfg.Name, e.To, e.Epoch, g.cfg.ID, g.cfg.Epoch)
 	}
@@ -95,7 +95,7 @@ func (g *Group[R]) receiveSnapshot(server uint64, e Envelope, m *pb.Message, bod
 		}
 		return err
 	}
-	if !g.post(func(box *inbox[R]) { box.snapshots = append(box.snapshots, arrived{m, in.to}) }) {
+	if !g.post(func(box *inbox) { box.snapshots = append(box.snapshots, arrived{m, in.to}) }) {
 		return errors.Join(ErrStopped, in.to.Abort())
 	}
 	return nil
@@ -103,7 +103,7 @@ func (g *Group[R]) receiveSnapshot(server uint64, e Envelope, m *pb.Message, bod
 
 // beginSnapshot prepares for a snapshot. If it can resume an interrupted one, it offers what
 // has arrived of that. Otherwise it begins a generation.
-func (g *Group[R]) beginSnapshot(meta *pb.SnapshotMetadata, body io.Reader) (*incoming, error) {
+func (g *Group) beginSnapshot(meta *pb.SnapshotMetadata, body io.Reader) (*incoming, error) {
 	was := g.interrupted
 	g.interrupted = interrupted{}
 	if was.snapshot != nil {
@@ -124,7 +124,7 @@ func (g *Group[R]) beginSnapshot(meta *pb.SnapshotMetadata, body io.Reader) (*in
 	return in, err
 }
 
-func (g *Group[R]) offer(to Offering, in *incoming) error {
+func (g *Group) offer(to Offering, in *incoming) error {
 	err := to.Offer(in.held.encode())
 	if err != nil {
 		err = fmt.Errorf("%w: offer what has arrived before: %w", errCutOff, err)
@@ -135,7 +135,7 @@ func (g *Group[R]) offer(to Offering, in *incoming) error {
 
 // interrupt keeps a snapshot that ended with an error, if another one can resume it.
 // Otherwise it discards it.
-func (g *Group[R]) interrupt(in *incoming, why error) error {
+func (g *Group) interrupt(in *incoming, why error) error {
 	_, resumes := in.to.(Resumer)
 	if !resumes || !errors.Is(why, errCutOff) || len(in.held.ranges) == 0 || g.cfg.space() != SpaceEnough {
 		return in.to.Abort()
@@ -145,7 +145,7 @@ func (g *Group[R]) interrupt(in *incoming, why error) error {
 }
 
 // forgetInterrupted discards an interrupted snapshot, unless another one is being received.
-func (g *Group[R]) forgetInterrupted() {
+func (g *Group) forgetInterrupted() {
 	if !g.receiving.CompareAndSwap(false, true) {
 		return
 	}
@@ -158,7 +158,7 @@ func (g *Group[R]) forgetInterrupted() {
 }
 
 // stoppedNow reports whether the group takes no more input.
-func (g *Group[R]) stoppedNow() bool {
+func (g *Group) stoppedNow() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.stopped()

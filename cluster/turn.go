@@ -19,7 +19,7 @@ const (
 
 // turn takes what is in the inbox, feeds it to the replica and carries out the
 // effects, until nothing is left to do. Only the loop calls it.
-func (g *Group[R]) turn() (stop bool, err error) {
+func (g *Group) turn() (stop bool, err error) {
 	for first := true; ; first = false {
 		g.take()
 		if !first && g.taken.empty() {
@@ -33,7 +33,7 @@ func (g *Group[R]) turn() (stop bool, err error) {
 
 // pass feeds what was taken to the replica and carries out the effects. write says
 // that the caller will call Log.Work if waits is returned.
-func (g *Group[R]) pass(write bool) (waits, stop bool, err error) {
+func (g *Group) pass(write bool) (waits, stop bool, err error) {
 	now := g.host.now()
 	if err := g.feed(now, &g.taken, &g.effects); err != nil {
 		return false, false, err
@@ -63,7 +63,7 @@ func (g *Group[R]) pass(write bool) (waits, stop bool, err error) {
 //
 // The turn may apply much, write inline, or read the disk. So call runInline only
 // from a goroutine for which no other group has to wait.
-func (g *Group[R]) runInline(write bool) {
+func (g *Group) runInline(write bool) {
 	for g.tryTurn(write) {
 		if !g.log.Work() {
 			g.signal()
@@ -74,7 +74,7 @@ func (g *Group[R]) runInline(write bool) {
 
 // tryTurn runs a small turn if no other turn is running. It reports whether a write
 // is left for Log.Work.
-func (g *Group[R]) tryTurn(write bool) (waits bool) {
+func (g *Group) tryTurn(write bool) (waits bool) {
 	if !g.turns.TryLock() {
 		g.signal() // the running turn may already have looked into the inbox for the last time
 		return false
@@ -107,7 +107,7 @@ func (g *Group[R]) tryTurn(write bool) (waits bool) {
 }
 
 // takeIfSmall takes what is in the inbox, unless it is too much or needs the loop.
-func (g *Group[R]) takeIfSmall() bool {
+func (g *Group) takeIfSmall() bool {
 	g.taken.clear()
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -140,7 +140,7 @@ func weight(m *pb.Message) int {
 
 // drain waits until the log has completed its writes. The next opening of the log
 // must find them done.
-func (g *Group[R]) drain() {
+func (g *Group) drain() {
 	for g.log.Work() {
 		// Nobody else would complete the writes that were left for Work.
 	}
@@ -156,12 +156,12 @@ func (g *Group[R]) drain() {
 	}
 }
 
-func (in *inbox[R]) empty() bool {
+func (in *inbox) empty() bool {
 	return in.ticks == 0 && len(in.messages) == 0 && len(in.snapshots) == 0 && len(in.proposals) == 0 &&
 		len(in.stored) == 0 && len(in.calls) == 0 && len(in.down) == 0 && len(in.silent) == 0 && !in.stop
 }
 
-func (g *Group[R]) take() {
+func (g *Group) take() {
 	g.taken.clear()
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -170,22 +170,22 @@ func (g *Group[R]) take() {
 
 // takeLocked moves the content of the inbox into taken. taken must be empty; the
 // inbox gets its slices in exchange.
-func (g *Group[R]) takeLocked() { g.taken, g.mu.inbox = g.mu.inbox, g.taken }
+func (g *Group) takeLocked() { g.taken, g.mu.inbox = g.mu.inbox, g.taken }
 
 // clear empties in and keeps its slices.
-func (in *inbox[R]) clear() {
+func (in *inbox) clear() {
 	clear(in.messages)
 	clear(in.proposals)
 	clear(in.snapshots)
 	clear(in.stored)
 	clear(in.calls)
-	*in = inbox[R]{
+	*in = inbox{
 		messages: in.messages[:0], snapshots: in.snapshots[:0], proposals: in.proposals[:0],
 		stored: in.stored[:0], calls: in.calls[:0], down: in.down[:0], silent: in.silent[:0],
 	}
 }
 
-func (g *Group[R]) feed(now Now, in *inbox[R], eff *Effects) error {
+func (g *Group) feed(now Now, in *inbox, eff *Effects) error {
 	g.writing -= len(in.stored)
 	if g.replica.Quiet() {
 		for replica, server := range g.places.all() {
@@ -237,7 +237,7 @@ func (g *Group[R]) feed(now Now, in *inbox[R], eff *Effects) error {
 	return nil
 }
 
-func (g *Group[R]) perform(eff *Effects, write bool) (waits bool) {
+func (g *Group) perform(eff *Effects, write bool) (waits bool) {
 	if g.replica.seated {
 		g.replica.seated = false
 		g.places.set(g.replica.Seats(), g.replica.members.retired)
@@ -266,7 +266,7 @@ func (g *Group[R]) perform(eff *Effects, write bool) (waits bool) {
 
 // stored puts a completed write into the inbox. If here is set, the caller looks into
 // the inbox next anyway, so the loop is not woken.
-func (g *Group[R]) stored(w StorageWrite, here bool) {
+func (g *Group) stored(w StorageWrite, here bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.mu.stored = append(g.mu.stored, w)

@@ -395,13 +395,13 @@ func TestFullQueue(t *testing.T) {
 	for _, size := range []int{20 << 20, 2<<20 - 1} {
 		command := store.AppendPublish(nil, 0, 0, 0, 0, nil) // to no store
 		command = append(command, make([]byte, size-len(command))...)
-		if err := h.Group.Propose(n.ctx(), cluster.Proposal[store.Result]{Command: command}); err != nil {
+		if err := h.Group.Propose(n.ctx(), cluster.Proposal{Command: command}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	ctx, cancel := context.WithCancel(n.ctx())
 	cancel()
-	_, err := submit.One(ctx, h.Group, store.AppendOpenSession(nil, 1, 0, 0))
+	_, err := submit.One[store.Result](ctx, h.Group, store.AppendOpenSession(nil, 1, 0, 0))
 	close(release)
 	wantReason(t, fault.Of(err), perdurepb.Reason_REASON_OVERLOADED)
 	n.mustPublisher("flights").stored(1, 1, bodies("a"))

@@ -219,7 +219,7 @@ func (m *heldMap) compact() {
 		m.t.Fatalf("%d commands: %v, %v", len(commands), err, unread)
 	}
 	for _, command := range append([][]byte{store.AppendRaise(nil, store.LevelCompact)}, commands...) {
-		if r, err := submit.One(m.ctx(), h.Group, command); err != nil || r.Code != store.OK {
+		if r, err := submit.One[store.Result](m.ctx(), h.Group, command); err != nil || r.Code != store.OK {
 			m.t.Fatalf("%+v, %v", r, err)
 		}
 	}

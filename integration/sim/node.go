@@ -10,7 +10,6 @@ import (
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/cluster/clustertest"
 	"github.com/perdure/perdure/server/service"
-	"github.com/perdure/perdure/store"
 )
 
 const (
@@ -54,7 +53,7 @@ type node struct {
 type process struct {
 	log     *diskLog
 	svc     *service.Service
-	replica *cluster.Replica[store.Result]
+	replica *cluster.Replica
 	eff     cluster.Effects
 	in      inbox
 	awake   bool // a turn is due

@@ -14,7 +14,7 @@ type inbox struct {
 	ticks     int
 	messages  []received
 	snapshots []arrived
-	proposals []cluster.Proposal[store.Result]
+	proposals []cluster.Proposal
 	stored    []cluster.StorageWrite
 	calls     []func(cluster.Now)
 	down      []uint64
@@ -232,7 +232,7 @@ func (n *node) proposeIn(term uint64, command []byte, done func(store.Result, er
 	n.post(func(in *inbox) {
 		p := lend(command)
 		p.Term = term
-		p.Done = func(r store.Result, err error) {
+		p.Done = cluster.Then(func(r store.Result, err error) {
 			if !n.up || n.life != life {
 				return // the node crashed in the middle of a turn, so the result reaches no client
 			}
@@ -241,23 +241,23 @@ func (n *node) proposeIn(term uint64, command []byte, done func(store.Result, er
 				n.w.checkTally(t)
 			}
 			done(r, err)
-		}
+		})
 		in.proposals = append(in.proposals, p)
 	})
 }
 
 // lend proposes two of three commands in memory that is overwritten as soon as it is
 // released. One of the two has room for the header of an entry before it.
-func lend(command []byte) cluster.Proposal[store.Result] {
+func lend(command []byte) cluster.Proposal {
 	front, seldom := 0, len(command)%5 > 0
 	switch len(command) % 3 {
 	case 0:
-		return cluster.Proposal[store.Result]{Command: command, Seldom: seldom}
+		return cluster.Proposal{Command: command, Seldom: seldom}
 	case 1:
 		front = cluster.EntryFront
 	}
 	memory := append(make([]byte, front), command...)
-	return cluster.Proposal[store.Result]{Body: memory[front:], Memory: memory, Seldom: seldom, Release: func() { overwrite(memory) }}
+	return cluster.Proposal{Body: memory[front:], Memory: memory, Seldom: seldom, Release: func() { overwrite(memory) }}
 }
 
 func overwrite(memory []byte) {

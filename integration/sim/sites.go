@@ -142,8 +142,8 @@ func (x *twins) use(p *post) {
 	if era := p.view.era; p.machine.Revision() == 0 {
 		d := &statepb.Deploy{Revision: 1, Stores: []*statepb.Store{{Id: 1, Name: "orders", Durables: []*statepb.Durable{{Id: 2, Name: "reader", Kind: kindStandard}}}}}
 		fork := &statepb.Fork{Definition: store.AppendDeploy(nil, d), Floors: floorsOf(era), TokenFloor: era << tokenShift}
-		p.replica.Propose(cluster.Proposal[store.Result]{Command: store.AppendRaise(nil, store.LevelFork)})
-		p.replica.Propose(cluster.Proposal[store.Result]{Command: store.AppendFork(nil, fork)})
+		p.replica.Propose(cluster.Proposal{Command: store.AppendRaise(nil, store.LevelFork)})
+		p.replica.Propose(cluster.Proposal{Command: store.AppendFork(nil, fork)})
 		return
 	}
 	x.numbers++
@@ -155,11 +155,11 @@ func (x *twins) use(p *post) {
 	}
 	x.commands[string(command)] = x.numbers
 	m := p.machine
-	p.replica.Propose(cluster.Proposal[store.Result]{Command: command, Done: func(r store.Result, err error) {
+	p.replica.Propose(cluster.Proposal{Command: command, Done: cluster.Then(func(r store.Result, err error) {
 		if err == nil && r.Code == store.OK {
 			x.confirm(p, m.last)
 		}
-	}})
+	})})
 }
 
 func lockOf(number uint64) store.RosterName {

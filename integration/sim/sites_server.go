@@ -32,7 +32,7 @@ type post struct {
 	admitted uint64              // the entry that gave the seat this replica
 	log      *clustertest.MemLog // nil until the group has given the seat a replica
 
-	replica *cluster.Replica[store.Result] // nil while it does not run
+	replica *cluster.Replica // nil while it does not run
 	machine *twinMachine
 	eff     cluster.Effects
 	told    *siteView // the view that the replica has

@@ -262,7 +262,7 @@ func (b *letterBox) take(ctx context.Context, letters []letter, why uint32, t *s
 		}
 	}
 	t.Settles, t.Load = []*statepb.SettleIn{in}, &b.load
-	r, err := submit.One(ctx, b.target.Service.Group, store.AppendTransact(nil, 0, 0, 0, t, batches...))
+	r, err := submit.One[store.Result](ctx, b.target.Service.Group, store.AppendTransact(nil, 0, 0, 0, t, batches...))
 	if err != nil {
 		return false, err
 	}

@@ -73,7 +73,7 @@ func (adm *Admin) purgeMessages(ctx context.Context, t *route.Target, m *perdure
 		if err := adm.Finder.RequireDurables(ctx, t.Cluster); err != nil {
 			return err
 		}
-		done, err := submit.One(ctx, t.Service.Group, found.AppendPurge(nil))
+		done, err := submit.One[store.Result](ctx, t.Service.Group, found.AppendPurge(nil))
 		if err != nil {
 			return err
 		}

@@ -14,7 +14,6 @@ import (
 	"github.com/perdure/perdure/server/datadir"
 	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/server/submit"
-	"github.com/perdure/perdure/store"
 )
 
 // Service is one persistence service on this server: a replica of its cluster's group. Only the reconciler sets
@@ -33,7 +32,7 @@ type Service struct {
 	Late       bool // it was not there when its group began
 
 	// These are nil while it does not run.
-	Group      *cluster.Group[store.Result]
+	Group      *cluster.Group
 	Machine    *service.Service
 	Log        *raftlog.Log
 	Publishing *histogram.Histogram // times of batches

@@ -113,7 +113,7 @@ func (in *inbound) receive(ctx context.Context, frame *peerpb.LinkCommands) erro
 			if err := in.check(command); err != nil {
 				return err
 			}
-			if err := in.target.Service.Group.Propose(ctx, cluster.Proposal[store.Result]{Command: command, Done: in.done(proposed)}); err != nil {
+			if err := in.target.Service.Group.Propose(ctx, cluster.Proposal{Command: command, Done: cluster.Then(in.done(proposed))}); err != nil {
 				return err
 			}
 			proposed++

@@ -227,7 +227,7 @@ func (p *pair) settle(ctx context.Context, command []byte) {
 	p.settling = true
 	p.settlers.Go(func() {
 		if process.Pause(ctx, settleAfter) {
-			p.settled <- submit.All(ctx, p.service.Group, [][]byte{command})[0]
+			p.settled <- submit.All[store.Result](ctx, p.service.Group, [][]byte{command})[0]
 			p.wake.Send()
 		}
 	})

@@ -51,7 +51,7 @@ func (p *subscribeStream) refuseLocal(ctx context.Context) error {
 // messages of its client.
 func (p *publishStream) tellRefusing(ctx context.Context, durables []uint64) error {
 	for _, id := range durables {
-		_, err := submit.One(ctx, p.target.Service.Group, store.AppendNoLocal(nil, &statepb.NoLocal{Durable: id, Process: p.keeping.Process, Sessions: []uint64{p.session}}))
+		_, err := submit.One[store.Result](ctx, p.target.Service.Group, store.AppendNoLocal(nil, &statepb.NoLocal{Durable: id, Process: p.keeping.Process, Sessions: []uint64{p.session}}))
 		if err != nil { // a durable that is gone, or has another subscriber, refuses nothing
 			return err
 		}

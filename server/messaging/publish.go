@@ -338,31 +338,32 @@ func (p *publishStream) propose(ctx context.Context, m *perdurepb.PublishFrame) 
 	if hasControl(batch) {
 		head = store.AppendPublishMoreHeader(head[:0], p.target.Store.ID, p.session, attempt, sequence)
 	}
-	return p.submit(ctx, sequence, attempt, nil, nil, cluster.Proposal[store.Result]{Command: head, Body: batch, Memory: memory, Release: release})
+	return p.submit(ctx, sequence, attempt, nil, nil, cluster.Proposal{Command: head, Body: batch, Memory: memory, Release: release})
 }
 
 // refuse closes the attempt in the log, after the batches before the refused one. An empty
 // batch does that on every replica.
 func (p *publishStream) refuse(ctx context.Context, sequence uint64, attempt uint32, why *fault.Fault) error {
 	head := store.AppendPublishHeader(make([]byte, 0, store.PublishHeaderLen), p.target.Store.ID, p.session, attempt, sequence)
-	return p.submit(ctx, sequence, attempt, why, nil, cluster.Proposal[store.Result]{Command: head})
+	return p.submit(ctx, sequence, attempt, why, nil, cluster.Proposal{Command: head})
 }
 
 // submit proposes a batch or transaction, whose outcome the client gets later.
-func (p *publishStream) submit(ctx context.Context, sequence uint64, attempt uint32, refused *fault.Fault, stores []string, proposal cluster.Proposal[store.Result]) error {
+func (p *publishStream) submit(ctx context.Context, sequence uint64, attempt uint32, refused *fault.Fault, stores []string, proposal cluster.Proposal) error {
 	if err := p.liveness.Acquire(ctx, p.window); err != nil {
 		return err
 	}
 	began := time.Since(p.messaging.Process.Began)
 	proposal.Seldom, p.proposed = began-p.proposed >= cluster.Silence, began
+	var done func(store.Result, error)
 	if p.session == 0 {
-		proposal.Done = func(r store.Result, err error) {
+		done = func(r store.Result, err error) {
 			p.timed(began, r, err)
 			p.unconfirmed(sequence, r, err)
 		}
 	} else {
 		p.unresolved.Add(1)
-		proposal.Done = func(r store.Result, err error) {
+		done = func(r store.Result, err error) {
 			p.timed(began, r, err)
 			p.unresolved.Add(-1)
 			if err != nil {
@@ -376,8 +377,9 @@ func (p *publishStream) submit(ctx context.Context, sequence uint64, attempt uin
 		}
 	}
 	if p.trace != nil {
-		proposal.Done = p.trace.ending(proposal.Done, refused)
+		done = p.trace.ending(done, refused)
 	}
+	proposal.Done = cluster.Then(done)
 	err := p.liveness.Hold(func() error { return p.target.Service.Group.Propose(ctx, proposal) })
 	if err != nil && p.session != 0 {
 		p.unresolved.Add(-1)

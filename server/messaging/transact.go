@@ -70,7 +70,7 @@ func (p *publishStream) transact(ctx context.Context, m *perdurepb.PublishFrame)
 	for i, into := range t.into {
 		stores[i] = into.Store.Name
 	}
-	return p.submit(ctx, sequence, attempt, refused, stores, cluster.Proposal[store.Result]{Command: head, Body: t.body, Memory: memory, Release: release})
+	return p.submit(ctx, sequence, attempt, refused, stores, cluster.Proposal{Command: head, Body: t.body, Memory: memory, Release: release})
 }
 
 // transaction is a transaction of a client in the terms of the state machine.

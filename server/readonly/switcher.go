@@ -160,7 +160,7 @@ func local(next, now time.Time) time.Time {
 }
 
 // judgeRealm has the state machine of the realm know what is read-only.
-func (sw *Switcher) judgeRealm(ctx context.Context, g *cluster.Group[catalog.Result], v *catalog.View) (next time.Time, ok bool) {
+func (sw *Switcher) judgeRealm(ctx context.Context, g *cluster.Group, v *catalog.View) (next time.Time, ok bool) {
 	var now time.Time
 	if err := g.Do(ctx, func(n cluster.Now) { now = moment(n.Wall, v.Access.Time) }); err != nil {
 		return next, false
@@ -171,7 +171,7 @@ func (sw *Switcher) judgeRealm(ctx context.Context, g *cluster.Group[catalog.Res
 		return next, false
 	}
 	if !slices.Equal(want, v.Access.ReadOnly) {
-		result, err := submit.One(ctx, g, catalog.Switch{Revision: v.Revision, Changes: v.Changes, Time: now.UnixNano(), ReadOnly: want}.Encode())
+		result, err := submit.One[catalog.Result](ctx, g, catalog.Switch{Revision: v.Revision, Changes: v.Changes, Time: now.UnixNano(), ReadOnly: want}.Encode())
 		if err != nil || result.Code != catalog.OK && result.Code != catalog.Conflict {
 			sw.Process.Logger.Warn("the realm does not know yet what is read-only", "result", result.String(), "err", err)
 			return next, false
@@ -204,7 +204,7 @@ func (sw *Switcher) judgeCluster(ctx context.Context, h *hosted.Service, v *cata
 		for _, s := range want {
 			command.ReadOnly = append(command.ReadOnly, &statepb.ReadOnlyStore{Store: s.Store, Until: s.Until, Why: s.Why})
 		}
-		result, err := submit.One(ctx, h.Group, store.AppendAccess(nil, command))
+		result, err := submit.One[store.Result](ctx, h.Group, store.AppendAccess(nil, command))
 		if err != nil || result.Code != store.OK {
 			logger.Warn("the cluster does not know yet which stores are read-only", "result", result.Detail, "err", err)
 			return next, false

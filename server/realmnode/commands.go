@@ -74,7 +74,7 @@ func (n *Node) try(ctx context.Context, attempt int, commands [][]byte) ([]catal
 		return n.remote(ctx, addr, commands)
 	}
 	results := make([]catalog.Result, len(commands))
-	for i, o := range submit.All(ctx, g, n.guarded(commands)) {
+	for i, o := range submit.All[catalog.Result](ctx, g, n.guarded(commands)) {
 		if o.Err != nil {
 			return nil, o.Err
 		}
@@ -89,7 +89,7 @@ const strandedAfter = 40
 
 // leader returns the realm group if this server leads it, and otherwise the address to
 // ask.
-func (n *Node) leader(attempt int) (g *cluster.Group[catalog.Result], addr string, err error) {
+func (n *Node) leader(attempt int) (g *cluster.Group, addr string, err error) {
 	if g := n.Group(); g != nil {
 		if g.Leads() {
 			return g, "", nil
@@ -157,7 +157,7 @@ func (n *Node) onCommands(ctx context.Context, commands [][]byte) ([]answered, e
 		}
 		return answers, nil
 	}
-	for i, o := range submit.All(ctx, g, n.guarded(commands)) {
+	for i, o := range submit.All[catalog.Result](ctx, g, n.guarded(commands)) {
 		switch {
 		case o.Err == nil:
 			answers[i].Result = o.Result

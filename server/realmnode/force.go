@@ -82,7 +82,7 @@ func (n *Node) member() member {
 
 // replicasOf returns the replicas of a group that this server leads, nil while the configuration
 // is joint.
-func replicasOf(g *cluster.Group[catalog.Result]) (replicas []uint64) {
+func replicasOf(g *cluster.Group) (replicas []uint64) {
 	ctx, cancel := context.WithTimeout(context.Background(), peers.StatusTimeout)
 	defer cancel()
 	status, err := g.Status(ctx)

@@ -59,7 +59,7 @@ type Node struct {
 		sync.Mutex
 		view   *catalog.View
 		change chan struct{} // closed when view changes
-		group  *cluster.Group[catalog.Result]
+		group  *cluster.Group
 		err    error // why this core server does not take part
 
 		promised datadir.Promised
@@ -130,7 +130,7 @@ func (n *Node) Start() {
 }
 
 // Group returns this server's replica of the realm group, or nil if none runs.
-func (n *Node) Group() *cluster.Group[catalog.Result] {
+func (n *Node) Group() *cluster.Group {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.mu.group
@@ -390,7 +390,7 @@ func (n *Node) found(ctx context.Context) bool {
 	for _, c := range n.Listed {
 		f.Core = append(f.Core, catalog.CoreServer{Name: c.Name, Peer: c.Addr})
 	}
-	r, err := submit.One(ctx, n.Group(), f.Encode())
+	r, err := submit.One[catalog.Result](ctx, n.Group(), f.Encode())
 	if err != nil {
 		n.logger.Warn("founding the realm", "err", err)
 		return false

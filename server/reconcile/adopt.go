@@ -46,7 +46,7 @@ func (r *Reconciler) adopt(ctx context.Context, h *hosted.Service, v *catalog.Vi
 			notes = append(notes, fmt.Sprintf("%s: the definition cannot adopt it %s", what, later))
 			continue
 		}
-		result, err := submit.One(ctx, h.Group, store.AppendAdoptDurable(nil, u.Adopt))
+		result, err := submit.One[store.Result](ctx, h.Group, store.AppendAdoptDurable(nil, u.Adopt))
 		switch {
 		case err != nil:
 			notes = append(notes, fmt.Sprintf("%s: %v; it is tried again", what, err))

@@ -172,7 +172,7 @@ func (r *Reconciler) beginsSuspended(ctx context.Context, h *hosted.Service, v *
 	}
 	for _, st := range r.Services.AskLeaders(ctx, v, func(other *catalog.ClusterView) bool { return other.Name == c.PartOf }) {
 		if st.Suspended {
-			result, err := submit.One(ctx, h.Group, store.AppendSuspend(nil, int64(c.Tuning.SuspendGrace)))
+			result, err := submit.One[store.Result](ctx, h.Group, store.AppendSuspend(nil, int64(c.Tuning.SuspendGrace)))
 			return err == nil && result.Code == store.OK
 		}
 	}

@@ -35,7 +35,7 @@ func (r *Reconciler) proposeDefinition(ctx context.Context, c *catalog.ClusterVi
 			return store.Result{}, err
 		}
 	}
-	return submit.One(ctx, h.Group, command)
+	return submit.One[store.Result](ctx, h.Group, command)
 }
 
 // revivesStore reports whether a definition creates a store that the machine has had before. A revision that the realm

@@ -77,7 +77,7 @@ func (t *Target) Propose(ctx context.Context, command []byte) (store.Result, err
 	if f := t.Held(); f != nil {
 		return store.Result{}, f
 	}
-	r, err := submit.One(ctx, t.Service.Group, command)
+	r, err := submit.One[store.Result](ctx, t.Service.Group, command)
 	if err != nil {
 		return r, err
 	}

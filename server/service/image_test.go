@@ -66,7 +66,7 @@ var about = statefile.Manifest{Cluster: "main", Epoch: 3, Definition: "name: mai
 type lone struct {
 	t     *testing.T
 	rnd   *rand.Rand
-	group *cluster.Group[store.Result]
+	group *cluster.Group
 	s     *scribe
 	last  message.ID // that was given
 }
@@ -110,13 +110,13 @@ func (l *lone) propose(commands ...[]byte) {
 	l.t.Helper()
 	done := make(chan error, len(commands))
 	for _, c := range commands {
-		p := cluster.Proposal[store.Result]{Command: c, Done: func(r store.Result, err error) {
+		p := cluster.Proposal{Command: c, Done: cluster.Then(func(r store.Result, err error) {
 			if err == nil && r.Code != store.OK {
 				err = fmt.Errorf("%s: %v %s", store.Command(c), r.Code, r.Detail)
 			}
 			l.last = max(l.last, r.First)
 			done <- err
-		}}
+		})}
 		if err := l.group.Propose(l.t.Context(), p); err != nil {
 			l.t.Fatal(err)
 		}

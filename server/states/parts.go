@@ -49,8 +49,8 @@ func (w *partWindow) put(ctx context.Context, number uint64, b *statefile.Block)
 		}
 	}
 	p := flyingPart{number: number, bytes: len(command), messages: messages, done: make(chan outcome, 1)}
-	err := w.l.t.Group.Propose(ctx, cluster.Proposal[store.Result]{
-		Command: command, Done: func(r store.Result, err error) { p.done <- outcome{r, err} },
+	err := w.l.t.Group.Propose(ctx, cluster.Proposal{
+		Command: command, Done: cluster.Then(func(r store.Result, err error) { p.done <- outcome{r, err} }),
 	})
 	if err != nil {
 		return err

@@ -81,7 +81,7 @@ type Target struct {
 	Cluster *catalog.ClusterView
 	Service string // its name
 	Replica uint64
-	Group   *cluster.Group[store.Result]
+	Group   *cluster.Group
 
 	// Do runs f on the loop of the group.
 	Do func(ctx context.Context, f func(*service.Service)) error

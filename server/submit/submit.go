@@ -21,9 +21,9 @@ const ConfirmTimeout = 1500 * time.Millisecond
 // PollEvery is how often a server looks at a group that sends no notification.
 const PollEvery = 5 * time.Millisecond
 
-// One replicates a command and waits for its result.
-func One[R any](ctx context.Context, g *cluster.Group[R], command []byte) (R, error) {
-	o := All(ctx, g, [][]byte{command})[0]
+// One replicates a command and waits for its result. R is the result of the group's machine.
+func One[R any](ctx context.Context, g *cluster.Group, command []byte) (R, error) {
+	o := All[R](ctx, g, [][]byte{command})[0]
 	return o.Result, o.Err
 }
 
@@ -34,7 +34,7 @@ type Outcome[R any] struct {
 }
 
 // All replicates commands together and waits for all results.
-func All[R any](ctx context.Context, g *cluster.Group[R], commands [][]byte) []Outcome[R] {
+func All[R any](ctx context.Context, g *cluster.Group, commands [][]byte) []Outcome[R] {
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	outcomes := make([]Outcome[R], len(commands))
@@ -42,7 +42,7 @@ func All[R any](ctx context.Context, g *cluster.Group[R], commands [][]byte) []O
 	for i, c := range commands {
 		done := make(chan Outcome[R], 1)
 		ended[i] = done
-		err := g.Propose(ctx, cluster.Proposal[R]{Command: c, Done: func(r R, err error) { done <- Outcome[R]{r, err} }})
+		err := g.Propose(ctx, cluster.Proposal{Command: c, Done: cluster.Then(func(r R, err error) { done <- Outcome[R]{r, err} })})
 		if err != nil && ctx.Err() != nil {
 			err = fault.Newf(perdurepb.Reason_REASON_OVERLOADED, "the queue of the cluster stayed full: %v; try later", err)
 		}
@@ -69,7 +69,7 @@ func All[R any](ctx context.Context, g *cluster.Group[R], commands [][]byte) []O
 const AloneEpoch = math.MaxUint16
 
 // AwaitAlone waits until a replica that runs alone has applied its whole log.
-func AwaitAlone[R any](ctx context.Context, g *cluster.Group[R]) error {
+func AwaitAlone(ctx context.Context, g *cluster.Group) error {
 	for !g.Leads() {
 		select {
 		case <-ctx.Done():

@@ -70,7 +70,7 @@ func (tr *Transfer) StateTarget(c *catalog.ClusterView, h *hosted.Service) *stat
 		Cluster: c, Service: h.Name, Replica: h.Seat, Group: h.Group,
 		Do: t.Do, AwaitQuiet: t.AwaitQuiet, Suspended: h.Suspended.Load,
 		Propose: func(ctx context.Context, command []byte) (store.Result, error) {
-			return submit.One(ctx, h.Group, command)
+			return submit.One[store.Result](ctx, h.Group, command)
 		},
 		Extended: func(ctx context.Context) error { return tr.Finder.RequireDurables(ctx, c) },
 		Reserve: func(ctx context.Context, file *statefile.Manifest, stores []*statepb.LoadTarget) error {

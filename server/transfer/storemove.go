@@ -235,7 +235,7 @@ func (tr *Transfer) takeStore(ctx context.Context, h *hosted.Service, from, c *c
 	}
 	// A new part is not suspended yet, and may have other stores.
 	ran := !h.Suspended.Load()
-	if r, err := submit.One(ctx, h.Group, store.AppendSuspend(nil, int64(c.Tuning.SuspendGrace))); err != nil || r.Code != store.OK {
+	if r, err := submit.One[store.Result](ctx, h.Group, store.AppendSuspend(nil, int64(c.Tuning.SuspendGrace))); err != nil || r.Code != store.OK {
 		return cmp.Or(err, error(fault.OfResult(r)))
 	}
 	if err := tr.States.LoadStore(ctx, tr.StateTarget(c, h), file, hosted.MoveID(st.ID), map[string]uint64{st.Name: saved.Lineage}); err != nil {
@@ -253,7 +253,7 @@ func (tr *Transfer) takeStore(ctx context.Context, h *hosted.Service, from, c *c
 	if !ran || c.Suspended {
 		return nil
 	}
-	_, err := submit.One(ctx, h.Group, store.AppendResume(nil))
+	_, err := submit.One[store.Result](ctx, h.Group, store.AppendResume(nil))
 	return err
 }
 
@@ -298,7 +298,7 @@ func (tr *Transfer) liftSeals(ctx context.Context, h *hosted.Service, v *catalog
 			return
 		}
 		for _, st := range sealed {
-			if _, err := submit.One(ctx, h.Group, store.AppendLift(nil, st.ID, v.Revision)); err != nil {
+			if _, err := submit.One[store.Result](ctx, h.Group, store.AppendLift(nil, st.ID, v.Revision)); err != nil {
 				return // the next pass tries again
 			}
 			tr.Process.Logger.Warn("the realm has lost the move of a store, so it stays where it was", "store", st.Name, "cluster", c.Name)

@@ -37,7 +37,7 @@ func (up *Upkeep) compact(ctx context.Context, h *hosted.Service) time.Duration 
 		up.Process.Logger.Error("messages cannot be read for compaction, so their log entry stays", "cluster", h.Cluster, "err", err)
 	}
 	for _, command := range commands {
-		r, err := submit.One(ctx, h.Group, command)
+		r, err := submit.One[store.Result](ctx, h.Group, command)
 		if err != nil {
 			return retryPause // the next sweep finds these batches again
 		}

@@ -56,7 +56,7 @@ func (up *Upkeep) moveNextFailed(ctx context.Context, h *hosted.Service) time.Du
 		}
 		var r store.Result
 		if err = up.takesLetters(ctx, h, f.To); err == nil {
-			r, err = submit.One(ctx, h.Group, store.AppendTransact(nil, 0, 0, 0, t, batch...))
+			r, err = submit.One[store.Result](ctx, h.Group, store.AppendTransact(nil, 0, 0, 0, t, batch...))
 		}
 		if err == nil && r.Code == store.StoreFull && n > 1 {
 			f.Messages = f.Messages[:n/2] // there may be room for some

@@ -67,7 +67,7 @@ func (up *Upkeep) backfill(ctx context.Context, h *hosted.Service, r store.Repla
 	}
 	c, err := stored.Backfill(h.Group.Log(), r, matcher, found, next)
 	if err == nil {
-		_, err = submit.One(ctx, h.Group, store.AppendBackfill(nil, c))
+		_, err = submit.One[store.Result](ctx, h.Group, store.AppendBackfill(nil, c))
 	}
 	return err
 }
