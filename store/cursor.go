@@ -5,8 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidwall/btree"
-
 	"github.com/perdure/perdure/message"
 )
 
@@ -35,8 +33,8 @@ type Cursor struct {
 	log      Holder
 	moment   message.ID
 	prefix   string
-	from     string                   // the cursor has passed the keys before it
-	replaced btree.Map[string, Value] // the log holds their entries
+	from     string              // the cursor has passed the keys before it
+	replaced tree[string, Value] // the log holds their entries
 }
 
 // OpenCursor returns a cursor at the present moment. It has the keys that begin with prefix, and are not
@@ -103,7 +101,7 @@ func (c *Cursor) Page(most int) (page []Value, next string) {
 	}
 	page = slices.DeleteFunc(page, func(v Value) bool { return v.ID > c.moment })
 	unchanged := len(page)
-	for key, v := range c.replaced.Scan {
+	for key, v := range treeOf(&c.replaced).Scan {
 		if next != "" && key >= next {
 			break
 		}
@@ -123,8 +121,8 @@ func (c *Cursor) Page(most int) (page []Value, next string) {
 // Pass moves the cursor forward to a key. The caller has read the messages of the keys before it.
 func (c *Cursor) Pass(next string) {
 	c.from = max(c.from, next)
-	for key, v, ok := c.replaced.Min(); ok && key < c.from; key, v, ok = c.replaced.Min() {
-		c.replaced.PopMin()
+	for key, v, ok := treeOf(&c.replaced).Min(); ok && key < c.from; key, v, ok = treeOf(&c.replaced).Min() {
+		treeOf(&c.replaced).PopMin()
 		c.log.Release(v.Batch.Index)
 	}
 }
@@ -132,10 +130,10 @@ func (c *Cursor) Pass(next string) {
 // Close ends the cursor. It may be called again.
 func (c *Cursor) Close() {
 	c.m.events.cursors = slices.DeleteFunc(c.m.events.cursors, func(o *Cursor) bool { return o == c })
-	for _, v := range c.replaced.Scan {
+	for _, v := range treeOf(&c.replaced).Scan {
 		c.log.Release(v.Batch.Index)
 	}
-	c.replaced = btree.Map[string, Value]{}
+	c.replaced = tree[string, Value]{}
 }
 
 // hasCursor reports whether a cursor reads d.
@@ -178,13 +176,13 @@ func (m *Machine) keepReplaced(d *durableState, old *Value) {
 	kept := 0
 	for _, c := range m.events.cursors {
 		if c.d == d && old.ID <= c.moment && old.Key >= c.from && strings.HasPrefix(old.Key, c.prefix) {
-			if _, again := c.replaced.Set(old.Key, *old); !again {
+			if _, again := treeOf(&c.replaced).Set(old.Key, *old); !again {
 				c.log.Hold(old.Batch.Index)
 			}
 		}
-		kept += c.replaced.Len()
+		kept += treeOf(&c.replaced).Len()
 	}
 	if kept > maxReplaced {
-		slices.MaxFunc(m.events.cursors, func(a, b *Cursor) int { return cmp.Compare(a.replaced.Len(), b.replaced.Len()) }).Close()
+		slices.MaxFunc(m.events.cursors, func(a, b *Cursor) int { return cmp.Compare(treeOf(&a.replaced).Len(), treeOf(&b.replaced).Len()) }).Close()
 	}
 }

@@ -110,7 +110,7 @@ func (m *Machine) forkInPlace(c *statepb.Fork) Result {
 		}
 	}
 	m.seals = 0
-	for _, r := range m.rosters.byName.Values() {
+	for _, r := range treeOf(&m.rosters.byName).Values() {
 		m.revise(r, func() { r.Members = nil })
 	}
 	m.raiseToken(c.TokenFloor)

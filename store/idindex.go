@@ -4,8 +4,6 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/tidwall/btree"
-
 	"github.com/perdure/perdure/message"
 )
 
@@ -18,7 +16,7 @@ type keyRef struct {
 // idIndex has keyRefs in the order of their ids. Each put adds one and removes one, so it keeps them in plain
 // runs, which it searches quickly and changes without an allocation. The zero value is empty.
 type idIndex struct {
-	runs btree.Map[message.ID, *idRun] // by from; the first one is from 0
+	runs tree[message.ID, *idRun] // by from; the first one is from 0
 	last *idRun
 	len  int
 }
@@ -38,7 +36,7 @@ const (
 // seek returns the run to which an id belongs, and the place for the id in it. x must have a run.
 func (x *idIndex) seek(id message.ID) (run *idRun, at int) {
 	if run = x.last; id < run.from {
-		x.runs.Descend(id, func(_ message.ID, r *idRun) bool {
+		treeOf(&x.runs).Descend(id, func(_ message.ID, r *idRun) bool {
 			run = r
 			return false
 		})
@@ -75,8 +73,8 @@ func (x *idIndex) remove(id message.ID) {
 	x.len--
 	refs := slices.Delete(run.refs, at, at+1)
 	if len(refs) < runLeast && run != x.last && run.from != 0 || len(refs) == 0 && run.from != 0 {
-		x.runs.Delete(run.from)
-		_, x.last, _ = x.runs.Max()
+		treeOf(&x.runs).Delete(run.from)
+		_, x.last, _ = treeOf(&x.runs).Max()
 		run, _ = x.seek(run.from)
 		refs = append(run.refs, refs...)
 	}
@@ -86,7 +84,7 @@ func (x *idIndex) remove(id message.ID) {
 // begin adds a run.
 func (x *idIndex) begin(from message.ID, refs []keyRef) {
 	run := &idRun{from, refs}
-	if x.runs.Set(from, run); x.last == nil || from > x.last.from {
+	if treeOf(&x.runs).Set(from, run); x.last == nil || from > x.last.from {
 		x.last = run
 	}
 }
@@ -111,7 +109,7 @@ func (x *idIndex) ascend(id message.ID, yield func(keyRef) bool) {
 		return
 	}
 	first, at := x.seek(id)
-	x.runs.Ascend(first.from, func(_ message.ID, run *idRun) bool {
+	treeOf(&x.runs).Ascend(first.from, func(_ message.ID, run *idRun) bool {
 		for _, r := range run.refs[at:] {
 			if !yield(r) {
 				return false

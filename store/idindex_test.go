@@ -40,7 +40,7 @@ func TestIDIndexAgreesWithModel(t *testing.T) {
 			t.Fatalf("round %d: %d ids, and %d from %d on; want %d and %d", round, x.len, len(got), from, len(want), len(want)-at)
 		}
 		memory := 0
-		for _, run := range x.runs.Values() {
+		for _, run := range treeOf(&x.runs).Values() {
 			memory += 56 + 16*cap(run.refs)
 		}
 		if memory > 32*x.len+3000 {

@@ -9,8 +9,6 @@ import (
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
-	"github.com/tidwall/btree"
-
 	"github.com/perdure/perdure/durable"
 	"github.com/perdure/perdure/message"
 )
@@ -25,11 +23,11 @@ import (
 // key takes no object of its own.
 type keyTable struct {
 	root    *tableNode
-	byKey   packedSet                     // the present keys
-	byID    idIndex                       // the same, by the ids of their messages
-	deleted btree.Map[message.ID, uint64] // the hashes of the deleted keys, by the id of the deletion
-	floor   message.ID                    // deletions up to this id may be forgotten
-	top     durable.Mark                  // of page 0, which has the floor
+	byKey   packedSet                // the present keys
+	byID    idIndex                  // the same, by the ids of their messages
+	deleted tree[message.ID, uint64] // the hashes of the deleted keys, by the id of the deletion
+	floor   message.ID               // deletions up to this id may be forgotten
+	top     durable.Mark             // of page 0, which has the floor
 	track   durable.Tracker
 	shifts  uint64    // counts the changes that have moved records or deleted keys
 	next    []renewal // of the batch being applied
@@ -261,7 +259,7 @@ func (t *keyTable) set(c renewal) (old message.ID) {
 		old = p.id
 		t.byID.remove(old)
 	} else {
-		t.deleted.Delete(p.id)
+		treeOf(&t.deleted).Delete(p.id)
 		t.byKey.add(c.key)
 	}
 	t.write(p, c.key, entry{id: c.id, updates: p.updates + c.updates})
@@ -276,9 +274,9 @@ func (t *keyTable) markDeleted(r keyRef, id message.ID) {
 	t.byKey.remove(key)
 	t.write(p, key, entry{id, p.updates + 1, true})
 	t.shifts++
-	t.deleted.Set(id, r.hash)
-	for t.deleted.Len() > maxDeletions {
-		old, hash, _ := t.deleted.PopMin()
+	treeOf(&t.deleted).Set(id, r.hash)
+	for treeOf(&t.deleted).Len() > maxDeletions {
+		old, hash, _ := treeOf(&t.deleted).PopMin()
 		_, p := t.follow(keyRef{old, hash})
 		t.remove(p)
 		t.track.Touch(&t.top, 0)
@@ -373,7 +371,7 @@ func (t *keyTable) LoadPage(page uint64, value []byte) error {
 		}
 		last, lastHash = key, r.hash
 		if e.deleted {
-			t.deleted.Set(r.id, r.hash)
+			treeOf(&t.deleted).Set(r.id, r.hash)
 		} else {
 			t.byID.add(r)
 			t.byKey.add(key)
@@ -407,7 +405,7 @@ func (d *durableState) agreesOnKeys() bool {
 		return d.ext == nil || d.ext.table.root == nil && d.ext.table.floor == 0
 	}
 	t := Durable{d}.table()
-	if uint64(t.byID.len) != d.pending.Len() || t.byKey.len != t.byID.len || t.root != nil && t.root.count != t.byID.len+t.deleted.Len() {
+	if uint64(t.byID.len) != d.pending.Len() || t.byKey.len != t.byID.len || t.root != nil && t.root.count != t.byID.len+treeOf(&t.deleted).Len() {
 		return false
 	}
 	last, sound := message.ID(0), true
@@ -415,7 +413,7 @@ func (d *durableState) agreesOnKeys() bool {
 		last, sound = r.id, r.id > last && d.pending.Contains(r.id)
 		return sound
 	})
-	deleted, _, _ := t.deleted.Max()
+	deleted, _, _ := treeOf(&t.deleted).Max()
 	return sound && max(last, deleted, t.floor) <= d.store.last() && t.root.canonical(0)
 }
 
@@ -472,7 +470,7 @@ func (t *keyTable) after(id, without message.ID, yield func(keyRef) bool) {
 	if id == math.MaxUint64 {
 		return
 	}
-	gone := t.deleted.Iter()
+	gone := treeOf(&t.deleted).Iter()
 	more, deletions := true, gone.Seek(max(id, without)+1)
 	upTo := func(id message.ID) {
 		for ; more && deletions && gone.Key() <= id; deletions = gone.Next() {

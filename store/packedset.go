@@ -12,7 +12,7 @@ import (
 // they all begin. So a member takes little memory, and the garbage collector has no pointer to follow
 // for it. The zero value is empty.
 type packedSet struct {
-	chunks *btree.BTreeG[chunkRef] // the first one is from ""
+	chunks any // see chunksOf
 	len    int
 	top    []byte // no member is above it
 	buf    []byte // for unpack
@@ -60,7 +60,7 @@ func cutText(data []byte) (text, rest []byte) {
 // chunk returns the chunk to which x belongs, or nil if the set never had a member.
 func (s *packedSet) chunk(x string) (found *packedChunk) {
 	if s.chunks != nil {
-		s.chunks.Descend(refTo(x, nil), func(r chunkRef) bool {
+		chunksOf(s).Descend(refTo(x, nil), func(r chunkRef) bool {
 			found = r.chunk
 			return false
 		})
@@ -90,7 +90,7 @@ func (s *packedSet) add(x string) {
 	c := s.chunk(x)
 	if c == nil {
 		c, s.chunks = new(packedChunk), btree.NewBTreeGOptions(chunkRef.less, btree.Options{NoLocks: true})
-		s.chunks.Set(refTo("", c))
+		chunksOf(s).Set(refTo("", c))
 	}
 	at := len(c.data)
 	if x > string(s.top) { // keys often come in order
@@ -125,7 +125,7 @@ func (s *packedSet) remove(x string) {
 	c.replace(at, end, nil)
 	s.len--
 	if len(c.data) < chunkLeast && c.from != "" {
-		s.chunks.Delete(refTo(c.from, c))
+		chunksOf(s).Delete(refTo(c.from, c))
 		before := s.chunk(c.from)
 		s.pack(before, s.unpack(before, c))
 	}
@@ -170,7 +170,7 @@ func (s *packedSet) pack(c *packedChunk, members []byte) {
 	if size > chunkMost && n > 1 {
 		first, _ := cutText(members[half:])
 		next := &packedChunk{from: string(first)}
-		s.chunks.Set(refTo(next.from, next))
+		chunksOf(s).Set(refTo(next.from, next))
 		s.pack(c, members[:half])
 		s.pack(next, members[half:])
 		return
@@ -190,7 +190,7 @@ func (s *packedSet) ascend(x string, yield func(member []byte) bool) {
 	}
 	at, _ := first.seek(x)
 	var member []byte
-	s.chunks.Ascend(refTo(first.from, first), func(r chunkRef) bool {
+	chunksOf(s).Ascend(refTo(first.from, first), func(r chunkRef) bool {
 		c := r.chunk
 		member = append(member[:0], c.from[:c.skip]...)
 		for data := c.data[at:]; len(data) > 0; {
@@ -204,3 +204,6 @@ func (s *packedSet) ascend(x string, yield func(member []byte) bool) {
 		return true
 	})
 }
+
+// chunksOf returns the chunks of a set that has some. The first one is from "". The field hides their type, as a [tree] does.
+func chunksOf(s *packedSet) *btree.BTreeG[chunkRef] { return s.chunks.(*btree.BTreeG[chunkRef]) }

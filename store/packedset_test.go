@@ -44,7 +44,7 @@ func TestPackedSetAgreesWithModel(t *testing.T) {
 			t.Fatalf("round %d: %d members, and %d from %.20s on; want %d and %d", round, s.len, len(got), from, len(want), len(want)-at)
 		}
 		memory := 0
-		for _, r := range s.chunks.Items() {
+		for _, r := range chunksOf(&s).Items() {
 			memory += 100 + cap(r.chunk.data)
 		}
 		if bytes := len(strings.Join(want, " ")); memory > 2*bytes {

@@ -6,8 +6,6 @@ import (
 	"math"
 	"slices"
 
-	"github.com/tidwall/btree"
-
 	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/durable"
 	"github.com/perdure/perdure/message"
@@ -106,7 +104,7 @@ func (r *Roster) vacate(at int) {
 type rosters struct {
 	singlePage
 	token  uint64
-	byName btree.Map[string, *Roster]
+	byName tree[string, *Roster]
 	byPage map[uint64]*Roster // for look-ups only
 	absent bool               // some member may be absent; not saved
 
@@ -118,7 +116,7 @@ func (l *rosters) add(r *Roster) {
 		l.byPage = map[uint64]*Roster{}
 	}
 	l.byPage[r.page] = r
-	l.byName.Set(r.String(), r)
+	treeOf(&l.byName).Set(r.String(), r)
 }
 
 // AppendPage implements [durable.Source].
@@ -154,7 +152,7 @@ func (l *rosters) load(page uint64, value []byte) error {
 			Absent: d.int(1) == 1, until: d.time(), Client: d.text(), Descriptor: d.text(),
 		})
 	}
-	if _, twice := l.byName.Get(r.String()); twice || len(r.Members) == 0 || l.byPage[page] != nil {
+	if _, twice := treeOf(&l.byName).Get(r.String()); twice || len(r.Members) == 0 || l.byPage[page] != nil {
 		return errDecode
 	}
 	l.add(r)
@@ -165,13 +163,13 @@ func (l *rosters) load(page uint64, value []byte) error {
 
 // Roster returns a group or a lock, or nil. It is valid until the next Apply, and is not to be changed.
 func (m *Machine) Roster(name RosterName) *Roster {
-	r, _ := m.rosters.byName.Get(name.String())
+	r, _ := treeOf(&m.rosters.byName).Get(name.String())
 	return r
 }
 
 // Rosters yields the groups or the locks from a name on, in the order of their names.
 func (m *Machine) Rosters(from RosterName, yield func(*Roster) bool) {
-	m.rosters.byName.Ascend(from.String(), func(_ string, r *Roster) bool { return r.Lock == from.Lock && yield(r) })
+	treeOf(&m.rosters.byName).Ascend(from.String(), func(_ string, r *Roster) bool { return r.Lock == from.Lock && yield(r) })
 }
 
 // Revised returns the rosters that have changed since the last call, as Lost does.
@@ -233,7 +231,7 @@ func (m *Machine) admits(name RosterName, r *Roster, c *statepb.Join) Result {
 		return invalid(fmt.Sprintf("a member of %v has a wrong lease, text or option", name))
 	case c.Resume:
 		return Result{Code: Fenced, Detail: fmt.Sprintf("the client lost %v while it was disconnected", name)}
-	case r == nil && m.rosters.byName.Len() >= MaxRosters:
+	case r == nil && treeOf(&m.rosters.byName).Len() >= MaxRosters:
 		return Result{Code: Conflict, Detail: fmt.Sprintf("the cluster has %d groups and locks, which is its limit; return or leave some", MaxRosters)}
 	case r == nil || c.Steal:
 	case c.NoWait:
@@ -263,7 +261,7 @@ func (m *Machine) revise(r *Roster, change func()) {
 	m.events.revised = append(m.events.revised, r.RosterName)
 	if len(r.Members) == 0 {
 		l.track.Drop(&r.mark, r.page)
-		l.byName.Delete(r.String())
+		treeOf(&l.byName).Delete(r.String())
 		delete(l.byPage, r.page)
 	} else if r.Members[0].ID != first {
 		r.Token = m.nextToken()
@@ -296,7 +294,7 @@ func (m *Machine) fence(f *statepb.Fence) Result {
 // absentAll makes all members absent, because a new leader has none of their streams. Their leases
 // begin with the next Advance: R may include the time without a leader until then.
 func (m *Machine) absentAll() {
-	for _, r := range m.rosters.byName.Values() {
+	for _, r := range treeOf(&m.rosters.byName).Values() {
 		m.rosters.absent, m.alarms.running = true, 1
 		m.revise(r, func() {
 			for i := range r.Members {
@@ -312,7 +310,7 @@ func (m *Machine) endLeases() {
 		return
 	}
 	next := int64(math.MaxInt64)
-	for _, r := range m.rosters.byName.Values() {
+	for _, r := range treeOf(&m.rosters.byName).Values() {
 		for i := len(r.Members) - 1; i >= 0; i-- { // vacate moves only those behind i
 			x := &r.Members[i]
 			if !x.Absent {
