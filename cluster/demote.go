@@ -25,7 +25,7 @@ import (
 // for each seat: its id (8), the id of its replica (8), and what becomes of that replica (1).
 const changeSwitch = 's'
 
-// What a change of the kind changeSwitch does with a seat.
+// A change of the kind changeSwitch gives each seat one of these roles.
 const (
 	seatVotes   = 'v'
 	seatLearns  = 'l'

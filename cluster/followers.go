@@ -32,14 +32,13 @@ const smallBytes = gatherBytes / 4
 type followers struct {
 	all     []follower
 	answers uint64
-	far     []uint64      // standbys: they always are spares
-	farFor  time.Duration // their keepFor
+	far     []uint64 // standbys for which no commit waits: they always are spares
 }
 
 // keeps returns how long an append for a follower may be kept.
 func (fs *followers) keeps(id uint64) int64 {
 	if slices.Contains(fs.far, id) {
-		return int64(fs.farFor)
+		return int64(keepFar)
 	}
 	return int64(keepFor)
 }
@@ -74,7 +73,7 @@ func (fs *followers) answered(m *pb.Message) {
 	}
 }
 
-// spare reports whether a follower is a standby, or a voter that is behind enough others to make a majority with the leader.
+// spare reports whether a follower is far, or a voter that is behind enough others to make a majority with the leader.
 func (fs *followers) spare(f *follower, voters []uint64) bool {
 	if len(voters) > 0 && slices.Contains(fs.far, f.id) {
 		return true

@@ -90,6 +90,22 @@ type owing struct {
 	shunned int64  // Mono until which it is to fetch nothing there
 }
 
+// emptyProbes takes the entries out of repeated probes: appends with which Raft looks for the end of a standby's log.
+// Raft repeats one for each answer to a heartbeat. After an outage, hundreds of these answers may come at once.
+func (r *Replica) emptyProbes(now Now, messages []*pb.Message) {
+	for _, m := range messages {
+		switch s := r.site.find(m.GetTo()); {
+		case s == nil || m.GetType() != pb.MsgApp || len(m.Entries) == 0:
+		case s.streams:
+			s.probed = 0
+		case s.probed != 0 && now.Mono-s.probed < r.opts.electionTimeout():
+			m.Entries = nil
+		default:
+			s.probed = now.Mono
+		}
+	}
+}
+
 // hollowOut replaces the appends for standbys among messages[from:], as far as other standbys have their entries.
 func (r *Replica) hollowOut(now Now, messages []*pb.Message, from int) []*pb.Message {
 	sb := &r.site

@@ -57,6 +57,7 @@ type standby struct {
 	match    uint64
 	streams  bool             // Raft sends to it without waiting for answers
 	sent     uint64           // the last index in the appends that have left for it
+	probed   int64            // Mono of the last probe with entries, unless it has streamed since
 	owes     map[uint64]owing // by source
 	snapshot uint64           // index of the last one that it was sent
 }
@@ -129,9 +130,8 @@ func (r *Replica) listStandbys() {
 		}
 	}
 	sb.all = slices.DeleteFunc(sb.all, func(s standby) bool { return !slices.Contains(ids, s.id) })
-	r.followers.far, r.followers.farFor = ids, keepFar
-	if sb.Sync {
-		r.followers.farFor = keepFor
+	if r.followers.far = ids; sb.Sync {
+		r.followers.far = nil
 	}
 }
 
@@ -146,6 +146,7 @@ func (r *Replica) attendStandbys(now Now, eff *Effects, from int) {
 	r.listStandbys()
 	if r.role == raft.StateLeader {
 		r.watchStandbys(now)
+		r.emptyProbes(now, eff.Messages[from:])
 		eff.Messages = r.hollowOut(now, eff.Messages, from)
 	}
 	for _, m := range eff.Messages[from:] {

@@ -309,6 +309,24 @@ func TestOutageCostsNoSnapshot(t *testing.T) {
 	}
 }
 
+// A network that was broken delivers what it has held. The leader gets many answers to heartbeats at once.
+func TestHeldAnswersRepeatNoEntries(t *testing.T) {
+	s := newTwoSites(t, 64<<20)
+	s.cut = true
+	s.publish(50, 60<<10)
+	var held []flight
+	s.cut, s.drops = false, func(from, to int, m *pb.Message) bool {
+		if from >= 3 && to < 3 {
+			held = append(held, flight{m: proto.CloneOf(m)})
+		}
+		return from >= 3 && to < 3
+	}
+	s.publish(400, 100)
+	s.flights, s.drops = append(s.flights, held...), nil
+	s.catchUp()
+	s.wantOnce()
+}
+
 func TestStandbyLogIsBounded(t *testing.T) {
 	const budget = 1 << 20
 	s := newTwoSites(t, 64<<20)
