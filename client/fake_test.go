@@ -60,6 +60,7 @@ type world struct {
 	credits   []*perdurepb.Credit                           // all that came
 	frames    []string                                      // kinds of subscribe requests, in order
 	resolves  int
+	twoSites  bool
 	onBrowse  func()   // after s1 has opened a stream of messages
 	browsed   []string // servers that were asked for messages, which are none
 	script    *script  // nil: the servers speak the whole protocol
@@ -439,6 +440,7 @@ func (s *fakeServer) open(open *perdurepb.PublishOpen) (*perdurepb.PublishOpened
 		Session: session, StoreId: 1, Store: "flights", Epoch: s.w.epoch, LastSequence: x.last, Attempt: x.attempt,
 		MaxMessageSize: message.MaxMessageSize, Durability: perdurepb.Durability_DURABILITY_ASYNC,
 		Noconfirm: s.w.noconfirm, ReportsDone: s.w.noconfirm, HeartbeatMs: heartbeatMillis, TimeoutMs: timeoutMillis, Term: s.w.term,
+		TwoSites: s.w.twoSites,
 	}, nil
 }
 

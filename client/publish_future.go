@@ -75,6 +75,7 @@ type batch struct {
 	memory   []byte // that data is a part of, to be used again; nil if it is not
 	count    int
 	born     time.Time // when its first message was published
+	left     time.Time // when it was last handed to a stream
 	sent     bool      // to some stream, under its present number: it may be stored
 	handed   int       // how often to a stream
 	complete bool

@@ -46,7 +46,7 @@ func (p *Publisher) ready() bool {
 	}
 	size := p.mu.open.Size()
 	return len(p.mu.win.batches) == 0 ||
-		(p.mu.flush || size >= p.cfg.batchTarget) && p.mu.win.room(size)
+		(p.mu.flush || size >= p.cfg.batchTarget || p.mu.link.due(&p.mu.win)) && p.mu.win.room(size)
 }
 
 // sendNext hands one batch to the stream, without the lock, or asks for the time that the batch
@@ -67,6 +67,7 @@ func (p *Publisher) sendNext(l *publishLink) {
 		return
 	}
 	b, sequence, attempt := p.mu.win.take()
+	b.left = time.Now()
 	if b.delays != nil {
 		b.schedule(p.mu.clock.now().UnixNano())
 	}
@@ -218,6 +219,7 @@ func (p *Publisher) outcome(l *publishLink, o *perdurepb.PublishOutcome) error {
 		p.mu.rejections = retries{}
 		p.remember(o)
 		b := w.confirm()
+		l.measure(l.progress.Sub(b.left))
 		r := p.mu.receipt
 		r.Duplicate, r.Interested = o.Duplicate || o.Error != nil, o.Interested
 		r.ID, b.posts, b.stores = message.ID(o.FirstId), o.Posts, o.Stores

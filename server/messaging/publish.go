@@ -11,6 +11,7 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/route"
@@ -122,7 +123,7 @@ func (p *publishStream) open(ctx context.Context, open *perdurepb.PublishOpen) (
 	t := p.target
 	opened := &perdurepb.PublishOpened{
 		StoreId: t.Store.ID, Store: t.Store.Name, MaxMessageSize: uint64(t.Store.MaxMessageSize), Durability: translate.Durability(t.Cluster.Durability),
-		Transactions: true, AnswersTime: true, PublishKeys: true, Closes: true,
+		Transactions: true, AnswersTime: true, PublishKeys: true, Closes: true, TwoSites: t.Cluster.Standby == realm.StandbySync,
 		Noconfirm: t.Noconfirm() && !open.GetConfirm() && !open.GetNonpersistent(), Nonpersistent: open.GetNonpersistent(), HeartbeatMs: uint64(p.liveness.Heartbeat.Milliseconds()), TimeoutMs: uint64(p.liveness.Timeout.Milliseconds()),
 	}
 	p.durability = opened.Durability

@@ -99,7 +99,7 @@ const (
 	Reason_REASON_FILE_FAILED     Reason = 100 // a server could not read or write a file of a state
 	// Recovery.
 	Reason_REASON_FORCE_REFUSED Reason = 110 // no quorum is forced: it is not necessary, or servers are unaccounted for
-	Reason_REASON_SITE_REFUSED  Reason = 111 // a site is not switched, promoted or released; message says why
+	Reason_REASON_SITE_REFUSED  Reason = 111 // a site is not switched, promoted or released, or lacks a change; message says why
 	// Security.
 	Reason_REASON_UNAUTHENTICATED    Reason = 120 // the client has not shown who it is, or its credentials are not valid
 	Reason_REASON_PERMISSION_DENIED  Reason = 121 // the definition does not grant this to the user
@@ -1845,6 +1845,7 @@ type PublishOpened struct {
 	AnswersTime   bool `protobuf:"varint,50,opt,name=answers_time,json=answersTime,proto3" json:"answers_time,omitempty"` // see PublishRequest
 	PublishKeys   bool `protobuf:"varint,51,opt,name=publish_keys,json=publishKeys,proto3" json:"publish_keys,omitempty"` // this server knows Transaction.publish_key
 	Closes        bool `protobuf:"varint,52,opt,name=closes,proto3" json:"closes,omitempty"`                              // this server knows PublishRequest.close
+	TwoSites      bool `protobuf:"varint,53,opt,name=two_sites,json=twoSites,proto3" json:"two_sites,omitempty"`          // each confirmation waits for a standby site
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2029,6 +2030,13 @@ func (x *PublishOpened) GetPublishKeys() bool {
 func (x *PublishOpened) GetCloses() bool {
 	if x != nil {
 		return x.Closes
+	}
+	return false
+}
+
+func (x *PublishOpened) GetTwoSites() bool {
+	if x != nil {
+		return x.TwoSites
 	}
 	return false
 }
@@ -16912,7 +16920,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x04done\x18\x04 \x01(\x04R\x04done\x12\x12\n" +
 	"\x04time\x18\x05 \x01(\x03R\x04time\x12\x1d\n" +
 	"\n" +
-	"asked_time\x182 \x01(\x03R\taskedTime\"\xc0\x05\n" +
+	"asked_time\x182 \x01(\x03R\taskedTime\"\xdd\x05\n" +
 	"\rPublishOpened\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x19\n" +
 	"\bstore_id\x18\x02 \x01(\x04R\astoreId\x12\x14\n" +
@@ -16939,7 +16947,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\rnonpersistent\x18) \x01(\bR\rnonpersistent\x12!\n" +
 	"\fanswers_time\x182 \x01(\bR\vanswersTime\x12!\n" +
 	"\fpublish_keys\x183 \x01(\bR\vpublishKeys\x12\x16\n" +
-	"\x06closes\x184 \x01(\bR\x06closes\"5\n" +
+	"\x06closes\x184 \x01(\bR\x06closes\x12\x1b\n" +
+	"\ttwo_sites\x185 \x01(\bR\btwoSites\"5\n" +
 	"\x04Fork\x12\x17\n" +
 	"\alast_id\x18\x01 \x01(\x04R\x06lastId\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\rR\x05epoch\"\xa4\x02\n" +
