@@ -327,3 +327,7 @@ func (r *Replica) protected() bool {
 
 // Held is [Status.Held], without a turn.
 func (g *Group) Held() bool { return g.held.Load() }
+
+// Gated reports whether this replica has applied a gate. Until then, the group commits without its standbys,
+// because it must admit them first.
+func (g *Group) Gated() bool { return g.gated.Load() }

@@ -86,6 +86,7 @@ type Group struct {
 	voters atomic.Pointer[[]uint64]
 	learns atomic.Bool
 	held   atomic.Bool
+	gated  atomic.Bool
 	gating atomic.Pointer[Gating] // the latest one that the replica was given
 	rank   atomic.Int64           // the latest one that the replica was given
 	site   atomic.Pointer[Site]   // the same
@@ -425,6 +426,9 @@ func (g *Group) publish() {
 		if g.cfg.OnVoters != nil {
 			g.cfg.OnVoters()
 		}
+	}
+	if r.members.gate.Revision != 0 && !g.gated.Load() {
+		g.gated.Store(true)
 	}
 	if held := r.reportsHeld(); held != g.held.Load() {
 		g.held.Store(held)

@@ -166,9 +166,43 @@ func TestFormedAgainServesOnlyBehindItsGate(t *testing.T) {
 	r.start("e1")
 	n := r.nodes["e1"]
 	n.until("the cluster has resumed", func() bool { return strings.Contains(n.log.String(), "cluster resumed with its saved state") })
-	if st := n.replicaStatus(); !st.Protected {
+	if st := n.replicaStatus(); st.Gate.Open() {
 		t.Errorf("the cluster has resumed with the gate %v", st.Gate.Sets)
 	}
 	r.publish("e", "after", "w1")
 	r.want("e", "before", "after")
+}
+
+// A new cluster begins with an open gate, too. It takes no clients before its standby site has a copy.
+// A release lets it serve, also if the server there has never run.
+func TestNewClusterWaitsForItsStandbySite(t *testing.T) {
+	testtier.Long(t)
+	t.Parallel()
+	r := openSites(t, 1, "sync")
+	e1 := r.nodes["e1"]
+	more := replace(t, replace(t, r.document, "servers: [w1]", "servers: [w1, never], core: [w1]"), "endpoints:\n", `  - name: later
+    services: [{name: later-e1, server: e1}, {name: later-never, server: never}]
+    sites: [east, west]
+    standby: sync
+    stores: [{name: orders, durables: [{name: audit, type: standard, subjects: [a.*]}]}]
+endpoints:
+  - {name: orders, store: orders}
+`)
+	must(e1.admin.ApplyRealm(e1.ctx(), &perdurepb.ApplyRealmRequest{Document: []byte(more), NoWait: true}))
+	e1.until("it says why it takes no clients", func() bool {
+		_, err := e1.publisher(&perdurepb.PublishOpen{Endpoint: "orders"})
+		if err == nil {
+			t.Fatal("a publisher gets a session")
+		}
+		return strings.Contains(err.Error(), "first copy") && strings.Contains(err.Error(), releaseAdvice)
+	})
+	r.says("e1", "first copy")
+	for _, c := range must(e1.admin.ListSites(e1.ctx(), &perdurepb.ListSitesRequest{})).GetClusters() {
+		if c.GetCluster() == "later" && (!c.GetWaiting() || c.GetReleased()) {
+			t.Errorf("the state is %v", c)
+		}
+	}
+	must(e1.admin.ReleaseSite(e1.ctx(), &perdurepb.ReleaseSiteRequest{Site: "west", Cluster: "later"}))
+	e1.until("it takes clients", func() bool { _, err := e1.finder.StreamTarget("orders", 0); return err == nil })
+	e1.mustPublisher("orders").stored(1, 1, bodies("released"))
 }

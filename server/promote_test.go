@@ -20,6 +20,7 @@ import (
 	"github.com/perdure/perdure/server/datadir"
 	"github.com/perdure/perdure/server/guard"
 	"github.com/perdure/perdure/server/peers"
+	"github.com/perdure/perdure/server/realmnode"
 )
 
 // twoSites is a realm with the servers e1, e2, ... in the east and w1, w2, ... in the west. The east founds it.
@@ -296,6 +297,36 @@ func TestPromoteAPair(t *testing.T) {
 	w1.switchBack()
 	e1.awaitCore("e1")
 	r.want("e", "both", "west")
+}
+
+// A promotion undoes no removal of a password that has succeeded. While a site is away, the operator learns that it would.
+func TestRemovedPasswordsReachBothSites(t *testing.T) {
+	t.Parallel()
+	r := openSites(t, 1, "async")
+	e1, w1 := r.nodes["e1"], r.nodes["w1"]
+	e1.reaches(w1)
+	hash := passwords.Hash([]byte("correct horse"))
+	for _, user := range []string{"ann", "bob"} {
+		must(e1.admin.PutUser(e1.ctx(), &perdurepb.PutUserRequest{Name: user, Hash: hash, Create: true}))
+	}
+	if _, err := e1.admin.RemoveUser(e1.ctx(), &perdurepb.RemoveUserRequest{Name: "ann"}); err != nil {
+		wantRefusal(t, err, siteRefused, "has not stored") // the machine is too busy
+	} else if v := must(catalog.DecodeView(must(os.ReadFile(filepath.Join(w1.config.Data, realmnode.ViewFile))))); v.Users["ann"] != "" {
+		t.Error("the west has the password on disk")
+	}
+
+	r.cut(wan)
+	const lacks = "site west has not stored the change"
+	_, err := e1.admin.PutUser(e1.ctx(), &perdurepb.PutUserRequest{Name: "bob", Hash: passwords.Hash([]byte("battery staple")), Change: true})
+	wantRefusal(t, err, siteRefused, lacks)
+	_, err = e1.admin.RemoveUser(e1.ctx(), &perdurepb.RemoveUserRequest{Name: "bob"})
+	if wantRefusal(t, err, siteRefused, lacks); len(e1.realm.View().Users) > 0 {
+		t.Errorf("the east has the users %v", e1.realm.View().UserNames())
+	}
+	out := must(e1.admin.ApplyRealm(e1.ctx(), &perdurepb.ApplyRealmRequest{Document: []byte(r.document + "  - {name: more, store: flights}\n")}))
+	if !strings.Contains(fmt.Sprint(out.GetWarnings()), lacks) {
+		t.Errorf("the warnings are %v", out.GetWarnings())
+	}
 }
 
 // The promoted site needs nothing of the lost one, which returns with its old flags.

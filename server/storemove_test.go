@@ -71,6 +71,9 @@ func TestStoreMovesToAnotherCluster(t *testing.T) {
 	refused(mainAndWest(stayingStore, movedStore), perdurepb.Reason_REASON_NOT_SUSPENDED, "one after the other")
 	refused(mainAndWest("", movedStore), perdurepb.Reason_REASON_NOT_SUSPENDED, "also deletes")
 	refused(after+"links: [{name: l, from: orders, to: stays}]\n", perdurepb.Reason_REASON_NOT_SUSPENDED, "the links of store orders")
+	for _, h := range n.services.All() {
+		h.Revision.Store(0) // as in a new leader
+	}
 	for range 2 {
 		must(n.admin.ApplyRealmKeeping(n.ctx(), &perdurepb.ApplyRealmRequest{Document: []byte(after)}))
 	}
@@ -206,4 +209,61 @@ func TestStoreOfALostMoveServesAgain(t *testing.T) {
 	if got := s2.mustSubscriber(&perdurepb.SubscribeOpen{Endpoint: "orders"}).receive(2); got[0] != id || got[1] != next {
 		t.Errorf("got %v, want %d and %d", got, id, next)
 	}
+}
+
+// The standby of the old cluster is up to date, and that of the new one is away. So the old cluster keeps its copy,
+// and a promoted site copies the store again.
+func TestMovedStoreSurvivesAPromotion(t *testing.T) {
+	testtier.Long(t)
+	t.Parallel()
+	r := openSites(t, 1, "async")
+	w2 := single(t)
+	w2.Name, w2.Core, w2.ListenPeer = "w2", r.configs["w1"].Core, freeAddresses(t, 1)[0]
+	r.mu.Lock()
+	r.configs["w2"] = w2
+	r.mu.Unlock()
+	r.start("w2")
+	r.ready("w2")
+	e1, w1 := r.nodes["e1"], r.nodes["w1"]
+	const flights = "{name: flights, durables: [{name: audit, type: standard}]}"
+	document := func(main, other string) string {
+		text := replace(t, replace(t, r.document, "servers: [w1]", "servers: [w1, w2], core: [w1]"), flights, main)
+		return replace(t, text, "endpoints:", "  - {name: other, sites: [east, west], services: [{name: o1, server: e1}, {name: o2, server: w2}], stores: ["+other+"]}\nendpoints:")
+	}
+	e1.apply(document("{name: p}, "+flights, "{name: q}"))
+	r.publish("e", "old", "w1")
+	r.nodes["w2"].until("it stands by", func() bool { return r.nodes["w2"].replicaStatus().Applied > 0 && r.nodes["w2"].Ready() })
+	r.stop("w2")
+	for _, name := range []string{"main", "other"} {
+		must(e1.admin.SuspendCluster(e1.ctx(), &perdurepb.SuspendClusterRequest{Cluster: name}))
+	}
+	must(e1.admin.ApplyRealm(e1.ctx(), &perdurepb.ApplyRealmRequest{Document: []byte(document("{name: p}", "{name: q}, "+flights))}))
+	for _, name := range []string{"main", "other"} {
+		must(e1.admin.ResumeCluster(e1.ctx(), &perdurepb.ResumeClusterRequest{Cluster: name}))
+	}
+	r.want("e", "old")
+	if s := must(e1.admin.Status(e1.ctx(), &perdurepb.StatusRequest{})); !strings.Contains(s.String(), "site west does not have it yet") {
+		t.Errorf("the status is %v", s)
+	}
+	v := e1.realm.View()
+	if main := v.Cluster("main"); !e1.transfer.Departs(e1.ctx(), e1.services.LeaderHere(main.ID), v, main) {
+		t.Fatal("the old cluster gives up its copy")
+	}
+	w1.until("it knows the move", func() bool { return w1.realm.View().Revision == v.Revision })
+
+	r.stop("e1")
+	r.start("w2")
+	r.nodes["w2"].reaches(w1)
+	w1.reaches(r.nodes["w2"])
+	w1.promote("west")
+	w1.until("the clusters are resumed", func() bool {
+		for _, n := range r.nodes {
+			for _, name := range []string{"main", "other"} {
+				_, _ = n.admin.ResumeCluster(n.ctx(), &perdurepb.ResumeClusterRequest{Cluster: name}) // only the leader does it
+			}
+		}
+		_, err := r.nodes["w2"].finder.StreamTarget("flights", 0)
+		return err == nil
+	})
+	r.want("w", "old")
 }

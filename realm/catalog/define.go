@@ -142,6 +142,7 @@ func (m *Machine) numberCluster(c *realm.Cluster, page *statepb.CatalogCluster) 
 		m.seatAll(page, c)
 		m.clusters = append(m.clusters, page)
 	}
+	page.BornSync = page.GetBornSync() && c.Standby == realm.StandbySync
 	known := make(map[string]*statepb.CatalogStore, len(page.GetStores()))
 	for _, was := range page.GetStores() {
 		known[was.GetName()] = was
@@ -157,7 +158,7 @@ func (m *Machine) numberCluster(c *realm.Cluster, page *statepb.CatalogCluster) 
 // seatAll gives all services of a cluster the seats with which a new group begins. It begins without those
 // that have no vote.
 func (m *Machine) seatAll(page *statepb.CatalogCluster, c *realm.Cluster) {
-	page.Replicas, page.Claims = nil, nil
+	page.Replicas, page.Claims, page.BornSync = nil, nil, c.Standby == realm.StandbySync
 	for _, s := range c.Services {
 		page.Replicas = append(page.Replicas, &statepb.CatalogReplica{Service: s.Name, Id: newSeat(page, !m.votes(page, &s))})
 	}

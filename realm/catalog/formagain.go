@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	statepb "github.com/perdure/perdure/api/state/v1"
+	"github.com/perdure/perdure/realm"
 )
 
 // MaxReplica is the highest replica id that this package assigns. A group itself assigns
@@ -85,6 +86,7 @@ func (m *Machine) formAgain(c *statepb.CatalogFormAgain) Result {
 	page.Epoch, page.StateHash, page.Suspended, page.Claims = c.GetEpoch(), c.GetStateHash(), c.GetSuspended(), nil
 	page.Resizing, page.Leaving, page.Switching, page.Beginning = 0, nil, false, nil
 	defined := m.current.Cluster(page.GetName())
+	page.BornSync = defined.Standby == realm.StandbySync
 	for _, r := range page.GetReplicas() {
 		r.Id = newSeat(page, slices.Contains(c.GetMissing(), r.GetId()) || !m.votes(page, service(defined, r.GetService())))
 	}

@@ -95,6 +95,7 @@ func (v *View) Promote(now int64, p Promote) (*View, map[string][]byte, error) {
 			if err := m.beginEra(page, c, &p, &b); err != nil {
 				return nil, nil, fmt.Errorf("cluster %s: %w", c.Name, err)
 			}
+			page.BornSync = false
 		case c.Active != p.Site || c.Switching || c.Beginning != nil:
 			return nil, nil, fmt.Errorf("cluster %s cannot continue in site %s without a new epoch", c.Name, p.Site)
 		default:

@@ -44,14 +44,20 @@ func (p Promotions) after(number uint64, site int) Promotions {
 // can be promoted from an old view. And servers that have lost their data have forgotten their promotions. Two
 // promotions with one number would give the same ids, and neither would stop the other. So the site skips numbers.
 
-// skippedPromotions covers two promotions of one site.
-const skippedPromotions = 4
+const (
+	// skippedPromotions covers two promotions of one site.
+	skippedPromotions = 4
+	// forgottenPromotions covers 16. Each repeat of an interrupted command counts as one.
+	forgottenPromotions = 32
+)
 
 // NextPromotion returns heard with another promotion of the site with that index. forgetful says that
 // no majority of the site's servers has its data.
 func (v *View) NextPromotion(heard Promotions, site int, forgetful bool) Promotions {
 	number := max(heard.Number(), v.left)
-	if forgetful {
+	if forgetful && number < MaxPromotion/2 {
+		number += forgottenPromotions
+	} else if forgetful {
 		number += skippedPromotions
 	}
 	return heard.after(number, site)

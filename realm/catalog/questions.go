@@ -75,11 +75,14 @@ func (v *View) GroupServers() map[uint64]string {
 	return servers
 }
 
-// Servers returns the servers of a cluster's services.
+// Servers returns the servers of a cluster's services. It leaves out a standby whose server has never run, because the
+// cluster must work without it. Only a release that knows sites can register there.
 func (c *ClusterView) Servers() map[uint64]string {
 	servers := make(map[uint64]string, len(c.Services))
 	for _, s := range c.Present() {
-		servers[s.ServerID] = s.ServerName
+		if !s.Standby || s.ServerID != 0 {
+			servers[s.ServerID] = s.ServerName
+		}
 	}
 	return servers
 }

@@ -347,8 +347,11 @@ func TestPromotionSkipsTheNumbersOfOthers(t *testing.T) {
 	if got := g.View().NextPromotion(none, 1, false); got != none.Next(1) {
 		t.Errorf("with the same core servers: %v", got)
 	}
-	if got := g.View().NextPromotion(none, 1, true); got.Number() != theirs+2 {
-		t.Errorf("after servers have lost their data: %v", got)
+	if got := g.View().NextPromotion(none, 1, true); got.Number() != 16*2+2 {
+		t.Errorf("after servers have lost their data, and with it 16 promotions: %v", got)
+	}
+	if got := g.View().NextPromotion(catalog.Promotions{0, catalog.MaxPromotion - 6}, 1, true); got.Number() != catalog.MaxPromotion {
+		t.Errorf("with few numbers left: %v", got)
 	}
 	g.define(changed("[w1, w2, w3]", "[w1, w2, w3], core: [w1]"))
 	g.survives()

@@ -142,5 +142,5 @@ func (m *Machine) release(c *statepb.CatalogRelease) Result {
 // countRelease raises the releases of a cluster. Its log may know a release that the realm lost when it was
 // formed again. The revision has leapt then, so the counter leaps with it.
 func (m *Machine) countRelease(page *statepb.CatalogCluster) {
-	page.Releases = max(page.GetReleases()+1, m.meta.GetRevision())
+	page.Releases, page.BornSync = max(page.GetReleases()+1, m.meta.GetRevision()), false
 }

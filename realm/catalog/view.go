@@ -110,6 +110,9 @@ type ClusterView struct {
 	StandbyLog          int64
 	Switching           bool   // with Resizing: some votes may still be in the standby site
 	Releases            uint64 // rises with each [Release], and never falls
+	// BornSync means that the group began with standby: sync, and that nobody has let it serve without the standby
+	// site. Its gate is open at first, so it takes no clients until the gate has closed.
+	BornSync bool
 	// Era is the number of the last promotion that gave the cluster a new epoch, or 0. InPlace means that the
 	// present epoch is that one, and continues the log. Otherwise the epoch began with a new group.
 	Era       uint64

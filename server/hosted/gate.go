@@ -9,9 +9,18 @@ import (
 // Held reports whether the service was elected, and confirms nothing because it lacks its standby site.
 func (h *Service) Held() bool { return h.Running() && h.Group.Held() }
 
-// WhyHeld says what a cluster waits for, if its leader is here and its gate holds. Otherwise it returns "".
+// awaitsCopy reports whether the service leads a new group that takes no clients until the standby site has a copy.
+func (h *Service) awaitsCopy(c *catalog.ClusterView) bool {
+	return c.BornSync && h.Leads() && !h.Group.Gated()
+}
+
+// WhyHeld says what a cluster waits for, if its leader is here and lacks the standby site. Otherwise it returns "".
 func (tb *Table) WhyHeld(c *catalog.ClusterView) string {
 	for _, h := range tb.Of(c.ID) {
+		if h.awaitsCopy(c) {
+			return fmt.Sprintf("cluster %s has standby: sync, and takes clients when a majority of its services in site %s has its first copy; "+
+				"start them, or continue without them with perdure site release %[2]s", c.Name, c.StandbySite)
+		}
 		if !h.Held() {
 			continue
 		}

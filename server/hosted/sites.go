@@ -38,7 +38,8 @@ func (tb *Table) SitesOf(ctx context.Context, c *catalog.ClusterView) *perdurepb
 		if err != nil || led.Match == nil {
 			continue
 		}
-		out.Leader, out.Protected, out.Released, out.Waiting = tb.Realm.Process.Name, led.Protected, out.Sync && led.Gate.Open(), led.Held
+		out.Leader, out.Protected, out.Waiting = tb.Realm.Process.Name, led.Protected, led.Held || h.awaitsCopy(c)
+		out.Released = out.Sync && led.Gate.Open() && !c.BornSync
 		var has uint64
 		has, out.StandbysUp = standbysHave(&led, c.Standbys())
 		measureLag(out, h.Log.Command, has, led.First, led.Commit, time.Now().UnixNano())

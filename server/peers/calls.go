@@ -42,6 +42,7 @@ const (
 	CallRevision   = 31
 	CallHistory    = 32
 	CallUsers      = 40
+	CallSaveView   = 41
 	CallRetired    = 50
 	CallReport     = 60
 	CallSamples    = 61

@@ -134,6 +134,9 @@ func (ed *Editor) apply(ctx context.Context, m *perdurepb.ApplyRealmRequest, c c
 	}
 	r.Problems = append(r.Problems, found.warnings...)
 	if !m.GetNoWait() {
+		if why := ed.unsaved(ctx, func(v *catalog.View) bool { return v.Revision >= r.Revision }); why != "" {
+			r.Problems = append(r.Problems, realm.Problem{File: m.GetFile(), Path: "sites", Message: why, Warning: true})
+		}
 		waits, err := ed.awaitDeployed(ctx, r.Revision)
 		if err != nil {
 			return nil, err

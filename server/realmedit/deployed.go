@@ -78,6 +78,8 @@ func judgeDeployed(v *catalog.View, done map[uint64]hosted.ClusterState, givenUp
 			}
 		case givenUp(c) && len(absent(c)) > 0:
 			warnings = append(warnings, warning(c, fmt.Sprintf("the definition is applied; cluster %s waits for server %s", c.Name, strings.Join(absent(c), ", "))))
+		case givenUp(c) && c.HasSites():
+			warnings = append(warnings, warning(c, fmt.Sprintf("the definition is applied; cluster %s has not taken it yet, and may be waiting for a site: see perdure status", c.Name)))
 		case givenUp(c):
 			warnings = append(warnings, warning(c, fmt.Sprintf("the definition is applied; cluster %s takes it when it has a leader: see perdure status", c.Name)))
 		default:

@@ -33,5 +33,6 @@ func New(o Options) *Editor {
 	heldCall.Serve(ed.Peers, ed.heldHere)
 	madeCall.Serve(ed.Peers, ed.localDynamicDurables)
 	usersCall.Serve(ed.Peers, ed.onUsers)
+	saveCall.Serve(ed.Peers, ed.onSave)
 	return ed
 }

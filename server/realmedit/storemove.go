@@ -6,11 +6,15 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/hosted"
+	"github.com/perdure/perdure/server/process"
+	"github.com/perdure/perdure/server/realmnode"
 	"github.com/perdure/perdure/server/transfer"
 	"github.com/perdure/perdure/store"
 )
@@ -96,7 +100,7 @@ func (ed *Editor) unready(ctx context.Context, v *catalog.View, parts []*catalog
 	each := func(verb string) string {
 		return "perdure cluster " + verb + " " + strings.Join(names, " and perdure cluster "+verb+" ")
 	}
-	leaders := ed.Services.AskLeaders(ctx, v, func(c *catalog.ClusterView) bool { return slices.Contains(parts, c) })
+	leaders := ed.settledLeaders(ctx, v, parts)
 	for _, c := range parts {
 		switch st, ok := leaders[c.ID]; {
 		case !ok:
@@ -115,6 +119,23 @@ func (ed *Editor) unready(ctx context.Context, v *catalog.View, parts []*catalog
 		}
 	}
 	return ""
+}
+
+// leadersTimeout covers an election, and the moment in which the new leader learns its revision.
+const leadersTimeout = 4 * time.Second
+
+// settledLeaders asks the leaders of some parts. It waits for a leadership that is moving.
+func (ed *Editor) settledLeaders(ctx context.Context, v *catalog.View, parts []*catalog.ClusterView) map[uint64]hosted.ClusterState {
+	for end := time.Now().Add(leadersTimeout); ; {
+		leaders := ed.Services.AskLeaders(ctx, v, func(c *catalog.ClusterView) bool { return slices.Contains(parts, c) })
+		moving := slices.ContainsFunc(parts, func(c *catalog.ClusterView) bool {
+			st, ok := leaders[c.ID]
+			return !ok || st.Suspended && st.Revision < v.Revision
+		})
+		if !moving || time.Now().After(end) || !process.Pause(ctx, realmnode.Retry) {
+			return leaders
+		}
+	}
 }
 
 // disturbsMove refuses a definition that concerns a store whose last move is not complete. The definition
@@ -137,11 +158,11 @@ func (ed *Editor) disturbsMove(ctx context.Context, v *catalog.View, next *realm
 		if is == nil || home != nil && home.Store(st.Name) != nil && clusters[from.Name] != nil && sameDurables(st, is) && !relinked[st.Name] && !deletes[c.Name] {
 			continue
 		}
-		if arrived, _ := ed.Transfer.HasArrived(ctx, c, st); arrived {
+		if !ed.Transfer.NeedsOldCopy(ctx, c, st) {
 			continue
 		}
 		if old, _ := ed.Transfer.AskMover(ctx, from, transfer.MoveQuestion{What: transfer.MoveSeal, Store: st.MovedID, Revision: st.CreatedRevision}); !old.Gone {
-			return fault.Newf(perdurepb.Reason_REASON_LOADING, "store %s is still being copied from %s to %s; apply the definition again after that", st.Name, from.Name, c.Name)
+			return fault.Newf(perdurepb.Reason_REASON_LOADING, "store %s is still being copied from %s to %s; see perdure status, and apply the definition again after that", st.Name, from.Name, c.Name)
 		}
 	}
 	return nil

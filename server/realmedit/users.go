@@ -28,10 +28,16 @@ func (ed *Editor) PutUser(ctx context.Context, m *perdurepb.PutUserRequest) (*pe
 		return nil, f
 	}
 	name, hash := m.GetName(), m.GetHash()
-	if f := ed.changeUsers(ctx, catalog.PutUser{Name: name, Hash: hash}.Encode(), func(v *catalog.View) bool { return v.Users[name] == hash }); f != nil {
+	done := func(v *catalog.View) bool { return v.Users[name] == hash }
+	if f := ed.changeUsers(ctx, catalog.PutUser{Name: name, Hash: hash}.Encode(), done); f != nil {
 		return nil, f
 	}
 	ed.Process.Logger.Info("an operator set the password of a user", "user", name)
+	if replaces := v.Users[name] != "" && !m.GetCreate(); replaces {
+		if why := ed.unsaved(ctx, done); why != "" {
+			return nil, fault.SiteRefused("user %q has the new password, but %s", name, why)
+		}
+	}
 	return &perdurepb.PutUserResponse{Defined: slices.Contains(definedUsers(v), name)}, nil
 }
 
@@ -78,10 +84,14 @@ func (ed *Editor) RemoveUser(ctx context.Context, m *perdurepb.RemoveUserRequest
 	if v.Realm != nil && ed.canLogIn(v.Realm.Security, v.Users) && !ed.canLogIn(v.Realm.Security, left) {
 		return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "nothing was changed: user %q is the last one who can log in and change the realm; give a password to another one first", name)
 	}
-	if f := ed.changeUsers(ctx, catalog.RemoveUser{Name: name}.Encode(), func(v *catalog.View) bool { return v.Users[name] == "" }); f != nil {
+	done := func(v *catalog.View) bool { return v.Users[name] == "" }
+	if f := ed.changeUsers(ctx, catalog.RemoveUser{Name: name}.Encode(), done); f != nil {
 		return nil, f
 	}
 	ed.Process.Logger.Info("an operator removed the password of a user", "user", name)
+	if why := ed.unsaved(ctx, done); why != "" {
+		return nil, fault.SiteRefused("the password of user %q is removed, but %s", name, why)
+	}
 	return &perdurepb.RemoveUserResponse{}, nil
 }
 

@@ -41,6 +41,7 @@ func (n *Node) rejoin(ctx context.Context, why error) error {
 		v, changed := n.Watch()
 		wait := rejoinEvery
 		switch {
+		case len(n.reborn) > 0: // a promotion brings the replica before the view that needs it
 		case v == nil || !v.Founded: // a core server that answers tells more
 			if len(n.Listed) == 1 && n.formation.self.ID != 0 && !n.formation.realm().Zero() { // otherwise a realm has invited it
 				return why

@@ -15,10 +15,6 @@ func (rep *Reporter) gateProblems(c *catalog.ClusterView, led *cluster.Status) [
 		return []string{why}
 	}
 	if led != nil && c.Standby == realm.StandbySync && led.Gate.Open() {
-		if c.StateHash != "" {
-			return []string{fmt.Sprintf("the cluster resumes when a majority of its services in site %s has caught up; "+
-				"to continue without them, apply a definition with standby: async", c.StandbySite)}
-		}
 		return []string{fmt.Sprintf("the cluster confirms without site %s until a majority of its services there has caught up; "+
 			"until then, a promotion of %[1]s may lose confirmed messages", c.StandbySite)}
 	}

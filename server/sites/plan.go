@@ -156,7 +156,7 @@ func (p *plan) decide(promotions catalog.Promotions, release bool) (err error) {
 		}
 	}
 	p.warnOfOthers(other)
-	if p.view.Realm.Security != nil {
+	if p.view.Realm.Security != nil || len(p.view.Users) > 0 {
 		p.warn("site %s continues with the users and permissions that it knows; if it was cut off, repeat the changes of that time, because a deleted user or an old password is valid again", p.site.Name)
 	}
 	p.next, p.pages, err = p.view.Promote(time.Now().UnixNano(), command)

@@ -11,7 +11,6 @@ import (
 	"github.com/perdure/perdure/cluster/promotion"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/datadir"
-	"github.com/perdure/perdure/server/hosted"
 	"github.com/perdure/perdure/server/peers"
 )
 
@@ -104,7 +103,7 @@ func (s *Sites) testify(ctx context.Context, m survey) testimony {
 				t.Serves = append(t.Serves, c.ID)
 			}
 		}
-		if slices.ContainsFunc(s.Services.Of(c.ID), func(h *hosted.Service) bool { return h.Running() && h.Group.Held() }) {
+		if s.Services.WhyHeld(c) != "" {
 			t.Held = append(t.Held, c.ID)
 		}
 		for _, svc := range c.All() {

@@ -11,7 +11,6 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/internal/eventlog"
-	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/service"
@@ -286,37 +285,10 @@ func (l *StartLoads) leave(ctx context.Context, t *Target, own *savedFile, store
 	return nil
 }
 
-// gateWait is how long awaitGate relies on one view. A later one may have standby: async.
-const gateWait = 10 * time.Second
-
-// awaitGate waits until a cluster with standby: sync that was formed again is protected. Its new log begins
-// with an open gate, and no operator has released the standby site.
-func awaitGate(ctx context.Context, t *Target) error {
-	if t.Cluster.StateHash == "" || t.Cluster.Standby != realm.StandbySync {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, gateWait)
-	defer cancel()
-	for t.Group.Leads() {
-		if st, err := t.Group.Status(ctx); err == nil && st.Protected {
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return errLookAgain
-		case <-time.After(t.Cluster.Tuning.Tick):
-		}
-	}
-	return errLookAgain
-}
-
 // finish resumes the cluster if resume is set, and renames the file on every server
 // that has the same state.
 func (l *StartLoads) finish(ctx context.Context, t *Target, own *savedFile, resume bool) error {
 	if resume {
-		if err := awaitGate(ctx, t); err != nil {
-			return err
-		}
 		if err := t.carryOut(ctx, store.AppendResume(nil)); err != nil {
 			return err
 		}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
@@ -31,7 +32,8 @@ import (
 //  3. The leader of the new part asks the leader of the old part to save the sealed store into a file,
 //     copies that file, and loads it. If it fails or stops, it or the next leader begins again.
 //  4. Both parts can be resumed when the store has arrived. The old part adopts no definition before
-//     that, and deletes its store with the next one.
+//     that, and deletes its store with the next one. If the new part has sites, the old one also waits until
+//     both have the store. Otherwise a promotion could continue behind the deletion, and before the load.
 //  5. The realm records that. So neither part needs the other any more, also if it is formed again.
 //
 // A realm that is formed again may have lost the move. The old part then lifts its seal, and the new part sets
@@ -50,6 +52,7 @@ type MoveQuestion struct {
 
 const (
 	moveArrived = "arrived" // whether the new part has the data
+	moveCopied  = "copied"  // the same, of the replica on the asked server
 	MoveSeal    = "seal"    // seal the store of the old part
 	moveSave    = "save"    // seal it, and save it into a file
 	moveRemove  = "remove"  // delete that file
@@ -76,6 +79,13 @@ func (tr *Transfer) answerMove(ctx context.Context, m MoveQuestion) (a moveAnswe
 	}
 	v := tr.Realm.View()
 	c := v.ClusterByID(m.Cluster)
+	if c != nil && m.What == moveCopied {
+		st := c.Store(m.Store)
+		a.Arrived = st != nil && slices.ContainsFunc(tr.Services.Of(c.ID), func(h *hosted.Service) bool {
+			return h.Running() && h.Epoch == c.Epoch && tr.Services.Arrived(ctx, h, st)
+		})
+		return a
+	}
 	h := tr.Services.LeaderHere(m.Cluster)
 	if c == nil || h == nil {
 		return a
@@ -154,6 +164,32 @@ func (tr *Transfer) HasArrived(ctx context.Context, c *catalog.ClusterView, st *
 		return false, "cluster " + c.Name + " has no leader that answers"
 	}
 	return a.Arrived, a.Why
+}
+
+// NeedsOldCopy reports whether a store has not arrived, or not in both sites of its new part.
+func (tr *Transfer) NeedsOldCopy(ctx context.Context, c *catalog.ClusterView, st *catalog.StoreView) bool {
+	arrived, _ := tr.HasArrived(ctx, c, st)
+	return !arrived || tr.siteWithout(ctx, c, st) != ""
+}
+
+// siteWithout returns a site in which no majority of a part's services has a store that moves, or "".
+func (tr *Transfer) siteWithout(ctx context.Context, c *catalog.ClusterView, st *catalog.StoreView) string {
+	if !c.HasSites() || !st.Moving {
+		return ""
+	}
+	down := tr.Peers.Down()
+	answers := peers.Gather(maps.Keys(c.Servers()), func(server uint64) (a moveAnswer, _ error) {
+		if !down[server] {
+			a = tr.storeMoveAt(ctx, server, MoveQuestion{What: moveCopied, Cluster: c.ID, Store: st.ID})
+		}
+		return a, nil
+	})
+	for _, site := range []string{c.Active, c.StandbySite} {
+		if _, majority := hosted.Lacking(c.In(site), func(svc *catalog.ServiceView) bool { return answers[svc.ServerID].Arrived }); !majority {
+			return site
+		}
+	}
+	return ""
 }
 
 func (tr *Transfer) storeMoveAt(ctx context.Context, server uint64, m MoveQuestion) (a moveAnswer) {
@@ -331,17 +367,20 @@ func (tr *Transfer) Arrivals(ctx context.Context, c *catalog.ClusterView) (warni
 					text += "; the last attempt failed: " + why
 				}
 				warnings = append(warnings, text)
+			} else if site := tr.siteWithout(ctx, c, st); site != "" {
+				warnings = append(warnings, fmt.Sprintf("store %s has moved here, and site %s does not have it yet; until then, the cluster that it has left keeps its copy, "+
+					"and takes no new definition; start the servers of that site, or remove the key sites of this cluster", st.Name, site))
 			}
 		}
 	}
 	return warnings
 }
 
-// Departs reports whether a definition would delete a store of the service h, whose data has not arrived
-// in its new part yet.
+// Departs reports whether a definition would delete a store of the service h, whose new part
+// may still need that copy.
 func (tr *Transfer) Departs(ctx context.Context, h *hosted.Service, v *catalog.View, c *catalog.ClusterView) bool {
 	for _, to := range v.Departed(c.ID) {
-		if tr.Services.KnownArrived(to.Store.ID, to.Cluster.Epoch) {
+		if !to.Cluster.HasSites() && tr.Services.KnownArrived(to.Store.ID, to.Cluster.Epoch) {
 			continue
 		}
 		has := false
@@ -351,7 +390,7 @@ func (tr *Transfer) Departs(ctx context.Context, h *hosted.Service, v *catalog.V
 		if !has {
 			continue
 		}
-		if arrived, _ := tr.HasArrived(ctx, to.Cluster, to.Store); !arrived {
+		if tr.NeedsOldCopy(ctx, to.Cluster, to.Store) {
 			return true
 		}
 	}
@@ -364,7 +403,7 @@ func (tr *Transfer) WithDeparting(ctx context.Context, v *catalog.View, c *catal
 	kept := *c
 	kept.Stores = slices.Clone(c.Stores)
 	for _, to := range v.Departed(c.ID) {
-		if arrived, _ := tr.HasArrived(ctx, to.Cluster, to.Store); !arrived {
+		if tr.NeedsOldCopy(ctx, to.Cluster, to.Store) {
 			st := *to.Store
 			st.ID, st.Epochs = st.MovedID, st.Epochs+int64(to.Cluster.Epoch) // at least as many as it had here
 			kept.Stores = append(kept.Stores, st)

@@ -4126,6 +4126,7 @@ type CatalogCluster struct {
 	Releases      uint64                 `protobuf:"varint,32,opt,name=releases,proto3" json:"releases,omitempty"`                    // rises with each CatalogRelease
 	Promoted      uint64                 `protobuf:"varint,33,opt,name=promoted,proto3" json:"promoted,omitempty"`                    // the number of the last promotion that gave it a new epoch
 	Beginning     *CatalogBeginning      `protobuf:"bytes,34,opt,name=beginning,proto3" json:"beginning,omitempty"`                   // if the present epoch began in place
+	BornSync      bool                   `protobuf:"varint,35,opt,name=born_sync,json=bornSync,proto3" json:"born_sync,omitempty"`    // its group began with standby: sync, and has had neither a release nor a promotion
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4284,6 +4285,13 @@ func (x *CatalogCluster) GetBeginning() *CatalogBeginning {
 		return x.Beginning
 	}
 	return nil
+}
+
+func (x *CatalogCluster) GetBornSync() bool {
+	if x != nil {
+		return x.BornSync
+	}
+	return false
 }
 
 // CatalogBeginning says how a promotion continues the log of a cluster.
@@ -5317,7 +5325,7 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"definition\x18\x05 \x01(\v2#.perdure.state.v1.CatalogDefinitionR\n" +
 	"definition\x12\x14\n" +
 	"\x05delta\x18\x06 \x01(\fR\x05delta\x12\x14\n" +
-	"\x05moves\x18\a \x01(\bR\x05moves\"\x9b\x05\n" +
+	"\x05moves\x18\a \x01(\bR\x05moves\"\xb8\x05\n" +
 	"\x0eCatalogCluster\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -5339,7 +5347,8 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\tswitching\x18\x1f \x01(\bR\tswitching\x12\x1a\n" +
 	"\breleases\x18  \x01(\x04R\breleases\x12\x1a\n" +
 	"\bpromoted\x18! \x01(\x04R\bpromoted\x12@\n" +
-	"\tbeginning\x18\" \x01(\v2\".perdure.state.v1.CatalogBeginningR\tbeginning\"\x84\x02\n" +
+	"\tbeginning\x18\" \x01(\v2\".perdure.state.v1.CatalogBeginningR\tbeginning\x12\x1b\n" +
+	"\tborn_sync\x18# \x01(\bR\bbornSync\"\x84\x02\n" +
 	"\x10CatalogBeginning\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\x04R\x06source\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\x04R\x04last\x12\x12\n" +

@@ -18,8 +18,8 @@ func sitePromoteCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "promote SITE",
 		Short: "Continue in the standby site after the active site was lost",
-		Long: "Makes the site the active one of the realm and of all clusters with sites. What only the other\n" +
-			"site has is lost, unless the cluster was protected by standby: sync, and not released. All locks\n" +
+		Long: "Makes the site the active one of the realm and of all clusters with sites. A cluster loses the\n" +
+			"changes that this site lacks, unless it was protected by standby: sync, and not released. All locks\n" +
 			"are lost. The other site stops at its first contact, and sets its data aside for perdure site lost.\n\n" +
 			"The command first shows what each cluster continues with, and asks you to type the name of the\n" +
 			"realm. It refuses while a leader in the other site answers. Repeat it after an interruption.\n\n" +

@@ -1,0 +1,89 @@
+package realmedit
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/peers"
+)
+
+// A promotion continues with the newest view among a majority of its site's core servers. So a change survives
+// every promotion once a majority in each site has it on disk. The change cannot wait for that: an operator must be
+// able to lock a user out while a site is away. The operator learns that the other site lacks it.
+
+// saveCall asks a server to put a view on disk that is at least as new as the caller's. The answer says whether it has.
+const saveCall = peers.Call[viewAge, bool](peers.CallSaveView)
+
+// saveTimeout bounds the wait for a site.
+const saveTimeout = 3 * time.Second
+
+// viewAge orders the views that have the same promotions.
+type viewAge struct {
+	Promotions catalog.Promotions `json:"promotions"`
+	Counts     [2]uint64          `json:"counts"`
+}
+
+func ageOf(v *catalog.View) viewAge { return viewAge{v.Promotions, [2]uint64{v.Revision, v.Changes}} }
+
+func (ed *Editor) onSave(ctx context.Context, least viewAge) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, saveTimeout)
+	defer cancel()
+	_, ok := ed.awaitView(ctx, func(v *catalog.View) bool {
+		own := ageOf(v)
+		return own.Promotions == least.Promotions && slices.Compare(own.Counts[:], least.Counts[:]) >= 0
+	})
+	if !ok {
+		return false, nil
+	}
+	return true, ed.Realm.SaveView()
+}
+
+// unsaved waits until this server's view shows a change, and each site has that view on disk. It returns what an
+// operator must know if that fails, or "".
+func (ed *Editor) unsaved(ctx context.Context, shows func(*catalog.View) bool) string {
+	if len(ed.Realm.View().Sites) == 0 {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(ctx, saveTimeout)
+	defer cancel()
+	_, shown := ed.awaitView(ctx, shows)
+	v := ed.Realm.View()
+	for _, site := range v.Sites {
+		if !shown || !ed.saves(ctx, v, site.Core) {
+			return fmt.Sprintf("site %s has not stored the change yet, and gets it when it is back; if you promote that site before, repeat the change there", site.Name)
+		}
+	}
+	return ""
+}
+
+// saves reports whether a majority of some servers has a view on disk. It does not wait for the others.
+func (ed *Editor) saves(ctx context.Context, v *catalog.View, servers []string) bool {
+	answers, down := make(chan bool, len(servers)), ed.Peers.Down()
+	for _, name := range servers {
+		srv, known := v.Server(name)
+		if !known || down[srv.ID] {
+			answers <- false
+			continue
+		}
+		ed.Process.Spawn(func() {
+			saved, err := saveCall.Ask(ctx, ed.Peers, srv.ID, ageOf(v))
+			answers <- saved && err == nil
+		})
+	}
+	for yes, no := 0, 0; 2*no < len(servers); {
+		select {
+		case <-ctx.Done():
+			return false
+		case saved := <-answers:
+			if !saved {
+				no++
+			} else if yes++; 2*yes > len(servers) {
+				return true
+			}
+		}
+	}
+	return false
+}
