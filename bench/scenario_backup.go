@@ -100,8 +100,8 @@ func (b *backingUp) pacing() func(context.Context) error {
 	}
 }
 
-// turn measures for a while. With backups it lasts at least until one backup is
-// complete.
+// turn measures for a while. It lasts at least until a message is confirmed, and with backups
+// until one is complete.
 func (b *backingUp) turn(with bool) error {
 	ctx, over := context.WithCancel(b.r.ctx)
 	done, whole := make(chan error, 1), make(chan struct{})
@@ -116,6 +116,9 @@ func (b *backingUp) turn(with bool) error {
 	before, began := b.r.confirmed(), time.Now()
 	b.r.enter(phase, func() int64 { return b.r.confirmed() - before })
 	err := b.r.sleep(b.r.load.Duration / (2 * turns))
+	for err == nil && b.r.confirmed() == before {
+		err = b.r.sleep(time.Millisecond)
+	}
 	if with && err == nil {
 		select {
 		case <-whole:

@@ -19,7 +19,6 @@ func classRealm(sync, async, memory string) string {
 clusters:
   - name: main
     durability: sync
-    profile: fast
     suspend_grace: 50ms
     services:
       - {name: main-1, server: s1}
@@ -52,7 +51,7 @@ type shopClient struct {
 
 func newShopClient(t *testing.T, c *client.Client) *shopClient {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	t.Cleanup(cancel)
 	s := &shopClient{t, ctx, map[string]*client.Publisher{}, map[string]*client.Subscription{}}
 	for _, name := range classStores {

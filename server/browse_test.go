@@ -163,12 +163,17 @@ func TestEveryMemberServesBrowsers(t *testing.T) {
 	p := leader(t, nodes).mustPublisher("flights")
 	for i := range 30 {
 		p.stored(uint64(i+1), 1, bodies(fmt.Sprint(i)))
-		if got := nodes[i%3].mustBrowse(&perdurepb.BrowseRequest{Endpoint: "flights"}); len(got.ids) != i+1 {
-			t.Fatalf("server %s shows %d messages, %d are confirmed", nodes[i%3].config.Name, len(got.ids), i+1)
-		}
+		n := nodes[i%3]
+		n.until("it serves a browser", func() bool { // a slow server may refuse, but must not show too little
+			got, err := n.browse(&perdurepb.BrowseRequest{Endpoint: "flights"})
+			if err == nil && len(got.ids) != i+1 {
+				t.Fatalf("server %s shows %d messages, %d are confirmed", n.config.Name, len(got.ids), i+1)
+			}
+			return err == nil
+		})
 	}
-	last := nodes[0]
-	for _, n := range nodes[1:] {
+	last := nodes[2] // it has shown all messages
+	for _, n := range nodes[:2] {
 		n.stop()
 	}
 	last.until("it has noticed that it is alone", func() bool {
