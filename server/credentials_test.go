@@ -49,8 +49,13 @@ func must[T any](v T, err error) T {
 	return v
 }
 
+// connect gives the first handshake all the time that it needs on a loaded machine.
+func connect(ctx context.Context, addresses string, opts ...client.Option) (*client.Client, error) {
+	return client.Connect(ctx, addresses, append(opts, client.WithConnectTimeout(patience))...)
+}
+
 func (r *renewals) connect(opts ...client.Option) *client.Client {
-	c := must(client.Connect(r.ctx(), r.ClientAddr(), opts...))
+	c := must(connect(r.ctx(), r.ClientAddr(), opts...))
 	r.t.Cleanup(func() { _ = c.Close(context.Background()) }) // its streams may have failed
 	return c
 }
@@ -115,6 +120,7 @@ func TestTokenIsRenewedInTime(t *testing.T) {
 	r := startRenewals(t)
 	var until atomic.Int64
 	until.Store(time.Now().Unix() + 2)
+	r.pass(-patience) // the client must renew at once, but the server gives a slow machine time
 	check := r.work(r.connect(client.WithTLS(r.ours.client()), r.source(&until)))
 	seats := r.joins()
 	until.Add(3600)

@@ -24,8 +24,8 @@ func TestClientsFollowAPromotion(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	connect := func(addresses string, opts ...client.Option) *client.Client {
-		c, err := client.Connect(east.ctx(), addresses, opts...)
+	dial := func(addresses string, opts ...client.Option) *client.Client {
+		c, err := connect(east.ctx(), addresses, opts...)
 		check(err)
 		t.Cleanup(func() { _ = c.Close(t.Context()) })
 		return c
@@ -38,14 +38,14 @@ func TestClientsFollowAPromotion(t *testing.T) {
 		return slices.Contains(west.mustBrowse(&perdurepb.BrowseRequest{Endpoint: "flights"}).bodies, body)
 	}
 	both := east.ClientAddr() + "," + west.ClientAddr()
-	early := connect(both)
+	early := dial(both)
 	check(publish(early, "a"))
 	r.have("a", "w1")
 	sub, err := early.Subscribe(east.ctx(), "flights")
 	check(err)
 
 	r.cut(wan)
-	onlyEast := connect(east.ClientAddr())
+	onlyEast := dial(east.ClientAddr())
 	check(publish(onlyEast, "b"))
 	check(publish(onlyEast, "c"))
 	sites, err := onlyEast.Admin().Sites(east.ctx())
@@ -70,10 +70,10 @@ func TestClientsFollowAPromotion(t *testing.T) {
 		}
 		return new(net.Dialer).DialContext(ctx, "tcp", address)
 	})
-	if check(publish(connect(both, swallowing), "e")); !inWest("e") {
+	if check(publish(dial(both, swallowing), "e")); !inWest("e") {
 		t.Error("a client that does not reach the east has not published in the west")
 	}
-	late := connect(both)
+	late := dial(both)
 	west.until("a new client asks the west", func() bool {
 		sites, err := late.Admin().Sites(east.ctx())
 		return err == nil && sites.Server == "w1"

@@ -71,7 +71,7 @@ func linkedOn(document string, nodes ...*node) *linked {
 	for _, n := range nodes {
 		addresses = append(addresses, n.ClientAddr())
 	}
-	l := &linked{node: n, nodes: nodes, client: must(client.Connect(n.ctx(), strings.Join(addresses, ","), client.WithRetry(client.RetryForever)))}
+	l := &linked{node: n, nodes: nodes, client: must(connect(n.ctx(), strings.Join(addresses, ","), client.WithRetry(client.RetryForever)))}
 	n.t.Cleanup(func() {
 		ended, cancel := context.WithCancel(context.Background())
 		cancel()

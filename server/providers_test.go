@@ -103,7 +103,7 @@ func TestIssuerIsAwayForAMoment(t *testing.T) {
 		t.Errorf("%v is not retryable", e)
 	}
 	var calls atomic.Int32
-	c := must(client.Connect(n.ctx(), n.ClientAddr(), client.WithCredentials(client.TokenSource(func(context.Context) (string, error) {
+	c := must(connect(n.ctx(), n.ClientAddr(), client.WithCredentials(client.TokenSource(func(context.Context) (string, error) {
 		back.Store(calls.Add(1) > 2)
 		return strings.TrimPrefix(token, "Bearer "), nil
 	}))))

@@ -259,7 +259,7 @@ endpoints:
 `
 	}
 	n := start(t, definition("a"))
-	c := must(client.Connect(n.ctx(), n.ClientAddr(), client.WithName(strings.Repeat("long", 2000))))
+	c := must(connect(n.ctx(), n.ClientAddr(), client.WithName(strings.Repeat("long", 2000))))
 	defer func() { _ = c.Close(n.ctx()) }() // its streams have served
 	ensure := func(endpoint, durable string) *perdurepb.SubscribeOpened {
 		return must(n.admin.EnsureDurable(n.ctx(), &perdurepb.SubscribeOpen{Endpoint: endpoint, Durable: durable, Kind: perdurepb.Kind_KIND_SHARED}))

@@ -113,7 +113,7 @@ func (r *reviewed) define(pairs ...string) {
 
 // connect returns a Go client of a user.
 func (r *reviewed) connect(user string) *client.Client {
-	c := must(client.Connect(r.ctx(), r.ClientAddr(), client.WithCredentials(client.Token(strings.TrimPrefix(r.bearer(user, time.Hour), "Bearer ")))))
+	c := must(connect(r.ctx(), r.ClientAddr(), client.WithCredentials(client.Token(strings.TrimPrefix(r.bearer(user, time.Hour), "Bearer ")))))
 	r.t.Cleanup(func() { _ = c.Close(context.Background()) }) // its streams may have failed
 	return c
 }

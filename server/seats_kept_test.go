@@ -19,7 +19,7 @@ func TestSeatsOutlastMaintenance(t *testing.T) {
 	document := replace(t, threeRealm, "profile: fast", "client_timeout: 2m")
 	nodes[0].apply(replace(t, document, otherServices, ""))
 	ctx := nodes[0].ctx()
-	c := must(client.Connect(ctx, nodes[0].ClientAddr()+","+nodes[1].ClientAddr()+","+nodes[2].ClientAddr()))
+	c := must(connect(ctx, nodes[0].ClientAddr()+","+nodes[1].ClientAddr()+","+nodes[2].ClientAddr()))
 	defer func() { _ = c.Close(context.Background()) }() // the checks are done
 	lock, group := must(c.Lock(ctx, "flights", "L")), must(c.Group(ctx, "flights", "G"))
 	fences := []client.Fence{lock.Fence(), must(group.AwaitActive(ctx))}

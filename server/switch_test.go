@@ -130,7 +130,7 @@ func TestSwitchThereAndBack(t *testing.T) {
 			for _, n := range nodes {
 				addrs, replicas = append(addrs, n.ClientAddr()), append(replicas, n.services.All()[0].Replica)
 			}
-			c := must(client.Connect(first.ctx(), strings.Join(addrs, ",")))
+			c := must(connect(first.ctx(), strings.Join(addrs, ",")))
 			t.Cleanup(func() { _ = c.Close(context.Background()) }) // the test is over
 			lock := must(c.Lock(first.ctx(), "flights", "L"))
 			confirmed, stop := numberedTraffic(first, c)

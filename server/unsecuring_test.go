@@ -36,7 +36,7 @@ func TestOpeningTakesAWord(t *testing.T) {
 		_, err := n.admin.ApplyRealm(ctx, &perdurepb.ApplyRealmRequest{Document: []byte(threeRealm + section)})
 		wantReason(t, err, perdurepb.Reason_REASON_REALM_INVALID)
 	}
-	c := must(client.Connect(n.ctx(), n.ClientAddr(), client.WithCredentials(client.Password("admin", password))))
+	c := must(connect(n.ctx(), n.ClientAddr(), client.WithCredentials(client.Password("admin", password))))
 	defer func() { _ = c.Close(n.ctx()) }() // it has no streams
 	if _, err := c.Admin().ApplyRealm(n.ctx(), []byte(threeRealm), "old.yaml"); !errors.Is(err, client.ErrWouldOpen) {
 		t.Fatalf("without the option: %v", err)
