@@ -1,7 +1,7 @@
 package cluster
 
 // Only this file knows the type of a machine's results. Replica and Group have no type parameter, because Go compiles
-// all methods of a generic type again in each package that sees it. That would double the time to build the servers.
+// all methods of a generic type again in each package that sees it. Most packages of the server see a Group.
 
 // Waiter gets the outcome of a proposal. [Then] makes one.
 type Waiter interface {

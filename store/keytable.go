@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
+
 	"github.com/perdure/perdure/durable"
 	"github.com/perdure/perdure/message"
 )

@@ -110,8 +110,8 @@ type ClusterView struct {
 	StandbyLog          int64
 	Switching           bool   // with Resizing: some votes may still be in the standby site
 	Releases            uint64 // rises with each [Release], and never falls
-	// BornSync means that the group began with standby: sync, and that nobody has let it serve without the standby
-	// site. Its gate is open at first, so it takes no clients until the gate has closed.
+	// BornSync marks a group that began with standby: sync. Its leader takes no clients until the standby site
+	// has its first copy. A release, a promotion or a change to standby: async clears the mark.
 	BornSync bool
 	// Era is the number of the last promotion that gave the cluster a new epoch, or 0. InPlace means that the
 	// present epoch is that one, and continues the log. Otherwise the epoch began with a new group.

@@ -223,7 +223,7 @@ func (rp *Repairer) removeOldCopies(ctx context.Context, v *catalog.View, list [
 				was := *h
 				was.Durability = d
 				for _, id := range ids {
-					if err := rp.discard(ctx, v, c, &was, id); err != nil && ctx.Err() == nil { // else the next start removes it
+					if err := rp.discard(ctx, v, c, &was, id); err != nil && ctx.Err() == nil { // after a stop, the server tries again when it starts
 						rp.Process.Logger.Error("a copy from an earlier epoch was not removed", "cluster", c.Name, "service", h.Name, "err", err)
 					}
 				}
