@@ -378,6 +378,11 @@ func (h *Host) PeerDown(server uint64) {
 	delete(h.mu.signs, server)
 	h.setMedian()
 	h.mu.Unlock()
+	h.StillDown(server)
+}
+
+// StillDown implements [Receiving]. Without it, a follower would return to a dead leader for an election timeout.
+func (h *Host) StillDown(server uint64) {
 	for _, g := range h.members() {
 		g.peerDown(server)
 	}

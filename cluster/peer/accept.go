@@ -212,6 +212,9 @@ func (p *peer) deliver(c *conn, payload, bodies []byte, appends bool) error {
 			}
 		}
 		p.t.opts.Receiving.Receive(p.id, e, m, a)
+		if !p.up.Load() {
+			p.late.Store(true)
+		}
 	}
 	return d.err
 }

@@ -43,7 +43,10 @@
 //
 // The transport calls PeerUp when the control connections of both directions stand,
 // and PeerDown as soon as either ends. These calls alternate, and never overlap for
-// one server. Every 50 to 100 ms ([Options].Beat) the dialing side of a control
+// one server. The other connections of a dead server may still hold messages. The
+// transport delivers them, and then calls StillDown.
+//
+// Every 50 to 100 ms ([Options].Beat) the dialing side of a control
 // connection sends its clock, and the accepting side echoes it. These keepalives show
 // that the servers are alive, so groups without traffic need no heartbeats of their
 // own. A side that hears nothing for 5 s closes the connection.

@@ -43,6 +43,7 @@ type wall struct {
 type recorder struct {
 	messages chan delivery
 	links    chan string // "up 2", "down 2"
+	still    chan uint64 // servers of StillDown
 	walls    chan wall
 	echoes   chan echo
 	snapshot func(server uint64, e cluster.Envelope, m *pb.Message, body io.Reader) error
@@ -53,6 +54,7 @@ func newRecorder() *recorder {
 	return &recorder{
 		messages: make(chan delivery, 1<<16),
 		links:    make(chan string, 1<<12),
+		still:    make(chan uint64, 1<<8),
 		walls:    make(chan wall, 1<<8),
 		echoes:   make(chan echo, 1<<8),
 	}
@@ -71,6 +73,13 @@ func (r *recorder) ReceiveSnapshot(server uint64, e cluster.Envelope, m *pb.Mess
 
 func (r *recorder) PeerUp(server uint64)   { r.links <- fmt.Sprintf("up %d", server) }
 func (r *recorder) PeerDown(server uint64) { r.links <- fmt.Sprintf("down %d", server) }
+
+func (r *recorder) StillDown(server uint64) {
+	select {
+	case r.still <- server:
+	default:
+	}
+}
 
 func (r *recorder) Echo(server uint64, left time.Time) {
 	select {

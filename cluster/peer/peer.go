@@ -41,7 +41,8 @@ type peer struct {
 	lastErr   error
 	lastErrAt time.Time
 	logged    map[error]struct{} // causes logged since the peer was last up
-	upMu      sync.Mutex         // orders PeerUp and PeerDown
+	upMu      sync.Mutex         // orders PeerUp, PeerDown and StillDown
+	late      atomic.Bool        // a message came while the peer was down
 	up        atomic.Bool        // changes under upMu
 }
 
@@ -275,7 +276,10 @@ func (p *peer) notifyUp() {
 		clear(p.logged)
 	}
 	p.mu.Unlock()
-	if up == p.up.Load() {
+	if late := p.late.Swap(false); up == p.up.Load() {
+		if late && !up {
+			p.t.opts.Receiving.StillDown(p.id)
+		}
 		return
 	}
 	p.up.Store(up)

@@ -266,6 +266,30 @@ func TestReconnectAfterTheOtherEndDies(t *testing.T) {
 	await(t, again.messages, "heartbeat")
 }
 
+// An append of a dead server can arrive after PeerDown. The receiver then hears again that the server is down.
+func TestStillDownFollowsALateAppend(t *testing.T) {
+	a, b := pair(t, nil)
+	begun, release := make(chan struct{}), make(chan struct{})
+	b.hold.Store(new(func(*pb.Message) {
+		close(begun)
+		<-release
+	}))
+	if e, m := entries(5, 1, 2, 1, []byte("x")); !a.Send(2, e, m) {
+		t.Fatal("append refused")
+	}
+	await(t, begun, "the append to be held")
+	a.Close()
+	expect(t, b.links, "down 1")
+	if len(b.still) != 0 {
+		t.Error("StillDown came before the append")
+	}
+	close(release)
+	expect(t, b.still, 1)
+	if len(b.messages) != 1 {
+		t.Error("the append was not delivered")
+	}
+}
+
 func TestSetPeersLive(t *testing.T) {
 	a, b := pair(t, nil)
 	a.SetPeers(map[uint64]Peer{2: peerOf(b)}) // the same again
