@@ -58,6 +58,7 @@ type subscribeStream struct {
 
 	settlements uint64 // that the client has sent; used by the receiver
 	urged       uint64 // the client waits for the answers up to this settlement; used in turns
+	continues   bool   // the subscription has ended, and the next stream decides about its settlements; used in turns
 
 	inTurn   bool   // the subscriber must not displace another one
 	await    func() // attaches a subscriber that waits for its turn; nil for others
@@ -129,6 +130,7 @@ func (msg *Messaging) Subscribe(stream perdurepb.Messages_SubscribeServer) error
 // group.
 func (p *subscribeStream) ended(why perdurepb.Reason, durable string) {
 	p.over.Store(true)
+	p.continues = why == perdurepb.Reason_REASON_NOT_LEADER
 	p.out.End(p.messaging.ending(why, "the subscription of durable "+durable))
 }
 
@@ -321,7 +323,7 @@ func (p *subscribeStream) urge(n uint64) {
 func (p *subscribeStream) answer(n, token uint64, owner, lost bool) {
 	a := &perdurepb.Settled{Token: token}
 	switch {
-	case lost:
+	case lost, !owner && p.continues:
 		a.Error = fault.Newf(perdurepb.Reason_REASON_OUTCOME_UNKNOWN, "leadership was lost before the acknowledgement was applied").Proto()
 	case !owner:
 		a.Error = fault.Newf(perdurepb.Reason_REASON_NOT_OWNER, "another subscriber has some of these messages; the rest was settled").Proto()
