@@ -17,7 +17,7 @@ const lettersRealm = `realm: test
 clusters:
   - name: main
     durability: async
-    profile: fast
+    election_timeout: 2s
     services: [{name: m1, server: s1}, {name: m2, server: s2}, {name: m3, server: s3}]
     stores:
       - name: orders

@@ -15,7 +15,7 @@ const roomRealm = `realm: shop
 clusters:
   - name: main
     durability: sync
-    profile: fast
+    election_timeout: 2s
     services: [{name: main-1, server: s1}, {name: main-2, server: s2}, {name: main-3, server: s3}]
     stores:
       - {name: jobs, message_limit: 2, durables: [{name: d, type: standard}]}

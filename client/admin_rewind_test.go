@@ -17,7 +17,7 @@ const rewindRealm = `realm: test
 clusters:
   - name: main
     durability: async
-    profile: fast
+    election_timeout: 2s
     services: [{name: m1, server: s1}]
     stores:
       - name: orders

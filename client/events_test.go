@@ -139,7 +139,7 @@ realm: test
 clusters:
   - name: volatile
     durability: memory
-    profile: fast
+    election_timeout: 2s
     services: [{name: volatile-1, server: s1}]
     stores:
       - {name: ticks, publisher_mode: noconfirm, message_limit: 10, durables: [{name: all, type: shared}]}

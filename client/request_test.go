@@ -19,7 +19,6 @@ realm: shop
 clusters:
   - name: main
     durability: async
-    profile: fast
     services: [{name: main-1, server: s1}, {name: main-2, server: s2}, {name: main-3, server: s3}]
     stores:
       - {name: prices, max_message_size: 2MiB, durables: [{name: work, type: shared}]}

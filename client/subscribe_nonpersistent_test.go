@@ -17,7 +17,7 @@ func TestNonPersistent(t *testing.T) {
 	t.Parallel()
 	ctx := txContext(t)
 	// Such messages may be lost with a leader, so a busy machine must not cause an election.
-	servers := perduretest.StartCluster(t, 3, perduretest.Realm(strings.Replace(txRealm, "profile: fast", "election_timeout: 5s", 1)))
+	servers := perduretest.StartCluster(t, 3, perduretest.Realm(strings.Replace(txRealm, "election_timeout: 2s", "election_timeout: 5s", 1)))
 	c := servers.Connect(t)
 	p := must[*client.Publisher](t)(c.Publisher(ctx, "orders", client.NonPersistent()))
 	if r, err := p.Publish(ctx, body("nobody listens")); err != nil || r.Interested || r.Confirmed || r.ID != 0 {

@@ -23,7 +23,7 @@ const takeRealm = `realm: shop
 clusters:
   - name: main
     durability: async
-    profile: fast
+    election_timeout: 2s
     suspend_grace: 10ms
     services: [{name: m1, server: s1}, {name: m2, server: s2}, {name: m3, server: s3}]
     stores:

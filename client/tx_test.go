@@ -20,7 +20,7 @@ realm: shop
 clusters:
   - name: main
     durability: async
-    profile: fast
+    election_timeout: 2s
     services: [{name: main-1, server: s1}, {name: main-2, server: s2}, {name: main-3, server: s3}]
     stores:
       - {name: orders, durables: [{name: work, type: shared}, {name: one, type: standard}]}

@@ -222,7 +222,7 @@ func TestWholePathAllocations(t *testing.T) {
 	ctx := n.ctx()
 	admin := perdurepb.NewAdminClient(servers[0].conn)
 	for {
-		_, err := admin.ApplyRealm(ctx, &perdurepb.ApplyRealmRequest{Document: []byte(replace(t, threeRealm, "profile: fast", "profile: default"))})
+		_, err := admin.ApplyRealm(ctx, &perdurepb.ApplyRealmRequest{Document: []byte(replace(t, threeRealm, steady, ""))})
 		if err == nil {
 			break
 		}

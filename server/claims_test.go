@@ -21,7 +21,7 @@ func TestManyClustersAreClaimedTogether(t *testing.T) {
 	var b strings.Builder
 	b.WriteString("realm: test\nclusters:\n")
 	for i := range clusters {
-		fmt.Fprintf(&b, "  - name: c%d\n    durability: memory\n    profile: fast\n    services:\n", i)
+		fmt.Fprintf(&b, "  - name: c%d\n    durability: memory\n%s    services:\n", i, steady)
 		for s := range 3 {
 			fmt.Fprintf(&b, "      - {name: c%d-%d, server: s%d}\n", i, s, s+1)
 		}

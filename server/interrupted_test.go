@@ -87,7 +87,7 @@ func TestSeatAfterTheEndOfItsStream(t *testing.T) {
 		}
 		return c, err
 	}})
-	nodes[0].apply(replace(t, threeRealm, "    profile: fast\n", ""))
+	nodes[0].apply(replace(t, threeRealm, steady, ""))
 	lead := leader(t, nodes)
 	relay := nodes[(slices.Index(nodes, lead)+1)%3]
 	mu.Lock()
@@ -189,7 +189,7 @@ func TestSeatOfAnImpatientClient(t *testing.T) {
 func TestNoHeartbeatsWithoutAMajority(t *testing.T) {
 	t.Parallel()
 	nodes := three(t)
-	nodes[0].apply(replace(t, threeRealm, "    profile: fast\n", ""))
+	nodes[0].apply(replace(t, threeRealm, steady, ""))
 	lead := leader(t, nodes)
 	var target *route.Target
 	lead.until("it serves the endpoint", func() bool {

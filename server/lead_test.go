@@ -14,7 +14,7 @@ import (
 
 // steadyRealm is threeRealm with a leader that stays while the machine is busy.
 func steadyRealm(t *testing.T) string {
-	return replace(t, threeRealm, "profile: fast", "election_timeout: 20s")
+	return replace(t, threeRealm, steady, "    election_timeout: 20s\n")
 }
 
 // lead asks a server to make a service of cluster main the leader.

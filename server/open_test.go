@@ -189,7 +189,7 @@ func TestMemoryIsForgotten(t *testing.T) {
 	p.stored(1, 1, bodies("a"))
 	n.stop()
 	n = open(t, config)
-	n.until("it is ready", func() bool { return len(n.report.Unready()) == 0 })
+	n.until("the new cluster has its stores", func() bool { return len(n.report.Unready()) == 0 && n.services.All()[0].Defined() })
 	_, err := n.publisher(&perdurepb.PublishOpen{Endpoint: "flights", Session: p.opened.Session, Epoch: p.opened.Epoch})
 	wantReason(t, err, perdurepb.Reason_REASON_EPOCH_CHANGED)
 	n.mustPublisher("flights").stored(1, 1, bodies("b"))

@@ -23,7 +23,7 @@ func TestSaveAsksTheMajority(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
 	nodes := three(t)
-	nodes[0].apply(strings.Replace(threeRealm, "durability: async", "durability: async\n    election_timeout: 2s", 1))
+	nodes[0].apply(replace(t, threeRealm, steady, "    election_timeout: 2s\n"))
 	first := leader(t, nodes)
 	first.mustPublisher("flights").stored(1, 1, bodies("a", "b", "c"))
 	var own string

@@ -16,7 +16,7 @@ const otherServices = "      - {name: main-2, server: s2}\n      - {name: main-3
 func TestSeatsOutlastMaintenance(t *testing.T) {
 	t.Parallel()
 	nodes := three(t)
-	document := replace(t, threeRealm, "profile: fast", "client_timeout: 2m")
+	document := replace(t, threeRealm, steady, steady+"    client_timeout: 2m\n")
 	nodes[0].apply(replace(t, document, otherServices, ""))
 	ctx := nodes[0].ctx()
 	c := must(connect(ctx, nodes[0].ClientAddr()+","+nodes[1].ClientAddr()+","+nodes[2].ClientAddr()))

@@ -9,13 +9,16 @@ import (
 	"github.com/perdure/perdure/cluster"
 )
 
+// steady keeps a leader in its place while the machine is busy. The others still replace it at once
+// when its server stops. A test that needs an election after silence removes the line.
+const steady = "    election_timeout: 5s\n"
+
 const threeRealm = `
 realm: test
 clusters:
   - name: main
     durability: async
-    profile: fast
-    services:
+` + steady + `    services:
       - {name: main-1, server: s1}
       - {name: main-2, server: s2}
       - {name: main-3, server: s3}
@@ -33,7 +36,7 @@ endpoints:
 func TestThreeServers(t *testing.T) {
 	t.Parallel()
 	nodes := three(t)
-	nodes[0].apply(threeRealm)
+	nodes[0].apply(replace(t, threeRealm, steady, "    election_timeout: 2s\n    client_timeout: 2m\n"))
 	first := leader(t, nodes)
 	for _, n := range nodes {
 		if n == first {

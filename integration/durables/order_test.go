@@ -19,7 +19,7 @@ import (
 const orderRealm = `realm: order
 clusters:
   - name: main
-    profile: fast
+    election_timeout: 2s
     services: [{name: m1, server: s1}, {name: m2, server: s2}, {name: m3, server: s3}]
     stores:
       - name: flights
