@@ -584,9 +584,14 @@ func (g *Group) Place(all []Member) { g.places.add(all) }
 
 // Retired reports whether the group has certainly replaced a replica of its epoch, or removed
 // its seat. That is final, so any member may be asked.
+func (r *Replica) Retired(replica uint64) bool {
+	return r.members.retired(replica) && uint16(replica>>epochShift) == r.opts.Epoch
+}
+
+// Retired is [Replica.Retired].
 func (g *Group) Retired(ctx context.Context, replica uint64) (retired bool) {
-	err := g.Do(ctx, func(Now) { retired = g.replica.members.retired(replica) })
-	return err == nil && retired && uint16(replica>>epochShift) == g.cfg.Epoch
+	err := g.Do(ctx, func(Now) { retired = g.replica.Retired(replica) })
+	return err == nil && retired
 }
 
 // Fits reports whether the group has exactly the seats that it shall have, as far as this

@@ -29,7 +29,6 @@ type post struct {
 	view     *siteView
 	heard    catalog.Promotions
 	seat, id uint64
-	admitted uint64              // the entry that gave the seat this replica
 	log      *clustertest.MemLog // nil until the group has given the seat a replica
 
 	replica *cluster.Replica // nil while it does not run
@@ -136,12 +135,10 @@ func (p *post) leader() *post {
 	return nil
 }
 
-// removed reports whether a switch has removed the server's new replica before that got its vote.
+// removed reports whether the group has dropped the server's new replica, as a switch does with one that has no vote yet.
 func (p *post) removed() bool {
 	l := p.leader()
-	return l != nil && cluster.AssignedIn(p.id, p.view.epoch()) && slices.ContainsFunc(l.replica.Seats(), func(s cluster.Seat) bool {
-		return s.ID == p.seat && s.Replica == 0 && s.Learner != p.id && s.Until > p.admitted
-	})
+	return l != nil && cluster.AssignedIn(p.id, p.view.epoch()) && l.replica.Retired(p.id)
 }
 
 // join asks a leader for a new replica.
@@ -160,7 +157,6 @@ func (p *post) join() {
 			founders = nil
 		}
 		p.id, p.log = id, clustertest.NewMemLog(clustertest.Sync, id, founders)
-		p.admitted = l.machine.last.index
 		x.note(p.name, "admitted", p.seat, id, 0)
 	}
 	if p.site == v.active {
