@@ -57,7 +57,7 @@ type Receiving interface {
 	PeerUp(server uint64)
 	PeerDown(server uint64)
 	// StillDown follows the last message of a connection that has outlived PeerDown.
-	// Such a message looks like a sign of life, but is none.
+	// The receiver must not conclude from that message that the server runs.
 	StillDown(server uint64)
 	// Wall reports the wall clock of another server, and this server's clock when
 	// that was received, in nanoseconds since 1970. It is called once in a Beat, as a
