@@ -30,7 +30,7 @@ func TestSubscribersComeAndGo(t *testing.T) {
 	for i, options := range kinds {
 		open[i] = h.SubscribeCareless(c, "main", 0.1, options...)
 	}
-	h.Publish(f.Client(), "main", harness.Load{Rate: 1000, Size: 200})
+	publisher := h.Publish(f.Client(), "main", harness.Load{Rate: 1000, Size: 200})
 	for round := range 12 {
 		harness.Pause(rand.N(100 * time.Millisecond))
 		i := rand.IntN(len(kinds))
@@ -46,6 +46,9 @@ func TestSubscribersComeAndGo(t *testing.T) {
 			leader.Ready()
 		}
 	}
+	if err := publisher.Stop(within(t, time.Minute)); err != nil {
+		t.Fatal(err)
+	}
 	// Subscribers that acknowledge everything receive the remaining messages.
 	for i := range kinds {
 		if err := open[i].Close(within(t, 30*time.Second)); err != nil {
@@ -53,10 +56,11 @@ func TestSubscribersComeAndGo(t *testing.T) {
 		}
 		h.Subscribe(c, "main", kinds[i]...)
 	}
-	h.Finish()
+	// Finish ends the subscribers once each message has come once, so it must not run earlier.
 	for _, durable := range []string{harness.Standard, harness.Shared, "dynamic", "dynamic-shared"} {
 		f.AwaitPending("main", durable, 0)
 	}
+	h.Finish()
 	f.AwaitIdentical("main")
 }
 

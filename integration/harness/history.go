@@ -144,7 +144,8 @@ func (h *History) AwaitProgress(limit time.Duration) {
 }
 
 // Finish stops the publishers, waits until each durable has delivered all confirmed
-// messages, and until these are acknowledged. Then it reports all problems.
+// messages, and drains the subscribers. Then it reports all problems. It does not wait
+// for the second delivery of a message that an earlier subscriber has left.
 func (h *History) Finish() {
 	h.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
