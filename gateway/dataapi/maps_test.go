@@ -5,6 +5,8 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 func TestKeys(t *testing.T) {
@@ -44,6 +46,7 @@ func TestKeys(t *testing.T) {
 }
 
 func TestPagesOfKeys(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	n, _ := single(t)
 	n.apply(strings.Replace(shop(1), ", max_message_size: 1KiB", "", 1))

@@ -12,6 +12,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/gateway/httpjson"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 )
 
@@ -94,6 +95,7 @@ func TestDurables(t *testing.T) {
 
 // A message of the largest size passes in Base64. An answer has no second one, and that one comes next without a failure.
 func TestLargeMessages(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	n, v := single(t)
 	v.do("POST "+orders+"/messages", object{"messages": []object{{"body_base64": make([]byte, 3<<20+1<<10)}}})
