@@ -26,6 +26,9 @@ import (
 //     because ties would repeat where messages take longer than that delay.
 //   - A replica that has become a candidate waits for its votes. The campaign that it
 //     had planned before is cancelled.
+//   - A candidate that refuses a promise campaigns again after a while. It may never
+//     get that replica's vote: a late append has made the replica follow the dead
+//     leader and ignore the request, or has made its log longer.
 //
 // None of this affects safety. A campaign begins with PreVote, which changes no term,
 // and no replica that hears a leader grants it.
@@ -114,6 +117,8 @@ func (r *Replica) voting(now Now, answers []*pb.Message) {
 			}
 		case t == pb.MsgPreVoteResp && e.due == 0 && e.voted != r.term:
 			r.scheduleCampaign(now, 0, 1)
+		case t == pb.MsgPreVoteResp && e.due == 0 && r.role == raft.StateCandidate:
+			r.scheduleCampaign(now, standBack, 1)
 		}
 	}
 }

@@ -211,6 +211,25 @@ func (h *hustings) kill(gone int) {
 	}
 }
 
+// straggle lets an append of a killed leader reach a replica after it has noticed the loss. The replica
+// then hears again that the leader is down, as it does from the transport.
+func (h *hustings) straggle(gone, to int, most time.Duration) {
+	s, term := h.seats[to], h.seats[gone].term
+	h.in(h.far+h.notice*21/20+h.up(most), func() {
+		last, _ := s.log.LastIndex() // a log in memory never fails
+		m := &pb.Message{Type: pb.MsgApp.Enum(), From: new(uint64(gone + 1)), To: new(uint64(to + 1)), Term: &term, Index: &last, LogTerm: &term}
+		if h.rng.IntN(2) == 0 {
+			m.Entries = []*pb.Entry{{Term: &term, Index: new(last + 1)}}
+		}
+		s.Step(h.now, m)
+		h.turn(to)
+		h.in(h.up(most), func() {
+			s.PeerDown(h.now, uint64(gone+1))
+			h.turn(to)
+		})
+	})
+}
+
 // publish makes the leader propose now and then.
 func (h *hustings) publish() {
 	if i := h.leader(); i >= 0 {
@@ -264,6 +283,31 @@ func TestTheDeadHaveASuccessorAtOnce(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// A late append makes a follower return to its dead leader for a moment. It ignores candidates
+// meanwhile, and its log may grow. The election still needs no timeout.
+func TestALateAppendDelaysNoElection(t *testing.T) {
+	const timeout = 500 * time.Millisecond
+	for seed := range testtier.Size[uint64](150, 5000) {
+		h := newHustings(t, seed, 3, 2*time.Millisecond)
+		h.notice, h.delay = time.Millisecond, 15*time.Millisecond
+		led := func() bool { return h.leader() >= 0 }
+		if !h.run(time.Minute, led) {
+			t.Fatalf("seed %d: nobody leads", seed)
+		}
+		h.run(200*time.Millisecond, func() bool { return false })
+		gone := h.leader()
+		h.kill(gone)
+		for i := range h.seats {
+			if i != gone && h.rng.IntN(3) > 0 {
+				h.straggle(gone, i, 40*time.Millisecond)
+			}
+		}
+		if !h.run(timeout, led) {
+			t.Errorf("seed %d: nobody leads %v after the kill", seed, timeout)
+		}
 	}
 }
 
