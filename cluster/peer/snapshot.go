@@ -282,6 +282,10 @@ func (p *peer) receiveSnapshot(c *conn) error {
 		p.t.linger(c)
 		return err
 	}
+	if !p.up.Load() {
+		p.late.Store(true)
+		p.notifyUp()
+	}
 	return c.write(frameAnswer, nil, stall)
 }
 

@@ -293,3 +293,21 @@ func TestDamagedSnapshotStreams(t *testing.T) {
 		}
 	})
 }
+
+// A snapshot of a dead server can be complete after PeerDown. The receiver then hears again that the server is down.
+func TestStillDownFollowsALateSnapshot(t *testing.T) {
+	a, b := pair(t, nil)
+	whole, release := make(chan struct{}), make(chan struct{})
+	b.snapshot = func(_ uint64, _ cluster.Envelope, _ *pb.Message, r io.Reader) error {
+		_, err := io.Copy(io.Discard, r)
+		close(whole)
+		<-release
+		return err
+	}
+	send(a, 2, 5, func(io.Writer) error { return nil })
+	await(t, whole, "the snapshot to be held")
+	a.Close()
+	expect(t, b.links, "down 1")
+	close(release)
+	expect(t, b.still, 1)
+}
