@@ -10,8 +10,8 @@ import (
 // RewindDurable makes a durable deliver messages again that its store retains: those from a
 // position on that match its matcher, in the order of the store. It returns the id of the first
 // message that may come again, or the highest message.ID if no message is recent enough.
-// Subscribers stay subscribed. Messages that they hold are
-// delivered again too, and acknowledgements from before have no effect.
+// Subscribers stay subscribed. Messages that they hold are delivered again too. An acknowledgement
+// from before does not remove a message from the replay.
 //
 // The replayed messages do not count for the limits of the durable, and its message_ttl begins again
 // for them. A replay that is under way continues.

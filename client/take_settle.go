@@ -50,6 +50,7 @@ func Reject(r LeaseReceipt, reason string) Settlement {
 //   - nil: it is done. For Nack and Release, that includes a lease that has ended before.
 //   - ErrNotOwner: a later delivery holds the message.
 //   - ErrEpochChanged: the durable was rewound, created again or restored since, and no longer has the lease.
+//     The result is also ErrOutcomeUnknown if the client has lost the answer to an earlier attempt.
 //   - ErrInvalidArgument: the receipt is not one of this durable.
 //
 // If err is not nil, there are no results. After ErrOutcomeUnknown, repeat the call.
@@ -68,6 +69,7 @@ type settleCall struct {
 	results  []error
 	err      error
 	sent     bool // to some server
+	repeated bool // it was sent again, because an answer was lost
 	left     bool // the caller has given up
 }
 
@@ -126,7 +128,9 @@ func (call *settleCall) refuse(refusals []byte) []byte {
 		case perdurepb.Reason_REASON_NOT_OWNER:
 			call.results[i] = errLeaseOver
 		case perdurepb.Reason_REASON_EPOCH_CHANGED:
-			call.results[i] = errOtherLineage
+			if call.results[i] = errOtherLineage; call.repeated {
+				call.results[i] = unknown(errOtherLineage)
+			}
 		default:
 			call.results[i] = errorOf(&perdurepb.Error{Reason: why})
 		}

@@ -435,7 +435,7 @@ func (s *takeStream) nextFrame(l *takeLink) *perdurepb.TakeRequest {
 	n = 0
 	for room := MaxSettlements; n < len(s.mu.settles) && s.mu.settles[n].messages <= room; n++ {
 		call := s.mu.settles[n]
-		call.sent, room = true, room-call.messages
+		call.repeated, call.sent, room = call.sent, true, room-call.messages
 		frame.Settlements = append(frame.Settlements, call.runs...)
 	}
 	f.settles, s.mu.settles = s.mu.settles[:n:n], s.mu.settles[n:]

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -210,6 +211,63 @@ func TestReceiptsOfAnotherLineage(t *testing.T) {
 	r.take("many", 9, 2)
 	r.settle("many", client.Release(saved), nil)
 	r.take("many", 9, 1)
+}
+
+// deafConn loses what it reads once deaf is closed. It fails when cut is closed, too.
+type deafConn struct {
+	net.Conn
+	deaf, cut <-chan struct{}
+}
+
+func (c deafConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	select {
+	case <-c.deaf:
+		<-c.cut
+		return 0, io.ErrUnexpectedEOF
+	default:
+		return n, err
+	}
+}
+
+// The client repeats a settlement whose answer is lost. If the durable was rewound meanwhile, the refusal
+// does not tell what the first attempt did.
+func TestRepeatedSettlementCrossesARewind(t *testing.T) {
+	r := startTaking(t, 1)
+	deaf := make(chan struct{})
+	outage, hear := context.WithCancel(r.ctx)
+	defer hear()
+	worker := takeRig{room{t, r.ctx, r.cluster.Connect(t, client.WithDialer(func(ctx context.Context, address string) (net.Conn, error) {
+		c, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+		if err == nil && outage.Err() == nil {
+			c = deafConn{c, deaf, outage.Done()}
+		}
+		return c, err
+	}))}, r.cluster}
+	r.publish(2)
+	taken := worker.take("many", 2, 1, 2)
+	close(deaf)
+	result := make(chan error, 1)
+	go func() {
+		results, err := worker.c.Settle(r.ctx, "orders", "many", client.Ack(taken[0].Receipt()))
+		result <- errors.Join(append(results, err)...)
+	}()
+	r.await(func(s *client.Status) bool {
+		return slices.ContainsFunc(s.Clusters[0].Stores, func(s client.StoreStatus) bool {
+			return slices.ContainsFunc(s.Durables, func(d client.DurableStatus) bool { return d.Name == "many" && d.Pending == 1 })
+		})
+	})
+	_, err := r.c.Admin().RewindDurable(r.ctx, "orders", "many", client.FromID(2))
+	r.check(err)
+	hear()
+	if err := <-result; !errors.Is(err, client.ErrEpochChanged) || !errors.Is(err, client.ErrOutcomeUnknown) {
+		t.Errorf("an acknowledgement that took effect: %v", err)
+	}
+	results, err := r.c.Settle(r.ctx, "orders", "many", client.Ack(taken[1].Receipt()))
+	r.check(err)
+	if err := results[0]; !errors.Is(err, client.ErrEpochChanged) || errors.Is(err, client.ErrOutcomeUnknown) {
+		t.Errorf("an acknowledgement that was sent once: %v", err)
+	}
 }
 
 func TestLeasesOutlastServers(t *testing.T) {
