@@ -13,6 +13,9 @@ import (
 	"sync"
 	"testing"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/passwords"
 	"github.com/perdure/perdure/internal/testtier"
@@ -59,6 +62,7 @@ clusters:
   - name: main
     sites: [east, west]
     standby: %s
+    election_timeout: 2s
     services: [%s]
     stores: [{name: flights, durables: [{name: audit, type: standard}]}]
 endpoints:
@@ -192,8 +196,18 @@ func (r *twoSites) leaderApplied() (applied uint64) {
 
 func (r *twoSites) want(site string, want ...string) {
 	r.t.Helper()
-	if got := r.leader(site).mustBrowse(&perdurepb.BrowseRequest{Endpoint: "flights"}).bodies; !slices.Equal(got, want) {
-		r.t.Fatalf("site %s has %q, want %q", site, got, want)
+	var got *browsed
+	var err error
+	// A leader refuses while it cannot confirm that it leads. Clients then ask again.
+	r.leader(site).until("site "+site+" answers a browser", func() bool {
+		got, err = r.leader(site).browse(&perdurepb.BrowseRequest{Endpoint: "flights"})
+		return status.Code(err) != codes.Unavailable
+	})
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	if !slices.Equal(got.bodies, want) {
+		r.t.Fatalf("site %s has %q, want %q", site, got.bodies, want)
 	}
 }
 
