@@ -1,6 +1,15 @@
 package server
 
-import "testing"
+import (
+	"context"
+	"errors"
+	"net"
+	"slices"
+	"testing"
+
+	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/peers"
+)
 
 // A new leader may never have asked the old one for its features. If the cluster uses rules
 // already, that does not keep it from using them further.
@@ -52,5 +61,39 @@ endpoints: [{name: kept, store: kept}]
 	n := next(old)
 	if err := n.finder.RequireDurables(n.ctx(), n.realm.View().ClusterByID(id)); err != nil {
 		t.Error(err)
+	}
+}
+
+// A view has a new server before the transport does, and before that server knows its own id. The
+// server must not count as one of an earlier release meanwhile.
+func TestJoiningServerAnnouncesItsFeatures(t *testing.T) {
+	t.Parallel()
+	addrs := freeAddresses(t, 2)
+	config := single(t)
+	config.Core, config.ListenPeer = "s1="+addrs[0], addrs[0]
+	n := open(t, config)
+	n.apply(testRealm)
+
+	// s2 cannot call s1, so it never learns the id that the test registers for it.
+	config.Name, config.ListenPeer, config.Data = "s2", addrs[1], t.TempDir()
+	joining := openOn(t, Network{Dial: func(context.Context, string) (net.Conn, error) { return nil, errors.New("no route") }}, config)
+	register := func(name string) {
+		s := joining.realm.Registration()
+		s.Name = name
+		if r, err := n.realm.Submit(n.ctx(), catalog.Register{Server: s}.Encode(), true); err != nil || r.Code != catalog.OK {
+			t.Fatal(r, err)
+		}
+		n.until("the view has it", func() bool { _, ok := n.realm.View().Server(name); return ok })
+	}
+	lacking := func() peers.Lack {
+		return n.peers.Lacking(n.ctx(), peers.FeatureLevel(1), n.realm.Everyone(n.realm.View()), peers.AskAlways)
+	}
+	register("s2")
+	n.until("s2 answers without an id", func() bool { return len(lacking()) == 0 })
+	n.apply(replace(t, testRealm, "{name: audit, type: standard}", "{name: audit, type: standard}\n          - {name: some, type: standard, subjects: [a.*]}"))
+
+	register("s3") // at the address of s2, which must not answer for it
+	if got := lacking(); !slices.Equal(got, peers.Lack{"s3"}) {
+		t.Errorf("%v lack the level, want s3", got)
 	}
 }

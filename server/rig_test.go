@@ -192,7 +192,7 @@ func (n *node) apply(document string) {
 	n.t.Helper()
 	n.until("the realm is formed", func() bool { return n.realm.Forming() == nil })
 	if _, err := n.admin.ApplyRealm(n.ctx(), &perdurepb.ApplyRealmRequest{Document: []byte(document), File: "test.yaml"}); err != nil {
-		n.t.Fatal(err)
+		n.t.Fatal(err, status.Convert(err).Details())
 	}
 	n.until("services run", func() bool { return len(n.report.Unready()) == 0 })
 }

@@ -39,6 +39,15 @@ func (t *Transport) CallAddress(ctx context.Context, address string, kind uint8,
 	return answer, nil
 }
 
+// CallNamed is CallAddress for a server that must have the name of p. It need not know its id yet.
+func (t *Transport) CallNamed(ctx context.Context, p Peer, kind uint8, body []byte) ([]byte, error) {
+	answer, err := t.call(ctx, p.Address, identity{name: p.Name}, kind, body)
+	if err != nil {
+		return nil, fmt.Errorf("call server %q: %w", p.Name, err)
+	}
+	return answer, nil
+}
+
 // CallAcross is CallAddress for a server of another realm. That server sees a stranger without a realm.
 func (t *Transport) CallAcross(ctx context.Context, address string, kind uint8, body []byte) ([]byte, error) {
 	answer, err := t.call(ctx, address, identity{foreign: true}, kind, body)

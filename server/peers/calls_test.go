@@ -2,6 +2,7 @@ package peers
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -12,6 +13,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster/peer"
+	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/process"
 )
 
@@ -138,5 +140,21 @@ func TestLackingAsksAsTold(t *testing.T) {
 		if !slices.Equal(got, tc.lacks) {
 			t.Errorf("way %d after %v: %v lack it, want %v", tc.how, tc.announced, got, tc.lacks)
 		}
+	}
+}
+
+// The reconciler gives a new server to the transport only some time after the view has it.
+func TestFeaturesOfAServerThatOnlyTheViewHas(t *testing.T) {
+	all := openPeers(t, 2, func(uint64, *Peers) {})
+	ps := all[0]
+	ps.Transport.SetPeers(nil)
+	ps.View = func() *catalog.View {
+		return &catalog.View{Servers: []catalog.Server{{ID: 2, Name: "s2", Peer: all[1].Transport.Addr().String()}, {ID: 3, Name: "never"}}}
+	}
+	if got, err := ps.askFeatures(t.Context(), 2); err != nil || !slices.Equal(got, features) {
+		t.Errorf("s2 announces %v, %v", got, err)
+	}
+	if got, err := ps.askFeatures(t.Context(), 3); !errors.Is(err, peer.ErrUnknownPeer) {
+		t.Errorf("a server without an address announces %v, %v", got, err)
 	}
 }

@@ -16,6 +16,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/cluster/peer"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/datadir"
 	"github.com/perdure/perdure/server/fault"
@@ -185,12 +186,29 @@ func (ps *Peers) serveCalls() {
 func (ps *Peers) inquire(ctx context.Context, server uint64) bool {
 	ctx, cancel := context.WithTimeout(ctx, AskTimeout)
 	defer cancel()
-	known, err := featuresCall.Ask(ctx, ps, server, None{})
+	known, err := ps.askFeatures(ctx, server)
 	if err != nil && !IsRefusal(err) { // an earlier version does not know the question, and has no features
 		return false
 	}
 	ps.Announced.Record(server, known)
 	return true
+}
+
+// askFeatures also reaches a server that has only just registered. The view then has its id before
+// the transport and the server itself know that id, so the call goes to its name and address.
+func (ps *Peers) askFeatures(ctx context.Context, server uint64) ([]Feature, error) {
+	known, err := featuresCall.Ask(ctx, ps, server, None{})
+	v := ps.View()
+	if v == nil || !errors.Is(err, peer.ErrUnknownPeer) && !errors.Is(err, peer.ErrIdentity) {
+		return known, err
+	}
+	srv, ok := v.ServerByID(server)
+	if !ok || srv.Peer == "" {
+		return nil, err
+	}
+	return exchange[[]Feature](None{}, func(body []byte) ([]byte, error) {
+		return ps.Transport.CallNamed(ctx, peer.Peer{Name: srv.Name, Address: srv.Peer}, CallFeatures, body)
+	})
 }
 
 // Meet asks servers that have started since they were asked last. It does not wait.

@@ -9,6 +9,7 @@ import (
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/cluster/peer"
 	"github.com/perdure/perdure/internal/loglevel"
+	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/process"
 )
 
@@ -20,6 +21,8 @@ type Peers struct {
 
 	Announced *Announced
 	Shortages Shortages
+	// View returns the newest view of the realm, or nil. The part that has the views sets it before Open.
+	View func() *catalog.View
 
 	process  *process.Process
 	handlers map[uint8]handler
@@ -30,6 +33,7 @@ type Peers struct {
 // New reads what the data directory remembers of other servers. It connects to none.
 func New(pr *process.Process, data string) *Peers {
 	ps := &Peers{process: pr, Announced: openAnnounced(data, pr.Logger), handlers: map[uint8]handler{}}
+	ps.View = func() *catalog.View { return nil }
 	ps.serveCalls()
 	return ps
 }

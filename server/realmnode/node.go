@@ -117,6 +117,7 @@ func New(o Options) *Node {
 	n.mu.promised, n.mu.waits = n.Identity.Promised, mustWait(n.Cached, n.Process.Name)
 	n.mu.promised.Heard = n.mu.promised.Heard.Join(promotionsOf(n.Cached))
 	n.Process.ID.Store(n.ownID(n.Identity))
+	n.Peers.View = n.View
 	n.serveCalls()
 	return n
 }
