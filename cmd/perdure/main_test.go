@@ -209,18 +209,22 @@ func keyPaths(path string, v any) []string {
 }
 
 // awaitCommand repeats a command until its output contains a text: await TEXT command args... It
-// gives up after a thousand times.
+// gives up after 400 times. Each time starts a process, so a long wait asks less often.
 func awaitCommand(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 2 {
 		ts.Fatalf("usage: await TEXT command args...")
 	}
-	pace := time.Tick(100 * time.Millisecond)
-	for range 1000 {
+	pace := time.NewTicker(100 * time.Millisecond)
+	defer pace.Stop()
+	for i := range 400 {
+		if i == 10 {
+			pace.Reset(300 * time.Millisecond)
+		}
 		err := ts.Exec(args[1], args[2:]...)
 		if err == nil && strings.Contains(ts.ReadFile("stdout"), args[0]) {
 			return
 		}
-		<-pace
+		<-pace.C
 	}
 	ts.Fatalf("%s never printed %q", strings.Join(args[1:], " "), args[0])
 }
