@@ -7,7 +7,7 @@ import (
 
 // Level says which corrections of replicated behaviour are in force. It is part of the state, and
 // never falls. A command has the effect of the level at which it is applied, so old entries keep
-// their old effect. A change of what commands do needs the next level, and a name below.
+// their old effect. A change of what commands do needs the next level, and a name: below, or beside its command.
 type Level uint32
 
 // The levels, named for the changes that need them. Release 0.2.0 and those before it know only level 0.

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/states"
 )
@@ -16,7 +17,7 @@ func (rep *Reporter) addOld(c *perdurepb.ClusterStatus, old []states.OldState) {
 	for _, f := range old {
 		c.OldStates = append(c.OldStates, rep.oldState(c.Name, f))
 		if f.SetAside {
-			c.Warnings = append(c.Warnings, fmt.Sprintf("server %s keeps %d old messages that the cluster may have lost, in %s of its state directory: %s", rep.Process.Name, f.Messages, f.File, rep.waysBack(c.Name, f.File)))
+			c.Warnings = append(c.Warnings, fmt.Sprintf("server %s keeps %d old %s that the cluster may have lost, in %s of its state directory: %s", rep.Process.Name, f.Messages, usertext.Plural(f.Messages, "message"), f.File, rep.waysBack(c.Name, f.File)))
 		}
 	}
 }

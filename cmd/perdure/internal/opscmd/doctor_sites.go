@@ -42,7 +42,7 @@ func (r *report) sites(e *examination) {
 		}
 	}
 	if site := onlySite(e.status, func(s client.ServerStatus) bool { return s.Core }); site != "" {
-		r.add("sites", note, "", "after a promotion or a switch, give --core the servers of perdure realm core",
+		r.add("sites", note, "", "before you start a server with an empty disk, give --core the servers of perdure realm core",
 			"all core servers are in site %s, and a server with an empty disk finds the realm only through --core", site)
 	}
 }
