@@ -83,6 +83,9 @@ func TestManaging(t *testing.T) {
 		check(t, "an endpoint with another store", err, client.ErrInvalidArgument)
 		_, err = a.EnsureEndpoint(ctx, client.Endpoint{Name: "bad", Store: "e2", Templates: []string{"none"}})
 		check(t, "an endpoint with an unknown template", err, client.ErrRealmInvalid)
+		if _, err = a.PlanRealm(ctx, []byte("nonsense: 1"), ""); !errors.Is(err, client.ErrRealmInvalid) || strings.Contains(err.Error(), "earlier version") {
+			t.Errorf("a server of this version refuses a definition with %v", err)
+		}
 		stores, err := a.Stores(ctx)
 		if err != nil || len(stores) != many+1 {
 			t.Errorf("%d stores, %v", len(stores), err)

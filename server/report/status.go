@@ -25,7 +25,7 @@ import (
 func (rep *Reporter) Status(ctx context.Context, m *perdurepb.StatusRequest) (*perdurepb.StatusResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	r := &perdurepb.StatusResponse{Server: rep.Process.Name, Version: version.Build(), Process: rep.processStatus()}
+	r := &perdurepb.StatusResponse{Server: rep.Process.Name, Version: version.Build(), BuildRevision: version.Revision(), NewestLevel: cluster.NewestLevel, Process: rep.processStatus()}
 	v := rep.Realm.View()
 	if v == nil {
 		return r, nil
@@ -379,9 +379,9 @@ func readOnlyPart(v *catalog.View, p catalog.Part) *perdurepb.ReadOnly {
 // cannotReturn reports whether a lost service needs an operator.
 func cannotReturn(h *hosted.Service) bool { return strings.HasPrefix(h.Needs(), "cannot return") }
 
-// addLevels adds the build of this server to a status, with the levels that its replicas have.
+// addLevels adds the levels of this server's replicas to a status.
 func (rep *Reporter) addLevels(ctx context.Context, v *catalog.View, r *perdurepb.StatusResponse) {
-	r.BuildRevision, r.NewestLevel, r.Level = version.Revision(), cluster.NewestLevel, uint32(v.Level)
+	r.Level = uint32(v.Level)
 	for _, out := range r.Clusters {
 		for _, h := range rep.Services.Of(out.Id) {
 			var have, needed store.Level
