@@ -53,6 +53,7 @@ const (
 	CallSiteStates = 80
 	CallSiteForks  = 81
 	CallListSites  = 85
+	CallRecall     = 90
 )
 
 // Call is a kind of call to another server, with the question Q and the answer A. The types decide the

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"net"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -156,5 +157,61 @@ func TestFeaturesOfAServerThatOnlyTheViewHas(t *testing.T) {
 	}
 	if got, err := ps.askFeatures(t.Context(), 3); !errors.Is(err, peer.ErrUnknownPeer) {
 		t.Errorf("a server without an address announces %v, %v", got, err)
+	}
+}
+
+// s1 has never met the dead servers 4, 5 and 6. Only s3 has seen 5 go back to an earlier release.
+func TestLackingAsksTheCoreAboutDeadServers(t *testing.T) {
+	all := openPeers(t, 3, func(uint64, *Peers) {})
+	ps := all[0]
+	ps.View = func() *catalog.View {
+		return &catalog.View{Core: []catalog.CoreServer{{Server: 2}, {Server: 3}, {Server: 4}}}
+	}
+	all[1].Announced.Record(4, features)
+	all[2].Announced.Infer(map[uint64]string{4: "s4"}, FeatureDurables)
+	all[1].Announced.Record(5, features)
+	all[2].Announced.Record(5, []Feature{FeatureRelay})
+	var got Lack
+	for tries := 0; !slices.Equal(got, Lack{"s5", "s6"}); tries++ { // an answer may come too late
+		if tries == 30 {
+			t.Fatalf("%v lack the feature, want s5 and s6", got)
+		}
+		ps.Announced.Forget(5)
+		got = ps.Lacking(t.Context(), FeatureResize, map[uint64]string{4: "s4", 5: "s5", 6: "s6"}, AskAlways)
+	}
+	ps.Announced.Record(4, nil)
+	if got := ps.Lacking(t.Context(), FeatureResize, map[uint64]string{4: "s4"}, AskAlways); len(got) == 0 {
+		t.Error("the memory of s2 overrules the answer of s4")
+	}
+}
+
+// s2 answers calls, but accepts the connections of s1 only after the first call.
+func TestAwaitStarting(t *testing.T) {
+	called := make(chan struct{}, 1)
+	all := openPeers(t, 2, func(_ uint64, ps *Peers) {
+		ps.handlers[CallFeatures] = func(context.Context, []byte) ([]byte, error) {
+			called <- struct{}{}
+			return encode(features)
+		}
+	})
+	ps := all[0]
+	all[1].Transport.SetPeers(nil)
+	for !ps.Down()[2] {
+		process.Pause(t.Context(), time.Millisecond)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), AskTimeout)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer cancel()
+	wg.Go(func() {
+		select {
+		case <-called:
+			all[1].Transport.SetPeers(map[uint64]peer.Peer{1: {Name: "s1", Address: ps.Transport.Addr().String()}})
+		case <-ctx.Done():
+		}
+	})
+	ps.AwaitStarting(ctx, &catalog.View{Servers: []catalog.Server{{ID: 2, Name: "s2"}}}, []string{"s2", "unknown"})
+	if ps.Down()[2] && ctx.Err() == nil {
+		t.Error("the wait ends before s2 is connected")
 	}
 }

@@ -119,6 +119,11 @@ func openAnnounced(dir string, logger *slog.Logger) *Announced {
 func (a *Announced) Record(server uint64, list []Feature) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	a.record(server, list)
+}
+
+// record is Record while mu is held.
+func (a *Announced) record(server uint64, list []Feature) {
 	if have, ok := a.known[server]; ok && slices.Equal(have, list) {
 		return
 	}
@@ -176,6 +181,9 @@ const featuresCall = Call[None, []Feature](CallFeatures)
 
 func (ps *Peers) serveCalls() {
 	featuresCall.Serve(ps, func(context.Context, None) ([]Feature, error) { return features, nil })
+	recallCall.Serve(ps, func(_ context.Context, servers []uint64) (map[uint64][]Feature, error) {
+		return ps.Announced.answers(servers...), nil
+	})
 	shortageCall.Serve(ps, func(_ context.Context, m Shortage) (None, error) {
 		ps.Shortages.Note(m, time.Now())
 		return None{}, nil
@@ -273,13 +281,16 @@ func (ps *Peers) Lacking(ctx context.Context, f Feature, servers map[uint64]stri
 		ctx, cancel = context.WithTimeout(ctx, AskTimeout/8)
 		defer cancel()
 	}
-	var wg sync.WaitGroup
+	var asked []uint64
 	for id := range servers {
 		if id != ps.process.ServerID() && (how != AskBriefly || !knows(id)) {
-			wg.Go(func() { ps.inquire(ctx, id) })
+			asked = append(asked, id)
 		}
 	}
-	wg.Wait()
+	alive := Gather(slices.Values(asked), func(id uint64) (bool, error) { return ps.inquire(ctx, id), nil })
+	if len(ps.Lacking(ctx, f, servers, AskNever)) > 0 {
+		ps.recall(ctx, alive)
+	}
 	return ps.Lacking(ctx, f, servers, AskNever)
 }
 
@@ -287,8 +298,13 @@ func (ps *Peers) Lacking(ctx context.Context, f Feature, servers map[uint64]stri
 func (a *Announced) lacks(server uint64, f Feature) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	list, answered := a.known[server]
-	return answered && !slices.Contains(list, f) && !slices.Equal(list, []Feature{FeatureDurables}) // infer records that
+	return a.answered(server) && !slices.Contains(a.known[server], f)
+}
+
+// answered reports whether the record of a server is more than Infer's. mu is held.
+func (a *Announced) answered(server uint64) bool {
+	list, ok := a.known[server]
+	return ok && !slices.Equal(list, []Feature{FeatureDurables})
 }
 
 // KnownOlder returns those of some servers that have answered, and lack f. It returns an error if a server is up,

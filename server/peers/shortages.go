@@ -11,17 +11,6 @@ import (
 	"github.com/perdure/perdure/realm"
 )
 
-// Down returns the servers to which this one has no connection.
-func (ps *Peers) Down() map[uint64]bool {
-	down := map[uint64]bool{}
-	if ps.Transport != nil {
-		for _, p := range ps.Transport.Peers() {
-			down[p.Server] = !p.Up
-		}
-	}
-	return down
-}
-
 const (
 	// shortageTime bounds the call that tells the others.
 	shortageTime = time.Second

@@ -44,6 +44,7 @@ func (ed *Editor) refusesCore(ctx context.Context, v *catalog.View, core []strin
 	if why := catalog.CheckCoreNumber(len(core)); why != "" {
 		return refuse("%s", why)
 	}
+	ed.Peers.AwaitStarting(ctx, v, core)
 	down := ed.Peers.Down()
 	needed := ed.Realm.Needed("")
 	for _, c := range v.Core {

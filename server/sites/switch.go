@@ -89,6 +89,7 @@ func (s *Sites) planSwitch(ctx context.Context, v *catalog.View, m *perdurepb.Sw
 		sw.command.Clusters = append(sw.command.Clusters, c.ID)
 	}
 	if sw.command.Core && (!v.KeepsRealm(site) || v.CoreChanging) {
+		s.Peers.AwaitStarting(ctx, v, site.Core)
 		if err := s.planCore(v, site, sw); err != nil {
 			return nil, err
 		}
