@@ -55,8 +55,8 @@ type Host struct {
 		sync.RWMutex
 		groups map[replicaKey]member
 		list   []member         // of groups; replaced, never changed
-		clocks map[uint64]int64 // server -> its wall clock minus ours
-		median int64            // of the servers' clocks and ours, relative to ours
+		clocks map[uint64]int64 // server -> its wall clock minus Now.Mono, so that a step of our clock leaves it alone
+		sorted []int64          // the clocks of the servers that are up; replaced, never changed
 		signs  map[uint64]sign  // of life, by server that is up
 		awake  []member         // want ticks again, and the ticker does not know them yet
 		rests  bool             // the timer is set for longer than tickEvery
@@ -328,15 +328,30 @@ func (h *Host) server() uint64 {
 // now reads this process's monotonic clock and the median of the servers' wall clocks.
 // Because of the median, a single wrong clock has no effect.
 func (h *Host) now() Now {
+	now, _ := h.readClocks()
+	return now
+}
+
+// readClocks is now, and also returns this server's own wall clock. The median of an even number of
+// clocks is the lower middle one.
+func (h *Host) readClocks() (now Now, own int64) {
 	t := time.Now()
 	h.mu.RLock()
-	median := h.mu.median
+	others := h.mu.sorted
 	h.mu.RUnlock()
-	wall := t
+	own = t.UnixNano()
 	if h.opts.Now != nil {
-		wall = h.opts.Now()
+		own = h.opts.Now().UnixNano()
 	}
-	return Now{Mono: h.mono(t), Wall: wall.UnixNano() + median}
+	now = Now{Mono: h.mono(t), Wall: own}
+	middle := len(others) / 2
+	if middle < len(others) {
+		now.Wall = min(now.Wall, now.Mono+others[middle])
+	}
+	if middle > 0 {
+		now.Wall = max(now.Wall, now.Mono+others[middle-1])
+	}
+	return now, own
 }
 
 // mono converts a moment to Now.Mono.
@@ -368,6 +383,7 @@ func (h *Host) PeerUp(server uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.mu.signs[server] = sign{}
+	h.sortClocks()
 	h.hurry() // the server counts as silent until it is heard
 }
 
@@ -376,7 +392,7 @@ func (h *Host) PeerDown(server uint64) {
 	h.mu.Lock()
 	delete(h.mu.clocks, server)
 	delete(h.mu.signs, server)
-	h.setMedian()
+	h.sortClocks()
 	h.mu.Unlock()
 	h.StillDown(server)
 }
@@ -389,24 +405,25 @@ func (h *Host) StillDown(server uint64) {
 }
 
 // Wall implements [Receiving].
-func (h *Host) Wall(server uint64, theirs, ours int64) {
+func (h *Host) Wall(server uint64, theirs int64) {
 	now := h.now().Mono
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.mu.clocks[server] = theirs - ours
-	h.setMedian()
+	h.mu.clocks[server] = theirs - now
+	h.sortClocks()
 	if s, up := h.mu.signs[server]; up {
 		h.mu.signs[server] = sign{heard: now, echo: s.echo}
 	}
 }
 
-// setMedian computes the median; of an even number of clocks it is the lower middle one.
-// The caller holds mu.
-func (h *Host) setMedian() {
-	all := []int64{0}
-	for _, d := range h.mu.clocks {
-		all = append(all, d)
+// sortClocks follows each change of the clocks, or of the servers that are up. The caller holds mu.
+func (h *Host) sortClocks() {
+	sorted := make([]int64, 0, len(h.mu.clocks))
+	for server, clock := range h.mu.clocks {
+		if _, up := h.mu.signs[server]; up {
+			sorted = append(sorted, clock)
+		}
 	}
-	slices.Sort(all)
-	h.mu.median = all[(len(all)-1)/2]
+	slices.Sort(sorted)
+	h.mu.sorted = sorted
 }

@@ -26,7 +26,7 @@ func TestEchoIsAsOldAsItsClock(t *testing.T) {
 		h.PeerUp(2)
 		left, before := time.Now(), h.now().Mono
 		time.Sleep(time.Second)
-		h.Wall(2, 0, 0)
+		h.Wall(2, 0)
 		h.Echo(2, left)
 		if seen := h.seen(2); seen <= 0 || seen > before {
 			t.Errorf("seen at %d, the clock left before %d", seen, before)
@@ -69,7 +69,7 @@ func TestServerThatIsDownCostsNothing(t *testing.T) {
 		pass := func(beats int, servers ...uint64) {
 			for range beats {
 				for _, s := range servers {
-					h.Wall(s, 0, 0)
+					h.Wall(s, 0)
 					h.Echo(s, time.Now())
 				}
 				time.Sleep(Beat)
@@ -89,7 +89,7 @@ func TestServerThatIsDownCostsNothing(t *testing.T) {
 		}
 		h.PeerDown(2)
 		told, asked := first.told.Load(), first.asked.Load()
-		h.Wall(2, 0, 0) // of a connection that is about to end
+		h.Wall(2, 0) // of a connection that is about to end
 		if pass(100, 3); first.asked.Load() != asked || told == 0 {
 			t.Errorf("asked %d times more while a server is down", first.asked.Load()-asked)
 		}

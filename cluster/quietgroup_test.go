@@ -32,7 +32,7 @@ func (c *trio) live(mute *atomic.Uint64) (end func()) {
 					}
 					// The echo uses the same connection as the clock.
 					if there := c.net.receiver(from, to); there != nil {
-						there.Wall(from, 0, 0)
+						there.Wall(from, time.Now().UnixNano())
 						c.hosts[i].Echo(to, time.Now())
 					}
 				}

@@ -1,7 +1,10 @@
 package cluster
 
 import (
+	"slices"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -34,14 +37,47 @@ func TestClusterTimeAdvances(t *testing.T) {
 
 // Delays count from this server's clock if the median may be low only because messages are slow.
 func TestLatestWallAllowsForSlowMessages(t *testing.T) {
-	var h Host
-	h.opts.Now = func() time.Time { return time.Unix(0, 0) }
-	for median, want := range map[time.Duration]time.Duration{
-		-time.Millisecond: 0, -time.Hour: -time.Hour + time.Second, time.Hour: time.Hour,
-	} {
-		h.mu.median = int64(median)
-		if got := time.Duration(h.latestWall()); got != want {
-			t.Errorf("with a median of %v: %v, want %v", median, got, want)
+	synctest.Test(t, func(t *testing.T) {
+		h := openHost(t)
+		for median, want := range map[time.Duration]time.Duration{
+			-time.Millisecond: 0, -time.Hour: -time.Hour + time.Second, time.Hour: time.Hour,
+		} {
+			h.hearClocks(median, median)
+			if got := time.Until(time.Unix(0, h.latestWall())); got != want {
+				t.Errorf("with a median of %v: %v, want %v", median, got, want)
+			}
 		}
+	})
+}
+
+// hearClocks tells the host of other servers whose clocks are ahead by so much.
+func (h *Host) hearClocks(ahead ...time.Duration) {
+	for i, d := range ahead {
+		h.PeerUp(uint64(i + 2))
+		h.Wall(uint64(i+2), time.Now().Add(d).UnixNano())
+	}
+}
+
+// A step of this server's clock must not move the clocks that it has heard. A leader would add the
+// step to the delays of messages.
+func TestStepOfOwnClockMovesNoOther(t *testing.T) {
+	others := []time.Duration{time.Millisecond, -time.Millisecond, time.Hour, 2 * time.Millisecond}
+	for n := range len(others) + 1 {
+		synctest.Test(t, func(t *testing.T) {
+			var ahead atomic.Int64
+			h := OpenHost(HostOptions{Server: 1, Now: func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }})
+			defer h.Close()
+			h.Wall(9, 0) // of a server that is down
+			for _, own := range []time.Duration{-3 * time.Hour, 0, 3 * time.Hour, 0} {
+				h.hearClocks(others[:n]...)
+				time.Sleep(Beat)
+				ahead.Store(int64(own))
+				all := append(slices.Clone(others[:n]), own)
+				slices.Sort(all)
+				if got := time.Until(time.Unix(0, h.now().Wall)); got != all[n/2] {
+					t.Errorf("the median of %v is %v", all, got)
+				}
+			}
+		})
 	}
 }

@@ -17,14 +17,8 @@ const slowClock = int64(time.Second)
 // when they arrive, so their median is too low, by an amount that changes. A median that is a little
 // below this server's clock may therefore rise to it at any moment.
 func (h *Host) latestWall() int64 {
-	h.mu.RLock()
-	median := h.mu.median
-	h.mu.RUnlock()
-	wall := time.Now()
-	if h.opts.Now != nil {
-		wall = h.opts.Now()
-	}
-	return wall.UnixNano() + max(median, min(0, median+slowClock))
+	now, own := h.readClocks()
+	return max(now.Wall, min(own, now.Wall+slowClock))
 }
 
 // latestStamp is an upper bound of nextStamp, and changes nothing.

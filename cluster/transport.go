@@ -59,10 +59,9 @@ type Receiving interface {
 	// StillDown follows the last message of a connection that has outlived PeerDown.
 	// The receiver must not conclude from that message that the server runs.
 	StillDown(server uint64)
-	// Wall reports the wall clock of another server, and this server's clock when
-	// that was received, in nanoseconds since 1970. It is called once in a Beat, as a
-	// keepalive.
-	Wall(server uint64, theirs, ours int64)
+	// Wall reports the wall clock of another server, in nanoseconds since 1970. It is
+	// called once in a Beat, as a keepalive.
+	Wall(server uint64, theirs int64)
 	// Echo says that another server has answered a keepalive that left this one at
 	// the moment left, which has a monotonic reading. It is called as often as Wall.
 	Echo(server uint64, left time.Time)

@@ -162,8 +162,7 @@ func (p *peer) hearClock(c *conn, payload []byte) error {
 	if own := p.t.opts.Realm(); !sameRealm(own, c.remote.realm) { // this server had none at the handshake
 		return fmt.Errorf("%w: server %q is of %x, this one of %x", ErrRealm, c.remote.name, c.remote.realm, own)
 	}
-	ours := p.t.opts.Now().UnixNano()
-	p.t.opts.Receiving.Wall(p.id, int64(binary.LittleEndian.Uint64(payload)), ours)
+	p.t.opts.Receiving.Wall(p.id, int64(binary.LittleEndian.Uint64(payload)))
 	return stalled(c.write(frameEcho, payload, p.t.opts.Limits.Silence))
 }
 

@@ -34,8 +34,8 @@ type echo struct {
 
 // wall is one call of Receiving.Wall.
 type wall struct {
-	server       uint64
-	theirs, ours int64
+	server uint64
+	theirs int64
 }
 
 // recorder is a Receiving that passes its calls on to tests. Its channels have room for
@@ -88,9 +88,9 @@ func (r *recorder) Echo(server uint64, left time.Time) {
 	}
 }
 
-func (r *recorder) Wall(server uint64, theirs, ours int64) {
+func (r *recorder) Wall(server uint64, theirs int64) {
 	select {
-	case r.walls <- wall{server, theirs, ours}:
+	case r.walls <- wall{server, theirs}:
 	default:
 	}
 }

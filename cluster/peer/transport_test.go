@@ -229,9 +229,6 @@ func TestClocks(t *testing.T) {
 	if first.server != 1 || second.theirs <= first.theirs || time.Unix(0, first.theirs).Year() != 2030 {
 		t.Fatalf("clocks %+v, %+v", first, second)
 	}
-	if time.Since(time.Unix(0, first.ours)).Abs() > time.Hour {
-		t.Fatalf("own clock %d", first.ours)
-	}
 	// Each clock is echoed, even if the next one was already sent.
 	for range 3 {
 		e := await(t, a.echoes, "echo")
