@@ -54,12 +54,12 @@ type Host struct {
 	mu struct {
 		sync.RWMutex
 		groups map[replicaKey]member
-		list   []member         // of groups; replaced, never changed
-		clocks map[uint64]int64 // server -> its wall clock minus Now.Mono, so that a step of our clock leaves it alone
-		sorted []int64          // the clocks of the servers that are up; replaced, never changed
-		signs  map[uint64]sign  // of life, by server that is up
-		awake  []member         // want ticks again, and the ticker does not know them yet
-		rests  bool             // the timer is set for longer than tickEvery
+		list   []member             // of groups; replaced, never changed
+		clocks map[uint64]peerClock // by server
+		sorted []int64              // the offsets of the clocks that count; replaced, never changed
+		signs  map[uint64]sign      // of life, by server that is up
+		awake  []member             // want ticks again, and the ticker does not know them yet
+		rests  bool                 // the timer is set for longer than tickEvery
 	}
 	// patience is the shortest election timeout of a group here that may be quiet.
 	patience atomic.Int64
@@ -92,7 +92,7 @@ func OpenHost(opts HostOptions) *Host {
 	ctx, stop := context.WithCancel(context.Background())
 	h := &Host{opts: opts, start: time.Now(), stop: stop, done: make(chan struct{}), timer: time.NewTimer(tickEvery)}
 	h.mu.groups = map[replicaKey]member{}
-	h.mu.clocks = map[uint64]int64{}
+	h.mu.clocks = map[uint64]peerClock{}
 	h.mu.signs = map[uint64]sign{}
 	h.patience.Store(math.MaxInt64)
 	go pprof.Do(ctx, pprof.Labels("host", "ticker"), h.run)
@@ -390,7 +390,9 @@ func (h *Host) PeerUp(server uint64) {
 // PeerDown implements [Receiving].
 func (h *Host) PeerDown(server uint64) {
 	h.mu.Lock()
-	delete(h.mu.clocks, server)
+	clock := h.mu.clocks[server] // stays, because late keepalives may follow
+	clock.current = false
+	h.mu.clocks[server] = clock
 	delete(h.mu.signs, server)
 	h.sortClocks()
 	h.mu.Unlock()
@@ -409,7 +411,7 @@ func (h *Host) Wall(server uint64, theirs int64) {
 	now := h.now().Mono
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.mu.clocks[server] = theirs - now
+	h.mu.clocks[server] = h.mu.clocks[server].hear(theirs, now)
 	h.sortClocks()
 	if s, up := h.mu.signs[server]; up {
 		h.mu.signs[server] = sign{heard: now, echo: s.echo}
@@ -420,8 +422,8 @@ func (h *Host) Wall(server uint64, theirs int64) {
 func (h *Host) sortClocks() {
 	sorted := make([]int64, 0, len(h.mu.clocks))
 	for server, clock := range h.mu.clocks {
-		if _, up := h.mu.signs[server]; up {
-			sorted = append(sorted, clock)
+		if _, up := h.mu.signs[server]; up && clock.current {
+			sorted = append(sorted, clock.offset)
 		}
 	}
 	slices.Sort(sorted)

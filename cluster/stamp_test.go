@@ -81,3 +81,65 @@ func TestStepOfOwnClockMovesNoOther(t *testing.T) {
 		})
 	}
 }
+
+// Keepalives wait in the socket while this server is frozen. If their old times pulled the median
+// back, the cluster time would catch up afterwards, and end new leases and times to live early.
+func TestLateKeepalivesLeaveTheMedian(t *testing.T) {
+	for _, freeze := range []time.Duration{4 * time.Second, 400 * time.Second} {
+		for _, reconnects := range []bool{false, true} {
+			synctest.Test(t, func(t *testing.T) {
+				h := openHost(t)
+				h.hearClocks(0, 0)
+				time.Sleep(freeze)
+				if reconnects {
+					h.PeerDown(2)
+					h.PeerDown(3)
+				}
+				for age := freeze - Beat; age >= 0; age -= Beat {
+					h.hearClocks(-age, -age)
+					if behind := time.Since(time.Unix(0, h.now().Wall)); behind.Abs() > time.Millisecond {
+						t.Fatalf("keepalives that are %v old set the median back by %v", age, behind)
+					}
+				}
+			})
+		}
+	}
+}
+
+func TestMedianFollowsClocksThatAreSet(t *testing.T) {
+	for name, tc := range map[string]struct {
+		silence, by time.Duration
+		beats       int
+	}{
+		"ahead":                    {0, time.Second, 1},
+		"back":                     {0, -time.Second, 1},
+		"back by less than a beat": {0, -20 * time.Millisecond, 20},
+		"back during an outage":    {time.Hour, -time.Minute, 1},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			h := openHost(t)
+			h.hearClocks(0, 0)
+			time.Sleep(tc.silence)
+			for range tc.beats {
+				time.Sleep(Beat)
+				h.hearClocks(tc.by, tc.by)
+			}
+			if got := time.Until(time.Unix(0, h.now().Wall)); got != tc.by {
+				t.Errorf("%s: the median is %v, want %v", name, got, tc.by)
+			}
+		})
+	}
+}
+
+// An operator may have corrected the clock while its server was down.
+func TestClockCountsAgainWhenItIsHeard(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := openHost(t)
+		h.hearClocks(-time.Hour)
+		h.PeerDown(2)
+		h.PeerUp(2)
+		if got := time.Until(time.Unix(0, h.now().Wall)); got != 0 {
+			t.Errorf("the median is %v", got)
+		}
+	})
+}
