@@ -78,6 +78,7 @@ func (b *batch) schedule(now int64) {
 		if err := message.Postpone(b.data[d.from:d.to], d.positions, now); err != nil {
 			panic(err) // the publisher has encoded the batch itself
 		}
+		b.origin = now
 	}
 	b.delays = nil
 }

@@ -83,9 +83,10 @@ func (t *transacting) wait(ctx context.Context) (transacted, error) {
 	if t.tries.since.IsZero() {
 		t.tries = *retryFor(t.c.cfg.retry)
 	}
+	var origin int64
 	for {
 		if t.sent == nil {
-			if err := t.send(ctx); err != nil {
+			if err := t.send(ctx, origin); err != nil {
 				return transacted{}, err
 			}
 		}
@@ -100,7 +101,7 @@ func (t *transacting) wait(ctx context.Context) (transacted, error) {
 		if errors.Is(err, ErrOutcomeUnknown) {
 			return transacted{}, err
 		}
-		t.sent = nil // it was refused
+		origin, t.sent = t.sent.origin, nil // it was refused
 		// The publisher has tried again after all other temporary errors.
 		if !errors.Is(err, ErrStoreFull) && !errors.Is(err, ErrOverloaded) || !t.tries.wait(ctx) {
 			return transacted{}, err
@@ -108,7 +109,8 @@ func (t *transacting) wait(ctx context.Context) (transacted, error) {
 	}
 }
 
-func (t *transacting) send(ctx context.Context) error {
+// send makes one try. The delays count from origin, which is 0 unless an earlier try has set it.
+func (t *transacting) send(ctx context.Context, origin int64) error {
 	p, err := t.through, error(nil)
 	if p == nil || p.lacksSession() {
 		if p, err = t.c.txPublisher(ctx, t.endpoint); err != nil {
@@ -117,8 +119,11 @@ func (t *transacting) send(ctx context.Context) error {
 	}
 	b := newBatch()
 	b.data, b.count, b.transaction, b.keyed = t.data, 1, true, t.keyed
-	if t.delays != nil { // after a refusal, they count from the next try
+	if t.delays != nil {
 		b.data, b.delays = slices.Clone(t.data), t.delays
+		if origin != 0 {
+			b.schedule(origin)
+		}
 	}
 	if err := p.pushBatch(ctx, b); err != nil {
 		return err

@@ -83,6 +83,30 @@ func TestAFullStoreDelaysOnlyWhatDoesNotFit(t *testing.T) {
 	(<-large).has("ids", `["3"]`)
 }
 
+// The wait for room is a part of the delay, so a later request with the same delay is due later.
+func TestAFullStoreDoesNotRestartADelay(t *testing.T) {
+	t.Parallel()
+	n := start(t, 1, nil)[0]
+	n.apply(strings.Replace(shop(1), "retention: {time: 1h}", "byte_limit: 2MiB", 1))
+	const publish = "POST " + orders + "/messages"
+	v := n.visit(nil)
+	v.with("Content-Type", bytesType).do(publish, strings.Repeat("x", 2<<20-10_000))
+	large := v.later(publish, object{"delay": "1h", "messages": []object{{"body": strings.Repeat("x", 20_000)}, {"body": "x"}}})
+	eventually(t, "the store has refused the large message", func() bool {
+		return regexp.MustCompile(`(?m)^perdure_.*STORE_FULL.* [1-9]`).Match(n.metrics())
+	})
+	v.do(publish, object{"delay": "1h", "messages": []object{{"body": "small"}}}).has("ids", `["2"]`)
+	v.do("POST "+kitchen+"/settle", object{"ack": []string{v.take(1)[0].Receipt}})
+	(<-large).has("ids", `["3","4"]`)
+	stored := v.do("GET "+orders+"/messages?durable=kitchen", nil)
+	due := func(i string) time.Time {
+		return must(time.Parse(time.RFC3339Nano, strings.Trim(stored.at("messages."+i+".deliver_at"), `"`)))
+	}
+	if second, first := due("0"), due("1"); first.After(second) || first.Before(second.Add(-time.Hour)) {
+		t.Errorf("the first request is due at %v, and the second at %v", first, second)
+	}
+}
+
 func (n *node) metrics() []byte {
 	r := must(http.NewRequestWithContext(n.t.Context(), http.MethodGet, "http://"+n.config.ListenOps+"/metrics", nil))
 	r.Close = true
