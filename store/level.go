@@ -11,6 +11,7 @@ import (
 type Level uint32
 
 // The levels, named for the changes that need them. Release 0.2.0 and those before it know only level 0.
+// Release 0.3.0 has level 1, so that level is frozen: the next change takes level 2.
 const (
 	// LevelSeal adds the command Seal.
 	LevelSeal Level = 1
