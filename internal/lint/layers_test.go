@@ -24,6 +24,7 @@ var layers = []layer{
 	{"internal/flights", nil},
 	{"internal/lint", nil},
 	{"internal/testtier", nil},
+	{"internal/testnet", nil},
 	{"internal/usertext", nil},
 	{"server/loglimit", nil},
 	{"internal/certs", of("internal/usertext")},
@@ -116,7 +117,7 @@ var layers = []layer{
 	{"bench/internal/chart", nil},
 	{"bench/internal/delay", nil},
 	{"bench", of("client", "message", "bench/internal/chart", "bench/internal/delay", "internal/fleet", "internal/certs")},
-	{"perduretest", of("gateway/dataapi", "server", "client", "api/perdure/v1")},
+	{"perduretest", of("gateway/dataapi", "server", "client", "api/perdure/v1", "internal/testnet")},
 
 	// The APIs over HTTP are clients of their own server. The program gives them to package server.
 	{"gateway/httpjson", of("server/fault", "client", "realm", "message", "api/perdure/v1", "internal/usertext")},
@@ -149,9 +150,9 @@ var layers = []layer{
 		"client", "bench", "gateway/dataapi", "internal/flights", "internal/heap", "integration/...")},
 }
 
-// testOnly packages hold harnesses. Only tests and integration import them, so
+// testOnly packages hold harnesses. Only tests, integration and other harnesses import them, so
 // that no testing code is linked into the program.
-var testOnly = []string{"cluster/clustertest", "gateway/openapi/openapitest", "internal/testtier", "perduretest"}
+var testOnly = []string{"cluster/clustertest", "gateway/openapi/openapitest", "internal/testnet", "internal/testtier", "perduretest"}
 
 type layer struct {
 	dir string
@@ -194,7 +195,7 @@ func layerProblems(p pkg) []string {
 				"declare the interface where it is used, or move the code down")
 			continue
 		}
-		if matches(own, testOnly) && !matches(dir, []string{"integration/..."}) {
+		if matches(own, testOnly) && !matches(dir, testOnly) && !matches(dir, []string{"integration/..."}) {
 			problems = append(problems, dir+" imports "+own+" outside its tests; harnesses stay out of the program")
 		}
 	}
