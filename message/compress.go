@@ -8,6 +8,8 @@ import (
 
 	"github.com/klauspost/compress/s2"
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/perdure/perdure/internal/lazy"
 )
 
 // Compression is the way in which a section of a batch is compressed. The numbers
@@ -53,7 +55,7 @@ func ParseCompression(s string) (Compression, error) {
 // otherwise it would be the number of processors at this moment, and a server may be
 // running on only one.
 var (
-	zstdEncoder = sync.OnceValue(func() *zstd.Encoder {
+	zstdEncoder = lazy.Value(func() *zstd.Encoder {
 		e, err := zstd.NewWriter(nil,
 			zstd.WithEncoderConcurrency(runtime.NumCPU()),
 			zstd.WithEncoderLevel(zstd.SpeedFastest),
@@ -63,9 +65,10 @@ var (
 		if err != nil {
 			panic(fmt.Sprintf("message: zstd encoder: %v", err)) // only for bad options
 		}
+		e.EncodeAll(nil, nil) // makes its channel
 		return e
 	})
-	zstdDecoder = sync.OnceValue(func() *zstd.Decoder {
+	zstdDecoder = lazy.Value(func() *zstd.Decoder {
 		d, err := zstd.NewReader(nil,
 			zstd.WithDecoderConcurrency(runtime.NumCPU()),
 			zstd.WithDecoderMaxMemory(MaxEncodedSize),

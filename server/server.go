@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -53,9 +54,9 @@ type Server struct {
 	data     inproc.Gateway
 	httpAddr string
 
-	closer sync.Once
-	done   chan struct{}
-	err    error // of Close
+	closing atomic.Bool
+	done    chan struct{}
+	err     error // of Close
 }
 
 // rpcs gives a Server the methods of the gRPC services, and none of the other methods of its parts.
@@ -196,10 +197,10 @@ func (s *Server) HTTPAddr() string { return s.httpAddr }
 // the wait for streams; remaining streams are then cut off. Calling Close again is
 // harmless.
 func (s *Server) Close(ctx context.Context) error {
-	s.closer.Do(func() {
+	if !s.closing.Swap(true) {
 		s.err = s.close(ctx)
 		close(s.done)
-	})
+	}
 	<-s.done
 	return s.err
 }

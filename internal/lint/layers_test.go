@@ -24,7 +24,8 @@ var layers = []layer{
 	{"internal/flights", nil},
 	{"internal/lint", nil},
 	{"internal/testtier", nil},
-	{"internal/testnet", nil},
+	{"internal/lazy", nil},
+	{"internal/testnet", of("internal/lazy")},
 	{"internal/usertext", nil},
 	{"server/loglimit", nil},
 	{"internal/certs", of("internal/usertext")},
@@ -37,7 +38,7 @@ var layers = []layer{
 	{"internal/spannames", nil},
 	{"cmd/perdure/internal/reasons", of("internal/usertext")},
 
-	{"message", nil},
+	{"message", of("internal/lazy")},
 	{"message/portable", of("message", "internal/usertext")},
 	{"realm", of("message", "internal/usertext")},
 	{"realm/catalog", of("realm", "api/state/v1")},
@@ -45,7 +46,7 @@ var layers = []layer{
 	{"durable", of("message")},
 	{"durable/dispatch", of("durable", "message")},
 	{"store", of("message", "durable", "realm", "store/statefile", "api/state/v1")},
-	{"store/statefile", of("message", "durable")},
+	{"store/statefile", of("message", "durable", "internal/lazy")},
 	{"store/forward", of("message", "store", "api/state/v1")},
 
 	{"cluster", of("internal/histogram")},

@@ -4,7 +4,12 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/perdure/perdure/internal/lazy"
 )
+
+// The values that all bubbles share must exist before the first one begins.
+func init() { lazy.MakeAll() }
 
 // lastTimers is how long a bubble lasts after its test. The clock stops when the bubble ends,
 // and a goroutine that still waits for a timer would then count as a deadlock.

@@ -9,13 +9,14 @@ import (
 	"hash"
 	"hash/crc32"
 	"io"
-	"sync"
 
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/perdure/perdure/internal/lazy"
 )
 
 // In this mode the decoder is safe for concurrent use and starts no goroutines.
-var zstdDecoder = sync.OnceValue(func() *zstd.Decoder {
+var zstdDecoder = lazy.Value(func() *zstd.Decoder {
 	d, err := zstd.NewReader(nil,
 		zstd.WithDecoderConcurrency(1),
 		zstd.WithDecoderMaxMemory(uint64(maxBatchBlock)),

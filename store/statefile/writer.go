@@ -7,9 +7,10 @@ import (
 	"hash"
 	"hash/crc32"
 	"io"
-	"sync"
 
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/perdure/perdure/internal/lazy"
 
 	"github.com/perdure/perdure/message"
 )
@@ -33,7 +34,7 @@ const (
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // In this mode the encoder is safe for concurrent use and starts no goroutines.
-var zstdEncoder = sync.OnceValue(func() *zstd.Encoder {
+var zstdEncoder = lazy.Value(func() *zstd.Encoder {
 	e, err := zstd.NewWriter(nil,
 		zstd.WithEncoderConcurrency(1),
 		zstd.WithEncoderLevel(zstd.SpeedFastest),
@@ -43,6 +44,7 @@ var zstdEncoder = sync.OnceValue(func() *zstd.Encoder {
 	if err != nil {
 		panic(fmt.Sprintf("statefile: zstd encoder: %v", err)) // only invalid options cause this
 	}
+	e.EncodeAll(nil, nil) // makes its channel
 	return e
 })
 
