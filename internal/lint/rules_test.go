@@ -58,7 +58,7 @@ var bans = []ban{{
 }, {
 	from:    "time",
 	names:   []string{"Sleep"},
-	applies: func(s *source) bool { return s.test() && !uses(s, "testing/synctest") },
+	applies: func(s *source) bool { return s.test() && !uses(s, "testing/synctest") && !uses(s, module+"internal/testnet") },
 	instead: "a real sleep; use testing/synctest, or wait for what you want to see",
 }, {
 	from:    "fmt",
