@@ -40,6 +40,20 @@ func values(t *testing.T, r io.Reader) (list []any) {
 	return list
 }
 
+// packedValues is values for a compressed file.
+func packedValues(t *testing.T, file string) []any {
+	t.Helper()
+	packed, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, err := gzip.NewReader(bytes.NewReader(packed))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return values(t, r)
+}
+
 // has reports whether got has all of want. A later version may add keys to objects.
 func has(got, want any) bool {
 	switch want := want.(type) {
@@ -73,16 +87,8 @@ type inspection struct {
 
 func inspect(t *testing.T, f *harness.Fleet, expected string, environ ...string) *inspection {
 	t.Helper()
-	packed, err := os.ReadFile(goldenPrevious + "expected/" + expected + ".jsonl.gz")
-	if err != nil {
-		t.Fatal(err)
-	}
-	r, err := gzip.NewReader(bytes.NewReader(packed))
-	if err != nil {
-		t.Fatal(err)
-	}
 	x := &inspection{t, f, environ, map[string][]any{}, map[string][]any{}}
-	for _, v := range values(t, r) {
+	for _, v := range packedValues(t, goldenPrevious+"expected/"+expected+".jsonl.gz") {
 		what := v.([]any)[0].(string)
 		x.facts[what] = append(x.facts[what], v.([]any)[1])
 	}
