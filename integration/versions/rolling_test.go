@@ -17,6 +17,7 @@ func TestRollingUpgrade(t *testing.T) {
 	both(t)
 	t.Run("0.1.0", func(t *testing.T) { rollingUpgrade(t, *oldProgram) })
 	t.Run("0.2.0", func(t *testing.T) { rollingUpgrade(t, *previousProgram) })
+	t.Run("0.3.0", func(t *testing.T) { rollingUpgrade(t, *lastProgram) })
 }
 
 func rollingUpgrade(t *testing.T, old string) {
@@ -37,12 +38,7 @@ func rollingUpgrade(t *testing.T, old string) {
 		{s1, old}, {s2, old},
 		{s3, *newProgram}, {s1, *newProgram},
 	} {
-		h.AwaitProgress(30 * time.Second)
-		step.server.Stop()
-		h.AwaitProgress(30 * time.Second)
-		step.server.Program = step.program
-		step.server.Start()
-		step.server.Ready()
+		replaceProgram(h, step.server, step.program)
 	}
 	h.AwaitProgress(30 * time.Second)
 	h.Finish()
@@ -59,6 +55,40 @@ func rollingUpgrade(t *testing.T, old string) {
 	s2.Ready()
 	f.AwaitIdentical("safe")
 	f.AwaitIdentical("quick")
+}
+
+// TestUpgradeAndWayBack upgrades all servers of the last release under load, and then returns all to that release.
+// The load raises the clusters to level 1, which that release has.
+func TestUpgradeAndWayBack(t *testing.T) {
+	both(t)
+	f := prepare(t, *lastProgram)
+	f.StartAll()
+	f.Apply(harness.Definition(harness.Cluster{Name: "safe"}, harness.Cluster{Name: "quick", Durability: "async"}))
+	h := harness.NewHistory(t)
+	load(f, h, "safe")
+	load(f, h, "quick")
+	for _, program := range []string{*newProgram, *lastProgram} {
+		for _, n := range f.Nodes {
+			replaceProgram(h, n, program)
+		}
+	}
+	h.AwaitProgress(30 * time.Second)
+	h.Finish()
+	for _, cluster := range []string{"safe", "quick"} {
+		f.AwaitPending(cluster, harness.Standard, 0)
+		f.AwaitPending(cluster, harness.Shared, 0)
+		f.AwaitIdentical(cluster)
+	}
+}
+
+// replaceProgram restarts a server with another program. The load must continue before the stop, and while the server is down.
+func replaceProgram(h *harness.History, n *harness.Node, program string) {
+	h.AwaitProgress(30 * time.Second)
+	n.Stop()
+	h.AwaitProgress(30 * time.Second)
+	n.Program = program
+	n.Start()
+	n.Ready()
 }
 
 // TestAuxiliaryServer has a server that is not a core server and runs another version than
