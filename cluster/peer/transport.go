@@ -14,6 +14,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/internal/longlock"
 )
 
 // Transport carries the messages of one process. All methods are safe for
@@ -34,7 +35,7 @@ type Transport struct {
 
 	// known is replaced as a whole, so that Send takes no lock.
 	known   atomic.Pointer[map[uint64]*peer]
-	changes sync.Mutex // one SetPeers at a time
+	changes longlock.Mutex // one SetPeers at a time
 
 	mu      sync.Mutex
 	closed  bool

@@ -13,6 +13,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/gateway/httpjson"
+	"github.com/perdure/perdure/internal/longlock"
 	"github.com/perdure/perdure/internal/usertext"
 )
 
@@ -29,8 +30,8 @@ const resetEvent = "event: reset\nid:\ndata: {}\n\n"
 type events struct {
 	*call
 	end     context.CancelCauseFunc
-	ready   bool       // the caller has all present values, so it can resume after each event
-	writing sync.Mutex // comments come from another goroutine
+	ready   bool           // the caller has all present values, so it can resume after each event
+	writing longlock.Mutex // comments come from another goroutine
 }
 
 func watch(ctx context.Context, c *call) (any, error) {

@@ -25,12 +25,13 @@ var layers = []layer{
 	{"internal/lint", nil},
 	{"internal/testtier", nil},
 	{"internal/lazy", nil},
+	{"internal/longlock", nil},
 	{"internal/testnet", of("internal/lazy")},
 	{"internal/usertext", nil},
 	{"server/loglimit", nil},
 	{"internal/certs", of("internal/usertext")},
 	{"internal/passwords", nil},
-	{"internal/records", nil},
+	{"internal/records", of("internal/longlock")},
 	{"internal/socket", nil},
 	{"internal/histogram", nil},
 	{"internal/eventlog", nil},
@@ -52,7 +53,7 @@ var layers = []layer{
 	{"cluster", of("internal/histogram")},
 	{"cluster/journal", nil},
 	{"cluster/raftlog", of("cluster", "cluster/journal", "internal/heap", "internal/histogram")},
-	{"cluster/peer", of("cluster", "api/peer/v1", "internal/recycle", "internal/socket")},
+	{"cluster/peer", of("cluster", "api/peer/v1", "internal/longlock", "internal/recycle", "internal/socket")},
 	{"cluster/promotion", of("cluster")},
 	{"cluster/clustertest", of("cluster")},
 
@@ -124,7 +125,8 @@ var layers = []layer{
 	{"gateway/httpjson", of("server/fault", "client", "realm", "message", "api/perdure/v1", "internal/usertext")},
 	{"gateway/openapi", of("gateway/httpjson")},
 	{"gateway/openapi/openapitest", nil},
-	{"gateway/dataapi", of("gateway/httpjson", "gateway/openapi", "server/inproc", "server/access", "server/fault", "client", "realm", "message", "api/perdure/v1", "internal/recycle", "internal/usertext")},
+	{"gateway/dataapi", of("gateway/httpjson", "gateway/openapi", "server/inproc", "server/access", "server/fault", "client", "realm", "message", "api/perdure/v1",
+		"internal/longlock", "internal/recycle", "internal/usertext")},
 	{"server/httpapi", of("gateway/httpjson", "gateway/openapi", "server", "server/access", "server/fault", "server/history", "server/states", "client", "client/backup", "client/health", "realm", "message", "api/perdure/v1", "internal/usertext", "internal/wholefile")},
 
 	// The command line. The kit comes first, then the groups of commands.
@@ -165,7 +167,7 @@ func of(dirs ...string) []string { return dirs }
 // part is of for a part of a server. All parts may use the cores, and the packages of errors, events and logs.
 func part(dirs ...string) []string {
 	return append(dirs, "api/perdure/v1", "api/state/v1", "cluster", "message", "realm", "realm/catalog", "store", "server/fault",
-		"server/service", "internal/eventlog", "internal/loglevel", "internal/usertext")
+		"server/service", "internal/eventlog", "internal/loglevel", "internal/longlock", "internal/usertext")
 }
 
 // place finds the line of a package.

@@ -5,6 +5,8 @@ import (
 	"io"
 	"net"
 	"sync"
+
+	"github.com/perdure/perdure/internal/longlock"
 )
 
 const (
@@ -28,7 +30,7 @@ type Raw struct {
 	net.Conn
 	ahead io.Reader
 
-	mu   sync.Mutex
+	mu   longlock.Mutex
 	held *[]byte // nil: records are sent at once
 	err  error   // of a Write. Records were lost, so nothing may follow
 }
@@ -86,7 +88,7 @@ func (r *Raw) flush() error {
 type Conn struct {
 	net.Conn // with TLS
 	raw      *Raw
-	writing  sync.Mutex
+	writing  longlock.Mutex
 }
 
 // NewConn returns the connection that uses TLS over raw.

@@ -15,6 +15,7 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/internal/loglevel"
+	"github.com/perdure/perdure/internal/longlock"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/datadir"
 	"github.com/perdure/perdure/server/fault"
@@ -70,7 +71,7 @@ type Node struct {
 		endPolls context.CancelFunc
 	}
 
-	hearing      sync.Mutex // held while promised changes, and while the replica of the realm group starts
+	hearing      longlock.Mutex // held while promised changes, and while the replica of the realm group starts
 	wakeExchange process.Signal
 	sources      chan CoreServer // servers with a view that this one lacks
 	meetings     sync.Map        // server id -> *meeting
@@ -82,7 +83,7 @@ type Node struct {
 	told         atomic.Uint64  // revision of the core servers that the group was told
 	lead         process.Signal // this server began to lead the realm
 	reborn       process.Signal // there is a new copy of the realm group; see beginEpoch
-	epochs       sync.Mutex     // held while this server's copy of the realm group is replaced
+	epochs       longlock.Mutex // held while this server's copy of the realm group is replaced
 	caches       sync.Mutex     // held while the view is written
 }
 

@@ -7,12 +7,12 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/cluster/raftlog"
 	"github.com/perdure/perdure/internal/histogram"
+	"github.com/perdure/perdure/internal/longlock"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/datadir"
@@ -57,8 +57,8 @@ type Options struct {
 // Reconciler makes the services on this server match the realm.
 type Reconciler struct {
 	Options
-	claimTimeout time.Duration // bounds the claims of one pass
-	starting     sync.Mutex    // held from the start of a service until it is in the table; see Halt
+	claimTimeout time.Duration  // bounds the claims of one pass
+	starting     longlock.Mutex // held from the start of a service until it is in the table; see Halt
 }
 
 // New returns a Reconciler. Run does its work.

@@ -8,7 +8,6 @@ import (
 	"net"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -20,6 +19,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/longlock"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/guard"
@@ -66,7 +66,7 @@ type Relay struct {
 	ofServers   []*grpc.ServiceDesc // that no client may call
 	from        *listener           // the connections of Trusting
 
-	mu     sync.Mutex
+	mu     longlock.Mutex
 	closed bool
 	conns  map[uint64]*grpc.ClientConn // by server id
 }
