@@ -20,6 +20,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/fleet"
 	"github.com/perdure/perdure/internal/testtier"
 )
 
@@ -207,7 +208,10 @@ func perBatch(t testing.TB, servers []*child, lead *child, body, messages, batch
 // share. The limits leave room for machines on which fewer batches arrive together.
 func TestWholePathAllocations(t *testing.T) {
 	testtier.Long(t)
-	addrs := freeAddresses(t, 3)
+	var addrs []string
+	for _, port := range must(fleet.FreePorts(1)) { // it returns three for each server
+		addrs = append(addrs, fmt.Sprintf("127.0.0.1:%d", port))
+	}
 	core := fmt.Sprintf("s1=%s,s2=%s,s3=%s", addrs[0], addrs[1], addrs[2])
 	var servers []*child
 	for i, addr := range addrs {
@@ -222,7 +226,7 @@ func TestWholePathAllocations(t *testing.T) {
 	ctx := n.ctx()
 	admin := perdurepb.NewAdminClient(servers[0].conn)
 	for {
-		_, err := admin.ApplyRealm(ctx, &perdurepb.ApplyRealmRequest{Document: []byte(replace(t, threeRealm, steady, ""))})
+		_, err := admin.ApplyRealm(ctx, &perdurepb.ApplyRealmRequest{Document: []byte(threeRealm)})
 		if err == nil {
 			break
 		}

@@ -13,6 +13,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/eventlog"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/store/statefile"
 )
@@ -27,6 +28,10 @@ func backupName(service string, at time.Time) string {
 func TestScheduledBackups(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
+	testnet.Bubble(t, testScheduledBackups)
+}
+
+func testScheduledBackups(t *testing.T) {
 	config := single(t)
 	config.StateDir = filepath.Join(t.TempDir(), "state")
 	if err := os.Mkdir(config.StateDir, 0o700); err != nil {
@@ -88,6 +93,10 @@ func TestScheduledBackups(t *testing.T) {
 // A failed backup removes no file.
 func TestScheduledBackupFails(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testScheduledBackupFails)
+}
+
+func testScheduledBackupFails(t *testing.T) {
 	config := single(t)
 	config.StateDir = filepath.Join(t.TempDir(), "state")
 	old := filepath.Join(config.StateDir, backupName("main-1", time.Now().Add(-240*time.Hour)))
@@ -115,6 +124,10 @@ func TestScheduledBackupFails(t *testing.T) {
 // The number of concurrent saves is limited. Further clients wait, and can give up.
 func TestSavesWait(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testSavesWait)
+}
+
+func testSavesWait(t *testing.T) {
 	n := start(t, testRealm)
 	for range cap(n.transfer.States.Saves) {
 		n.transfer.States.Saves <- struct{}{}
@@ -147,6 +160,10 @@ func TestSavesWait(t *testing.T) {
 // space.
 func TestSaveIsNotRead(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testSaveIsNotRead)
+}
+
+func testSaveIsNotRead(t *testing.T) {
 	n := start(t, testRealm)
 	n.transfer.States.ReadPatience = 200 * time.Millisecond
 	p := n.mustPublisher("flights")
@@ -173,6 +190,10 @@ func TestSaveIsNotRead(t *testing.T) {
 // An online save of a cluster that is in use produces a valid state.
 func TestSaveOnline(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testSaveOnline)
+}
+
+func testSaveOnline(t *testing.T) {
 	n := start(t, testRealm)
 	n.mustPublisher("flights").stored(1, 1, bodies("a", "b", "c"))
 	stream, err := n.admin.SaveCluster(n.ctx(), &perdurepb.SaveClusterRequest{Cluster: "main", Online: true})

@@ -12,6 +12,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 )
@@ -81,6 +82,10 @@ func (n *node) mustBrowse(m *perdurepb.BrowseRequest) *browsed {
 
 func TestBrowse(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testBrowse)
+}
+
+func testBrowse(t *testing.T) {
 	n := start(t, testRealm)
 	p := n.mustPublisher("flights")
 	from := func(origin, body string) *message.Message {
@@ -158,6 +163,10 @@ func TestBrowse(t *testing.T) {
 // Servers that are cut off refuse, unless the browser allows enough staleness.
 func TestEveryMemberServesBrowsers(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testEveryMemberServesBrowsers)
+}
+
+func testEveryMemberServesBrowsers(t *testing.T) {
 	nodes := three(t)
 	nodes[0].apply(threeRealm)
 	p := leader(t, nodes).mustPublisher("flights")
@@ -196,6 +205,10 @@ func TestEveryMemberServesBrowsers(t *testing.T) {
 func TestSlowBrowser(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
+	testnet.Bubble(t, testSlowBrowser)
+}
+
+func testSlowBrowser(t *testing.T) {
 	n := start(t, testRealm)
 	p := n.mustPublisher("flights")
 	const batches = 400

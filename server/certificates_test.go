@@ -6,11 +6,16 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testnet"
 )
 
 // A server says before and after its certificate expires that it needs a new one.
 func TestExpiringCertificates(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testExpiringCertificates)
+}
+
+func testExpiringCertificates(t *testing.T) {
 	n := securedServer(t, newAuthority(t)) // its certificate is valid for a day
 	expired, soon := n.tls.Expiring(time.Now())
 	if len(expired) != 0 || len(soon) != 1 {
@@ -25,6 +30,10 @@ func TestExpiringCertificates(t *testing.T) {
 // Nobody can take the permission to change the realm from himself by mistake.
 func TestOwnPermissionStays(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testOwnPermissionStays)
+}
+
+func testOwnPermissionStays(t *testing.T) {
 	n := securedServer(t, newAuthority(t))
 	_, err := n.admin.ApplyRealm(n.ctx(), &perdurepb.ApplyRealmRequest{Document: []byte(strings.Replace(secured(), "{name: root,", "{name: Root,", 1))})
 	if e := wantReason(t, err, perdurepb.Reason_REASON_REALM_INVALID); !strings.Contains(e.Problems[0].Message, `you are user "root"`) {

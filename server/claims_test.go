@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/datadir"
@@ -16,12 +17,16 @@ import (
 // passes on every server, does not grow with their number.
 func TestManyClustersAreClaimedTogether(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testManyClustersAreClaimedTogether)
+}
+
+func testManyClustersAreClaimedTogether(t *testing.T) {
 	nodes := three(t)
 	const clusters = 60
 	var b strings.Builder
 	b.WriteString("realm: test\nclusters:\n")
 	for i := range clusters {
-		fmt.Fprintf(&b, "  - name: c%d\n    durability: memory\n%s    services:\n", i, steady)
+		fmt.Fprintf(&b, "  - name: c%d\n    durability: memory\n    services:\n", i)
 		for s := range 3 {
 			fmt.Fprintf(&b, "      - {name: c%d-%d, server: s%d}\n", i, s, s+1)
 		}
@@ -53,6 +58,10 @@ func TestManyClustersAreClaimedTogether(t *testing.T) {
 // they are used. A copy that is listed and does not exist is not created again.
 func TestCopiesAreNoted(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testCopiesAreNoted)
+}
+
+func testCopiesAreNoted(t *testing.T) {
 	n := start(t, testRealm)
 	e := n.engines
 	if err := e.Create(realm.Async, datadir.NewCopy{ID: datadir.CopyID(catalog.FirstCluster+1, 1), Replica: 1, Voters: []uint64{1}}, datadir.NewCopy{ID: datadir.CopyID(catalog.FirstCluster+2, 1), Replica: 1, Voters: []uint64{1}}); err != nil {
@@ -76,6 +85,10 @@ func TestCopiesAreNoted(t *testing.T) {
 // A server lists copies that it finds and that are not listed yet.
 func TestCopiesAreNotedAgain(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testCopiesAreNotedAgain)
+}
+
+func testCopiesAreNotedAgain(t *testing.T) {
 	config := single(t)
 	n := open(t, config)
 	n.apply(testRealm)

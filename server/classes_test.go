@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testnet"
 )
 
 const classRealm = `
@@ -26,6 +27,10 @@ endpoints:
 // something. The old part keeps the store until it is copied.
 func TestClassChangeIsRefused(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testClassChangeIsRefused)
+}
+
+func testClassChangeIsRefused(t *testing.T) {
 	n := start(t, classRealm)
 	apply := func(document string) error {
 		_, err := n.admin.ApplyRealm(n.ctx(), &perdurepb.ApplyRealmRequest{Document: []byte(document)})

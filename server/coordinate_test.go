@@ -6,11 +6,16 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testnet"
 )
 
 // A lock needs the permission coordinate. A holder that loses the permission loses the lock.
 func TestLocksNeedCoordinate(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testLocksNeedCoordinate)
+}
+
+func testLocksNeedCoordinate(t *testing.T) {
 	ours := newAuthority(t)
 	n := securedServer(t, ours)
 	const second = "    - {name: second, allow: [{may: [coordinate], clusters: [main]}]}\n"

@@ -16,6 +16,7 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/internal/certs"
 	"github.com/perdure/perdure/internal/passwords"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/guard"
 )
@@ -49,13 +50,13 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// connect gives the first handshake all the time that it needs on a loaded machine.
-func connect(ctx context.Context, addresses string, opts ...client.Option) (*client.Client, error) {
-	return client.Connect(ctx, addresses, append(opts, client.WithConnectTimeout(patience))...)
+// connectTo connects the public client, from the host of the clients.
+func (n *node) connectTo(addresses string, opts ...client.Option) (*client.Client, error) {
+	return client.Connect(n.ctx(), addresses, append(opts, client.WithDialer(clientHost(n.t).Dial))...)
 }
 
 func (r *renewals) connect(opts ...client.Option) *client.Client {
-	c := must(connect(r.ctx(), r.ClientAddr(), opts...))
+	c := must(r.connectTo(r.ClientAddr(), opts...))
 	r.t.Cleanup(func() { _ = c.Close(context.Background()) }) // its streams may have failed
 	return c
 }
@@ -117,6 +118,10 @@ func (r *renewals) source(until *atomic.Int64) client.Option {
 // A client shows its next token before the last one expires, also if it is idle. No stream ends.
 func TestTokenIsRenewedInTime(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testTokenIsRenewedInTime)
+}
+
+func testTokenIsRenewedInTime(t *testing.T) {
 	r := startRenewals(t)
 	var until atomic.Int64
 	until.Store(time.Now().Unix() + 2)
@@ -141,6 +146,10 @@ func TestTokenIsRenewedInTime(t *testing.T) {
 // If the client has not shown its next token in time, its streams resume with it.
 func TestStreamsResumeWithTheNextToken(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testStreamsResumeWithTheNextToken)
+}
+
+func testStreamsResumeWithTheNextToken(t *testing.T) {
 	r := startRenewals(t)
 	var until atomic.Int64
 	until.Store(time.Now().Unix() + 3600)
@@ -153,6 +162,10 @@ func TestStreamsResumeWithTheNextToken(t *testing.T) {
 // A client reads its files again when its certificate has expired, and its streams resume.
 func TestStreamsResumeWithTheNextCertificate(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testStreamsResumeWithTheNextCertificate)
+}
+
+func testStreamsResumeWithTheNextCertificate(t *testing.T) {
 	for _, reviewed := range []bool{true, false} { // else a new call meets the expired certificate first
 		r := startRenewals(t)
 		cert, key := filepath.Join(t.TempDir(), "crt"), filepath.Join(t.TempDir(), "key")
@@ -175,6 +188,10 @@ func TestStreamsResumeWithTheNextCertificate(t *testing.T) {
 // Each subscription of a client reports that its password was changed, and the new password works at once.
 func TestChangedPasswordIsReported(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testChangedPasswordIsReported)
+}
+
+func testChangedPasswordIsReported(t *testing.T) {
 	r := startRenewals(t)
 	set := func(password string) client.Option {
 		must(r.admin.PutUser(r.ctx(), &perdurepb.PutUserRequest{Name: "app", Hash: passwords.Hash([]byte(password))}))

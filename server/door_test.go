@@ -19,6 +19,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/streaming"
 )
@@ -48,6 +49,10 @@ func (imported) Unmarshal(mem.BufferSlice, any) error { panic("an imported codec
 
 func TestImportsAddNoEncoding(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testImportsAddNoEncoding)
+}
+
+func testImportsAddNoEncoding(t *testing.T) {
 	n := start(t, testRealm)
 	request := &perdurepb.ResolveRequest{Endpoint: "flights"}
 	if _, err := n.messages.Resolve(n.ctx(), request, grpc.UseCompressor("imported")); status.Code(err) != codes.Unimplemented {
@@ -61,6 +66,10 @@ func TestImportsAddNoEncoding(t *testing.T) {
 // A stream keeps little of its first request.
 func TestWhatStreamsKeep(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testWhatStreamsKeep)
+}
+
+func testWhatStreamsKeep(t *testing.T) {
 	n := start(t, testRealm)
 	name := strings.Repeat("ü", maxText/2)
 	must(n.publisher(&perdurepb.PublishOpen{Endpoint: "flights", Name: name}))
@@ -86,6 +95,10 @@ func TestWhatStreamsKeep(t *testing.T) {
 // The meter counts the request of a watcher only if it is large.
 func TestLargeRequestOfAWatcherIsCounted(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testLargeRequestOfAWatcherIsCounted)
+}
+
+func testLargeRequestOfAWatcherIsCounted(t *testing.T) {
 	n := start(t, replace(t, replace(t, testRealm, "endpoints:\n", "endpoints:\n  - {name: seats, store: seats, default_durable: table}\n"), "    stores:\n", "    stores:\n"+mapRealm))
 	n.mustPublisher("seats") // the cluster has a leader
 	watch := func(matcher int) {
@@ -101,6 +114,10 @@ func TestLargeRequestOfAWatcherIsCounted(t *testing.T) {
 
 func TestHeadersThatAreTooLargeGetAReason(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testHeadersThatAreTooLargeGetAReason)
+}
+
+func testHeadersThatAreTooLargeGetAReason(t *testing.T) {
 	n := start(t, testRealm)
 	for header, want := range map[string]perdurepb.Reason{"authorization": perdurepb.Reason_REASON_UNAUTHENTICATED, "baggage": perdurepb.Reason_REASON_INVALID_ARGUMENT} {
 		_, err := n.messages.Resolve(metadata.AppendToOutgoingContext(n.ctx(), header, strings.Repeat("x", 22_000)), &perdurepb.ResolveRequest{Endpoint: "flights"})
@@ -112,6 +129,10 @@ func TestHeadersThatAreTooLargeGetAReason(t *testing.T) {
 
 func TestStrangersWriteFewAuditLines(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testStrangersWriteFewAuditLines)
+}
+
+func testStrangersWriteFewAuditLines(t *testing.T) {
 	ours := newAuthority(t)
 	n := securedServer(t, ours)
 	n.use(ours.client())
@@ -131,6 +152,10 @@ func TestStrangersWriteFewAuditLines(t *testing.T) {
 
 func TestRefusedTransactions(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testRefusedTransactions)
+}
+
+func testRefusedTransactions(t *testing.T) {
 	ours := newAuthority(t)
 	n := securedServer(t, ours)
 	n.use(ours.client(ours.issue("publish", time.Now())))
@@ -149,6 +174,10 @@ func TestRefusedTransactions(t *testing.T) {
 // A large settlement stays in the meter while it waits for the turn of a busy group.
 func TestWaitingSettlementIsCounted(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testWaitingSettlementIsCounted)
+}
+
+func testWaitingSettlementIsCounted(t *testing.T) {
 	n := start(t, testRealm)
 	s := n.mustSubscriber(&perdurepb.SubscribeOpen{Endpoint: "flights", Durable: "delays"})
 	h := n.services.All()[0]

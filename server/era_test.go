@@ -14,6 +14,7 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 )
@@ -266,47 +267,49 @@ func TestServicesThatAreNotKept(t *testing.T) {
 	for _, absent := range []bool{true, false} {
 		t.Run(fmt.Sprint("absent=", absent), func(t *testing.T) {
 			t.Parallel()
-			r := openSites(t, 3, "async")
-			r.with("quick", "memory")
-			r.post("e", "quick", "q1")
-			r.holds("quick", "q1", "w1", "w2", "w3")
-			r.publish("e", "a", "w1", "w2", "w3")
-			r.cut(func(a, b string) bool { return wan(a, b) && a != "w3" && b != "w3" })
-			r.publish("e", "b")
-			r.holds("flights", "a b", "w3")
-			r.cut(wan)
-			r.publish("e", "c")
-			r.stop("w3", "e1", "e2", "e3")
-			w1, want, lost := r.nodes["w1"], "a d", []string{"flights:b", "flights:c"}
-			if !absent {
-				r.start("w3")
-				w3 := r.nodes["w3"]
-				w1.until("it reaches w3", func() bool { id := w3.process.ServerID(); return id != 0 && !w1.peers.Down()[id] })
-				want, lost = "a b d", lost[1:]
-			}
-			promotion := w1.promote("west").Promotion
-			r.post("w", "flights", "d")
-			r.post("w", "quick", "q2")
-			if n := logs([]*node{w1, r.nodes["w2"]}, "sending snapshot"); absent && n > 0 {
-				t.Errorf("the kept replicas needed %d snapshots", n)
-			}
-			if absent {
-				r.start("w3")
-			}
-			r.follow(promotion, "w1", "w2", "w3")
-			r.stop("w1") // so w3 must have its votes
-			r.holds("flights", want, "w2", "w3")
-			r.holds("quick", "q1 q2", "w2", "w3")
+			testnet.Bubble(t, func(t *testing.T) {
+				r := openSites(t, 3, "async")
+				r.with("quick", "memory")
+				r.post("e", "quick", "q1")
+				r.holds("quick", "q1", "w1", "w2", "w3")
+				r.publish("e", "a", "w1", "w2", "w3")
+				r.cut(func(a, b string) bool { return wan(a, b) && a != "w3" && b != "w3" })
+				r.publish("e", "b")
+				r.holds("flights", "a b", "w3")
+				r.cut(wan)
+				r.publish("e", "c")
+				r.stop("w3", "e1", "e2", "e3")
+				w1, want, lost := r.nodes["w1"], "a d", []string{"flights:b", "flights:c"}
+				if !absent {
+					r.start("w3")
+					w3 := r.nodes["w3"]
+					w1.until("it reaches w3", func() bool { id := w3.process.ServerID(); return id != 0 && !w1.peers.Down()[id] })
+					want, lost = "a b d", lost[1:]
+				}
+				promotion := w1.promote("west").Promotion
+				r.post("w", "flights", "d")
+				r.post("w", "quick", "q2")
+				if n := logs([]*node{w1, r.nodes["w2"]}, "sending snapshot"); absent && n > 0 {
+					t.Errorf("the kept replicas needed %d snapshots", n)
+				}
+				if absent {
+					r.start("w3")
+				}
+				r.follow(promotion, "w1", "w2", "w3")
+				r.stop("w1") // so w3 must have its votes
+				r.holds("flights", want, "w2", "w3")
+				r.holds("quick", "q1 q2", "w2", "w3")
 
-			w2 := r.nodes["w2"]
-			r.cut(nil)
-			r.start("e1")
-			w2.until("e1 has set its copy aside", func() bool {
-				_, warnings, err := w2.lost(&perdurepb.SiteLostRequest{Cluster: "main"})
-				return err == nil && strings.Contains(warnings, "no other server has: e2, e3;")
+				w2 := r.nodes["w2"]
+				r.cut(nil)
+				r.start("e1")
+				w2.until("e1 has set its copy aside", func() bool {
+					_, warnings, err := w2.lost(&perdurepb.SiteLostRequest{Cluster: "main"})
+					return err == nil && strings.Contains(warnings, "no other server has: e2, e3;")
+				})
+				r.start("e2", "e3")
+				w2.wantLost(&perdurepb.SiteLostRequest{Cluster: "main"}, lost...)
 			})
-			r.start("e2", "e3")
-			w2.wantLost(&perdurepb.SiteLostRequest{Cluster: "main"}, lost...)
 		})
 	}
 }
@@ -314,6 +317,10 @@ func TestServicesThatAreNotKept(t *testing.T) {
 // A state from a promoted realm raises the floor of tokens, so they do not fall when the cluster loses that state.
 func TestLoadRaisesTheFloorOfTokens(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testLoadRaisesTheFloorOfTokens)
+}
+
+func testLoadRaisesTheFloorOfTokens(t *testing.T) {
 	r := openSites(t, 1, "async")
 	r.publish("e", "a", "w1")
 	r.stop("e1")

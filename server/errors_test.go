@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/guard"
@@ -159,7 +160,9 @@ func (c careless) Subscribe(stream perdurepb.Messages_SubscribeServer) error {
 }
 
 // A panic while serving a client only fails that client's call.
-func TestPanicsAreAnswered(t *testing.T) {
+func TestPanicsAreAnswered(t *testing.T) { testnet.Bubble(t, testPanicsAreAnswered) }
+
+func testPanicsAreAnswered(t *testing.T) {
 	n := start(t, testRealm)
 	c := perdurepb.NewMessagesClient(n.guarded(guard.Service{Desc: &perdurepb.Messages_ServiceDesc, Server: careless{s: n.Server}}))
 	_, err := c.Resolve(t.Context(), &perdurepb.ResolveRequest{})

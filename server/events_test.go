@@ -8,6 +8,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/eventlog"
+	"github.com/perdure/perdure/internal/testnet"
 )
 
 // hasEvent reports whether a server has an event of a kind whose text contains part.
@@ -17,6 +18,10 @@ func (s *Server) hasEvent(k eventlog.Kind, part string) bool {
 
 func TestEventsAndDiagnosisOfASecuredServer(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testEventsAndDiagnosisOfASecuredServer)
+}
+
+func testEventsAndDiagnosisOfASecuredServer(t *testing.T) {
 	a := newAuthority(t)
 	n := securedServer(t, a) // its certificate is valid for a day
 	n.use(a.client(a.issue("administer", time.Now())))

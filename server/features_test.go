@@ -1,19 +1,19 @@
 package server
 
 import (
-	"context"
-	"errors"
-	"net"
 	"slices"
 	"testing"
 
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/peers"
 )
 
 // A new leader may never have asked the old one for its features. If the cluster uses rules
 // already, that does not keep it from using them further.
-func TestNewLeaderInfersFeatures(t *testing.T) {
+func TestNewLeaderInfersFeatures(t *testing.T) { testnet.Bubble(t, testNewLeaderInfersFeatures) }
+
+func testNewLeaderInfersFeatures(t *testing.T) {
 	nodes := three(t)
 	var leader *node
 	nodes[0].until("the realm has a leader", func() bool {
@@ -68,6 +68,10 @@ endpoints: [{name: kept, store: kept}]
 // server must not count as one of an earlier release meanwhile.
 func TestJoiningServerAnnouncesItsFeatures(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testJoiningServerAnnouncesItsFeatures)
+}
+
+func testJoiningServerAnnouncesItsFeatures(t *testing.T) {
 	addrs := freeAddresses(t, 2)
 	config := single(t)
 	config.Core, config.ListenPeer = "s1="+addrs[0], addrs[0]
@@ -76,7 +80,8 @@ func TestJoiningServerAnnouncesItsFeatures(t *testing.T) {
 
 	// s2 cannot call s1, so it never learns the id that the test registers for it.
 	config.Name, config.ListenPeer, config.Data = "s2", addrs[1], t.TempDir()
-	joining := openOn(t, Network{Dial: func(context.Context, string) (net.Conn, error) { return nil, errors.New("no route") }}, config)
+	networkOf(t).Set(testnet.OneWay("s2", "s1"), testnet.Link{Cut: true})
+	joining := open(t, config)
 	register := func(name string) {
 		s := joining.realm.Registration()
 		s.Name = name

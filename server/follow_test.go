@@ -1,13 +1,12 @@
 package server
 
 import (
-	"context"
-	"net"
 	"slices"
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 )
@@ -25,7 +24,7 @@ func TestClientsFollowAPromotion(t *testing.T) {
 		}
 	}
 	dial := func(addresses string, opts ...client.Option) *client.Client {
-		c, err := connect(east.ctx(), addresses, opts...)
+		c, err := east.connectTo(addresses, opts...)
 		check(err)
 		t.Cleanup(func() { _ = c.Close(t.Context()) })
 		return c
@@ -63,16 +62,11 @@ func TestClientsFollowAPromotion(t *testing.T) {
 	_ = sub.Close(t.Context())
 	west.until("the early client publishes in the west", func() bool { return publish(early, "d") == nil && inWest("d") })
 
-	swallowing := client.WithDialer(func(ctx context.Context, address string) (net.Conn, error) {
-		if address == east.ClientAddr() {
-			<-ctx.Done()
-			return nil, ctx.Err()
-		}
-		return new(net.Dialer).DialContext(ctx, "tcp", address)
-	})
-	if check(publish(dial(both, swallowing), "e")); !inWest("e") {
+	networkOf(t).Set(testnet.Between("client", "e1"), testnet.Link{Silent: true})
+	if check(publish(dial(both), "e")); !inWest("e") {
 		t.Error("a client that does not reach the east has not published in the west")
 	}
+	networkOf(t).Set(testnet.Between("client", "e1"), testnet.Link{})
 	late := dial(both)
 	west.until("a new client asks the west", func() bool {
 		sites, err := late.Admin().Sites(east.ctx())

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm/catalog"
 )
@@ -14,6 +15,10 @@ import (
 // recognize the saved state, although the stores are in another epoch than the file.
 func TestNextLeaderFinishesTheLoadBehindAFork(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testNextLeaderFinishesTheLoadBehindAFork)
+}
+
+func testNextLeaderFinishesTheLoadBehindAFork(t *testing.T) {
 	n := start(t, testRealm)
 	n.mustPublisher("flights").stored(1, 1, bodies("a", "b"))
 	n.suspend()

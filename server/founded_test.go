@@ -7,28 +7,30 @@ import (
 	"testing"
 
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/realm"
 )
 
 // Once the realm is founded, a core server works with any list.
 func TestCoreListOnlySaysWhereToLook(t *testing.T) {
-	config := single(t)
-	n := open(t, config)
-	n.apply(testRealm)
-	n.stop()
 	for name, core := range map[string]string{
 		"another position": "a=127.0.0.1:1,s1=127.0.0.1:2,s2=127.0.0.1:3",
 		"another number":   "s1=127.0.0.1:1,s2=127.0.0.1:2",
 		"without it":       "s2=127.0.0.1:2",
 	} {
 		t.Run(name, func(t *testing.T) {
-			config.Core = core
-			n := open(t, config)
-			n.until("it is ready", func() bool { return len(n.report.Unready()) == 0 && n.realm.Group().Leads() })
-			if id := n.process.ServerID(); id != 1 {
-				t.Errorf("it has id %d", id)
-			}
-			n.stop()
+			testnet.Bubble(t, func(t *testing.T) {
+				n := start(t, testRealm)
+				n.stop()
+				config := n.config
+				config.Core = core
+				n = open(t, config)
+				n.until("it is ready", func() bool { return len(n.report.Unready()) == 0 && n.realm.Group().Leads() })
+				if id := n.process.ServerID(); id != 1 {
+					t.Errorf("it has id %d", id)
+				}
+				n.stop()
+			})
 		})
 	}
 }
@@ -36,6 +38,10 @@ func TestCoreListOnlySaysWhereToLook(t *testing.T) {
 // The directory of one engine is missing, for example because its disk is not mounted.
 // The rest of the data directory shows that a copy existed. So the service is fenced.
 func TestALostEngineIsNotReplacedByAnEmptyOne(t *testing.T) {
+	testnet.Bubble(t, testALostEngineIsNotReplacedByAnEmptyOne)
+}
+
+func testALostEngineIsNotReplacedByAnEmptyOne(t *testing.T) {
 	config := single(t)
 	n := open(t, config)
 	n.apply(testRealm)

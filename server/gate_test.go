@@ -10,6 +10,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/realm/catalog"
 )
@@ -77,6 +78,10 @@ func heldLeader(t *testing.T, east []*node) (n *node) {
 func TestGateOfAStandbySite(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
+	testnet.Bubble(t, testGateOfAStandbySite)
+}
+
+func testGateOfAStandbySite(t *testing.T) {
 	addrs := freeAddresses(t, 4)
 	nodes := make([]*node, 4)
 	for i := range nodes {

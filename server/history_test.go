@@ -6,16 +6,21 @@ import (
 	"testing"
 	"time"
 
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/server/history"
 )
 
 // Every server has the history of the realm. It outlives the leader, and a server that restarts gets it back.
 func TestHistoryOutlivesItsServers(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testHistoryOutlivesItsServers)
+}
+
+func testHistoryOutlivesItsServers(t *testing.T) {
 	network := Network{API: func(*Gateway) http.Handler { return http.NotFoundHandler() }}
 	network.tuned.step = 250 * time.Millisecond
 	nodes := threeOn(t, network)
-	nodes[0].apply(steadyRealm(t))
+	nodes[0].apply(threeRealm)
 	for _, n := range nodes {
 		n.until("it is ready", func() bool { return len(n.report.Unready()) == 0 })
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 )
 
@@ -72,6 +73,10 @@ func replyFrame(t *testing.T, secret []byte, request uint64, messages int) *perd
 // The address does not open an inbox, and only valid replies of the same store reach it.
 func TestInboxIsolation(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testInboxIsolation)
+}
+
+func testInboxIsolation(t *testing.T) {
 	n := start(t, testRealm)
 	secret := bytes.Repeat([]byte{7}, perdurepb.InboxSecretSize)
 	address := perdurepb.InboxAddress(secret)
@@ -108,6 +113,10 @@ func TestInboxIsolation(t *testing.T) {
 // A requester that sends heartbeats but confirms nothing loses its inbox.
 func TestInboxMustConfirm(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testInboxMustConfirm)
+}
+
+func testInboxMustConfirm(t *testing.T) {
 	n := start(t, replace(t, testRealm, "durability: async", "durability: async\n    client_heartbeat: 100ms\n    client_timeout: 2s"))
 	secret := make([]byte, perdurepb.InboxSecretSize)
 	replier, owner := n.replies("flights", nil), n.replies("flights", secret)

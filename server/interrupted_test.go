@@ -3,14 +3,13 @@ package server
 import (
 	"cmp"
 	"context"
-	"net"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/guard"
 	"github.com/perdure/perdure/server/route"
@@ -76,29 +75,17 @@ func (n *node) endJoins(why perdurepb.Reason) {
 // stream that the client has broken, or may not open again.
 func TestSeatAfterTheEndOfItsStream(t *testing.T) {
 	t.Parallel()
-	var mu sync.Mutex
-	var dialed []net.Conn
-	nodes := threeOn(t, Network{Dial: func(ctx context.Context, address string) (net.Conn, error) {
-		c, err := new(net.Dialer).DialContext(ctx, "tcp", address)
-		mu.Lock()
-		defer mu.Unlock()
-		if err == nil {
-			dialed = append(dialed, c)
-		}
-		return c, err
-	}})
-	nodes[0].apply(replace(t, threeRealm, steady, ""))
+	testnet.Bubble(t, testSeatAfterTheEndOfItsStream)
+}
+
+func testSeatAfterTheEndOfItsStream(t *testing.T) {
+	nodes := three(t)
+	nodes[0].apply(threeRealm)
 	lead := leader(t, nodes)
 	relay := nodes[(slices.Index(nodes, lead)+1)%3]
-	mu.Lock()
-	dialed = nil // the connection for relayed calls comes later
-	mu.Unlock()
 	cut := func(seated) {
-		mu.Lock()
-		defer mu.Unlock()
-		for _, c := range dialed {
-			_ = c.Close() // it may be closed already
-		}
+		networkOf(t).Set(testnet.OneWay(relay.config.Name, lead.config.Name), testnet.Link{Cut: true})
+		networkOf(t).Heal()
 	}
 	by := func(n *node, why perdurepb.Reason) func(seated) { return func(seated) { n.endJoins(why) } }
 	broken := func(x seated) { x.cancel() }
@@ -145,6 +132,10 @@ func TestSeatAfterTheEndOfItsStream(t *testing.T) {
 // The lock of an interrupted client that does not return passes on after the lease.
 func TestKeptSeatEnds(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testKeptSeatEnds)
+}
+
+func testKeptSeatEnds(t *testing.T) {
 	n := start(t, testRealm)
 	n.mustSit(&perdurepb.JoinRequest{Lock: true, Name: "L", Member: 1, Stream: 1, LeaseMs: 1000})
 	n.endJoins(perdurepb.Reason_REASON_UNAUTHENTICATED)
@@ -160,6 +151,10 @@ func TestKeptSeatEnds(t *testing.T) {
 // After its first heartbeat, the end of the stream frees the lock.
 func TestSeatOfAnImpatientClient(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testSeatOfAnImpatientClient)
+}
+
+func testSeatOfAnImpatientClient(t *testing.T) {
 	n := start(t, testRealm)
 	resume := func(stream uint64) (seated, error) {
 		n.until("the last stream has ended", func() bool { return len(n.joins()) == 0 })
@@ -188,8 +183,12 @@ func TestSeatOfAnImpatientClient(t *testing.T) {
 // A leader without a majority sends no heartbeats, because they tell the client that it has its lock.
 func TestNoHeartbeatsWithoutAMajority(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testNoHeartbeatsWithoutAMajority)
+}
+
+func testNoHeartbeatsWithoutAMajority(t *testing.T) {
 	nodes := three(t)
-	nodes[0].apply(replace(t, threeRealm, steady, ""))
+	nodes[0].apply(threeRealm)
 	lead := leader(t, nodes)
 	var target *route.Target
 	lead.until("it serves the endpoint", func() bool {

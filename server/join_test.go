@@ -4,10 +4,15 @@ import (
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testnet"
 )
 
 func TestJoinRefusals(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testJoinRefusals)
+}
+
+func testJoinRefusals(t *testing.T) {
 	n := start(t, testRealm)
 	join := func(m *perdurepb.JoinRequest, want perdurepb.Reason) {
 		t.Helper()
@@ -33,6 +38,10 @@ func TestJoinRefusals(t *testing.T) {
 // A silent member loses its place by its own lease. The cluster's client_timeout outlasts the test.
 func TestLeaseLimitsSilence(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testLeaseLimitsSilence)
+}
+
+func testLeaseLimitsSilence(t *testing.T) {
 	n := start(t, replace(t, testRealm, "durability: async", "durability: async\n    client_timeout: 10m"))
 	silent, err := n.sit(&perdurepb.JoinRequest{Name: "M1", Member: 1, Stream: 1, LeaseMs: 100})
 	for err == nil {

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/streaming"
 )
@@ -32,6 +33,10 @@ func putKeys(t *testing.T, p *publishing, sequence uint64, keys ...string) {
 // A watcher that missed deletions which the durable has forgotten is told so.
 func TestForgottenDeletions(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testForgottenDeletions)
+}
+
+func testForgottenDeletions(t *testing.T) {
 	n := start(t, replace(t, replace(t, testRealm, "endpoints:\n", "endpoints:\n  - {name: seats, store: seats, default_durable: table}\n"), "    stores:\n", "    stores:\n"+mapRealm))
 	p := n.mustPublisher("seats")
 	sequence := uint64(0)

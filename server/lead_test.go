@@ -7,15 +7,11 @@ import (
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/server/peers"
 	"github.com/perdure/perdure/server/placement"
 )
-
-// steadyRealm is threeRealm with a leader that stays while the machine is busy.
-func steadyRealm(t *testing.T) string {
-	return replace(t, threeRealm, steady, "    election_timeout: 20s\n")
-}
 
 // lead asks a server to make a service of cluster main the leader.
 func (n *node) lead(service string) (*perdurepb.LeadClusterResponse, error) {
@@ -33,8 +29,12 @@ func (n *node) leaderIs(other *node) bool {
 // to a service that cannot take it.
 func TestLeadCluster(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testLeadCluster)
+}
+
+func testLeadCluster(t *testing.T) {
 	nodes := three(t)
-	nodes[0].apply(steadyRealm(t))
+	nodes[0].apply(threeRealm)
 	for _, n := range nodes {
 		n.until("it is ready", func() bool { return len(n.report.Unready()) == 0 })
 	}
@@ -90,8 +90,12 @@ func TestLeadCluster(t *testing.T) {
 // A preferred service gets the leadership back by itself.
 func TestPreferredServiceLeads(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testPreferredServiceLeads)
+}
+
+func testPreferredServiceLeads(t *testing.T) {
 	nodes := three(t)
-	nodes[0].apply(replace(t, steadyRealm(t), "server: s2}", "server: s2, prefer: true}"))
+	nodes[0].apply(replace(t, threeRealm, "server: s2}", "server: s2, prefer: true}"))
 	preferred := nodes[1]
 	leads := func() bool {
 		r, err := preferred.lead("main-2")
@@ -122,22 +126,26 @@ func TestPreferredServiceLeads(t *testing.T) {
 // server that is down must not keep the operator from changing the realm.
 func TestPreferNeedsAllServers(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testPreferNeedsAllServers)
+}
+
+func testPreferNeedsAllServers(t *testing.T) {
 	nodes := three(t)
-	nodes[0].apply(steadyRealm(t))
+	nodes[0].apply(threeRealm)
 	nodes[2].until("it is registered", func() bool { return nodes[2].process.ServerID() != 0 && len(nodes[2].report.Unready()) == 0 })
 	nodes[2].stop()
 	nodes[0].peers.Announced.Record(nodes[2].process.ServerID(), nil) // as if it had run an earlier version
-	document := []byte(replace(t, steadyRealm(t), "server: s2}", "server: s2, prefer: false}"))
+	document := []byte(replace(t, threeRealm, "server: s2}", "server: s2, prefer: false}"))
 	_, err := nodes[0].admin.PlanRealm(nodes[0].ctx(), &perdurepb.PlanRealmRequest{Document: document})
 	wantReason(t, err, perdurepb.Reason_REASON_REALM_INVALID)
 	_, err = nodes[0].admin.ApplyRealm(nodes[0].ctx(), &perdurepb.ApplyRealmRequest{Document: document})
 	e := wantReason(t, err, perdurepb.Reason_REASON_REALM_INVALID)
-	if len(e.Problems) != 1 || e.Problems[0].Line != 9 || !strings.HasSuffix(e.Problems[0].Message, "must be upgraded first: s3") {
+	if len(e.Problems) != 1 || e.Problems[0].Line != 8 || !strings.HasSuffix(e.Problems[0].Message, "must be upgraded first: s3") {
 		t.Errorf("problems %v", e.Problems)
 	}
 	back := open(t, nodes[2].config)
 	back.until("it is ready", func() bool { return len(back.report.Unready()) == 0 })
-	prefers := replace(t, steadyRealm(t), "server: s2}", "server: s2, prefer: true}")
+	prefers := replace(t, threeRealm, "server: s2}", "server: s2, prefer: true}")
 	nodes[0].apply(prefers)
 	back.stop()
 	if _, err := nodes[0].admin.PlanRealm(nodes[0].ctx(), &perdurepb.PlanRealmRequest{Document: []byte(replace(t, prefers, "server: s1}", "server: s1, weight: 5}"))}); err != nil {
@@ -149,6 +157,10 @@ func TestPreferNeedsAllServers(t *testing.T) {
 func TestLeadersSpread(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
+	testnet.Bubble(t, testLeadersSpread)
+}
+
+func testLeadersSpread(t *testing.T) {
 	nodes := three(t)
 	document := "realm: test\nclusters:\n"
 	for i := range 6 {
@@ -186,8 +198,12 @@ func TestLeadersSpread(t *testing.T) {
 // The server that spreads the leaders learns which of them an operator chose.
 func TestChosenLeaderIsReported(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testChosenLeaderIsReported)
+}
+
+func testChosenLeaderIsReported(t *testing.T) {
 	nodes := three(t)
-	nodes[0].apply(steadyRealm(t))
+	nodes[0].apply(threeRealm)
 	nodes[0].until("the choice is reported", func() bool {
 		for _, n := range nodes {
 			_, err := n.lead("main-1")
@@ -203,8 +219,12 @@ func TestChosenLeaderIsReported(t *testing.T) {
 // The leader says how far a service is that does not hear it.
 func TestStatusOfMissingServices(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testStatusOfMissingServices)
+}
+
+func testStatusOfMissingServices(t *testing.T) {
 	nodes := three(t)
-	nodes[0].apply(steadyRealm(t))
+	nodes[0].apply(threeRealm)
 	for _, n := range nodes {
 		n.until("it is ready", func() bool { return len(n.report.Unready()) == 0 })
 	}
@@ -229,8 +249,12 @@ func TestStatusOfMissingServices(t *testing.T) {
 // The server that spreads the leaders may hear of an election before it hears that an operator asked for it.
 func TestChosenLeaderRefusesToBeSpread(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testChosenLeaderRefusesToBeSpread)
+}
+
+func testChosenLeaderRefusesToBeSpread(t *testing.T) {
 	nodes := three(t)
-	nodes[0].apply(steadyRealm(t))
+	nodes[0].apply(threeRealm)
 	old := leader(t, nodes)
 	c := old.realm.View().Cluster("main")
 	from := slices.Index(nodes, old)
@@ -253,8 +277,12 @@ func TestChosenLeaderRefusesToBeSpread(t *testing.T) {
 // An operator chooses a service, and the leader refuses. That service may still win the next term. It does not count as chosen then.
 func TestRefusedChoiceDoesNotCount(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testRefusedChoiceDoesNotCount)
+}
+
+func testRefusedChoiceDoesNotCount(t *testing.T) {
 	nodes := three(t)
-	nodes[0].apply(steadyRealm(t))
+	nodes[0].apply(threeRealm)
 	old := leader(t, nodes)
 	c := old.realm.View().Cluster("main")
 	from := slices.Index(nodes, old)
@@ -282,6 +310,10 @@ func TestRefusedChoiceDoesNotCount(t *testing.T) {
 func TestWeightsRankTheReplicas(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
+	testnet.Bubble(t, testWeightsRankTheReplicas)
+}
+
+func testWeightsRankTheReplicas(t *testing.T) {
 	n := open(t, single(t))
 	for _, c := range []struct{ weights, ranks [3]int }{{[3]int{1, 10, 5}, [3]int{2, 0, 1}}, {[3]int{9, 2, 3}, [3]int{0, 2, 1}}} {
 		var services []string
@@ -309,11 +341,14 @@ func TestWeightsRankTheReplicas(t *testing.T) {
 // A service with weight 0 that wins an election serves no clients, and hands the leadership on.
 func TestServiceWithoutWeightYields(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testServiceWithoutWeightYields)
+}
+
+func testServiceWithoutWeightYields(t *testing.T) {
 	n := start(t, `realm: test
 clusters:
   - name: main
     durability: memory
-    election_timeout: 20s
     services: [{name: a, server: s1}, {name: b, server: s1}, {name: c, server: s1, weight: 0}]
     stores: [{name: flights, endpoint: true}]
 `)

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testnet"
 )
 
 // lineage returns the lineage of a durable that the server tells a subscriber.
@@ -19,6 +20,10 @@ func (n *node) lineage(durable string) uint64 {
 // message that was delivered under another lineage cannot be acknowledged.
 func TestLineage(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testLineage)
+}
+
+func testLineage(t *testing.T) {
 	n, _ := used(t)
 	file, _, _ := n.save(&perdurepb.SaveClusterRequest{})
 	n.resume()
@@ -50,6 +55,10 @@ func TestLineage(t *testing.T) {
 // Another leader reports the same lineage.
 func TestLineageOfServers(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testLineageOfServers)
+}
+
+func testLineageOfServers(t *testing.T) {
 	nodes := three(t)
 	nodes[0].apply(threeRealm)
 	first := leader(t, nodes)

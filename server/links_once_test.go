@@ -8,6 +8,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
 )
 
@@ -15,6 +16,10 @@ import (
 func TestRestoredHubRelaysNothingTwice(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
+	testnet.Bubble(t, testRestoredHubRelaysNothingTwice)
+}
+
+func testRestoredHubRelaysNothingTwice(t *testing.T) {
 	document := replace(t, replace(t, linkRealm, "{name: shop}", "{name: shop, retention: {messages: 1000}}"), "to: hq", "to: hub")
 	document = replace(t, document, "endpoints:", "  - {name: middle, suspend_grace: 20ms, services: [{name: middle-1, server: s1}], stores: [{name: hub}]}\nendpoints:")
 	l := linkedOn(document+"  - {name: onward, from: hub, to: hq, relay: true}\n", open(t, single(t)))
@@ -32,6 +37,10 @@ func TestRestoredHubRelaysNothingTwice(t *testing.T) {
 // A map would get the puts of a link, but no deletions. So whichever of the two comes second is refused.
 func TestNoMapAtTheEndOfALink(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testNoMapAtTheEndOfALink)
+}
+
+func testNoMapAtTheEndOfALink(t *testing.T) {
 	document := replace(t, linkRealm, "default_durable: all}", "default_durable: all, templates: [ftl.map.template]}")
 	unlinked, _, _ := strings.Cut(document, "links:")
 	l := linkedOn(unlinked, open(t, single(t)))

@@ -21,6 +21,7 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm/catalog"
@@ -37,14 +38,12 @@ clusters:
   - name: main
     durability: async
     suspend_grace: 20ms
-    election_timeout: 20s
     services: [{name: main-1, server: s1}]
     stores:
       - {name: shop}
   - name: far
     durability: async
     suspend_grace: 20ms
-    election_timeout: 20s
     services: [{name: far-1, server: s1}]
     stores:
       - {name: hq, durables: [{name: all, type: standard}]}
@@ -71,7 +70,7 @@ func linkedOn(document string, nodes ...*node) *linked {
 	for _, n := range nodes {
 		addresses = append(addresses, n.ClientAddr())
 	}
-	l := &linked{node: n, nodes: nodes, client: must(connect(n.ctx(), strings.Join(addresses, ","), client.WithRetry(client.RetryForever)))}
+	l := &linked{node: n, nodes: nodes, client: must(n.connectTo(strings.Join(addresses, ","), client.WithRetry(client.RetryForever)))}
 	n.t.Cleanup(func() {
 		ended, cancel := context.WithCancel(context.Background())
 		cancel()
@@ -181,6 +180,10 @@ func (l *linked) awaitEvent(kind string) {
 // A link copies the messages that its matcher selects. While it is paused, its backlog is out of the reach of clients.
 func TestLink(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testLink)
+}
+
+func testLink(t *testing.T) {
 	l := linkedOn(linkRealm, open(t, single(t)))
 	l.publish(2)
 	l.publish(7)
@@ -229,6 +232,10 @@ func TestLink(t *testing.T) {
 func TestLinkWaitsForItsDestination(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
+	testnet.Bubble(t, testLinkWaitsForItsDestination)
+}
+
+func testLinkWaitsForItsDestination(t *testing.T) {
 	document := replace(t, linkRealm, "name: hq, durables", "name: hq, message_limit: 8, durables")
 	document = replace(t, document, "endpoints:", "  - {name: calm, services: [{name: calm-1, server: s1}], stores: [{name: a}, {name: b}]}\nendpoints:")
 	l := linkedOn(document+"  - {name: idle, from: a, to: b}\n", open(t, single(t)))
@@ -289,6 +296,10 @@ func TestLinkWaitsForItsDestination(t *testing.T) {
 func TestLinkFollowsItsStores(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
+	testnet.Bubble(t, testLinkFollowsItsStores)
+}
+
+func testLinkFollowsItsStores(t *testing.T) {
 	const hq, spare = "    stores:\n      - {name: hq, durables: [{name: all, type: standard}]}\n", "  - name: spare\n    suspend_grace: 20ms\n    services: [{name: spare-1, server: s1}]\n"
 	document := replace(t, replace(t, linkRealm, hq, hq+spare), "{name: shop}", "{name: shop, retention: {messages: 1000}}")
 	l := linkedOn(document, open(t, single(t)))
@@ -330,6 +341,10 @@ func TestLinkFollowsItsStores(t *testing.T) {
 func TestLinkReportsAGap(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
+	testnet.Bubble(t, testLinkReportsAGap)
+}
+
+func testLinkReportsAGap(t *testing.T) {
 	l := linkedOn(linkRealm, open(t, single(t)))
 	l.publish(3)
 	l.arrived()
@@ -347,6 +362,10 @@ func TestLinkReportsAGap(t *testing.T) {
 func TestBacklogOfALostLinkIsSetAside(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
+	testnet.Bubble(t, testBacklogOfALostLinkIsSetAside)
+}
+
+func testBacklogOfALostLinkIsSetAside(t *testing.T) {
 	document := replace(t, strings.ReplaceAll(linkRealm, "server: s1", "server: s2"), "name: hq, durables", "name: hq, byte_limit: 4KiB, durables")
 	unlinked, _, _ := strings.Cut(document, "links:")
 	core, s2 := coreAndAuxiliary(t)
@@ -384,11 +403,15 @@ func TestBacklogOfALostLinkIsSetAside(t *testing.T) {
 func TestLinkBetweenServers(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
+	testnet.Bubble(t, testLinkBetweenServers)
+}
+
+func testLinkBetweenServers(t *testing.T) {
 	document := linkRealm
 	for _, c := range []string{"main", "far"} {
 		document = replace(t, document, "server: s1}]", fmt.Sprintf("server: s1}, {name: %s-2, server: s2}, {name: %s-3, server: s3}]", c, c))
 	}
-	l := linkedOn(strings.ReplaceAll(document, "    election_timeout: 20s\n", ""), three(t)...)
+	l := linkedOn(document, three(t)...)
 	for _, service := range []string{"far-1", "main-2", "far-2", "main-3", "far-3", "main-1"} {
 		l.publish(5)
 		cluster, _, _ := strings.Cut(service, "-")
@@ -429,6 +452,10 @@ func TestLinkBetweenServers(t *testing.T) {
 func TestLinksShareTheirWay(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
+	testnet.Bubble(t, testLinksShareTheirWay)
+}
+
+func testLinksShareTheirWay(t *testing.T) {
 	const pairs, batches, size, way = 200, 4, 60 << 10, 32 << 20
 	var stores, names []string
 	for i := range pairs {

@@ -15,6 +15,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/server/report"
 	"github.com/perdure/perdure/store/statefile"
 )
@@ -124,6 +125,10 @@ func used(t *testing.T) (n *node, publisher *publishing) {
 // messages and delivery counts, and publishers get the same answers as before.
 func TestSaveAndLoad(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testSaveAndLoad)
+}
+
+func testSaveAndLoad(t *testing.T) {
 	n, p := used(t)
 	file, saved, manifest := n.save(&perdurepb.SaveClusterRequest{})
 	if sum := sha256.Sum256(file); int(saved.Bytes) != len(file) || !bytes.Equal(saved.Sha256, sum[:]) || saved.File != "" || saved.Server != "s1" || saved.Service != "main-1" {
@@ -173,6 +178,10 @@ func TestSaveAndLoad(t *testing.T) {
 // Only some stores are saved, and stores are loaded under other names.
 func TestLoadUnderOtherNames(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testLoadUnderOtherNames)
+}
+
+func testLoadUnderOtherNames(t *testing.T) {
 	n, _ := used(t)
 	file, _, manifest := n.save(&perdurepb.SaveClusterRequest{Stores: []string{"small"}, Service: "main-1"})
 	if len(manifest.Stores) != 1 || manifest.Stores[0].Name != "small" {
@@ -255,6 +264,10 @@ func (n *node) parts() (next uint64) {
 // visible, and the cluster accepts no other work.
 func TestLoadInterrupted(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testLoadInterrupted)
+}
+
+func testLoadInterrupted(t *testing.T) {
 	n := start(t, testRealm)
 	file, manifest := many(t, n)
 	_, err := n.load(&perdurepb.LoadOpen{Abort: true}, nil)
@@ -335,8 +348,12 @@ func TestSaveAndLoadThreeServers(t *testing.T) {
 		t.Skip("starts three servers")
 	}
 	t.Parallel()
+	testnet.Bubble(t, testSaveAndLoadThreeServers)
+}
+
+func testSaveAndLoadThreeServers(t *testing.T) {
 	nodes := three(t)
-	nodes[0].apply(steadyRealm(t))
+	nodes[0].apply(threeRealm)
 	first := leader(t, nodes)
 	file, manifest := many(t, first)
 	var hashes []string

@@ -9,6 +9,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/service"
@@ -50,6 +51,10 @@ func (n *node) loadHere(t *states.Target, open *perdurepb.LoadOpen, file []byte,
 // cluster. The load does not replace the confirmed messages, and the cluster continues.
 func TestLoadReplacesNothingConfirmed(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testLoadReplacesNothingConfirmed)
+}
+
+func testLoadReplacesNothingConfirmed(t *testing.T) {
 	n, _ := used(t)
 	file, _, _ := n.save(&perdurepb.SaveClusterRequest{})
 	other := start(t, testRealm)
@@ -83,6 +88,10 @@ func TestLoadReplacesNothingConfirmed(t *testing.T) {
 // An interrupted load with --replace into an empty cluster also continues.
 func TestLoadWithReplaceGoesOn(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testLoadWithReplaceGoesOn)
+}
+
+func testLoadWithReplaceGoesOn(t *testing.T) {
 	n, _ := used(t)
 	file, _, _ := n.save(&perdurepb.SaveClusterRequest{})
 	other := start(t, testRealm)
@@ -115,6 +124,10 @@ func (n *node) last(name string) (id message.ID) {
 // As long as the cluster was not resumed, the state is not loaded again.
 func TestLoadRepeated(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testLoadRepeated)
+}
+
+func testLoadRepeated(t *testing.T) {
 	n, _ := used(t)
 	file, _, manifest := n.save(&perdurepb.SaveClusterRequest{})
 	want := func(n *node, open *perdurepb.LoadOpen, before, resumed bool) {
@@ -165,6 +178,10 @@ func TestLoadRepeated(t *testing.T) {
 // was loaded already.
 func TestLoadOfTwo(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testLoadOfTwo)
+}
+
+func testLoadOfTwo(t *testing.T) {
 	n, _ := used(t)
 	file, _, _ := n.save(&perdurepb.SaveClusterRequest{})
 	other := start(t, testRealm)

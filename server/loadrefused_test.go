@@ -11,6 +11,7 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/durable"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/store/statefile"
 )
@@ -30,6 +31,10 @@ func (n *node) nothingLoaded() {
 
 func TestLoadBadFiles(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testLoadBadFiles)
+}
+
+func testLoadBadFiles(t *testing.T) {
 	n, _ := used(t)
 	file, _, _ := n.save(&perdurepb.SaveClusterRequest{})
 	other := start(t, testRealm)
@@ -98,6 +103,10 @@ func TestLoadBadFiles(t *testing.T) {
 
 func TestLoadRefused(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testLoadRefused)
+}
+
+func testLoadRefused(t *testing.T) {
 	n, _ := used(t)
 	file, _, manifest := n.save(&perdurepb.SaveClusterRequest{})
 	_, err := n.load(&perdurepb.LoadOpen{}, file)
@@ -195,6 +204,10 @@ func crafted(t *testing.T, manifest statefile.Manifest, records ...statefile.Rec
 func TestLoadBounded(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
+	testnet.Bubble(t, testLoadBounded)
+}
+
+func testLoadBounded(t *testing.T) {
 	records := []statefile.Record{&statefile.Store{Name: "flights"}}
 	var members []string
 	for i := range 60 {

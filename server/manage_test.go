@@ -5,12 +5,17 @@ import (
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testnet"
 )
 
 // Durables are listed a page at a time, and a subscriber that resumes does not create a deleted one
 // again.
 func TestManageDurables(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testManageDurables)
+}
+
+func testManageDurables(t *testing.T) {
 	n := start(t, testRealm)
 	const many = 5
 	for i := range many {
@@ -66,6 +71,10 @@ func TestManageDurables(t *testing.T) {
 // An operator ends the streams of a client, and keeps it out until it is let in again.
 func TestDisconnected(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testDisconnected)
+}
+
+func testDisconnected(t *testing.T) {
 	n := start(t, testRealm)
 	open := &perdurepb.SubscribeOpen{Endpoint: "flights", Kind: perdurepb.Kind_KIND_SHARED, Durable: "dyn", Name: "worker", Process: 0xab}
 	for _, client := range []string{"worker", "00000000000000ab"} {

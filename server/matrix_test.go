@@ -34,6 +34,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/certs"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/realm"
 )
@@ -188,23 +189,14 @@ func (s tokens) sign(user string, until time.Time) string {
 
 // dial returns a connection with a TLS configuration.
 func (n *node) dial(c *tls.Config) *grpc.ClientConn {
-	n.t.Helper()
-	conn, err := grpc.NewClient(n.ClientAddr(), grpc.WithTransportCredentials(credentials.NewTLS(c)))
-	if err != nil {
-		n.t.Fatal(err)
-	}
-	n.t.Cleanup(func() { _ = conn.Close() }) // it may be closed already
-	return conn
+	return dialGRPC(n.t, n.ClientAddr(), grpc.WithTransportCredentials(credentials.NewTLS(c)))
 }
 
 // use makes the clients of the node connect with a TLS configuration.
 func (n *node) use(c *tls.Config) {
 	n.t.Helper()
 	_ = n.conn.Close() // it was never used
-	var err error
-	if n.conn, err = grpc.NewClient(n.ClientAddr(), grpc.WithTransportCredentials(credentials.NewTLS(c))); err != nil {
-		n.t.Fatal(err)
-	}
+	n.conn = n.dial(c)
 	n.messages, n.admin = perdurepb.NewMessagesClient(n.conn), perdurepb.NewAdminClient(n.conn)
 }
 
@@ -278,6 +270,10 @@ func refusal(err error) string {
 func TestEveryCallIsGuarded(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
+	testnet.Bubble(t, testEveryCallIsGuarded)
+}
+
+func testEveryCallIsGuarded(t *testing.T) {
 	ours, other := newAuthority(t), newAuthority(t)
 	n := securedServer(t, ours)
 	signer, issuers := newTokens(t)
@@ -350,8 +346,7 @@ func TestEveryCallIsGuarded(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		browser := &http.Client{Transport: &http.Transport{TLSClientConfig: ours.client(), DisableKeepAlives: true}}
-		answer, err := browser.Do(request)
+		answer, err := browser(t, ours.client()).Do(request)
 		if err != nil {
 			t.Errorf("%s: %v", path, err)
 			continue

@@ -19,11 +19,16 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/cluster/raftlog"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/server/hosted"
 )
 
 func TestRealmErrors(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testRealmErrors)
+}
+
+func testRealmErrors(t *testing.T) {
 	n := open(t, single(t))
 	n.until("the realm is formed", func() bool { return n.realm.Forming() == nil })
 	_, err := n.admin.GetRealm(n.ctx(), &perdurepb.GetRealmRequest{})
@@ -70,6 +75,10 @@ func TestRealmErrors(t *testing.T) {
 // waiting for.
 func TestForming(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testForming)
+}
+
+func testForming(t *testing.T) {
 	config := single(t)
 	config.Core = "s1=127.0.0.1:1,s2=127.0.0.1:2,s3=127.0.0.1:3"
 	n := open(t, config)
@@ -116,6 +125,10 @@ func (n *node) wantHealth(want healthpb.HealthCheckResponse_ServingStatus) {
 // watch are told.
 func TestHealthFollowsTheState(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testHealthFollowsTheState)
+}
+
+func testHealthFollowsTheState(t *testing.T) {
 	n := open(t, single(t))
 	watch, err := healthpb.NewHealthClient(n.conn).Watch(n.ctx(), &healthpb.HealthCheckRequest{Service: "perdure.v1.Messages"})
 	if err != nil {
@@ -161,6 +174,10 @@ func TestServicesThatAreAboutToStart(t *testing.T) {
 
 func TestNoLeader(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testNoLeader)
+}
+
+func testNoLeader(t *testing.T) {
 	n := start(t, testRealm)
 	p := n.mustPublisher("flights")
 	s := n.mustSubscriber(&perdurepb.SubscribeOpen{Endpoint: "flights"})
@@ -182,6 +199,10 @@ func TestNoLeader(t *testing.T) {
 // clients learn that.
 func TestMemoryIsForgotten(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testMemoryIsForgotten)
+}
+
+func testMemoryIsForgotten(t *testing.T) {
 	config := single(t)
 	n := open(t, config)
 	n.apply(replace(t, testRealm, "durability: async", "durability: memory"))
@@ -203,6 +224,10 @@ func TestMemoryIsForgotten(t *testing.T) {
 // which is on another disk, is there again.
 func TestALostDiskIsReported(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testALostDiskIsReported)
+}
+
+func testALostDiskIsReported(t *testing.T) {
 	config := single(t)
 	n := open(t, config)
 	n.apply(testRealm)
@@ -225,6 +250,10 @@ func TestALostDiskIsReported(t *testing.T) {
 // A restart finds everything again, sessions included.
 func TestRestart(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testRestart)
+}
+
+func testRestart(t *testing.T) {
 	config := single(t)
 	n := open(t, config)
 	n.apply(testRealm)
@@ -253,6 +282,10 @@ func TestRestart(t *testing.T) {
 // message is lost.
 func TestTuningIsLive(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testTuningIsLive)
+}
+
+func testTuningIsLive(t *testing.T) {
 	n := start(t, testRealm)
 	n.mustPublisher("flights").stored(1, 1, bodies("a"))
 	n.apply(replace(t, testRealm, "durability: async", "durability: async\n    election_timeout: 700ms\n    client_heartbeat: 3s\n    client_timeout: 1m"))
@@ -307,6 +340,10 @@ func TestOpenUndoes(t *testing.T) {
 
 func TestOpenRefusesDirectories(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testOpenRefusesDirectories)
+}
+
+func testOpenRefusesDirectories(t *testing.T) {
 	config := single(t)
 	config.Data = filepath.Join(t.TempDir(), "missing", "parent")
 	if _, err := Open(t.Context(), config, slog.New(slog.DiscardHandler)); err == nil || !strings.Contains(err.Error(), "parent") {
@@ -330,6 +367,10 @@ func TestOpenRefusesDirectories(t *testing.T) {
 
 func TestCloseIsIdempotentAndEndsStreams(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testCloseIsIdempotentAndEndsStreams)
+}
+
+func testCloseIsIdempotentAndEndsStreams(t *testing.T) {
 	n := start(t, testRealm)
 	p := n.mustPublisher("flights")
 	s := n.mustSubscriber(&perdurepb.SubscribeOpen{Endpoint: "flights", CreditMessages: 1})
@@ -369,10 +410,15 @@ func (f writerFunc) Write(p []byte) (int, error) { f(p); return len(p), nil }
 // Other servers may call in the moment in which a listener accepts. The test holds the server in the middle of its start.
 func TestServerAcceptsOnlyWhenItIsWhole(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testServerAcceptsOnlyWhenItIsWhole)
+}
+
+func testServerAcceptsOnlyWhenItIsWhole(t *testing.T) {
 	accepting, asked := context.WithCancel(t.Context())
 	defer asked()
-	network := Network{Listen: func(address string) (net.Listener, error) {
-		l, err := net.Listen("tcp", address)
+	host := networkOf(t).Host("s1")
+	network := Network{Dial: host.Dial, Listen: func(address string) (net.Listener, error) {
+		l, err := host.Listen(address)
 		return eagerListener{l, asked}, err
 	}}
 	held := false

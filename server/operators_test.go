@@ -7,12 +7,17 @@ import (
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 )
 
 // Each way to a durable with operators raises the level of its cluster.
 func TestDurablesWithOperators(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testDurablesWithOperators)
+}
+
+func testDurablesWithOperators(t *testing.T) {
 	const matcher = `{"paid":{"is":true},"subject":{"like":"flights.LAS.*"}}`
 	for name, document := range map[string]string{"made": testRealm, "vegas": replace(t, testRealm, `{"origin":"LAS"}`, matcher)} {
 		n := start(t, document)
@@ -41,6 +46,10 @@ func TestDurablesWithOperators(t *testing.T) {
 // A server of an earlier release would refuse the durable that the others create.
 func TestOperatorsNeedAllServers(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testOperatorsNeedAllServers)
+}
+
+func testOperatorsNeedAllServers(t *testing.T) {
 	nodes := three(t)
 	nodes[0].apply(replace(t, threeRealm, "default_durable: audit}", "template: ftl.standard.template}"))
 	old := nodes[2]

@@ -2,9 +2,7 @@ package server
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -12,43 +10,10 @@ import (
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/hosted"
 )
-
-// cutter breaks the connections that one server makes to some addresses.
-type cutter struct {
-	mu     sync.Mutex
-	broken map[string]bool
-	conns  map[string][]net.Conn
-}
-
-func (c *cutter) dial(ctx context.Context, address string) (net.Conn, error) {
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
-	if err != nil {
-		return nil, err
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.broken[address] {
-		return nil, errors.Join(errors.New("the test has broken this link"), conn.Close())
-	}
-	c.conns[address] = append(c.conns[address], conn)
-	return conn, nil
-}
-
-// cut breaks the links to these addresses, and heals all others.
-func (c *cutter) cut(addresses ...string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	clear(c.broken)
-	for _, address := range addresses {
-		c.broken[address] = true
-		for _, conn := range c.conns[address] {
-			_ = conn.Close() // the server may have closed it
-		}
-	}
-}
 
 const outdatedRealm = `
 realm: test
@@ -65,18 +30,14 @@ endpoints:
 `
 
 // outdated opens the core server s1 and three others. s2 leads the first part, and s3 the second.
-// The cutter has the connections of s2.
-func outdated(t *testing.T) (nodes []*node, peers []string, links *cutter) {
+func outdated(t *testing.T) (nodes []*node) {
 	t.Helper()
-	peers, links = freeAddresses(t, 4), &cutter{broken: map[string]bool{}, conns: map[string][]net.Conn{}}
+	peers := freeAddresses(t, 4)
 	for i, address := range peers {
-		config, network := single(t), Network{}
+		config := single(t)
 		config.Name, config.Core, config.ListenPeer = fmt.Sprintf("s%d", i+1), "s1="+peers[0], address
 		config.Data = filepath.Join(t.TempDir(), config.Name)
-		if i == 1 {
-			network.Dial = links.dial
-		}
-		nodes = append(nodes, openOn(t, network, config))
+		nodes = append(nodes, open(t, config))
 	}
 	nodes[0].until("all servers have registered", func() bool { v := nodes[0].realm.View(); return v != nil && len(v.Servers) == 4 })
 	nodes[0].apply(outdatedRealm)
@@ -90,19 +51,23 @@ func outdated(t *testing.T) (nodes []*node, peers []string, links *cutter) {
 			return false
 		})
 	}
-	return nodes, peers, links
+	return nodes
 }
 
 // The leader of the old part has a majority, but does not hear that a store has moved. It must confirm
 // nothing there, and must refuse nothing for good.
 func TestClassChangeBehindABrokenLink(t *testing.T) {
 	t.Parallel()
-	nodes, peers, links := outdated(t)
+	testnet.Bubble(t, testClassChangeBehindABrokenLink)
+}
+
+func testClassChangeBehindABrokenLink(t *testing.T) {
+	nodes := outdated(t)
 	old, next := nodes[1], nodes[2]
 	p := old.mustPublisher("orders")
 	p.stored(1, 1, bodies("a"))
 	old.suspend()
-	links.cut(peers[0])
+	networkOf(t).Set(testnet.OneWay("s2", "s1"), testnet.Link{Cut: true})
 	moved := replace(t, outdatedRealm, "orders, durability: sync", "orders, durability: async") + "  - {name: fresh, store: orders}\n"
 	ctx := next.ctx()
 	if _, err := next.admin.ApplyRealm(ctx, &perdurepb.ApplyRealmRequest{Document: []byte(moved)}); err != nil {
@@ -126,7 +91,7 @@ func TestClassChangeBehindABrokenLink(t *testing.T) {
 	_, err = old.messages.Resolve(ctx, &perdurepb.ResolveRequest{Endpoint: "fresh"})
 	wantReason(t, err, perdurepb.Reason_REASON_NO_LEADER)
 
-	links.cut()
+	networkOf(t).Heal()
 	old.until("it has heard of the move", func() bool { return old.realm.View().Revision == 2 })
 	old.resume()
 	q, err := next.publisher(resume)
@@ -142,9 +107,13 @@ func TestClassChangeBehindABrokenLink(t *testing.T) {
 // A leader that hears no majority may have been deposed. It refuses no request for good.
 func TestLeaderWithoutMajorityRefusesNothingForGood(t *testing.T) {
 	t.Parallel()
-	nodes, peers, links := outdated(t)
+	testnet.Bubble(t, testLeaderWithoutMajorityRefusesNothingForGood)
+}
+
+func testLeaderWithoutMajorityRefusesNothingForGood(t *testing.T) {
+	nodes := outdated(t)
 	old := nodes[1]
-	links.cut(peers[2], peers[3])
+	networkOf(t).Set(func(from, to string) bool { return from == "s2" && to != "s1" }, testnet.Link{Cut: true})
 	var wg sync.WaitGroup
 	for what, ask := range map[string]func(context.Context) error{
 		"rewind": func(ctx context.Context) error {
@@ -176,6 +145,10 @@ func TestLeaderWithoutMajorityRefusesNothingForGood(t *testing.T) {
 // While a store is on its way, it is not empty, and no definition may take its data away.
 func TestStoreOnItsWay(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testStoreOnItsWay)
+}
+
+func testStoreOnItsWay(t *testing.T) {
 	n := start(t, classRealm)
 	n.mustPublisher("flights").stored(1, 1, bodies("a"))
 	n.suspend()
@@ -214,46 +187,48 @@ func TestOldPartIsFormedAgainBeforeTheCopy(t *testing.T) {
 	} {
 		t.Run(tc.store, func(t *testing.T) {
 			t.Parallel()
-			n := start(t, classRealm)
-			first := n.mustPublisher(tc.store).stored(1, 1, bodies("a")).FirstId
-			n.suspend()
-			const next = 3 // the id that the store gets
-			n.transfer.CopyingStores.Begin(next)
-			if _, err := n.admin.ApplyRealm(n.ctx(), &perdurepb.ApplyRealmRequest{Document: []byte(replace(t, classRealm, tc.from, tc.to))}); err != nil {
-				t.Fatal(err)
-			}
-			v := n.realm.View()
-			_, st := v.StoreNamed(tc.store)
-			old := v.ClusterByID(st.MovedFrom)
-			if tc.kept > 0 {
-				n.until("the old part is formed again", func() bool { // the server may do it by itself meanwhile
-					if h := n.services.LeaderHere(old.ID); h != nil && h.Epoch == 0 {
-						if err := h.Log.GiveUp(); err != nil {
-							t.Error(err)
+			testnet.Bubble(t, func(t *testing.T) {
+				n := start(t, classRealm)
+				first := n.mustPublisher(tc.store).stored(1, 1, bodies("a")).FirstId
+				n.suspend()
+				const next = 3 // the id that the store gets
+				n.transfer.CopyingStores.Begin(next)
+				if _, err := n.admin.ApplyRealm(n.ctx(), &perdurepb.ApplyRealmRequest{Document: []byte(replace(t, classRealm, tc.from, tc.to))}); err != nil {
+					t.Fatal(err)
+				}
+				v := n.realm.View()
+				_, st := v.StoreNamed(tc.store)
+				old := v.ClusterByID(st.MovedFrom)
+				if tc.kept > 0 {
+					n.until("the old part is formed again", func() bool { // the server may do it by itself meanwhile
+						if h := n.services.LeaderHere(old.ID); h != nil && h.Epoch == 0 {
+							if err := h.Log.GiveUp(); err != nil {
+								t.Error(err)
+							}
+							n.wakeReconciler.Send()
 						}
-						n.wakeReconciler.Send()
-					}
-					if n.realm.View().ClusterByID(old.ID).Epoch > 0 {
-						return true
-					}
-					_, _ = n.ForceQuorum(n.ctx(), &perdurepb.ForceQuorumRequest{Cluster: old.Name, Confirm: true}) // refused until the replica has ended
-					return false
+						if n.realm.View().ClusterByID(old.ID).Epoch > 0 {
+							return true
+						}
+						_, _ = n.ForceQuorum(n.ctx(), &perdurepb.ForceQuorumRequest{Cluster: old.Name, Confirm: true}) // refused until the replica has ended
+						return false
+					})
+				} else if r, err := n.realm.Submit(n.ctx(), catalog.FormAgain{Cluster: old.ID, Epoch: 1, Replicas: old.Replicas()}.Encode(), true); err != nil || r.Code != catalog.OK {
+					t.Fatal(r, err)
+				}
+				n.until("the old part runs again", func() bool {
+					c := n.realm.View().ClusterByID(old.ID)
+					all := n.services.Of(old.ID)
+					return c.Epoch == 1 && c.StateHash == "" && len(all) == 1 && all[0].Epoch == 1 && all[0].Revision.Load() > 0
 				})
-			} else if r, err := n.realm.Submit(n.ctx(), catalog.FormAgain{Cluster: old.ID, Epoch: 1, Replicas: old.Replicas()}.Encode(), true); err != nil || r.Code != catalog.OK {
-				t.Fatal(r, err)
-			}
-			n.until("the old part runs again", func() bool {
-				c := n.realm.View().ClusterByID(old.ID)
-				all := n.services.Of(old.ID)
-				return c.Epoch == 1 && c.StateHash == "" && len(all) == 1 && all[0].Epoch == 1 && all[0].Revision.Load() > 0
+				n.transfer.CopyingStores.End(next)
+				n.resume()
+				second := n.mustPublisher(tc.store).stored(1, 1, bodies("b")).FirstId
+				stores, err := n.admin.ListStores(n.ctx(), &perdurepb.ListStoresRequest{Store: tc.store})
+				if err != nil || second <= first || stores.Stores[0].Messages != uint64(tc.kept)+1 {
+					t.Errorf("id %d follows %d; the store is %v, %v", second, first, stores, err)
+				}
 			})
-			n.transfer.CopyingStores.End(next)
-			n.resume()
-			second := n.mustPublisher(tc.store).stored(1, 1, bodies("b")).FirstId
-			stores, err := n.admin.ListStores(n.ctx(), &perdurepb.ListStoresRequest{Store: tc.store})
-			if err != nil || second <= first || stores.Stores[0].Messages != uint64(tc.kept)+1 {
-				t.Errorf("id %d follows %d; the store is %v, %v", second, first, stores, err)
-			}
 		})
 	}
 }
@@ -261,6 +236,10 @@ func TestOldPartIsFormedAgainBeforeTheCopy(t *testing.T) {
 // Many stores move at once, while the reconciler makes pass after pass. Each must get its own messages.
 func TestManyStoresMoveAtOnce(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testManyStoresMoveAtOnce)
+}
+
+func testManyStoresMoveAtOnce(t *testing.T) {
 	const stores = 20
 	definition := func(class string) string {
 		var defined, endpoints strings.Builder
@@ -300,6 +279,10 @@ func TestManyStoresMoveAtOnce(t *testing.T) {
 // begins with an empty one. The new part must not take that for its data.
 func TestBothPartsAreFormedAgainAfterAMove(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testBothPartsAreFormedAgainAfterAMove)
+}
+
+func testBothPartsAreFormedAgainAfterAMove(t *testing.T) {
 	n := start(t, classRealm)
 	n.suspend()
 	if _, err := n.admin.ApplyRealm(n.ctx(), &perdurepb.ApplyRealmRequest{Document: []byte(replace(t, classRealm, "prices, durability: memory", "prices, durability: sync"))}); err != nil {

@@ -5,10 +5,15 @@ import (
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testnet"
 )
 
 func TestPauseLink(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testPauseLink)
+}
+
+func testPauseLink(t *testing.T) {
 	n := start(t, testRealm+"links: [{name: spill, from: flights, to: loose, message_limit: 10}]\n")
 	pause := func(n *node, link string, paused bool) error {
 		_, err := n.admin.PauseLink(n.ctx(), &perdurepb.PauseLinkRequest{Link: link, Paused: paused})

@@ -7,12 +7,18 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/perdure/perdure/internal/testnet"
 )
 
 // Other users reach no file in a data directory that an operator has made, also if an earlier
 // version has left the directories of its engines open.
 func TestDataIsPrivate(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testDataIsPrivate)
+}
+
+func testDataIsPrivate(t *testing.T) {
 	config := single(t)
 	for _, dir := range []string{config.Data, filepath.Join(config.Data, "memory")} {
 		if err := os.Mkdir(dir, 0o755); err != nil {

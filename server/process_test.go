@@ -4,11 +4,16 @@ import (
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testnet"
 )
 
 // A server reports counters of its process. A request for those alone gets no clusters.
 func TestProcessStatus(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testProcessStatus)
+}
+
+func testProcessStatus(t *testing.T) {
 	n := start(t, testRealm)
 	ask := func() *perdurepb.ProcessStatus {
 		t.Helper()

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/perdure/perdure/internal/testnet"
 )
 
 // The tests of this file check promises of SECURITY.md.
@@ -67,7 +69,7 @@ func withCertificates(t *testing.T, clients, peers *authority) Config {
 // a client learns only from its first read that the server refuses its certificate.
 func tlsAlert(t *testing.T, address string, config *tls.Config) string {
 	t.Helper()
-	raw, err := net.Dial("tcp", address)
+	raw, err := clientHost(t).Dial(t.Context(), address)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -91,6 +93,10 @@ func tlsAlert(t *testing.T, address string, config *tls.Config) string {
 // the certificates of their own authority.
 func TestListenersAcceptOnlyTheirAuthority(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testListenersAcceptOnlyTheirAuthority)
+}
+
+func testListenersAcceptOnlyTheirAuthority(t *testing.T) {
 	clients, peers, others := newAuthority(t), newAuthority(t), newAuthority(t)
 	n := open(t, withCertificates(t, clients, peers))
 	n.until("the realm is formed", func() bool { return n.realm.Forming() == nil })

@@ -1,10 +1,7 @@
 package server
 
 import (
-	"context"
-	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -12,12 +9,14 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/passwords"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/datadir"
@@ -32,15 +31,11 @@ type twoSites struct {
 	document string
 	configs  map[string]Config
 	nodes    map[string]*node // those that run
-
-	mu    sync.Mutex
-	apart func(a, b string) bool // whether a cannot reach b
-	conns map[net.Conn][2]string
 }
 
 func openSites(t *testing.T, size int, standby string) *twoSites {
 	t.Helper()
-	r := &twoSites{t: t, configs: map[string]Config{}, nodes: map[string]*node{}, conns: map[net.Conn][2]string{}}
+	r := &twoSites{t: t, configs: map[string]Config{}, nodes: map[string]*node{}}
 	addrs := freeAddresses(t, 2*size)
 	var names, core, services []string
 	for i, addr := range addrs {
@@ -62,7 +57,6 @@ clusters:
   - name: main
     sites: [east, west]
     standby: %s
-    election_timeout: 2s
     services: [%s]
     stores: [{name: flights, durables: [{name: audit, type: standard}]}]
 endpoints:
@@ -80,39 +74,18 @@ endpoints:
 
 func (r *twoSites) start(names ...string) {
 	for _, name := range names {
-		r.nodes[name] = openOn(r.t, Network{Dial: func(ctx context.Context, address string) (net.Conn, error) { return r.dial(ctx, name, address) }}, r.configs[name])
+		r.nodes[name] = open(r.t, r.configs[name])
 	}
-}
-
-func (r *twoSites) dial(ctx context.Context, from, address string) (net.Conn, error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for to, config := range r.configs {
-		if config.ListenPeer == address && (r.apart == nil || !r.apart(from, to)) {
-			c, err := new(net.Dialer).DialContext(ctx, "tcp", address)
-			if err == nil {
-				r.conns[c] = [2]string{from, to}
-			}
-			return c, err
-		}
-	}
-	return nil, errors.New("the network is cut")
 }
 
 // wan cuts the sites apart.
 func wan(a, b string) bool { return a[0] != b[0] }
 
-// cut replaces what is broken in the network. nil heals it.
-func (r *twoSites) cut(apart func(a, b string) bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.apart = apart
-	for c, ends := range r.conns {
-		if apart != nil && apart(ends[0], ends[1]) {
-			_ = c.Close() // it may be closed already
-			delete(r.conns, c)
-		}
-	}
+// cut replaces what is broken between the servers. nil heals it. Clients reach every server.
+func (r *twoSites) cut(apart testnet.Links) {
+	broken := func(a, b string) bool { return apart != nil && a != "client" && b != "client" && apart(a, b) }
+	networkOf(r.t).Set(broken, testnet.Link{Cut: true})
+	networkOf(r.t).Set(func(a, b string) bool { return !broken(a, b) }, testnet.Link{})
 }
 
 func (r *twoSites) stop(names ...string) {
@@ -469,6 +442,10 @@ func TestBothSitesArePromoted(t *testing.T) {
 func TestStrangersPromoteNothing(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
+	testnet.Bubble(t, testStrangersPromoteNothing)
+}
+
+func testStrangersPromoteNothing(t *testing.T) {
 	r := openSites(t, 1, "async")
 	e1 := r.nodes["e1"]
 	empty := auxiliary(t, "w1", "nobody="+freeAddresses(t, 1)[0])
@@ -517,9 +494,7 @@ func TestEmptyServerFoundsASecondRealm(t *testing.T) {
 	wipe()
 	config := r.configs["e1"]
 	config.Core = advice
-	r.mu.Lock()
 	r.configs["e1"] = config
-	r.mu.Unlock()
 	r.start("e1")
 	r.follow(2, "e1")
 }
@@ -561,21 +536,20 @@ func TestPromotionIsInterrupted(t *testing.T) {
 		r.says(name, "repeat perdure site promote west")
 	}
 
-	// The promoter can make no more calls when the others have heard of its pledge. So at most it installs.
-	pledged := func(n *node) bool { return n.realm.Heard().Number() == 4 }
-	r.cut(func(a, b string) bool {
-		if a != "w1" && b != "w1" || !pledged(w2) || !pledged(w3) {
-			return wan(a, b)
-		}
-		return true
-	})
-	_, err = w1.tryPromote("west", false)
+	// The promoter installs, and is cut off before the others hear of that.
+	r.cut(wan)
+	var asking sync.WaitGroup
+	asking.Go(func() { _, err = w1.tryPromote("west", false) })
+	for end := time.Now().Add(patience); w1.realm.View().Promotions.Number() != 4 && time.Now().Before(end); {
+		time.Sleep(testnet.Latency / 4)
+	}
+	r.cut(func(a, b string) bool { return wan(a, b) || a == "w1" || b == "w1" })
+	asking.Wait()
 	wantRefusal(t, err, siteRefused, "repeat the command")
 	r.stop("w1")
 
 	// The next promoter stops when the realm group has begun.
 	r.cut(wan)
-	var asking sync.WaitGroup
 	asking.Go(func() { _, _ = w2.tryPromote("west", false) }) // it ends with its server, unless it is faster
 	w3.until("it has the view of the promotion", func() bool { return w3.realm.View().Promotions.Number() == 6 })
 	r.stop("w2")

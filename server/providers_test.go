@@ -22,6 +22,7 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/internal/certs"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/guard"
 	"github.com/perdure/perdure/server/peers"
@@ -41,6 +42,10 @@ func pemFile(t *testing.T, text []byte) string {
 // operator has named and that have the certificate of a server.
 func TestOneAuthorityForClientsAndServers(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testOneAuthorityForClientsAndServers)
+}
+
+func testOneAuthorityForClientsAndServers(t *testing.T) {
 	ours := newAuthority(t)
 	ca := pemFile(t, ours.text)
 	server := func(name, core string, own certs.Pair) *node {
@@ -103,7 +108,7 @@ func TestIssuerIsAwayForAMoment(t *testing.T) {
 		t.Errorf("%v is not retryable", e)
 	}
 	var calls atomic.Int32
-	c := must(connect(n.ctx(), n.ClientAddr(), client.WithCredentials(client.TokenSource(func(context.Context) (string, error) {
+	c := must(n.connectTo(n.ClientAddr(), client.WithConnectTimeout(patience), client.WithCredentials(client.TokenSource(func(context.Context) (string, error) {
 		back.Store(calls.Add(1) > 2)
 		return strings.TrimPrefix(token, "Bearer "), nil
 	}))))
@@ -133,6 +138,10 @@ func TestIssuerTokensAreBoundToAddresses(t *testing.T) {
 // and new ones use the new certificate.
 func TestCertificateIsRenewedInTime(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testCertificateIsRenewedInTime)
+}
+
+func testCertificateIsRenewedInTime(t *testing.T) {
 	r := startRenewals(t)
 	var present atomic.Pointer[tls.Config]
 	var clock atomic.Int64 // of the client, in seconds since 1970

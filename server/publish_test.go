@@ -8,11 +8,16 @@ import (
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 )
 
 func TestPublishAndSubscribe(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testPublishAndSubscribe)
+}
+
+func testPublishAndSubscribe(t *testing.T) {
 	n := start(t, testRealm)
 	s := n.mustSubscriber(&perdurepb.SubscribeOpen{Endpoint: "flights", Process: 1})
 	p := n.mustPublisher("flights")
@@ -37,6 +42,10 @@ func TestPublishAndSubscribe(t *testing.T) {
 // A client that closes its side of the stream still gets every answer.
 func TestHalfClosedStreamsAreAnswered(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testHalfClosedStreamsAreAnswered)
+}
+
+func testHalfClosedStreamsAreAnswered(t *testing.T) {
 	n := start(t, testRealm)
 	p := n.mustPublisher("flights")
 	const batches = 300 // more than the window
@@ -74,6 +83,10 @@ func TestHalfClosedStreamsAreAnswered(t *testing.T) {
 
 func TestSequencesThroughTheStream(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testSequencesThroughTheStream)
+}
+
+func testSequencesThroughTheStream(t *testing.T) {
 	n := start(t, testRealm)
 	p := n.mustPublisher("flights")
 	p.stored(1, 1, bodies("a"))
@@ -98,6 +111,10 @@ func TestSequencesThroughTheStream(t *testing.T) {
 // continues on this stream or on another.
 func TestRefusedBatches(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testRefusedBatches)
+}
+
+func testRefusedBatches(t *testing.T) {
 	n := start(t, testRealm)
 	corrupt := bodies("abcdefgh")
 	corrupt[len(corrupt)-1] ^= 1
@@ -180,6 +197,10 @@ func tooManyBytes(t *testing.T) []byte {
 // A changed limit applies from the next batch on.
 func TestMessageSizeLimitIsLive(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testMessageSizeLimitIsLive)
+}
+
+func testMessageSizeLimitIsLive(t *testing.T) {
 	n := start(t, testRealm)
 	p := n.mustPublisher("flights")
 	big := bodies(strings.Repeat("x", 60<<10))
@@ -191,6 +212,10 @@ func TestMessageSizeLimitIsLive(t *testing.T) {
 
 func TestStoreFull(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testStoreFull)
+}
+
+func testStoreFull(t *testing.T) {
 	for _, limit := range []string{"byte_limit: 4KiB", "message_limit: 1"} {
 		n := start(t, replace(t, testRealm, "byte_limit: 4KiB", limit))
 		p := n.mustPublisher("small")
@@ -208,6 +233,10 @@ func TestStoreFull(t *testing.T) {
 
 func TestNoconfirm(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testNoconfirm)
+}
+
+func testNoconfirm(t *testing.T) {
 	n := start(t, testRealm)
 	p := n.mustPublisher("loose")
 	if !p.opened.Noconfirm || p.opened.Session != 0 {
@@ -237,6 +266,10 @@ func TestNoconfirm(t *testing.T) {
 // The leader checks each subject of a publisher that has chosen its endpoint by subject.
 func TestSubjectOfAnotherEndpoint(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testSubjectOfAnotherEndpoint)
+}
+
+func testSubjectOfAnotherEndpoint(t *testing.T) {
 	n := start(t, replace(t, testRealm, "{name: small, store: small,", "{name: small, store: small, subjects: [orders.>],"))
 	p, err := n.publisher(&perdurepb.PublishOpen{Endpoint: "small", BySubject: true})
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/passwords"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/server/access"
 )
 
@@ -22,6 +23,10 @@ func underKey(t *testing.T, key, endpoint, body string) []byte {
 // The leader's refusal of a transaction with a key takes its sequence, so that it holds up no other.
 func TestPublishKeysThroughTheStream(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testPublishKeysThroughTheStream)
+}
+
+func testPublishKeysThroughTheStream(t *testing.T) {
 	n := start(t, testRealm)
 	p := n.mustPublisher("flights")
 	large := strings.Repeat("x", 65<<10)
@@ -58,7 +63,11 @@ func TestPublishKeysThroughTheStream(t *testing.T) {
 // Each user has keys of its own, on every path to the leader, and cannot claim to be another.
 func TestPublishKeyBelongsToItsUser(t *testing.T) {
 	t.Parallel()
-	nodes := threeReaching(t, Network{})
+	testnet.Bubble(t, testPublishKeyBelongsToItsUser)
+}
+
+func testPublishKeyBelongsToItsUser(t *testing.T) {
+	nodes := threeReaching(t)
 	const password = "correct horse"
 	hash := passwords.Hash([]byte(password))
 	for _, name := range []string{"admin", "bob"} {

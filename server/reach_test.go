@@ -13,6 +13,7 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/internal/passwords"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm/catalog"
 )
@@ -36,6 +37,10 @@ endpoints:
 // A confined endpoint refuses other durables in every call that names one, also without permissions.
 func TestConfinedEndpoint(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testConfinedEndpoint)
+}
+
+func testConfinedEndpoint(t *testing.T) {
 	n := start(t, regions)
 	n.mustPublisher("us").stored(1, 1, bodies("order"))
 	ensure := func(endpoint, durable string) (*perdurepb.SubscribeOpened, error) {
@@ -134,6 +139,10 @@ func TestConfinedEndpoint(t *testing.T) {
 // A server of an earlier release would ignore the key, or stop.
 func TestConfiningNeedsAllServers(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testConfiningNeedsAllServers)
+}
+
+func testConfiningNeedsAllServers(t *testing.T) {
 	nodes := three(t)
 	n, old := nodes[0], nodes[2]
 	n.apply(threeRealm)
@@ -154,6 +163,10 @@ func TestConfiningNeedsAllServers(t *testing.T) {
 // A refusal names the one permission that the call lacks, and nothing that the user may not know.
 func TestRefusalsTellWhatIsMissing(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testRefusalsTellWhatIsMissing)
+}
+
+func testRefusalsTellWhatIsMissing(t *testing.T) {
 	r := startReviewed(t)
 	r.define(reviewedGrant, "{may: [publish, subscribe], endpoints: [flights, 'in-*']}", "name: inner,", "name: inbound,",
 		"name: sandbox, store", "name: in-box, store", "audience: perdure", "audience: perdure, roles_claim: groups")
@@ -206,6 +219,10 @@ func TestRefusalsTellWhatIsMissing(t *testing.T) {
 
 func TestPlanWarnsOfSharedDurables(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testPlanWarnsOfSharedDurables)
+}
+
+func testPlanWarnsOfSharedDurables(t *testing.T) {
 	n := start(t, regions)
 	const users = "security:\n  users: [{name: admin, allow: [{may: [write-realm]}]}, {name: shop, allow: [{may: [subscribe], endpoints: [eu]}]}]\n"
 	for document, want := range map[string]bool{regions: false, replace(t, regions, " durables: ['eu.*'],", ""): true} {
@@ -218,6 +235,10 @@ func TestPlanWarnsOfSharedDurables(t *testing.T) {
 
 func TestApplyWarnsOfSharedDurables(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testApplyWarnsOfSharedDurables)
+}
+
+func testApplyWarnsOfSharedDurables(t *testing.T) {
 	n := start(t, regions)
 	const password = "correct horse"
 	const users = "security:\n  users: [{name: admin, allow: [{may: [write-realm]}]}, {name: shop, allow: [{may: [subscribe], endpoints: [eu]}]}]\n"
@@ -232,6 +253,10 @@ func TestApplyWarnsOfSharedDurables(t *testing.T) {
 // Release 0.2.0 would ignore the key durables. It reads neither a view with that key, nor data of level 1.
 func TestConfinedRealmIsClosedToEarlierServers(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testConfinedRealmIsClosedToEarlierServers)
+}
+
+func testConfinedRealmIsClosedToEarlierServers(t *testing.T) {
 	for document, want := range map[string]string{testRealm: "PRV1 0", regions: "PRV2 1"} {
 		v := start(t, document).realm.View()
 		encoded := v.Encode()
@@ -248,6 +273,10 @@ func TestConfinedRealmIsClosedToEarlierServers(t *testing.T) {
 // knowledge of an endpoint's earlier store to the next one.
 func TestEndpointMovesToAnotherCluster(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testEndpointMovesToAnotherCluster)
+}
+
+func testEndpointMovesToAnotherCluster(t *testing.T) {
 	definition := func(store string) string {
 		return `realm: test
 clusters:
@@ -259,7 +288,7 @@ endpoints:
 `
 	}
 	n := start(t, definition("a"))
-	c := must(connect(n.ctx(), n.ClientAddr(), client.WithName(strings.Repeat("long", 2000))))
+	c := must(n.connectTo(n.ClientAddr(), client.WithName(strings.Repeat("long", 2000))))
 	defer func() { _ = c.Close(n.ctx()) }() // its streams have served
 	ensure := func(endpoint, durable string) *perdurepb.SubscribeOpened {
 		return must(n.admin.EnsureDurable(n.ctx(), &perdurepb.SubscribeOpen{Endpoint: endpoint, Durable: durable, Kind: perdurepb.Kind_KIND_SHARED}))

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 )
 
@@ -48,6 +49,10 @@ func (n *node) service(name string) *perdurepb.ServiceStatus {
 // and loses its vote while the cluster runs.
 func TestReadReplica(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testReadReplica)
+}
+
+func testReadReplica(t *testing.T) {
 	nodes := three(t)
 	nodes[0].apply(readerRealm)
 	for _, n := range nodes {
@@ -98,6 +103,10 @@ func TestReadReplica(t *testing.T) {
 // replica, when an operator says so.
 func TestReadReplicaSavesItsCluster(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testReadReplicaSavesItsCluster)
+}
+
+func testReadReplicaSavesItsCluster(t *testing.T) {
 	nodes := three(t)
 	nodes[0].apply(readerRealm)
 	for _, n := range nodes {
@@ -148,6 +157,10 @@ func TestReadReplicaSavesItsCluster(t *testing.T) {
 // A read replica that has lost its data gets a new replica, as other services do.
 func TestReadReplicaRestartsWithoutData(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testReadReplicaRestartsWithoutData)
+}
+
+func testReadReplicaRestartsWithoutData(t *testing.T) {
 	nodes := three(t)
 	nodes[0].apply(strings.Replace(readerRealm, "durability: async", "durability: memory", 1))
 	for _, n := range nodes {

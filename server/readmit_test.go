@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/realm/catalog"
 )
 
@@ -12,6 +13,10 @@ import (
 // not ask for another one, which would take the place of the first in the group.
 func TestNoSecondNewReplica(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testNoSecondNewReplica)
+}
+
+func testNoSecondNewReplica(t *testing.T) {
 	n := start(t, testRealm)
 	lost := *n.services.All()[0]
 	lost.Group, lost.Err = nil, cluster.ErrMayHaveForgotten
@@ -27,6 +32,10 @@ func TestNoSecondNewReplica(t *testing.T) {
 // the replica of a later request. Then the group has replaced the replica that runs.
 func TestLateRequestForAReplica(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testLateRequestForAReplica)
+}
+
+func testLateRequestForAReplica(t *testing.T) {
 	nodes := three(t)
 	nodes[0].apply(readerRealm)
 	reader := nodes[1]
@@ -45,6 +54,10 @@ func TestLateRequestForAReplica(t *testing.T) {
 // The server of a read replica may register after the cluster has begun.
 func TestReaderOnALateServer(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testReaderOnALateServer)
+}
+
+func testReaderOnALateServer(t *testing.T) {
 	config := single(t)
 	config.ListenPeer = freeAddresses(t, 1)[0]
 	config.Core = "s1=" + config.ListenPeer

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testnet"
 )
 
 // setReadOnly makes the realm, a cluster or a store read-only or read-write.
@@ -58,51 +59,53 @@ func TestReadOnlyByHand(t *testing.T) {
 	} {
 		t.Run(tc.cluster+"/"+tc.store, func(t *testing.T) {
 			t.Parallel()
-			n := start(t, testRealm)
-			p, loose := n.mustPublisher("flights"), n.mustPublisher("loose")
-			p.stored(1, 1, bodies("a", "b"))
-			if r := n.setReadOnly(tc.cluster, tc.store, true); r.Until != "" || len(r.Warnings) > 0 {
-				t.Errorf("answer %v", r)
-			}
-			if now := n.readOnlyNow(); !slices.Equal(now, tc.now) {
-				t.Errorf("read-only are %q, want %q", now, tc.now)
-			}
-			e := p.refused(2, 1, bodies("c"), perdurepb.Reason_REASON_READ_ONLY)
-			if e.Retryable || !strings.HasPrefix(e.Message, "nothing is published: an operator has made ") || !strings.HasSuffix(e.Message, " ends that") {
-				t.Errorf("refused: %v", e)
-			}
-			if o := p.publish(1, 1, bodies("a", "b")); o.Error != nil || !o.Duplicate {
-				t.Errorf("a batch that was stored before: %v", o)
-			}
-			if tc.store == "" {
-				loose.send(0, 0, bodies("gone"))
-				wantReason(t, loose.end(), perdurepb.Reason_REASON_READ_ONLY)
-				_, err := n.publisher(&perdurepb.PublishOpen{Endpoint: "loose"})
+			testnet.Bubble(t, func(t *testing.T) {
+				n := start(t, testRealm)
+				p, loose := n.mustPublisher("flights"), n.mustPublisher("loose")
+				p.stored(1, 1, bodies("a", "b"))
+				if r := n.setReadOnly(tc.cluster, tc.store, true); r.Until != "" || len(r.Warnings) > 0 {
+					t.Errorf("answer %v", r)
+				}
+				if now := n.readOnlyNow(); !slices.Equal(now, tc.now) {
+					t.Errorf("read-only are %q, want %q", now, tc.now)
+				}
+				e := p.refused(2, 1, bodies("c"), perdurepb.Reason_REASON_READ_ONLY)
+				if e.Retryable || !strings.HasPrefix(e.Message, "nothing is published: an operator has made ") || !strings.HasSuffix(e.Message, " ends that") {
+					t.Errorf("refused: %v", e)
+				}
+				if o := p.publish(1, 1, bodies("a", "b")); o.Error != nil || !o.Duplicate {
+					t.Errorf("a batch that was stored before: %v", o)
+				}
+				if tc.store == "" {
+					loose.send(0, 0, bodies("gone"))
+					wantReason(t, loose.end(), perdurepb.Reason_REASON_READ_ONLY)
+					_, err := n.publisher(&perdurepb.PublishOpen{Endpoint: "loose"})
+					wantReason(t, err, perdurepb.Reason_REASON_READ_ONLY)
+				} else {
+					n.mustPublisher("small").stored(1, 1, bodies("another store"))
+				}
+				_, err := n.subscriber(&perdurepb.SubscribeOpen{Endpoint: "flights", Durable: "new", Kind: perdurepb.Kind_KIND_SHARED})
 				wantReason(t, err, perdurepb.Reason_REASON_READ_ONLY)
-			} else {
-				n.mustPublisher("small").stored(1, 1, bodies("another store"))
-			}
-			_, err := n.subscriber(&perdurepb.SubscribeOpen{Endpoint: "flights", Durable: "new", Kind: perdurepb.Kind_KIND_SHARED})
-			wantReason(t, err, perdurepb.Reason_REASON_READ_ONLY)
-			s := n.mustSubscriber(&perdurepb.SubscribeOpen{Endpoint: "flights"})
-			s.receive(2)
-			if err := s.settle(&perdurepb.Settle{Acks: []uint64{1, 2}, Token: 1}); err != nil {
-				t.Errorf("acknowledging: %v", err)
-			}
-			more := replace(t, testRealm, "64KiB", "32KiB")
-			_, err = n.admin.ApplyRealm(n.ctx(), &perdurepb.ApplyRealmRequest{Document: []byte(more)})
-			wantReason(t, err, perdurepb.Reason_REASON_READ_ONLY)
-			plan, err := n.admin.PlanRealm(n.ctx(), &perdurepb.PlanRealmRequest{Document: []byte(more)})
-			if err != nil || !strings.Contains(fmt.Sprint(plan.Warnings), "read-only") {
-				t.Errorf("plan: %v, %v", plan, err)
-			}
+				s := n.mustSubscriber(&perdurepb.SubscribeOpen{Endpoint: "flights"})
+				s.receive(2)
+				if err := s.settle(&perdurepb.Settle{Acks: []uint64{1, 2}, Token: 1}); err != nil {
+					t.Errorf("acknowledging: %v", err)
+				}
+				more := replace(t, testRealm, "64KiB", "32KiB")
+				_, err = n.admin.ApplyRealm(n.ctx(), &perdurepb.ApplyRealmRequest{Document: []byte(more)})
+				wantReason(t, err, perdurepb.Reason_REASON_READ_ONLY)
+				plan, err := n.admin.PlanRealm(n.ctx(), &perdurepb.PlanRealmRequest{Document: []byte(more)})
+				if err != nil || !strings.Contains(fmt.Sprint(plan.Warnings), "read-only") {
+					t.Errorf("plan: %v, %v", plan, err)
+				}
 
-			n.setReadOnly(tc.cluster, tc.store, false)
-			if now := n.readOnlyNow(); len(now) > 0 {
-				t.Errorf("still read-only: %q", now)
-			}
-			p.stored(2, 2, bodies("c"))
-			n.apply(more)
+				n.setReadOnly(tc.cluster, tc.store, false)
+				if now := n.readOnlyNow(); len(now) > 0 {
+					t.Errorf("still read-only: %q", now)
+				}
+				p.stored(2, 2, bodies("c"))
+				n.apply(more)
+			})
 		})
 	}
 }
@@ -110,6 +113,10 @@ func TestReadOnlyByHand(t *testing.T) {
 // TestReadOnlyAround: a store is read-only as long as the realm or its cluster is.
 func TestReadOnlyAround(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testReadOnlyAround)
+}
+
+func testReadOnlyAround(t *testing.T) {
 	n := start(t, testRealm)
 	n.setReadOnly("", "", true)
 	n.setReadOnly("main", "small", true)
@@ -153,6 +160,10 @@ func switches(nodes []*node) []uint64 {
 // stored or refused, and all members switch at the same entry.
 func TestReadWriteWindow(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testReadWriteWindow)
+}
+
+func testReadWriteWindow(t *testing.T) {
 	nodes := three(t)
 	nodes[0].apply(threeRealm)
 	first := leader(t, nodes)
@@ -208,6 +219,10 @@ func TestReadWriteWindow(t *testing.T) {
 // TestReadOnlyNextLeader: the next leader of a cluster continues in the same state.
 func TestReadOnlyNextLeader(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testReadOnlyNextLeader)
+}
+
+func testReadOnlyNextLeader(t *testing.T) {
 	nodes := three(t)
 	nodes[0].apply(threeRealm)
 	first := leader(t, nodes)

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testnet"
 )
 
 // auxiliary opens a server that is not in the list of core servers.
@@ -67,6 +68,10 @@ func (n *node) awaitCore(names ...string) {
 // A core server moves to another address, and only its own configuration says so.
 func TestCoreServerMoves(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testCoreServerMoves)
+}
+
+func testCoreServerMoves(t *testing.T) {
 	nodes := three(t)
 	nodes[0].apply(threeRealm)
 	nodes[2].stop()
@@ -89,6 +94,10 @@ func TestCoreServerMoves(t *testing.T) {
 // one, and each restarts with the list with which the realm began.
 func TestCoreServersChange(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testCoreServersChange)
+}
+
+func testCoreServersChange(t *testing.T) {
 	nodes := three(t)
 	core := nodes[0].config.Core
 	nodes[0].apply(threeRealm)

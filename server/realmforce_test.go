@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/peers"
 )
@@ -13,6 +14,10 @@ import (
 // its own.
 func TestRealmIsFormedAgainTwice(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testRealmIsFormedAgainTwice)
+}
+
+func testRealmIsFormedAgainTwice(t *testing.T) {
 	nodes := three(t)
 	nodes[0].apply(threeRealm)
 	for range 2 {
@@ -48,6 +53,10 @@ func (n *node) knowsRealmLeader() bool {
 // A forced quorum may be interrupted after the replicas have ended. The operator then repeats the command.
 func TestForceIsRepeated(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testForceIsRepeated)
+}
+
+func testForceIsRepeated(t *testing.T) {
 	nodes := three(t)
 	nodes[0].apply(threeRealm)
 	for _, n := range nodes {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
@@ -71,6 +72,10 @@ func TestRealmChangeReadsOnce(t *testing.T) { // not parallel: it counts the obj
 func TestLargeHistoryIsPacked(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
+	testnet.Bubble(t, testLargeHistoryIsPacked)
+}
+
+func testLargeHistoryIsPacked(t *testing.T) {
 	n := start(t, emptyRealm)
 	read, padding := n.realm.View().Realm, strings.Repeat("#", realm.MaxDocument-100)
 	for i := range 17 {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testnet"
 )
 
 const emptyRealm = "realm: test\n"
@@ -14,6 +15,10 @@ const emptyRealm = "realm: test\n"
 // would delete.
 func TestApplyRealmKeeping(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testApplyRealmKeeping)
+}
+
+func testApplyRealmKeeping(t *testing.T) {
 	n := start(t, testRealm)
 	keeping := func(document string, revision uint64) error {
 		_, err := n.admin.ApplyRealmKeeping(n.ctx(), &perdurepb.ApplyRealmRequest{Document: []byte(document), File: "new.yaml", Check: revision > 0, ExpectedRevision: revision})
@@ -61,6 +66,10 @@ endpoints:
 // The destination's cluster never begins, so the messages stay in the backlog.
 func TestDefinitionKeepsTheBacklogOfALink(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testDefinitionKeepsTheBacklogOfALink)
+}
+
+func testDefinitionKeepsTheBacklogOfALink(t *testing.T) {
 	n := start(t, testRealm)
 	with := func(links string) *perdurepb.ApplyRealmRequest {
 		document := replace(t, testRealm, "endpoints:", "  - {name: far, services: [{name: f1, server: s9}], stores: [{name: hq}]}\nlinks: ["+links+"]\nendpoints:")
@@ -86,12 +95,16 @@ func TestDefinitionKeepsTheBacklogOfALink(t *testing.T) {
 // realm refuses the definition.
 func TestLaterKeysNeedAllServers(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testLaterKeysNeedAllServers)
+}
+
+func testLaterKeysNeedAllServers(t *testing.T) {
 	nodes := three(t)
-	nodes[0].apply(steadyRealm(t))
+	nodes[0].apply(threeRealm)
 	nodes[2].until("it is registered", func() bool { return nodes[2].process.ServerID() != 0 && len(nodes[2].report.Unready()) == 0 })
 	nodes[2].stop()
 	nodes[0].peers.Announced.Record(nodes[2].process.ServerID(), nil) // as if it had run an earlier version
-	impossible := replace(t, steadyRealm(t), "type: standard}", "type: shared, subjects: a}\n      - name: hq")
+	impossible := replace(t, threeRealm, "type: standard}", "type: shared, subjects: a}\n      - name: hq")
 	document := replace(t, impossible, "server: s2}", "server: s2, weight: 0}") + "links: [{name: up, from: flights, to: hq}]\n"
 	_, err := nodes[0].admin.ApplyRealm(nodes[0].ctx(), &perdurepb.ApplyRealmRequest{Document: []byte(document)})
 	problems := wantReason(t, err, perdurepb.Reason_REASON_REALM_INVALID).GetProblems()
@@ -132,6 +145,10 @@ func checkHeld(t *testing.T, changes []*perdurepb.Change) {
 // Every server lists all revisions, also one that has only the newest.
 func TestRealmHistory(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testRealmHistory)
+}
+
+func testRealmHistory(t *testing.T) {
 	n := start(t, emptyRealm)
 	other := auxiliary(t, "s2", "s1="+n.PeerAddr())
 	limits := []string{"5KiB", "6KiB", "7KiB"}

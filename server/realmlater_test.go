@@ -7,6 +7,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/realm"
 )
 
@@ -29,6 +30,10 @@ func heldBy(n *node) (messages uint64) {
 // The servers of the cluster know the later one, and must not delete their messages.
 func TestForcedRealmContinuesTheLatestRecord(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testForcedRealmContinuesTheLatestRecord)
+}
+
+func testForcedRealmContinuesTheLatestRecord(t *testing.T) {
 	nodes := three(t)
 	core := nodes[0].config.Core
 	for _, name := range []string{"s4", "s5", "s6"} {

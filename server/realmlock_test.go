@@ -6,12 +6,17 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/realm/catalog"
 )
 
 // While ann has locked the realm, others change it at no server, unless they ignore the lock.
 func TestRealmLock(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testRealmLock)
+}
+
+func testRealmLock(t *testing.T) {
 	n := start(t, testRealm)
 	other := auxiliary(t, "s2", "s1="+n.PeerAddr())
 	other.until("it knows the realm", func() bool { return other.realm.Forming() == nil && other.process.ServerID() != 0 })
@@ -77,6 +82,10 @@ func TestRealmLock(t *testing.T) {
 // The lock outlives the leader of the realm group, and a restart of all core servers.
 func TestRealmLockSurvives(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testRealmLockSurvives)
+}
+
+func testRealmLockSurvives(t *testing.T) {
 	nodes := three(t)
 	nodes[0].apply(threeRealm)
 	if _, err := nodes[0].admin.LockRealm(nodes[0].ctx(), &perdurepb.LockRealmRequest{Owner: "ann", LeaseMs: 3_600_000}); err != nil {
@@ -111,6 +120,10 @@ func TestRealmLockSurvives(t *testing.T) {
 // A lock needs servers that know it. One that was never heard may be of an earlier version.
 func TestRealmLockNeedsAllServers(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testRealmLockNeedsAllServers)
+}
+
+func testRealmLockNeedsAllServers(t *testing.T) {
 	n := start(t, testRealm)
 	if _, err := n.realm.Submit(n.ctx(), catalog.Register{Server: catalog.Server{Name: "s9", Peer: "127.0.0.1:1"}}.Encode(), true); err != nil {
 		t.Fatal(err)
@@ -130,6 +143,10 @@ func second[T any](_ T, err error) error { return err }
 // No server locks a read-only realm. An earlier lock can be ended, and a read-only cluster is no obstacle.
 func TestReadOnlyRealmRefusesTheLock(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testReadOnlyRealmRefusesTheLock)
+}
+
+func testReadOnlyRealmRefusesTheLock(t *testing.T) {
 	n := start(t, testRealm)
 	other := auxiliary(t, "s2", "s1="+n.PeerAddr())
 	other.until("it knows the realm", func() bool { return other.realm.Forming() == nil && other.process.ServerID() != 0 })

@@ -4,10 +4,9 @@ import (
 	"context"
 	"errors"
 	"io"
-	"net"
 	"slices"
-	"sync/atomic"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -15,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
 )
 
@@ -39,15 +39,10 @@ func (n *node) through(to *node) *node {
 }
 
 // threeReaching opens three servers of which each can relay to all.
-func threeReaching(t *testing.T, network Network) []*node {
+func threeReaching(t *testing.T) []*node {
 	t.Helper()
-	return threeReachingWith(t, threeRealm, network)
-}
-
-func threeReachingWith(t *testing.T, document string, network Network) (nodes []*node) {
-	t.Helper()
-	nodes = threeOn(t, network)
-	nodes[0].apply(document)
+	nodes := three(t)
+	nodes[0].apply(threeRealm)
 	for _, n := range nodes {
 		for _, to := range nodes {
 			n.until("it reaches "+to.config.Name, func() bool {
@@ -63,7 +58,11 @@ func threeReachingWith(t *testing.T, document string, network Network) (nodes []
 // it: messages, receipts, errors and hints.
 func TestRelayedCalls(t *testing.T) {
 	t.Parallel()
-	nodes := threeReaching(t, Network{})
+	testnet.Bubble(t, testRelayedCalls)
+}
+
+func testRelayedCalls(t *testing.T) {
+	nodes := threeReaching(t)
 	lead := leader(t, nodes)
 	for i, n := range nodes {
 		c := n.through(lead)
@@ -101,7 +100,11 @@ func TestRelayedCalls(t *testing.T) {
 // A server relays to servers of the realm only, and only calls that its own clients make.
 func TestNotRelayed(t *testing.T) {
 	t.Parallel()
-	nodes := threeReaching(t, Network{})
+	testnet.Bubble(t, testNotRelayed)
+}
+
+func testNotRelayed(t *testing.T) {
+	nodes := threeReaching(t)
 	unused := freeAddresses(t, 1)[0]
 	r, err := perdurepb.NewRelayClient(nodes[0].conn).Reach(t.Context(), &perdurepb.ReachRequest{Address: unused})
 	if err != nil || r.Reached || r.Problem == "" {
@@ -127,28 +130,16 @@ func TestNotRelayed(t *testing.T) {
 	}
 }
 
-// counted counts what servers read from connections that they have opened.
-type counted struct {
-	net.Conn
-	read *atomic.Int64
-}
-
-func (c counted) Read(b []byte) (int, error) {
-	n, err := c.Conn.Read(b)
-	c.read.Add(int64(n))
-	return n, err
-}
-
 // A client that does not read holds up the server that sends, and does not fill the memory of
 // the one that relays. Other clients continue over the same connection.
 func TestRelayedSlowReader(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
-	var read atomic.Int64
-	nodes := threeReachingWith(t, steadyRealm(t), Network{Dial: func(ctx context.Context, address string) (net.Conn, error) {
-		c, err := new(net.Dialer).DialContext(ctx, "tcp", address)
-		return counted{c, &read}, err
-	}})
+	testnet.Bubble(t, testRelayedSlowReader)
+}
+
+func testRelayedSlowReader(t *testing.T) {
+	nodes := threeReaching(t)
 	lead := leader(t, nodes)
 	n := nodes[0]
 	if n == lead {
@@ -159,22 +150,13 @@ func TestRelayedSlowReader(t *testing.T) {
 	for i := range uint64(messages) {
 		p.stored(i+1, 1, bodies(string(make([]byte, size))))
 	}
-	read.Store(0)
+	time.Sleep(time.Second) // the followers get the messages
+	toRelay := testnet.OneWay(lead.config.Name, n.config.Name)
+	before := networkOf(t).Bytes(toRelay)
 	s := n.through(lead).mustSubscriber(&perdurepb.SubscribeOpen{Endpoint: "flights", Process: 1, CreditBytes: 1 << 30, CreditMessages: 1000})
-	last := int64(-1)
-	quiet := 0
-	n.until("the leader stops sending", func() bool {
-		now := read.Load()
-		if now > size && now-last < 10<<10 { // keepalives continue
-			quiet++
-		} else {
-			quiet = 0
-		}
-		last = now
-		return quiet > 100
-	})
+	time.Sleep(time.Second) // the leader sends all that it may
 	// The client's own window is 64 KiB, and a frame is on its way in each server.
-	if held := read.Load(); held > relayWindow+4*size {
+	if held := networkOf(t).Bytes(toRelay) - before; held < size || held > relayWindow+4*size {
 		t.Errorf("the relaying server has taken %d bytes of %d", held, messages*size)
 	}
 	n.through(lead).mustPublisher("flights").stored(1, 1, bodies("others continue"))

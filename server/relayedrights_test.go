@@ -8,13 +8,18 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/passwords"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/server/access"
 )
 
 // A relayed call has the permissions of its client. Nobody but a server can say who the client is.
 func TestRelayedCallsHaveTheRightsOfTheirClient(t *testing.T) {
 	t.Parallel()
-	nodes := threeReaching(t, Network{})
+	testnet.Bubble(t, testRelayedCallsHaveTheRightsOfTheirClient)
+}
+
+func testRelayedCallsHaveTheRightsOfTheirClient(t *testing.T) {
+	nodes := threeReaching(t)
 	n, to := nodes[0], nodes[1]
 	const password = "correct horse"
 	for _, name := range []string{"admin", "bob"} {

@@ -7,12 +7,17 @@ import (
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testnet"
 )
 
 // The realm forgets a server that is stopped. The server gets a new id when it starts again with its
 // old directory, and can host services.
 func TestRemovedServerReturns(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testRemovedServerReturns)
+}
+
+func testRemovedServerReturns(t *testing.T) {
 	core, s2 := coreAndAuxiliary(t)
 	id := s2.process.ServerID()
 	remove := func() (*perdurepb.RemoveServerResponse, error) {
@@ -49,6 +54,10 @@ func TestRemovedServerReturns(t *testing.T) {
 // view, nor plans a forced quorum with it.
 func TestChangesOfMembersNeedANewView(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testChangesOfMembersNeedANewView)
+}
+
+func testChangesOfMembersNeedANewView(t *testing.T) {
 	core, s2 := coreAndAuxiliary(t)
 	core.define(onS2("main sync a"))
 	s2.follows(core)

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/states"
 )
@@ -14,6 +15,10 @@ import (
 // has loaded so far.
 func TestMajorityIsLostDuringTheLoad(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testMajorityIsLostDuringTheLoad)
+}
+
+func testMajorityIsLostDuringTheLoad(t *testing.T) {
 	n := start(t, testRealm)
 	c := n.realm.View().Clusters[0]
 	const saved = "a state that is not there yet"
@@ -40,6 +45,10 @@ func TestMajorityIsLostDuringTheLoad(t *testing.T) {
 // which its epoch begins. The realm must not wait for that load.
 func TestEpochWithoutStoresBegins(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testEpochWithoutStoresBegins)
+}
+
+func testEpochWithoutStoresBegins(t *testing.T) {
 	n := start(t, testRealm)
 	n.mustPublisher("flights").stored(1, 1, bodies("a"))
 	_, _, saved := n.save(&perdurepb.SaveClusterRequest{Cluster: "main", Online: true, ToServer: true})

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server/datadir"
 	"github.com/perdure/perdure/server/hosted"
@@ -16,6 +17,10 @@ import (
 // the server had been down when the old replica left. The next process deletes it.
 func TestDurabilityOfOneServiceChanges(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testDurabilityOfOneServiceChanges)
+}
+
+func testDurabilityOfOneServiceChanges(t *testing.T) {
 	n := start(t, testRealm)
 	old := n.services.All()[0]
 	n.apply(strings.Replace(testRealm, "durability: async", "durability: memory", 1))
@@ -45,6 +50,10 @@ func TestDurabilityOfOneServiceChanges(t *testing.T) {
 // A server that knows only an earlier view keeps the copies of later services.
 func TestTidyWithAnOldView(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testTidyWithAnOldView)
+}
+
+func testTidyWithAnOldView(t *testing.T) {
 	n := start(t, testRealm)
 	v := n.realm.View()
 	later := datadir.NewCopy{ID: datadir.CopyID(v.Clusters[0].ID, 9), Replica: 9, Voters: []uint64{1}}

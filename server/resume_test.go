@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/streaming"
 )
@@ -13,6 +14,10 @@ import (
 // A subscriber keeps what it names, whether the server has ended its stream or has not noticed the end.
 func TestSubscriberResumesWithItsMessages(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testSubscriberResumesWithItsMessages)
+}
+
+func testSubscriberResumesWithItsMessages(t *testing.T) {
 	for _, durable := range []string{"audit", "delays"} {
 		n := start(t, testRealm)
 		open := &perdurepb.SubscribeOpen{Endpoint: "flights", Durable: durable, Process: 1, Holder: &perdurepb.Holder{Id: 7, Stream: 1}}
@@ -44,6 +49,10 @@ func TestSubscriberResumesWithItsMessages(t *testing.T) {
 
 func TestLimitsOfAHolder(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testLimitsOfAHolder)
+}
+
+func testLimitsOfAHolder(t *testing.T) {
 	n := start(t, testRealm)
 	for _, h := range []*perdurepb.Holder{
 		{Held: []*perdurepb.HeldRange{{First: 0, Last: 1}}},

@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -25,6 +24,7 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/internal/passwords"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/guard"
@@ -113,7 +113,7 @@ func (r *reviewed) define(pairs ...string) {
 
 // connect returns a Go client of a user.
 func (r *reviewed) connect(user string) *client.Client {
-	c := must(connect(r.ctx(), r.ClientAddr(), client.WithCredentials(client.Token(strings.TrimPrefix(r.bearer(user, time.Hour), "Bearer ")))))
+	c := must(r.connectTo(r.ClientAddr(), client.WithCredentials(client.Token(strings.TrimPrefix(r.bearer(user, time.Hour), "Bearer ")))))
 	r.t.Cleanup(func() { _ = c.Close(context.Background()) }) // its streams may have failed
 	return c
 }
@@ -201,15 +201,14 @@ func (r *reviewed) openAll(t *testing.T, ctx context.Context, conn grpc.ClientCo
 func (r *reviewed) way(t *testing.T, at *node, api bool, header string) grpc.ClientConnInterface {
 	t.Helper()
 	const window = 64 << 10
-	options := []grpc.DialOption{grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithStaticStreamWindowSize(window), grpc.WithStaticConnWindowSize(window)}
+	options := []grpc.DialOption{grpc.WithStaticStreamWindowSize(window), grpc.WithStaticConnWindowSize(window)}
 	if api {
 		g, request := &Gateway{at.Server}, httptest.NewRequestWithContext(t.Context(), "GET", "/", nil)
 		request.RemoteAddr = "127.0.0.1:1"
 		who := must(g.Identify(request, []string{header}))
 		options = append(options, grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) { return g.Dial(who), nil }))
 	}
-	conn := must(grpc.NewClient("passthrough:///"+at.ClientAddr(), options...))
-	t.Cleanup(func() { _ = conn.Close() }) // it only reports that it is closed already
+	conn := dialGRPC(t, at.ClientAddr(), options...)
 	if api || at != r.node {
 		return relayed{conn, r.ClientAddr()}
 	}
@@ -240,23 +239,24 @@ func TestEveryStreamIsReviewed(t *testing.T) {
 			return why
 		}
 	}
-	r := startReviewed(t)
 	const again, gone = perdurepb.Reason_REASON_NOT_LEADER, perdurepb.Reason_REASON_NO_SUCH_ENDPOINT
-	defining := func(pairs ...string) func() { return func() { r.define(pairs...) } }
+	defining := func(pairs ...string) func(*reviewed) { return func(r *reviewed) { r.define(pairs...) } }
 	hashes := []string{passwords.Hash([]byte("correct horse")), passwords.Hash([]byte("battery staple"))}
-	password := func(hash string) { must(r.admin.PutUser(r.root(), &perdurepb.PutUserRequest{Name: "app", Hash: hash})) }
+	password := func(r *reviewed, hash string) {
+		must(r.admin.PutUser(r.root(), &perdurepb.PutUserRequest{Name: "app", Hash: hash}))
+	}
 	changes := []struct {
 		name     string
 		password bool // the client has one, and no token
-		do       func()
+		do       func(*reviewed)
 		want     func(openStream) perdurepb.Reason // 0: the stream stays
 	}{
 		{"another endpoint is added", false, defining(reviewedEndpoint, reviewedEndpoint+"  - {name: more, store: flights}\n"), all(0)},
 		{"the grant is removed", false, defining(reviewedGrant, ""), all(denied)},
 		{"the user is removed", false, defining("name: app", "name: other"), all(denied)},
-		{"the password is changed", true, func() { password(hashes[1]) }, all(stranger)},
-		{"the password is removed", true, func() { must(r.admin.RemoveUser(r.root(), &perdurepb.RemoveUserRequest{Name: "app"})) }, all(stranger)},
-		{"the token expires", false, func() { r.ahead.Add(int64(2 * time.Hour)) }, all(stranger)},
+		{"the password is changed", true, func(r *reviewed) { password(r, hashes[1]) }, all(stranger)},
+		{"the password is removed", true, func(r *reviewed) { must(r.admin.RemoveUser(r.root(), &perdurepb.RemoveUserRequest{Name: "app"})) }, all(stranger)},
+		{"the token expires", false, func(r *reviewed) { r.ahead.Add(int64(2 * time.Hour)) }, all(stranger)},
 		{"the endpoint is removed", false, defining(reviewedEndpoint, "", "stores: [flights, sandbox]", "endpoints: [flights]"), ofEndpoint(gone, gone)},
 		{"the endpoint leads to a permitted store", false, defining("flights, store: flights", "flights, store: sandbox"), ofEndpoint(again, again)},
 		{"the endpoint leads to a foreign store", false, defining("flights, store: flights", "flights, store: payroll"), ofEndpoint(denied, again)},
@@ -270,70 +270,73 @@ func TestEveryStreamIsReviewed(t *testing.T) {
 
 	// More than the windows of a relay and a client hold.
 	const size, count = 256 << 10, 24
-	p := must(r.connect("root").Publisher(r.ctx(), "inner"))
 	body := make([]byte, size)
 	must(rand.Read(body)) // it must not shrink if it is compressed
-	for range count {
-		must(p.Publish(r.ctx(), &message.Message{Body: body}))
-	}
-	if err := errors.Join(os.MkdirAll(r.config.stateDir(), 0o700), os.WriteFile(filepath.Join(r.config.stateDir(), "large.state"), make([]byte, size*count), 0o600)); err != nil {
-		t.Fatal(err)
+	filled := func(t *testing.T) *reviewed {
+		r := startReviewed(t)
+		p := must(r.connect("root").Publisher(r.ctx(), "inner"))
+		for range count {
+			must(p.Publish(r.ctx(), &message.Message{Body: body}))
+		}
+		if err := errors.Join(os.MkdirAll(r.config.stateDir(), 0o700), os.WriteFile(filepath.Join(r.config.stateDir(), "large.state"), make([]byte, size*count), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		return r
 	}
 
 	for _, w := range []struct {
 		name string
-		at   *node
+		at   int // the server to which the client connects
 		api  bool
-	}{{"direct", r.node, false}, {"relayed", r.nodes[1], false}, {"admin API", r.node, true}, {"admin API, relayed", r.nodes[1], true}} {
+	}{{"direct", 0, false}, {"relayed", 1, false}, {"admin API", 0, true}, {"admin API, relayed", 1, true}} {
 		for _, change := range changes {
-			passed := t.Run(w.name+"/"+change.name, func(t *testing.T) {
-				r.define()
-				header := r.bearer("app", time.Hour)
-				if change.password {
-					password(hashes[0])
-					md, _ := metadata.FromOutgoingContext(r.as("app", "correct horse"))
-					header = md.Get("authorization")[0]
-					for _, n := range r.nodes {
-						n.until("it knows the password", func() bool { return n.realm.View().Changes >= r.realm.View().Changes })
-					}
-				}
-				ctx, cancel := context.WithCancel(r.with(header))
-				defer cancel()
-				open := r.openAll(t, ctx, r.way(t, w.at, w.api, header))
-				change.do()
-				for _, s := range open {
-					want := change.want(s)
-					if want == 0 {
-						if r.guard.Review(r.realm.View()); !r.serves(s.path) {
-							t.Errorf("%s has ended", s.path)
+			t.Run(w.name+"/"+change.name, func(t *testing.T) {
+				testnet.Bubble(t, func(t *testing.T) {
+					r := filled(t)
+					header := r.bearer("app", time.Hour)
+					if change.password {
+						password(r, hashes[0])
+						md, _ := metadata.FromOutgoingContext(r.as("app", "correct horse"))
+						header = md.Get("authorization")[0]
+						for _, n := range r.nodes {
+							n.until("it knows the password", func() bool { return n.realm.View().Changes >= r.realm.View().Changes })
 						}
-						continue
 					}
-					r.until(s.path+" has ended", func() bool { return !r.serves(s.path) })
-					var err error
-					received := 0
-					for err == nil {
-						received += proto.Size(s.answer)
-						err = s.stream.RecvMsg(s.answer)
+					ctx, cancel := context.WithCancel(r.with(header))
+					defer cancel()
+					open := r.openAll(t, ctx, r.way(t, r.nodes[w.at], w.api, header))
+					change.do(r)
+					for _, s := range open {
+						want := change.want(s)
+						if want == 0 {
+							if r.guard.Review(r.realm.View()); !r.serves(s.path) {
+								t.Errorf("%s has ended", s.path)
+							}
+							continue
+						}
+						r.until(s.path+" has ended", func() bool { return !r.serves(s.path) })
+						var err error
+						received := 0
+						for err == nil {
+							received += proto.Size(s.answer)
+							err = s.stream.RecvMsg(s.answer)
+						}
+						if received >= size*(count-1) {
+							t.Errorf("%s has sent everything before it ended", s.path)
+						}
+						if w.api && want == gone && reasonOf(t, err).GetReason() == perdurepb.Reason_REASON_NO_LEADER {
+							continue // a server that relays to itself lets the client ask again, because its view has changed
+						}
+						if errors.Is(err, io.EOF) || reasonOf(t, err).GetReason() != want {
+							t.Errorf("%s ends with %v, want %v", s.path, err, want)
+						}
 					}
-					if received >= size*(count-1) {
-						t.Errorf("%s has sent everything before it ended", s.path)
-					}
-					if w.api && want == gone && reasonOf(t, err).GetReason() == perdurepb.Reason_REASON_NO_LEADER {
-						continue // a server that relays to itself lets the client ask again, because its view has changed
-					}
-					if errors.Is(err, io.EOF) || reasonOf(t, err).GetReason() != want {
-						t.Errorf("%s ends with %v, want %v", s.path, err, want)
-					}
-				}
-				cancel()
-				r.until("the streams are gone", func() bool {
-					return !slices.ContainsFunc(r.guard.Streams(), func(c guard.Stream) bool { return c.Who.Name == "app" })
+					cancel()
+					r.until("the streams are gone", func() bool {
+						return !slices.ContainsFunc(r.guard.Streams(), func(c guard.Stream) bool { return c.Who.Name == "app" })
+					})
 				})
 			})
-			if !passed {
-				return
-			}
 		}
 	}
 }
@@ -341,6 +344,10 @@ func TestEveryStreamIsReviewed(t *testing.T) {
 // A call that waits for the next event gets none that follows the loss of its permission.
 func TestWaitForEventsIsReviewed(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testWaitForEventsIsReviewed)
+}
+
+func testWaitForEventsIsReviewed(t *testing.T) {
 	r := startReviewed(t)
 	r.define(reviewedGrant, "{may: [write-realm]}")
 	call := r.inFlight(r.with(r.bearer("app", time.Hour)))
@@ -353,6 +360,10 @@ func TestWaitForEventsIsReviewed(t *testing.T) {
 // A Go client follows its endpoint to another store, and ends when the endpoint is gone.
 func TestClientFollowsItsEndpoint(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testClientFollowsItsEndpoint)
+}
+
+func testClientFollowsItsEndpoint(t *testing.T) {
 	r := startReviewed(t)
 	ctx, c, root := r.ctx(), r.connect("app"), r.connect("root")
 	vegas := func(body string) *message.Message {

@@ -10,11 +10,16 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/certs"
 	"github.com/perdure/perdure/internal/passwords"
+	"github.com/perdure/perdure/internal/testnet"
 )
 
 // A client that loses its permission is disconnected, also if nothing is delivered. Others stay.
 func TestRevokedClientsAreDisconnected(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testRevokedClientsAreDisconnected)
+}
+
+func testRevokedClientsAreDisconnected(t *testing.T) {
 	ours := newAuthority(t)
 	n := securedServer(t, ours)
 	subscribe := func(name string) perdurepb.Messages_SubscribeClient {
@@ -60,6 +65,10 @@ func TestRevokedClientsAreDisconnected(t *testing.T) {
 // A subscriber creates a durable only with the permission for that.
 func TestCreatingDurablesNeedsPermission(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testCreatingDurablesNeedsPermission)
+}
+
+func testCreatingDurablesNeedsPermission(t *testing.T) {
 	ours := newAuthority(t)
 	n := securedServer(t, ours)
 	n.apply(secured() + "    - {name: maker, allow: [{may: [subscribe, create-durables], endpoints: [flights]}]}\n")
@@ -82,6 +91,10 @@ func TestCreatingDurablesNeedsPermission(t *testing.T) {
 // A client that opened a stream with its old password cannot begin to use it later.
 func TestStreamOpenedWithAnOldPassword(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testStreamOpenedWithAnOldPassword)
+}
+
+func testStreamOpenedWithAnOldPassword(t *testing.T) {
 	ours := newAuthority(t)
 	n := securedServer(t, ours)
 	set := func(password string) {
@@ -109,6 +122,10 @@ func TestStreamOpenedWithAnOldPassword(t *testing.T) {
 // shows the one that it has by now.
 func TestCertificateExpiresOnOpenConnection(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testCertificateExpiresOnOpenConnection)
+}
+
+func testCertificateExpiresOnOpenConnection(t *testing.T) {
 	ours := newAuthority(t)
 	n := securedServer(t, ours)
 	var shown atomic.Pointer[tls.Certificate]

@@ -2,12 +2,12 @@ package server
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"flag"
 	"fmt"
 	"io"
 	"log/slog"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -23,7 +23,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
-	"github.com/perdure/perdure/internal/fleet"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/guard"
@@ -56,7 +56,7 @@ func TestMain(m *testing.M) {
 	}))
 }
 
-// patience bounds what a test waits for on a loaded machine.
+// patience bounds what a test waits for.
 const patience = 3 * time.Minute
 
 // testRealm is what most tests apply: everything on s1.
@@ -97,7 +97,7 @@ type node struct {
 	admin    perdurepb.AdminClient
 	conn     *grpc.ClientConn
 	log      *logged
-	closed   sync.Once
+	stopped  atomic.Bool
 	ahead    atomic.Int64 // of the clock by which credentials expire
 }
 
@@ -128,6 +128,29 @@ func single(t testing.TB) Config {
 	}
 }
 
+// networks has the network of each test that runs.
+var networks sync.Map
+
+// networkOf returns the network in memory on which the servers and clients of a test meet. Each server is the host with its name.
+func networkOf(t testing.TB) *testnet.Network {
+	n, known := networks.LoadOrStore(t, testnet.New())
+	if !known {
+		t.Cleanup(func() { networks.Delete(t) })
+	}
+	return n.(*testnet.Network)
+}
+
+// clientHost is where the clients of a test are.
+func clientHost(t testing.TB) testnet.Host { return networkOf(t).Host("client") }
+
+// dialGRPC returns a connection of a client without TLS, unless the options say otherwise. The test's end closes it.
+func dialGRPC(t testing.TB, address string, options ...grpc.DialOption) *grpc.ClientConn {
+	usual := []grpc.DialOption{grpc.WithContextDialer(clientHost(t).Dial), grpc.WithTransportCredentials(insecure.NewCredentials())}
+	conn := must(grpc.NewClient("passthrough:///"+address, append(usual, options...)...))
+	t.Cleanup(func() { _ = conn.Close() }) // it may be closed already
+	return conn
+}
+
 // open opens a server, which the test's end closes.
 func open(t testing.TB, config Config) *node {
 	t.Helper()
@@ -137,6 +160,8 @@ func open(t testing.TB, config Config) *node {
 func openOn(t testing.TB, network Network, config Config) *node {
 	t.Helper()
 	n := &node{t: t, config: config, log: &logged{}}
+	host := networkOf(t).Host(config.Name)
+	network.Listen, network.Dial = host.Listen, host.Dial
 	if network.tuned.now == nil {
 		network.tuned.now = func() time.Time { return time.Now().Add(time.Duration(n.ahead.Load())) }
 	}
@@ -144,11 +169,7 @@ func openOn(t testing.TB, network Network, config Config) *node {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.Server = s
-	n.conn, err = grpc.NewClient(s.ClientAddr(), grpc.WithTransportCredentials(insecure.NewCredentials()))
-	if err != nil {
-		t.Fatal(err)
-	}
+	n.Server, n.conn = s, dialGRPC(t, s.ClientAddr())
 	n.messages, n.admin = perdurepb.NewMessagesClient(n.conn), perdurepb.NewAdminClient(n.conn)
 	t.Cleanup(func() {
 		if t.Failed() {
@@ -159,18 +180,18 @@ func openOn(t testing.TB, network Network, config Config) *node {
 	return n
 }
 
-// stop closes the server and the client, once.
+// stop closes the server and the client. A second call only waits for the server.
 func (n *node) stop() {
-	n.closed.Do(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
-		defer cancel()
-		if err := n.Close(ctx); err != nil {
-			n.t.Errorf("close %s: %v", n.config.Name, err)
-		}
-		if err := n.conn.Close(); err != nil {
-			n.t.Errorf("close the client of %s: %v", n.config.Name, err)
-		}
-	})
+	if n.stopped.Swap(true) {
+		<-n.Done()
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	if err := n.Close(ctx); err != nil {
+		n.t.Errorf("close %s: %v", n.config.Name, err)
+	}
+	_ = n.conn.Close() // the test's end may have closed it
 }
 
 // start opens a single server and applies a realm.
@@ -211,6 +232,11 @@ func (n *node) until(what string, ok func() bool) {
 	}
 }
 
+// browser returns a client of HTTP that keeps no connection.
+func browser(t testing.TB, config *tls.Config) *http.Client {
+	return &http.Client{Transport: &http.Transport{DialContext: clientHost(t).DialContext, TLSClientConfig: config, DisableKeepAlives: true}}
+}
+
 // get asks the operators' listener.
 func (n *node) get(path string) (code int, body string) {
 	n.t.Helper()
@@ -218,8 +244,7 @@ func (n *node) get(path string) (code int, body string) {
 	if err != nil {
 		n.t.Fatal(err)
 	}
-	request.Close = true
-	r, err := http.DefaultClient.Do(request)
+	r, err := browser(n.t, nil).Do(request)
 	if err != nil {
 		n.t.Fatal(err)
 	}
@@ -271,11 +296,10 @@ func wantReason(t testing.TB, err error, want perdurepb.Reason) *perdurepb.Error
 	return e
 }
 
-// freeAddresses returns addresses with ports that no other test uses.
+// freeAddresses returns unused addresses on the network of the test.
 func freeAddresses(t testing.TB, n int) (out []string) {
-	t.Helper()
-	for _, port := range must(fleet.FreePorts((n + 2) / 3))[:n] { // it returns three for each server
-		out = append(out, fmt.Sprintf("127.0.0.1:%d", port))
+	for range n {
+		out = append(out, networkOf(t).FreeAddress())
 	}
 	return out
 }
@@ -324,10 +348,10 @@ func (h heldCalls) ApplyRealm(ctx context.Context, _ *perdurepb.ApplyRealmReques
 // guarded serves a service of the test behind the guard of the server, and returns a connection to it.
 func (n *node) guarded(service guard.Service) *grpc.ClientConn {
 	g := n.guard.ClientServer(nil, nil, []guard.Service{service})
-	l := must(net.Listen("tcp", "127.0.0.1:0"))
+	l := must(networkOf(n.t).Host(n.config.Name).Listen("127.0.0.1:0"))
 	var serving sync.WaitGroup
 	serving.Go(func() { _ = g.Serve(l) }) // until Stop
-	conn := must(grpc.NewClient(l.Addr().String(), grpc.WithTransportCredentials(insecure.NewCredentials())))
+	conn := dialGRPC(n.t, l.Addr().String())
 	n.t.Cleanup(func() {
 		_ = conn.Close() // its calls end with it
 		g.Stop()

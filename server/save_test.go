@@ -7,6 +7,7 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testnet"
 )
 
 // saving asks for a state file and reads all that comes.
@@ -32,6 +33,10 @@ func (n *node) saving(m *perdurepb.SaveClusterRequest) (file []byte, saved *perd
 
 func TestSaveRefused(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testSaveRefused)
+}
+
+func testSaveRefused(t *testing.T) {
 	n := start(t, testRealm)
 	for _, tc := range []struct {
 		request *perdurepb.SaveClusterRequest
@@ -54,6 +59,10 @@ func TestSaveRefused(t *testing.T) {
 // The number of concurrent loads is limited, because each needs memory.
 func TestLoadsAreBounded(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testLoadsAreBounded)
+}
+
+func testLoadsAreBounded(t *testing.T) {
 	n := start(t, testRealm)
 	n.suspend()
 	var open []*loadStream
@@ -78,6 +87,10 @@ func TestLoadsAreBounded(t *testing.T) {
 // A client that opens a load and sends nothing does not keep others from loading.
 func TestLoadIsNotSent(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testLoadIsNotSent)
+}
+
+func testLoadIsNotSent(t *testing.T) {
 	n := start(t, testRealm)
 	n.transfer.States.SendPatience = 100 * time.Millisecond
 	_, err := n.loading(&perdurepb.LoadOpen{Cluster: "main"}).next()
@@ -88,6 +101,10 @@ func TestLoadIsNotSent(t *testing.T) {
 // A stopping server ends saves and loads of clients, with an error that says so.
 func TestStateCallsEnd(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testStateCallsEnd)
+}
+
+func testStateCallsEnd(t *testing.T) {
 	n := start(t, testRealm)
 	n.suspend()
 	l := n.loading(&perdurepb.LoadOpen{Cluster: "main"})

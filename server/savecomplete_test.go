@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/service"
@@ -22,8 +23,12 @@ import (
 func TestSaveAsksTheMajority(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
+	testnet.Bubble(t, testSaveAsksTheMajority)
+}
+
+func testSaveAsksTheMajority(t *testing.T) {
 	nodes := three(t)
-	nodes[0].apply(replace(t, threeRealm, steady, "    election_timeout: 2s\n"))
+	nodes[0].apply(threeRealm)
 	first := leader(t, nodes)
 	first.mustPublisher("flights").stored(1, 1, bodies("a", "b", "c"))
 	var own string
@@ -54,6 +59,10 @@ func TestSaveAsksTheMajority(t *testing.T) {
 // A replica without data writes no file, which would count as the newest state.
 func TestSaveWithoutData(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testSaveWithoutData)
+}
+
+func testSaveWithoutData(t *testing.T) {
 	n := start(t, testRealm)
 	target := n.leads()
 	target.Do = func(_ context.Context, f func(*service.Service)) error {
@@ -70,6 +79,10 @@ func TestSaveWithoutData(t *testing.T) {
 func TestStartLoadSetsAside(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
+	testnet.Bubble(t, testStartLoadSetsAside)
+}
+
+func testStartLoadSetsAside(t *testing.T) {
 	n := start(t, testRealm)
 	n.mustPublisher("flights").stored(1, 1, bodies("a", "b"))
 	n.mustPublisher("small").stored(1, 1, bodies("c"))

@@ -7,6 +7,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 )
 
@@ -15,11 +16,15 @@ const otherServices = "      - {name: main-2, server: s2}\n      - {name: main-3
 // A client keeps its lock and its place while the cluster grows, is suspended, and stops its leader.
 func TestSeatsOutlastMaintenance(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testSeatsOutlastMaintenance)
+}
+
+func testSeatsOutlastMaintenance(t *testing.T) {
 	nodes := three(t)
-	document := replace(t, threeRealm, steady, steady+"    client_timeout: 2m\n")
+	document := replace(t, threeRealm, "    services:", "    client_timeout: 2m\n    services:")
 	nodes[0].apply(replace(t, document, otherServices, ""))
 	ctx := nodes[0].ctx()
-	c := must(connect(ctx, nodes[0].ClientAddr()+","+nodes[1].ClientAddr()+","+nodes[2].ClientAddr()))
+	c := must(nodes[0].connectTo(nodes[0].ClientAddr() + "," + nodes[1].ClientAddr() + "," + nodes[2].ClientAddr()))
 	defer func() { _ = c.Close(context.Background()) }() // the checks are done
 	lock, group := must(c.Lock(ctx, "flights", "L")), must(c.Group(ctx, "flights", "G"))
 	fences := []client.Fence{lock.Fence(), must(group.AwaitActive(ctx))}
@@ -58,6 +63,10 @@ func TestSeatsOutlastMaintenance(t *testing.T) {
 // A holder resumes while the cluster waits for a new server that is down.
 func TestSeatResumesBesideASilentServer(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testSeatResumesBesideASilentServer)
+}
+
+func testSeatResumesBesideASilentServer(t *testing.T) {
 	nodes := three(t)
 	n := nodes[0]
 	n.apply(replace(t, threeRealm, otherServices, ""))

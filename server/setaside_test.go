@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/datadir"
@@ -99,12 +100,17 @@ func onS2(clusters ...string) string {
 // deletes what an operator deletes.
 func TestLostRevisionIsSetAside(t *testing.T) {
 	t.Parallel()
-	t.Run("its services run when it hears of that", func(t *testing.T) { loseRevision(t, true) })
-	t.Run("it has forgotten its view", func(t *testing.T) { loseRevision(t, false) })
+	t.Run("its services run when it hears of that", func(t *testing.T) {
+		t.Parallel()
+		testnet.Bubble(t, func(t *testing.T) { loseRevision(t, true) })
+	})
+	t.Run("it has forgotten its view", func(t *testing.T) {
+		t.Parallel()
+		testnet.Bubble(t, func(t *testing.T) { loseRevision(t, false) })
+	})
 }
 
 func loseRevision(t *testing.T, running bool) {
-	t.Parallel()
 	core, s2 := coreAndAuxiliary(t)
 	core.define(onS2("main sync same fewer", "changed async replica"))
 	s2.follows(core)
@@ -163,6 +169,10 @@ func loseRevision(t *testing.T, running bool) {
 // the view lacks. The next one deletes that copy, and none of a cluster that is newer than its view.
 func TestTidyCopiesOfUnknownClusters(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testTidyCopiesOfUnknownClusters)
+}
+
+func testTidyCopiesOfUnknownClusters(t *testing.T) {
 	n := start(t, testRealm)
 	deleted := n.realm.View().Clusters[0].ID
 	n.define("realm: test\nclusters: [{name: other, services: [{name: o1, server: s1}]}]\n")
@@ -182,6 +192,10 @@ func TestTidyCopiesOfUnknownClusters(t *testing.T) {
 // A server removes a copy from its engine, and then from the list of its directory. It may end in between.
 func TestRemovalOfACopyIsCompletedAfterACrash(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testRemovalOfACopyIsCompletedAfterACrash)
+}
+
+func testRemovalOfACopyIsCompletedAfterACrash(t *testing.T) {
 	core, s2 := coreAndAuxiliary(t)
 	core.define(onS2("main async orders"))
 	s2.follows(core)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/streaming"
 )
@@ -257,6 +258,10 @@ func TestStreamsAfterTheEnd(t *testing.T) {
 // The same over the wire, in real time.
 func TestSilentClients(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testSilentClients)
+}
+
+func testSilentClients(t *testing.T) {
 	n := start(t, replace(t, testRealm, "durability: async", "durability: async\n    client_heartbeat: 100ms\n    client_timeout: 500ms"))
 	p := n.mustPublisher("flights")
 	s := n.mustSubscriber(&perdurepb.SubscribeOpen{Endpoint: "flights"})

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/server/hosted"
 )
 
@@ -14,6 +15,10 @@ import (
 // has ended.
 func TestStatusReportsAStall(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testStatusReportsAStall)
+}
+
+func testStatusReportsAStall(t *testing.T) {
 	core, s2 := coreAndAuxiliary(t)
 	core.apply(testRealm)
 	s2.stop()

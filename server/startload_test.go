@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/server/hosted"
 )
 
@@ -116,6 +117,10 @@ func logs(nodes []*node, text string) (n int) {
 // rename their files, and clients find what was saved.
 func TestStartLoad(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testStartLoad)
+}
+
+func testStartLoad(t *testing.T) {
 	nodes, hash := savedThree(t)
 	nodes = afresh(t, nodes, true)
 	nodes[0].apply(threeRealm)
@@ -150,6 +155,10 @@ func TestStartLoad(t *testing.T) {
 // leader and load it.
 func TestStartLoadElsewhere(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testStartLoadElsewhere)
+}
+
+func testStartLoadElsewhere(t *testing.T) {
 	nodes, _ := savedThree(t)
 	for i, n := range nodes[:2] {
 		if err := os.Remove(filepath.Join(n.config.stateDir(), fmt.Sprintf("main.main-%d.state", i+1))); err != nil {
@@ -169,6 +178,10 @@ func TestStartLoadElsewhere(t *testing.T) {
 // nothing, and resume the cluster.
 func TestStartLoadInPlace(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testStartLoadInPlace)
+}
+
+func testStartLoadInPlace(t *testing.T) {
 	nodes, _ := savedThree(t)
 	nodes = afresh(t, nodes, false)
 	wantFlights(t, nodes)
@@ -185,6 +198,10 @@ func TestStartLoadInPlace(t *testing.T) {
 // file before, the file is renamed.
 func TestStartLoadLeaves(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testStartLoadLeaves)
+}
+
+func testStartLoadLeaves(t *testing.T) {
 	nodes, _ := savedThree(t)
 	state, err := os.ReadFile(filepath.Join(nodes[0].config.stateDir(), "main.main-1.state"))
 	if err != nil {
@@ -232,6 +249,10 @@ func TestStartLoadLeaves(t *testing.T) {
 // published there until the operator decides.
 func TestStartLoadDamaged(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testStartLoadDamaged)
+}
+
+func testStartLoadDamaged(t *testing.T) {
 	nodes, _ := savedThree(t)
 	for i, n := range nodes {
 		name := filepath.Join(n.config.stateDir(), fmt.Sprintf("main.main-%d.state", i+1))
@@ -275,6 +296,10 @@ func TestStartLoadDamaged(t *testing.T) {
 // accepts clients.
 func TestStartLoadOfNothing(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testStartLoadOfNothing)
+}
+
+func testStartLoadOfNothing(t *testing.T) {
 	c := single(t)
 	c.Load = true
 	n := open(t, c)
@@ -289,6 +314,10 @@ func TestStartLoadOfNothing(t *testing.T) {
 // load the complete one.
 func TestStartLoadWhatIsGood(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testStartLoadWhatIsGood)
+}
+
+func testStartLoadWhatIsGood(t *testing.T) {
 	nodes, hash := savedThree(t)
 	for _, n := range nodes[:2] {
 		name := filepath.Join(n.config.stateDir(), n.stateFiles()[0])
@@ -315,6 +344,10 @@ func TestStartLoadWhatIsGood(t *testing.T) {
 // their older states, so that they are not loaded later.
 func TestStartLoadForgetsOlder(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testStartLoadForgetsOlder)
+}
+
+func testStartLoadForgetsOlder(t *testing.T) {
 	nodes, _ := savedThree(t)
 	first := leader(t, nodes)
 	first.resume()

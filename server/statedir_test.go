@@ -9,10 +9,15 @@ import (
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testnet"
 )
 
 func TestStateFiles(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testStateFiles)
+}
+
+func testStateFiles(t *testing.T) {
 	n := start(t, testRealm)
 	n.suspend()
 	file, saved, _ := n.save(&perdurepb.SaveClusterRequest{ToServer: true})

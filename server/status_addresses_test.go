@@ -4,10 +4,13 @@ import (
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testnet"
 )
 
 // A server reports the address at which it listens, also before the realm has recorded it.
-func TestStatusHasPresentAddress(t *testing.T) {
+func TestStatusHasPresentAddress(t *testing.T) { testnet.Bubble(t, testStatusHasPresentAddress) }
+
+func testStatusHasPresentAddress(t *testing.T) {
 	nodes := three(t)
 	n := nodes[0]
 	n.until("the server is registered", func() bool {

@@ -4,12 +4,17 @@ import (
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testnet"
 )
 
 // TestStopServer asks servers to stop. Only the named server does. Another one refuses,
 // and names the address of the right one.
 func TestStopServer(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testStopServer)
+}
+
+func testStopServer(t *testing.T) {
 	nodes := three(t)
 	nodes[0].apply(threeRealm)
 	stop := func(at *node, name string) error {

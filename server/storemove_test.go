@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/states"
@@ -54,6 +55,10 @@ func (n *node) holdCopy() (release func()) {
 // realm records the end of the move, and a fork continues behind the ids of the old cluster.
 func TestStoreMovesToAnotherCluster(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testStoreMovesToAnotherCluster)
+}
+
+func testStoreMovesToAnotherCluster(t *testing.T) {
 	before, after := mainAndWest(movedStore, stayingStore), mainAndWest("", movedStore+","+stayingStore)
 	n := start(t, before)
 	refused := func(document string, want perdurepb.Reason, why string) {
@@ -130,6 +135,10 @@ func TestStoreMovesToAnotherCluster(t *testing.T) {
 // A dead letter would make a store count as arrived, and the old cluster would delete its messages.
 func TestDeadLettersWaitForTheirStore(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testDeadLettersWaitForTheirStore)
+}
+
+func testDeadLettersWaitForTheirStore(t *testing.T) {
 	n := start(t, mainAndWest(movedStore, stayingStore))
 	n.mustPublisher("orders").stored(1, 1, bodies("a", "b"))
 	n.mustPublisher("stays").stored(1, 1, bodies("fails"))
@@ -156,6 +165,10 @@ func TestDeadLettersWaitForTheirStore(t *testing.T) {
 func TestStoreOfALostMoveServesAgain(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
+	testnet.Bubble(t, testStoreOfALostMoveServesAgain)
+}
+
+func testStoreOfALostMoveServesAgain(t *testing.T) {
 	onS2 := strings.NewReplacer("server: s1", "server: s2", "memory", "async").Replace
 	core, s2 := coreAndAuxiliary(t)
 	core.define(onS2(mainAndWest(movedStore, stayingStore)))
@@ -219,9 +232,7 @@ func TestMovedStoreSurvivesAPromotion(t *testing.T) {
 	r := openSites(t, 1, "async")
 	w2 := single(t)
 	w2.Name, w2.Core, w2.ListenPeer = "w2", r.configs["w1"].Core, freeAddresses(t, 1)[0]
-	r.mu.Lock()
 	r.configs["w2"] = w2
-	r.mu.Unlock()
 	r.start("w2")
 	r.ready("w2")
 	e1, w1 := r.nodes["e1"], r.nodes["w1"]

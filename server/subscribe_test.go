@@ -11,6 +11,7 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/durable/dispatch"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/service"
@@ -22,6 +23,10 @@ import (
 // An endpoint leads to its store, and there to the default durable, to that of a subscriber name, or to a template.
 func TestEndpointChoosesTheDurable(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testEndpointChoosesTheDurable)
+}
+
+func testEndpointChoosesTheDurable(t *testing.T) {
 	n := start(t, testRealm)
 	for want, open := range map[string]*perdurepb.SubscribeOpen{
 		"small kept KIND_STANDARD":    {Endpoint: "small"},
@@ -39,6 +44,10 @@ func TestEndpointChoosesTheDurable(t *testing.T) {
 // bound, the whole batch would arrive in one delivery.
 func TestPrefetchBoundsDeliveries(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testPrefetchBoundsDeliveries)
+}
+
+func testPrefetchBoundsDeliveries(t *testing.T) {
 	n := start(t, replace(t, testRealm, "{name: audit, type: standard}",
 		"{name: audit, type: standard, prefetch: 2}\n          - {name: greedy, type: standard, prefetch: 2}"))
 	n.mustPublisher("flights").stored(1, 1, bodies("a", "b", "c", "d", "e", "f"))
@@ -56,6 +65,10 @@ func TestPrefetchBoundsDeliveries(t *testing.T) {
 
 func TestNamesThatDoNotExist(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testNamesThatDoNotExist)
+}
+
+func testNamesThatDoNotExist(t *testing.T) {
 	n := start(t, testRealm)
 	_, err := n.messages.Resolve(n.ctx(), &perdurepb.ResolveRequest{Endpoint: "fligths"})
 	if e := wantReason(t, err, perdurepb.Reason_REASON_NO_SUCH_ENDPOINT); !strings.Contains(e.Message, `"flights"`) {
@@ -73,6 +86,10 @@ func TestNamesThatDoNotExist(t *testing.T) {
 
 func TestNames(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testNames)
+}
+
+func testNames(t *testing.T) {
 	n := start(t, testRealm)
 	for _, bad := range []string{strings.Repeat("x", 257), "_mine"} {
 		_, err := n.subscriber(&perdurepb.SubscribeOpen{Endpoint: "flights", Durable: bad, Kind: perdurepb.Kind_KIND_SHARED})
@@ -95,6 +112,10 @@ func TestNames(t *testing.T) {
 
 func TestMatchersAndKinds(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testMatchersAndKinds)
+}
+
+func testMatchersAndKinds(t *testing.T) {
 	n := start(t, testRealm)
 	for _, tc := range []struct {
 		name string
@@ -133,6 +154,10 @@ func TestMatchersAndKinds(t *testing.T) {
 
 func TestTakeoverThroughTheStream(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testTakeoverThroughTheStream)
+}
+
+func testTakeoverThroughTheStream(t *testing.T) {
 	n := start(t, testRealm)
 	old := n.mustSubscriber(&perdurepb.SubscribeOpen{Endpoint: "flights", Process: 1})
 	_, err := n.subscriber(&perdurepb.SubscribeOpen{Endpoint: "flights", Process: 1})
@@ -155,6 +180,10 @@ func TestTakeoverThroughTheStream(t *testing.T) {
 // gets the durable, and none takes it from another.
 func TestOneSubscriberOfManyAtOnce(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testOneSubscriberOfManyAtOnce)
+}
+
+func testOneSubscriberOfManyAtOnce(t *testing.T) {
 	n := start(t, strings.Replace(testRealm, "durability: async", "durability: sync", 1)) // attaching waits for a disk
 	const many = 32
 	type result struct {
@@ -189,6 +218,10 @@ func TestOneSubscriberOfManyAtOnce(t *testing.T) {
 
 func TestNotOwner(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testNotOwner)
+}
+
+func testNotOwner(t *testing.T) {
 	n := start(t, testRealm)
 	open := &perdurepb.SubscribeOpen{Endpoint: "flights", Subscriber: "worker", CreditMessages: 2}
 	a, b := n.mustSubscriber(open), n.mustSubscriber(open)
@@ -213,6 +246,10 @@ func TestNotOwner(t *testing.T) {
 
 func TestSettlementsThatAreNone(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testSettlementsThatAreNone)
+}
+
+func testSettlementsThatAreNone(t *testing.T) {
 	n := start(t, testRealm)
 	for _, m := range []*perdurepb.Settle{
 		{Acks: []uint64{1}},
@@ -234,6 +271,10 @@ func TestSettlementsThatAreNone(t *testing.T) {
 
 func TestFirstFrames(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testFirstFrames)
+}
+
+func testFirstFrames(t *testing.T) {
 	n := start(t, testRealm)
 	p, err := n.messages.Publish(n.ctx())
 	if err != nil {
@@ -269,6 +310,10 @@ func TestFirstFrames(t *testing.T) {
 
 func TestSessionsThatCannotBeResumed(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testSessionsThatCannotBeResumed)
+}
+
+func testSessionsThatCannotBeResumed(t *testing.T) {
 	n := start(t, testRealm)
 	_, err := n.publisher(&perdurepb.PublishOpen{Endpoint: "flights", Session: 4711})
 	wantReason(t, err, perdurepb.Reason_REASON_SESSION_UNKNOWN)
@@ -281,6 +326,10 @@ func TestSessionsThatCannotBeResumed(t *testing.T) {
 
 func TestDurableDeleted(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testDurableDeleted)
+}
+
+func testDurableDeleted(t *testing.T) {
 	n := start(t, testRealm)
 	s := n.mustSubscriber(&perdurepb.SubscribeOpen{Endpoint: "flights", Durable: "vegas"})
 	n.apply(replace(t, testRealm, `          - {name: vegas, type: shared, matcher: '{"origin":"LAS"}'}`+"\n", ""))
@@ -289,6 +338,10 @@ func TestDurableDeleted(t *testing.T) {
 
 func TestStreamsAreBounded(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testStreamsAreBounded)
+}
+
+func testStreamsAreBounded(t *testing.T) {
 	var network Network
 	network.tuned.streams = 2
 	n := openOn(t, network, single(t))
@@ -310,6 +363,10 @@ func TestStreamsAreBounded(t *testing.T) {
 // the subscriber.
 func TestStoredBatchIsCorrupt(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testStoredBatchIsCorrupt)
+}
+
+func testStoredBatchIsCorrupt(t *testing.T) {
 	n := start(t, testRealm)
 	n.mustPublisher("flights").stored(1, 1, bodies("a", "b"))
 	h := n.services.All()[0]
@@ -352,6 +409,10 @@ func (n *node) deliverTo(id uint64, d service.Delivery) {
 // waits for it.
 func TestStalledReaderHoldsUpNobody(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testStalledReaderHoldsUpNobody)
+}
+
+func testStalledReaderHoldsUpNobody(t *testing.T) {
 	// The test client sends nothing, and must not be dropped for that.
 	n := start(t, replace(t, testRealm, "durability: async", "durability: async\n    client_timeout: 60s"))
 	stalled := n.mustSubscriber(&perdurepb.SubscribeOpen{Endpoint: "flights", Subscriber: "worker", CreditMessages: 1 << 40, CreditBytes: 1 << 60})
@@ -383,6 +444,10 @@ func TestStalledReaderHoldsUpNobody(t *testing.T) {
 // the proposal had no effect.
 func TestFullQueue(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testFullQueue)
+}
+
+func testFullQueue(t *testing.T) {
 	n := start(t, testRealm)
 	h := n.services.All()[0]
 	held, release := make(chan struct{}), make(chan struct{})
@@ -411,6 +476,10 @@ func TestFullQueue(t *testing.T) {
 // not first wait for a leader hint that the client cannot read.
 func TestClientThatIsGone(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testClientThatIsGone)
+}
+
+func testClientThatIsGone(t *testing.T) {
 	n := start(t, testRealm)
 	ctx, leave := context.WithCancel(n.ctx())
 	stream, err := n.messages.Subscribe(ctx)

@@ -9,6 +9,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/server/report"
 )
 
@@ -55,6 +56,10 @@ const quickGrace = "durability: async\n    suspend_grace: 20ms"
 // publishers are refused, subscribers wait, and both continue afterwards.
 func TestSuspended(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testSuspended)
+}
+
+func testSuspended(t *testing.T) {
 	n := start(t, replace(t, testRealm, "durability: async", quickGrace))
 	p, loose := n.mustPublisher("flights"), n.mustPublisher("loose")
 	audit := n.mustSubscriber(&perdurepb.SubscribeOpen{Endpoint: "flights", Process: 1})
@@ -126,6 +131,10 @@ func TestSuspended(t *testing.T) {
 
 func TestSuspendWhatIsNotThere(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testSuspendWhatIsNotThere)
+}
+
+func testSuspendWhatIsNotThere(t *testing.T) {
 	n := start(t, testRealm)
 	_, err := n.admin.SuspendCluster(n.ctx(), &perdurepb.SuspendClusterRequest{Cluster: "mains"})
 	if e := wantReason(t, err, perdurepb.Reason_REASON_NO_SUCH_CLUSTER); !strings.Contains(e.Message, `"main"`) {
@@ -138,6 +147,10 @@ func TestSuspendWhatIsNotThere(t *testing.T) {
 // A server that hosts no service of a cluster names one that does.
 func TestSuspendElsewhere(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testSuspendElsewhere)
+}
+
+func testSuspendElsewhere(t *testing.T) {
 	nodes := three(t)
 	nodes[0].apply(strings.Replace(testRealm, "server: s1", "server: s3", 1))
 	nodes[2].until("it leads", func() bool { _, err := nodes[2].finder.ClusterTarget("main"); return err == nil })
@@ -166,6 +179,10 @@ func TestSuspendElsewhere(t *testing.T) {
 // is resumed.
 func TestResumedMeanwhile(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testResumedMeanwhile)
+}
+
+func testResumedMeanwhile(t *testing.T) {
 	n := start(t, replace(t, testRealm, "durability: async", "durability: async\n    suspend_grace: 10m"))
 	p, s := n.mustPublisher("flights"), n.mustSubscriber(&perdurepb.SubscribeOpen{Endpoint: "flights"})
 	p.stored(1, 1, bodies("a"))
@@ -192,6 +209,10 @@ func TestResumedMeanwhile(t *testing.T) {
 // does not is taken.
 func TestSuspendedRealm(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testSuspendedRealm)
+}
+
+func testSuspendedRealm(t *testing.T) {
 	n := start(t, testRealm)
 	h := n.services.All()[0]
 	n.suspend()
@@ -231,6 +252,10 @@ func TestSuspendedRealm(t *testing.T) {
 // stopped. Confirmed messages are still there afterwards.
 func TestSuspendedThreeServers(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testSuspendedThreeServers)
+}
+
+func testSuspendedThreeServers(t *testing.T) {
 	nodes := three(t)
 	nodes[0].apply(threeRealm)
 	first := leader(t, nodes)

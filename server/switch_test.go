@@ -13,6 +13,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm/catalog"
@@ -123,55 +124,61 @@ func TestSwitchThereAndBack(t *testing.T) {
 	for _, standby := range []string{"async", "sync"} {
 		t.Run(standby, func(t *testing.T) {
 			t.Parallel()
-			nodes := switchRealm(t, 3, standby)
-			first := nodes[0]
-			var addrs []string
-			var replicas []uint64
-			for _, n := range nodes {
-				addrs, replicas = append(addrs, n.ClientAddr()), append(replicas, n.services.All()[0].Replica)
-			}
-			c := must(connect(first.ctx(), strings.Join(addrs, ",")))
-			t.Cleanup(func() { _ = c.Close(context.Background()) }) // the test is over
-			lock := must(c.Lock(first.ctx(), "flights", "L"))
-			confirmed, stop := numberedTraffic(first, c)
-			snapshots := snapshotsOfMain(nodes)
+			testnet.Bubble(t, func(t *testing.T) {
+				nodes := switchRealm(t, 3, standby)
+				first := nodes[0]
+				var addrs []string
+				var replicas []uint64
+				for _, n := range nodes {
+					addrs, replicas = append(addrs, n.ClientAddr()), append(replicas, n.services.All()[0].Replica)
+				}
+				c := must(first.connectTo(strings.Join(addrs, ",")))
+				t.Cleanup(func() { _ = c.Close(context.Background()) }) // the test is over
+				lock := must(c.Lock(first.ctx(), "flights", "L"))
+				confirmed, stop := numberedTraffic(first, c)
+				snapshots := snapshotsOfMain(nodes)
 
-			for i, site := range []string{"west", "east"} {
-				r := nodes[1].switchSite(&perdurepb.SwitchSiteRequest{Site: site})
-				there := nodes[3-3*i:][:3]
-				if v := nodes[1].realm.View(); !slices.Equal(r.Clusters, []string{"main"}) || len(r.Core) != 3 || !v.KeepsRealm(v.SiteNamed(site)) || !slices.Contains(there, leader(t, nodes)) {
-					t.Fatalf("to the %s: %v, with the core servers %v", site, r, v.Core)
+				for i, site := range []string{"west", "east"} {
+					r := nodes[1].switchSite(&perdurepb.SwitchSiteRequest{Site: site})
+					there := nodes[3-3*i:][:3]
+					if v := nodes[1].realm.View(); !slices.Equal(r.Clusters, []string{"main"}) || len(r.Core) != 3 || !v.KeepsRealm(v.SiteNamed(site)) || !slices.Contains(there, leader(t, nodes)) {
+						t.Fatalf("to the %s: %v, with the core servers %v", site, r, v.Core)
+					}
+					if r := there[0].switchSite(&perdurepb.SwitchSiteRequest{Site: site}); len(r.Clusters) > 0 {
+						t.Errorf("repeated: %v", r)
+					}
+					before := confirmed.Load()
+					first.until("messages flow", func() bool { return confirmed.Load() > before+10 || t.Failed() })
 				}
-				if r := there[0].switchSite(&perdurepb.SwitchSiteRequest{Site: site}); len(r.Clusters) > 0 {
-					t.Errorf("repeated: %v", r)
+				// An operator gives up a switch, wherever that is.
+				first.switchSite(&perdurepb.SwitchSiteRequest{Site: "west", Cluster: "main", NoWait: true})
+				if first.switchSite(&perdurepb.SwitchSiteRequest{Site: "east"}); !slices.Contains(nodes[:3], leader(t, nodes)) {
+					t.Error("the west leads after the switch back")
 				}
-				before := confirmed.Load()
-				first.until("messages flow", func() bool { return confirmed.Load() > before+10 || t.Failed() })
-			}
-			// An operator gives up a switch, wherever that is.
-			first.switchSite(&perdurepb.SwitchSiteRequest{Site: "west", Cluster: "main", NoWait: true})
-			if first.switchSite(&perdurepb.SwitchSiteRequest{Site: "east"}); !slices.Contains(nodes[:3], leader(t, nodes)) {
-				t.Error("the west leads after the switch back")
-			}
-			stop()
+				stop()
 
-			if _, err := must(c.Publisher(first.ctx(), "flights")).PublishFenced(first.ctx(), lock.Fence(), &message.Message{}); err != nil || lock.Err() != nil {
-				t.Errorf("the lock has lost its token: %v, %v", err, lock.Err())
-			}
-			for i, n := range nodes {
-				if h := n.services.All()[0]; h.Replica != replicas[i] {
-					t.Errorf("server %s has replica %d in place of %d", n.config.Name, h.Replica, replicas[i])
+				if _, err := must(c.Publisher(first.ctx(), "flights")).PublishFenced(first.ctx(), lock.Fence(), &message.Message{}); err != nil || lock.Err() != nil {
+					t.Errorf("the lock has lost its token: %v, %v", err, lock.Err())
 				}
-			}
-			if now := snapshotsOfMain(nodes); now != snapshots {
-				t.Errorf("the switches took %d snapshots", now-snapshots)
-			}
+				for i, n := range nodes {
+					if h := n.services.All()[0]; h.Replica != replicas[i] {
+						t.Errorf("server %s has replica %d in place of %d", n.config.Name, h.Replica, replicas[i])
+					}
+				}
+				if now := snapshotsOfMain(nodes); now != snapshots {
+					t.Errorf("the switches took %d snapshots", now-snapshots)
+				}
+			})
 		})
 	}
 }
 
 func TestSwitchRefused(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testSwitchRefused)
+}
+
+func testSwitchRefused(t *testing.T) {
 	nodes := switchRealm(t, 1, "sync")
 	east, west := nodes[0], nodes[1]
 	refused := func(m *perdurepb.SwitchSiteRequest, want perdurepb.Reason, text string) {
@@ -203,6 +210,10 @@ func TestSwitchRefused(t *testing.T) {
 // such switch ends when the west returns.
 func TestInterruptedSwitch(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testInterruptedSwitch)
+}
+
+func testInterruptedSwitch(t *testing.T) {
 	nodes := switchRealm(t, 1, "async")
 	east, west := nodes[0], nodes[1]
 	west.stop()
@@ -232,6 +243,10 @@ func TestInterruptedSwitch(t *testing.T) {
 // A realm that loads a state of a promoted realm keeps the floor of its tokens, also when it forms the cluster again.
 func TestTokenFloorSurvivesRestore(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testTokenFloorSurvivesRestore)
+}
+
+func testTokenFloorSurvivesRestore(t *testing.T) {
 	token := func(n *node, name string) uint64 {
 		return served(t, []*node{n}).mustSit(&perdurepb.JoinRequest{Name: name, Member: 1, Stream: 1, Lock: true}).place.Token
 	}

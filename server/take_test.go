@@ -6,11 +6,11 @@ import (
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/server/streaming"
 )
 
 func TestInvalidFramesOfTake(t *testing.T) {
-	n := start(t, testRealm)
 	const lease, ack = 1 << 63, perdurepb.LeaseSettlement_VERB_ACK
 	settle := func(s *perdurepb.LeaseSettlement) *perdurepb.TakeRequest {
 		return &perdurepb.TakeRequest{Settlements: []*perdurepb.LeaseSettlement{s}, Ticket: 1}
@@ -31,16 +31,19 @@ func TestInvalidFramesOfTake(t *testing.T) {
 		"one lease twice":             take(&perdurepb.Take{Lease: lease, MaxMessages: 1}, &perdurepb.Take{Lease: lease, MaxMessages: 1}),
 	} {
 		t.Run(name, func(t *testing.T) {
-			stream, err := n.messages.Take(n.ctx())
-			if err != nil {
-				t.Fatal(err)
-			}
-			_ = stream.Send(&perdurepb.TakeRequest{Endpoint: "flights", Durable: "delays"}) // Recv has the reason
-			_ = stream.Send(frame)
-			for err == nil {
-				_, err = stream.Recv()
-			}
-			wantReason(t, err, perdurepb.Reason_REASON_INVALID_ARGUMENT)
+			testnet.Bubble(t, func(t *testing.T) {
+				n := start(t, testRealm)
+				stream, err := n.messages.Take(n.ctx())
+				if err != nil {
+					t.Fatal(err)
+				}
+				_ = stream.Send(&perdurepb.TakeRequest{Endpoint: "flights", Durable: "delays"}) // Recv has the reason
+				_ = stream.Send(frame)
+				for err == nil {
+					_, err = stream.Recv()
+				}
+				wantReason(t, err, perdurepb.Reason_REASON_INVALID_ARGUMENT)
+			})
 		})
 	}
 }

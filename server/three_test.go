@@ -7,18 +7,15 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/internal/testnet"
 )
-
-// steady keeps a leader in its place while the machine is busy. The others still replace it at once
-// when its server stops. A test that needs an election after silence removes the line.
-const steady = "    election_timeout: 5s\n"
 
 const threeRealm = `
 realm: test
 clusters:
   - name: main
     durability: async
-` + steady + `    services:
+    services:
       - {name: main-1, server: s1}
       - {name: main-2, server: s2}
       - {name: main-3, server: s3}
@@ -35,8 +32,12 @@ endpoints:
 // outcome of messages in flight is unknown.
 func TestThreeServers(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testThreeServers)
+}
+
+func testThreeServers(t *testing.T) {
 	nodes := three(t)
-	nodes[0].apply(replace(t, threeRealm, steady, "    election_timeout: 2s\n    client_timeout: 2m\n"))
+	nodes[0].apply(replace(t, threeRealm, "    services:", "    client_timeout: 2m\n    services:"))
 	first := leader(t, nodes)
 	for _, n := range nodes {
 		if n == first {
@@ -125,6 +126,10 @@ func leader(t testing.TB, nodes []*node) (found *node) {
 // A wiped core server is fenced, and the others continue.
 func TestWipedServer(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testWipedServer)
+}
+
+func testWipedServer(t *testing.T) {
 	nodes := three(t)
 	nodes[0].apply(threeRealm)
 	leader(t, nodes)

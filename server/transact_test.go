@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/store"
 )
 
@@ -51,6 +52,10 @@ func postTo(endpoint string) *perdurepb.Transaction_Post {
 
 func TestTransactionsThroughTheStream(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testTransactionsThroughTheStream)
+}
+
+func testTransactionsThroughTheStream(t *testing.T) {
 	retaining := replace(t, testRealm, "publisher_mode: noconfirm\n", "publisher_mode: noconfirm\n        retention: {messages: 100}\n")
 	n := start(t, replace(t, retaining, "endpoints:\n", `  - name: other
     services: [{name: other-1, server: s1}]
@@ -136,6 +141,10 @@ endpoints:
 // A client needs a permission for each part of a transaction.
 func TestTransactionsNeedPermissions(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testTransactionsNeedPermissions)
+}
+
+func testTransactionsNeedPermissions(t *testing.T) {
 	ours := newAuthority(t)
 	n := securedServer(t, ours)
 	n.use(ours.client(ours.issue("publish", time.Now())))

@@ -3,6 +3,7 @@ package server
 import (
 	"testing"
 
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/hosted"
 )
@@ -10,6 +11,10 @@ import (
 // A server has seen a resize, but not the definition that has undone it. Its next view has no resize.
 func TestReplicaForgetsAnUndoneResize(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testReplicaForgetsAnUndoneResize)
+}
+
+func testReplicaForgetsAnUndoneResize(t *testing.T) {
 	n := switchRealm(t, 1, "async")[0]
 	v, h := n.realm.View(), n.services.All()[0]
 	c := v.ClusterByID(h.Cluster)

@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/server/meter"
 )
@@ -21,11 +21,7 @@ func (n *node) browseUnread(to *node) {
 	ctx, cancel := context.WithCancel(n.t.Context())
 	n.t.Cleanup(cancel)
 	for range meter.Limit / size / each * 3 / 2 {
-		conn, err := grpc.NewClient(n.ClientAddr(), grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithStaticStreamWindowSize(64<<10), grpc.WithStaticConnWindowSize(64<<10))
-		if err != nil {
-			n.t.Fatal(err)
-		}
-		n.t.Cleanup(func() { _ = conn.Close() }) // the server may have closed it
+		conn := dialGRPC(n.t, n.ClientAddr(), grpc.WithStaticStreamWindowSize(64<<10), grpc.WithStaticConnWindowSize(64<<10))
 		var cc grpc.ClientConnInterface = conn
 		if to != n {
 			cc = relayed{conn, to.ClientAddr()}
@@ -45,7 +41,11 @@ func (n *node) browseUnread(to *node) {
 // them.
 func TestBrowsersThatDoNotRead(t *testing.T) {
 	testtier.Long(t)
-	nodes := threeReaching(t, Network{})
+	testnet.Bubble(t, testBrowsersThatDoNotRead)
+}
+
+func testBrowsersThatDoNotRead(t *testing.T) {
+	nodes := threeReaching(t)
 	lead := leader(t, nodes)
 	p := lead.mustPublisher("flights")
 	for i := range uint64(3) {

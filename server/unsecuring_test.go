@@ -9,12 +9,17 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/internal/passwords"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/server/fault"
 )
 
 // Only a request that says so removes the permissions, whichever call and server it takes.
 func TestOpeningTakesAWord(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testOpeningTakesAWord)
+}
+
+func testOpeningTakesAWord(t *testing.T) {
 	nodes := three(t)
 	n := nodes[0]
 	n.apply(threeRealm)
@@ -36,7 +41,7 @@ func TestOpeningTakesAWord(t *testing.T) {
 		_, err := n.admin.ApplyRealm(ctx, &perdurepb.ApplyRealmRequest{Document: []byte(threeRealm + section)})
 		wantReason(t, err, perdurepb.Reason_REASON_REALM_INVALID)
 	}
-	c := must(connect(n.ctx(), n.ClientAddr(), client.WithCredentials(client.Password("admin", password))))
+	c := must(n.connectTo(n.ClientAddr(), client.WithCredentials(client.Password("admin", password))))
 	defer func() { _ = c.Close(n.ctx()) }() // it has no streams
 	if _, err := c.Admin().ApplyRealm(n.ctx(), []byte(threeRealm), "old.yaml"); !errors.Is(err, client.ErrWouldOpen) {
 		t.Fatalf("without the option: %v", err)
@@ -49,6 +54,10 @@ func TestOpeningTakesAWord(t *testing.T) {
 // A request may expect a revision that does not exist yet. If that one brings permissions, they stay.
 func TestOpeningIsJudgedAgainstTheExpectedRevision(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testOpeningIsJudgedAgainstTheExpectedRevision)
+}
+
+func testOpeningIsJudgedAgainstTheExpectedRevision(t *testing.T) {
 	n := start(t, testRealm)
 	must(n.admin.PutUser(n.ctx(), &perdurepb.PutUserRequest{Name: "admin", Hash: passwords.Hash([]byte("correct horse"))}))
 	early := &perdurepb.ApplyRealmRequest{Document: []byte(testRealm), Check: true, ExpectedRevision: n.realm.View().Revision + 1}
@@ -66,6 +75,10 @@ func TestOpeningIsJudgedAgainstTheExpectedRevision(t *testing.T) {
 // has permissions. If it has a password, it continues as that user.
 func TestCallInFlightMeetsNewPermissions(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testCallInFlightMeetsNewPermissions)
+}
+
+func testCallInFlightMeetsNewPermissions(t *testing.T) {
 	n := start(t, testRealm)
 	hash := passwords.Hash([]byte("correct horse"))
 	must(n.admin.PutUser(n.ctx(), &perdurepb.PutUserRequest{Name: "admin", Hash: hash}))

@@ -13,6 +13,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/passwords"
+	"github.com/perdure/perdure/internal/testnet"
 )
 
 // rights permit everything to the user admin.
@@ -35,6 +36,10 @@ func (n *node) as(user, password string) context.Context {
 // once, and a removed one at none.
 func TestUsersLogIn(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testUsersLogIn)
+}
+
+func testUsersLogIn(t *testing.T) {
 	nodes := three(t)
 	n := nodes[0]
 	n.apply(threeRealm)
@@ -86,6 +91,10 @@ func TestUsersLogIn(t *testing.T) {
 
 func TestUsersRefused(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testUsersRefused)
+}
+
+func testUsersRefused(t *testing.T) {
 	n := start(t, testRealm)
 	hash := passwords.Hash([]byte("correct horse"))
 	put := func(m *perdurepb.PutUserRequest) error {

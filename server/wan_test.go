@@ -1,19 +1,17 @@
 package server
 
 import (
-	"context"
 	"fmt"
-	"net"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/cluster/peer"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
 )
 
@@ -34,49 +32,24 @@ endpoints:
   - {name: flights, store: flights, default_durable: audit}
 `
 
-// wanConn counts the bytes of both directions.
-type wanConn struct {
-	net.Conn
-	bytes *atomic.Int64
-}
-
-func (c wanConn) Read(b []byte) (int, error) {
-	n, err := c.Conn.Read(b)
-	c.bytes.Add(int64(n))
-	return n, err
-}
-
-func (c wanConn) Write(b []byte) (int, error) {
-	n, err := c.Conn.Write(b)
-	c.bytes.Add(int64(n))
-	return n, err
+// acrossSites selects the links between the sites of wanRealm.
+func acrossSites(from, to string) bool {
+	return from != "client" && to != "client" && (from <= "s3") != (to <= "s3")
 }
 
 // wanRig is six servers in two sites.
 type wanRig struct {
-	nodes   []*node
-	addrs   []string
-	wan     cutter
-	crossed atomic.Int64
+	nodes []*node
 }
 
 func openWAN(t testing.TB) *wanRig {
-	w := &wanRig{addrs: freeAddresses(t, 6), wan: cutter{broken: map[string]bool{}, conns: map[string][]net.Conn{}}}
-	for i, address := range w.addrs {
+	w, addrs := &wanRig{}, freeAddresses(t, 6)
+	for i, address := range addrs {
 		config := single(t)
 		config.Name, config.ListenPeer = fmt.Sprintf("s%d", i+1), address
-		config.Core = fmt.Sprintf("s1=%s,s2=%s,s3=%s", w.addrs[0], w.addrs[1], w.addrs[2])
+		config.Core = fmt.Sprintf("s1=%s,s2=%s,s3=%s", addrs[0], addrs[1], addrs[2])
 		config.Data = filepath.Join(t.TempDir(), config.Name)
-		w.nodes = append(w.nodes, openOn(t, Network{Dial: func(ctx context.Context, to string) (net.Conn, error) {
-			if slices.Index(w.addrs, to)/3 == i/3 {
-				return new(net.Dialer).DialContext(ctx, "tcp", to)
-			}
-			c, err := w.wan.dial(ctx, to)
-			if err != nil {
-				return nil, err
-			}
-			return wanConn{c, &w.crossed}, nil
-		}}, config))
+		w.nodes = append(w.nodes, open(t, config))
 	}
 	for _, n := range w.nodes {
 		n.until("it has met the others", func() bool {
@@ -128,6 +101,10 @@ func (w *wanRig) snapshots() (sent int) {
 func TestBacklogCrossesTheWANOnce(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
+	testnet.Bubble(t, testBacklogCrossesTheWANOnce)
+}
+
+func testBacklogCrossesTheWANOnce(t *testing.T) {
 	w := openWAN(t)
 	p := w.nodes[0].mustPublisher("flights")
 	batch, sent := bodies(slices.Repeat([]string{strings.Repeat("x", 1<<10)}, 60)...), uint64(0)
@@ -140,19 +117,19 @@ func TestBacklogCrossesTheWANOnce(t *testing.T) {
 	publish(100)
 	w.catchUp()
 	before := w.snapshots()
-	w.wan.cut(w.addrs...)
+	networkOf(t).Set(acrossSites, testnet.Link{Cut: true})
 	publish(1200)
 	follower := w.nodes[1]
 	kept := func() uint64 { return follower.services.All()[0].Group.StandbyCounts().Kept }
 	follower.until("it keeps log for the standbys", func() bool { return kept() > 0 })
-	w.wan.cut()
+	networkOf(t).Heal()
 	w.catchUp()
 	follower.until("it has freed that log", func() bool { return kept() == 0 })
 
 	if n := w.snapshots() - before; n > 0 {
 		t.Errorf("the outage has cost %d snapshots", n)
 	}
-	published, crossed := int64(sent)*60<<10, w.crossed.Load()
+	published, crossed := int64(sent)*60<<10, networkOf(t).Bytes(acrossSites)
 	t.Logf("%d bytes have crossed for %d published ones", crossed, published)
 	// On a stalled machine, standbys give up their sources. So package cluster tests the bytes, with a clock of its own.
 	var fetched uint64
@@ -175,7 +152,7 @@ func BenchmarkWANBytes(b *testing.B) {
 	p := w.nodes[0].mustPublisher("flights")
 	batch, sent := bodies(strings.Repeat("x", 1<<10)), uint64(0)
 	w.catchUp()
-	before := w.crossed.Load()
+	before := networkOf(b).Bytes(acrossSites)
 	pace := time.NewTicker(time.Millisecond)
 	defer pace.Stop()
 	for b.Loop() {
@@ -184,5 +161,5 @@ func BenchmarkWANBytes(b *testing.B) {
 		p.stored(sent, 1, batch)
 	}
 	w.catchUp()
-	b.ReportMetric(float64(w.crossed.Load()-before)/float64(sent<<10), "crossed/published")
+	b.ReportMetric(float64(networkOf(b).Bytes(acrossSites)-before)/float64(sent<<10), "crossed/published")
 }

@@ -13,6 +13,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/stored"
 	"github.com/perdure/perdure/server/submit"
@@ -54,6 +55,10 @@ func (w *heldWatch) next() (r *perdurepb.WatchKeysResponse, err error) {
 // The keys change while the server reads them, and then the durable is created again.
 func TestWatchWhileKeysChange(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testWatchWhileKeysChange)
+}
+
+func testWatchWhileKeysChange(t *testing.T) {
 	n := start(t, replace(t, replace(t, testRealm, "endpoints:\n", "endpoints:\n  - {name: seats, store: seats, template: ftl.map.template}\n"), "    stores:\n", "    stores:\n      - name: seats\n"))
 	create := func() {
 		if _, err := n.messages.GetKeys(n.ctx(), &perdurepb.GetKeysRequest{Endpoint: "seats", Durable: "table", Kind: perdurepb.Kind_KIND_MAP}); err != nil {
@@ -152,6 +157,10 @@ func (m *heldMap) free() {
 
 func TestRangeOutlivesItsEntries(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testRangeOutlivesItsEntries)
+}
+
+func testRangeOutlivesItsEntries(t *testing.T) {
 	m := startMap(t)
 	w, opened, err := m.watch(&perdurepb.WatchKeysRequest{Once: true, Ordered: true, From: "100", Limit: 800})
 	if err != nil {
@@ -184,6 +193,10 @@ func TestRangeOutlivesItsEntries(t *testing.T) {
 // The present values of a prefix come in the order of their ids, also those that change meanwhile.
 func TestWatchOfAPrefix(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testWatchOfAPrefix)
+}
+
+func testWatchOfAPrefix(t *testing.T) {
 	m := startMap(t)
 	m.put("421")
 	w, _, err := m.watch(&perdurepb.WatchKeysRequest{Prefix: "42"})
@@ -236,6 +249,10 @@ func (m *heldMap) wantAllValues(w *heldWatch) {
 // Compaction empties the messages that only the range still needs, and moves the others.
 func TestRangeOutlivesCompaction(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testRangeOutlivesCompaction)
+}
+
+func testRangeOutlivesCompaction(t *testing.T) {
 	m := startMap(t)
 	w, _, err := m.watch(&perdurepb.WatchKeysRequest{Once: true, Ordered: true})
 	if err != nil {
@@ -254,6 +271,10 @@ func TestRangeOutlivesCompaction(t *testing.T) {
 // Compaction moves messages after a watcher has looked them up.
 func TestWatcherFollowsMovedMessages(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testWatcherFollowsMovedMessages)
+}
+
+func testWatcherFollowsMovedMessages(t *testing.T) {
 	m := startMap(t)
 	var b message.Builder
 	if err := b.Add(&message.Message{Key: "large", Body: make([]byte, 256<<10)}); err != nil { // it fills a frame
@@ -282,6 +303,10 @@ func TestWatcherFollowsMovedMessages(t *testing.T) {
 // message has only moved never comes again, so the watcher's position must not pass it.
 func TestWatcherDoesNotPassAnUnreadKey(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testWatcherDoesNotPassAnUnreadKey)
+}
+
+func testWatcherDoesNotPassAnUnreadKey(t *testing.T) {
 	m := startMap(t)
 	m.put("later")
 	m.free()
@@ -337,29 +362,31 @@ func TestPositionOfADeletedMap(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			m := &heldMap{node: start(t, define(c.durables)), t: t}
-			open(m)
-			m.p = m.mustPublisher("seats")
-			m.put("a")
-			_, old, err := m.watch(&perdurepb.WatchKeysRequest{})
-			if err != nil {
-				t.Fatal(err)
-			}
-			c.renew(m)
-			_, fresh, err := m.watch(&perdurepb.WatchKeysRequest{})
-			if err != nil {
-				t.Fatal(err)
-			}
-			m.put("b")
-			for _, start := range []perdurepb.WatchKeysRequest_Start{perdurepb.WatchKeysRequest_START_UNSPECIFIED, perdurepb.WatchKeysRequest_START_REVISION} {
-				w, _, _ := m.watch(&perdurepb.WatchKeysRequest{AfterId: old.GetLastId(), Start: start})
-				_, err = w.next()
-				wantReason(t, err, perdurepb.Reason_REASON_COMPACTED)
-				w, _, _ = m.watch(&perdurepb.WatchKeysRequest{AfterId: fresh.GetLastId(), Start: start})
-				if r, err := w.next(); len(r.GetValues()) != 1 {
-					t.Errorf("a watcher of the new, empty map gets %v, %v", r, err)
+			testnet.Bubble(t, func(t *testing.T) {
+				m := &heldMap{node: start(t, define(c.durables)), t: t}
+				open(m)
+				m.p = m.mustPublisher("seats")
+				m.put("a")
+				_, old, err := m.watch(&perdurepb.WatchKeysRequest{})
+				if err != nil {
+					t.Fatal(err)
 				}
-			}
+				c.renew(m)
+				_, fresh, err := m.watch(&perdurepb.WatchKeysRequest{})
+				if err != nil {
+					t.Fatal(err)
+				}
+				m.put("b")
+				for _, start := range []perdurepb.WatchKeysRequest_Start{perdurepb.WatchKeysRequest_START_UNSPECIFIED, perdurepb.WatchKeysRequest_START_REVISION} {
+					w, _, _ := m.watch(&perdurepb.WatchKeysRequest{AfterId: old.GetLastId(), Start: start})
+					_, err = w.next()
+					wantReason(t, err, perdurepb.Reason_REASON_COMPACTED)
+					w, _, _ = m.watch(&perdurepb.WatchKeysRequest{AfterId: fresh.GetLastId(), Start: start})
+					if r, err := w.next(); len(r.GetValues()) != 1 {
+						t.Errorf("a watcher of the new, empty map gets %v, %v", r, err)
+					}
+				}
+			})
 		})
 	}
 }
