@@ -52,7 +52,7 @@ func (m *Machine) adoptDurable(c *statepb.AdoptDurable) Result {
 	d.inherit(old)
 	m.link(d)
 	d.touch()
-	m.events.adopted = append(m.events.adopted, old.id)
+	m.events.Adopted = append(m.events.Adopted, old.id)
 	return Result{Durable: d.id}
 }
 

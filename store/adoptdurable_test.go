@@ -52,7 +52,7 @@ func TestAdoptDurable(t *testing.T) {
 				if ended, possible := v.Counts(3); ended != 1 || possible != 1 {
 					t.Fatalf("message 3 has counts %d and %d", ended, possible)
 				}
-				if _, ok := r.m.Durable(dynamic); ok || !slices.Equal(r.m.Adopted(), []uint64{dynamic}) || len(r.m.Unplaced(listed)) != 0 {
+				if _, ok := r.m.Durable(dynamic); ok || !slices.Equal(r.m.Events().Adopted, []uint64{dynamic}) || len(r.m.Unplaced(listed)) != 0 {
 					t.Fatal("the dynamic durable is still there, or the dispatcher is not told")
 				}
 				saved.save(t, r.m)

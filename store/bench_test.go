@@ -49,7 +49,7 @@ func (f *feeder) step(t testing.TB) {
 		t.Fatal(err, f.out[0])
 	}
 	if f.sequence%64 == 0 && len(f.commands) > 1 { // a checkpoint
-		f.m.Touched()
+		f.m.Events()
 		f.m.Dead(func(uint64) {})
 		f.m.Changed(func(_, _ []byte) {})
 	}

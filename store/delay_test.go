@@ -191,7 +191,7 @@ func TestHeldMessages(t *testing.T) {
 		t.Fatalf("due are %v after a failure", got)
 	}
 	r.pass(1500 * time.Millisecond)
-	if got, ripe := due(), r.m.Ripe(); len(got) != 3 || len(ripe) != 1 || ripe[0] != (Lost{10, Range{2, 2}}) {
+	if got, ripe := due(), r.m.Events().Ripe; len(got) != 3 || len(ripe) != 1 || ripe[0] != (Lost{10, Range{2, 2}}) {
 		t.Fatalf("due are %v after the back-off, ripe %v", got, ripe)
 	}
 	hold(0, 2)

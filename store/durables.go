@@ -124,7 +124,6 @@ func (m *Machine) attachTo(c *statepb.Attach) Result {
 	d.number++
 	d.attach = Attachment{Number: d.number, Process: c.Process, Nonce: c.Nonce}
 	d.keepsLocal(c.Process)
-	m.events.attach(d)
 	return Result{Durable: d.id, Attach: d.number}
 }
 
@@ -139,6 +138,5 @@ func (m *Machine) detach(c *statepb.Detach) Result {
 	}
 	d.touch()
 	d.attach = Attachment{}
-	m.events.attach(d)
 	return Result{Durable: d.id}
 }

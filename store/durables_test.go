@@ -45,7 +45,7 @@ func TestCreateDurable(t *testing.T) {
 	r.want(StaticDurable, AppendDeleteDurable(nil, 10))
 	r.want(OK, AppendDeleteDurable(nil, got.Durable))
 	r.want(NoSuchDurable, AppendDeleteDurable(nil, got.Durable))
-	if removed := r.m.Removed(); !slices.Equal(removed, []uint64{got.Durable}) {
+	if removed := r.m.Events().Removed; !slices.Equal(removed, []uint64{got.Durable}) {
 		t.Fatalf("removed %v", removed)
 	}
 	if next := r.want(OK, create("a", std, "")); !next.Created || next.Durable == got.Durable {

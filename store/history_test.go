@@ -121,9 +121,7 @@ func (h *historian) apply(acts ...act) {
 		if err := h.c.compare(m); err != nil {
 			h.t.Fatalf("entry %d: %v after %s", h.index, err, describe(acts))
 		}
-		m.Touched()
-		m.Lost()
-		m.Ripe()
+		m.Events()
 	}
 	if h.a.Hash() != h.b.Hash() {
 		h.t.Fatalf("entry %d: hashes differ after %s", h.index, describe(acts))

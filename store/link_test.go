@@ -139,11 +139,11 @@ func TestLinkChangesAndKeepsItsBacklog(t *testing.T) {
 	l.want(Invalid, linked(5, nil, &statepb.Link{To: "hq"}, &statepb.Link{To: "hq"}))
 	l.want(Invalid, linked(5, nil, &statepb.Link{To: "flights"}))
 	l.want(OK, linked(5, nil, &statepb.Link{Name: "renamed", To: "hq", Matcher: `{"k":"b"}`, Limits: &statepb.Rules{MessageLimit: 3}}))
-	l.twin.Touched()
+	l.twin.Events()
 	l.post("a", "b", "b")
 	l.backlog("hq", "3 pending: 2 4-5")
 	l.want(OK, l.settleLink("hq", l.outlet("hq").PositionOf(4), false))
-	if o := l.outlet("hq"); o.Dropped(Discarded) != 1 || o.Forwarded() != 2 || o.Oldest() == 0 || o.Link().Name != "renamed" || !slices.Equal(l.twin.Touched(), []uint64{o.ID()}) {
+	if o := l.outlet("hq"); o.Dropped(Discarded) != 1 || o.Forwarded() != 2 || o.Oldest() == 0 || o.Link().Name != "renamed" || !slices.Equal(l.twin.Events().Touched, []uint64{o.ID()}) {
 		t.Errorf("%d discarded, %d forwarded, oldest %d, link %v", o.Dropped(Discarded), o.Forwarded(), o.Oldest(), o.Link())
 	}
 	file, _ := l.save()

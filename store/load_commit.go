@@ -65,7 +65,7 @@ func (m *Machine) loadCommit(c *statepb.LoadCommit) Result {
 	m.touchMeta()
 	m.loads.before, m.loads.done, m.loads.resumed = m.loads.done, g.load, false
 	m.touchLoads()
-	m.events.replaced = true
+	m.events.Replaced = true
 	return Result{}
 }
 
@@ -170,7 +170,6 @@ func (m *Machine) adopt(a *adoption, g *staging) {
 		d.touch()
 		d.inherit(h.from)
 		m.events.touch(d)
-		m.events.attach(d)
 	}
 	for _, d := range m.durablesOf(s) {
 		if d.dynamic && d.outlet() { // it has no heir, because its link was deleted

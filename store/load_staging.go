@@ -232,7 +232,7 @@ func (m *Machine) loadBegin(c *statepb.LoadBegin) Result {
 	}
 	// The loaded state contains no earlier deliveries. Discard pending acknowledgements
 	// now.
-	m.events.replaced = true
+	m.events.Replaced = true
 	return Result{}
 }
 

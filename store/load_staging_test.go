@@ -166,7 +166,7 @@ func (l *loader) load(c *statepb.LoadBegin, list []statefile.Block) {
 	if r := l.want(OK, AppendLoadCommit(nil, c.Load, uint64(len(list)))); !r.Duplicate {
 		l.t.Fatal("a commit that comes twice is done twice")
 	}
-	if load, _ := l.m.Load(); load != 0 || !l.twin.Replaced() || l.twin.Replaced() {
+	if load, _ := l.m.Load(); load != 0 || !l.twin.Events().Replaced || l.twin.Events().Replaced {
 		l.t.Fatal("the load is not over, or nobody is told")
 	}
 	l.restart()
@@ -498,7 +498,7 @@ func TestLoadEndsDeliveries(t *testing.T) {
 	file, stores := saved(t)
 	manifest, list := parts(t, file, 100)
 	l := newLoader(t, 2, stores...)
-	told := func() bool { return l.twin.Replaced() }
+	told := func() bool { return l.twin.Events().Replaced }
 	if told() {
 		t.Error("told without a load")
 	}

@@ -97,7 +97,7 @@ func TestPublishAndSettle(t *testing.T) {
 		t.Fatalf("first batch: %+v", got)
 	}
 	entry := r.index
-	if touched := slices.Clone(r.m.Touched()); !slices.Equal(touched, []uint64{10, 11}) || len(r.m.Touched()) != 0 {
+	if touched := slices.Clone(r.m.Events().Touched); !slices.Equal(touched, []uint64{10, 11}) || len(r.m.Events().Touched) != 0 {
 		t.Fatalf("touched %v", touched)
 	}
 	at, ok := r.m.Batch(1, 3)
@@ -267,9 +267,6 @@ func TestAttach(t *testing.T) {
 	}
 	if a := r.want(OK, AppendAttach(nil, 10, 8, 80)).Attach; a != 2 {
 		t.Fatalf("attachment %d for a newer one", a)
-	}
-	if got := r.m.Attached(); !slices.Equal(got, []uint64{10}) {
-		t.Fatalf("attached %v", got)
 	}
 	r.want(Detached, AppendDetach(nil, 10, 1))
 	if a := r.durable(10).Attachment(); a != (Attachment{2, 8, 80}) {

@@ -45,7 +45,7 @@ func BenchmarkPartition(b *testing.B) {
 				if err != nil || out[0].Code != OK || !out[0].Interested {
 					b.Fatal(err, out)
 				}
-				if r.m.Touched(); published/1e6 != (published+perBatch)/1e6 {
+				if r.m.Events(); published/1e6 != (published+perBatch)/1e6 {
 					r.m.Changed(func(key, value []byte) { bytes, pages = bytes+len(key)+len(value), pages+1 })
 				}
 				published += perBatch

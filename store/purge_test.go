@@ -18,7 +18,7 @@ func TestPurge(t *testing.T) {
 	if got := r.want(OK, AppendPurge(nil, &statepb.Purge{Durable: 10, Last: 4})); got.Last != 4 {
 		t.Errorf("%d messages were purged, want 4", got.Last)
 	}
-	if lost := r.m.Lost(); len(lost) != 1 || lost[0].Durable != 10 || lost[0].Last != 4 {
+	if lost := r.m.Events().Lost; len(lost) != 1 || lost[0].Durable != 10 || lost[0].Last != 4 {
 		t.Errorf("the dispatch is told of %v", lost)
 	}
 	if a, b := r.durable(10), r.durable(11); a.Pending().Len() != 2 || a.Dropped(Purged) != 4 || b.Pending().Len() != 6 {
@@ -56,9 +56,9 @@ func TestPause(t *testing.T) {
 	if !r.durable(10).Paused() || !r.m.Paused(10) || r.m.Paused(11) {
 		t.Error("the durable is not paused after a restart")
 	}
-	r.m.Touched()
+	r.m.Events()
 	r.want(OK, AppendPause(nil, 10, false))
-	if touched := r.m.Touched(); r.m.Paused(10) || len(touched) != 1 {
+	if touched := r.m.Events().Touched; r.m.Paused(10) || len(touched) != 1 {
 		t.Errorf("resumed, the dispatch is told of %v", touched)
 	}
 }

@@ -46,7 +46,7 @@ func (m *Machine) rewind(c *statepb.Rewind) Result {
 	case some:
 		m.beginReplay(d, from)
 	}
-	m.events.rewound = append(m.events.rewound, id)
+	m.events.Rewound = append(m.events.Rewound, id)
 	return Result{Durable: id, First: from}
 }
 

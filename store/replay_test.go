@@ -64,7 +64,7 @@ func TestReplay(t *testing.T) {
 	}
 	// The listed durable is rewound. What it has not acknowledged is there once.
 	r.want(OK, AppendRewind(nil, 10, &statepb.Start{Id: 4}))
-	if got := r.m.Rewound(); len(got) == 0 || got[len(got)-1] != 10 {
+	if got := r.m.Events().Rewound; len(got) == 0 || got[len(got)-1] != 10 {
 		t.Errorf("rewound: %v", got)
 	}
 	r.replay(100, nil)

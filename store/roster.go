@@ -108,7 +108,7 @@ type rosters struct {
 	byPage map[uint64]*Roster // for look-ups only
 	absent bool               // some member may be absent; not saved
 
-	reported, before uint64 // token at the last two calls of Revised; not saved
+	reported, before uint64 // token at the last two calls of Events; not saved
 }
 
 func (l *rosters) add(r *Roster) {
@@ -172,13 +172,7 @@ func (m *Machine) Rosters(from RosterName, yield func(*Roster) bool) {
 	treeOf(&m.rosters.byName).Ascend(from.String(), func(_ string, r *Roster) bool { return r.Lock == from.Lock && yield(r) })
 }
 
-// Revised returns the rosters that have changed since the last call, as Lost does.
-func (m *Machine) Revised() []RosterName {
-	m.rosters.before, m.rosters.reported = m.rosters.reported, m.rosters.token
-	return drain(&m.events.revised)
-}
-
-// Renewed reports whether a roster that Revised has just returned got a new token, or has ended.
+// Renewed reports whether a roster of the last [Events.Revised] got a new token, or has ended.
 func (m *Machine) Renewed(name RosterName) bool {
 	r := m.Roster(name)
 	return r == nil || r.Token > m.rosters.before
@@ -258,7 +252,7 @@ func (m *Machine) revise(r *Roster, change func()) {
 	l, first := &m.rosters, r.Members[0].ID
 	l.track.Touch(&r.mark, r.page)
 	change()
-	m.events.revised = append(m.events.revised, r.RosterName)
+	m.events.Revised = append(m.events.Revised, r.RosterName)
 	if len(r.Members) == 0 {
 		l.track.Drop(&r.mark, r.page)
 		treeOf(&l.byName).Delete(r.String())

@@ -76,7 +76,7 @@ func TestMessagesExpire(t *testing.T) {
 	if d := r.durable(10); d.Pending().Len() != 2 || d.Dropped(Expired) != 3 || d.Pending().Floor() != 4 {
 		t.Fatalf("%v, %d expired", d.Pending(), d.Dropped(Expired))
 	}
-	if lost := r.m.Lost(); len(lost) != 1 || lost[0].Durable != 10 || lost[0].Last != 3 {
+	if lost := r.m.Events().Lost; len(lost) != 1 || lost[0].Durable != 10 || lost[0].Last != 3 {
 		t.Errorf("the dispatch is told of %v", lost)
 	}
 	r.pass(time.Minute)

@@ -48,7 +48,7 @@ func (m *Machine) seal(c *statepb.Seal) Result {
 	s.sealed = c.Revision
 	m.seals++
 	for _, d := range m.durablesOf(s) {
-		m.events.sealed = append(m.events.sealed, d.id)
+		m.events.Sealed = append(m.events.Sealed, d.id)
 	}
 	return Result{}
 }
@@ -66,13 +66,6 @@ func (m *Machine) lift(s *storeState, revision uint64) Result {
 
 // Sealed returns the revision of the realm that moves the store away, or 0 if it is not sealed.
 func (v Store) Sealed() uint64 { return v.s.sealed }
-
-// Sealed returns the durables whose store was sealed since the last call.
-func (m *Machine) Sealed() []uint64 {
-	ids := m.events.sealed
-	m.events.sealed = nil
-	return ids
-}
 
 // isSealed returns the result for a command that concerns a sealed store.
 func isSealed(s *storeState) Result {

@@ -51,7 +51,7 @@ func TestSealedStoreRefusesEveryChange(t *testing.T) {
 	l.want(OK, AppendRaise(nil, LevelSeal))
 	l.want(NoSuchStore, AppendSeal(nil, 3, 4))
 	l.want(OK, AppendSeal(nil, 1, 4))
-	if got := l.twin.Sealed(); !slices.Equal(got, []uint64{10, made}) {
+	if got := l.twin.Events().Sealed; !slices.Equal(got, []uint64{10, made}) {
 		t.Errorf("the dispatch is told of durables %v", got)
 	}
 	l.restart()

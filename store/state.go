@@ -88,8 +88,7 @@ type durableState struct {
 	slot    uint64       // of one with a matcher, in store.slots
 	scratch []message.ID // ids of the batch being applied
 
-	touched  bool // in events.touched
-	attached bool // in events.attached
+	touched bool // in events.touched
 }
 
 // touch notes that the durable's own page is about to change.
@@ -215,7 +214,7 @@ func (m *Machine) unlink(d *durableState) {
 	s.outlets = removeDurable(s.outlets, d)
 	s.unfile(d)
 	m.events.forget(d)
-	m.events.removed = append(m.events.removed, d.id)
+	m.events.Removed = append(m.events.Removed, d.id)
 }
 
 // unfile undoes file.

@@ -67,15 +67,15 @@ func (s *Service) expires(durable uint64) bool {
 	return ok && d.Dynamic() && d.Rules().GetDurableTtl() > 0
 }
 
-// lost tells the dispatchers what their durables no longer want, and what has waited for its time.
-func (s *Service) lost() {
-	for _, l := range s.Machine.Ripe() {
+// tellDispatchers tells the dispatchers what has waited for its time, and what their durables no longer want.
+func (s *Service) tellDispatchers(ripe, lost []store.Lost) {
+	for _, l := range ripe {
 		if t := s.durables[l.Durable]; t != nil {
 			t.d.Ripe(l.First, l.Last)
 			s.markReady(t)
 		}
 	}
-	for _, l := range s.Machine.Lost() {
+	for _, l := range lost {
 		if t := s.durables[l.Durable]; t != nil {
 			t.d.Gone(l.First, l.Last)
 			s.markReady(t)

@@ -205,26 +205,18 @@ func (s *Service) Apply(e cluster.Entry, out []store.Result) ([]store.Result, er
 		s.OnApplied(e, out[from:])
 	}
 	s.tell()
-	replaced := s.Machine.Replaced()
-	if replaced {
+	events := s.Machine.Events()
+	if events.Replaced {
 		s.watchers.wakeAll()
 	}
 	if !s.led || e.Term != s.term {
-		// The next leader starts from the replicated record and does not need these
-		// events.
-		for _, id := range s.Machine.Touched() {
+		// The next leader starts from the replicated record and does not need the other events.
+		for _, id := range events.Touched {
 			s.keysChanged(id)
 		}
-		for _, id := range s.Machine.Removed() {
+		for _, id := range events.Removed {
 			s.watchers.wake(id)
 		}
-		s.Machine.Adopted()
-		s.Machine.Sealed()
-		s.Machine.Attached()
-		s.Machine.Lost()
-		s.Machine.Rewound()
-		s.Machine.Ripe()
-		s.Machine.Revised()
 		return out, nil
 	}
 	if len(e.Commands) > 0 {
@@ -232,33 +224,32 @@ func (s *Service) Apply(e cluster.Entry, out []store.Result) ([]store.Result, er
 		s.review(e, out[from:])
 		s.tellThin(e)
 	}
-	if replaced {
+	if events.Replaced {
 		s.restart()
 	}
-	s.Machine.Attached() // not needed: subscribers attach themselves after their attachment is applied
-	s.lost()
-	for _, id := range s.Machine.Touched() {
+	s.tellDispatchers(events.Ripe, events.Lost)
+	for _, id := range events.Touched {
 		s.keysChanged(id)
 		if t := s.durables[id]; t != nil {
 			t.d.Added()
 			s.markReady(t)
 		}
 	}
-	for _, id := range append(s.Machine.Sealed(), s.Machine.Adopted()...) {
+	for _, id := range append(events.Sealed, events.Adopted...) {
 		s.watchers.wake(id)
 		s.adopted(id)
 	}
-	if rewound := s.Machine.Rewound(); len(rewound) > 0 {
-		for _, id := range rewound {
+	if len(events.Rewound) > 0 {
+		for _, id := range events.Rewound {
 			s.adopted(id)
 		}
 		s.replay()
 	}
 	s.reorder()
-	for _, id := range s.Machine.Removed() {
+	for _, id := range events.Removed {
 		s.removed(id)
 	}
-	for _, name := range slices.Compact(s.Machine.Revised()) {
+	for _, name := range slices.Compact(events.Revised) {
 		s.revised(name)
 	}
 	s.deliverAssigned()

@@ -124,7 +124,7 @@ func TestFollowersGatherNothing(t *testing.T) {
 		r.index++
 		r.apply(cluster.Entry{Index: r.index, Term: r.term, Stamp: 2e18, Commands: [][]byte{publish(3)}, Offsets: []uint32{20}})
 	}
-	if got := r.s.Touched(); len(got) != 0 {
+	if got := r.s.Events().Touched; len(got) != 0 {
 		t.Errorf("touched %v", got)
 	}
 	if len(r.s.ready)+len(r.s.durables)+len(r.s.entries.items)+r.s.upkeep.entries > 1 {
