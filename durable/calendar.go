@@ -35,12 +35,13 @@ type Calendar struct {
 
 // day has the ids of one time: runs that ascend and do not touch.
 type day struct {
-	runs []Run
+	runs []Range
 	mark Mark
 }
 
-// Run is a run of ids. Both ends are included.
-type Run struct{ First, Last message.ID }
+// Range is the ids from First to Last, both included. It is an alias, so that go vet lets the packages that
+// share it write Range{first, last}.
+type Range = struct{ First, Last message.ID }
 
 // Add notes the ids from first to last for a time, in nanoseconds. It is rounded up to a multiple
 // of [CalendarStep]; Add returns the result.
@@ -57,7 +58,7 @@ func (c *Calendar) Add(at int64, first, last message.ID) int64 {
 	}
 	c.track.Touch(&d.mark, number)
 	c.runs -= len(d.runs)
-	d.add(Run{first, last})
+	d.add(Range{first, last})
 	c.runs += len(d.runs)
 	return timeOf(number)
 }
@@ -69,7 +70,7 @@ func stepOf(at int64) uint64 { return (uint64(max(1, at)) + CalendarStep - 1) / 
 func timeOf(number uint64) int64 { return int64(min(number, 1<<63/CalendarStep-1) * CalendarStep) }
 
 // add adds a run, and joins it with those that it touches.
-func (d *day) add(r Run) {
+func (d *day) add(r Range) {
 	n := len(d.runs)
 	if n == 0 || d.runs[n-1].Last+1 < r.First {
 		d.runs = append(d.runs, r) // ids usually come in order
@@ -95,7 +96,7 @@ func (c *Calendar) Next() (at int64, ok bool) {
 }
 
 // Take removes up to most runs whose time has come at now, and appends them to dst, the earliest first.
-func (c *Calendar) Take(now int64, most int, dst []Run) []Run {
+func (c *Calendar) Take(now int64, most int, dst []Range) []Range {
 	for ; most > 0; most-- {
 		switch at, ok := c.Next(); {
 		case !ok || at > now:
@@ -110,7 +111,7 @@ func (c *Calendar) Take(now int64, most int, dst []Run) []Run {
 }
 
 // takeFromDay removes the first run of the earliest day.
-func (c *Calendar) takeFromDay() Run {
+func (c *Calendar) takeFromDay() Range {
 	number := c.heap[0]
 	d := c.days[number]
 	r := d.runs[0]
@@ -130,9 +131,9 @@ func (c *Calendar) takeFromDay() Run {
 func (c *Calendar) Crowded() bool { return uint64(c.runs) >= max(c.crowd, minCrowd) }
 
 // Sweep removes the runs of days for which needed returns false.
-func (c *Calendar) Sweep(needed func(Run) bool) {
-	c.filter(func(runs []Run) []Run {
-		return slices.DeleteFunc(slices.Clone(runs), func(r Run) bool { return !needed(r) })
+func (c *Calendar) Sweep(needed func(Range) bool) {
+	c.filter(func(runs []Range) []Range {
+		return slices.DeleteFunc(slices.Clone(runs), func(r Range) bool { return !needed(r) })
 	})
 	c.track.Touch(&c.mark, 0)
 	c.crowd = max(minCrowd, 2*uint64(c.runs))
@@ -140,11 +141,11 @@ func (c *Calendar) Sweep(needed func(Run) bool) {
 
 // Keep removes the ids that are not in p from the days.
 func (c *Calendar) Keep(p *Pending) {
-	c.filter(func(runs []Run) []Run {
+	c.filter(func(runs []Range) []Range {
 		var left day
 		for _, r := range runs {
 			p.Runs(r.First, r.Last, func(first message.ID, n uint64) bool {
-				left.add(Run{first, first + message.ID(n-1)})
+				left.add(Range{first, first + message.ID(n-1)})
 				return true
 			})
 		}
@@ -153,7 +154,7 @@ func (c *Calendar) Keep(p *Pending) {
 }
 
 // filter gives each day the runs that keep returns for its present ones. It deletes days without any.
-func (c *Calendar) filter(keep func([]Run) []Run) {
+func (c *Calendar) filter(keep func([]Range) []Range) {
 	c.heap = slices.DeleteFunc(c.heap, func(number uint64) bool {
 		d := c.days[number]
 		runs := keep(d.runs)
@@ -174,7 +175,7 @@ func (c *Calendar) filter(keep func([]Run) []Run) {
 }
 
 // Each yields every run, in no particular order.
-func (c *Calendar) Each(yield func(Run)) {
+func (c *Calendar) Each(yield func(Range)) {
 	for _, number := range c.heap {
 		for _, r := range c.days[number].runs {
 			yield(r)
@@ -182,7 +183,7 @@ func (c *Calendar) Each(yield func(Run)) {
 	}
 	for _, s := range c.sheets.list {
 		for _, n := range s.notes {
-			yield(n.Run)
+			yield(n.Range)
 		}
 	}
 }
@@ -274,7 +275,7 @@ func (c *Calendar) LoadPage(page uint64, value []byte) error {
 			return fmt.Errorf("%w: calendar page %d does not decode", ErrPage, page)
 		}
 		value, next = value[a+b:], last+1
-		d.runs = append(d.runs, Run{first, last})
+		d.runs = append(d.runs, Range{first, last})
 	}
 	if len(d.runs) == 0 || c.days[page] != nil {
 		return fmt.Errorf("%w: calendar page %d is empty or there twice", ErrPage, page)

@@ -40,14 +40,14 @@ func TestCalendarAgreesWithModel(t *testing.T) {
 			case 3:
 				if rng.IntN(5) == 0 {
 					floor := next - min(next, 20)
-					c.Sweep(func(r Run) bool { return r.Last >= floor })
-					c.Each(func(r Run) {
+					c.Sweep(func(r Range) bool { return r.Last >= floor })
+					c.Each(func(r Range) {
 						if r.Last < floor {
 							t.Fatalf("%v is there after a sweep", r)
 						}
 					})
 					left := map[message.ID]bool{}
-					c.Each(func(r Run) {
+					c.Each(func(r Range) {
 						for id := r.First; id <= r.Last; id++ {
 							left[id] = true
 						}

@@ -71,7 +71,7 @@ func TestCountsFindLooksOnlyAtItsRange(t *testing.T) {
 	for id := range message.ID(2 * pageIDs) {
 		c.Append(id, 1+uint32(id%2))
 	}
-	for _, r := range []Run{{0, 0}, {7, 7}, {8, 20}, {pageIDs - 1, pageIDs - 1}, {pageIDs - 2, pageIDs + 2}} {
+	for _, r := range []Range{{0, 0}, {7, 7}, {8, 20}, {pageIDs - 1, pageIDs - 1}, {pageIDs - 2, pageIDs + 2}} {
 		looked := 0
 		for i := range c.pages[:1+r.Last>>pageBits] {
 			from, to := c.pages[i].within(r.First, r.Last)

@@ -38,7 +38,7 @@ type sheet struct {
 // note is a run with its time, in steps.
 type note struct {
 	step uint64
-	Run
+	Range
 }
 
 func (n note) compare(o note) int {
@@ -49,8 +49,8 @@ func (n note) compare(o note) int {
 }
 
 // span returns the lowest and the highest id of a sheet.
-func (s *sheet) span() Run {
-	r := s.notes[0].Run
+func (s *sheet) span() Range {
+	r := s.notes[0].Range
 	for _, n := range s.notes[1:] {
 		r.First, r.Last = min(r.First, n.First), max(r.Last, n.Last)
 	}
@@ -59,7 +59,7 @@ func (s *sheet) span() Run {
 
 // Append is [Calendar.Add] for ids above all that it was given before. It puts them on a sheet.
 func (c *Calendar) Append(at int64, first, last message.ID) int64 {
-	x, n := &c.sheets, note{stepOf(at), Run{first, last}}
+	x, n := &c.sheets, note{stepOf(at), Range{first, last}}
 	number := uint64(firstSheet)
 	if len(x.list) > 0 {
 		s := x.list[len(x.list)-1]
@@ -102,10 +102,10 @@ func (c *Calendar) sheetIsNext() bool {
 }
 
 // takeFromSheet removes the earliest run of the sheets.
-func (c *Calendar) takeFromSheet() Run {
+func (c *Calendar) takeFromSheet() Range {
 	x := &c.sheets
 	s := x.heap[0]
-	r := s.notes[0].Run
+	r := s.notes[0].Range
 	if len(s.notes) == 1 {
 		i, _ := x.find(s.number)
 		c.dropSheet(s)
@@ -138,7 +138,7 @@ func (x *sheets) cut(from, to int) {
 
 // Discard looks at the sheets whose ids reach into r. It removes those for whose span of ids needed
 // returns false.
-func (c *Calendar) Discard(r Run, needed func(Run) bool) {
+func (c *Calendar) Discard(r Range, needed func(Range) bool) {
 	x := &c.sheets
 	i := max(0, sort.Search(len(x.list), func(i int) bool { return x.list[i].notes[0].First >= r.First })-1)
 	keep := i
@@ -184,7 +184,7 @@ func (c *Calendar) loadSheet(page uint64, value []byte) error {
 			}
 			value = value[used:]
 		}
-		n := note{last.step + v[0], Run{message.ID(v[1]), message.ID(v[1] + v[2])}}
+		n := note{last.step + v[0], Range{message.ID(v[1]), message.ID(v[1] + v[2])}}
 		if n.compare(last) <= 0 || n.step == 0 || n.First == 0 || n.Last+1 <= n.First {
 			return fmt.Errorf("%w: the runs of calendar page %d are not in order", ErrPage, page)
 		}

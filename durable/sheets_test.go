@@ -12,7 +12,7 @@ import (
 // A calendar that changes from days to sheets gives its ids in the order of one that has only days.
 // One that is loaded again and again has the same pages as one that is not.
 func TestSheetsAgreeWithDays(t *testing.T) {
-	ids := func(runs []Run) (list []message.ID) {
+	ids := func(runs []Range) (list []message.ID) {
 		for _, r := range runs {
 			for id := r.First; id <= r.Last; id++ {
 				list = append(list, id)
@@ -38,9 +38,9 @@ func TestSheetsAgreeWithDays(t *testing.T) {
 			}
 		}
 		if step%10 == 9 {
-			r := Run{next - min(next-1, 1500), next - min(next-1, 500)}
+			r := Range{next - min(next-1, 1500), next - min(next-1, 500)}
 			gone.AddRange(r.First, uint64(r.Last-r.First)+1)
-			needed := func(r Run) bool { return gone.Count(r.First, r.Last) <= uint64(r.Last-r.First) }
+			needed := func(r Range) bool { return gone.Count(r.First, r.Last) <= uint64(r.Last-r.First) }
 			steady.Discard(r, needed)
 			loaded.Discard(r, needed)
 		}

@@ -216,7 +216,7 @@ func (m *Machine) checkMore(d *durableState) error {
 // check compares the set of the ids that wait with the calendar, as far as they are pending.
 func (w *waits) check(pending *durable.Pending) error {
 	var set durable.Pending
-	w.Each(func(r durable.Run) { set.AddRange(r.First, uint64(r.Last-r.First)+1) })
+	w.Each(func(r Range) { set.AddRange(r.First, uint64(r.Last-r.First)+1) })
 	var err error
 	pending.Runs(0, ^message.ID(0), func(first message.ID, n uint64) bool {
 		for id := first; id < first+message.ID(n); id++ {

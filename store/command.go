@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	statepb "github.com/perdure/perdure/api/state/v1"
+	"github.com/perdure/perdure/durable"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/store/statefile"
 )
@@ -23,9 +24,7 @@ const (
 )
 
 // Range is the ids from First to Last, both included.
-type Range struct{ First, Last message.ID }
-
-func (r Range) String() string { return fmt.Sprintf("[%v,%v]", r.First, r.Last) }
+type Range = durable.Range
 
 // AppendPublish appends a Publish: store batch under (session, attempt, sequence).
 // Session 0 means that no session detects duplicates, so every call stores a new batch.

@@ -40,7 +40,7 @@ func (w *waits) LoadPage(page uint64, value []byte) error {
 	if err := one.LoadPage(page, value); err != nil {
 		return err
 	}
-	one.Each(func(r durable.Run) { w.set.Add(r.First, r.Last) })
+	one.Each(func(r Range) { w.set.Add(r.First, r.Last) })
 	return w.Calendar.LoadPage(page, value)
 }
 
@@ -48,13 +48,13 @@ func (w *waits) LoadPage(page uint64, value []byte) error {
 func (w *waits) keep(p *durable.Pending) {
 	w.Keep(p)
 	w.set = durable.Set{}
-	w.Each(func(r durable.Run) { w.set.Add(r.First, r.Last) })
+	w.Each(func(r Range) { w.set.Add(r.First, r.Last) })
 }
 
 // sweep removes ids that are not needed, if there are many.
-func (w *waits) sweep(needed func(durable.Run) bool) {
+func (w *waits) sweep(needed func(Range) bool) {
 	if w.Crowded() {
-		w.Sweep(func(r durable.Run) bool {
+		w.Sweep(func(r Range) bool {
 			if needed(r) {
 				return true
 			}
@@ -153,8 +153,8 @@ func (s *storeState) sweep(r Range) {
 	if s.ext == nil {
 		return
 	}
-	s.ext.expiry.Discard(durable.Run(r), s.index.has)
-	s.ext.delayed.Discard(durable.Run(r), func(sheet durable.Run) bool {
+	s.ext.expiry.Discard(r, s.index.has)
+	s.ext.delayed.Discard(r, func(sheet Range) bool {
 		if s.index.has(sheet) {
 			return true
 		}
@@ -164,7 +164,7 @@ func (s *storeState) sweep(r Range) {
 }
 
 // has reports whether a batch of the index has one of these ids.
-func (x *index) has(r durable.Run) bool {
+func (x *index) has(r Range) bool {
 	page, at, _ := x.find(r.First)
 	return page < len(x.pages) && x.pages[page].batches[at].first <= r.Last
 }
@@ -174,7 +174,7 @@ const maxTTL = 100 * 365 * 24 * 3600e9
 
 // mayHave reports whether the index may have one of these messages. It looks at whole pages only,
 // so that it is cheap, and does not depend on which of them are open.
-func (x *index) mayHave(r durable.Run) bool {
+func (x *index) mayHave(r Range) bool {
 	page := x.pageOf(r.First)
 	return page < len(x.pages) && x.pages[page].begin() <= r.Last
 }
@@ -217,7 +217,7 @@ func (m *Machine) applyCalendars(s *storeState, work *budget) error {
 }
 
 // takeDue removes the runs whose time has come from a calendar of s, as far as the work allows.
-func (m *Machine) takeDue(s *storeState, c *durable.Calendar, now int64, work *budget) (runs []durable.Run) {
+func (m *Machine) takeDue(s *storeState, c *durable.Calendar, now int64, work *budget) (runs []Range) {
 	for n := 0; work.left(); n++ {
 		if runs = c.Take(now, 1, runs); len(runs) == n {
 			break
@@ -229,7 +229,7 @@ func (m *Machine) takeDue(s *storeState, c *durable.Calendar, now int64, work *b
 
 // share calls do for each durable of s with each of the runs in which it has a pending message, in the
 // order of durables and runs. A durable without such messages costs little, however many runs there are.
-func (m *Machine) share(s *storeState, runs []durable.Run, do func(*durableState, Range) error) error {
+func (m *Machine) share(s *storeState, runs []Range, do func(*durableState, Range) error) error {
 	if len(runs) == 0 {
 		return nil
 	}
@@ -254,7 +254,7 @@ func (m *Machine) share(s *storeState, runs []durable.Run, do func(*durableState
 		}
 		slices.Sort(hits)
 		for _, i := range hits {
-			if err := do(d, Range(runs[i])); err != nil {
+			if err := do(d, runs[i]); err != nil {
 				return err
 			}
 		}
@@ -269,8 +269,8 @@ func (m *Machine) endHolds(d *durableState, work *budget) {
 	work.runs += len(runs)
 	for _, r := range runs {
 		w.set.Delete(r.First, r.Last)
-		d.sortOut(Range(r), m.time)
-		m.events.ripe(d, Range(r))
+		d.sortOut(r, m.time)
+		m.events.ripe(d, r)
 	}
 	if at, ok := w.Next(); ok {
 		m.alarm(d.store, at)
@@ -317,7 +317,7 @@ func (m *Machine) applyHold(c []byte) Result {
 			return true
 		})
 	}
-	w.sweep(func(r durable.Run) bool { return d.pending.Overlaps(r.First, r.Last) })
+	w.sweep(func(r Range) bool { return d.pending.Overlaps(r.First, r.Last) })
 	return Result{Durable: id}
 }
 

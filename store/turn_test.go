@@ -135,12 +135,12 @@ func TestDurablesGetOnlyTheirRuns(t *testing.T) {
 	const n = 200
 	r := newRig(t)
 	var list []*statepb.Durable
-	var runs []durable.Run
+	var runs []Range
 	for i := range n {
 		d := standard(uint64(10+i), fmt.Sprint("d", i))
 		d.Matcher = fmt.Sprintf(`{"to":%d}`, i)
 		list = append(list, d)
-		runs = append(runs, durable.Run{First: message.ID(2*(n-i) - 1), Last: message.ID(2 * (n - i))})
+		runs = append(runs, Range{First: message.ID(2*(n-i) - 1), Last: message.ID(2 * (n - i))})
 	}
 	r.deploy(&statepb.Store{}, list...)
 	r.flood(2, n, func(i int, m *message.Message) { m.SetInt("to", int64(i%n)) })

@@ -52,7 +52,7 @@ type turn struct {
 	src  *stretch
 	d    *Dispatcher
 	out  []Delivery
-	acks []Run
+	acks []Range
 }
 
 func newTurn(kind Kind, subs int, batch uint64) *turn {

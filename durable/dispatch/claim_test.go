@@ -24,7 +24,7 @@ func TestClaimedMessageHasTheTurn(t *testing.T) {
 				keyed = append(keyed, Keyed{ID: id + 1})
 			}
 			b.d.Learn(message.ID(c.read), keyed)
-			if b.d.Claim(1, Held{Run: Run{c.claimed, c.claimed}}, 1) != 1 {
+			if b.d.Claim(1, Held{Range: Range{c.claimed, c.claimed}}, 1) != 1 {
 				t.Fatal("the claim is refused")
 			}
 			b.d.Reopen()
@@ -53,7 +53,7 @@ func TestClaimedMessageHasTheTurn(t *testing.T) {
 func TestClaimedMessagesKeepTheirOrder(t *testing.T) {
 	b := newBacklog(t, 30, func(message.ID) uint64 { return 0 })
 	b.d.Withhold(30)
-	if b.d.Claim(1, Held{Run: Run{1, 10}}, 1) != 10 {
+	if b.d.Claim(1, Held{Range: Range{1, 10}}, 1) != 10 {
 		t.Fatal("the claim is refused")
 	}
 	b.d.Reopen()

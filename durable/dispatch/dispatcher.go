@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/perdure/perdure/durable"
 	"github.com/perdure/perdure/message"
 )
 
@@ -76,8 +77,8 @@ type Source interface {
 	Limit() message.ID
 }
 
-// Run is a run of ids. Both ends are included.
-type Run struct{ First, Last message.ID }
+// Range is the ids from First to Last, both included.
+type Range = durable.Range
 
 // Span is a run of ids within a delivery.
 type Span struct {
@@ -147,20 +148,20 @@ type Dispatcher struct {
 	credit uint64           // messages of credit of all subscribers
 	burst  burst
 
-	leases int   // of slots
-	lapsed []Run // see Lapsed
+	leases int     // of slots
+	lapsed []Range // see Lapsed
 
 	rules Rules
-	late  []Run  // see Overdue
-	order *order // nil if the order of keys does not matter
-	most  uint32 // failed deliveries of a message; 0 is no limit
+	late  []Range // see Overdue
+	order *order  // nil if the order of keys does not matter
+	most  uint32  // failed deliveries of a message; 0 is no limit
 
 	withheld message.ID // see Withhold; 0 if nothing is
 	trials   trials
 
 	groups   []group
-	owners   runs  // slot is the group
-	disowned []Run // see Disowned
+	owners   runs    // slot is the group
+	disowned []Range // see Disowned
 
 	done    bool       // no pending id at or above cursor, as of the last look
 	asked   message.ID // the watermark last wanted
@@ -229,7 +230,7 @@ func (d *Dispatcher) Grant(sub uint64, credit Credit) {
 // Detach removes a subscriber or a take, but not a lease. Its messages can be handed out again at once. Detach
 // appends their ids to dst in ascending order. The caller proposes their release, and
 // calls Released when it was applied.
-func (d *Dispatcher) Detach(sub uint64, dst []Run) []Run {
+func (d *Dispatcher) Detach(sub uint64, dst []Range) []Range {
 	slot, ok := d.slots[sub]
 	if !ok {
 		return dst
@@ -280,18 +281,18 @@ func (d *Dispatcher) Unacked(sub uint64) uint64 {
 }
 
 // Unheld appends the ids from first to last to dst, without those that a subscriber holds or has acknowledged.
-func (d *Dispatcher) Unheld(first, last message.ID, dst []Run) []Run {
+func (d *Dispatcher) Unheld(first, last message.ID, dst []Range) []Range {
 	d.claims.each(first, last, func(c span) {
 		if c.state != held && c.state != settling {
 			return
 		}
 		if first < c.first {
-			dst = append(dst, Run{first, c.first - 1})
+			dst = append(dst, Range{first, c.first - 1})
 		}
 		first = c.last + 1
 	})
 	if first <= last {
-		dst = append(dst, Run{first, last})
+		dst = append(dst, Range{first, last})
 	}
 	return dst
 }
@@ -375,10 +376,10 @@ func endedMore(n uint16) uint16 {
 
 // appendRun appends a run to dst. If the last run was appended at from or later, and
 // ends just before this one, it is extended instead.
-func appendRun(dst []Run, from int, first, last message.ID) []Run {
+func appendRun(dst []Range, from int, first, last message.ID) []Range {
 	if n := len(dst); n > from && dst[n-1].Last+1 == first {
 		dst[n-1].Last = last
 		return dst
 	}
-	return append(dst, Run{first, last})
+	return append(dst, Range{first, last})
 }

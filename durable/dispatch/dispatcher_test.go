@@ -173,11 +173,11 @@ func TestRangesToTheEnd(t *testing.T) {
 		t.Fatal(err)
 	}
 	d.Next(1, nil)
-	if got, v := d.Nack(1, 6, top, 0, nil); len(got) != 1 || v != OK || got[0] != (Run{6, 10}) {
+	if got, v := d.Nack(1, 6, top, 0, nil); len(got) != 1 || v != OK || got[0] != (Range{6, 10}) {
 		t.Errorf("nack: %v, %d", got, v)
 	}
 	d.Released(0, top)
-	if got, v := d.Ack(1, 0, top, nil); len(got) != 1 || v != OK || got[0] != (Run{1, 10}) {
+	if got, v := d.Ack(1, 0, top, nil); len(got) != 1 || v != OK || got[0] != (Range{1, 10}) {
 		t.Errorf("ack: %v, %d", got, v)
 	}
 	if got, v := d.Ack(1, 7, 3, nil); len(got) != 0 || v != OK {

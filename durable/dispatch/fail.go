@@ -76,7 +76,7 @@ func (d *Dispatcher) park(first, last message.ID) {
 }
 
 // Reject gives back messages as Nack does, and parks them.
-func (d *Dispatcher) Reject(sub uint64, first, last message.ID, dst []Run) ([]Run, Verdict) {
+func (d *Dispatcher) Reject(sub uint64, first, last message.ID, dst []Range) ([]Range, Verdict) {
 	from := len(dst)
 	dst, verdict := d.Nack(sub, first, last, 0, dst)
 	for _, r := range dst[from:] {

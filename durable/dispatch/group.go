@@ -105,7 +105,7 @@ func (d *Dispatcher) Disown(name string) uint64 {
 
 // Disowned returns the ids that have lost their owner since the last call, and are still pending.
 // The caller replicates that.
-func (d *Dispatcher) Disowned() []Run {
+func (d *Dispatcher) Disowned() []Range {
 	ids := d.disowned
 	d.disowned = nil
 	return ids

@@ -13,7 +13,7 @@ import (
 // Held names messages that a returning subscriber has, and how many of their deliveries had failed
 // when it got them.
 type Held struct {
-	Run
+	Range
 	Failed uint32
 }
 

@@ -34,13 +34,13 @@ func (d *Dispatcher) Lend(sub uint64) {
 
 // Restore tells a new Dispatcher that a lease has messages, as Lend has done for an earlier one. Call it and
 // RestoreParked with ascending ids.
-func (d *Dispatcher) Restore(lease uint64, r Run) {
+func (d *Dispatcher) Restore(lease uint64, r Range) {
 	if !d.Has(lease) {
 		s := &d.subs[d.occupy(lease)]
 		s.take, s.lease = true, true
 		d.leases++
 	}
-	d.Claim(lease, Held{Run: r, Failed: math.MaxUint32}, 0)
+	d.Claim(lease, Held{Range: r, Failed: math.MaxUint32}, 0)
 	if from := d.cursor; d.kind == Standard && from <= r.Last {
 		// Returned ids come before new ones. So the lower ids count as returned, too, and keep their place.
 		d.cursor = r.Last + 1
@@ -49,7 +49,7 @@ func (d *Dispatcher) Restore(lease uint64, r Run) {
 }
 
 // RestoreParked tells a new Dispatcher that messages were rejected.
-func (d *Dispatcher) RestoreParked(r Run) {
+func (d *Dispatcher) RestoreParked(r Range) {
 	for r := range runsOf(d.src.NextRun, r.First, r.Last) {
 		for r.First <= r.Last {
 			c, claimed := d.placeOf(r.First, r.Last)
@@ -62,7 +62,7 @@ func (d *Dispatcher) RestoreParked(r Run) {
 }
 
 // Start sets the end of a lease for those of its messages that have none yet, in the clock of Next.
-func (d *Dispatcher) Start(lease uint64, r Run, until int64) {
+func (d *Dispatcher) Start(lease uint64, r Range, until int64) {
 	d.each(lease, r.First, r.Last, func(c span) {
 		if c.due == 0 {
 			c.due = timeoutAt(max(1, until))
@@ -81,7 +81,7 @@ func (d *Dispatcher) Has(sub uint64) bool {
 func (d *Dispatcher) Leases() int { return d.leases }
 
 // Lapsed appends to dst those ids of [Dispatcher.Overdue] that a lease had, and forgets them.
-func (d *Dispatcher) Lapsed(dst []Run) []Run {
+func (d *Dispatcher) Lapsed(dst []Range) []Range {
 	dst = append(dst, d.lapsed...)
 	d.lapsed = d.lapsed[:0]
 	return dst
@@ -101,7 +101,7 @@ const (
 )
 
 // Standing returns the standing of the first id of r, and the last id up to which it is the same.
-func (d *Dispatcher) Standing(lease uint64, r Run) (Standing, message.ID) {
+func (d *Dispatcher) Standing(lease uint64, r Range) (Standing, message.ID) {
 	c, claimed := d.placeOf(r.First, min(r.Last, lastID))
 	switch {
 	case claimed && c.state == held && d.subs[c.slot].id == lease:
@@ -124,7 +124,7 @@ func (d *Dispatcher) Standing(lease uint64, r Run) (Standing, message.ID) {
 }
 
 // AckLeased is Ack for a lease, which may have ended.
-func (d *Dispatcher) AckLeased(lease uint64, r Run, dst []Run) []Run {
+func (d *Dispatcher) AckLeased(lease uint64, r Range, dst []Range) []Range {
 	if d.Has(lease) {
 		dst, _ = d.Ack(lease, r.First, r.Last, dst)
 	} else {
@@ -135,7 +135,7 @@ func (d *Dispatcher) AckLeased(lease uint64, r Run, dst []Run) []Run {
 
 // Return is Release for a lease, and appends the ids to dst. On a shared durable they then wait for Recorded.
 // Otherwise a subscriber could have them, and the next leader would still find them in the lease.
-func (d *Dispatcher) Return(lease uint64, r Run, dst []Run) []Run {
+func (d *Dispatcher) Return(lease uint64, r Range, dst []Range) []Range {
 	slot, ok := d.slots[lease]
 	if !ok {
 		return dst
@@ -158,4 +158,4 @@ func (d *Dispatcher) Return(lease uint64, r Run, dst []Run) []Run {
 }
 
 // All is the run of all ids.
-var All = Run{0, lastID}
+var All = Range{0, lastID}

@@ -46,8 +46,8 @@ type model struct {
 	nextID uint64
 	seen   uint64 // messages delivered
 
-	settles, releases []Run // proposed, not applied
-	holds             []Run // the same, with back-off
+	settles, releases []Range // proposed, not applied
+	holds             []Range // the same, with back-off
 	rules             Rules
 	raises            []message.ID
 }
@@ -250,9 +250,9 @@ func (m *model) nack() {
 			want = append(want, id)
 		}
 	}
-	give := func() ([]Run, Verdict) { return m.d.Nack(sub, first, last, notBefore, nil) }
+	give := func() ([]Range, Verdict) { return m.d.Nack(sub, first, last, notBefore, nil) }
 	if reject {
-		give = func() ([]Run, Verdict) { return m.d.Reject(sub, first, last, nil) }
+		give = func() ([]Range, Verdict) { return m.d.Reject(sub, first, last, nil) }
 	}
 	got, v := give()
 	m.same("nack", got, want)
@@ -315,7 +315,7 @@ func (m *model) want() {
 }
 
 // same compares runs with ids and asks for the fewest runs.
-func (m *model) same(what string, got []Run, want []message.ID) {
+func (m *model) same(what string, got []Range, want []message.ID) {
 	m.t.Helper()
 	var ids []message.ID
 	for i, r := range got {

@@ -43,7 +43,7 @@ type order struct {
 	open, aside, later, ripe durable.Set
 	claimed                  durable.Set  // see claim.go
 	reading                  *durable.Set // that Unlearned took its ids from; nil for ids from next on
-	read                     []Run        // the ids
+	read                     []Range      // the ids
 	queued                   uint64       // ids in all queues
 	ahead                    uint64       // readAhead
 	room, mostKeys           int          // queueRoom and MaxKeys; tests have less of these three
@@ -111,7 +111,7 @@ func (d *Dispatcher) wantsMore(complete message.ID) bool {
 // Unlearned returns the messages to read next, at most n, in ascending order. The caller reads the
 // keys of as many as it likes, from the first one on, and calls Learn. The next call of Unlearned
 // replaces the result.
-func (d *Dispatcher) Unlearned(complete message.ID, n uint64) []Run {
+func (d *Dispatcher) Unlearned(complete message.ID, n uint64) []Range {
 	o := d.order
 	next, first, last := o.NextRun, o.next, min(complete, lastID)
 	switch again, more := o.seekAside(), d.wantsMore(complete); {
@@ -142,7 +142,7 @@ func (d *Dispatcher) Unlearned(complete message.ID, n uint64) []Run {
 func (d *Dispatcher) Learn(last message.ID, keyed []Keyed) {
 	o := d.order
 	if o.reading == nil {
-		o.read = append(o.read[:0], Run{o.next, last})
+		o.read = append(o.read[:0], Range{o.next, last})
 	}
 	from, place := o.NextRun, o.join
 	switch {
@@ -233,14 +233,14 @@ func (o *order) NextDue(from, until message.ID) (first message.ID, n uint64, ok 
 
 // runsOf yields the ids from first to last that next finds, as [Source.NextRun] does. The caller may
 // change the set meanwhile.
-func runsOf(next func(from message.ID) (message.ID, uint64, bool), first, last message.ID) iter.Seq[Run] {
-	return func(yield func(Run) bool) {
+func runsOf(next func(from message.ID) (message.ID, uint64, bool), first, last message.ID) iter.Seq[Range] {
+	return func(yield func(Range) bool) {
 		for at := first; at <= last; {
 			id, n, ok := next(at)
 			if !ok || id > last {
 				return
 			}
-			r := Run{id, min(lastOf(id, n), last)}
+			r := Range{id, min(lastOf(id, n), last)}
 			if !yield(r) {
 				return
 			}

@@ -30,7 +30,7 @@ type line struct {
 	subs    []uint64
 	nextSub uint64
 
-	settles, releases, holds []Run // proposed, not applied
+	settles, releases, holds []Range // proposed, not applied
 }
 
 func newLine(t *testing.T, seed uint64) *line {
@@ -70,7 +70,7 @@ func (l *line) move() {
 			l.deliver()
 		}
 		for _, id := range slices.Sorted(maps.Keys(held)) {
-			if held[id] == sub && l.d.Claim(sub, Held{Run{id, id}, math.MaxUint32}, l.now) == 1 {
+			if held[id] == sub && l.d.Claim(sub, Held{Range{id, id}, math.MaxUint32}, l.now) == 1 {
 				l.held[id], l.turn[l.key[id]] = sub, id
 			}
 		}
@@ -163,7 +163,7 @@ func (l *line) deliver() {
 }
 
 // failed notes that deliveries have ended without success.
-func (l *line) failed(runs []Run) {
+func (l *line) failed(runs []Range) {
 	for _, r := range runs {
 		for id := r.First; id <= r.Last; id++ {
 			delete(l.held, id)

@@ -24,7 +24,7 @@ const (
 // The result is NotOwner if another subscriber holds some of the ids, which then stay
 // with it. It is also NotOwner if sub is not attached, because it was replaced or timed
 // out.
-func (d *Dispatcher) Ack(sub uint64, first, last message.ID, dst []Run) ([]Run, Verdict) {
+func (d *Dispatcher) Ack(sub uint64, first, last message.ID, dst []Range) ([]Range, Verdict) {
 	slot, ok := d.slots[sub]
 	if !ok {
 		return dst, NotOwner
@@ -35,7 +35,7 @@ func (d *Dispatcher) Ack(sub uint64, first, last message.ID, dst []Run) ([]Run, 
 }
 
 // ack is Ack for the subscriber in a slot, which may be nowhere.
-func (d *Dispatcher) ack(slot int32, first, last message.ID, dst []Run) ([]Run, Verdict) {
+func (d *Dispatcher) ack(slot int32, first, last message.ID, dst []Range) ([]Range, Verdict) {
 	verdict, from := OK, len(dst)
 	last = min(last, lastID)
 	for at := first; at <= last; {
@@ -68,7 +68,7 @@ func (d *Dispatcher) ack(slot int32, first, last message.ID, dst []Run) ([]Run, 
 }
 
 // ackUnclaimed accepts the pending ids in a range that no subscriber holds.
-func (d *Dispatcher) ackUnclaimed(first, last message.ID, dst []Run, from int) ([]Run, Verdict) {
+func (d *Dispatcher) ackUnclaimed(first, last message.ID, dst []Range, from int) ([]Range, Verdict) {
 	for at := first; at <= last; {
 		id, n, ok := d.src.NextRun(at)
 		if !ok || id > last {
@@ -100,7 +100,7 @@ func (d *Dispatcher) ackUnclaimed(first, last message.ID, dst []Run, from int) (
 //
 // Times are rounded up to a multiple of DelayStep, so that many nacks with the same
 // delay need few runs.
-func (d *Dispatcher) Nack(sub uint64, first, last message.ID, notBefore int64, dst []Run) ([]Run, Verdict) {
+func (d *Dispatcher) Nack(sub uint64, first, last message.ID, notBefore int64, dst []Range) ([]Range, Verdict) {
 	from := len(dst)
 	verdict := d.each(sub, first, last, func(c span) {
 		d.trials.acquit(c.first, c.last)

@@ -119,7 +119,7 @@ func (d *Dispatcher) reveal(first, last message.ID) {
 // Overdue appends to dst the ids that subscribers did not settle in time, and forgets them. The
 // last call of Next has ended these deliveries. The caller proposes their release, or a hold, as
 // after a nack.
-func (d *Dispatcher) Overdue(dst []Run) []Run {
+func (d *Dispatcher) Overdue(dst []Range) []Range {
 	dst = append(dst, d.late...)
 	d.late = d.late[:0]
 	return dst

@@ -16,7 +16,7 @@ func (m *model) failed(p place) place {
 }
 
 // propose proposes releases, or holds if there is a back-off.
-func (m *model) propose(runs []Run) {
+func (m *model) propose(runs []Range) {
 	if m.rules.Backoff {
 		m.holds = append(m.holds, runs...)
 	} else {

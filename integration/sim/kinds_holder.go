@@ -85,7 +85,7 @@ func (h *holder) crash(s *shift) {
 func (h *holder) names() (held []service.Held) {
 	for _, id := range slices.Sorted(maps.Keys(h.grips)) {
 		g := h.grips[id]
-		named := service.Held{Run: service.Range{First: id, Last: id}, Failed: g.failed}
+		named := service.Held{Range: service.Range{First: id, Last: id}, Failed: g.failed}
 		switch m := g.settled; {
 		case !g.begun, m != nil && len(m.Nacks) > 0 && m.Nacks[0].How == service.Released:
 			delete(h.grips, id)

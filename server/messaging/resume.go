@@ -60,7 +60,7 @@ func heldOf(h *perdurepb.Holder) ([]service.Held, error) {
 			return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "invalid held messages: ids %d to %d; all ranges together may have %d ids", r.GetFirst(), r.GetLast(), maxHeldMessages)
 		}
 		left -= r.GetLast() - r.GetFirst() + 1
-		held = append(held, service.Held{Run: service.Range{First: message.ID(r.GetFirst()), Last: message.ID(r.GetLast())}, Failed: r.GetFailed()})
+		held = append(held, service.Held{Range: service.Range{First: message.ID(r.GetFirst()), Last: message.ID(r.GetLast())}, Failed: r.GetFailed()})
 	}
 	return held, nil
 }

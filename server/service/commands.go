@@ -62,12 +62,12 @@ func (s *Service) take(t *durableDispatch, dst [][]byte) [][]byte {
 	}
 	var last *issued
 	for ranges := range slices.Chunk(t.releases, maxRanges) {
-		dst = append(dst, store.AppendRelease(nil, t.id, s.storeRanges(ranges), true))
+		dst = append(dst, store.AppendRelease(nil, t.id, ranges, true))
 		last = s.issued.push(issued{durable: t, released: ranges})
 	}
 	for _, h := range t.holds {
 		for ranges := range slices.Chunk(h.runs, maxRanges) {
-			dst = append(dst, store.AppendHold(nil, t.id, h.delay, s.storeRanges(ranges)))
+			dst = append(dst, store.AppendHold(nil, t.id, h.delay, ranges))
 			last = s.issued.push(issued{durable: t, held: ranges})
 		}
 	}
@@ -76,7 +76,7 @@ func (s *Service) take(t *durableDispatch, dst [][]byte) [][]byte {
 		t.acks = coalesce(t.acks)
 	}
 	for ranges := range slices.Chunk(t.acks, maxRanges) {
-		dst = append(dst, store.AppendSettle(nil, t.id, s.storeRanges(ranges)))
+		dst = append(dst, store.AppendSettle(nil, t.id, ranges))
 		last = s.issued.push(issued{durable: t, settled: ranges})
 	}
 	if dst, last = s.issueLeases(t, dst, last); last != nil {
@@ -89,8 +89,8 @@ func (s *Service) take(t *durableDispatch, dst [][]byte) [][]byte {
 }
 
 // coalesce sorts runs and joins those that touch or overlap.
-func coalesce(runs []dispatch.Run) []dispatch.Run {
-	slices.SortFunc(runs, func(a, b dispatch.Run) int { return cmp.Compare(a.First, b.First) })
+func coalesce(runs []Range) []Range {
+	slices.SortFunc(runs, func(a, b Range) int { return cmp.Compare(a.First, b.First) })
 	out := runs[:1]
 	for _, r := range runs[1:] {
 		if last := &out[len(out)-1]; r.First <= last.Last+1 {
@@ -100,15 +100,6 @@ func coalesce(runs []dispatch.Run) []dispatch.Run {
 		}
 	}
 	return out
-}
-
-// storeRanges converts runs. The result is valid until the next call.
-func (s *Service) storeRanges(runs []dispatch.Run) []store.Range {
-	s.ranges = s.ranges[:0]
-	for _, r := range runs {
-		s.ranges = append(s.ranges, store.Range(r))
-	}
-	return s.ranges
 }
 
 // Deadline implements [cluster.Leading].

@@ -16,7 +16,7 @@ const minHold = 1e9
 // of the durable if that is longer.
 type hold struct {
 	delay int64
-	runs  []dispatch.Run
+	runs  []Range
 }
 
 // follow makes the dispatcher follow the present rules of the durable.
@@ -41,7 +41,7 @@ func (s *Service) follow(t *durableDispatch) {
 }
 
 // hold notes messages whose delivery failed.
-func (t *durableDispatch) hold(delay int64, runs []dispatch.Run) {
+func (t *durableDispatch) hold(delay int64, runs []Range) {
 	if len(runs) == 0 {
 		return
 	}
@@ -80,7 +80,7 @@ func (s *Service) giveBack(t *durableDispatch, from *Subscription, n Nack, now c
 		notBefore = s.clock(now) + n.Delay
 	}
 	if notBefore == dispatch.Hold {
-		var runs []dispatch.Run
+		var runs []Range
 		runs, v = t.d.Nack(sub, n.First, n.Last, notBefore, nil)
 		t.hold(n.Delay, runs)
 	} else {

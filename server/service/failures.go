@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/perdure/perdure/cluster"
-	"github.com/perdure/perdure/durable/dispatch"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/store"
 )
@@ -59,7 +58,7 @@ type Failures struct {
 	Messages        []Failure
 }
 
-func (f *failing) reject(runs []dispatch.Run, reason string) {
+func (f *failing) reject(runs []Range, reason string) {
 	for _, r := range runs {
 		f.reasons.set(r, reason)
 	}
@@ -69,7 +68,7 @@ func (f *failing) reject(runs []dispatch.Run, reason string) {
 func (t *durableDispatch) explain(n Nack, failed uint64) {
 	for _, r := range t.d.Parked(n.First, failed, nil) {
 		if r.First <= n.Last {
-			t.failing.errors.set(dispatch.Run{First: r.First, Last: min(r.Last, n.Last)}, n.Reason)
+			t.failing.errors.set(Range{First: r.First, Last: min(r.Last, n.Last)}, n.Reason)
 		}
 	}
 }

@@ -36,7 +36,7 @@ func (r *rig) holder(durable, holder, n uint64, held ...Held) *subscriber {
 	return s
 }
 
-func has(first, last message.ID) Held { return Held{Run: Range{First: first, Last: last}} }
+func has(first, last message.ID) Held { return Held{Range: Range{First: first, Last: last}} }
 
 func (r *rig) changeLeader() {
 	r.t.Helper()
@@ -169,7 +169,7 @@ func TestClaimOfAnEndedDelivery(t *testing.T) {
 	r.holder(delays, 2, 1).wantIDs(t, 1)
 	r.changeLeader()
 	a = r.holder(delays, 1, 0, has(1, 2), has(3, 1<<20))
-	b := r.holder(delays, 2, 0, Held{Run: Range{First: 1, Last: 1}, Failed: 1})
+	b := r.holder(delays, 2, 0, Held{Range: Range{First: 1, Last: 1}, Failed: 1})
 	if a.Kept != 1 || b.Kept != 1 {
 		t.Errorf("a keeps %d messages, and b %d", a.Kept, b.Kept)
 	}

@@ -34,10 +34,10 @@ type Receipts struct {
 type leasing struct {
 	restored  bool
 	rewinds   uint64
-	changes   []store.Lease  // not in a command yet
-	returned  []dispatch.Run // of these, the ids that wait in the dispatcher until the command is applied
-	wanted    bool           // waiters need a command, even without changes
-	unstarted []dispatch.Run // the record says when their leases end, and the dispatcher does not know it yet
+	changes   []store.Lease // not in a command yet
+	returned  []Range       // of these, the ids that wait in the dispatcher until the command is applied
+	wanted    bool          // waiters need a command, even without changes
+	unstarted []Range       // the record says when their leases end, and the dispatcher does not know it yet
 }
 
 // record adds a change for the next command.
@@ -52,9 +52,9 @@ func (l *leasing) record(x store.Lease) {
 }
 
 // end records that messages have no lease any more.
-func (l *leasing) end(runs ...dispatch.Run) {
+func (l *leasing) end(runs ...Range) {
 	for _, r := range runs {
-		l.record(store.Lease{Range: store.Range(r)})
+		l.record(store.Lease{Range: r})
 	}
 }
 
@@ -93,7 +93,7 @@ func (s *Service) restoreLeases(t *durableDispatch) {
 	}
 	t.leasing.restored, t.leasing.rewinds = true, d.Rewinds()
 	s.Machine.Leases(d, 0, ^message.ID(0), func(x store.Lease) {
-		if r := dispatch.Run(x.Range); x.ID == store.Rejected {
+		if r := x.Range; x.ID == store.Rejected {
 			t.d.RestoreParked(r)
 			t.failing.reasons.set(r, "")
 		} else {
@@ -115,7 +115,7 @@ func (s *Service) startLeases(t *durableDispatch) {
 	for _, r := range t.leasing.unstarted {
 		s.Machine.Leases(d, r.First, r.Last, func(x store.Lease) {
 			if x.ID != store.Rejected {
-				t.d.Start(x.ID, dispatch.Run(x.Range), s.now+x.For)
+				t.d.Start(x.ID, x.Range, s.now+x.For)
 			}
 		})
 	}
@@ -129,7 +129,7 @@ func (s *Service) leaseTime(t *durableDispatch, asked int64) int64 {
 }
 
 // releaseLeased gives messages of a lease back without a failed delivery, and reports whether it had any.
-func (s *Service) releaseLeased(t *durableDispatch, lease uint64, r dispatch.Run) bool {
+func (s *Service) releaseLeased(t *durableDispatch, lease uint64, r Range) bool {
 	runs := t.d.Return(lease, r, nil)
 	if len(runs) == 0 {
 		return false
@@ -191,10 +191,10 @@ func (s *Service) settleLeased(t *durableDispatch, x *Receipts, now cluster.Now)
 	case perdurepb.LeaseSettlement_VERB_EXTEND:
 		time := s.leaseTime(t, x.Time)
 		t.d.Extend(x.Lease, x.First, x.Last, s.clock(now)+time)
-		t.leasing.record(store.Lease{Range: store.Range(x.Range), ID: x.Lease, For: time})
+		t.leasing.record(store.Lease{Range: x.Range, ID: x.Lease, For: time})
 	case perdurepb.LeaseSettlement_VERB_REJECT:
 		t.releases, _ = t.d.Reject(x.Lease, x.First, x.Last, t.releases)
 		t.failing.reasons.set(x.Range, x.Reason)
-		t.leasing.record(store.Lease{Range: store.Range(x.Range), ID: store.Rejected})
+		t.leasing.record(store.Lease{Range: x.Range, ID: store.Rejected})
 	}
 }

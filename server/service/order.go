@@ -101,7 +101,7 @@ func (s *Service) unreadOf(t *durableDispatch) (Unread, bool) {
 }
 
 // inBatches finds the first unreadBatches batches of pending messages.
-func (s *Service) inBatches(of uint64, ids []dispatch.Run) (found []store.Found) {
+func (s *Service) inBatches(of uint64, ids []Range) (found []store.Found) {
 	var last message.ID // of the last batch
 	for _, r := range ids {
 		for r.First <= r.Last {

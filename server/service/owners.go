@@ -105,14 +105,14 @@ func (s *Service) retract(a assigned) {
 }
 
 // assign replicates the owner of ids. then, if it is not nil, runs when all of that is applied.
-func (s *Service) assign(t *durableDispatch, group string, ids []dispatch.Run, then func(store.Result)) {
+func (s *Service) assign(t *durableDispatch, group string, ids []Range, then func(store.Result)) {
 	left := len(ids)
 	for some := range slices.Chunk(ids, maxRanges) {
 		is := issued{durable: t}
 		if left -= len(some); left == 0 {
 			is.then = then
 		}
-		s.enqueue(store.AppendAssign(nil, t.id, group, s.storeRanges(some)), is)
+		s.enqueue(store.AppendAssign(nil, t.id, group, some), is)
 	}
 }
 

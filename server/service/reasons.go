@@ -25,7 +25,7 @@ type reasons struct {
 }
 
 type reason struct {
-	dispatch.Run
+	Range
 	text string
 }
 
@@ -43,7 +43,7 @@ func (r *reasons) of(id message.ID) (string, bool) {
 }
 
 // set gives messages a text, in place of an earlier one.
-func (r *reasons) set(run dispatch.Run, text string) {
+func (r *reasons) set(run Range, text string) {
 	if r.bytes >= reasonsRoom {
 		text = ""
 	}

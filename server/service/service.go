@@ -105,7 +105,6 @@ type Service struct {
 
 	wasReady []*durableDispatch  // scratch
 	next     []dispatch.Delivery // scratch
-	ranges   []store.Range       // scratch
 }
 
 // New returns a service with an empty machine.
@@ -132,17 +131,17 @@ type durableDispatch struct {
 	taking  taking
 	leasing leasing
 
-	acks     []dispatch.Run // accepted, not in a command yet
-	compact  int            // length of acks at which they are merged
-	releases []dispatch.Run // given back, not in a command yet
-	holds    []hold         // the same, of those that the record delays
-	waiters  []waiter       // for the results of acks and releases
-	detached []uint64       // attachments to end
-	mark     uint64         // watermark to propose; 0 for none
-	newest   uint64         // the newest attachment under this leader
-	ordered  bool           // by key
-	field    string         // that is the key; empty for the messages' own keys
-	unread   bool           // its next messages are being read
+	acks     []Range  // accepted, not in a command yet
+	compact  int      // length of acks at which they are merged
+	releases []Range  // given back, not in a command yet
+	holds    []hold   // the same, of those that the record delays
+	waiters  []waiter // for the results of acks and releases
+	detached []uint64 // attachments to end
+	mark     uint64   // watermark to propose; 0 for none
+	newest   uint64   // the newest attachment under this leader
+	ordered  bool     // by key
+	field    string   // that is the key; empty for the messages' own keys
+	unread   bool     // its next messages are being read
 	failing  failing
 	ready    bool
 	waits    bool
@@ -168,9 +167,9 @@ type waiter struct {
 // a term are applied in the order in which they were issued.
 type issued struct {
 	durable  *durableDispatch
-	settled  []dispatch.Run
-	released []dispatch.Run
-	held     []dispatch.Run
+	settled  []Range
+	released []Range
+	held     []Range
 	waiters  []waiter
 	then     func(store.Result) // runs when it is applied
 	upkeep   bool

@@ -8,7 +8,7 @@ import (
 )
 
 // Range is the ids from First to Last, both included.
-type Range = dispatch.Run
+type Range = store.Range
 
 // Delivery holds messages of one batch for one subscription. The receiver may keep it:
 // nothing that it refers to changes later.
@@ -197,11 +197,7 @@ func (s *Service) Unheld(durable uint64, found []store.Found) []store.Found {
 		for _, r := range f.Runs {
 			runs = t.d.Unheld(r.First, r.Last, runs)
 		}
-		f.Runs = f.Runs[:0]
-		for _, r := range runs {
-			f.Runs = append(f.Runs, store.Range(r))
-		}
-		if len(runs) > 0 {
+		if f.Runs = runs; len(runs) > 0 {
 			rest = append(rest, f)
 		}
 	}

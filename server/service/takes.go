@@ -272,14 +272,14 @@ func (s *Service) lend(t *durableDispatch) {
 	}
 	served := t.taking.served
 	t.taking.served = nil
-	var ids []dispatch.Run
+	var ids []Range
 	for _, k := range served {
 		t.taking.dequeue(k)
 		t.d.Lend(k.Lease)
 		k.For = s.leaseTime(t, k.For)
 		for i := range k.deliveries {
 			for _, r := range k.deliveries[i].runs() {
-				t.leasing.record(store.Lease{Range: store.Range(r), ID: k.Lease, For: k.For})
+				t.leasing.record(store.Lease{Range: r, ID: k.Lease, For: k.For})
 				ids = append(ids, r)
 			}
 		}
