@@ -76,14 +76,14 @@ func (r *Replica) appliedStamp() int64 { return r.edges.stamp }
 // answer gives the results to the proposals of the oldest sealed entry. This replica
 // sealed all entries of the term in which it leads, and they are applied in order.
 func (r *Replica) answer(term uint64) {
-	if r.role != raft.StateLeader || r.sealed.len() == 0 || term != r.sealedTerm || term != r.term {
+	if r.role != raft.StateLeader || r.sealed.Len() == 0 || term != r.sealedTerm || term != r.term {
 		return
 	}
-	s := r.sealed.pop()
+	s := r.sealed.Pop()
 	r.uncommitted -= s.bytes
 	r.timings.committed(r.now.Mono - s.mono)
 	for i := range s.proposals {
-		p := r.queue.pop()
+		p := r.queue.Pop()
 		r.inEntries--
 		if p.Done != nil {
 			p.Done.tell(r.applier.result(s.internal+i), nil)

@@ -190,7 +190,7 @@ func TestAllThatIsSealedLeavesAtOnce(t *testing.T) {
 			p.Propose(Proposal{Command: make([]byte, n)})
 		}
 		p.advance(0)
-		for _, s := range p.sealed.all() {
+		for _, s := range p.sealed.All() {
 			entries++
 			_ = s
 		}
@@ -407,7 +407,7 @@ func proposeNumbered(t *testing.T, p *puppet, rng *rand.Rand, n int, last *int) 
 func checkCounts(t *testing.T, p *puppet) {
 	t.Helper()
 	n := 0
-	for _, s := range p.sealed.all() {
+	for _, s := range p.sealed.All() {
 		n += s.proposals
 	}
 	bytes := 0
@@ -415,8 +415,8 @@ func checkCounts(t *testing.T, p *puppet) {
 		n += s.proposals
 		bytes += s.bytes
 	}
-	if n != p.inEntries || p.queue.len() < n || bytes != p.held.bytes {
-		t.Fatalf("%d proposals in entries, counted %d, of %d; %d bytes held, counted %d", n, p.inEntries, p.queue.len(), bytes, p.held.bytes)
+	if n != p.inEntries || p.queue.Len() < n || bytes != p.held.bytes {
+		t.Fatalf("%d proposals in entries, counted %d, of %d; %d bytes held, counted %d", n, p.inEntries, p.queue.Len(), bytes, p.held.bytes)
 	}
 }
 

@@ -246,7 +246,7 @@ func (r *Replica) mayBeQuiet(now Now) bool {
 
 // busy reports whether this replica has work in progress.
 func (r *Replica) busy() bool {
-	return r.queue.len() > 0 || r.sealed.len() > 0 || len(r.held.entries) > 0 || r.followers.due() != 0 || r.election.due != 0 ||
+	return r.queue.Len() > 0 || r.sealed.Len() > 0 || len(r.held.entries) > 0 || r.followers.due() != 0 || r.election.due != 0 ||
 		r.installs || r.incoming != nil || len(r.readmissions) > 0 || r.applied != r.edges.checkpoint
 }
 

@@ -8,6 +8,8 @@ import (
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/perdure/perdure/internal/fifo"
 )
 
 // Proposal asks for a command to be replicated.
@@ -100,11 +102,11 @@ type Replica struct {
 	role   raft.StateType
 	leader uint64 // replica id, 0 if unknown
 
-	queue       fifo[Proposal] // not answered yet
-	inEntries   int            // of queue's first: those in sealed and held
-	unsealed    int            // bytes of the others, with their headers
+	queue       fifo.Queue[Proposal] // not answered yet
+	inEntries   int                  // of queue's first: those in sealed and held
+	unsealed    int                  // bytes of the others, with their headers
 	crowd       crowd
-	sealed      fifo[sealed] // sealed in sealedTerm
+	sealed      fifo.Queue[sealed] // sealed in sealedTerm
 	sealedTerm  uint64
 	held        held
 	uncommitted int // bytes sealed and not applied
@@ -403,7 +405,7 @@ func (r *Replica) Propose(p Proposal) {
 		p.finish(fmt.Errorf("%w: %d bytes, at most %d", ErrTooLarge, p.size(), MaxCommand))
 	default:
 		r.wake()
-		r.queue.push(p)
+		r.queue.Push(p)
 		r.unsealed += commandHeader + p.size()
 		r.crowd.add(p.Seldom)
 	}
@@ -502,8 +504,8 @@ func (r *Replica) unlead() {
 	for _, s := range r.held.entries {
 		given -= s.proposals
 	}
-	queue := r.queue.all()
-	r.queue, r.inEntries, r.sealed, r.held = fifo[Proposal]{}, 0, fifo[sealed]{}, held{}
+	queue := r.queue.All()
+	r.queue, r.inEntries, r.sealed, r.held = fifo.Queue[Proposal]{}, 0, fifo.Queue[sealed]{}, held{}
 	r.uncommitted, r.unsealed, r.sealMono, r.crowd = 0, 0, 0, crowd{}
 	for i, p := range queue {
 		if i < given {

@@ -97,7 +97,7 @@ func (r *Replica) give() bool {
 				s.release()
 				s.release = nil
 			}
-			r.sealed.push(s)
+			r.sealed.Push(s)
 			r.uncommitted += s.bytes
 			h.bytes -= s.bytes
 		}
@@ -116,7 +116,7 @@ const entryOverhead = 32
 // sealNext makes the next entry, and reports whether there was anything to put into it.
 func (r *Replica) sealNext(now Now) bool {
 	n, size := r.take()
-	proposals := r.queue.all()[r.inEntries : r.inEntries+n]
+	proposals := r.queue.All()[r.inEntries : r.inEntries+n]
 	if m, ok := r.machine.(Previewing); ok {
 		for i := range proposals {
 			m.Preview(proposals[i].Command, proposals[i].Body)
@@ -181,7 +181,7 @@ func (r *Replica) take() (n, size int) {
 	if r.uncommitted+r.held.bytes >= publishUncommitted {
 		return 0, size
 	}
-	for _, p := range r.queue.all()[r.inEntries:] {
+	for _, p := range r.queue.All()[r.inEntries:] {
 		add := commandHeader + p.size()
 		if n > 0 && size+add > mergeTarget {
 			break

@@ -14,6 +14,7 @@ var layers = []layer{
 	{"internal/heap", nil},
 	{"internal/version", nil},
 	{"internal/recycle", nil},
+	{"internal/fifo", nil},
 	{"api/perdure/v1", of("internal/recycle")},
 	{"api/peer/v1", nil},
 	{"api/state/v1", nil},
@@ -50,7 +51,7 @@ var layers = []layer{
 	{"store/statefile", of("message", "durable", "internal/lazy")},
 	{"store/forward", of("message", "store", "api/state/v1")},
 
-	{"cluster", of("internal/histogram")},
+	{"cluster", of("internal/fifo", "internal/histogram")},
 	{"cluster/journal", nil},
 	{"cluster/raftlog", of("cluster", "cluster/journal", "internal/heap", "internal/histogram")},
 	{"cluster/peer", of("cluster", "api/peer/v1", "internal/longlock", "internal/recycle", "internal/socket")},
@@ -59,7 +60,7 @@ var layers = []layer{
 
 	// One persistence service as a deterministic object: the glue between the
 	// state machine, dispatch and the replica.
-	{"server/service", of("cluster", "store", "store/statefile", "durable", "durable/dispatch", "message", "api/perdure/v1", "api/state/v1")},
+	{"server/service", of("internal/fifo", "cluster", "store", "store/statefile", "durable", "durable/dispatch", "message", "api/perdure/v1", "api/state/v1")},
 	{"server/stored", of("server/service", "cluster", "store", "durable/dispatch", "message", "api/state/v1")},
 	{"server/fault", of("cluster", "cluster/raftlog", "store", "store/statefile", "message", "server/service", "api/perdure/v1", "internal/usertext")},
 	{"server/placement", nil},

@@ -57,7 +57,7 @@ func (s *Service) advance(dst [][]byte, now cluster.Now) [][]byte {
 	used = s.usedKeys(used)
 	slices.Sort(used)
 	a.sent, a.last, a.due, a.unused = true, now.Mono, 0, nil
-	s.issued.push(issued{upkeep: true, advance: true})
+	s.issued.Push(issued{upkeep: true, advance: true})
 	return append(dst, store.AppendAdvance(nil, slices.Compact(used)))
 }
 

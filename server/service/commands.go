@@ -31,7 +31,7 @@ func (s *Service) Commands(dst [][]byte, piggyback bool, now cluster.Now) [][]by
 	if piggyback || s.urgent || s.ackDue != 0 && now.Mono >= s.ackDue {
 		for _, q := range s.queued {
 			dst = append(dst, q.command)
-			s.issued.push(q.issued)
+			s.issued.Push(q.issued)
 		}
 		s.queued = nil
 		for _, t := range s.waiting {
@@ -43,7 +43,7 @@ func (s *Service) Commands(dst [][]byte, piggyback bool, now cluster.Now) [][]by
 	dst = s.upkeeping(dst, now)
 	dst = s.advance(dst, now)
 	if n := len(dst) - from; n > 0 || piggyback {
-		s.entries.push(n)
+		s.entries.Push(n)
 	}
 	return dst
 }
@@ -52,23 +52,23 @@ func (s *Service) Commands(dst [][]byte, piggyback bool, now cluster.Now) [][]by
 func (s *Service) take(t *durableDispatch, dst [][]byte) [][]byte {
 	for _, attach := range t.detached {
 		dst = append(dst, store.AppendDetach(nil, t.id, attach))
-		s.issued.push(issued{})
+		s.issued.Push(issued{})
 	}
 	t.detached = t.detached[:0]
 	if t.mark != 0 {
 		dst = append(dst, store.AppendWatermark(nil, t.id, message.ID(t.mark)))
-		s.issued.push(issued{durable: t})
+		s.issued.Push(issued{durable: t})
 		t.mark = 0
 	}
 	var last *issued
 	for ranges := range slices.Chunk(t.releases, maxRanges) {
 		dst = append(dst, store.AppendRelease(nil, t.id, ranges, true))
-		last = s.issued.push(issued{durable: t, released: ranges})
+		last = s.issued.Push(issued{durable: t, released: ranges})
 	}
 	for _, h := range t.holds {
 		for ranges := range slices.Chunk(h.runs, maxRanges) {
 			dst = append(dst, store.AppendHold(nil, t.id, h.delay, ranges))
-			last = s.issued.push(issued{durable: t, held: ranges})
+			last = s.issued.Push(issued{durable: t, held: ranges})
 		}
 	}
 	t.holds = nil
@@ -77,7 +77,7 @@ func (s *Service) take(t *durableDispatch, dst [][]byte) [][]byte {
 	}
 	for ranges := range slices.Chunk(t.acks, maxRanges) {
 		dst = append(dst, store.AppendSettle(nil, t.id, ranges))
-		last = s.issued.push(issued{durable: t, settled: ranges})
+		last = s.issued.Push(issued{durable: t, settled: ranges})
 	}
 	if dst, last = s.issueLeases(t, dst, last); last != nil {
 		last.waiters = t.waiters // they are answered when the last command is applied

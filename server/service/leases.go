@@ -76,7 +76,7 @@ func (s *Service) issueLeases(t *durableDispatch, dst [][]byte, last *issued) ([
 	for rest := l.changes; len(rest) > 0 || l.wanted && last == nil; {
 		n := min(len(rest), maxRanges/2)
 		dst, rest = append(dst, store.AppendLease(nil, t.id, l.rewinds, rest[:n])), rest[n:]
-		last = s.issued.push(issued{durable: t})
+		last = s.issued.Push(issued{durable: t})
 	}
 	if l.returned != nil {
 		last.held = l.returned

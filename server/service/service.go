@@ -9,6 +9,7 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/durable/dispatch"
+	"github.com/perdure/perdure/internal/fifo"
 	"github.com/perdure/perdure/store"
 )
 
@@ -79,15 +80,15 @@ type Service struct {
 	ordered    uint64             // the revision that reorder has seen
 	failing    []*durableDispatch // have failed messages
 	sought     uint64             // the revision for which seek has looked; 0 for none
-	issued     queue[issued]
-	entries    queue[int] // internal commands of each entry issued in this term
-	ackDue     int64      // Mono; 0 if no acknowledgement waits
-	ackUnset   bool       // acknowledgements arrived since the last call of Commands
-	urgent     bool       // something must be issued at once
-	quorum     bool       // as of the last call of Settled
-	now        int64      // the time of dispatch, as of the last call of Settled or Supersede
-	unlisted   bool       // the record may lack the holders of some subscribers
-	listAgain  int64      // Mono; see listAll
+	issued     fifo.Queue[issued]
+	entries    fifo.Queue[int] // internal commands of each entry issued in this term
+	ackDue     int64           // Mono; 0 if no acknowledgement waits
+	ackUnset   bool            // acknowledgements arrived since the last call of Commands
+	urgent     bool            // something must be issued at once
+	quorum     bool            // as of the last call of Settled
+	now        int64           // the time of dispatch, as of the last call of Settled or Supersede
+	unlisted   bool            // the record may lack the holders of some subscribers
+	listAgain  int64           // Mono; see listAll
 	upkeep     upkeep
 	suspension suspension
 	advancing  advancing
@@ -261,8 +262,8 @@ func (s *Service) Apply(e cluster.Entry, out []store.Result) ([]store.Result, er
 // with that entry, so they are applied in order.
 func (s *Service) applied(results []store.Result) {
 	upkeep := 0
-	for i := range s.entries.pop() {
-		is := s.issued.pop()
+	for i := range s.entries.Pop() {
+		is := s.issued.Pop()
 		if is.upkeep {
 			upkeep++
 		}
@@ -321,7 +322,7 @@ func (s *Service) adopted(id uint64) {
 		return
 	}
 	var waiters []waiter
-	on := s.issued.all()
+	on := s.issued.All()
 	for i := range on {
 		if on[i].durable == t {
 			waiters = append(waiters, on[i].waiters...)
@@ -395,13 +396,13 @@ func (s *Service) Unlead() {
 	s.led, s.quorum = false, false
 	s.Machine.Count(false)
 	for _, q := range s.queued { // so that their waiters are told
-		s.issued.push(q.issued)
+		s.issued.Push(q.issued)
 	}
 	s.queued = nil
 	s.dismiss()
 	s.dismissSeats()
 	s.unleadSuspended()
-	s.issued, s.entries = queue[issued]{}, queue[int]{}
+	s.issued, s.entries = fifo.Queue[issued]{}, fifo.Queue[int]{}
 	s.watchers.wakeAll()
 }
 
@@ -410,7 +411,7 @@ func (s *Service) Unlead() {
 // longer belong to any durable.
 func (s *Service) restart() {
 	s.dismiss()
-	on := s.issued.all()
+	on := s.issued.All()
 	for i := range on {
 		id := on[i].outdated
 		if on[i].durable != nil {
@@ -432,7 +433,7 @@ func (s *Service) restart() {
 // dismiss ends all dispatch and all streams of clients.
 func (s *Service) dismiss() {
 	var waiters []waiter
-	for _, is := range s.issued.all() {
+	for _, is := range s.issued.All() {
 		waiters = append(waiters, is.waiters...)
 	}
 	for _, id := range sorted(s.durables) {

@@ -276,7 +276,7 @@ func TestIssuedCommandsMatchTheirEntries(t *testing.T) {
 			t.Fatalf("after the entry of settlement %d: %+v", i, answers)
 		}
 	}
-	if r.s.entries.head != len(r.s.entries.items) || r.s.issued.head != len(r.s.issued.items) {
+	if r.s.entries.Len() != 0 || r.s.issued.Len() != 0 {
 		t.Fatal("commands left that nobody answered")
 	}
 }

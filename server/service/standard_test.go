@@ -203,7 +203,7 @@ func TestDurableDeletedWhileSubscribed(t *testing.T) {
 	r.log = append(r.log, sealed{entry: cluster.Entry{
 		Index: r.index, Term: r.term, Stamp: 1e18 + r.mono, Commands: [][]byte{store.AppendDeleteDurable(nil, res.Durable)}, Offsets: []uint32{20},
 	}})
-	r.s.entries.push(0)
+	r.s.entries.Push(0)
 	r.commit()
 	r.commit()
 	if flying != (answer{true, true, false}) || waiting != (answer{true, true, false}) {
@@ -215,7 +215,7 @@ func TestDurableDeletedWhileSubscribed(t *testing.T) {
 	r.s.Settle(s.ID, acks(3, 4), r.now())
 	r.s.Detach(s.ID)
 	r.pass(100 * millisecond)
-	if len(r.s.durables) != 0 || len(r.s.subs) != 0 || len(r.s.delayed) != 0 || r.s.issued.head != len(r.s.issued.items) {
+	if len(r.s.durables) != 0 || len(r.s.subs) != 0 || len(r.s.delayed) != 0 || r.s.issued.Len() != 0 {
 		t.Fatalf("left behind: %d durables, %d subscribers, %d delayed", len(r.s.durables), len(r.s.subs), len(r.s.delayed))
 	}
 }

@@ -74,7 +74,7 @@ func (s *Service) suspended(now cluster.Now) bool {
 // quiet reports whether the leader waits for no message any more, and everything that subscribers
 // settled is applied.
 func (s *Service) quiet() bool {
-	if len(s.waiting)+len(s.queued) > 0 || len(s.issued.all()) > 0 {
+	if len(s.waiting)+len(s.queued) > 0 || s.issued.Len() > 0 {
 		return false
 	}
 	for _, t := range s.durables {

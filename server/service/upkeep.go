@@ -41,14 +41,14 @@ func (s *Service) upkeeping(dst [][]byte, now cluster.Now) [][]byte {
 	if u.entries >= checksumEntries || u.entries > 0 && now.Mono >= u.checksum {
 		index, hash := s.Machine.Checksum()
 		dst = append(dst, store.AppendChecksum(nil, index, hash))
-		s.issued.push(issued{upkeep: true})
+		s.issued.Push(issued{upkeep: true})
 		u.entries, u.checksum = 0, now.Mono+checksumEvery
 	}
 	if now.Mono >= u.tick {
 		u.tick = now.Mono + tickEvery
 		if s.Machine.Sessions() > 0 {
 			dst = append(dst, store.AppendTick(nil, s.sessions()))
-			s.issued.push(issued{upkeep: true})
+			s.issued.Push(issued{upkeep: true})
 		}
 	}
 	return dst

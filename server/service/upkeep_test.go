@@ -127,8 +127,8 @@ func TestFollowersGatherNothing(t *testing.T) {
 	if got := r.s.Events().Touched; len(got) != 0 {
 		t.Errorf("touched %v", got)
 	}
-	if len(r.s.ready)+len(r.s.durables)+len(r.s.entries.items)+r.s.upkeep.entries > 1 {
-		t.Errorf("left behind: %d %d %d %d", len(r.s.ready), len(r.s.durables), len(r.s.entries.items), r.s.upkeep.entries)
+	if len(r.s.ready)+len(r.s.durables)+r.s.entries.Len()+r.s.upkeep.entries > 1 {
+		t.Errorf("left behind: %d %d %d %d", len(r.s.ready), len(r.s.durables), r.s.entries.Len(), r.s.upkeep.entries)
 	}
 	r.lead()
 	if s := r.subscribe(delays, 1, 500); len(s.ids()) != 300 {

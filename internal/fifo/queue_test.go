@@ -1,4 +1,4 @@
-package cluster
+package fifo
 
 import (
 	"math/rand/v2"
@@ -8,20 +8,20 @@ import (
 
 func TestFifoKeepsOrderAndBoundsItsMemory(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
-	var q fifo[*int]
+	var q Queue[*int]
 	var model []*int
 	for i := range 100_000 {
 		if rng.IntN(2) == 0 && len(model) < 100 {
-			q.push(&i)
+			q.Push(&i)
 			model = append(model, &i)
 		} else if len(model) > 0 {
-			if got := q.pop(); got != model[0] {
+			if got := q.Pop(); got != model[0] {
 				t.Fatalf("step %d: popped %d, want %d", i, *got, *model[0])
 			}
 			model = model[1:]
 		}
-		if q.len() != len(model) || !slices.Equal(q.all(), model) {
-			t.Fatalf("step %d: %d items, want %d", i, q.len(), len(model))
+		if q.Len() != len(model) || !slices.Equal(q.All(), model) {
+			t.Fatalf("step %d: %d items, want %d", i, q.Len(), len(model))
 		}
 	}
 	if cap(q.items) > 512 {
@@ -35,17 +35,17 @@ func TestFifoKeepsOrderAndBoundsItsMemory(t *testing.T) {
 }
 
 func TestFifoDoesNotAllocateInSteadyState(t *testing.T) {
-	var q fifo[int]
+	var q Queue[int]
 	n := testing.AllocsPerRun(1000, func() {
 		for i := range 10 {
-			q.push(i)
+			q.Push(i)
 		}
 		for range 9 {
-			q.pop()
+			q.Pop()
 		}
-		if q.len() > 50 {
-			for q.len() > 0 {
-				q.pop()
+		if q.Len() > 50 {
+			for q.Len() > 0 {
+				q.Pop()
 			}
 		}
 	})
