@@ -61,15 +61,6 @@ func (c *Counts) Append(id message.ID, n uint32) {
 	c.track.Touch(&p.mark, page)
 }
 
-// Last returns the highest id that has a count, 0 if there is none.
-func (c *Counts) Last() message.ID {
-	if len(c.pages) == 0 {
-		return 0
-	}
-	p := &c.pages[len(c.pages)-1]
-	return message.ID(p.page<<pageBits | uint64(p.entries[len(p.entries)-1].at))
-}
-
 // Each yields the messages that have a count, ascending.
 func (c *Counts) Each(yield func(id message.ID, ended uint32)) {
 	for i := range c.pages {

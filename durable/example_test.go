@@ -10,7 +10,7 @@ func ExamplePending() {
 	var p durable.Pending
 	p.AddRange(1, 10_000) // three batches, say
 	p.RemoveRange(1, 4_500)
-	p.Remove(4_600)
+	p.RemoveRange(4_600, 4_600)
 	fmt.Println(&p)
 	first, n, _ := p.NextRun(4_550)
 	fmt.Println("deliver", n, "from", first)

@@ -83,14 +83,8 @@ func (p *Pending) AddIDs(ids []message.ID) (added uint64) {
 	return added
 }
 
-// Remove removes id and reports whether it was pending. It does nothing if id is not in
-// the set, because acknowledgements may be repeated.
-func (p *Pending) Remove(id message.ID) bool {
-	return p.removePart(uint64(id), uint64(id)) == 1
-}
-
 // RemoveRange removes the ids from first to last, both included, and returns
-// how many of them were pending.
+// how many of them were pending. Ids that are not pending do no harm, because acknowledgements may be repeated.
 func (p *Pending) RemoveRange(first, last message.ID) (removed uint64) {
 	if first > last {
 		return 0

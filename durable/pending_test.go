@@ -154,9 +154,7 @@ func pendingSteps(t *testing.T, seed uint64, steps int) {
 			got = p.AddIDs(ids)
 		case 3:
 			id := at()
-			if p.Remove(id) {
-				got = 1
-			}
+			got = p.RemoveRange(id, id)
 			want = model.remove(id, id)
 		default:
 			first, n := at(), message.ID(rnd.IntN([]int{1, 10, 500, 3 * pageIDs, pages * pageIDs}[rnd.IntN(5)]))
@@ -357,7 +355,7 @@ func BenchmarkPending(b *testing.B) {
 		p.AddRange(0, 1<<24)
 		for b.Loop() {
 			id := message.ID(rnd.Uint64N(1 << 24))
-			if !p.Remove(id) {
+			if p.RemoveRange(id, id) == 0 {
 				p.AddRange(id, 1)
 			}
 		}
@@ -376,7 +374,7 @@ func BenchmarkPending(b *testing.B) {
 		b.ReportAllocs()
 		for b.Loop() {
 			p.AddRange(next, 1)
-			p.Remove(next - 100*1000)
+			p.RemoveRange(next-100*1000, next-100*1000)
 			next += 1000
 		}
 	})

@@ -97,7 +97,7 @@ func TestDeploy(t *testing.T) {
 	if _, ok := r.m.Durable(10); ok {
 		t.Fatal("a durable that is gone is still there")
 	}
-	if s, ok := r.m.StoreByName("quotes"); !ok || s.ID() != 2 || !s.Noconfirm() || len(s.Templates()) != 1 || s.MaxMessageSize() != 8<<20 {
+	if s, ok := r.m.StoreByName("quotes"); !ok || s.ID() != 2 || !s.s.spec.noconfirm || len(s.s.spec.templates) != 1 {
 		t.Fatal("no store quotes")
 	}
 	if _, ok := r.m.StoreByName("flights"); ok {

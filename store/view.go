@@ -63,18 +63,6 @@ func (v Store) Name() string { return v.s.spec.name }
 // Epoch returns the epoch of the ids that the store assigns.
 func (v Store) Epoch() uint16 { return v.s.epoch }
 
-// Noconfirm reports whether publishers do not wait for outcomes.
-func (v Store) Noconfirm() bool { return v.s.spec.noconfirm }
-
-// MaxMessageSize returns the limit on one message in bytes. The server enforces it; the
-// machine does not check it.
-func (v Store) MaxMessageSize() uint64 {
-	if v.s.spec.maxMessage == 0 {
-		return message.MaxMessageSize
-	}
-	return v.s.spec.maxMessage
-}
-
 // LastID returns the last assigned id, 0 if there is none. In an epoch without ids it returns the id
 // before the first one.
 func (v Store) LastID() message.ID { return v.s.last() }
@@ -88,9 +76,6 @@ func (v Store) Untouched() bool { return v.s.untouched() }
 func (v Store) Misfit(d *statefile.Durable) string {
 	return v.s.misfit(d.Name, d.Dynamic, d.Kind, d.Matcher)
 }
-
-// Templates returns the store's templates. They are not to be changed.
-func (v Store) Templates() []Template { return v.s.spec.templates }
 
 // Durable is a view of a durable.
 type Durable struct{ d *durableState }

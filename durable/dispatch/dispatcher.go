@@ -297,9 +297,6 @@ func (d *Dispatcher) Unheld(first, last message.ID, dst []Range) []Range {
 	return dst
 }
 
-// Subscribers returns how many subscribers are attached.
-func (d *Dispatcher) Subscribers() int { return len(d.slots) }
-
 // Held returns the numbers of ids in each state.
 func (d *Dispatcher) Held() Totals {
 	return Totals{

@@ -310,7 +310,7 @@ func (m *model) want() {
 		}
 		// Raise the watermark less than requested, so that dispatch often reaches it.
 		m.raises = append(m.raises, min(w, m.rec.Limit()+message.ID(1+m.rng.IntN(30))))
-		m.d.WatermarkLost()
+		m.d.asked = 0 // so that it asks again
 	}
 }
 

@@ -19,8 +19,7 @@ const raiseRuns = 256
 // is reached, so that dispatch need not stop.
 //
 // It asks once for each value of Limit, so it also asks if an earlier leader set the
-// present watermark. If the proposal was dropped and the caller still leads, the caller
-// must call WatermarkLost.
+// present watermark. So the caller must propose the watermark for as long as it leads.
 func (d *Dispatcher) WantWatermark() (message.ID, bool) {
 	w := d.src.Limit()
 	if len(d.slots) == 0 || d.done || w >= lastID || (d.asked > w && d.askedAt == w) {
@@ -50,7 +49,3 @@ func (d *Dispatcher) WantWatermark() (message.ID, bool) {
 	d.asked, d.askedAt = want, w
 	return want, true
 }
-
-// WatermarkLost tells the Dispatcher that the watermark from WantWatermark will not be
-// applied.
-func (d *Dispatcher) WatermarkLost() { d.asked = 0 }

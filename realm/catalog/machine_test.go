@@ -259,18 +259,18 @@ func TestInvalid(t *testing.T) {
 
 func TestPlan(t *testing.T) {
 	g := newGroup(t)
-	if r := g.View().Plan("f", []byte(demo)); r.Code != catalog.OK || len(r.Changes) != 7 || r.Revision != 0 {
+	if r, _ := g.View().Foresee("f", []byte(demo)); r.Code != catalog.OK || len(r.Changes) != 7 || r.Revision != 0 {
 		t.Errorf("from nothing: %s, %v", r, r.Changes)
 	}
 	g.define(demo)
 	hash, view := g.Hash(), g.View()
-	if r := view.Plan("f", []byte("realm: demo")); r.Code != catalog.OK || !slices.ContainsFunc(r.Changes, func(c realm.Change) bool { return c.Destroys }) {
+	if r, _ := view.Foresee("f", []byte("realm: demo")); r.Code != catalog.OK || !slices.ContainsFunc(r.Changes, func(c realm.Change) bool { return c.Destroys }) {
 		t.Errorf("delete all: %s, %v", r, r.Changes)
 	}
-	if r := view.Plan("f", []byte("realm: [")); r.Code != catalog.Invalid || r.Problems[0].Line != 1 {
+	if r, _ := view.Foresee("f", []byte("realm: [")); r.Code != catalog.Invalid || r.Problems[0].Line != 1 {
 		t.Errorf("not YAML: %s", r)
 	}
-	if r := view.Plan("f", []byte(strings.Replace(demo, "server: s3", "server: s4", 1))); r.Code != catalog.OK || len(r.Changes) != 1 {
+	if r, _ := view.Foresee("f", []byte(strings.Replace(demo, "server: s3", "server: s4", 1))); r.Code != catalog.OK || len(r.Changes) != 1 {
 		t.Errorf("a move: %s, %v", r, r.Problems)
 	}
 	if g.Hash() != hash || g.View() != view {

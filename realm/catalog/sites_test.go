@@ -156,7 +156,7 @@ func TestDefinitionsKeepTheActiveSite(t *testing.T) {
 		g := sitesGroup(t, withSites)
 		g.must(g.switchTo("west", false).Encode())
 		g.settle()
-		plan := g.View().Plan("", []byte(c.document))
+		plan, _ := g.View().Foresee("", []byte(c.document))
 		r := g.resize(c.document)
 		if r.Code != plan.Code || (r.Code == catalog.OK) != (c.problem == "") || !strings.Contains(fmt.Sprint(r.Problems), c.problem) {
 			t.Errorf("%s: %v %v; the plan: %v", c.name, r, r.Problems, plan)

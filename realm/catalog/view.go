@@ -335,16 +335,9 @@ func (v *View) ServerByID(id uint64) (Server, bool) {
 	return Server{}, false
 }
 
-// Plan returns the result that an Apply of the document would have, and changes
-// nothing. Its problems have lines, while those of Apply have only paths. Plan may take
-// long: see [Apply.Encode].
-func (v *View) Plan(file string, document []byte) Result {
-	r, _ := v.Foresee(file, document)
-	return r
-}
-
-// Foresee is Plan for callers with further checks. It also returns the definition, or
-// nil if the document is invalid.
+// Foresee returns the result that an Apply of the document would have, and changes nothing. It also returns
+// the definition, or nil if the document is invalid. Its problems have lines, while those of Apply have only
+// paths. Foresee may take long: see [Apply.Encode].
 func (v *View) Foresee(file string, document []byte) (Result, *realm.Realm) {
 	next, _, err := v.Site().Read(file, document)
 	if err != nil {
