@@ -45,8 +45,8 @@ func (o outlined) picks(n int, b dispatch.Batch) bool {
 }
 
 // Attend lets a service prepare deliveries from its thin batches. The service has not started yet.
-func (msg *Messaging) Attend(svc *service.Service, log *raftlog.Log) {
-	svc.OnThin = func(index uint64, offset uint32, batch []byte) { msg.cuts.prepare(log, index, offset, batch) }
+func (msg *Messaging) Attend(hooks *service.Hooks, log *raftlog.Log) {
+	hooks.OnThin = func(index uint64, offset uint32, batch []byte) { msg.cuts.prepare(log, index, offset, batch) }
 }
 
 // prepare keeps the outline of a new batch, while its bytes are still in memory. Otherwise the subscriber of a

@@ -51,7 +51,7 @@ type Options struct {
 	Elected        process.Signal // a service has become a leader
 
 	AfterPass func()
-	Attend    func(*service.Service, *raftlog.Log) // runs before a service starts
+	Attend    func(*service.Hooks, *raftlog.Log) // runs before a service starts
 }
 
 // Reconciler makes the services on this server match the realm.
@@ -272,8 +272,8 @@ func (r *Reconciler) open(h *hosted.Service, c *catalog.ClusterView) error {
 		r.WakeLinks.Send()
 		r.Elected.Send()
 	}
-	r.Upkeep.Attend(h, svc)
-	r.Attend(svc, log)
+	r.Upkeep.Attend(h, &svc.Hooks)
+	r.Attend(&svc.Hooks, log)
 	svc.MayHold = func() bool { return r.Finder.KnowsDurables(c.ID) }
 	r.allowRaises(svc, c)
 	svc.Patience = func() int64 { return int64(cmp.Or(r.Realm.View().ClusterByID(c.ID), c).Tuning.ClientTimeout) }

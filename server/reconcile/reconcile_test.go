@@ -90,7 +90,7 @@ func TestWhatIsHereStartsBeforeClaims(t *testing.T) {
 	}
 	pr := must(process.New(t.Context(), "s1", slog.New(slog.DiscardHandler), ""))
 	r := unled(pr, peers.New(pr, data), data)
-	r.Attend = func(*service.Service, *raftlog.Log) {}
+	r.Attend = func(*service.Hooks, *raftlog.Log) {}
 	r.claimTimeout, r.Engines = time.Hour, must(datadir.OpenEngines(data, false, pr.Logger))
 	r.Finder = route.New(route.Options{Process: pr, Peers: r.Peers, Realm: r.Realm})
 	r.Upkeep = upkeep.New(upkeep.Options{Process: pr, Realm: r.Realm})

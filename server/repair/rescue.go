@@ -146,7 +146,6 @@ func (rp *Repairer) aloneFor(ctx context.Context, c *catalog.ClusterView, h *hos
 	if machine.entries.Lo < machine.entries.Hi && len(rp.Realm.View().Links) > 0 {
 		svc.ExpectDoubt()
 	}
-	svc.OnLead, svc.OnSuspend = func() {}, func(bool) {}
 	g, err := cluster.StartGroup[store.Result](rp.Peers.Host, cluster.GroupConfig{
 		Options: cluster.Options{
 			Group: c.ID, Epoch: submit.AloneEpoch, ID: h.Replica, Seed: rp.Process.Incarnation, Tick: c.Tuning.Tick,

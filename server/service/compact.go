@@ -44,7 +44,7 @@ func (s *Service) wasteful() bool {
 
 // notePinned asks for compaction if it is due.
 func (s *Service) notePinned() {
-	if c := &s.compacting; !c.asked && s.OnPinned != nil && s.wasteful() {
+	if c := &s.compacting; !c.asked && s.wasteful() {
 		c.asked = true
 		s.OnPinned()
 	}

@@ -31,7 +31,7 @@ func (s *Service) follow(t *durableDispatch) {
 		rules.Timeout = r.GetAckTimeout()
 	}
 	if rules.Patience == 0 || t.revision != s.Machine.Revision() {
-		rules.Patience, t.revision = s.patience(), s.Machine.Revision()
+		rules.Patience, t.revision = s.Patience(), s.Machine.Revision()
 	}
 	t.owners.lease = r.GetGroupLease()
 	if rules != t.rules {
@@ -99,7 +99,7 @@ func (s *Service) giveBack(t *durableDispatch, from *Subscription, n Nack, now c
 // subscribers could name the message to the next leader, which would not know whose delivery has ended.
 func (s *Service) mayHold(sub *Subscription, delay int64) bool {
 	wanted := sub.listed || sub.Holder != 0 && delay > 0 || delay >= minHold && s.Machine.Extended()
-	return wanted && (store.IsLease(sub.ID) || s.MayHold == nil || s.MayHold())
+	return wanted && (store.IsLease(sub.ID) || s.MayHold())
 }
 
 // overdue proposes the end of the deliveries that subscribers did not settle in time.

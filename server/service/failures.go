@@ -115,9 +115,7 @@ func (s *Service) noteFailures(t *durableDispatch) {
 	}
 	t.failing.listed = true
 	s.failing = append(s.failing, t)
-	if s.OnFailed != nil {
-		s.OnFailed()
-	}
+	s.OnFailed()
 }
 
 // NextFailures returns at most n failed messages of one durable. If ok is false, there are none

@@ -68,14 +68,6 @@ func (h *holding) deadline() int64 {
 	return h.until
 }
 
-// patience returns the cluster's client_timeout.
-func (s *Service) patience() int64 {
-	if s.Patience == nil {
-		return defaultPatience
-	}
-	return s.Patience()
-}
-
 // withhold makes a new dispatch wait for the holders that the record lists.
 func (s *Service) withhold(t *durableDispatch) {
 	d, _ := s.Machine.Durable(t.id)
@@ -112,7 +104,7 @@ func (s *Service) expire(t *durableDispatch, now cluster.Now) {
 	switch {
 	case h.absent == nil:
 	case h.until == 0:
-		h.until = s.clock(now) + s.patience()
+		h.until = s.clock(now) + s.Patience()
 	case h.until <= s.clock(now):
 		for _, holder := range sorted(h.absent) {
 			s.unlist(t, holder)
@@ -154,7 +146,7 @@ func (s *Service) Await(id uint64, now cluster.Now) {
 	}
 	t := s.unsubscribe(sub)
 	t.d.Pause(id, true)
-	t.holding.away = append(t.holding.away, away{sub, s.clock(now) + s.patience(), silent})
+	t.holding.away = append(t.holding.away, away{sub, s.clock(now) + s.Patience(), silent})
 	s.markReady(t)
 }
 

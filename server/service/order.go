@@ -70,9 +70,7 @@ func (s *Service) readAhead(t *durableDispatch) {
 	}
 	t.unread = true
 	s.unread = append(s.unread, t)
-	if s.OnUnread != nil {
-		s.OnUnread()
-	}
+	s.OnUnread()
 }
 
 // NextUnread returns messages of one durable. The caller reads their keys and calls Learn.

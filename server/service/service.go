@@ -21,51 +21,7 @@ var ErrDiverged = errors.New("service: the state of this replica differs from th
 // may use it. Turns run one at a time, though not always on the same goroutine.
 type Service struct {
 	*store.Machine
-
-	// OnLead, if set, runs in a turn of the group when the service begins to lead. It
-	// must not block.
-	OnLead func()
-	// OnSuspend, if set, runs in a turn of the group when this replica learns that the
-	// cluster was suspended or resumed. It must not block.
-	OnSuspend func(suspended bool)
-
-	// OnReadOnly, if set, runs in a turn of the group when this replica learns which stores are
-	// read-only since an entry. It must not block.
-	OnReadOnly func(entry uint64, stores []store.ReadOnlyStore)
-
-	// OnUnread, if set, runs in a turn of the group when there is something for NextUnread. It must
-	// not block.
-	OnUnread func()
-
-	// OnReplay, if set, runs in a turn of the group when the service leads and durables were
-	// rewound. It must not block.
-	OnReplay func()
-	// MayHold, if set, reports whether the servers of all replicas know the command Hold. It must
-	// not block.
-	MayHold func() bool
-	// MayRaise reports whether the servers of all replicas know a level. It must not block. If it is
-	// nil, the service never raises the level by itself.
-	MayRaise func(store.Level) bool
-	// Patience, if set, returns the cluster's client_timeout in nanoseconds. It must not block.
-	Patience func() int64
-	// OnRaised, if set, runs in a turn of the group when the service has raised the level, because
-	// something needed it. It must not block.
-	OnRaised func(level store.Level, what string)
-
-	// OnFailed, if set, runs in a turn of the group when there are failed messages for
-	// NextFailures. It must not block.
-	OnFailed func()
-
-	// OnPinned, if set, runs in a turn of the group when there is work for NextSparse. It must not block.
-	OnPinned func()
-
-	// OnThin, if set, runs in a turn of the leader's group for each new batch that is [store.Thin]. The batch
-	// begins at offset in the entry at index. OnThin must not block, and must not keep the batch.
-	OnThin func(index uint64, offset uint32, batch []byte)
-
-	// OnApplied, if set, runs in a turn of the group after the machine has applied an entry. It gets
-	// the result of each command. It must not block, and must keep neither argument.
-	OnApplied func(e cluster.Entry, results []store.Result)
+	Hooks
 
 	led        bool
 	term       uint64
@@ -111,8 +67,9 @@ type Service struct {
 // New returns a service with an empty machine.
 func New() *Service {
 	return &Service{
-		Machine: store.New(), durables: map[uint64]*durableDispatch{}, subs: map[uint64]*Subscription{}, claims: map[claim]*Subscription{}, publishers: map[uint64]*Publisher{}, refusing: map[claim]struct{}{},
-		watchers: watchers{}, outdated: map[uint64]int{}, seats: map[string][]*Seat{},
+		Machine: store.New(), Hooks: defaultHooks,
+		durables: map[uint64]*durableDispatch{}, subs: map[uint64]*Subscription{}, claims: map[claim]*Subscription{}, outdated: map[uint64]int{},
+		publishers: map[uint64]*Publisher{}, refusing: map[claim]struct{}{}, watchers: watchers{}, seats: map[string][]*Seat{},
 	}
 }
 
@@ -201,9 +158,7 @@ func (s *Service) Apply(e cluster.Entry, out []store.Result) ([]store.Result, er
 			return out, fmt.Errorf("%w: %s", ErrDiverged, r.Detail)
 		}
 	}
-	if s.OnApplied != nil {
-		s.OnApplied(e, out[from:])
-	}
+	s.OnApplied(e, out[from:])
 	s.tell()
 	events := s.Machine.Events()
 	if events.Replaced {
@@ -243,7 +198,7 @@ func (s *Service) Apply(e cluster.Entry, out []store.Result) ([]store.Result, er
 		for _, id := range events.Rewound {
 			s.adopted(id)
 		}
-		s.replay()
+		s.OnReplay()
 	}
 	s.reorder()
 	for _, id := range events.Removed {
@@ -376,16 +331,8 @@ func (s *Service) Lead(term uint64, now cluster.Now) {
 	s.upkeep.lead(now)
 	s.advancing, s.raising, s.compacting = advancing{}, raising{}, compacting{}
 	s.notePinned()
-	if s.OnLead != nil {
-		s.OnLead()
-	}
+	s.OnLead()
 	if len(s.Machine.Replays()) > 0 {
-		s.replay()
-	}
-}
-
-func (s *Service) replay() {
-	if s.OnReplay != nil {
 		s.OnReplay()
 	}
 }
@@ -426,7 +373,7 @@ func (s *Service) restart() {
 	s.queued = slices.DeleteFunc(s.queued, func(q queued) bool { return q.durable != nil })
 	s.urgent = len(s.queued) > 0
 	if len(s.Machine.Replays()) > 0 {
-		s.replay()
+		s.OnReplay()
 	}
 }
 

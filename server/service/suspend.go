@@ -127,14 +127,10 @@ func (s *Service) Loaded(applied uint64) error {
 func (s *Service) tell() {
 	if entry := s.Machine.Switched(); entry != s.switched {
 		s.switched = entry
-		if s.OnReadOnly != nil {
-			s.OnReadOnly(entry, s.Machine.ReadOnly())
-		}
+		s.OnReadOnly(entry, s.Machine.ReadOnly())
 	}
 	if on := s.Machine.Suspended(); on != s.told {
 		s.told = on
-		if s.OnSuspend != nil {
-			s.OnSuspend(on)
-		}
+		s.OnSuspend(on)
 	}
 }

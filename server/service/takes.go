@@ -159,7 +159,7 @@ func (s *Service) Call(x *Taker, c Call, now cluster.Now) {
 		}
 		for _, lease := range c.Hurry {
 			if k := t.taking.takes[lease]; k != nil && k.until == 0 {
-				k.until = s.clock(now) + s.patience()
+				k.until = s.clock(now) + s.Patience()
 				t.taking.hurried = append(t.taking.hurried, k)
 			}
 		}
@@ -241,7 +241,7 @@ func (s *Service) callTake(t *durableDispatch) {
 	d, _ := s.Machine.Durable(t.id)
 	if a := d.Attachment().Number; a != 0 && a != t.newest {
 		if t.absent != a {
-			t.absent, t.kept = a, s.now+s.patience()
+			t.absent, t.kept = a, s.now+s.Patience()
 		}
 		if s.now < t.kept {
 			x.kept = t.kept

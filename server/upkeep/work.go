@@ -26,9 +26,9 @@ type Upkeep struct{ Options }
 func New(o Options) *Upkeep { return &Upkeep{o} }
 
 // Attend has a service's requests for background work carried out. The service has not started yet.
-func (up *Upkeep) Attend(h *hosted.Service, svc *service.Service) {
-	svc.OnReplay, svc.OnUnread, svc.OnFailed = up.whenAsked(h, up.replay), up.whenAsked(h, up.readKeys), up.whenAsked(h, up.moveNextFailed)
-	svc.OnPinned = up.whenAsked(h, up.compact)
+func (up *Upkeep) Attend(h *hosted.Service, hooks *service.Hooks) {
+	hooks.OnReplay, hooks.OnUnread, hooks.OnFailed = up.whenAsked(h, up.replay), up.whenAsked(h, up.readKeys), up.whenAsked(h, up.moveNextFailed)
+	hooks.OnPinned = up.whenAsked(h, up.compact)
 }
 
 // The results of a step, besides a time to wait.
