@@ -51,8 +51,8 @@ func DecodeForward(c []byte) (f Forward, ok bool) {
 
 // Positions returns the answer to a Forward without a batch.
 func (r Result) Positions() (list Positions) {
-	for ids := r.Posts.IDs(); len(ids) >= 2; ids = ids[2:] {
-		list = append(list, Position{uint64(ids[0]), ids[1]})
+	for d := (decoder{b: []byte(r.positions)}); len(d.b) > 0; {
+		list = append(list, Position{d.uint64(), message.ID(d.uint64())})
 	}
 	return list
 }
@@ -78,11 +78,11 @@ func (m *Machine) forward(c []byte, index uint64, offset uint32) Result {
 	case someMap >= 0: // a client has created it just before the link, or a load has brought it
 		return Result{Code: KindMismatch, Detail: fmt.Sprintf("store %q has the map %q, and a link does not forward deletions of keys; delete the map", s.spec.name, s.keyed[someMap].name)}
 	case len(f.Batch) == 0:
-		var r Result
+		var list []byte
 		for _, p := range have {
-			r.Posts = r.Posts.with(message.ID(p.Branch)).with(p.ID)
+			list = putInts(list, p.Branch, uint64(p.ID))
 		}
-		return r
+		return Result{positions: string(list)}
 	case f.After != have.Last():
 		return Result{Code: Stale, Detail: fmt.Sprintf("the last message that store %q has of store %q is %v, not %v", s.spec.name, f.From, have.Last(), f.After)}
 	case f.Last.Branch == 0 || at >= 0 && f.Last.ID <= have[at].ID:

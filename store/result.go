@@ -127,6 +127,7 @@ type Result struct {
 	Count   uint32     // Publish: messages, their ids are First and on
 	First   message.ID // Publish: id of the first message
 	Attempt uint32     // Publish, OpenSession: current attempt of the session
+	Removed uint32     // Transact: keys that were there and were deleted
 	Session uint64     // Publish, OpenSession
 	// Last is the last accepted sequence of the session for Publish, the hash for
 	// Checksum, for the commands of a load the part that is wanted next, and for Purge and a
@@ -135,8 +136,9 @@ type Result struct {
 	Durable uint64 // the durable that the command concerns
 	Attach  uint64 // Attach: the number of the attachment
 	Posts   Posts  // Transact: the first id of each batch
-	Removed uint32 // Transact: keys that were there and were deleted
 	Detail  string // what was wrong; empty when OK
+
+	positions string // Forward: see [Result.Positions]; a string, so that results can be compared
 }
 
 func noDurable(id uint64) Result {
