@@ -245,8 +245,8 @@ func (m *Machine) Time() (t, r int64) { return m.time, m.running }
 // Revision returns the realm revision that was deployed last; 0 is none.
 func (m *Machine) Revision() uint64 { return m.revision }
 
-// Invalid returns how many commands were answered with [Invalid]. More than 0 is an
-// alarm: a server proposes commands that do not decode.
+// Invalid returns how many commands were answered with [Invalid]. More than 0 means that a
+// server has proposed commands that make no sense. The server reports it as a metric.
 func (m *Machine) Invalid() uint64 { return m.invalid }
 
 // store returns the store with an id, nil if there is none.

@@ -376,8 +376,8 @@ func TestBadCommands(t *testing.T) {
 			t.Errorf("%q: %s", b, r)
 		}
 	}
-	if g.Undecodable() < 3 || g.reload().Undecodable() != g.Undecodable() {
-		t.Errorf("counted %d, after loading %d", g.Undecodable(), g.reload().Undecodable())
+	if g.View().Undecodable < 3 || g.reload().View().Undecodable != g.View().Undecodable {
+		t.Errorf("counted %d, after loading %d", g.View().Undecodable, g.reload().View().Undecodable)
 	}
 	// Field 15 of the command, and field 15 of a known command.
 	for _, b := range [][]byte{{0x7a, 0x00}, {0x0a, 0x02, 0x78, 0x01}} {

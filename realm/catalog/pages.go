@@ -86,9 +86,6 @@ func (m *Machine) Changed(yield func(key, value []byte)) {
 // Hash returns the hash of the state.
 func (m *Machine) Hash() uint64 { return m.hash }
 
-// Undecodable returns how many invalid commands were skipped.
-func (m *Machine) Undecodable() uint64 { return m.meta.GetUndecodable() }
-
 // Reset empties the state.
 func (m *Machine) Reset() {
 	*m = Machine{

@@ -45,6 +45,8 @@ type View struct {
 	// CoreFollows is the site whose core servers take over the realm when no cluster is switching, or "".
 	CoreFollows string
 
+	Undecodable uint64 // how many invalid commands were skipped
+
 	// Position says when the realm group had this state. The machine leaves it zero.
 	Position Position
 
@@ -390,6 +392,7 @@ func (m *Machine) View() *View {
 		pages:     m.viewPages(),
 	}
 	copy(v.RealmID[:], m.meta.GetRealmId())
+	v.Undecodable = m.meta.GetUndecodable()
 	v.Core, v.CoreLeaving = m.viewCore(m.meta.GetCore()), m.viewCore(m.meta.GetCoreLeaving())
 	v.CoreRevision, v.CoreChanging = m.meta.GetCoreRevision(), m.meta.GetCoreChanging()
 	v.Lock, v.LockRevision = lockOf(m.meta.GetLock()), m.meta.GetLockRevision()

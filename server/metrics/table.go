@@ -49,13 +49,14 @@ var (
 )
 
 var clusters = section("Clusters", "A server reports the clusters in which it has a service. "+
-	"The cluster `"+Realm+"` is the group of the core servers; it has only the first three metrics.")
+	"The cluster `"+Realm+"` is the group of the core servers; it has only the first four metrics.")
 
 // Metrics of clusters.
 var (
 	Leader      = clusters.gauge("cluster_is_leader", "1 if the service on this server leads the cluster.", "cluster")
 	Term        = clusters.gauge("cluster_term", "Raft term. Each election raises it.", "cluster")
 	Running     = clusters.gauge("cluster_service_running", "1 if the service on this server runs as a member and responds; 0 if it is fenced, rejoins, has stopped or stalls.", "cluster")
+	Invalid     = clusters.counter("cluster_invalid_commands_total", "Commands in the log that made no sense, and were skipped. Report an increase.", "cluster")
 	Suspended   = clusters.gauge("cluster_suspended", "1 if the cluster is suspended.", "cluster")
 	Commit      = clusters.gauge("cluster_commit_index", "Last entry that the service knows to be committed.", "cluster")
 	Applied     = clusters.gauge("cluster_applied_index", "Last entry that the service has applied.", "cluster")

@@ -70,6 +70,9 @@ func (rep *Reporter) collectServer(out *table.Scrape) {
 		out.Flag(table.Leader, leads, table.Realm)
 		out.Count(table.Term, term, table.Realm)
 		out.Flag(table.Running, runs && rep.Realm.Failure() == nil, table.Realm)
+		if v := rep.Realm.View(); v != nil {
+			out.Count(table.Invalid, v.Undecodable, table.Realm)
+		}
 	}
 }
 

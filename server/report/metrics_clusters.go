@@ -117,6 +117,7 @@ func (c *clusterScrape) service(view *catalog.ClusterView, h *hosted.Service, fo
 	if found == nil {
 		return
 	}
+	out.Count(table.Invalid, found.invalid, name)
 	out.Count(table.Commit, found.Commit, name)
 	out.Count(table.Applied, found.Applied, name)
 	out.Count(table.Pinned, found.pinned, name)

@@ -27,12 +27,13 @@ const (
 // survey is what one turn of a group has shown.
 type survey struct {
 	cluster.Position
-	leads  bool
-	term   uint64
-	load   uint64 // the last one; a load replaces stores and durables
-	mono   int64
-	pinned uint64
-	stores []service.StoreFlow
+	leads   bool
+	term    uint64
+	load    uint64 // the last one; a load replaces stores and durables
+	mono    int64
+	pinned  uint64
+	invalid uint64 // commands
+	stores  []service.StoreFlow
 }
 
 // surveyAll asks the running services at the same time, so that a stalled one does not hide the
@@ -46,6 +47,7 @@ func surveyAll(ctx context.Context, services []*hosted.Service, choice service.C
 				v := &survey{Position: h.Group.Position(), load: h.Machine.LastLoad(), mono: now.Mono, stores: h.Machine.Flows(choice, now)}
 				v.term, v.leads = h.Machine.Leads()
 				v.pinned, _ = h.Machine.Pinned()
+				v.invalid = h.Machine.Invalid()
 				found[i] = v
 			})
 		})
