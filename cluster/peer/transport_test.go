@@ -2,9 +2,12 @@ package peer
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -168,17 +171,49 @@ func TestQueuesAreBounded(t *testing.T) {
 	}
 }
 
-func TestManyHeartbeatsShareFrames(t *testing.T) {
-	a, b := pair(t, nil)
-	const groups = 5000
-	for g := range uint64(groups) {
-		e, m := heartbeat(g, 1, 2)
-		until(t, "room", func() bool { return a.Send(2, e, m) })
+// frameCounter counts the control frames that a connection writes. Each of them is one write.
+type frameCounter struct {
+	net.Conn
+	frames *atomic.Int64
+}
+
+func (c frameCounter) Write(b []byte) (int, error) {
+	if len(b) >= headerLen {
+		if _, _, err := parseHeader(b[:headerLen], oneOf(frameControl)); err == nil {
+			c.frames.Add(1)
+		}
 	}
+	return c.Conn.Write(b)
+}
+
+func TestManyHeartbeatsShareFrames(t *testing.T) {
+	var frames atomic.Int64
+	a, b := pair(t, func(o *Options) {
+		o.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+			c, err := dialTCP(ctx, address)
+			if err != nil {
+				return nil, err
+			}
+			return frameCounter{c, &frames}, nil
+		}
+	})
+	const groups = 5000
+	queue := (*a.known.Load())[2].control
+	queue.take() // the connection is busy while the heartbeats arrive
+	for g := range uint64(groups) {
+		if e, m := heartbeat(g, 1, 2); !a.Send(2, e, m) {
+			queue.leave(nil)
+			t.Fatalf("heartbeat %d was refused", g)
+		}
+	}
+	queue.leave(nil)
 	for g := range uint64(groups) {
 		if got := await(t, b.messages, "heartbeat"); got.envelope.Group != g {
 			t.Fatalf("got group %d, want %d", got.envelope.Group, g)
 		}
+	}
+	if n := frames.Load(); n != 1 {
+		t.Errorf("%d heartbeats took %d frames, want 1", groups, n)
 	}
 }
 
