@@ -103,7 +103,7 @@ func (r *Replica) maySpare() []uint64 {
 	if r.opts.Gather == 0 {
 		return nil
 	}
-	return r.voters()
+	return r.Voters()
 }
 
 // Settle lets the leader's machine deliver messages. The shell calls it after a round

@@ -156,7 +156,7 @@ func startGroup(h *Host, cfg GroupConfig, log Log, machine applier, leading Lead
 	if err := h.add(replicaKey{cfg.Group, cfg.ID}, g); err != nil {
 		return nil, err
 	}
-	voters := g.replica.voters()
+	voters := g.replica.Voters()
 	g.voters.Store(&voters)
 	g.ticking.Store(true)
 	h.arrive(g)
@@ -414,7 +414,7 @@ func (g *Group) publish() {
 		}
 		g.onFollow = nil
 	}
-	if voters := r.voters(); !slices.Equal(voters, g.Voters()) {
+	if voters := r.Voters(); !slices.Equal(voters, g.Voters()) {
 		changed := voters // on the heap only now, and not in each turn
 		g.voters.Store(&changed)
 		if g.cfg.OnVoters != nil {

@@ -21,7 +21,7 @@ func TestJointConfigurationEndsAfterAFailedTransfer(t *testing.T) {
 	p.store()
 	p.answer()
 	p.advance(0)
-	if p.voters() != nil {
+	if p.Voters() != nil {
 		t.Fatalf("the configuration is not joint: %v", p.confState)
 	}
 	for range 5 * p.opts.ElectionTicks {
@@ -33,7 +33,7 @@ func TestJointConfigurationEndsAfterAFailedTransfer(t *testing.T) {
 		p.store()
 		p.answer()
 	}
-	if !p.led || len(p.voters()) != 3 {
+	if !p.led || len(p.Voters()) != 3 {
 		t.Errorf("the replica leads: %v; the configuration is %v", p.led, p.confState)
 	}
 }

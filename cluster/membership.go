@@ -534,9 +534,9 @@ func (r *Replica) refuseReadmissions() {
 	}
 }
 
-// voters returns the replicas that have a vote, as far as this one knows. It returns nil
+// Voters returns the replicas that have a vote, as far as this one knows. It returns nil
 // while the configuration is joint.
-func (r *Replica) voters() []uint64 {
+func (r *Replica) Voters() []uint64 {
 	if len(r.confState.GetVotersOutgoing()) > 0 {
 		return nil
 	}

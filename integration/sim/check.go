@@ -32,7 +32,7 @@ func (w *world) check() {
 	}
 	w.checkVotes()
 	w.retire()
-	w.resizing = w.resizing && !w.seated()
+	w.resizing = w.resizing && (w.leaderOf() == nil || !w.seated()) // a leader tells the realm
 	if w.step%fullEvery == 0 {
 		w.checkFully()
 	}

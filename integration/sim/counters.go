@@ -71,6 +71,7 @@ const (
 	LeaderYielded
 	MajorityLost
 	ColdStart
+	ColdStartResizing
 	QuorumForced
 	ForcedWithout
 	ForcedResizing
@@ -153,7 +154,8 @@ var eventNames = [events]string{
 	"new replica took over a seat", "new replica replaced one that had taken over",
 	"group of three grew to five", "group of five shrank to three", "node replaced by another",
 	"leader with a stalled disk handed over",
-	"majority lost its data", "cold start", "forced quorum", "forced quorum without a missing server", "forced quorum while the group was getting other nodes",
+	"majority lost its data", "cold start", "cold start while the group was getting other nodes",
+	"forced quorum", "forced quorum without a missing server", "forced quorum while the group was getting other nodes",
 	"stranded replica ended",
 	"formation of an epoch interrupted", "epoch began without messages", "epoch began with the state of the one before", "state of an epoch loaded",
 	"entry kept that was not known to be committed", "confirmed batch lost with a majority", "session of an earlier epoch refused",

@@ -16,11 +16,11 @@
 // cluster must come to rest with all messages delivered.
 //
 // Some runs lose the data of a majority at once. Then the cluster begins its next epoch,
-// by itself or because an operator forces a quorum (epoch.go, outlook.go). The new
+// by itself or because an operator forces a quorum (epoch.go, members.go). The new
 // replicas load what the most advanced old one had (inherit.go), and continue with higher
 // ids (fork.go). A new judge is told the entries of that replica (told.go), so it expects
-// exactly that state, and knows nothing of entries that were lost. The decisions of the
-// servers are simulated, and no server fails while they are made.
+// exactly that state, and knows nothing of entries that were lost. The real package
+// recovery decides, and no server fails while it does.
 //
 // Some clusters have read replicas (reader.go), and readers ask random replicas to confirm
 // that they have everything (read.go).

@@ -1,17 +1,18 @@
 package sim
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/perdure/perdure/cluster/clustertest"
+	"github.com/perdure/perdure/internal/recovery"
 )
 
 // If a majority of the cluster has forgotten something, the cluster begins its next epoch:
 // all seats get new replicas, and these load what the most advanced of the old ones had.
 // The servers do that by themselves (cold start) if the durability mode allows the loss,
-// and else an operator forces it. The decisions are those of server/repair/formagain.go and
-// server/repair/forcequorum.go. They are made at one moment. But the attempt may end when the old
-// replicas have ended, and another server must begin again.
+// and else an operator forces it. Package recovery makes the decisions, at one moment.
+// But the attempt may end when the old replicas have ended, and another server must begin again.
 
 // amnesia makes most servers forget their data at the same time. Another one may be away
 // for longer.
@@ -45,10 +46,25 @@ func (w *world) amnesia() {
 // formAgain begins the next epoch if this node, which has lost its replica, finds that
 // necessary and may do so without an operator.
 func (n *node) formAgain() {
-	members, silent := n.w.members(n)
-	if o := n.w.foresee(members); o.dead && len(silent) == 0 && o.allowed && o.first == n.seat {
-		n.w.seen.hit(ColdStart)
-		n.w.beginEpoch(members, nil)
+	w := n.w
+	members, _ := w.members(n)
+	if o := recovery.Assess(w.cluster(), members); o.Dead && len(o.Silent) == 0 && o.Allowed && o.First == n.seat {
+		w.seen.hit(ColdStart)
+		if w.resizing {
+			w.seen.hit(ColdStartResizing)
+		}
+		w.beginEpoch(nil)
+	}
+}
+
+// leaveStranded ends the replica of this node if it is stranded, and if the cluster can have no
+// leader without such replicas.
+func (n *node) leaveStranded() {
+	w := n.w
+	if members, _ := w.members(n); members[n.seat].Stranded && recovery.OnlyStranded(w.cluster(), members) {
+		w.checkDead(w.nodes, "a stranded replica ends")
+		w.seen.hit(StrandedEnded)
+		n.giveUp()
 	}
 }
 
@@ -58,18 +74,14 @@ const forcePatience = 3 * second
 // oversee is the operator, who forces a quorum if the cluster needs one.
 func (w *world) oversee() {
 	w.after(second/2+w.draw(second), w.oversee)
-	members, silent := w.members(nil)
-	for _, m := range members {
-		if m.stranded && w.onlyStranded(members) {
-			w.seen.hit(StrandedEnded)
-			m.giveUp() // as its own server does
-			return
-		}
+	for _, n := range w.nodes {
+		n.leaveStranded() // its own server does that
 	}
+	members, silent := w.members(nil)
 	gone := !slices.ContainsFunc(silent, func(n *node) bool { return n.up })
-	o := w.foresee(members)
-	itself := o.dead && o.allowed && len(silent) == 0 // perdure status says so
-	if itself || electable(members) || w.resizing && len(silent) > 0 || !gone || 2*len(members) <= len(w.nodes) {
+	o := recovery.Assess(w.cluster(), members)
+	itself := o.Dead && o.Allowed && len(silent) == 0 // perdure status says so
+	if itself || recovery.Electable(members) || w.resizing && len(silent) > 0 || !gone || 2*len(members) <= len(w.nodes) {
 		w.leaderless = 0
 		return
 	}
@@ -84,7 +96,7 @@ func (w *world) oversee() {
 		if w.resizing {
 			w.seen.hit(ForcedResizing)
 		}
-		w.beginEpoch(members, silent)
+		w.beginEpoch(silent)
 	}
 }
 
@@ -100,21 +112,22 @@ func (n *node) giveUp() {
 	}
 }
 
-// beginEpoch begins the next epoch with the members that are there.
-func (w *world) beginEpoch(there []member, missing []*node) {
-	if intact(there) {
-		w.judge.Failf("epoch %d: the cluster is formed again, although a majority has its data", w.epoch+1)
+// beginEpoch begins the next epoch without the missing nodes.
+func (w *world) beginEpoch(missing []*node) {
+	there := slices.DeleteFunc(slices.Clone(w.nodes), func(n *node) bool { return slices.Contains(missing, n) })
+	if w.checkDead(there, "the cluster is formed again"); w.judge.Err() != nil {
 		return
 	}
-	for i, m := range there {
-		m.giveUp()
-		there[i] = m.member()
+	members := map[uint64]recovery.Member{}
+	for _, n := range there {
+		n.giveUp()
+		members[n.seat] = n.member()
 	}
 	if w.fault(0.2) { // the server that does this fails
 		w.seen.hit(EpochInterrupted)
 		return
 	}
-	sources := w.foresee(there).sources
+	sources := recovery.Assess(w.cluster(), members).Sources
 	if w.opts.Mutant == LeastSource {
 		slices.Reverse(sources)
 	}
@@ -122,8 +135,8 @@ func (w *world) beginEpoch(there []member, missing []*node) {
 	switch {
 	case len(sources) > 0:
 		w.checkSource(sources)
-		w.inherit(sources[0].node)
-		stay(sources[0].node, there)
+		w.inherit(w.home(sources[0].Seat))
+		stay(w.home(sources[0].Seat), there)
 	case w.saved == nil:
 		w.seen.hit(BeganEmpty)
 		w.past, w.heirs, w.next = nil, nil, nil
@@ -141,7 +154,7 @@ func (w *world) beginEpoch(there []member, missing []*node) {
 	})
 	for _, n := range w.nodes {
 		n.sit()
-		n.fenced, n.joining = false, false
+		n.fenced, n.joining, n.allowed, n.late = false, false, false, slices.Contains(missing, n)
 		n.asked++ // its last request was for a replica of the old epoch
 	}
 	w.found()
@@ -174,27 +187,55 @@ func (w *world) beginEpoch(there []member, missing []*node) {
 
 // stay keeps a node that was to leave. The operator has applied a definition in which another
 // one leaves instead, so the number of nodes is the same.
-func stay(source *node, there []member) {
+func stay(source *node, there []*node) {
 	if !source.leaving {
 		return
 	}
 	source.leaving = false
-	for _, m := range there {
-		if m.node != source && !m.leaving {
-			m.leaving = true
+	for _, n := range there {
+		if n != source && !n.leaving {
+			n.leaving = true
 			return
+		}
+	}
+}
+
+// checkDead checks that none of the nodes can win an election among them. It judges by the rules of Raft, and
+// not by package recovery. It also counts the nodes that have their data and do not answer.
+func (w *world) checkDead(nodes []*node, what string) {
+	for _, n := range nodes {
+		if !n.up {
+			continue
+		}
+		s, mine := n.replica.Status(n.now()), n.member()
+		halves := s.Halves
+		if !s.Joint {
+			halves = [][]uint64{mine.Voters}
+		}
+		refuses := func(voters []uint64) bool {
+			votes := 0
+			for _, o := range nodes {
+				m := o.member()
+				if !o.fenced && slices.Contains(voters, o.replicaID) && cmp.Or(cmp.Compare(mine.Term, m.Term), cmp.Compare(mine.Last, m.Last)) >= 0 {
+					votes++
+				}
+			}
+			return 2*votes <= len(voters)
+		}
+		if slices.Contains(halves[0], n.replicaID) && !slices.ContainsFunc(halves, refuses) {
+			w.judge.Failf("epoch %d: %s, although the voters %v can elect replica %d", w.epoch, what, halves, n.replicaID)
 		}
 	}
 }
 
 // checkSource checks that the first source has every entry that was committed and that any
 // of the others has.
-func (w *world) checkSource(sources []member) {
-	has := w.agreed(sources[0].node)
+func (w *world) checkSource(sources []recovery.Member) {
+	has := w.agreed(w.home(sources[0].Seat))
 	for _, m := range sources[1:] {
-		if other := w.agreed(m.node); other > has {
+		if other := w.agreed(w.home(m.Seat)); other > has {
 			w.judge.Failf("epoch %d begins with the log of replica %d, which has the committed entries up to %d; replica %d has them up to %d",
-				w.epoch+1, sources[0].replica, has, m.replica, other)
+				w.epoch+1, sources[0].Replica, has, m.Replica, other)
 		}
 	}
 }

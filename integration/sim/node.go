@@ -31,6 +31,7 @@ type node struct {
 	allowed bool   // the durability mode allows that loss
 	joining bool   // its replica is new, and has no vote yet
 	leaving bool   // the group shall not have its seat any more
+	late    bool   // it is not a founder of the present epoch
 	left    bool   // it has left the group
 	reader  bool   // it is a read replica
 	asked   uint64 // number of its last request for a new replica id

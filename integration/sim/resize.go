@@ -31,7 +31,7 @@ func (w *world) resize() {
 	for range enter {
 		n := newNode(w)
 		n.mem = clustertest.NewMemLog(w.setup.mode, n.seat, w.founders)
-		n.fenced = true // it has nothing, and asks for its first replica
+		n.fenced, n.late = true, true // it has nothing, and asks for its first replica
 		w.nodes = append(w.nodes, n)
 		n.askToReturn()
 	}

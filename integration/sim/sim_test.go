@@ -217,7 +217,12 @@ func unseen(s *Seen) []Event {
 
 // found has a seed for each planted bug that finds the bug soon. If a seed no longer
 // finds its bug, the test only takes longer, because it tries others.
-var found = map[Mutant]uint64{DropSessions: 3, LoseRelease: 8, KeepSuffix: 37, RejoinOld: 6, UnknownRefused: 4, DeafQuiet: 8, EchoHears: 18, AdoptUnasked: 8, VoteEarly: 6, PromoteEarly: 6, ReuseReplica: 6, LeastSource: 84, OldMessages: 16, OldAck: 88, ForgetHeld: 10, DropInterrupted: 11, HollowPending: 2, SkipReplayed: 8, LaxTransaction: 3, LoseExtension: 9, NoPosition: 1, OtherLineage: 2, NoOrigin: 3, NoGate: 3, NoFork: 2, PromoteMinority: 105}
+var found = map[Mutant]uint64{
+	DropSessions: 3, LoseRelease: 8, KeepSuffix: 37, RejoinOld: 6, UnknownRefused: 4, DeafQuiet: 8, EchoHears: 18,
+	AdoptUnasked: 8, VoteEarly: 6, PromoteEarly: 6, ReuseReplica: 6, LeastSource: 84, HideResize: 43, OldMessages: 16,
+	OldAck: 88, ForgetHeld: 10, DropInterrupted: 11, HollowPending: 2, SkipReplayed: 8, LaxTransaction: 3, LoseExtension: 9,
+	NoPosition: 1, OtherLineage: 2, NoOrigin: 3, NoGate: 3, NoFork: 2, PromoteMinority: 105,
+}
 
 // A simulation that finds nothing proves nothing: each planted bug must be
 // found within 500 seeds.

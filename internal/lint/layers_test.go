@@ -56,6 +56,7 @@ var layers = []layer{
 	{"cluster/raftlog", of("cluster", "cluster/journal", "internal/heap", "internal/histogram")},
 	{"cluster/peer", of("cluster", "api/peer/v1", "internal/longlock", "internal/recycle", "internal/socket")},
 	{"cluster/promotion", of("cluster")},
+	{"internal/recovery", nil},
 	{"cluster/clustertest", of("cluster")},
 
 	// One persistence service as a deterministic object: the glue between the
@@ -84,13 +85,15 @@ var layers = []layer{
 	{"server/peers", part("cluster/peer", "server/datadir", "server/process")},
 	{"server/guard", part("server/access", "server/audit", "server/listeners", "server/meter", "server/process", "server/streaming")},
 	{"server/realmnode", part("cluster/peer", "server/datadir", "server/guard", "server/listeners", "server/peers", "server/process", "server/secure", "server/submit", "server/translate")},
-	{"server/hosted", part("cluster/raftlog", "internal/histogram", "server/datadir", "server/peers", "server/realmnode", "server/submit", "server/translate")},
+	{"server/hosted", part("cluster/raftlog", "internal/histogram", "internal/recovery", "server/datadir", "server/peers",
+		"server/realmnode", "server/submit", "server/translate")},
 	{"server/route", part("server/access", "server/datadir", "server/hosted", "server/peers", "server/process", "server/realmnode", "server/states", "server/submit")},
 	{"server/history", part("server/hosted", "server/peers", "server/process", "server/realmnode")},
 	{"server/traces", part("internal/version", "server/hosted", "server/process", "server/spans")},
 	{"server/leaders", part("server/datadir", "server/hosted", "server/peers", "server/placement", "server/process", "server/realmnode", "server/route", "server/states")},
 	{"server/transfer", part("server/hosted", "server/peers", "server/process", "server/realmnode", "server/route", "server/states", "server/streaming", "server/submit", "store/statefile")},
-	{"server/repair", part("cluster/raftlog", "server/datadir", "server/guard", "server/hosted", "server/peers", "server/process", "server/realmnode", "server/route", "server/states", "server/streaming", "server/submit", "server/transfer", "server/translate")},
+	{"server/repair", part("cluster/raftlog", "internal/recovery", "server/datadir", "server/guard", "server/hosted", "server/peers", "server/process",
+		"server/realmnode", "server/route", "server/states", "server/streaming", "server/submit", "server/transfer", "server/translate")},
 	{"server/upkeep", part("server/hosted", "server/process", "server/realmnode", "server/route", "server/stored", "server/submit", "server/translate")},
 	{"server/readonly", part("realm/schedule", "server/guard", "server/hosted", "server/peers", "server/process", "server/realmnode", "server/route", "server/submit", "server/translate")},
 	{"server/reconcile", part("cluster/raftlog", "internal/histogram", "server/datadir", "server/hosted", "server/peers", "server/process", "server/readonly", "server/realmnode", "server/repair", "server/route", "server/states", "server/submit", "server/traces", "server/transfer", "server/translate", "server/upkeep")},
@@ -151,7 +154,7 @@ var layers = []layer{
 
 	{"integration/sitemodel", of()},
 	{"integration/...", of("api/...", "message", "realm/...", "durable/...", "store/...", "cluster/...", "server/...",
-		"client", "bench", "gateway/dataapi", "internal/flights", "internal/heap", "integration/...")},
+		"client", "bench", "gateway/dataapi", "internal/flights", "internal/heap", "internal/recovery", "integration/...")},
 }
 
 // testOnly packages hold harnesses. Only tests, integration and other harnesses import them, so

@@ -11,7 +11,10 @@ import (
 
 // pure packages run while entries are applied, or hold a deterministic core:
 // equal input must give equal output on every replica and in every replay.
-var pure = []string{"message", "durable", "durable/dispatch", "store", "store/forward", "store/statefile", "realm/catalog", "cluster/promotion", "server/service", "server/placement"}
+var pure = []string{
+	"message", "durable", "durable/dispatch", "store", "store/forward", "store/statefile", "realm/catalog", "cluster/promotion",
+	"internal/recovery", "server/service", "server/placement",
+}
 
 // isPure reports whether a file must not use the clock, random numbers or I/O. In
 // package cluster, whose other files do I/O, only the replica's files are pure.

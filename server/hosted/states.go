@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/perdure/perdure/internal/recovery"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/peers"
 	"github.com/perdure/perdure/server/realmnode"
@@ -27,33 +28,7 @@ type ClusterState struct {
 	// Switch is the revision of the cluster's switch of sites, if the server has that on disk.
 	Switch uint64 `json:"switch,omitempty"`
 	// Members are the services of the cluster on the server.
-	Members []Member `json:"members,omitempty"`
-}
-
-// Member is what a server says of one of its services.
-type Member struct {
-	Seat    uint64 `json:"seat,string"`
-	Replica uint64 `json:"replica,string"`
-	Leader  bool   `json:"leader,omitempty"` // the service knows a leader
-	Lost    bool   `json:"lost,omitempty"`   // the replica may have forgotten something
-	Allowed bool   `json:"allowed,omitempty"`
-	// Term and Last are of the last entry in the replica's log, 0 if the log is empty or
-	// cannot be read.
-	Term uint64 `json:"term,string"`
-	Last uint64 `json:"last,string"`
-	// Stranded means that the replica is a new one without a vote, and knows no leader that
-	// could give it one.
-	Stranded bool `json:"stranded,omitempty"`
-	// Replays means that the replica has not applied all that it knows to be committed. So Stranded
-	// and Voters may be out of date.
-	Replays bool `json:"replays,omitempty"`
-	// Voters are the replicas with a vote, as this one knows them, in ascending order. There
-	// are none while the configuration is joint.
-	Voters []uint64 `json:"voters,omitempty"`
-	// Told is the revision whose services the replica was told to have last, or 0.
-	Told uint64 `json:"told,omitempty"`
-	// Joint has the voters of both halves of a joint configuration, if the replica knows no leader.
-	Joint [][]uint64 `json:"joint,omitempty"`
+	Members []recovery.Member `json:"members,omitempty"`
 }
 
 // clustersCall asks a server about its part in some clusters, by their ids.
@@ -84,10 +59,10 @@ func (tb *Table) clusterStates(_ context.Context, ids []uint64) ([]ClusterState,
 }
 
 // members describes the services of a cluster on this server.
-func (tb *Table) members(cluster uint64) []Member {
-	list := make([]Member, 0, 1)
+func (tb *Table) members(cluster uint64) []recovery.Member {
+	list := make([]recovery.Member, 0, 1)
 	for _, h := range tb.Of(cluster) {
-		m := Member{Seat: h.Seat, Replica: h.Replica, Lost: h.Lost(), Told: h.Resizing.Load()}
+		m := recovery.Member{Seat: h.Seat, Replica: h.Replica, Lost: h.Lost(), Told: h.Resizing.Load()}
 		if h.Running() {
 			leader, _ := h.Group.Leader()
 			if leader == 0 {
@@ -153,14 +128,14 @@ func (tb *Table) AskLeaders(ctx context.Context, v *catalog.View, about func(*ca
 
 // AskMembers asks the servers of a cluster about its services, and returns them by seat.
 // Services whose servers do not answer are missing.
-func (tb *Table) AskMembers(ctx context.Context, c *catalog.ClusterView) map[uint64]Member {
+func (tb *Table) AskMembers(ctx context.Context, c *catalog.ClusterView) map[uint64]recovery.Member {
 	ctx, cancel := context.WithTimeout(ctx, peers.AskTimeout)
 	defer cancel()
 	ids := map[uint64][]uint64{}
 	for _, svc := range c.All() {
 		ids[svc.ServerID] = []uint64{c.ID}
 	}
-	found := map[uint64]Member{}
+	found := map[uint64]recovery.Member{}
 	for server, states := range tb.statesAt(ctx, ids) {
 		for _, m := range states[0].Members {
 			if svc := c.Service(m.Seat); svc != nil && svc.ServerID == server {

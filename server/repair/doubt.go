@@ -5,8 +5,8 @@ import (
 
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/cluster/raftlog"
+	"github.com/perdure/perdure/internal/recovery"
 	"github.com/perdure/perdure/realm/catalog"
-	"github.com/perdure/perdure/server/hosted"
 	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/server/transfer"
 	"github.com/perdure/perdure/store"
@@ -18,7 +18,7 @@ import (
 
 // heldByMajority returns the last entry of a source's log that a majority of the voters has, or 0. Every
 // later leader had that entry, too. doubt is false if there was no later leader.
-func heldByMajority(c *catalog.ClusterView, members map[uint64]hosted.Member, source hosted.Member) (held uint64, doubt bool) {
+func heldByMajority(c *catalog.ClusterView, members map[uint64]recovery.Member, source recovery.Member) (held uint64, doubt bool) {
 	var lasts []uint64
 	for _, svc := range c.Services {
 		m := members[svc.ReplicaID]

@@ -1,7 +1,6 @@
 package repair
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -9,6 +8,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/eventlog"
+	"github.com/perdure/perdure/internal/recovery"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
@@ -38,7 +38,8 @@ func (rp *Repairer) ForceQuorum(ctx context.Context, m *perdurepb.ForceQuorumReq
 	}
 	lost := []*catalog.ClusterView{c}
 	if len(rp.Realm.View().OtherParts(m.GetCluster())) > 0 {
-		if lost = slices.DeleteFunc(rp.Realm.View().Parts(c.Name), func(c *catalog.ClusterView) bool { return electable(rp.settledMembers(ctx, c)) }); len(lost) == 0 {
+		electable := func(c *catalog.ClusterView) bool { return recovery.Electable(rp.settledMembers(ctx, c)) }
+		if lost = slices.DeleteFunc(rp.Realm.View().Parts(c.Name), electable); len(lost) == 0 {
 			lost = append(lost, c) // it is refused, with the reason
 		}
 	}
@@ -94,7 +95,7 @@ const forceTimeout = 5 * time.Second
 
 // patientMembers returns the members of a cluster when all but the missing ones answer, or
 // after a while.
-func (rp *Repairer) patientMembers(ctx context.Context, c *catalog.ClusterView, missing int) map[uint64]hosted.Member {
+func (rp *Repairer) patientMembers(ctx context.Context, c *catalog.ClusterView, missing int) map[uint64]recovery.Member {
 	for end := time.Now().Add(forceTimeout); ; {
 		members := rp.settledMembers(ctx, c)
 		if len(members)+missing >= len(c.Present()) || time.Now().After(end) || ctx.Err() != nil {
@@ -107,7 +108,7 @@ func (rp *Repairer) patientMembers(ctx context.Context, c *catalog.ClusterView, 
 // weighForce decides whether a cluster may be formed again from the services that answer.
 // It returns an error if that is not necessary, or if the operator has not accounted for
 // all others.
-func weighForce(c *catalog.ClusterView, members map[uint64]hosted.Member, missing []string) (*perdurepb.ForceQuorumResponse, error) {
+func weighForce(c *catalog.ClusterView, members map[uint64]recovery.Member, missing []string) (*perdurepb.ForceQuorumResponse, error) {
 	for _, name := range missing {
 		if !slices.ContainsFunc(c.Present(), func(svc catalog.ServiceView) bool { return svc.Name == name }) {
 			return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "cluster %s has no service %q%s", c.Name, name, fault.Suggest(name, c.ServiceNames()))
@@ -141,12 +142,12 @@ func weighForce(c *catalog.ClusterView, members map[uint64]hosted.Member, missin
 		}
 		out.Members = append(out.Members, &perdurepb.QuorumMember{Name: svc.Name, Server: svc.ServerName, State: state, LastTerm: m.Term, LastIndex: m.Last})
 	}
-	switch o := assessQuorum(c, members); {
-	case c.Resizing != 0 && len(o.silent) > 0:
-		return nil, fault.ForceRefused("cluster %s is getting other services, so all its old and new servers must answer; these do not: %s; start them, or empty servers under the names of those that are gone for good, whose messages are lost", c.Name, strings.Join(o.silent, ", "))
+	switch o := recovery.Assess(seatsOf(c), members); {
+	case c.Resizing != 0 && len(o.Silent) > 0:
+		return nil, fault.ForceRefused("cluster %s is getting other services, so all its old and new servers must answer; these do not: %s; start them, or empty servers under the names of those that are gone for good, whose messages are lost", c.Name, strings.Join(o.Silent, ", "))
 	case len(silent) > 0:
 		return nil, fault.ForceRefused("these services of cluster %s do not answer, and may have newer messages: %s; start their servers, or give each service that is gone for good as --missing", c.Name, strings.Join(silent, ", "))
-	case electable(members):
+	case recovery.Electable(members):
 		return nil, fault.ForceRefused("a majority of cluster %s has its data, and elects a leader by itself", c.Name)
 	case 2*present <= len(c.Services) && c.HasSites():
 		return nil, fault.ForceRefused("only %d of %d services of cluster %s in site %s are there, and a majority is needed: if the site is lost, run perdure site promote %s", present, len(c.Services), c.Name, c.Active, c.StandbySite)
@@ -155,36 +156,12 @@ func weighForce(c *catalog.ClusterView, members map[uint64]hosted.Member, missin
 		return nil, fault.ForceRefused("cluster %s has standby: sync, and site %s may have confirmed messages that site %s has lost: start its servers, or run perdure site promote %[2]s; to continue without it, first apply a definition with standby: async", c.Name, c.StandbySite, c.Active)
 	case 2*present <= len(c.Services):
 		return nil, fault.ForceRefused("only %d of %d services with a vote of cluster %s are there, and a majority is needed: start empty servers under the names of the missing ones, and keep the old data directories", present, len(c.Services), c.Name)
-	case len(o.sources) > 0:
-		from := c.Service(o.sources[0].Seat)
+	case len(o.Sources) > 0:
+		from := c.Service(o.Sources[0].Seat)
 		if !slices.ContainsFunc(c.Present(), func(svc catalog.ServiceView) bool { return svc.ServerID == from.ServerID }) {
 			return nil, fault.ForceRefused("server %s has the newest messages of cluster %s, which is leaving it: apply a definition in which the cluster has a service there", from.ServerName, c.Name)
 		}
 		out.Source = from.Name
 	}
 	return out, nil
-}
-
-// electable reports whether the replicas that have their data can elect a leader, or have one.
-// Only the configuration of the most advanced one counts: the others may know an earlier one,
-// whose majority elects nobody any more.
-func electable(members map[uint64]hosted.Member) bool {
-	whole := map[uint64]bool{}
-	var newest hosted.Member
-	for _, m := range members {
-		if m.Leader {
-			return true
-		}
-		whole[m.Replica] = !m.Lost
-		if !m.Lost && cmp.Or(cmp.Compare(m.Term, newest.Term), cmp.Compare(m.Last, newest.Last), cmp.Compare(len(m.Voters), len(newest.Voters))) > 0 {
-			newest = m
-		}
-	}
-	votes := 0
-	for _, id := range newest.Voters {
-		if whole[id] {
-			votes++
-		}
-	}
-	return 2*votes > len(newest.Voters)
 }

@@ -1,15 +1,14 @@
 package repair
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/perdure/perdure/internal/eventlog"
+	"github.com/perdure/perdure/internal/recovery"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/hosted"
@@ -24,13 +23,13 @@ import (
 // continue with higher ids: see package reconcile, fork.go.
 //
 // A cluster does this by itself if all its servers answer, and if its durability mode
-// allows the loss. Otherwise an operator decides: see forcequorum.go.
+// allows the loss. Otherwise an operator decides: see forcequorum.go. Package recovery has the decisions.
 
 // settledMembers returns what the servers say of a cluster at one moment. A lost replica
 // stays lost, but while the servers are asked, its service may return with another replica.
 // So there are two rounds of questions. If both name the same replica as lost, it was lost
 // at the moment between the rounds.
-func (rp *Repairer) settledMembers(ctx context.Context, c *catalog.ClusterView) map[uint64]hosted.Member {
+func (rp *Repairer) settledMembers(ctx context.Context, c *catalog.ClusterView) map[uint64]recovery.Member {
 	first := rp.Services.AskMembers(ctx, c)
 	second := rp.Services.AskMembers(ctx, c)
 	for seat, m := range second {
@@ -41,58 +40,16 @@ func (rp *Repairer) settledMembers(ctx context.Context, c *catalog.ClusterView) 
 	return second
 }
 
-// quorumState is what can become of a cluster.
-type quorumState struct {
-	dead    bool            // it can never have a leader again
-	allowed bool            // the durability mode allows the loss
-	sources []hosted.Member // the replicas with entries, those with the most advanced logs first
-	first   uint64          // the first lost seat, whose server acts
-	silent  []string        // servers that do not answer
-}
-
-// assessQuorum decides what can become of a cluster. It does so from what its servers say at one
-// moment. In every configuration that the group can have, each seat has one vote. So if a
-// majority of the seats is lost, no leader can be elected. While the cluster gets other
-// services, only its replicas know which seats have a vote. A read replica has none, but may have
-// the most advanced log of those that are left.
-func assessQuorum(c *catalog.ClusterView, members map[uint64]hosted.Member) quorumState {
-	o := quorumState{allowed: true}
-	lost := 0
-	for _, svc := range c.All() {
-		m, ok := members[svc.ReplicaID]
-		if !ok {
-			o.silent = append(o.silent, svc.ServerName)
-			continue
-		}
-		if m.Lost && !svc.Reader {
-			if lost++; lost == 1 {
-				o.first = m.Seat
-			}
-			neverRan := svc.Late && m.Replica == m.Seat // so it has lost nothing
-			o.allowed = o.allowed && (m.Allowed || svc.Durability == realm.Memory || neverRan)
-		}
-		if m.Last > 0 {
-			o.sources = append(o.sources, m)
-		}
+// seatsOf describes a cluster to package recovery.
+func seatsOf(c *catalog.ClusterView) recovery.Cluster {
+	out := recovery.Cluster{Resizing: c.Resizing != 0}
+	for i, svc := range c.All() {
+		out.Seats = append(out.Seats, recovery.Seat{
+			ID: svc.ReplicaID, Server: svc.ServerName, Reader: svc.Reader, Late: svc.Late, Memory: svc.Durability == realm.Memory,
+			Leaving: i >= len(c.Services)+len(c.Readers),
+		})
 	}
-	slices.SortStableFunc(o.sources, func(a, b hosted.Member) int {
-		return cmp.Or(cmp.Compare(b.Term, a.Term), cmp.Compare(b.Last, a.Last))
-	})
-	if o.dead = 2*lost >= len(c.Services); c.Resizing != 0 {
-		o.dead = lost > 0 && len(o.silent) == 0 && !mayElect(members)
-	}
-	return o
-}
-
-// mayElect reports whether the replicas that have their data may elect a leader, or have one. A
-// replica whose configuration is joint names no voters.
-func mayElect(members map[uint64]hosted.Member) bool {
-	for _, m := range members {
-		if !m.Lost && len(m.Voters) == 0 {
-			return true
-		}
-	}
-	return electable(members)
+	return out
 }
 
 // leaveStranded ends the stranded replica of a service for good if its cluster can have no
@@ -100,7 +57,7 @@ func mayElect(members map[uint64]hosted.Member) bool {
 // again. A replica may always end: what it has stays in its log.
 func (rp *Repairer) leaveStranded(ctx context.Context, c *catalog.ClusterView, h *hosted.Service) {
 	members := rp.settledMembers(ctx, c)
-	if !onlyStranded(c, members) {
+	if !recovery.OnlyStranded(seatsOf(c), members) {
 		return
 	}
 	if _, err := rp.retireReplica(ctx, c, h.Seat); err == nil {
@@ -108,48 +65,12 @@ func (rp *Repairer) leaveStranded(ctx context.Context, c *catalog.ClusterView, h
 	}
 }
 
-// onlyStranded reports whether a cluster has no majority without its stranded replicas. After a restart of all
-// servers, a replica may have a vote that only another one knows of. So all must have said what they know.
-func onlyStranded(c *catalog.ClusterView, members map[uint64]hosted.Member) bool {
-	without := maps.Clone(members)
-	for seat, m := range members {
-		if m.Leader || m.Replays || winsJoint(m, members) {
-			return false
-		}
-		counted := false // another replica knows that it has a vote
-		for _, other := range members {
-			counted = counted || slices.Contains(other.Voters, m.Replica)
-		}
-		m.Lost = m.Lost || m.Stranded && !counted
-		without[seat] = m
-	}
-	o := assessQuorum(c, without)
-	return o.dead && len(o.silent) == 0
-}
-
-// winsJoint reports whether a replica can be elected in its joint configuration. A replica may return to
-// one after a crash, because the log does not record each commit. Stranded replicas vote, too.
-func winsJoint(m hosted.Member, members map[uint64]hosted.Member) bool {
-	for _, half := range m.Joint {
-		votes := 0
-		for _, o := range members {
-			if !o.Lost && slices.Contains(half, o.Replica) && cmp.Or(cmp.Compare(m.Term, o.Term), cmp.Compare(m.Last, o.Last)) >= 0 {
-				votes++
-			}
-		}
-		if 2*votes <= len(half) {
-			return false
-		}
-	}
-	return len(m.Joint) > 0 && slices.Contains(m.Joint[0], m.Replica)
-}
-
 // formAgain has a cluster formed again if that is necessary and may happen without an
 // operator. It returns what a lost service waits for, or why it cannot return.
 func (rp *Repairer) formAgain(ctx context.Context, v *catalog.View, c *catalog.ClusterView, h *hosted.Service) string {
 	members := rp.settledMembers(ctx, c)
-	o := assessQuorum(c, members)
-	if why := rp.Peers.Lacking(ctx, peers.FeatureReadmit, c.Servers(), peers.AskAlways).Until(); why != "" && !o.dead {
+	o := recovery.Assess(seatsOf(c), members)
+	if why := rp.Peers.Lacking(ctx, peers.FeatureReadmit, c.Servers(), peers.AskAlways).Until(); why != "" && !o.Dead {
 		why = "returns with a new replica when " + why
 		if c.Durability == realm.Memory {
 			why += "; save the cluster before you restart them, because they lose its messages"
@@ -159,17 +80,17 @@ func (rp *Repairer) formAgain(ctx context.Context, v *catalog.View, c *catalog.C
 	switch {
 	case c.Beginning != nil: // the logs may end in different eras, and only an operator can accept that
 		return "waits for the promotion of site " + c.Active + "; if that was interrupted, run perdure site promote again"
-	case !o.dead && len(o.silent) > 0:
-		return "waits for the leader of the cluster, or for servers that do not answer: " + strings.Join(o.silent, ", ")
-	case !o.dead && c.Resizing != 0 && !electable(members):
+	case !o.Dead && len(o.Silent) > 0:
+		return "waits for the leader of the cluster, or for servers that do not answer: " + strings.Join(o.Silent, ", ")
+	case !o.Dead && c.Resizing != 0 && !recovery.Electable(members):
 		return noMajority
-	case !o.dead:
+	case !o.Dead:
 		return "waits for the leader of the cluster, which gives it a new replica"
-	case len(o.silent) > 0:
-		return "waits for all servers of the cluster, because a majority may have forgotten something; these do not answer: " + strings.Join(o.silent, ", ")
-	case !o.allowed:
+	case len(o.Silent) > 0:
+		return "waits for all servers of the cluster, because a majority may have forgotten something; these do not answer: " + strings.Join(o.Silent, ", ")
+	case !o.Allowed:
 		return noMajority
-	case o.first != h.Seat:
+	case o.First != h.Seat:
 		return "waits for the other services, which form the cluster again"
 	}
 	if why := rp.beginEpoch(ctx, v, c, nil); why != "" {
@@ -206,12 +127,12 @@ func (rp *Repairer) beginEpoch(ctx context.Context, v *catalog.View, c *catalog.
 	}
 	next := catalog.FormAgain{Cluster: c.ID, Epoch: c.Epoch + 1, Missing: missing, Replicas: c.Replicas()}
 	logger := rp.Process.Logger.With("cluster", c.Name, "epoch", next.Epoch)
-	o := assessQuorum(c, members)
-	saves := len(o.sources) == 0
+	o := recovery.Assess(seatsOf(c), members)
+	saves := len(o.Sources) == 0
 	if saves { // the epoch begins without messages, or with the state that the present one has not loaded
 		next.StateHash, next.Suspended = c.StateHash, c.Suspended
 	}
-	for _, m := range o.sources {
+	for _, m := range o.Sources {
 		from := c.Service(m.Seat)
 		saved, err := rp.askForState(ctx, c, members, m)
 		if err != nil {

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/internal/recovery"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/datadir"
@@ -49,7 +50,7 @@ type rescued struct {
 
 // endReplicas has the replicas of a cluster end for good, so that none of them confirms
 // anything that the next epoch will not have. It returns what their servers say after that.
-func (rp *Repairer) endReplicas(ctx context.Context, c *catalog.ClusterView, missing []uint64) (map[uint64]hosted.Member, error) {
+func (rp *Repairer) endReplicas(ctx context.Context, c *catalog.ClusterView, missing []uint64) (map[uint64]recovery.Member, error) {
 	ctx, cancel := context.WithTimeout(ctx, realmnode.ReadmitTimeout)
 	defer cancel()
 	there := slices.DeleteFunc(c.All(), func(svc catalog.ServiceView) bool { return slices.Contains(missing, svc.ReplicaID) })
@@ -68,7 +69,7 @@ func (rp *Repairer) endReplicas(ctx context.Context, c *catalog.ClusterView, mis
 }
 
 // askForState has the state of a service saved into the state directory of its server.
-func (rp *Repairer) askForState(ctx context.Context, c *catalog.ClusterView, members map[uint64]hosted.Member, source hosted.Member) (rescued, error) {
+func (rp *Repairer) askForState(ctx context.Context, c *catalog.ClusterView, members map[uint64]recovery.Member, source recovery.Member) (rescued, error) {
 	m := rescue{Cluster: c.ID, Epoch: c.Epoch, Seat: source.Seat}
 	m.Held, m.Doubt = heldByMajority(c, members, source)
 	return rescueCall.Ask(ctx, rp.Peers, c.Service(m.Seat).ServerID, m)

@@ -1,0 +1,54 @@
+package sim
+
+import (
+	"slices"
+	"strconv"
+
+	"github.com/perdure/perdure/cluster/clustertest"
+	"github.com/perdure/perdure/internal/recovery"
+)
+
+// This file describes the world to package recovery, as the realm and package server/hosted do.
+
+// cluster is what the realm says of the nodes.
+func (w *world) cluster() recovery.Cluster {
+	c := recovery.Cluster{Resizing: w.resizing && w.opts.Mutant != HideResize}
+	for _, n := range w.nodes {
+		c.Seats = append(c.Seats, recovery.Seat{
+			ID: n.seat, Server: strconv.FormatUint(n.id, 10), Leaving: n.leaving, Late: n.late, Memory: w.setup.mode == clustertest.Memory,
+		})
+	}
+	return c
+}
+
+// member describes the service of a node.
+func (n *node) member() recovery.Member {
+	m := recovery.Member{Seat: n.seat, Replica: n.replicaID, Lost: n.fenced, Allowed: n.allowed}
+	m.Last, _ = n.mem.LastIndex() // a MemLog returns no error here
+	m.Term, _ = n.mem.Term(m.Last)
+	if !n.up {
+		return m
+	}
+	s := n.replica.Status(n.now())
+	if m.Leader = s.Leader != 0; !m.Leader {
+		m.Replays, m.Joint = s.Applied < s.Commit, s.Halves
+	}
+	m.Voters = slices.Sorted(slices.Values(n.replica.Voters()))
+	m.Stranded = n.replicaID != n.seat && !m.Leader && !slices.Contains(m.Voters, n.replicaID)
+	return m
+}
+
+// members asks all servers about their services, and returns the answers by seat. from is the node
+// that asks; without one, the operator asks. silent are the nodes that do not answer.
+func (w *world) members(from *node) (answers map[uint64]recovery.Member, silent []*node) {
+	answers = map[uint64]recovery.Member{}
+	for _, n := range w.nodes {
+		cut := from != nil && from != n && (w.cut(from.id, n.id) || w.cut(n.id, from.id))
+		if !n.up && !n.fenced || w.now < n.frozenUntil || cut {
+			silent = append(silent, n)
+		} else {
+			answers[n.seat] = n.member()
+		}
+	}
+	return answers, silent
+}
