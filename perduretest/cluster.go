@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -43,6 +44,7 @@ type options struct {
 	realm  string
 	onDisk bool
 	http   bool
+	memory bool
 }
 
 // Realm replaces the default definition by another, as in the file for
@@ -56,6 +58,10 @@ func OnDisk() Option { return func(o *options) { o.onDisk = true } }
 
 // HTTP makes the servers serve the data API of docs/http.md. [Cluster.URLs] says where.
 func HTTP() Option { return func(o *options) { o.http = true } }
+
+// MemoryNetwork connects servers and clients in memory, and not by sockets. They can then run in the
+// virtual time of a [testing/synctest] bubble. Only [Cluster.Connect] and [Cluster.Dial] reach such servers.
+func MemoryNetwork() Option { return func(o *options) { o.memory = true } }
 
 // Cluster is a set of servers: s1, s2 and so on. Its methods may be called by several
 // goroutines. A method that fails ends the test that started the cluster.
@@ -83,8 +89,11 @@ func StartCluster(t TB, servers int, opts ...Option) *Cluster {
 	for _, opt := range opts {
 		opt(&o)
 	}
+	if inBubble() && !o.memory {
+		t.Fatalf("perduretest: sockets would stop the clock of this synctest bubble; start the servers with the option MemoryNetwork")
+	}
 	dir := directory(t, o.onDisk) // before Cleanup: it is to be removed after the servers ended
-	c := &Cluster{t: t, network: newNetwork()}
+	c := &Cluster{t: t, network: newNetwork(o.memory)}
 	t.Cleanup(c.end)
 	var core []string
 	for i := range servers {
@@ -107,13 +116,19 @@ func StartCluster(t TB, servers int, opts ...Option) *Cluster {
 	defer cancel()
 	c.awaitAddresses(ctx)
 	var err error
-	if c.admin, err = client.Connect(ctx, c.Addresses(), client.WithName("perduretest")); err != nil {
+	if c.admin, err = client.Connect(ctx, c.Addresses(), client.WithName("perduretest"), client.WithDialer(c.Dial)); err != nil {
 		t.Fatalf("perduretest: %v", err)
 	}
 	if o.realm != "" {
 		c.Apply(o.realm)
 	}
 	return c
+}
+
+// inBubble reports whether the caller runs in a synctest bubble. Only there, the time has no monotonic reading.
+func inBubble() bool {
+	now := time.Now()
+	return now == now.Round(0) //nolint:staticcheck // Equal would ignore that reading
 }
 
 // directory returns where servers keep their files, until t ends.
@@ -195,12 +210,18 @@ func (c *Cluster) URLs() []string {
 	return list
 }
 
+// Dial opens a connection to an address of a server. With [MemoryNetwork], give it to the clients that you
+// build yourself: to [client.WithDialer], or to the transport of an HTTP client.
+func (c *Cluster) Dial(ctx context.Context, address string) (net.Conn, error) {
+	return c.network.dial(ctx, address)
+}
+
 // Connect returns a client, which the end of t closes.
 func (c *Cluster) Connect(t TB, opts ...client.Option) *client.Client {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	cl, err := client.Connect(ctx, c.Addresses(), opts...)
+	cl, err := client.Connect(ctx, c.Addresses(), append([]client.Option{client.WithDialer(c.Dial)}, opts...)...)
 	if err != nil {
 		t.Fatalf("perduretest: %v", err)
 	}

@@ -1,5 +1,5 @@
 // Package perduretest runs Perdure in tests: real servers, in the process of the
-// test, and real clients, over loopback.
+// test, and real clients, over loopback or a network in memory.
 //
 //	func TestOrders(t *testing.T) {
 //		cluster := perduretest.Start(t) // or StartCluster(t, 3)
@@ -14,6 +14,21 @@
 // servers s1, s2 and so on. The clients, servers and files end with the test. A test that
 // failed shows the last lines of the servers' logs. Tests may run in parallel, each with
 // a cluster of its own.
+//
+// # Virtual time
+//
+// With [MemoryNetwork], servers and clients run in a [testing/synctest] bubble. Its clock jumps ahead
+// whenever all goroutines wait. So a test need not wait for a delay or a timeout, and a busy machine ends no timeout.
+//
+//	synctest.Test(t, func(t *testing.T) {
+//		cluster := perduretest.Start(t, perduretest.MemoryNetwork())
+//		c := cluster.Connect(t)
+//		...
+//		time.Sleep(time.Hour)
+//	})
+//
+// Start and use the cluster in the same bubble. A client that you build yourself needs [Cluster.Dial].
+// The option also works outside a bubble, on the real clock. docs/testing.md has an example and the limits.
 //
 // # Kill and Restart
 //

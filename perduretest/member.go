@@ -24,7 +24,8 @@ type member struct {
 	ports   []*port
 	log     *tail
 
-	changing sync.Mutex // held while the server starts or ends
+	// changing is full while the server starts or ends. A wait for a mutex would stop the clock of a bubble.
+	changing chan struct{}
 	mu       struct {
 		sync.Mutex
 		server *server.Server // nil while it does not run
@@ -32,7 +33,7 @@ type member struct {
 }
 
 func newMember(name, dir string, n *network, http bool) (*member, error) {
-	m := &member{name: name, network: n, log: &tail{}, config: server.Config{Name: name, Data: dir}}
+	m := &member{name: name, network: n, log: &tail{}, changing: make(chan struct{}, 1), config: server.Config{Name: name, Data: dir}}
 	addresses := []*string{&m.config.ListenClient, &m.config.ListenPeer, &m.config.ListenOps}
 	if http {
 		addresses = append(addresses, &m.config.ListenHTTP)
@@ -63,8 +64,8 @@ func (m *member) set(s *server.Server) {
 }
 
 func (m *member) start() error {
-	m.changing.Lock()
-	defer m.changing.Unlock()
+	m.changing <- struct{}{}
+	defer func() { <-m.changing }()
 	if m.running() != nil {
 		return errRuns
 	}
@@ -81,8 +82,8 @@ func (m *member) start() error {
 // kill disconnects the server first, so that no client or server notices how it ends.
 // Then it stops the server.
 func (m *member) kill() error {
-	m.changing.Lock()
-	defer m.changing.Unlock()
+	m.changing <- struct{}{}
+	defer func() { <-m.changing }()
 	s := m.running()
 	if s == nil {
 		return errEnded

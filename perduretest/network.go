@@ -8,13 +8,16 @@ import (
 	"sync"
 
 	"github.com/perdure/perdure/gateway/dataapi"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/server"
 )
 
-// network connects the servers over loopback. A test can disconnect a server, and cut
-// the connections between groups of servers. The connections are ordinary ones: nothing
-// is copied on the way.
+// network connects the servers over loopback, or in memory. A test can disconnect a server, and cut
+// the connections between groups of servers.
 type network struct {
+	listen func(address string) (net.Listener, error)
+	dial   func(ctx context.Context, address string) (net.Conn, error)
+
 	mu struct {
 		sync.Mutex
 		plugged map[string]bool
@@ -29,8 +32,17 @@ type network struct {
 // errCut is the error for a server that dials another one from which it is cut off.
 var errCut = errors.New("the test has cut this connection")
 
-func newNetwork() *network {
-	n := &network{}
+func newNetwork(inMemory bool) *network {
+	n := &network{
+		listen: func(address string) (net.Listener, error) { return net.Listen("tcp", address) },
+		dial: func(ctx context.Context, address string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, "tcp", address)
+		},
+	}
+	if inMemory {
+		host := testnet.New().Host("test")
+		n.listen, n.dial = host.Listen, host.Dial
+	}
 	n.mu.plugged, n.mu.part = map[string]bool{}, map[string]int{}
 	n.mu.servers, n.mu.ports = map[string]string{}, map[string]*port{}
 	n.mu.conns = map[*conn]struct{}{}
@@ -135,8 +147,7 @@ func (n *network) of(name string) server.Network {
 			if !n.connected(name, to) {
 				return nil, errCut
 			}
-			var d net.Dialer
-			nc, err := d.DialContext(ctx, "tcp", address)
+			nc, err := n.dial(ctx, address)
 			if err != nil {
 				return nil, err
 			}
@@ -161,7 +172,7 @@ type port struct {
 
 // open opens a port for a server.
 func (n *network) open(server string) (*port, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := n.listen("127.0.0.1:0")
 	if err != nil {
 		return nil, fmt.Errorf("listen on loopback for %s: %w", server, err)
 	}

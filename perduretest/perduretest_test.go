@@ -71,7 +71,11 @@ func receive(t *testing.T, s *client.Subscription, want string) {
 
 func TestOneServer(t *testing.T) {
 	t.Parallel()
-	cluster := perduretest.Start(t)
+	testOneServer(t)
+}
+
+func testOneServer(t *testing.T, opts ...perduretest.Option) {
+	cluster := perduretest.Start(t, opts...)
 	c := cluster.Connect(t, client.WithName("shop"))
 	p := publisher(t, c, "default")
 	publish(t, p, "kept")
@@ -108,8 +112,12 @@ func TestOneServer(t *testing.T) {
 // is lost.
 func TestKilledLeaders(t *testing.T) {
 	t.Parallel()
+	testKilledLeaders(t)
+}
+
+func testKilledLeaders(t *testing.T, opts ...perduretest.Option) {
 	const messages, kills = 300, 3
-	cluster := perduretest.StartCluster(t, 3)
+	cluster := perduretest.StartCluster(t, 3, opts...)
 	c := cluster.Connect(t)
 	p := publisher(t, c, "default")
 	s := subscribe(t, cluster.Connect(t), "default", client.Durable("work"), client.Shared())
@@ -159,7 +167,11 @@ func TestKilledLeaders(t *testing.T) {
 // part again when the partition heals.
 func TestMinority(t *testing.T) {
 	t.Parallel()
-	cluster := perduretest.StartCluster(t, 3)
+	testMinority(t)
+}
+
+func testMinority(t *testing.T, opts ...perduretest.Option) {
+	cluster := perduretest.StartCluster(t, 3, opts...)
 	c := cluster.Connect(t)
 	p := publisher(t, c, "default")
 	publish(t, p, "before")
