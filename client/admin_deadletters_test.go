@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/perduretest"
 )
@@ -17,7 +18,6 @@ const lettersRealm = `realm: test
 clusters:
   - name: main
     durability: async
-    election_timeout: 2s
     services: [{name: m1, server: s1}, {name: m2, server: s2}, {name: m3, server: s3}]
     stores:
       - name: orders
@@ -113,10 +113,14 @@ func (r *letterRig) consume(s *client.Subscription, good int) {
 // While that store is full, they stay, also under the next leader. They can be sent back.
 func TestDeadLetters(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testDeadLetters)
+}
+
+func testDeadLetters(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	full := strings.Replace(lettersRealm, "LIMIT", "1", 1)
-	cluster := perduretest.StartCluster(t, 3, perduretest.Realm(full))
+	cluster := startServers(t, 3, perduretest.Realm(full))
 	r := &letterRig{t: t, ctx: ctx, c: cluster.Connect(t), tries: map[string]int{}}
 	p, err := r.c.Publisher(ctx, "orders")
 	r.check(err)
@@ -201,9 +205,13 @@ func TestDeadLetters(t *testing.T) {
 // A message without room for the headers of a letter is listed, found and sent back like others.
 func TestDeadLetterWithManyFields(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testDeadLetterWithManyFields)
+}
+
+func testDeadLetterWithManyFields(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	cluster := perduretest.StartCluster(t, 3, perduretest.Realm(strings.Replace(lettersRealm, "LIMIT", "100", 1)))
+	cluster := startServers(t, 3, perduretest.Realm(strings.Replace(lettersRealm, "LIMIT", "100", 1)))
 	r := &letterRig{t: t, ctx: ctx, c: cluster.Connect(t)}
 	p, err := r.c.Publisher(ctx, "orders")
 	r.check(err)
@@ -242,9 +250,13 @@ func TestDeadLetterWithManyFields(t *testing.T) {
 
 func TestDeadLetterHasTheLastError(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testDeadLetterHasTheLastError)
+}
+
+func testDeadLetterHasTheLastError(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	cluster := perduretest.StartCluster(t, 3, perduretest.Realm(strings.Replace(lettersRealm, "LIMIT", "100", 1)))
+	cluster := startServers(t, 3, perduretest.Realm(strings.Replace(lettersRealm, "LIMIT", "100", 1)))
 	r := &letterRig{t: t, ctx: ctx, c: cluster.Connect(t)}
 	p, err := r.c.Publisher(ctx, "orders")
 	r.check(err)

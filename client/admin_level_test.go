@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/perduretest"
 )
 
@@ -15,7 +16,6 @@ const roomRealm = `realm: shop
 clusters:
   - name: main
     durability: sync
-    election_timeout: 2s
     services: [{name: main-1, server: s1}, {name: main-2, server: s2}, {name: main-3, server: s3}]
     stores:
       - {name: jobs, message_limit: 2, durables: [{name: d, type: standard}]}
@@ -35,10 +35,9 @@ type room struct {
 }
 
 func startRoom(t *testing.T) room {
-	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
-	return room{t, ctx, perduretest.StartCluster(t, 3, perduretest.Realm(roomRealm)).Connect(t)}
+	return room{t, ctx, startServers(t, 3, perduretest.Realm(roomRealm)).Connect(t)}
 }
 
 func (r room) check(err error) {
@@ -86,6 +85,11 @@ func (r room) wantLevels(want ...uint32) {
 }
 
 func TestTransactionInFullStoreRaisesLevel(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testTransactionInFullStoreRaisesLevel)
+}
+
+func testTransactionInFullStoreRaisesLevel(t *testing.T) {
 	r := startRoom(t)
 	held := r.deliveries("jobs", 2)
 	r.wantLevels(0, 0, 0)
@@ -97,6 +101,11 @@ func TestTransactionInFullStoreRaisesLevel(t *testing.T) {
 }
 
 func TestFullStoreKeepsDeadLetters(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testFullStoreKeepsDeadLetters)
+}
+
+func testFullStoreKeepsDeadLetters(t *testing.T) {
 	r := startRoom(t)
 	held := r.deliveries("mails", 3)
 	r.wantLevels(0, 0, 0)
@@ -123,6 +132,11 @@ func TestFullStoreKeepsDeadLetters(t *testing.T) {
 }
 
 func TestRaiseLevels(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testRaiseLevels)
+}
+
+func testRaiseLevels(t *testing.T) {
 	r := startRoom(t)
 	if _, err := r.c.Admin().RaiseLevel(r.ctx, "other"); !errors.Is(err, client.ErrNoSuchCluster) {
 		t.Errorf("another cluster: %v", err)

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
-	"github.com/perdure/perdure/perduretest"
 )
 
 func published(ctx context.Context, t *testing.T, c *client.Client, endpoint string, n int) {
@@ -38,16 +38,21 @@ func check(t *testing.T, what string, err, want error) {
 	}
 }
 
-// These tests share three servers.
 func TestManaging(t *testing.T) {
 	t.Parallel()
-	servers := perduretest.StartCluster(t, 3)
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	defer cancel()
-	c, other := servers.Connect(t, client.WithName("worker")), servers.Connect(t, client.WithName("other"))
-	a := c.Admin()
+	// Each part has three servers, and two clients.
+	run := func(name string, part func(ctx context.Context, t *testing.T, c, other *client.Client)) {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			testnet.Bubble(t, func(t *testing.T) {
+				servers := startServers(t, 3)
+				part(txContext(t), t, servers.Connect(t, client.WithName("worker")), servers.Connect(t, client.WithName("other")))
+			})
+		})
+	}
 
-	t.Run("endpoints", func(t *testing.T) {
+	run("endpoints", func(ctx context.Context, t *testing.T, c, other *client.Client) {
+		a := c.Admin()
 		before, err := a.GetRealm(ctx, 0)
 		if err != nil {
 			t.Fatal(err)
@@ -92,7 +97,8 @@ func TestManaging(t *testing.T) {
 		}
 	})
 
-	t.Run("durables", func(t *testing.T) {
+	run("durables", func(ctx context.Context, t *testing.T, c, other *client.Client) {
+		a := c.Admin()
 		_, err := c.Subscribe(ctx, "default", client.Durable("d"), client.MustExist())
 		check(t, "subscribe to no durable", err, client.ErrNoSuchDurable)
 		for i := range 3 {
@@ -148,7 +154,8 @@ func TestManaging(t *testing.T) {
 		check(t, "the durable", err, client.ErrNoSuchDurable)
 	})
 
-	t.Run("clients", func(t *testing.T) {
+	run("clients", func(ctx context.Context, t *testing.T, c, other *client.Client) {
+		a := c.Admin()
 		s, err := c.Subscribe(ctx, "default", client.Durable("gone"))
 		if err != nil {
 			t.Fatal(err)
@@ -205,7 +212,9 @@ func TestManaging(t *testing.T) {
 	})
 
 	// Durables follow their template. One that expires says when.
-	t.Run("template", func(t *testing.T) {
+	run("template", func(ctx context.Context, t *testing.T, c, _ *client.Client) {
+		a := c.Admin()
+		must[bool](t)(a.EnsureEndpoint(ctx, client.Endpoint{Name: "e2", Cluster: "main"}))
 		r, err := a.GetRealm(ctx, 0)
 		if err != nil {
 			t.Fatal(err)
@@ -231,7 +240,9 @@ func TestManaging(t *testing.T) {
 		}
 	})
 
-	t.Run("static", func(t *testing.T) {
+	run("static", func(ctx context.Context, t *testing.T, c, _ *client.Client) {
+		a := c.Admin()
+		must[bool](t)(a.EnsureEndpoint(ctx, client.Endpoint{Name: "e1", Cluster: "main"}))
 		r, err := a.GetRealm(ctx, 0)
 		if err != nil {
 			t.Fatal(err)

@@ -2,15 +2,16 @@ package client_test
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/perduretest"
 )
@@ -18,7 +19,11 @@ import (
 // The server purges so many keys in pieces. The answer counts all of them, and later keys stay.
 func TestLargePurge(t *testing.T) {
 	t.Parallel()
-	c := perduretest.Start(t, perduretest.Realm(`realm: test
+	testnet.Bubble(t, testLargePurge)
+}
+
+func testLargePurge(t *testing.T) {
+	c := startServers(t, 1, perduretest.Realm(`realm: test
 clusters:
   - name: main
     services: [{name: m1, server: s1}]
@@ -72,12 +77,15 @@ endpoints:
 `
 
 // purgeRig deletes single messages.
-type purgeRig struct{ letterRig }
+type purgeRig struct {
+	letterRig
+	servers *perduretest.Cluster
+}
 
-func newPurgeRig(t *testing.T, c *client.Client) *purgeRig {
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	t.Cleanup(cancel)
-	return &purgeRig{letterRig{t: t, ctx: ctx, c: c}}
+func newPurgeRig(t *testing.T, count int) *purgeRig {
+	services := []string{"{name: m1, server: s1}", "{name: m2, server: s2}", "{name: m3, server: s3}"}[:count]
+	servers := startServers(t, count, perduretest.Realm(fmt.Sprintf(purgeRealm, strings.Join(services, ", "))))
+	return &purgeRig{letterRig{t: t, ctx: txContext(t), c: servers.Connect(t)}, servers}
 }
 
 func (r *purgeRig) publish(store string, messages ...*message.Message) {
@@ -133,8 +141,11 @@ func (r *purgeRig) durable(store, name string) *client.DurableInfo {
 // has died, another durable gets all, and the holder's acknowledgement succeeds.
 func TestPurgeMessages(t *testing.T) {
 	t.Parallel()
-	servers := perduretest.StartCluster(t, 3, perduretest.Realm(fmt.Sprintf(purgeRealm, "{name: m1, server: s1}, {name: m2, server: s2}, {name: m3, server: s3}")))
-	r := newPurgeRig(t, servers.Connect(t))
+	testnet.Bubble(t, testPurgeMessages)
+}
+
+func testPurgeMessages(t *testing.T) {
+	r := newPurgeRig(t, 3)
 	r.publish("orders", blank(1)...)
 	holder := r.subscribe("orders", "billing")
 	held := r.receive(holder, 1)
@@ -144,7 +155,7 @@ func TestPurgeMessages(t *testing.T) {
 	r.purge("orders", "billing", 1000, 1, 500)
 	r.check(held.AckSync(r.ctx))
 	r.check(holder.Close(r.ctx))
-	servers.Kill(servers.Leader())
+	r.servers.Kill(r.servers.Leader())
 	r.check(r.c.Admin().ResumeDurable(r.ctx, "orders", "billing"))
 	if free := r.browse("orders", "billing", client.Free()); len(free) != 997 {
 		t.Errorf("the next leader has %d free messages", len(free))
@@ -166,14 +177,19 @@ func TestPurgeMessages(t *testing.T) {
 	}
 }
 
-// These tests share one server, and run one after the other.
 func TestPurgeMessagesEverywhere(t *testing.T) {
 	t.Parallel()
-	servers := perduretest.Start(t, perduretest.Realm(fmt.Sprintf(purgeRealm, "{name: m1, server: s1}")))
-	c := servers.Connect(t)
-	a := c.Admin()
 	run := func(name string, test func(*testing.T, *purgeRig)) {
-		t.Run(name, func(t *testing.T) { test(t, newPurgeRig(t, c)) })
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			testnet.Bubble(t, func(t *testing.T) { test(t, newPurgeRig(t, 1)) })
+		})
+	}
+	// withGaps leaves the messages 2, 4 and 5 in the store full.
+	withGaps := func(r *purgeRig) {
+		r.publish("full", blank(3)...)
+		r.purge("full", "d", 1, 3)
+		r.publish("full", blank(2)...)
 	}
 	run("a key in back-off", func(t *testing.T, r *purgeRig) {
 		r.publish("keyed", slices.Repeat([]*message.Message{{Key: "a"}}, 4)...)
@@ -190,6 +206,7 @@ func TestPurgeMessagesEverywhere(t *testing.T) {
 		r.has("keyed", "d")
 	})
 	run("last values", func(t *testing.T, r *purgeRig) {
+		r.publish("keyed", slices.Repeat([]*message.Message{{Key: "a"}}, 4)...)
 		s := r.subscribe("keyed", "latest", client.LastValue())
 		r.receive(s, 4)
 		if d := must[client.Delivery](t)(s.Receive(r.ctx)); !d.EndOfSnapshot() {
@@ -207,9 +224,9 @@ func TestPurgeMessagesEverywhere(t *testing.T) {
 	})
 	run("delayed, full and read-only", func(t *testing.T, r *purgeRig) {
 		r.publish("full", &message.Message{DeliverAt: time.Now().Add(time.Hour)}, &message.Message{}, &message.Message{})
-		must[*client.Switched](t)(a.SetReadOnly(r.ctx, "main", "full", true))
+		must[*client.Switched](t)(r.c.Admin().SetReadOnly(r.ctx, "main", "full", true))
 		r.purge("full", "d", 1, 3)
-		must[*client.Switched](t)(a.SetReadOnly(r.ctx, "main", "full", false))
+		must[*client.Switched](t)(r.c.Admin().SetReadOnly(r.ctx, "main", "full", false))
 		r.publish("full", blank(2)...)
 		r.has("full", "d", 2, 4, 5)
 		if d := r.durable("full", "d"); d.Delayed != 0 {
@@ -238,45 +255,48 @@ func TestPurgeMessagesEverywhere(t *testing.T) {
 		if got := r.purge("kept", "d", all[1:client.MaxPurged+1]...); got.Messages != client.MaxPurged {
 			t.Errorf("%+v", got)
 		}
-		must[message.ID](t)(a.RewindDurable(r.ctx, "kept", "d", client.FromID(client.MaxPurged)))
+		must[message.ID](t)(r.c.Admin().RewindDurable(r.ctx, "kept", "d", client.FromID(client.MaxPurged)))
 		r.purge("kept", "d", client.MaxPurged+2) // it waits for the replay
 		r.has("kept", "d", 1, client.MaxPurged, client.MaxPurged+1)
-		_, err := a.PurgeMessages(r.ctx, "kept", "d", client.Selection{IDs: all})
+		_, err := r.c.Admin().PurgeMessages(r.ctx, "kept", "d", client.Selection{IDs: all})
 		check(t, "too many ids", err, client.ErrInvalidArgument)
 	})
 	run("refusals", func(t *testing.T, r *purgeRig) {
+		withGaps(r)
+		r.publish("keyed", blank(1)...)
 		for _, ids := range [][]message.ID{nil, {0, 2}, {2, 6}} {
-			_, err := a.PurgeMessages(r.ctx, "full", "d", client.Selection{IDs: ids})
+			_, err := r.c.Admin().PurgeMessages(r.ctx, "full", "d", client.Selection{IDs: ids})
 			check(t, fmt.Sprint("the ids ", ids), err, client.ErrInvalidArgument)
 		}
-		_, err := a.PurgeMessages(r.ctx, "full", "none", client.Selection{IDs: []message.ID{2}})
+		_, err := r.c.Admin().PurgeMessages(r.ctx, "full", "none", client.Selection{IDs: []message.ID{2}})
 		check(t, "an unknown durable", err, client.ErrNoSuchDurable)
-		_, err = a.PurgeMessages(r.ctx, "full", "d", client.Selection{IDs: []message.ID{2}, Lineage: r.purge("keyed", "d", 1).Lineage})
+		_, err = r.c.Admin().PurgeMessages(r.ctx, "full", "d", client.Selection{IDs: []message.ID{2}, Lineage: r.purge("keyed", "d", 1).Lineage})
 		check(t, "the lineage of another store", err, client.ErrEpochChanged)
-		for _, err = range c.Browse(r.ctx, "full", client.Free()) {
+		for _, err = range r.c.Browse(r.ctx, "full", client.Free()) {
 			break
 		}
 		check(t, "free messages without a durable", err, client.ErrInvalidArgument)
 		r.has("full", "d", 2, 4, 5)
 	})
 	run("a restart, a suspension and a restore", func(t *testing.T, r *purgeRig) {
+		withGaps(r)
 		which := client.Selection{IDs: []message.ID{2}, Lineage: r.purge("full", "d", 4).Lineage}
-		servers.Kill("s1")
-		servers.Restart("s1")
+		r.servers.Kill("s1")
+		r.servers.Restart("s1")
 		r.has("full", "d", 2, 5)
-		must[*client.Suspension](t)(a.SuspendCluster(r.ctx, "main"))
-		impatient := servers.Connect(t, client.WithRetry(client.RetryNever)).Admin()
+		must[*client.Suspension](t)(r.c.Admin().SuspendCluster(r.ctx, "main"))
+		impatient := r.servers.Connect(t, client.WithRetry(client.RetryNever)).Admin()
 		r.until("the suspended cluster refuses", func() bool {
 			_, err := impatient.PurgeMessages(r.ctx, "full", "d", which)
 			return errors.Is(err, client.ErrSuspended)
 		})
 		var file bytes.Buffer
 		out := func() (io.Writer, error) { file.Reset(); return &file, nil }
-		must[*client.SavedState](t)(a.SaveCluster(r.ctx, "main", client.SaveRequest{Stores: []string{"full"}, Out: out}))
+		must[*client.SavedState](t)(r.c.Admin().SaveCluster(r.ctx, "main", client.SaveRequest{Stores: []string{"full"}, Out: out}))
 		open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(file.Bytes())), nil }
-		must[*client.LoadedState](t)(a.LoadCluster(r.ctx, "main", client.LoadRequest{Open: open, Replace: true}))
-		r.check(a.ResumeCluster(r.ctx, "main"))
-		_, err := a.PurgeMessages(r.ctx, "full", "d", which)
+		must[*client.LoadedState](t)(r.c.Admin().LoadCluster(r.ctx, "main", client.LoadRequest{Open: open, Replace: true}))
+		r.check(r.c.Admin().ResumeCluster(r.ctx, "main"))
+		_, err := r.c.Admin().PurgeMessages(r.ctx, "full", "d", which)
 		check(t, "a lineage from before the restore", err, client.ErrEpochChanged)
 		r.has("full", "d", 2, 5)
 		r.purge("full", "d", 2)
@@ -287,7 +307,11 @@ func TestPurgeMessagesEverywhere(t *testing.T) {
 // A durable says how far each subscriber is, and a browser can leave out the messages that they hold.
 func TestSubscriberPositions(t *testing.T) {
 	t.Parallel()
-	r := newPurgeRig(t, perduretest.Start(t, perduretest.Realm(fmt.Sprintf(purgeRealm, "{name: m1, server: s1}"))).Connect(t))
+	testnet.Bubble(t, testSubscriberPositions)
+}
+
+func testSubscriberPositions(t *testing.T) {
+	r := newPurgeRig(t, 1)
 	s := r.subscribe("orders", "billing")
 	at := func(delivered, acked message.ID) {
 		t.Helper()

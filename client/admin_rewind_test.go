@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/perduretest"
 )
@@ -17,7 +18,6 @@ const rewindRealm = `realm: test
 clusters:
   - name: main
     durability: async
-    election_timeout: 2s
     services: [{name: m1, server: s1}]
     stores:
       - name: orders
@@ -34,39 +34,41 @@ func TestReplayBeyondTheLimit(t *testing.T) {
 	for _, durable := range []string{"small", "created"} {
 		t.Run(durable, func(t *testing.T) {
 			t.Parallel()
-			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-			defer cancel()
-			check := func(err error) {
-				t.Helper()
-				if err != nil {
-					t.Fatal(err)
+			testnet.Bubble(t, func(t *testing.T) {
+				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+				defer cancel()
+				check := func(err error) {
+					t.Helper()
+					if err != nil {
+						t.Fatal(err)
+					}
 				}
-			}
-			c := perduretest.StartCluster(t, 1, perduretest.Realm(rewindRealm)).Connect(t)
-			p, err := c.Publisher(ctx, "orders")
-			check(err)
-			for i := range 10 {
-				_, err := p.Publish(ctx, &message.Message{Body: fmt.Append(nil, i)})
+				c := startServers(t, 1, perduretest.Realm(rewindRealm)).Connect(t)
+				p, err := c.Publisher(ctx, "orders")
 				check(err)
-			}
-			if durable == "small" {
+				for i := range 10 {
+					_, err := p.Publish(ctx, &message.Message{Body: fmt.Append(nil, i)})
+					check(err)
+				}
+				if durable == "small" {
+					_, err = c.Admin().RewindDurable(ctx, "orders", durable, client.FromEarliest())
+					check(err)
+				}
+				s, err := c.Subscribe(ctx, "orders", client.Durable(durable), client.FromEarliest())
+				check(err)
+				var d client.Delivery
+				for i := range 10 {
+					d, err = s.Receive(ctx)
+					if check(err); string(d.Body()) != fmt.Sprint(i) {
+						t.Fatalf("message %s arrives in place of %d", d.Body(), i)
+					}
+				}
 				_, err = c.Admin().RewindDurable(ctx, "orders", durable, client.FromEarliest())
 				check(err)
-			}
-			s, err := c.Subscribe(ctx, "orders", client.Durable(durable), client.FromEarliest())
-			check(err)
-			var d client.Delivery
-			for i := range 10 {
-				d, err = s.Receive(ctx)
-				if check(err); string(d.Body()) != fmt.Sprint(i) {
-					t.Fatalf("message %s arrives in place of %d", d.Body(), i)
+				if err := d.AckSync(ctx); !errors.Is(err, client.ErrEpochChanged) || !strings.Contains(err.Error(), "rewound") {
+					t.Errorf("an acknowledgement from before the rewind: %v", err)
 				}
-			}
-			_, err = c.Admin().RewindDurable(ctx, "orders", durable, client.FromEarliest())
-			check(err)
-			if err := d.AckSync(ctx); !errors.Is(err, client.ErrEpochChanged) || !strings.Contains(err.Error(), "rewound") {
-				t.Errorf("an acknowledgement from before the rewind: %v", err)
-			}
+			})
 		})
 	}
 }

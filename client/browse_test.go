@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
-	"github.com/perdure/perdure/perduretest"
 )
 
 // stored publishes n messages with bodies of a size. A durable keeps them.
@@ -50,7 +50,11 @@ func stored(t *testing.T, c *client.Client, n, size int) {
 func TestBrowseContinuesAtAnotherServer(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
-	servers := perduretest.StartCluster(t, 3)
+	testnet.Bubble(t, testBrowseContinuesAtAnotherServer)
+}
+
+func testBrowseContinuesAtAnotherServer(t *testing.T) {
+	servers := startServers(t, 3)
 	c := servers.Connect(t)
 	const messages = 4000
 	stored(t, c, messages, 10_000) // far more than a connection holds
@@ -76,7 +80,12 @@ func TestBrowseContinuesAtAnotherServer(t *testing.T) {
 }
 
 func TestBrowseOptions(t *testing.T) {
-	c := perduretest.Start(t).Connect(t)
+	t.Parallel()
+	testnet.Bubble(t, testBrowseOptions)
+}
+
+func testBrowseOptions(t *testing.T) {
+	c := startServers(t, 1).Connect(t)
 	stored(t, c, 10, 1)
 	read := func(opts ...client.BrowseOption) (ids []message.ID, err error) {
 		for m, err := range c.Browse(t.Context(), "default", opts...) {

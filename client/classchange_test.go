@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/perduretest"
 )
@@ -34,7 +35,11 @@ endpoints:
 // Every kind of client continues while its store moves, and while another store moves into its part.
 func TestClientsContinueThroughClassChanges(t *testing.T) {
 	t.Parallel()
-	c := perduretest.StartCluster(t, 1, perduretest.Realm(movingRealm("sync"))).Connect(t)
+	testnet.Bubble(t, testClientsContinueThroughClassChanges)
+}
+
+func testClientsContinueThroughClassChanges(t *testing.T) {
+	c := startServers(t, 1, perduretest.Realm(movingRealm("sync"))).Connect(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	check := func(what string, err error) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/perduretest"
 )
@@ -99,7 +100,11 @@ func (s *shopClient) closeSubscriptions() {
 
 func TestStorageClasses(t *testing.T) {
 	t.Parallel()
-	servers := perduretest.StartCluster(t, 3, perduretest.Realm(classRealm("", "async", "memory")))
+	testnet.Bubble(t, testStorageClasses)
+}
+
+func testStorageClasses(t *testing.T) {
+	servers := startServers(t, 3, perduretest.Realm(classRealm("", "async", "memory")))
 	c := servers.Connect(t)
 	s := newShopClient(t, c)
 	for _, name := range classStores {
@@ -184,7 +189,11 @@ func TestStorageClasses(t *testing.T) {
 // A store that gets another storage class keeps its messages and durables, and its publishers continue.
 func TestStoreChangesItsClass(t *testing.T) {
 	t.Parallel()
-	servers := perduretest.StartCluster(t, 3, perduretest.Realm(classRealm("", "", "memory")))
+	testnet.Bubble(t, testStoreChangesItsClass)
+}
+
+func testStoreChangesItsClass(t *testing.T) {
+	servers := startServers(t, 3, perduretest.Realm(classRealm("", "", "memory")))
 	c := servers.Connect(t)
 	s := newShopClient(t, c)
 	admin := c.Admin()

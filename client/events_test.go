@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/perduretest"
 )
@@ -22,7 +23,7 @@ func listen() (heard, client.Option) {
 	return h, client.OnEvent(func(e client.Event) { h <- e })
 }
 
-// elections are the events that may come at any time: a busy machine can delay heartbeats.
+// elections are the events of a change of leader. Their number depends on how the election goes.
 var elections = []string{client.EventLeaderChanged, client.EventUnavailable, client.EventAvailable}
 
 // want waits for an event, and fails if another one comes before it.
@@ -68,7 +69,11 @@ func (h heard) wantSilence(t *testing.T) {
 // client that does nothing must hear of each of them once.
 func TestOnEvent(t *testing.T) {
 	t.Parallel()
-	servers := perduretest.StartCluster(t, 3)
+	testnet.Bubble(t, testOnEvent)
+}
+
+func testOnEvent(t *testing.T) {
+	servers := startServers(t, 3)
 	events, option := listen()
 	c := servers.Connect(t, option)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
@@ -139,7 +144,6 @@ realm: test
 clusters:
   - name: volatile
     durability: memory
-    election_timeout: 2s
     services: [{name: volatile-1, server: s1}]
     stores:
       - {name: ticks, publisher_mode: noconfirm, message_limit: 10, durables: [{name: all, type: shared}]}
@@ -151,7 +155,11 @@ endpoints:
 // only server, which has everything in memory.
 func TestOnEventDataLoss(t *testing.T) {
 	t.Parallel()
-	servers := perduretest.Start(t, perduretest.Realm(volatileRealm))
+	testnet.Bubble(t, testOnEventDataLoss)
+}
+
+func testOnEventDataLoss(t *testing.T) {
+	servers := startServers(t, 1, perduretest.Realm(volatileRealm))
 	events, option := listen()
 	c := servers.Connect(t, option)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

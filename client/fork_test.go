@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/perduretest"
 )
@@ -29,7 +30,7 @@ type forking struct {
 
 func newForking(t *testing.T, servers int, durability, services string) *forking {
 	f := &forking{t: t, losses: make(chan client.Event, 16)}
-	f.servers = perduretest.StartCluster(t, servers, perduretest.Realm(fmt.Sprintf(`realm: shop
+	f.servers = startServers(t, servers, perduretest.Realm(fmt.Sprintf(`realm: shop
 clusters:
   - name: main
     durability: %s
@@ -153,6 +154,10 @@ func (w *mirror) reach(want map[string]string) {
 // An operator forms a cluster again from a service that lacks 100 confirmed messages.
 func TestClientsContinueThroughAFork(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testClientsContinueThroughAFork)
+}
+
+func testClientsContinueThroughAFork(t *testing.T) {
 	f := newForking(t, 5, "memory", "{name: m3, server: s3}, {name: m4, server: s4}, {name: m5, server: s5}")
 	ctx, c := f.ctx, f.c
 	p, quiet := sure(c.Publisher(ctx, "orders"))(f), sure(c.Publisher(ctx, "quiet"))(f)
@@ -247,6 +252,10 @@ func (f *forking) load(file []byte) {
 // A cluster in memory loses everything, so only the realm knows which epochs it has used.
 func TestIDsRiseWithoutSurvivors(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testIDsRiseWithoutSurvivors)
+}
+
+func testIDsRiseWithoutSurvivors(t *testing.T) {
 	restart := func(f *forking) {
 		f.servers.Kill("s1")
 		f.servers.Restart("s1")
@@ -292,6 +301,10 @@ func TestIDsRiseWithoutSurvivors(t *testing.T) {
 // A store takes its forks, its floor and the tokens of its locks to other storage classes.
 func TestForksOutliveAMove(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testForksOutliveAMove)
+}
+
+func testForksOutliveAMove(t *testing.T) {
 	f := newForking(t, 1, "memory", "{name: m1, server: s1}")
 	var last message.ID
 	var token uint64
@@ -333,6 +346,10 @@ func TestForksOutliveAMove(t *testing.T) {
 // A restored store assigns revisions again.
 func TestRevisionsFromBeforeARestore(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testRevisionsFromBeforeARestore)
+}
+
+func testRevisionsFromBeforeARestore(t *testing.T) {
 	f := newForking(t, 1, "sync", "{name: m1, server: s1}")
 	seats := sure(f.c.Map(f.ctx, "seats", "seats"))(f)
 	saved := sure(seats.Put(f.ctx, "a", []byte("saved")))(f)
@@ -384,6 +401,10 @@ func TestRevisionsFromBeforeARestore(t *testing.T) {
 // has confirmed their ids for other messages.
 func TestForkFromALeaderThatWasCutOff(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testForkFromALeaderThatWasCutOff)
+}
+
+func testForkFromALeaderThatWasCutOff(t *testing.T) {
 	f := newForking(t, 5, "memory", "{name: m3, server: s3}, {name: m4, server: s4}, {name: m5, server: s5}")
 	ctx, c := f.ctx, f.c
 	f.until(func() error {

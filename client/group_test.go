@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/perduretest"
 )
 
@@ -22,10 +23,9 @@ type team struct {
 }
 
 func startTeam(t *testing.T) *team {
-	servers := perduretest.StartCluster(t, 3, perduretest.Realm(`realm: test
+	servers := startServers(t, 3, perduretest.Realm(`realm: test
 clusters:
   - name: main
-    client_timeout: 30s
     services: [{name: m1, server: s1}, {name: m2, server: s2}, {name: m3, server: s3}]
     stores:
       - name: flights
@@ -106,6 +106,11 @@ func (x *team) writes(f client.Fence, want error) {
 }
 
 func TestGroup(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testGroup)
+}
+
+func testGroup(t *testing.T) {
 	x := startTeam(t)
 	observer := x.join("M1", client.Observer())
 	a, b := x.join("M1", client.Descriptor("a")), x.join("M1", client.Descriptor("b"))
@@ -140,6 +145,11 @@ func TestGroup(t *testing.T) {
 
 // Clients that hear no leader give their places up. A member joins again later.
 func TestLeaseEndsWithoutServers(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testLeaseEndsWithoutServers)
+}
+
+func testLeaseEndsWithoutServers(t *testing.T) {
 	x := startTeam(t)
 	g := x.join("M1", client.Descriptor("a"), client.Lease(time.Second))
 	l, err := x.c.Lock(x.ctx, "flights", "L", client.Lease(time.Second))
@@ -162,6 +172,10 @@ func TestLeaseEndsWithoutServers(t *testing.T) {
 
 func TestLock(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testLock)
+}
+
+func testLock(t *testing.T) {
 	x := startTeam(t)
 	lost := make(chan client.Event, 1)
 	c := x.Connect(t, client.WithName("first"), client.OnEvent(func(e client.Event) {
@@ -218,6 +232,11 @@ func TestLock(t *testing.T) {
 }
 
 func TestStandby(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testStandby)
+}
+
+func testStandby(t *testing.T) {
 	x := startTeam(t)
 	audit := func(opts ...client.SubscribeOption) *client.Subscription {
 		return subscribe(t, x.Connect(t), append(opts, client.Durable("audit"))...)
@@ -252,6 +271,11 @@ func TestStandby(t *testing.T) {
 
 // A deposed member can neither acknowledge nor commit. Its successor gets its work.
 func TestDeposedMemberCannotAct(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testDeposedMemberCannotAct)
+}
+
+func testDeposedMemberCannotAct(t *testing.T) {
 	x := startTeam(t)
 	old := subscribe(t, x.c, client.Durable("group"), client.InGroup(x.join("M1")))
 	x.publish("1")
@@ -272,6 +296,10 @@ func TestDeposedMemberCannotAct(t *testing.T) {
 
 func TestRedeliveryOfGroups(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testRedeliveryOfGroups)
+}
+
+func testRedeliveryOfGroups(t *testing.T) {
 	x := startTeam(t)
 	work := func(g *client.Group, durable string) *client.Subscription {
 		return subscribe(t, x.c, client.Durable(durable), client.InGroup(g), client.Prefetch(10))
@@ -316,6 +344,11 @@ func TestRedeliveryOfGroups(t *testing.T) {
 
 // An operator disconnects the holder of a lock. The holder learns that from the leader, not from its lease.
 func TestDisconnectedHolder(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testDisconnectedHolder)
+}
+
+func testDisconnectedHolder(t *testing.T) {
 	x := startTeam(t)
 	l, err := x.Connect(t).Lock(x.ctx, "flights", "L")
 	x.want(err, nil)

@@ -6,12 +6,18 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/perduretest"
 )
 
 // A durable with keys is created only if the program asks for it, and has the kind that it asked for.
 func TestKeyedDurablesExist(t *testing.T) {
-	servers := perduretest.Start(t, perduretest.Realm(`realm: test
+	t.Parallel()
+	testnet.Bubble(t, testKeyedDurablesExist)
+}
+
+func testKeyedDurablesExist(t *testing.T) {
+	servers := startServers(t, 1, perduretest.Realm(`realm: test
 clusters:
   - name: main
     durability: memory

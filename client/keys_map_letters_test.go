@@ -4,13 +4,19 @@ import (
 	"testing"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/perduretest"
 )
 
 // A dead letter has reserved headers. It can still be the value of a key.
 func TestDeadLetterAsLastValue(t *testing.T) {
-	c := perduretest.Start(t, perduretest.Realm(`realm: test
+	t.Parallel()
+	testnet.Bubble(t, testDeadLetterAsLastValue)
+}
+
+func testDeadLetterAsLastValue(t *testing.T) {
+	c := startServers(t, 1, perduretest.Realm(`realm: test
 clusters:
   - name: main
     services: [{name: m1, server: s1}]

@@ -13,6 +13,7 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/perduretest"
 )
 
@@ -63,7 +64,12 @@ var tableModel = porcupine.Model{
 
 // Maps are linearizable, also while leaders are killed.
 func TestMapIsLinearizable(t *testing.T) {
-	servers := perduretest.StartCluster(t, 3, perduretest.Realm(keysRealm(3)))
+	t.Parallel()
+	testnet.Bubble(t, testMapIsLinearizable)
+}
+
+func testMapIsLinearizable(t *testing.T) {
+	servers := startServers(t, 3, perduretest.Realm(keysRealm(3)))
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	var mu sync.Mutex

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/perduretest"
 )
@@ -41,7 +42,11 @@ endpoints:
 
 func TestMap(t *testing.T) {
 	t.Parallel()
-	servers := perduretest.Start(t, perduretest.Realm(keysRealm(1)))
+	testnet.Bubble(t, testMap)
+}
+
+func testMap(t *testing.T) {
+	servers := startServers(t, 1, perduretest.Realm(keysRealm(1)))
 	c := servers.Connect(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -198,7 +203,12 @@ func words(d client.Delivery) string {
 }
 
 func TestLastValue(t *testing.T) {
-	servers := perduretest.StartCluster(t, 3, perduretest.Realm(keysRealm(3)))
+	t.Parallel()
+	testnet.Bubble(t, testLastValue)
+}
+
+func testLastValue(t *testing.T) {
+	servers := startServers(t, 3, perduretest.Realm(keysRealm(3)))
 	c := servers.Connect(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

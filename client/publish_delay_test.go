@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/perduretest"
 )
@@ -53,7 +54,11 @@ func (s *timedStore) next() (message.ID, *message.Message) {
 // On every path, a delay counts from a time after the call.
 func TestDelaysAreInFull(t *testing.T) {
 	t.Parallel()
-	s := newTimedStore(t, perduretest.Start(t), client.WithCompression(message.CompressZstd))
+	testnet.Bubble(t, testDelaysAreInFull)
+}
+
+func testDelaysAreInFull(t *testing.T) {
+	s := newTimedStore(t, startServers(t, 1), client.WithCompression(message.CompressZstd))
 	lock, err := s.c.Lock(s.ctx, "default", "delays")
 	s.ok(err)
 	const delay = 20 * time.Millisecond
@@ -109,7 +114,12 @@ func TestDelaysAreInFull(t *testing.T) {
 
 // A publisher also gets the time from a store that confirms nothing.
 func TestDelayWithoutConfirmation(t *testing.T) {
-	s := newTimedStore(t, perduretest.Start(t, perduretest.Realm(`realm: test
+	t.Parallel()
+	testnet.Bubble(t, testDelayWithoutConfirmation)
+}
+
+func testDelayWithoutConfirmation(t *testing.T) {
+	s := newTimedStore(t, startServers(t, 1, perduretest.Realm(`realm: test
 clusters: [{name: main, durability: async, services: [{name: m1, server: s1}], stores: [{name: default, publisher_mode: noconfirm}]}]
 endpoints: [{name: default, store: default, templates: [ftl.shared.template]}]
 `)))
@@ -126,7 +136,12 @@ endpoints: [{name: default, store: default, templates: [ftl.shared.template]}]
 
 // The next leader recognises batches with delays that were stored, and times the others.
 func TestDelaysSurviveTheLeader(t *testing.T) {
-	servers := perduretest.StartCluster(t, 3)
+	t.Parallel()
+	testnet.Bubble(t, testDelaysSurviveTheLeader)
+}
+
+func testDelaysSurviveTheLeader(t *testing.T) {
+	servers := startServers(t, 3)
 	s := newTimedStore(t, servers)
 	const messages, delay = 400, 20 * time.Millisecond
 	leader := servers.Leader()
@@ -156,7 +171,12 @@ func TestDelaysSurviveTheLeader(t *testing.T) {
 
 // All reports tell messages that wait for their time from those that are due.
 func TestReportsCountDelayedMessages(t *testing.T) {
-	s := newTimedStore(t, perduretest.Start(t))
+	t.Parallel()
+	testnet.Bubble(t, testReportsCountDelayedMessages)
+}
+
+func testReportsCountDelayedMessages(t *testing.T) {
+	s := newTimedStore(t, startServers(t, 1))
 	_, err := s.p.PublishBatch(s.ctx, []*message.Message{{DeliverAfter: time.Hour}, {DeliverAt: time.Now().Add(time.Hour)}})
 	s.ok(err)
 	a := s.c.Admin()

@@ -13,6 +13,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/perduretest"
 )
@@ -41,6 +42,10 @@ func (f *forking) fails(want error, says string) func([]client.Receipt, error) {
 
 func TestPublishOnce(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testPublishOnce)
+}
+
+func testPublishOnce(t *testing.T) {
 	f := newForking(t, 1, "memory", "{name: m1, server: s1}")
 	ctx, c := f.ctx, f.c
 	s := sure(c.Subscribe(ctx, "orders", client.Durable("work")))(f)
@@ -97,7 +102,11 @@ func TestPublishOnce(t *testing.T) {
 // Callers share a publisher while its leader ends. Each key is stored once, and conflicts harm no other call.
 func TestPublishKeysThroughAChangeOfLeader(t *testing.T) {
 	t.Parallel()
-	f := &forking{t: t, ctx: txContext(t), servers: perduretest.StartCluster(t, 3, perduretest.Realm(txRealm))}
+	testnet.Bubble(t, testPublishKeysThroughAChangeOfLeader)
+}
+
+func testPublishKeysThroughAChangeOfLeader(t *testing.T) {
+	f := &forking{t: t, ctx: txContext(t), servers: startServers(t, 3, perduretest.Realm(txRealm))}
 	ctx, c := f.ctx, f.servers.Connect(t)
 	p := sure(c.Publisher(ctx, "bills", client.WithWindow(client.MaxWindowBatches, client.DefaultWindowBytes)))(f)
 	loose := sure(c.Publisher(ctx, "loose"))(f)
@@ -142,6 +151,10 @@ func TestPublishKeysThroughAChangeOfLeader(t *testing.T) {
 
 func TestPublishKeysSurviveRestartMoveAndRestore(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testPublishKeysSurviveRestartMoveAndRestore)
+}
+
+func testPublishKeysSurviveRestartMoveAndRestore(t *testing.T) {
 	f := newForking(t, 1, "sync", "{name: m1, server: s1}")
 	publish := func(key string) ([]client.Receipt, error) { // as a program that starts anew
 		return f.servers.Connect(t).TxOnce(key).Publish("orders", body("%s", key)).Commit(f.ctx)
@@ -219,6 +232,10 @@ func TestPublishKeyIsNeverSentWithoutASession(t *testing.T) {
 
 func TestCloseEndsTheSession(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testCloseEndsTheSession)
+}
+
+func testCloseEndsTheSession(t *testing.T) {
 	f := newForking(t, 1, "memory", "{name: m1, server: s1}")
 	ctx := f.ctx
 	// Close waits only a second for the server, so a session may end a little later.

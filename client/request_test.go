@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/perduretest"
 )
@@ -40,8 +41,7 @@ type requestRig struct {
 
 func newRequestRig(t *testing.T) *requestRig {
 	t.Helper()
-	t.Parallel()
-	r := &requestRig{Cluster: perduretest.StartCluster(t, 3, perduretest.Realm(requestRealm)), t: t, ctx: txContext(t)}
+	r := &requestRig{Cluster: startServers(t, 3, perduretest.Realm(requestRealm)), t: t, ctx: txContext(t)}
 	r.c = r.Connect(t)
 	r.s = must[*client.Subscription](t)(r.Connect(t).Subscribe(r.ctx, "kitchen"))
 	return r
@@ -99,6 +99,11 @@ func (r *requestRig) mirrored(c *client.Client, endpoint string, m *message.Mess
 
 // Every caller gets its own reply, while the leader is killed.
 func TestRequestsUnderLoad(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testRequestsUnderLoad)
+}
+
+func testRequestsUnderLoad(t *testing.T) {
 	r := newRequestRig(t)
 	r.mirror(r.s)
 	clients := []*client.Client{r.c, r.Connect(t)}
@@ -132,20 +137,28 @@ func TestReplySurvivesLeader(t *testing.T) {
 		"isolated": func(r *requestRig) { r.Partition(r.Leader()); r.Leader() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRequestRig(t)
-			d, wait := r.begin(r.ctx, r.c)
-			if err := d.AckSync(r.ctx); err != nil {
-				t.Fatal(err)
-			}
-			fault(r)
-			r.finish(d, wait)
-			r.mirror(r.s)
-			r.mirrored(r.c, "prices", body("next"))
+			t.Parallel()
+			testnet.Bubble(t, func(t *testing.T) {
+				r := newRequestRig(t)
+				d, wait := r.begin(r.ctx, r.c)
+				if err := d.AckSync(r.ctx); err != nil {
+					t.Fatal(err)
+				}
+				fault(r)
+				r.finish(d, wait)
+				r.mirror(r.s)
+				r.mirrored(r.c, "prices", body("next"))
+			})
 		})
 	}
 }
 
 func TestRequestSurvivesReplier(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testRequestSurvivesReplier)
+}
+
+func testRequestSurvivesReplier(t *testing.T) {
 	r := newRequestRig(t)
 	_, wait := r.begin(r.ctx, r.c)
 	if err := r.s.Close(r.ctx); err != nil {
@@ -156,9 +169,14 @@ func TestRequestSurvivesReplier(t *testing.T) {
 }
 
 func TestRequestRelayed(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testRequestRelayed)
+}
+
+func testRequestRelayed(t *testing.T) {
 	r := newRequestRig(t)
 	for address := range strings.SplitSeq(r.Addresses(), ",") { // two of them are followers
-		c := must[*client.Client](t)(client.Connect(r.ctx, address, client.WithProxy(client.ProxyAlways)))
+		c := must[*client.Client](t)(client.Connect(r.ctx, address, client.WithProxy(client.ProxyAlways), client.WithDialer(r.Dial)))
 		r.mirror(must[*client.Subscription](t)(c.Subscribe(r.ctx, "pizzas")))
 		r.mirrored(c, "pizzas", body("%s", address).SetString("item", "pizza"))
 		if err := c.Close(r.ctx); err != nil {
@@ -168,6 +186,11 @@ func TestRequestRelayed(t *testing.T) {
 }
 
 func TestRequestRefused(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testRequestRefused)
+}
+
+func testRequestRefused(t *testing.T) {
 	r := newRequestRig(t)
 	r.mirror(must[*client.Subscription](t)(r.c.Subscribe(r.ctx, "pizzas")))
 	var callers sync.WaitGroup
@@ -196,6 +219,11 @@ func TestRequestRefused(t *testing.T) {
 }
 
 func TestReplyRefused(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testReplyRefused)
+}
+
+func testReplyRefused(t *testing.T) {
 	r := newRequestRig(t)
 	p := must[*client.Publisher](t)(r.c.Publisher(r.ctx, "prices"))
 	others := []client.Delivery{{}}
@@ -218,6 +246,11 @@ func TestReplyRefused(t *testing.T) {
 }
 
 func TestRequestTimeToLive(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testRequestTimeToLive)
+}
+
+func testRequestTimeToLive(t *testing.T) {
 	r := newRequestRig(t)
 	r.mirror(r.s)
 	for given, most := range map[time.Duration]time.Duration{0: client.DefaultRequestTimeout, time.Hour: client.DefaultRequestTimeout, 20 * time.Second: 20 * time.Second} {
@@ -231,6 +264,11 @@ func TestRequestTimeToLive(t *testing.T) {
 
 // A late reply does not answer the next request.
 func TestRequestGivenUp(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testRequestGivenUp)
+}
+
+func testRequestGivenUp(t *testing.T) {
 	r := newRequestRig(t)
 	ctx, cancel := context.WithCancel(r.ctx)
 	late, wait := r.begin(ctx, r.c)
@@ -258,10 +296,15 @@ func TestRequestGivenUp(t *testing.T) {
 }
 
 func TestReplyToDeadRequester(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testReplyToDeadRequester)
+}
+
+func testReplyToDeadRequester(t *testing.T) {
 	r := newRequestRig(t)
 	alive, kill := context.WithCancel(r.ctx)
 	c := r.Connect(t, client.WithRetry(time.Second), client.WithDialer(func(_ context.Context, address string) (net.Conn, error) {
-		conn, err := new(net.Dialer).DialContext(alive, "tcp", address)
+		conn, err := r.Dial(alive, address)
 		if err == nil {
 			context.AfterFunc(alive, func() { _ = conn.Close() }) // it may be closed already
 		}
@@ -280,9 +323,13 @@ func TestReplyToDeadRequester(t *testing.T) {
 
 func TestRequestPermissions(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testRequestPermissions)
+}
+
+func testRequestPermissions(t *testing.T) {
 	const password = "correct horse battery"
 	definition := strings.Replace(requestRealm, ", {name: main-2, server: s2}, {name: main-3, server: s3}", "", 1)
-	r := &requestRig{Cluster: perduretest.Start(t, perduretest.Realm(definition)), t: t, ctx: txContext(t)}
+	r := &requestRig{Cluster: startServers(t, 1, perduretest.Realm(definition)), t: t, ctx: txContext(t)}
 	users := map[string]*client.Client{}
 	for _, name := range []string{"guest", "cook"} {
 		must[bool](t)(r.Connect(t).Admin().AddUser(r.ctx, name, password))

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/perduretest"
@@ -22,6 +23,8 @@ import (
 
 // borders are the addresses that a client does not reach, and what it has dialed.
 type borders struct {
+	servers *perduretest.Cluster
+
 	mu     sync.Mutex
 	closed []string
 	dialed []string
@@ -35,7 +38,7 @@ func (b *borders) dial(ctx context.Context, address string) (net.Conn, error) {
 	if closed {
 		return nil, syscall.ECONNREFUSED
 	}
-	return new(net.Dialer).DialContext(ctx, "tcp", address)
+	return b.servers.Dial(ctx, address)
 }
 
 func (b *borders) set(closed ...string) {
@@ -93,13 +96,13 @@ func (r *relays) any() bool {
 	return false
 }
 
-// behind starts three servers, and returns the addresses of the leader and of another one.
-func behind(t *testing.T) (leader, near string) {
+// behind starts three servers, and returns their borders and the addresses of the leader and of another one.
+func behind(t *testing.T) (b *borders, leader, near string) {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("starts three servers")
 	}
-	c := perduretest.StartCluster(t, 3)
+	c := startServers(t, 3)
 	name := c.Leader()
 	for i, address := range strings.Split(c.Addresses(), ",") {
 		if fmt.Sprintf("s%d", i+1) == name {
@@ -108,7 +111,7 @@ func behind(t *testing.T) (leader, near string) {
 			near = address
 		}
 	}
-	return leader, near
+	return &borders{servers: c}, leader, near
 }
 
 func connect(t *testing.T, addresses string, opts ...client.Option) *client.Client {
@@ -159,8 +162,11 @@ func open(t *testing.T, c *client.Client) (*client.Publisher, *client.Subscripti
 // it.
 func TestProxyAlways(t *testing.T) {
 	t.Parallel()
-	_, near := behind(t)
-	b := &borders{}
+	testnet.Bubble(t, testProxyAlways)
+}
+
+func testProxyAlways(t *testing.T) {
+	b, _, near := behind(t)
 	c := connect(t, near, client.WithDialer(b.dial), client.WithProxy(client.ProxyAlways))
 	p, s := open(t, c)
 	exchange(t, p, s, "far")
@@ -188,8 +194,11 @@ func TestProxyAlways(t *testing.T) {
 // possible again, the streams move there.
 func TestProxyFallback(t *testing.T) {
 	t.Parallel()
-	leader, near := behind(t)
-	b := &borders{}
+	testnet.Bubble(t, testProxyFallback)
+}
+
+func testProxyFallback(t *testing.T) {
+	b, leader, near := behind(t)
 	b.set(leader)
 	log := &relays{last: map[string]string{}}
 	c := connect(t, near, client.WithDialer(b.dial), client.WithLogger(slog.New(log)))
@@ -228,8 +237,11 @@ func TestProxyFallback(t *testing.T) {
 // Without a relay, a client reports why it does not reach the leader.
 func TestProxyNever(t *testing.T) {
 	t.Parallel()
-	leader, near := behind(t)
-	b := &borders{}
+	testnet.Bubble(t, testProxyNever)
+}
+
+func testProxyNever(t *testing.T) {
+	b, leader, near := behind(t)
 	b.set(leader)
 	c := connect(t, near, client.WithDialer(b.dial), client.WithProxy(client.ProxyNever), client.WithRetry(client.RetryNever))
 	if _, err := c.Publisher(t.Context(), "default"); !errors.Is(err, client.ErrUnavailable) && !errors.Is(err, client.ErrNotLeader) {
@@ -257,8 +269,11 @@ func TestParseProxy(t *testing.T) {
 func TestWhichStreamsLeaveTheRelay(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
-	leader, near := behind(t)
-	b := &borders{}
+	testnet.Bubble(t, testWhichStreamsLeaveTheRelay)
+}
+
+func testWhichStreamsLeaveTheRelay(t *testing.T) {
+	b, leader, near := behind(t)
 	b.set(leader)
 	log := &relays{last: map[string]string{}}
 	c := connect(t, near, client.WithDialer(b.dial), client.WithLogger(slog.New(log)))

@@ -15,6 +15,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/perduretest"
@@ -147,8 +148,12 @@ endpoints:
 func TestSubjectsFollowTheDefinition(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
+	testnet.Bubble(t, testSubjectsFollowTheDefinition)
+}
+
+func testSubjectsFollowTheDefinition(t *testing.T) {
 	ctx := txContext(t)
-	servers := perduretest.Start(t, perduretest.Realm(subjectRealm("old")))
+	servers := startServers(t, 1, perduretest.Realm(subjectRealm("old")))
 	c := servers.Connect(t)
 
 	must[*client.Subscription](t)(c.SubscribeTo(ctx, "orders.us.*", client.Durable("static")))

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/perduretest"
+	"github.com/perdure/perdure/internal/testnet"
 )
 
 func receiveAll(t *testing.T, s *client.Subscription, n int) []client.Delivery {
@@ -181,7 +181,12 @@ func TestAckAllSplitsFrames(t *testing.T) {
 // TestAckAllOnServers acknowledges messages of several batches, and kills the leader. The next
 // one must not deliver them again.
 func TestAckAllOnServers(t *testing.T) {
-	servers := perduretest.StartCluster(t, 3)
+	t.Parallel()
+	testnet.Bubble(t, testAckAllOnServers)
+}
+
+func testAckAllOnServers(t *testing.T) {
+	servers := startServers(t, 3)
 	c := servers.Connect(t)
 	stored(t, c, 1000, 100)
 	s, err := c.Subscribe(t.Context(), "default", client.Durable("keeper"))

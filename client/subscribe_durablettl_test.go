@@ -7,14 +7,18 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/perduretest"
+	"github.com/perdure/perdure/internal/testnet"
 )
 
 // A time to live that a template gets later applies to the durables made from it. An unused one is
 // deleted when it is over.
 func TestDurableTTL(t *testing.T) {
 	t.Parallel()
-	servers := perduretest.Start(t)
+	testnet.Bubble(t, testDurableTTL)
+}
+
+func testDurableTTL(t *testing.T) {
+	servers := startServers(t, 1)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	a := servers.Connect(t).Admin()

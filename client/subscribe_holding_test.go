@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/perduretest"
 )
@@ -17,7 +18,6 @@ const holdingRealm = `realm: shop
 clusters:
   - name: main
     suspend_grace: 10ms
-    client_timeout: 1m
     services: [{name: m1, server: s1}, {name: m2, server: s2}, {name: m3, server: s3}]
     stores:
       - name: orders
@@ -39,10 +39,9 @@ type holdingRig struct {
 }
 
 func startHolding(t *testing.T) holdingRig {
-	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	t.Cleanup(cancel)
-	cluster := perduretest.StartCluster(t, 3, perduretest.Realm(holdingRealm))
+	cluster := startServers(t, 3, perduretest.Realm(holdingRealm))
 	r := holdingRig{room: room{t, ctx, cluster.Connect(t)}, cluster: cluster}
 	var err error
 	r.p, err = r.c.Publisher(ctx, "orders")
@@ -76,6 +75,11 @@ func (r holdingRig) next(s *client.Subscription, id message.ID) client.Delivery 
 
 // Each event would bring the held messages again, before the one that is published after it.
 func TestMessagesStayWithTheirProgram(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testMessagesStayWithTheirProgram)
+}
+
+func testMessagesStayWithTheirProgram(t *testing.T) {
 	r := startHolding(t)
 	held := map[string]client.Delivery{}
 	others := map[string]*client.Subscription{}
@@ -133,6 +137,11 @@ func TestMessagesStayWithTheirProgram(t *testing.T) {
 }
 
 func TestCommitRefusesAMessageTwice(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testCommitRefusesAMessageTwice)
+}
+
+func testCommitRefusesAMessageTwice(t *testing.T) {
 	r := startHolding(t)
 	id, s := r.publish(""), r.subscribe("hasty")
 	d, err := s.Receive(r.ctx)
@@ -150,6 +159,11 @@ func TestCommitRefusesAMessageTwice(t *testing.T) {
 }
 
 func TestConsumeFailsOnlyWhatFailed(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testConsumeFailsOnlyWhatFailed)
+}
+
+func testConsumeFailsOnlyWhatFailed(t *testing.T) {
 	r := startHolding(t)
 	id := r.publish("")
 	r.publish("") // only prefetched

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
-	"github.com/perdure/perdure/perduretest"
 )
 
 // await waits until the durable of s has a state.
@@ -19,12 +19,6 @@ func (s *timedStore) await(right func(*client.DurableInfo) bool) {
 			return
 		}
 	}
-}
-
-// outlive lets a time to live pass for the messages in a queue.
-func outlive(ttl time.Duration) {
-	//lint:ignore house the client of real servers has a real clock, and nothing shows that its time is over
-	time.Sleep(ttl)
 }
 
 // queue publishes messages in one batch, and takes one more before them: then they are in the queue.
@@ -40,26 +34,28 @@ func TestExpiredMessagesStayInTheQueue(t *testing.T) {
 	for name, rule := range map[string]string{"TTL": "", "message_ttl": ", message_ttl: 2s"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			servers := perduretest.Start(t)
-			r, err := servers.Connect(t).Admin().GetRealm(t.Context(), 0)
-			if err != nil {
-				t.Fatal(err)
-			}
-			text := strings.Replace(string(r.Document), "        durables:\n", "        templates: [{name: t, type: shared"+rule+"}]\n        durables:\n", 1)
-			servers.Apply(strings.Replace(text, "ftl.shared.template", "t", 1))
-			s := newTimedStore(t, servers)
-			brief := &message.Message{Body: []byte("brief")}
-			if rule == "" {
-				brief.TTL = 2 * time.Second
-			}
-			s.queue(brief, brief)
-			outlive(2 * time.Second)
-			s.await(func(d *client.DurableInfo) bool { return d.Dropped.Expired == 2 })
-			_, err = s.p.Publish(s.ctx, &message.Message{Body: []byte("new")})
-			s.ok(err)
-			if id, m := s.next(); string(m.Body) != "new" {
-				t.Errorf("the program gets message %v, %q", id, m.Body)
-			}
+			testnet.Bubble(t, func(t *testing.T) {
+				servers := startServers(t, 1)
+				r, err := servers.Connect(t).Admin().GetRealm(t.Context(), 0)
+				if err != nil {
+					t.Fatal(err)
+				}
+				text := strings.Replace(string(r.Document), "        durables:\n", "        templates: [{name: t, type: shared"+rule+"}]\n        durables:\n", 1)
+				servers.Apply(strings.Replace(text, "ftl.shared.template", "t", 1))
+				s := newTimedStore(t, servers)
+				brief := &message.Message{Body: []byte("brief")}
+				if rule == "" {
+					brief.TTL = 2 * time.Second
+				}
+				s.queue(brief, brief)
+				pass(2 * time.Second)
+				s.await(func(d *client.DurableInfo) bool { return d.Dropped.Expired == 2 })
+				_, err = s.p.Publish(s.ctx, &message.Message{Body: []byte("new")})
+				s.ok(err)
+				if id, m := s.next(); string(m.Body) != "new" {
+					t.Errorf("the program gets message %v, %q", id, m.Body)
+				}
+			})
 		})
 	}
 }
@@ -67,7 +63,11 @@ func TestExpiredMessagesStayInTheQueue(t *testing.T) {
 // Nothing expires in a suspension, although the client thinks so. The message comes again, and has not failed.
 func TestSuspensionLosesNoQueuedMessage(t *testing.T) {
 	t.Parallel()
-	s := newTimedStore(t, perduretest.Start(t))
+	testnet.Bubble(t, testSuspensionLosesNoQueuedMessage)
+}
+
+func testSuspensionLosesNoQueuedMessage(t *testing.T) {
+	s := newTimedStore(t, startServers(t, 1))
 	const ttl = 3 * time.Second
 	a := s.c.Admin()
 	d, err := a.Durable(s.ctx, "default", "timed")
@@ -75,7 +75,7 @@ func TestSuspensionLosesNoQueuedMessage(t *testing.T) {
 	s.queue(&message.Message{Body: []byte("brief"), TTL: ttl})
 	_, err = a.SuspendCluster(s.ctx, d.Cluster)
 	s.ok(err)
-	outlive(ttl)
+	pass(ttl)
 	s.ok(a.ResumeCluster(s.ctx, d.Cluster))
 	got, err := s.sub.Receive(s.ctx)
 	if s.ok(err); string(got.Body()) != "brief" || got.FailedDeliveries() != 0 {

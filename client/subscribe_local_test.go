@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/perduretest"
 )
 
@@ -12,8 +13,12 @@ import (
 // before or later, in transactions, and under the next leader.
 func TestNoLocal(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testNoLocal)
+}
+
+func testNoLocal(t *testing.T) {
 	ctx := txContext(t)
-	servers := perduretest.StartCluster(t, 3, perduretest.Realm(txRealm))
+	servers := startServers(t, 3, perduretest.Realm(txRealm))
 	own, other := servers.Connect(t), servers.Connect(t)
 	if _, err := own.Subscribe(ctx, "orders", client.Durable("work"), client.NoLocal()); !errors.Is(err, client.ErrKindMismatch) {
 		t.Fatalf("a shared durable: %v", err)

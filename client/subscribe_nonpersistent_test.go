@@ -2,11 +2,11 @@ package client_test
 
 import (
 	"errors"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/perduretest"
 )
@@ -15,9 +15,12 @@ import (
 // a slow subscriber misses are counted at both ends.
 func TestNonPersistent(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testNonPersistent)
+}
+
+func testNonPersistent(t *testing.T) {
 	ctx := txContext(t)
-	// Such messages may be lost with a leader, so a busy machine must not cause an election.
-	servers := perduretest.StartCluster(t, 3, perduretest.Realm(strings.Replace(txRealm, "election_timeout: 2s", "election_timeout: 5s", 1)))
+	servers := startServers(t, 3, perduretest.Realm(txRealm))
 	c := servers.Connect(t)
 	p := must[*client.Publisher](t)(c.Publisher(ctx, "orders", client.NonPersistent()))
 	if r, err := p.Publish(ctx, body("nobody listens")); err != nil || r.Interested || r.Confirmed || r.ID != 0 {

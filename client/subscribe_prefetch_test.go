@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/perduretest"
 )
 
@@ -53,7 +54,12 @@ func TestPrefetchedMessagesAreExtended(t *testing.T) {
 
 // Messages that a program never got have no failed delivery, whether it hangs or closes.
 func TestPrefetchedMessagesDoNotFail(t *testing.T) {
-	servers := perduretest.Start(t, perduretest.Realm(`realm: test
+	t.Parallel()
+	testnet.Bubble(t, testPrefetchedMessagesDoNotFail)
+}
+
+func testPrefetchedMessagesDoNotFail(t *testing.T) {
+	servers := startServers(t, 1, perduretest.Realm(`realm: test
 clusters:
   - name: main
     services: [{name: m1, server: s1}]

@@ -16,6 +16,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/perduretest"
 )
@@ -24,7 +25,6 @@ const takeRealm = `realm: shop
 clusters:
   - name: main
     durability: async
-    election_timeout: 2s
     suspend_grace: 10ms
     services: [{name: m1, server: s1}, {name: m2, server: s2}, {name: m3, server: s3}]
     stores:
@@ -46,12 +46,11 @@ type takeRig struct {
 }
 
 func startTaking(t *testing.T, servers int) takeRig {
-	t.Parallel()
 	definition := takeRealm
 	if servers == 1 {
 		definition = strings.Replace(definition, ", {name: m2, server: s2}, {name: m3, server: s3}", "", 1)
 	}
-	cluster := perduretest.StartCluster(t, servers, perduretest.Realm(definition))
+	cluster := startServers(t, servers, perduretest.Realm(definition))
 	return takeRig{room{t, txContext(t), cluster.Connect(t)}, cluster}
 }
 
@@ -84,6 +83,11 @@ func (r takeRig) settle(durable string, s client.Settlement, want error) {
 }
 
 func TestTakeAndSettle(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testTakeAndSettle)
+}
+
+func testTakeAndSettle(t *testing.T) {
 	r := startTaking(t, 1)
 	r.take("many", 9)
 	r.publish(5)
@@ -139,6 +143,11 @@ func TestTakeAndSettle(t *testing.T) {
 }
 
 func TestRefusedTakes(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testRefusedTakes)
+}
+
+func testRefusedTakes(t *testing.T) {
 	r := startTaking(t, 1)
 	s, err := r.c.Subscribe(r.ctx, "orders", client.Durable("one"))
 	r.check(err)
@@ -179,6 +188,11 @@ func TestTakeAfterADeletion(t *testing.T) {
 }
 
 func TestReceiptsOfAnotherLineage(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testReceiptsOfAnotherLineage)
+}
+
+func testReceiptsOfAnotherLineage(t *testing.T) {
 	r := startTaking(t, 1)
 	admin := r.c.Admin()
 	create := func() {
@@ -233,12 +247,17 @@ func (c deafConn) Read(b []byte) (int, error) {
 // The client repeats a settlement whose answer is lost. If the durable was rewound meanwhile, the refusal
 // does not tell what the first attempt did.
 func TestRepeatedSettlementCrossesARewind(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testRepeatedSettlementCrossesARewind)
+}
+
+func testRepeatedSettlementCrossesARewind(t *testing.T) {
 	r := startTaking(t, 1)
 	deaf := make(chan struct{})
 	outage, hear := context.WithCancel(r.ctx)
 	defer hear()
 	worker := takeRig{room{t, r.ctx, r.cluster.Connect(t, client.WithDialer(func(ctx context.Context, address string) (net.Conn, error) {
-		c, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+		c, err := r.cluster.Dial(ctx, address)
 		if err == nil && outage.Err() == nil {
 			c = deafConn{c, deaf, outage.Done()}
 		}
@@ -271,6 +290,11 @@ func TestRepeatedSettlementCrossesARewind(t *testing.T) {
 }
 
 func TestLeasesOutlastServers(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testLeasesOutlastServers)
+}
+
+func testLeasesOutlastServers(t *testing.T) {
 	r := startTaking(t, 3)
 	r.publish(1)
 	held := r.take("many", 1, 1)[0].Receipt()
@@ -298,7 +322,11 @@ func TestLeasesOutlastServers(t *testing.T) {
 // A receipt stays valid, also for a transaction, while the cluster is suspended and the store moves.
 func TestLeaseMovesWithItsStore(t *testing.T) {
 	t.Parallel()
-	r := room{t, txContext(t), perduretest.Start(t, perduretest.Realm(movingRealm("sync"))).Connect(t)}
+	testnet.Bubble(t, testLeaseMovesWithItsStore)
+}
+
+func testLeaseMovesWithItsStore(t *testing.T) {
+	r := room{t, txContext(t), startServers(t, 1, perduretest.Realm(movingRealm("sync"))).Connect(t)}
 	admin := r.c.Admin()
 	_, err := admin.EnsureDurable(r.ctx, "b", "work", client.Shared())
 	r.check(err)
@@ -321,6 +349,11 @@ func TestLeaseMovesWithItsStore(t *testing.T) {
 
 // Callers give up at all moments. No message stays with them, and no delivery fails.
 func TestManyTakers(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testManyTakers)
+}
+
+func testManyTakers(t *testing.T) {
 	const messages = 600
 	r := startTaking(t, 1)
 	all, finish := context.WithCancel(r.ctx)
@@ -358,6 +391,11 @@ func TestManyTakers(t *testing.T) {
 }
 
 func TestReplyByReceipt(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testReplyByReceipt)
+}
+
+func testReplyByReceipt(t *testing.T) {
 	r := startTaking(t, 1)
 	r.publish(1)
 	_, err := r.c.Reply(r.ctx, r.take("many", 1, 1)[0].Receipt(), text("pong"))

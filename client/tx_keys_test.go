@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/perduretest"
 )
@@ -51,8 +52,7 @@ type txRig struct {
 }
 
 func startTxRig(t *testing.T, servers int, definition string) *txRig {
-	t.Parallel()
-	r := &txRig{Cluster: perduretest.StartCluster(t, servers, perduretest.Realm(definition)), t: t, ctx: txContext(t)}
+	r := &txRig{Cluster: startServers(t, servers, perduretest.Realm(definition)), t: t, ctx: txContext(t)}
 	r.c = r.Connect(t)
 	return r
 }
@@ -88,6 +88,11 @@ func (r *txRig) has(m *client.Map, want string) {
 }
 
 func TestTransactionWithKeys(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testTransactionWithKeys)
+}
+
+func testTransactionWithKeys(t *testing.T) {
 	r := startTxRig(t, 1, txKeysRealm)
 	c, ctx, one, two := r.c, r.ctx, []byte("1"), []byte("2")
 	seats, chairs, quotes := r.open(c, "seats"), r.open(c, "chairs"), r.open(c, "quotes")
@@ -153,6 +158,11 @@ func TestTransactionWithKeys(t *testing.T) {
 }
 
 func TestTransactionWithKeysInAFullStore(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testTransactionWithKeysInAFullStore)
+}
+
+func testTransactionWithKeysInAFullStore(t *testing.T) {
 	r := startTxRig(t, 1, txKeysRealm)
 	m := r.open(r.c, "small")
 	r.commit(r.c.Tx().Put(m, "a", nil).Put(m, "b", nil), nil)
@@ -163,6 +173,11 @@ func TestTransactionWithKeysInAFullStore(t *testing.T) {
 }
 
 func TestTransactionWithKeysNeedsPermission(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testTransactionWithKeysNeedsPermission)
+}
+
+func testTransactionWithKeysNeedsPermission(t *testing.T) {
 	r := startTxRig(t, 1, txKeysRealm)
 	const password = "correct horse battery"
 	must[bool](t)(r.c.Admin().AddUser(r.ctx, "clerk", password))
@@ -184,6 +199,11 @@ func TestTransactionWithKeysNeedsPermission(t *testing.T) {
 
 // A transaction creates a map again that a load has removed, as the methods of Map do. A deleted map stays deleted.
 func TestTransactionWithKeysAfterALoad(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testTransactionWithKeysAfterALoad)
+}
+
+func testTransactionWithKeysAfterALoad(t *testing.T) {
 	r := startTxRig(t, 1, txKeysRealm)
 	admin, seats := r.c.Admin(), r.open(r.c, "seats")
 	r.commit(r.c.Tx().Put(seats, "a", []byte("saved")), nil)
@@ -220,6 +240,11 @@ func TestTransactionWithKeysAfterALoad(t *testing.T) {
 
 // Programs count in a map and publish each number, while the leader moves. No number is lost or repeated.
 func TestTransactionsWithKeysWhileTheLeaderMoves(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testTransactionsWithKeysWhileTheLeaderMoves)
+}
+
+func testTransactionsWithKeysWhileTheLeaderMoves(t *testing.T) {
 	r := startTxRig(t, 3, strings.Replace(txKeysRealm, "{name: m1, server: s1}", "{name: m1, server: s1}, {name: m2, server: s2}, {name: m3, server: s3}", 1))
 	const programs, each = 3, 20
 	m := r.open(r.c, "seats")

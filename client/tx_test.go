@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/perduretest"
 )
@@ -20,7 +21,6 @@ realm: shop
 clusters:
   - name: main
     durability: async
-    election_timeout: 2s
     services: [{name: main-1, server: s1}, {name: main-2, server: s2}, {name: main-3, server: s3}]
     stores:
       - {name: orders, durables: [{name: work, type: shared}, {name: one, type: standard}]}
@@ -63,8 +63,12 @@ func must[T any](t *testing.T) func(T, error) T {
 // two of them may have the same order.
 func TestExactlyOnce(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testExactlyOnce)
+}
+
+func testExactlyOnce(t *testing.T) {
 	ctx := txContext(t)
-	servers := perduretest.StartCluster(t, 3, perduretest.Realm(txRealm))
+	servers := startServers(t, 3, perduretest.Realm(txRealm))
 	const orders = 300
 	c := servers.Connect(t)
 	p := must[*client.Publisher](t)(c.Publisher(ctx, "orders"))
@@ -79,7 +83,7 @@ func TestExactlyOnce(t *testing.T) {
 	billed := 0
 	progress := make(chan int, 2*orders)
 	work := func(limit int) {
-		worker, err := client.Connect(ctx, servers.Addresses())
+		worker, err := client.Connect(ctx, servers.Addresses(), client.WithDialer(servers.Dial))
 		if err != nil {
 			t.Error(err)
 			return
@@ -188,8 +192,12 @@ func TestExactlyOnce(t *testing.T) {
 
 func TestTransactionRefused(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testTransactionRefused)
+}
+
+func testTransactionRefused(t *testing.T) {
 	ctx := txContext(t)
-	servers := perduretest.StartCluster(t, 3, perduretest.Realm(txRealm))
+	servers := startServers(t, 3, perduretest.Realm(txRealm))
 	c := servers.Connect(t)
 	ids := must[[]client.Receipt](t)(c.Tx().Publish("orders", body("a"), body("b")).Publish("bills", body("c")).Publish("orders", body("d")).ExpectLast("orders", 0).Commit(ctx))
 	if len(ids) != 4 || ids[1].ID != ids[0].ID+1 || ids[3].ID != ids[0].ID+2 || ids[2].Store != "bills" || ids[3].Store != "orders" {
@@ -267,8 +275,12 @@ func TestTransactionRefused(t *testing.T) {
 // Many goroutines commit at once, and refused transactions do not hold up the others.
 func TestTransactionsAtOnce(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testTransactionsAtOnce)
+}
+
+func testTransactionsAtOnce(t *testing.T) {
 	ctx := txContext(t)
-	servers := perduretest.StartCluster(t, 3, perduretest.Realm(txRealm))
+	servers := startServers(t, 3, perduretest.Realm(txRealm))
 	c := servers.Connect(t)
 	var wait sync.WaitGroup
 	var mu sync.Mutex

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/perduretest"
 )
@@ -29,6 +30,12 @@ endpoints:
   - {name: one, store: one, default_durable: keep}
   - {name: two, store: two, default_durable: keep}
 `
+
+// startServer starts a server in the bubble of a test.
+func startServer(t *testing.T, definition string) *perduretest.Cluster {
+	t.Helper()
+	return perduretest.Start(t, perduretest.Realm(definition), perduretest.MemoryNetwork())
+}
 
 func publish(t *testing.T, c *client.Client, endpoint string) {
 	t.Helper()
@@ -60,7 +67,11 @@ func messages(t *testing.T, c *client.Client) []uint64 {
 
 func TestCreateAndRestore(t *testing.T) {
 	t.Parallel()
-	old := perduretest.Start(t, perduretest.Realm(twoClusters)).Connect(t)
+	testnet.Bubble(t, testCreateAndRestore)
+}
+
+func testCreateAndRestore(t *testing.T) {
+	old := startServer(t, twoClusters).Connect(t)
 	publish(t, old, "one")
 	publish(t, old, "two")
 	dir := filepath.Join(t.TempDir(), "copy")
@@ -87,7 +98,7 @@ func TestCreateAndRestore(t *testing.T) {
 	if _, err := b.Restore(t.Context(), old); !errors.As(err, &refused) || refused.Reason != NotEmpty || refused.Cluster != "alpha" {
 		t.Errorf("over live data: %v", err)
 	}
-	fresh := perduretest.Start(t, perduretest.Realm(twoClusters)).Connect(t)
+	fresh := startServer(t, twoClusters).Connect(t)
 	ctx, interrupt := context.WithCancel(t.Context())
 	defer interrupt()
 	var unfinished *UnfinishedError
@@ -114,6 +125,10 @@ func TestCreateAndRestore(t *testing.T) {
 // Users are in a file of their own that only its owner can read. A user of the backup can restore it.
 func TestUsers(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testUsers)
+}
+
+func testUsers(t *testing.T) {
 	const password, rights = "correct horse", `
 security:
   users:
@@ -124,7 +139,7 @@ security:
         - {may: [publish], endpoints: ['*']}
 `
 	login := client.WithCredentials(client.Password("admin", password))
-	servers := perduretest.Start(t, perduretest.Realm(twoClusters))
+	servers := startServer(t, twoClusters)
 	old := servers.Connect(t, login)
 	if _, err := old.Admin().AddUser(t.Context(), "admin", password); err != nil {
 		t.Fatal(err)
@@ -151,7 +166,7 @@ security:
 	if err != nil {
 		t.Fatal(err)
 	}
-	target := perduretest.Start(t, perduretest.Realm(""))
+	target := startServer(t, "")
 	fresh := target.Connect(t, login)
 	if _, err := b.Restore(t.Context(), fresh); err != nil {
 		t.Fatal(err)

@@ -5,12 +5,16 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/perdure/perdure/perduretest"
+	"github.com/perdure/perdure/internal/testnet"
 )
 
 // Each storage class of a cluster has its own file in a backup.
 func TestStorageClasses(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testStorageClasses)
+}
+
+func testStorageClasses(t *testing.T) {
 	const definition = `
 realm: two
 clusters:
@@ -24,7 +28,7 @@ endpoints:
   - {name: one, store: one, default_durable: keep}
   - {name: two, store: two, default_durable: keep}
 `
-	old := perduretest.Start(t, perduretest.Realm(definition)).Connect(t)
+	old := startServer(t, definition).Connect(t)
 	publish(t, old, "one")
 	publish(t, old, "two")
 	dir := filepath.Join(t.TempDir(), "copy")
@@ -43,7 +47,7 @@ endpoints:
 	if err != nil {
 		t.Fatal(err)
 	}
-	fresh := perduretest.Start(t, perduretest.Realm("")).Connect(t)
+	fresh := startServer(t, "").Connect(t)
 	for range 2 {
 		if _, err := b.Restore(t.Context(), fresh); err != nil {
 			t.Fatal(err)

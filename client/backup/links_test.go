@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
-	"github.com/perdure/perdure/perduretest"
 	"github.com/perdure/perdure/realm"
 )
 
@@ -165,9 +165,13 @@ func (s *sites) wantPaused(dir string, want ...string) {
 func TestLinks(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
+	testnet.Bubble(t, testLinks)
+}
+
+func testLinks(t *testing.T) {
 	const links = "{name: up, from: shop, to: hq}, {name: onward, from: hq, to: east, relay: true}, {name: mesh, from: [east, west], to: [east, west]}"
 	definition := withLinks(links, "hq", "east", "west", "shop")
-	servers := perduretest.Start(t, perduretest.Realm(definition))
+	servers := startServer(t, definition)
 	const password = "correct horse"
 	s := &sites{T: t, client: servers.Connect(t, client.WithCredentials(client.Password("saver", password)))}
 	ctx, admin := t.Context(), s.client.Admin()
@@ -182,7 +186,7 @@ func TestLinks(t *testing.T) {
 	s.wantPaused(dir)
 	b, err := Read(dir)
 	s.check(err)
-	fresh := &sites{T: t, client: perduretest.Start(t, perduretest.Realm("")).Connect(t)}
+	fresh := &sites{T: t, client: startServer(t, "").Connect(t)}
 	for range 2 { // links have used clusters before the second time
 		_, err = b.Restore(ctx, fresh.client)
 		s.check(err)

@@ -8,14 +8,18 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/perdure/perdure/perduretest"
+	"github.com/perdure/perdure/internal/testnet"
 )
 
 // A new backup continues in the directory of an incomplete one. It replaces only the files that the
 // marker lists.
 func TestCreateAgain(t *testing.T) {
 	t.Parallel()
-	c := perduretest.Start(t, perduretest.Realm(twoClusters)).Connect(t)
+	testnet.Bubble(t, testCreateAgain)
+}
+
+func testCreateAgain(t *testing.T) {
+	c := startServer(t, twoClusters).Connect(t)
 	dir := t.TempDir()
 	for name, text := range map[string]string{
 		"incomplete-backup.txt": "This directory holds an incomplete backup of Perdure. The next backup replaces these files:\nrealm.yaml\nalpha.state\nbeta.st",

@@ -17,6 +17,7 @@ import (
 	"testing"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/perduretest"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/store/statefile"
@@ -41,7 +42,7 @@ func withStores(stores ...string) string {
 // second, and so on.
 func filled(t *testing.T, definition string) *client.Client {
 	t.Helper()
-	c := perduretest.Start(t, perduretest.Realm(definition)).Connect(t)
+	c := startServer(t, definition).Connect(t)
 	r, err := realm.Parse("", []byte(definition))
 	if err != nil {
 		t.Fatal(err)
@@ -72,7 +73,7 @@ func wantRestored(t *testing.T, dir string, want map[string]uint64, opts ...Opti
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := perduretest.Start(t, perduretest.Realm("")).Connect(t)
+	c := startServer(t, "").Connect(t)
 	for range 2 {
 		if _, err := b.Restore(t.Context(), c, opts...); err != nil {
 			t.Fatal(err)
@@ -116,34 +117,36 @@ func TestEveryStateOfTheRealm(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := filled(t, tc.first)
-			backUp := func() {
-				dir := filepath.Join(t.TempDir(), "copy")
-				if _, err := Create(t.Context(), c, dir); err != nil {
-					t.Fatal(err)
+			testnet.Bubble(t, func(t *testing.T) {
+				c := filled(t, tc.first)
+				backUp := func() {
+					dir := filepath.Join(t.TempDir(), "copy")
+					if _, err := Create(t.Context(), c, dir); err != nil {
+						t.Fatal(err)
+					}
+					b, err := Read(dir)
+					if err == nil {
+						err = b.Verify(t.Context())
+					}
+					if err != nil || len(b.Notes()) > 0 {
+						t.Fatal(err, b.Notes())
+					}
+					for cluster, loads := range b.plan.loads {
+						if len(loads) != 1 || !loads[0].whole() || loads[0].from.Name != cluster {
+							t.Errorf("the file of cluster %s does not have exactly its stores", cluster)
+						}
+					}
+					wantRestored(t, dir, tc.want)
 				}
-				b, err := Read(dir)
-				if err == nil {
-					err = b.Verify(t.Context())
-				}
-				if err != nil || len(b.Notes()) > 0 {
-					t.Fatal(err, b.Notes())
-				}
-				for cluster, loads := range b.plan.loads {
-					if len(loads) != 1 || !loads[0].whole() || loads[0].from.Name != cluster {
-						t.Errorf("the file of cluster %s does not have exactly its stores", cluster)
+				if tc.next != "" {
+					suspendAndApply(t, c, tc.next)
+					backUp()
+					if err := c.Admin().ResumeCluster(t.Context(), "main"); err != nil {
+						t.Fatal(err)
 					}
 				}
-				wantRestored(t, dir, tc.want)
-			}
-			if tc.next != "" {
-				suspendAndApply(t, c, tc.next)
 				backUp()
-				if err := c.Admin().ResumeCluster(t.Context(), "main"); err != nil {
-					t.Fatal(err)
-				}
-			}
-			backUp()
+			})
 		})
 	}
 }
@@ -151,6 +154,10 @@ func TestEveryStateOfTheRealm(t *testing.T) {
 // A definition that is applied during a backup makes it begin again.
 func TestClassChangesDuringBackup(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testClassChangesDuringBackup)
+}
+
+func testClassChangesDuringBackup(t *testing.T) {
 	c := filled(t, withStores("a", "b"))
 	dir, changed := filepath.Join(t.TempDir(), "copy"), false
 	m, err := Create(t.Context(), c, dir, WithProgress(func(Progress) {
@@ -215,13 +222,19 @@ func TestEarlierBackupsOfAClassChange(t *testing.T) {
 	t.Parallel()
 	const memory = ", durability: memory"
 	next := withStores("a"+memory, "b", "c"+memory)
-	c := filled(t, withStores("a", "b", "c"+memory))
-	old, before := savedAsIs(t, c, "main/async"), savedAsIs(t, c, "main/memory")
-	suspendAndApply(t, c, next)
-	for name, state := range map[string][]byte{"before the arrival": before, "after the arrival": savedAsIs(t, c, "main/memory")} {
+	var old, before, after []byte
+	testnet.Bubble(t, func(t *testing.T) {
+		c := filled(t, withStores("a", "b", "c"+memory))
+		old, before = savedAsIs(t, c, "main/async"), savedAsIs(t, c, "main/memory")
+		suspendAndApply(t, c, next)
+		after = savedAsIs(t, c, "main/memory")
+	})
+	for name, state := range map[string][]byte{"before the arrival": before, "after the arrival": after} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			wantRestored(t, assemble(t, next, 2, old, state), map[string]uint64{"a": 1, "b": 2, "c": 3})
+			testnet.Bubble(t, func(t *testing.T) {
+				wantRestored(t, assemble(t, next, 2, old, state), map[string]uint64{"a": 1, "b": 2, "c": 3})
+			})
 		})
 	}
 }
@@ -229,6 +242,10 @@ func TestEarlierBackupsOfAClassChange(t *testing.T) {
 // The new cluster of a store had no leader, so only the file of the old cluster has the store.
 func TestBackupOfAStoreOnItsWay(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testBackupOfAStoreOnItsWay)
+}
+
+func testBackupOfAStoreOnItsWay(t *testing.T) {
 	const other = "  - {name: other, durability: async, services: [{name: m1, server: s1}]}\n"
 	c := filled(t, withStores("a", "b")+other)
 	if _, err := c.Admin().RaiseLevel(t.Context(), "main"); err != nil {
@@ -241,6 +258,10 @@ func TestBackupOfAStoreOnItsWay(t *testing.T) {
 // Verify finds what a restoration would stumble over, although all sums are right.
 func TestVerifyComparesWithTheDefinition(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testVerifyComparesWithTheDefinition)
+}
+
+func testVerifyComparesWithTheDefinition(t *testing.T) {
 	const retained = "a, retention: {messages: 5}"
 	state := savedAsIs(t, filled(t, withStores(retained, "b")), "main")
 	damaged := slices.Clone(state)
@@ -272,17 +293,18 @@ func TestVerifyComparesWithTheDefinition(t *testing.T) {
 
 // Restore names missing servers before it changes anything. Other servers can take their place.
 func TestOtherServers(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for a server that does not come")
-	}
 	t.Parallel()
+	testnet.Bubble(t, testOtherServers)
+}
+
+func testOtherServers(t *testing.T) {
 	definition := withStores("a")
 	dir := assemble(t, strings.Replace(definition, "server: s1", "server: s4", 1), 1, savedAsIs(t, filled(t, definition), "main"))
 	b, err := Read(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := perduretest.Start(t, perduretest.Realm("")).Connect(t)
+	c := startServer(t, "").Connect(t)
 	var waits sync.WaitGroup
 	for _, to := range []map[string]string{nil, {"s4": "t9"}} {
 		own := *b
@@ -304,11 +326,12 @@ func TestOtherServers(t *testing.T) {
 
 // Without a majority of the core servers, a later definition may have clusters that the backup lacks.
 func TestRealmWithoutMajority(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for a majority that does not come")
-	}
 	t.Parallel()
-	servers := perduretest.StartCluster(t, 3, perduretest.Realm(withStores("a")))
+	testnet.Bubble(t, testRealmWithoutMajority)
+}
+
+func testRealmWithoutMajority(t *testing.T) {
+	servers := perduretest.StartCluster(t, 3, perduretest.Realm(withStores("a")), perduretest.MemoryNetwork())
 	c := servers.Connect(t)
 	publish(t, c, "a")
 	servers.Kill("s2")

@@ -9,11 +9,17 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/client/health"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/perduretest"
 )
 
 func TestSuspendedClusterNeedsAttention(t *testing.T) {
-	c := perduretest.Start(t).Connect(t)
+	t.Parallel()
+	testnet.Bubble(t, testSuspendedClusterNeedsAttention)
+}
+
+func testSuspendedClusterNeedsAttention(t *testing.T) {
+	c := perduretest.Start(t, perduretest.MemoryNetwork()).Connect(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	looks := 0

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/perduretest"
 )
 
@@ -25,7 +26,7 @@ func newRig(t *testing.T) *rig {
 		t.Skip("starts a server")
 	}
 	t.Helper()
-	cluster := perduretest.Start(t, perduretest.Realm(`
+	cluster := perduretest.Start(t, perduretest.MemoryNetwork(), perduretest.Realm(`
 realm: test
 clusters:
   - name: main
@@ -95,6 +96,11 @@ func (r *rig) want(t *testing.T, n int) {
 }
 
 func TestRunContinues(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testRunContinues)
+}
+
+func testRunContinues(t *testing.T) {
 	r := newRig(t)
 	text := numbered(1000, false)
 	wrong := text[:strings.Index(text, `{"fields":{"n":900}`)] + "{\"wrong\":1}\n"
@@ -124,6 +130,11 @@ func TestRunContinues(t *testing.T) {
 }
 
 func TestRunWithoutItsSession(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testRunWithoutItsSession)
+}
+
+func testRunWithoutItsSession(t *testing.T) {
 	r := newRig(t)
 	text := numbered(1000, false)
 	if _, err := r.run(t, "flights", text+"x\n", Options{}); err == nil {
@@ -146,6 +157,11 @@ func TestRunWithoutItsSession(t *testing.T) {
 }
 
 func TestRunInterrupted(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testRunInterrupted)
+}
+
+func testRunInterrupted(t *testing.T) {
 	r := newRig(t)
 	to, err := Find(t.Context(), r.client, "main", "flights")
 	if err != nil {
@@ -179,6 +195,11 @@ func TestRunInterrupted(t *testing.T) {
 
 // An import that published nothing, or without confirmations, leaves no session file.
 func TestRunLeavesNoSession(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testRunLeavesNoSession)
+}
+
+func testRunLeavesNoSession(t *testing.T) {
 	r := newRig(t)
 	if report, err := r.run(t, "flights", "x\n", Options{}); err == nil || report.Resumable || r.hasSession(t) {
 		t.Errorf("%+v, %v", report, err)
