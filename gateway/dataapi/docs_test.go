@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/apitest"
+	"github.com/perdure/perdure/internal/testnet"
 )
 
 func manual() string {
@@ -57,47 +59,51 @@ endpoints:
 // ... stands for any text, and RECEIPT and VERSION for texts that later commands use.
 func TestCurlExamples(t *testing.T) {
 	t.Parallel()
-	programs := map[string]func(visitor, []string) string{"without curl": likeCurl}
-	if curl, err := exec.LookPath("curl"); err == nil {
-		programs["curl"] = func(v visitor, args []string) string {
-			out, err := exec.CommandContext(v.ctx, curl, append([]string{"-q", "-sS", "--noproxy", "*"}, args...)...).CombinedOutput()
-			if err != nil {
-				v.t.Errorf("curl %q: %v", args, err)
-			}
-			return string(out)
-		}
-	}
 	page := strings.ReplaceAll(manual(), "\\\n", "")
 	examples := regexp.MustCompile(`(?m)^\$ curl (.*)\n(.*)`).FindAllStringSubmatch(page, -1)
 	if len(examples) < 3 || len(examples) != strings.Count(page, "\n$ ") {
 		t.Fatalf("%d examples", len(examples))
 	}
-	for name, run := range programs {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			n := start(t, 1, nil)[0]
-			n.apply(devRealm)
-			must(n.connect().Admin().EnsureDurable(t.Context(), "default", "work", client.Shared()))
-			v := n.visit(nil)
-			known := map[string]string{"http://127.0.0.1:7403": v.origin}
-			for _, e := range examples {
-				args := regexp.MustCompile(`'[^']*'|\S+`).FindAllString(e[1], -1)
-				for i := range args {
-					args[i] = strings.Trim(args[i], "'")
-					for name, value := range known {
-						args[i] = strings.ReplaceAll(args[i], name, value)
-					}
-				}
-				want := regexp.MustCompile("^" + strings.NewReplacer(`\.\.\.`, ".*", "RECEIPT", `(?P<RECEIPT>[\w-]+)`, "VERSION", `(?P<VERSION>[\w@]+)`).Replace(regexp.QuoteMeta(e[2])) + "\n$")
-				got := run(v, args)
-				found := want.FindStringSubmatch(got)
-				if found == nil {
-					t.Fatalf("curl %s\nprints %s\nnot    %s", e[1], got, e[2])
-				}
-				for i, name := range want.SubexpNames()[1:] {
-					known[name] = found[i+1]
+	follow := func(t *testing.T, n *node, run func(visitor, []string) string) {
+		n.Apply(devRealm)
+		must(n.Connect().Admin().EnsureDurable(t.Context(), "default", "work", client.Shared()))
+		v := n.visit(nil)
+		known := map[string]string{"http://127.0.0.1:7403": v.Origin}
+		for _, e := range examples {
+			args := regexp.MustCompile(`'[^']*'|\S+`).FindAllString(e[1], -1)
+			for i := range args {
+				args[i] = strings.Trim(args[i], "'")
+				for name, value := range known {
+					args[i] = strings.ReplaceAll(args[i], name, value)
 				}
 			}
+			want := regexp.MustCompile("^" + strings.NewReplacer(`\.\.\.`, ".*", "RECEIPT", `(?P<RECEIPT>[\w-]+)`, "VERSION", `(?P<VERSION>[\w@]+)`).Replace(regexp.QuoteMeta(e[2])) + "\n$")
+			got := run(v, args)
+			found := want.FindStringSubmatch(got)
+			if found == nil {
+				t.Fatalf("curl %s\nprints %s\nnot    %s", e[1], got, e[2])
+			}
+			for i, name := range want.SubexpNames()[1:] {
+				known[name] = found[i+1]
+			}
+		}
+	}
+	t.Run("without curl", func(t *testing.T) {
+		t.Parallel()
+		testnet.Bubble(t, func(t *testing.T) { follow(t, start(t, 1, nil)[0], likeCurl) })
+	})
+	if curl, err := exec.LookPath("curl"); err == nil {
+		t.Run("curl", func(t *testing.T) {
+			t.Parallel()
+			n := open(apitest.OnSockets(t, 1), nil)[0] // curl is another process
+			n.AwaitReady()
+			follow(t, n, func(_ visitor, args []string) string {
+				out, err := exec.CommandContext(t.Context(), curl, append([]string{"-q", "-sS", "--noproxy", "*"}, args...)...).CombinedOutput()
+				if err != nil {
+					t.Errorf("curl %q: %v", args, err)
+				}
+				return string(out)
+			})
 		})
 	}
 }
@@ -111,21 +117,21 @@ func likeCurl(v visitor, args []string) string {
 			method, args = args[1], args[1:]
 		case "-H":
 			name, value, _ := strings.Cut(args[1], ": ")
-			v, args = v.with(name, value), args[1:]
+			v, args = v.With(name, value), args[1:]
 		case "-d":
 			body, args = args[1], args[1:]
 		default:
 			var ours bool
-			if path, ours = strings.CutPrefix(option, v.origin); !ours {
-				v.t.Fatalf("the test does not know the argument %s", option)
+			if path, ours = strings.CutPrefix(option, v.Origin); !ours {
+				v.T.Fatalf("the test does not know the argument %s", option)
 			}
 		}
 	}
-	if body != nil && v.header.Get("Content-Type") == "" {
-		v = v.with("Content-Type", formType)
+	if body != nil && v.Header.Get("Content-Type") == "" {
+		v = v.With("Content-Type", formType)
 	}
 	if method == "" {
 		method = map[bool]string{true: "GET", false: "POST"}[body == nil]
 	}
-	return v.ask(method+" "+path, body).text
+	return v.Ask(method+" "+path, body).Text
 }

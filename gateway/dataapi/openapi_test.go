@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/perdure/perdure/gateway/openapi/openapitest"
+	"github.com/perdure/perdure/internal/apitest"
+	"github.com/perdure/perdure/internal/testnet"
 )
 
 // contract is the OpenAPI document. Visitors compare their requests and answers with it.
@@ -13,56 +15,57 @@ var contract = sync.OnceValue(func() *openapitest.Contract { return must(openapi
 
 func TestEveryRouteKeepsToTheDocument(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testEveryRouteKeepsToTheDocument)
+}
+
+func testEveryRouteKeepsToTheDocument(t *testing.T) {
 	n := start(t, 1, nil)[0]
-	n.apply(withSubjects(shop(1), "orders.>", "bills.>"))
+	n.Apply(withSubjects(shop(1), "orders.>", "bills.>"))
 	v := n.visit(nil)
-	served := map[string]bool{}
-	use := func(r result) result {
+	use := func(r apitest.Answer) apitest.Answer {
 		t.Helper()
-		if served[r.route] = true; r.status != http.StatusOK {
-			t.Fatalf("%s: %d %.1000s", r.request, r.status, r.text)
+		if r.Status != http.StatusOK {
+			t.Fatalf("%s: %d %.1000s", r.Request, r.Status, r.Text)
 		}
 		return r
 	}
-	plain := v.prepare("GET /v1/openapi.json", nil)
-	plain.URL.RawQuery = ""
-	if use(v.send(plain)).text != string(must(describe()))+"\n" {
+	if use(v.Ask("GET /v1/openapi.json", nil)).Text != string(must(describe()))+"\n" {
 		t.Error("the server has another document")
 	}
 
-	use(v.ask("PUT "+orders+"/durables/audit", `{"kind": "shared", "matcher": {"table": 7}, "from": "earliest"}`))
-	use(v.ask("DELETE "+orders+"/durables/audit", nil))
-	use(v.ask("POST "+orders+"/messages", `{"if_last": 0, "messages": [
+	use(v.Ask("PUT "+orders+"/durables/audit", `{"kind": "shared", "matcher": {"table": 7}, "from": "earliest"}`))
+	use(v.Ask("DELETE "+orders+"/durables/audit", nil))
+	use(v.Ask("POST "+orders+"/messages", `{"if_last": 0, "messages": [
 		{"key": "k", "ttl": "1h", "deliver_at": "2020-01-01T00:00:00Z", "fields": {"b": {"_bytes": "AA=="}}, "headers": {"h": "v"}, "body_base64": "/w=="}]}`))
-	use(v.with("Content-Type", bytesType).ask("POST "+orders+"/messages?key=k2&ttl=1h", "bytes"))
-	use(v.ask("GET "+orders+"/messages?limit=1&fields=text", nil))
-	taken := v.take(2)
-	use(v.ask("POST "+kitchen+"/settle", object{"extend": []string{taken[0].Receipt}, "ack": []string{taken[1].Receipt}, "nack": []string{}, "lease": "1h"}))
-	use(v.ask("POST /v1/transactions", object{"ack": []string{taken[0].Receipt}, "expect_last": []object{{"endpoint": "orders", "id": taken[1].ID}}}))
-	use(v.ask("POST "+kitchen+"/receive", `{"wait": "0s", "ack": []}`))
+	use(v.With("Content-Type", bytesType).Ask("POST "+orders+"/messages?key=k2&ttl=1h", "bytes"))
+	use(v.Ask("GET "+orders+"/messages?limit=1&fields=text", nil))
+	taken := take(v, 2)
+	use(v.Ask("POST "+kitchen+"/settle", object{"extend": []string{taken[0].Receipt}, "ack": []string{taken[1].Receipt}, "nack": []string{}, "lease": "1h"}))
+	use(v.Ask("POST /v1/transactions", object{"ack": []string{taken[0].Receipt}, "expect_last": []object{{"endpoint": "orders", "id": taken[1].ID}}}))
+	use(v.Ask("POST "+kitchen+"/receive", `{"wait": "0s", "ack": []}`))
 
-	asking := v.later("POST "+orders+"/requests", `{"message": {"body": "price?"}}`)
-	use(v.ask("POST "+orders+"/replies", object{"receipt": v.take(1)[0].Receipt, "message": object{"body": 9}}))
+	asking := v.Later("POST "+orders+"/requests", `{"message": {"body": "price?"}}`)
+	use(v.Ask("POST "+orders+"/replies", object{"receipt": take(v, 1)[0].Receipt, "message": object{"body": 9}}))
 	use(<-asking)
 
-	use(v.ask("PUT /v1/durables/europe", `{"subjects": ["orders.eu.>", "orders.uk.*"], "matcher": {"table": 7}}`))
-	use(v.ask("PUT "+orders+"/durables/new?subjects=orders.*.new", nil))
-	use(v.ask("POST /v1/subjects/orders.eu.new/messages", bodies("pizza")))
+	use(v.Ask("PUT /v1/durables/europe", `{"subjects": ["orders.eu.>", "orders.uk.*"], "matcher": {"table": 7}}`))
+	use(v.Ask("PUT "+orders+"/durables/new?subjects=orders.*.new", nil))
+	use(v.Ask("POST /v1/subjects/orders.eu.new/messages", bodies("pizza")))
 
-	tag := use(v.ask("PUT "+seats+"/keys/12A", `{"body": "Ada", "ttl": "1h"}`)).header.Get("ETag")
-	use(v.ask("GET "+seats+"/keys/12A", nil))
-	use(v.with("Accept", bytesType).ask("GET "+seats+"/keys/12A", nil))
-	if r := v.with("If-None-Match", tag).ask("GET "+seats+"/keys/12A", nil); r.status != http.StatusNotModified {
-		t.Errorf("with the ETag: %d %s", r.status, r.text)
+	tag := use(v.Ask("PUT "+seats+"/keys/12A", `{"body": "Ada", "ttl": "1h"}`)).Header.Get("ETag")
+	use(v.Ask("GET "+seats+"/keys/12A", nil))
+	use(v.With("Accept", bytesType).Ask("GET "+seats+"/keys/12A", nil))
+	if r := v.With("If-None-Match", tag).Ask("GET "+seats+"/keys/12A", nil); r.Status != http.StatusNotModified {
+		t.Errorf("with the ETag: %d %s", r.Status, r.Text)
 	}
-	use(v.ask("GET "+seats+"/keys", nil))
-	use(v.ask("DELETE "+seats+"/keys/12A", nil))
-	watching := must(v.client.Do(v.prepare("GET "+seats+"/watch?prefix=12", nil)))
+	use(v.Ask("GET "+seats+"/keys", nil))
+	use(v.Ask("DELETE "+seats+"/keys/12A", nil))
+	watching := must(v.Open(v.Prepare("GET "+seats+"/watch?prefix=12", nil)))
 	defer func() { _ = watching.Body.Close() }() // it never ends
-	served[must(contract().Check(watching, nil))] = true
+	n.Served.Store(must(contract().Check(watching, nil)), true)
 
 	for _, route := range routes {
-		if !served[route.name] {
+		if _, ok := n.Served.Load(route.name); !ok {
 			t.Errorf("no answer of %s was compared with the OpenAPI document; use the route in this test", route.pattern)
 		}
 	}

@@ -9,12 +9,17 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/gateway/httpjson"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server"
 )
 
 func TestBadInputChangesNothing(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testBadInputChangesNothing)
+}
+
+func testBadInputChangesNothing(t *testing.T) {
 	_, v := single(t)
 	const publish, receive, put = "POST " + orders + "/messages", "POST " + kitchen + "/receive", "PUT " + seats + "/keys/k"
 	many := `[{}` + strings.Repeat(`,{}`, 599) + `]`
@@ -71,23 +76,23 @@ func TestBadInputChangesNothing(t *testing.T) {
 	} {
 		by := v
 		if name, value, ok := strings.Cut(c.header, ": "); ok {
-			by = v.with(name, value)
+			by = v.With(name, value)
 		}
 		if c.reason == "" {
 			c.reason = "INVALID_ARGUMENT"
 		}
-		by.ask(c.request, c.body).refused(c.status, c.reason, c.says)
+		by.Ask(c.request, c.body).Refused(c.status, c.reason, c.says)
 	}
-	v.with("Content-Type", bytesType).ask("POST "+bills+"/messages", io.MultiReader(strings.NewReader(strings.Repeat("x", 2000)))).refused(413, "INVALID_ARGUMENT", "1024")
+	v.With("Content-Type", bytesType).Ask("POST "+bills+"/messages", io.MultiReader(strings.NewReader(strings.Repeat("x", 2000)))).Refused(413, "INVALID_ARGUMENT", "1024")
 
-	v.ask("GET "+seats+"/keys", nil).refused(404, "NO_SUCH_DURABLE", "/durables/seats?kind=map")
+	v.Ask("GET "+seats+"/keys", nil).Refused(404, "NO_SUCH_DURABLE", "/durables/seats?kind=map")
 	for body, misleading := range map[string]string{`{"messages":[{},]}`: bytesType, `{"messages":[{}],"if_last":7}`: "transaction"} {
-		if r := v.ask(publish, body); r.status == http.StatusOK || strings.Contains(r.text, misleading) {
-			t.Errorf("%s: %s", body, r.text)
+		if r := v.Ask(publish, body); r.Status == http.StatusOK || strings.Contains(r.Text, misleading) {
+			t.Errorf("%s: %s", body, r.Text)
 		}
 	}
-	v.ask("DELETE "+orders+"/durables/d", nil).refused(404, "NO_SUCH_DURABLE", "")
-	v.do("POST /v1/transactions", `{"expect_last":[{"endpoint":"orders","id":0},{"endpoint":"bills","id":0}]}`)
+	v.Ask("DELETE "+orders+"/durables/d", nil).Refused(404, "NO_SUCH_DURABLE", "")
+	v.Do("POST /v1/transactions", `{"expect_last":[{"endpoint":"orders","id":0},{"endpoint":"bills","id":0}]}`)
 }
 
 func TestTimeToLiveHasTheUnitsOfOtherDurations(t *testing.T) {
@@ -99,34 +104,37 @@ func TestTimeToLiveHasTheUnitsOfOtherDurations(t *testing.T) {
 
 func TestListedOriginsGetHeadersOfCORS(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testListedOriginsGetHeadersOfCORS)
+}
+
+func testListedOriginsGetHeadersOfCORS(t *testing.T) {
 	n := start(t, 1, func(c *server.Config) { c.HTTPOrigins = "https://Shop.example:443/, http://localhost:3000" })[0]
-	n.apply(shop(1))
-	page := n.visit(nil).with("Origin", "https://shop.example", "Sec-Fetch-Site", "cross-site")
-	asked := page.with("Access-Control-Request-Method", "POST").ask("OPTIONS "+orders+"/messages", nil)
-	allowed := strings.Split(asked.header.Get("Access-Control-Allow-Headers"), ", ")
+	n.Apply(shop(1))
+	page := n.visit(nil).With("Origin", "https://shop.example", "Sec-Fetch-Site", "cross-site")
+	asked := page.With("Access-Control-Request-Method", "POST").Ask("OPTIONS "+orders+"/messages", nil)
+	allowed := strings.Split(asked.Header.Get("Access-Control-Allow-Headers"), ", ")
 	for _, route := range routes {
 		for name := range strings.FieldsSeq(route.headers) {
-			if asked.status != http.StatusNoContent || !slices.Contains(allowed, name) {
-				t.Errorf("the preflight has status %d, and allows %v, not %s", asked.status, allowed, name)
+			if asked.Status != http.StatusNoContent || !slices.Contains(allowed, name) {
+				t.Errorf("the preflight has status %d, and allows %v, not %s", asked.Status, allowed, name)
 			}
 		}
 	}
-	if got := page.do("POST "+orders+"/messages", bodies("a")).header.Get("Access-Control-Allow-Origin"); got != "https://shop.example" {
+	if got := page.Do("POST "+orders+"/messages", bodies("a")).Header.Get("Access-Control-Allow-Origin"); got != "https://shop.example" {
 		t.Errorf("Access-Control-Allow-Origin: %q", got)
 	}
-	page.with("Content-Type", formType).ask("POST "+orders+"/messages", bodies("a")).refused(415, "INVALID_ARGUMENT", jsonType)
+	page.With("Content-Type", formType).Ask("POST "+orders+"/messages", bodies("a")).Refused(415, "INVALID_ARGUMENT", jsonType)
 	for _, request := range []string{"OPTIONS", "GET", "POST"} {
-		r := page.with("Origin", "https://other.example").ask(request+" "+orders+"/messages", nil).refused(403, "PERMISSION_DENIED", "origin")
-		if r.header.Get("Access-Control-Allow-Origin") != "" {
+		r := page.With("Origin", "https://other.example").Ask(request+" "+orders+"/messages", nil).Refused(403, "PERMISSION_DENIED", "origin")
+		if r.Header.Get("Access-Control-Allow-Origin") != "" {
 			t.Errorf("%s: another origin may read the answer", request)
 		}
 	}
 
 	plain := n.visit(nil)
-	transport := plain.client.Transport.(*http.Transport)
-	transport.Protocols = new(http.Protocols)
-	transport.Protocols.SetUnencryptedHTTP2(true)
-	if r := plain.do("POST "+kitchen+"/receive", nil); r.proto != 2 {
-		t.Errorf("HTTP/%d without TLS", r.proto)
+	plain.Transport.Protocols = new(http.Protocols)
+	plain.Transport.Protocols.SetUnencryptedHTTP2(true)
+	if r := plain.Do("POST "+kitchen+"/receive", nil); r.Proto != 2 {
+		t.Errorf("HTTP/%d without TLS", r.Proto)
 	}
 }

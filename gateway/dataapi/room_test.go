@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server/access"
 )
@@ -26,6 +27,10 @@ func TestRoom(t *testing.T) {
 
 func TestUnusedClientsMakeRoom(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testUnusedClientsMakeRoom)
+}
+
+func testUnusedClientsMakeRoom(t *testing.T) {
 	n, _ := single(t)
 	p := n.api.clients
 	user := func(i int) access.Principal {

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/apitest"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
 )
 
@@ -20,43 +22,47 @@ func withSubjects(definition, ofOrders, ofBills string) string {
 func TestSubjects(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
-	a := newAuthority(t)
-	n := start(t, 1, a.secure)[0]
-	asRoot := client.WithTLS(a.trusted(a.issue("root")))
-	n.apply(withSubjects(shop(1), "orders.>", "bills.>")+grants(), asRoot)
-	as := func(user string) visitor { return n.visit(a.trusted(a.issue(user))) }
+	testnet.Bubble(t, testSubjects)
+}
+
+func testSubjects(t *testing.T) {
+	a := apitest.NewAuthority(t)
+	n := start(t, 1, a.Secure)[0]
+	asRoot := client.WithTLS(a.Trusted(a.Issue("root")))
+	n.Apply(withSubjects(shop(1), "orders.>", "bills.>")+grants(), asRoot)
+	as := func(user string) visitor { return n.visit(a.Trusted(a.Issue(user))) }
 	root, cook := as("root"), as("cook")
 	const europe = "POST /v1/subjects/orders.eu.new/messages"
 
-	root.do("PUT /v1/durables/new?subjects=orders.*.new", nil).has("created", "true", "endpoint", `"orders"`)
-	root.do("PUT "+orders+"/durables/new", `{"subjects": ["orders.*.new"]}`).has("created", "false")
-	root.ask("PUT "+orders+"/durables/new", `{"subjects": "orders.>"}`).refused(409, "MATCHER_MISMATCH", "")
+	root.Do("PUT /v1/durables/new?subjects=orders.*.new", nil).Has("created", "true", "endpoint", `"orders"`)
+	root.Do("PUT "+orders+"/durables/new", `{"subjects": ["orders.*.new"]}`).Has("created", "false")
+	root.Ask("PUT "+orders+"/durables/new", `{"subjects": "orders.>"}`).Refused(409, "MATCHER_MISMATCH", "")
 	for body, why := range map[string]string{
 		`{"subjects": []}`: "empty", `{"subjects": [7]}`: "string", `{"subjects": "orders.>.new"}`: "last part", `{}`: "subjects",
 		`{"subjects": "*.eu.new"}`: "(orders, bills)",
 	} {
-		root.ask("PUT /v1/durables/wrong", body).refused(400, "INVALID_ARGUMENT", why)
+		root.Ask("PUT /v1/durables/wrong", body).Refused(400, "INVALID_ARGUMENT", why)
 	}
-	root.ask("POST /v1/subjects/orders.*/messages", bodies("a")).refused(400, "INVALID_ARGUMENT", "orders.*")
+	root.Ask("POST /v1/subjects/orders.*/messages", bodies("a")).Refused(400, "INVALID_ARGUMENT", "orders.*")
 
-	cook.do("POST /v1/subjects/orders.eu.old/messages", bodies("old")).has("store", `"orders"`)
-	cook.with("Content-Type", bytesType).do(europe, "raw")
-	keyed := cook.with("Idempotency-Key", "k")
-	keyed.do(europe, bodies("a", "b")).has("duplicate", "false")
-	keyed.do(europe, bodies("a", "b")).has("duplicate", "true")
-	cook.do("POST "+orders+"/durables/new/receive", `{"max": 1}`).has("messages.0.body", `"raw"`, "messages.0.fields.subject", `"orders.eu.new"`)
+	cook.Do("POST /v1/subjects/orders.eu.old/messages", bodies("old")).Has("store", `"orders"`)
+	cook.With("Content-Type", bytesType).Do(europe, "raw")
+	keyed := cook.With("Idempotency-Key", "k")
+	keyed.Do(europe, bodies("a", "b")).Has("duplicate", "false")
+	keyed.Do(europe, bodies("a", "b")).Has("duplicate", "true")
+	cook.Do("POST "+orders+"/durables/new/receive", `{"max": 1}`).Has("messages.0.body", `"raw"`, "messages.0.fields.subject", `"orders.eu.new"`)
 
 	// The cook may not know the endpoint bills.
-	hidden := cook.ask("POST /v1/subjects/bills.x/messages", bodies("a"))
-	hidden.refused(404, "NO_SUCH_ENDPOINT", "bills.x")
-	if missing := cook.ask("POST /v1/subjects/nowhere/messages", bodies("a")); missing.text != strings.ReplaceAll(hidden.text, "bills.x", "nowhere") {
-		t.Errorf("a hidden subject gives %s, and a missing one %s", hidden.text, missing.text)
+	hidden := cook.Ask("POST /v1/subjects/bills.x/messages", bodies("a"))
+	hidden.Refused(404, "NO_SUCH_ENDPOINT", "bills.x")
+	if missing := cook.Ask("POST /v1/subjects/nowhere/messages", bodies("a")); missing.Text != strings.ReplaceAll(hidden.Text, "bills.x", "nowhere") {
+		t.Errorf("a hidden subject gives %s, and a missing one %s", hidden.Text, missing.Text)
 	}
-	cook.ask("PUT /v1/durables/own?subjects=orders.>", nil).refused(403, "PERMISSION_DENIED", "create-durables")
-	as("no-publish").ask(europe, bodies("a")).refused(403, "PERMISSION_DENIED", "publish")
+	cook.Ask("PUT /v1/durables/own?subjects=orders.>", nil).Refused(403, "PERMISSION_DENIED", "create-durables")
+	as("no-publish").Ask(europe, bodies("a")).Refused(403, "PERMISSION_DENIED", "publish")
 
-	root.do(europe, bodies("before")).has("store", `"orders"`)
-	n.apply(withSubjects(shop(1), "orders.us.>", "orders.eu.>")+grants(), asRoot)
-	root.do(europe, bodies("a", "b")).has("store", `"bills"`)
-	cook.ask(europe, bodies("a")).refused(404, "NO_SUCH_ENDPOINT", "orders.eu.new")
+	root.Do(europe, bodies("before")).Has("store", `"orders"`)
+	n.Apply(withSubjects(shop(1), "orders.us.>", "orders.eu.>")+grants(), asRoot)
+	root.Do(europe, bodies("a", "b")).Has("store", `"bills"`)
+	cook.Ask(europe, bodies("a")).Refused(404, "NO_SUCH_ENDPOINT", "orders.eu.new")
 }

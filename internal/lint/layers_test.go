@@ -129,6 +129,7 @@ var layers = []layer{
 	{"gateway/httpjson", of("server/fault", "client", "realm", "message", "api/perdure/v1", "internal/usertext")},
 	{"gateway/openapi", of("gateway/httpjson")},
 	{"gateway/openapi/openapitest", nil},
+	{"internal/apitest", of("gateway/httpjson", "gateway/openapi/openapitest", "server", "client", "internal/certs", "internal/testnet")},
 	{"gateway/dataapi", of("gateway/httpjson", "gateway/openapi", "server/inproc", "server/access", "server/fault", "client", "realm", "message", "api/perdure/v1",
 		"internal/longlock", "internal/recycle", "internal/usertext")},
 	{"server/httpapi", of("gateway/httpjson", "gateway/openapi", "server", "server/access", "server/fault", "server/history", "server/states", "client", "client/backup", "client/health", "realm", "message", "api/perdure/v1", "internal/usertext", "internal/wholefile")},
@@ -159,7 +160,7 @@ var layers = []layer{
 
 // testOnly packages hold harnesses. Only tests, integration and other harnesses import them, so
 // that no testing code is linked into the program.
-var testOnly = []string{"cluster/clustertest", "gateway/openapi/openapitest", "internal/testnet", "internal/testtier", "perduretest"}
+var testOnly = []string{"cluster/clustertest", "gateway/openapi/openapitest", "internal/apitest", "internal/testnet", "internal/testtier", "perduretest"}
 
 type layer struct {
 	dir string

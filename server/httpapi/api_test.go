@@ -15,177 +15,210 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/client/backup"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
 )
 
-// All requests go to a server that does not lead. In the end, the other servers stop one after the other.
+// behindFollower starts three servers, of which s2 leads. It returns a visitor of s1.
+func behindFollower(t *testing.T) ([]*node, visitor) {
+	t.Helper()
+	nodes := start(t, 3, nil)
+	v := nodes[0].visit(nil)
+	v.Do("GET /realm", nil).Has("revision", "0", "document", `""`)
+	v.Do("GET /groups", nil).Has("groups", "[]")
+	v.Do("POST /realm/apply", object{"document": shop(3), "expected_revision": 0}).Has("revision", "1")
+	eventually(t, "the realm is healthy", func() bool { return v.Do("GET /health", nil).At("healthy") == "true" })
+	eventually(t, "s2 leads", func() bool {
+		return v.Ask("POST /clusters/main/lead", object{"service": "main-2"}).At("server") == `"s2"`
+	})
+	return nodes, v
+}
+
+// All requests go to a server that does not lead. Each part has its own servers, and repeats the steps that it builds on.
 func TestFollowerAnswersEverything(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
-	nodes := start(t, 3, nil)
-	v := nodes[0].visit(t, nil)
-	v.do("GET /realm", nil).has("revision", "0", "document", `""`)
-	v.do("GET /groups", nil).has("groups", "[]")
-	v.do("POST /realm/apply", object{"document": shop(3), "expected_revision": 0}).has("revision", "1")
-	eventually(t, "the realm is healthy", func() bool { return v.do("GET /health", nil).at("healthy") == "true" })
-	eventually(t, "s2 leads", func() bool {
-		return v.ask("POST /clusters/main/lead", object{"service": "main-2"}).at("server") == `"s2"`
-	})
-	c := nodes[0].connect(client.WithName("cook"))
+	type steps []func(*testing.T, visitor, *client.Client)
+	unused := contract().Names()
 	for _, part := range []struct {
-		name string
-		run  func(*testing.T, visitor, *client.Client)
+		name    string
+		steps   steps
+		audited [][]string // the texts of lines in the audit logs
 	}{
-		{"messages", testMessages}, {"durables", testDurables}, {"dead letters", testDeadLetters}, {"clients", testClients},
-		{"states", testStates}, {"realm", testRealm}, {"links", testLinks}, {"events", testEvents}, {"the rest", testRest},
+		{"messages", steps{testMessages}, nil},
+		{"durables", steps{testMessages, testDurables}, [][]string{
+			{`"address":"127.0.0.1:`, `"action":"Purge"`, "store orders", `"done"`},
+			{`"action":"PurgeMessages"`, "messages 4,5,7 of durable kitchen of store orders", `"done"`},
+		}},
+		{"dead letters", steps{testDeadLetters}, nil},
+		{"clients", steps{testClients}, nil},
+		{"states", steps{testMessages, testStates}, nil},
+		{"realm", steps{testDeadLetters, testRealm}, nil},
+		{"links", steps{testLinks}, [][]string{{`"action":"PauseLink"`, "link up paused", `"done"`}}},
+		{"events", steps{testEvents}, nil},
+		{"the rest", steps{testRest}, nil},
 	} {
-		t.Run(part.name, func(t *testing.T) { part.run(t, nodes[0].visit(t, nil), c) })
+		t.Run(part.name, func(t *testing.T) {
+			testnet.Bubble(t, func(t *testing.T) {
+				nodes, v := behindFollower(t)
+				c := nodes[0].Connect(client.WithName("cook"))
+				for _, step := range part.steps {
+					step(t, v, c)
+				}
+				for _, texts := range part.audited {
+					eventually(t, fmt.Sprint("the audit log has ", texts), func() bool { return audited(nodes, texts...) })
+				}
+				if audited(nodes, `"Stats"`) || audited(nodes, `"Events"`) || audited(nodes, `"Status"`) {
+					t.Error("the audit log has polls")
+				}
+				unused = slices.DeleteFunc(slices.Clone(unused), func(name string) bool { _, ok := nodes[0].Served.Load(name); return ok })
+			})
+		})
 	}
-	for _, name := range contract().Names() {
+	for _, name := range unused {
 		// A login needs users. The tests of security compare it with the document.
-		if _, ok := nodes[0].served.Load(name); !ok && name != "logIn" && !slices.Contains(siteRoutes, name) {
+		if name != "logIn" && !slices.Contains(siteRoutes, name) {
 			t.Errorf("no answer of %s was compared with the OpenAPI document; use the route in this test", name)
 		}
 	}
-	eventually(t, "the audit log has the purge", func() bool {
-		return audited(nodes, `"address":"127.0.0.1:`, `"action":"Purge"`, "store orders", `"done"`)
-	})
-	eventually(t, "the audit log has the ids", func() bool {
-		return audited(nodes, `"action":"PurgeMessages"`, "messages 4,5,7 of durable kitchen of store orders", `"done"`)
-	})
-	eventually(t, "the audit log has the pause", func() bool { return audited(nodes, `"action":"PauseLink"`, "link up paused", `"done"`) })
-	if audited(nodes, `"Stats"`) || audited(nodes, `"Events"`) || audited(nodes, `"Status"`) {
-		t.Error("the audit log has polls")
-	}
+}
 
-	nodes[1].kill()
-	v.do("POST /endpoints/orders/messages", `{"messages": [{"body": "during the election"}]}`)
-	v.do("GET /endpoints/orders/messages?text=election", nil).has("messages.#", "1")
-	v.do("GET /health", nil).has("healthy", "false", "attention.0", `"server s2 does not answer"`)
+// The other servers stop one after the other.
+func TestFollowerWithoutTheOthers(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testFollowerWithoutTheOthers)
+}
 
-	nodes[2].kill()
-	eventually(t, "the cluster has no leader", func() bool { return v.do("GET /health", nil).at("clusters.0.leader") == `""` })
-	r := v.ask("GET /stores/orders?timeout=100ms", nil).has("error.outcome", `"not_done"`, "error.retryable", "true")
-	if r.status != http.StatusServiceUnavailable {
-		t.Errorf("without a leader: %d %s", r.status, r.text)
+func testFollowerWithoutTheOthers(t *testing.T) {
+	nodes, v := behindFollower(t)
+	nodes[1].Kill()
+	v.Do("POST /endpoints/orders/messages", `{"messages": [{"body": "during the election"}]}`)
+	v.Do("GET /endpoints/orders/messages?text=election", nil).Has("messages.#", "1")
+	v.Do("GET /health", nil).Has("healthy", "false", "attention.0", `"server s2 does not answer"`)
+
+	nodes[2].Kill()
+	eventually(t, "the cluster has no leader", func() bool { return v.Do("GET /health", nil).At("clusters.0.leader") == `""` })
+	r := v.Ask("GET /stores/orders?timeout=100ms", nil).Has("error.outcome", `"not_done"`, "error.retryable", "true")
+	if r.Status != http.StatusServiceUnavailable {
+		t.Errorf("without a leader: %d %s", r.Status, r.Text)
 	}
 }
 
 func testMessages(_ *testing.T, v visitor, _ *client.Client) {
 	const messages = "/endpoints/orders/messages"
-	v.do("POST "+messages, `{"messages": [
+	v.Do("POST "+messages, `{"messages": [
 		{"fields": {"id": 9007199254740993, "origin": "LAS"}, "headers": {"h": "v"}, "key": "k", "body": "größer"},
 		{"fields": "{\"origin\":\"SFO\",\"rate\":1.0}", "body_base64": "/wAB"},
-		{"body": "<b>Third</b>", "ttl": "1h"}]}`).has("ids", `["1","2","3"]`, "confirmed", "true", "interested", "true")
-	v.do("GET "+messages+"?limit=2", nil).has("next", `"3"`, "messages.#", "2", "messages.0.id", `"1"`, "messages.0.key", `"k"`,
+		{"body": "<b>Third</b>", "ttl": "1h"}]}`).Has("ids", `["1","2","3"]`, "confirmed", "true", "interested", "true")
+	v.Do("GET "+messages+"?limit=2", nil).Has("next", `"3"`, "messages.#", "2", "messages.0.id", `"1"`, "messages.0.key", `"k"`,
 		"messages.0.fields", `{"id":9007199254740993,"origin":"LAS"}`, "messages.0.headers", `{"h":"v"}`, "messages.0.body", `"größer"`,
 		"messages.1.body", "null", "messages.1.body_base64", `"/wAB"`)
-	v.do("GET "+messages+"?from_id=3", nil).has("next", "", "messages.#", "1", "messages.0.ttl", `"1h0m0s"`)
-	v.do("GET "+messages+"?newest_first=true&limit=2", nil).has("next", `"1"`, "messages.0.id", `"3"`, "messages.1.id", `"2"`)
-	v.do("GET "+messages+"?newest_first=true&until_id=2&text=sfo", nil).has("next", "", "messages.#", "1", "messages.0.id", `"2"`)
-	v.ask("GET "+messages+"?until_id=2", nil).refused(400, "INVALID_ARGUMENT", "newest_first")
-	v.do("GET "+messages+"?max_body=3", nil).has("messages.0.body", `"gr"`, "messages.0.truncated", "true", "messages.0.body_bytes", "8")
-	v.do("GET "+messages+"?fields=text&matcher="+url.QueryEscape(`{"origin":"SFO"}`), nil).
-		has("messages.#", "1", "messages.0.fields", `"{\"origin\":\"SFO\",\"rate\":1.0}"`)
-	v.do("GET "+messages+"?text=tHIRD", nil).has("messages.#", "1", "messages.0.id", `"3"`)
-	v.do("GET "+messages+"?from_time=1h&durable=kitchen", nil).has("messages.#", "3")
-	v.do("GET "+messages+"?from_time=2200-01-01", nil).has("messages", "[]")
-	v.ask("GET "+messages+"?matcher=origin", nil).refused(400, "INVALID_MATCHER", "")
-	v.ask("GET /endpoints/order/messages", nil).refused(404, "NO_SUCH_ENDPOINT", "order")
-	v.ask("POST "+messages, `{"messages": [{"body": "valid"}, {"origin": "LAS"}]}`).refused(400, "INVALID_ARGUMENT", "entry 2")
+	v.Do("GET "+messages+"?from_id=3", nil).Has("next", "", "messages.#", "1", "messages.0.ttl", `"1h0m0s"`)
+	v.Do("GET "+messages+"?newest_first=true&limit=2", nil).Has("next", `"1"`, "messages.0.id", `"3"`, "messages.1.id", `"2"`)
+	v.Do("GET "+messages+"?newest_first=true&until_id=2&text=sfo", nil).Has("next", "", "messages.#", "1", "messages.0.id", `"2"`)
+	v.Ask("GET "+messages+"?until_id=2", nil).Refused(400, "INVALID_ARGUMENT", "newest_first")
+	v.Do("GET "+messages+"?max_body=3", nil).Has("messages.0.body", `"gr"`, "messages.0.truncated", "true", "messages.0.body_bytes", "8")
+	v.Do("GET "+messages+"?fields=text&matcher="+url.QueryEscape(`{"origin":"SFO"}`), nil).
+		Has("messages.#", "1", "messages.0.fields", `"{\"origin\":\"SFO\",\"rate\":1.0}"`)
+	v.Do("GET "+messages+"?text=tHIRD", nil).Has("messages.#", "1", "messages.0.id", `"3"`)
+	v.Do("GET "+messages+"?from_time=1h&durable=kitchen", nil).Has("messages.#", "3")
+	v.Do("GET "+messages+"?from_time=2200-01-01", nil).Has("messages", "[]")
+	v.Ask("GET "+messages+"?matcher=origin", nil).Refused(400, "INVALID_MATCHER", "")
+	v.Ask("GET /endpoints/order/messages", nil).Refused(404, "NO_SUCH_ENDPOINT", "order")
+	v.Ask("POST "+messages, `{"messages": [{"body": "valid"}, {"origin": "LAS"}]}`).Refused(400, "INVALID_ARGUMENT", "entry 2")
 	large := object{"body": strings.Repeat("x", 513<<10)}
-	v.ask("POST "+messages, object{"messages": []any{large, large}}).refused(413, "BATCH_TOO_LARGE", "")
-	v.do("GET /stores/orders", nil).has("messages", "3", "last_id", `"3"`)
+	v.Ask("POST "+messages, object{"messages": []any{large, large}}).Refused(413, "BATCH_TOO_LARGE", "")
+	v.Do("GET /stores/orders", nil).Has("messages", "3", "last_id", `"3"`)
 
 	// A message that was browsed can be published again.
-	v.do("POST "+messages, `{"messages": [`+v.do("GET "+messages+"?fields=text", nil).at("messages.0")+`]}`)
-	v.do("GET "+messages+"?from_id=4", nil).has("messages.0.fields.id", "9007199254740993")
+	v.Do("POST "+messages, `{"messages": [`+v.Do("GET "+messages+"?fields=text", nil).At("messages.0")+`]}`)
+	v.Do("GET "+messages+"?from_id=4", nil).Has("messages.0.fields.id", "9007199254740993")
 	// JSON takes six bytes for each of these, so five messages fill a page.
 	escaped := object{"body_base64": make([]byte, 140<<10)}
-	v.do("POST "+messages, object{"messages": slices.Repeat([]any{escaped}, 6)})
-	v.do("GET "+messages+"?from_id=5&max_body=1048576", nil).has("messages.#", "5", "next", `"10"`)
-	v.do("GET /stats?durables=1&store=orders", nil).has("clusters.0.stores.0.durables.0.pending", "10")
+	v.Do("POST "+messages, object{"messages": slices.Repeat([]any{escaped}, 6)})
+	v.Do("GET "+messages+"?from_id=5&max_body=1048576", nil).Has("messages.#", "5", "next", `"10"`)
+	v.Do("GET /stats?durables=1&store=orders", nil).Has("clusters.0.stores.0.durables.0.pending", "10")
 }
 
 func testDurables(t *testing.T, v visitor, c *client.Client) {
 	const durables = "/stores/orders/durables"
 	for _, name := range []string{"..", "a/b %", "Zed", "/"} {
 		must(c.Admin().EnsureDurable(t.Context(), "orders", name))
-		v.do("GET "+durables+"/_"+url.PathEscape(name), nil).has("name", `"`+name+`"`, "dynamic", "true")
+		v.Do("GET "+durables+"/_"+url.PathEscape(name), nil).Has("name", `"`+name+`"`, "dynamic", "true")
 	}
-	v.do("GET "+durables+"?offset=2&limit=2", nil).has("total", "5", "durables.#", "2", "durables.0.name", `"Zed"`)
-	v.do("GET "+durables+"?sort=-pending&limit=1", nil).has("durables.0.name", `"kitchen"`, "durables.0.first_id", `"1"`)
-	v.do("GET "+durables+"?search=zE", nil).has("total", "1")
-	v.do("GET "+durables+"?offset=99", nil).has("durables", "[]")
-	v.do("GET /status?durables=false", nil).has("clusters.0.stores.0.durables", "[]", "servers.#", "3")
-	v.do("GET /durables?sort=-oldest&limit=2", nil).has("total", "5", "durables.#", "2", "durables.0.name", `"kitchen"`, "durables.0.store", `"orders"`,
+	v.Do("GET "+durables+"?offset=2&limit=2", nil).Has("total", "5", "durables.#", "2", "durables.0.name", `"Zed"`)
+	v.Do("GET "+durables+"?sort=-pending&limit=1", nil).Has("durables.0.name", `"kitchen"`, "durables.0.first_id", `"1"`)
+	v.Do("GET "+durables+"?search=zE", nil).Has("total", "1")
+	v.Do("GET "+durables+"?offset=99", nil).Has("durables", "[]")
+	v.Do("GET /status?durables=false", nil).Has("clusters.0.stores.0.durables", "[]", "servers.#", "3")
+	v.Do("GET /durables?sort=-oldest&limit=2", nil).Has("total", "5", "durables.#", "2", "durables.0.name", `"kitchen"`, "durables.0.store", `"orders"`,
 		"durables.0.unread", "true", "durables.1.name", `".."`, "durables.1.unread", "false")
-	v.do("GET /durables?search=ORD&offset=4", nil).has("total", "5", "durables.0.name", `"kitchen"`)
-	v.ask("GET /durables?sort=size", nil).refused(400, "INVALID_ARGUMENT", "oldest")
-	v.do("GET /health", nil).has("notices.#", "1", "notices.0.kind", `"no-subscriber"`, "notices.0.durable", `"kitchen"`, "notices.0.messages", "10")
-	v.do("GET "+durables+"/kitchen", nil).has("rules", `{"dead_letter":"failed"}`)
-	v.do("GET "+durables+"/Zed", nil).has("rules", "{}")
-	v.do("DELETE "+durables+"/a%2Fb%20%25", nil)
-	v.ask("GET "+durables+"/a%2Fb%20%25", nil).refused(404, "NO_SUCH_DURABLE", "")
+	v.Do("GET /durables?search=ORD&offset=4", nil).Has("total", "5", "durables.0.name", `"kitchen"`)
+	v.Ask("GET /durables?sort=size", nil).Refused(400, "INVALID_ARGUMENT", "oldest")
+	v.Do("GET /health", nil).Has("notices.#", "1", "notices.0.kind", `"no-subscriber"`, "notices.0.durable", `"kitchen"`, "notices.0.messages", "10")
+	v.Do("GET "+durables+"/kitchen", nil).Has("rules", `{"dead_letter":"failed"}`)
+	v.Do("GET "+durables+"/Zed", nil).Has("rules", "{}")
+	v.Do("DELETE "+durables+"/a%2Fb%20%25", nil)
+	v.Ask("GET "+durables+"/a%2Fb%20%25", nil).Refused(404, "NO_SUCH_DURABLE", "")
 
 	const kitchen = durables + "/kitchen"
-	v.do("POST "+kitchen+"/pause", nil)
-	v.do("GET "+kitchen, nil).has("paused", "true")
-	v.do("POST "+kitchen+"/resume", nil)
-	v.do("POST "+kitchen+"/purge", `{"until_id": "4"}`).has("messages", "4")
-	v.do("GET "+kitchen, nil).has("paused", "false", "pending", "6")
-	lineage := v.do("GET /endpoints/orders/messages?durable=kitchen&free=true", nil).has("messages.0.id", `"5"`).at("lineage")
-	v.ask("POST "+kitchen+"/messages/purge", `{"ids": ["5"], "lineage": "0000000000000001"}`).refused(409, "EPOCH_CHANGED", "browse again")
-	v.do("POST "+kitchen+"/messages/purge", `{"ids": ["5", 6], "dry_run": true}`).has("messages", "2", "lineage", lineage)
-	v.do("POST "+kitchen+"/messages/purge", `{"ids": ["4", "5", "7"], "lineage": `+lineage+`}`).has("messages", "2")
-	v.do("GET "+kitchen, nil).has("pending", "4", "first_id", `"6"`)
-	v.do("POST "+kitchen+"/rewind", `{"from_id": 2}`).has("from_id", `"2"`)
-	eventually(t, "the durable is rewound", func() bool { return v.do("GET "+kitchen, nil).at("pending") == "9" })
-	v.do("POST "+durables+"/Zed/rewind", `{"from_time": "2200-01-01T00:00:00Z"}`).has("from_id", "null")
-	v.do("POST /stores/orders/purge", nil).has("messages", "10")
-	v.do("GET /stores", nil).has("stores.#", "2", "warnings", "[]")
+	v.Do("POST "+kitchen+"/pause", nil)
+	v.Do("GET "+kitchen, nil).Has("paused", "true")
+	v.Do("POST "+kitchen+"/resume", nil)
+	v.Do("POST "+kitchen+"/purge", `{"until_id": "4"}`).Has("messages", "4")
+	v.Do("GET "+kitchen, nil).Has("paused", "false", "pending", "6")
+	lineage := v.Do("GET /endpoints/orders/messages?durable=kitchen&free=true", nil).Has("messages.0.id", `"5"`).At("lineage")
+	v.Ask("POST "+kitchen+"/messages/purge", `{"ids": ["5"], "lineage": "0000000000000001"}`).Refused(409, "EPOCH_CHANGED", "browse again")
+	v.Do("POST "+kitchen+"/messages/purge", `{"ids": ["5", 6], "dry_run": true}`).Has("messages", "2", "lineage", lineage)
+	v.Do("POST "+kitchen+"/messages/purge", `{"ids": ["4", "5", "7"], "lineage": `+lineage+`}`).Has("messages", "2")
+	v.Do("GET "+kitchen, nil).Has("pending", "4", "first_id", `"6"`)
+	v.Do("POST "+kitchen+"/rewind", `{"from_id": 2}`).Has("from_id", `"2"`)
+	eventually(t, "the durable is rewound", func() bool { return v.Do("GET "+kitchen, nil).At("pending") == "9" })
+	v.Do("POST "+durables+"/Zed/rewind", `{"from_time": "2200-01-01T00:00:00Z"}`).Has("from_id", "null")
+	v.Do("POST /stores/orders/purge", nil).Has("messages", "10")
+	v.Do("GET /stores", nil).Has("stores.#", "2", "warnings", "[]")
 }
 
 func testDeadLetters(t *testing.T, v visitor, c *client.Client) {
 	const letters = "/stores/failed/dead-letters"
-	v.do("POST /endpoints/orders/messages", `{"messages": [{"fields": {"id": 1}}, {"fields": {"id": 2}}, {"fields": {"id": 3}}]}`)
+	v.Do("POST /endpoints/orders/messages", `{"messages": [{"fields": {"id": 1}}, {"fields": {"id": 2}}, {"fields": {"id": 3}}]}`)
 	s := must(c.Subscribe(t.Context(), "orders", client.Durable("kitchen")))
 	for range 3 {
 		if err := must(s.Receive(t.Context())).Reject("burnt"); err != nil {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, "there are three letters", func() bool { return v.do("GET "+letters, nil).at("letters.#") == "3" })
+	eventually(t, "there are three letters", func() bool { return v.Do("GET "+letters, nil).At("letters.#") == "3" })
 	if err := s.Close(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	v.do("GET /health", nil).has("notices.0.kind", `"dead-letters"`, "notices.0.store", `"failed"`, "notices.0.messages", "3")
-	v.do("GET /dead-letters", nil).has("stores", `["failed"]`)
-	v.do("GET "+letters+"?from_id=2&limit=1", nil).
-		has("next", `"3"`, "letters.0.id", `"2"`, "letters.0.origin_id", `"12"`, "letters.0.reason", `"burnt"`, "letters.0.message.fields", `{"id":2}`)
-	v.do("POST "+letters+"/purge", `{"dry_run": true}`).has("letters", "3", "until_id", `"3"`)
-	v.do("POST "+letters+"/redrive", `{"dry_run": true, "ids": [1]}`).has("letters", "1")
-	v.do("POST "+letters+"/redrive", `{"matcher": {"id": 3}}`).has("letters", "1")
-	v.do("GET /stores/orders/durables/kitchen", nil).has("pending", "1")
-	v.do("POST "+letters+"/purge", `{"ids": ["1"]}`).has("letters", "1")
-	v.do("GET "+letters, nil).has("letters.#", "1", "letters.0.id", `"2"`)
+	v.Do("GET /health", nil).Has("notices.0.kind", `"dead-letters"`, "notices.0.store", `"failed"`, "notices.0.messages", "3")
+	v.Do("GET /dead-letters", nil).Has("stores", `["failed"]`)
+	v.Do("GET "+letters+"?from_id=2&limit=1", nil).
+		Has("next", `"3"`, "letters.0.id", `"2"`, "letters.0.origin_id", `"2"`, "letters.0.reason", `"burnt"`, "letters.0.message.fields", `{"id":2}`)
+	v.Do("POST "+letters+"/purge", `{"dry_run": true}`).Has("letters", "3", "until_id", `"3"`)
+	v.Do("POST "+letters+"/redrive", `{"dry_run": true, "ids": [1]}`).Has("letters", "1")
+	v.Do("POST "+letters+"/redrive", `{"matcher": {"id": 3}}`).Has("letters", "1")
+	v.Do("GET /stores/orders/durables/kitchen", nil).Has("pending", "1")
+	v.Do("POST "+letters+"/purge", `{"ids": ["1"]}`).Has("letters", "1")
+	v.Do("GET "+letters, nil).Has("letters.#", "1", "letters.0.id", `"2"`)
 }
 
 func testClients(t *testing.T, v visitor, c *client.Client) {
 	g := must(c.Group(t.Context(), "orders", "cooks", client.Descriptor("first")))
 	must(c.Lock(t.Context(), "orders", "oven"))
-	v.do("GET /groups", nil).has("total", "1", "groups.0.cluster", `"main"`, "groups.0.name", `"cooks"`, "groups.0.members.0.descriptor", `"first"`)
-	if r := v.do("GET /locks", nil).has("locks.0.name", `"oven"`, "locks.0.members.0.client", `"cook"`); r.at("locks.0.token")[0] != '"' {
-		t.Errorf("the token is not a string: %s", r.text)
+	v.Do("GET /groups", nil).Has("total", "1", "groups.0.cluster", `"main"`, "groups.0.name", `"cooks"`, "groups.0.members.0.descriptor", `"first"`)
+	if r := v.Do("GET /locks", nil).Has("locks.0.name", `"oven"`, "locks.0.members.0.client", `"cook"`); r.At("locks.0.token")[0] != '"' {
+		t.Errorf("the token is not a string: %s", r.Text)
 	}
 	if err := g.Leave(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	must(c.Subscribe(t.Context(), "orders", client.Durable("Zed")))
-	v.do("GET /stores/orders/durables/Zed", nil).has("subscribed.0.name", `"cook"`)
-	id := v.do("GET /clients", nil).has("clients.0.name", `"cook"`, "warnings", "[]").textAt("clients.0.id")
-	if r := v.do("POST /clients/"+id+"/disconnect", nil); r.at("streams") == "0" {
-		t.Errorf("disconnect: %s", r.text)
+	v.Do("GET /stores/orders/durables/Zed", nil).Has("subscribed.0.name", `"cook"`)
+	id := v.Do("GET /clients", nil).Has("clients.0.name", `"cook"`, "warnings", "[]").TextAt("clients.0.id")
+	if r := v.Do("POST /clients/"+id+"/disconnect", nil); r.At("streams") == "0" {
+		t.Errorf("disconnect: %s", r.Text)
 	}
 	if err := c.Close(t.Context()); err != nil {
 		t.Log(err) // it may not have connected again yet
@@ -193,96 +226,97 @@ func testClients(t *testing.T, v visitor, c *client.Client) {
 }
 
 func testStates(t *testing.T, v visitor, _ *client.Client) {
-	v.ask("POST /clusters/main/save", nil).refused(409, "NOT_SUSPENDED", "")
-	v.do("POST /clusters/main/suspend", nil)
-	v.do("GET /status", nil).has("clusters.0.suspended", "true")
-	if r := v.do("POST /clusters/main/save", `{"service": "main-3"}`).has("files.0.server", `"s3"`); len(r.textAt("files.0.sha256")) != 64 {
-		t.Errorf("save: %s", r.text)
+	v.Ask("POST /clusters/main/save", nil).Refused(409, "NOT_SUSPENDED", "")
+	v.Do("POST /clusters/main/suspend", nil)
+	v.Do("GET /status", nil).Has("clusters.0.suspended", "true")
+	if r := v.Do("POST /clusters/main/save", `{"service": "main-3"}`).Has("files.0.server", `"s3"`); len(r.TextAt("files.0.sha256")) != 64 {
+		t.Errorf("save: %s", r.Text)
 	}
-	v.do("POST /clusters/main/resume", nil)
-	v.ask("POST /clusters/mian/resume", nil).refused(404, "NO_SUCH_CLUSTER", "mian")
+	v.Do("POST /clusters/main/resume", nil)
+	v.Ask("POST /clusters/mian/resume", nil).Refused(404, "NO_SUCH_CLUSTER", "mian")
 
-	made := v.do("POST /backups", `{"name": "nightly"}`).has("server", `"s1"`, "manifest.clusters.0.name", `"main"`)
-	if err := must(backup.Read(must(strconv.Unquote(made.at("directory"))))).Verify(t.Context()); err != nil {
+	made := v.Do("POST /backups", `{"name": "nightly"}`).Has("server", `"s1"`, "manifest.clusters.0.name", `"main"`)
+	if err := must(backup.Read(must(strconv.Unquote(made.At("directory"))))).Verify(t.Context()); err != nil {
 		t.Error(err)
 	}
-	v.ask("POST /backups", `{"name": "nightly"}`).refused(409, "OCCUPIED", "nightly")
-	v.ask("POST /backups", `{"name": "../up"}`).refused(400, "INVALID_NAME", "")
-	v.do("GET /backups", nil).has("backups.#", "1", "backups.0.name", `"nightly"`)
+	v.Ask("POST /backups", `{"name": "nightly"}`).Refused(409, "OCCUPIED", "nightly")
+	v.Ask("POST /backups", `{"name": "../up"}`).Refused(400, "INVALID_NAME", "")
+	v.Do("GET /backups", nil).Has("backups.#", "1", "backups.0.name", `"nightly"`)
 }
 
 func testRealm(t *testing.T, v visitor, _ *client.Client) {
 	wrong := object{"document": strings.Replace(shop(3), "type: shared", "type: shard", 1)}
-	v.do("POST /realm/validate", wrong).has("valid", "false", "problems.0.line", "8", "problems.0.column", "42")
-	v.ask("POST /realm/apply", wrong).refused(400, "REALM_INVALID", "").has("error.problems.0.line", "8")
-	v.do("POST /realm/validate", object{"document": shop(3)}).has("valid", "true")
+	v.Do("POST /realm/validate", wrong).Has("valid", "false", "problems.0.line", "8", "problems.0.column", "42")
+	v.Ask("POST /realm/apply", wrong).Refused(400, "REALM_INVALID", "").Has("error.problems.0.line", "8")
+	v.Do("POST /realm/validate", object{"document": shop(3)}).Has("valid", "true")
 
 	emptied := shop(3)[:strings.Index(shop(3), "    stores:")] + "    stores: [{name: other}]\n"
-	if r := v.do("POST /realm/plan", object{"document": emptied}).has("revision", "1"); !strings.Contains(r.text, `"destroys":true`) {
-		t.Errorf("the plan deletes nothing: %s", r.text)
+	if r := v.Do("POST /realm/plan", object{"document": emptied}).Has("revision", "1"); !strings.Contains(r.Text, `"destroys":true`) {
+		t.Errorf("the plan deletes nothing: %s", r.Text)
 	}
-	if r := v.ask("POST /realm/apply", object{"document": emptied}).refused(409, "WOULD_DELETE", ""); r.at("error.deletes.0") == "" {
-		t.Errorf("the error does not list the deletions: %s", r.text)
+	if r := v.Ask("POST /realm/apply", object{"document": emptied}).Refused(409, "WOULD_DELETE", ""); r.At("error.deletes.0") == "" {
+		t.Errorf("the error does not list the deletions: %s", r.Text)
 	}
-	v.ask("POST /realm/apply", object{"document": emptied, "allow_delete": true, "expected_revision": 7}).refused(409, "REVISION_CONFLICT", "")
+	v.Ask("POST /realm/apply", object{"document": emptied, "allow_delete": true, "expected_revision": 7}).Refused(409, "REVISION_CONFLICT", "")
 
 	// A file as an editor on Windows saves it, without the store of the dead letters.
 	lean := strings.NewReplacer(", dead_letter: failed", "", "      - name: failed\n", "", "\n", "\r\n").Replace(shop(3))
-	v.with("Content-Type", "application/yaml").do("POST /realm/apply?allow_delete=true&expected_revision=1&file=lean.yaml", "\ufeff"+lean).has("revision", "2")
-	v.do("GET /realm/revisions", nil).has("revisions.#", "2", "revisions.0.file", `"lean.yaml"`)
-	v.do("GET /realm/revisions/1", nil).has("document", fmt.Sprintf("%q", shop(3)))
-	v.do("GET /realm", nil).has("revision", "2")
+	v.With("Content-Type", "application/yaml").Do("POST /realm/apply?allow_delete=true&expected_revision=1&file=lean.yaml", "\ufeff"+lean).Has("revision", "2")
+	v.Do("GET /realm/revisions", nil).Has("revisions.#", "2", "revisions.0.file", `"lean.yaml"`)
+	v.Do("GET /realm/revisions/1", nil).Has("document", fmt.Sprintf("%q", shop(3)))
+	v.Do("GET /realm", nil).Has("revision", "2")
 
-	v.ask("DELETE /servers/s2", nil).refused(400, "INVALID_ARGUMENT", "server s2 is a core server")
-	v.do("DELETE /servers/s9?owner=ann", nil).has("server", `"s9"`, "removed", "false")
+	v.Ask("DELETE /servers/s2", nil).Refused(400, "INVALID_ARGUMENT", "server s2 is a core server")
+	v.Do("DELETE /servers/s9?owner=ann", nil).Has("server", `"s9"`, "removed", "false")
 }
 
 func testLinks(t *testing.T, v visitor, _ *client.Client) {
-	v.do("GET /links", nil).has("links", "[]", "total", "0")
+	v.Do("GET /links", nil).Has("links", "[]", "total", "0")
 	linked := strings.NewReplacer(", dead_letter: failed", "", "name: failed", "name: copy\n      - name: archive").Replace(shop(3))
-	v.do("POST /realm/apply", object{"document": linked + "links: [{name: up, from: orders, to: [copy, archive], message_limit: 100}]\n"})
-	v.ask("POST /links/down/pause", nil).refused(404, "NO_SUCH_LINK", "down")
-	eventually(t, "the source knows of the pause", func() bool { return v.do("POST /links/up/pause", nil).at("warnings") == "[]" })
-	eventually(t, "the list shows the pause", func() bool { return v.do("GET /links?search=PAUSED", nil).at("total") == "2" })
-	v.do("GET /links?search=cop", nil).has("total", "1", "links.0.to", `"copy"`)
-	v.do("POST /links/up/resume", nil)
-	v.do("POST /endpoints/orders/messages", `{"messages": [{"body": "for both"}]}`)
-	eventually(t, "the message has crossed", func() bool { return v.do("GET /links", nil).at("links.0.forwarded") == "1" })
-	v.do("GET /links?sort=-name&limit=1", nil).has("total", "2", "links.#", "1", "links.0.to", `"copy"`)
+	linked += "links: [{name: up, from: orders, to: [copy, archive], message_limit: 100}]\n"
+	v.Do("POST /realm/apply", object{"document": linked, "allow_delete": true})
+	v.Ask("POST /links/down/pause", nil).Refused(404, "NO_SUCH_LINK", "down")
+	eventually(t, "the source knows of the pause", func() bool { return v.Do("POST /links/up/pause", nil).At("warnings") == "[]" })
+	eventually(t, "the list shows the pause", func() bool { return v.Do("GET /links?search=PAUSED", nil).At("total") == "2" })
+	v.Do("GET /links?search=cop", nil).Has("total", "1", "links.0.to", `"copy"`)
+	v.Do("POST /links/up/resume", nil)
+	v.Do("POST /endpoints/orders/messages", `{"messages": [{"body": "for both"}]}`)
+	eventually(t, "the message has crossed", func() bool { return v.Do("GET /links", nil).At("links.0.forwarded") == "1" })
+	v.Do("GET /links?sort=-name&limit=1", nil).Has("total", "2", "links.#", "1", "links.0.to", `"copy"`)
 }
 
 func testEvents(t *testing.T, v visitor, _ *client.Client) {
-	first := v.do("GET /events?kinds=leader&cluster=main", nil).has("unreachable", "[]")
-	if !strings.Contains(first.text, `"leader-elected"`) {
-		t.Errorf("no election: %s", first.text)
+	first := v.Do("GET /events?kinds=leader&cluster=main", nil).Has("unreachable", "[]")
+	if !strings.Contains(first.Text, `"leader-elected"`) {
+		t.Errorf("no election: %s", first.Text)
 	}
-	if later := v.do("GET /events?kinds=leader&cluster=main&after="+first.textAt("next"), nil); later.at("events.0") == first.at("events.0") {
-		t.Errorf("the same event again: %s", later.text)
+	if later := v.Do("GET /events?kinds=leader&cluster=main&after="+first.TextAt("next"), nil); later.At("events.0") == first.At("events.0") {
+		t.Errorf("the same event again: %s", later.Text)
 	}
 	const debug = `"component":"raft","level":"debug"`
-	v.do("POST /log-levels", `{"levels": "raft=debug", "for": "5m", "server": "s3"}`).has("servers.#", "1")
-	if r := v.do("GET /log-levels", nil).has("servers.#", "3"); strings.Count(r.text, debug) != 1 {
-		t.Errorf("levels: %s", r.text)
+	v.Do("POST /log-levels", `{"levels": "raft=debug", "for": "5m", "server": "s3"}`).Has("servers.#", "1")
+	if r := v.Do("GET /log-levels", nil).Has("servers.#", "3"); strings.Count(r.Text, debug) != 1 {
+		t.Errorf("levels: %s", r.Text)
 	}
-	if r := v.do("POST /log-levels", `{"reset": true}`); strings.Contains(r.text, debug) {
-		t.Errorf("levels after the reset: %s", r.text)
+	if r := v.Do("POST /log-levels", `{"reset": true}`); strings.Contains(r.Text, debug) {
+		t.Errorf("levels after the reset: %s", r.Text)
 	}
 }
 
 func testRest(_ *testing.T, v visitor, _ *client.Client) {
-	v.do("GET /session", nil).has("secured", "false")
-	v.do("DELETE /session", nil)
-	v.raw("GET "+prefix+"/openapi.json", nil).has("openapi", `"3.1.0"`)
-	v.do("GET /history?store=orders", nil).has("step", "10000000000")
-	v.do("POST /realm/upgrade", nil).has("raised.#", "2")
+	v.Do("GET /session", nil).Has("secured", "false")
+	v.Do("DELETE /session", nil)
+	v.Raw("GET "+prefix+"/openapi.json", nil).Has("openapi", `"3.1.0"`)
+	v.Do("GET /history?store=orders", nil).Has("step", "10000000000")
+	v.Do("POST /realm/upgrade", nil).Has("raised.#", "2")
 }
 
 // single returns a server with the realm shop.
 func single(t *testing.T, document string) (*node, visitor) {
 	t.Helper()
 	n := start(t, 1, nil)[0]
-	v := n.visit(t, nil)
-	v.do("POST /realm/apply", object{"document": document})
+	v := n.visit(nil)
+	v.Do("POST /realm/apply", object{"document": document})
 	return n, v
 }
 
@@ -290,9 +324,9 @@ func single(t *testing.T, document string) (*node, visitor) {
 func suspending(t *testing.T) (*node, client.Delivery, *bufio.Reader) {
 	t.Helper()
 	n, v := single(t, strings.Replace(shop(1), "    stores:", "    suspend_grace: 5m\n    stores:", 1))
-	v.do("POST /endpoints/orders/messages", `{"messages": [{"body": "held"}]}`)
-	held := must(must(n.connect().Subscribe(t.Context(), "orders", client.Durable("kitchen"))).Receive(t.Context()))
-	answer, err := v.with("Accept", linesType).open("POST "+prefix+"/clusters/main/suspend", nil)
+	v.Do("POST /endpoints/orders/messages", `{"messages": [{"body": "held"}]}`)
+	held := must(must(n.Connect().Subscribe(t.Context(), "orders", client.Durable("kitchen"))).Receive(t.Context()))
+	answer, err := v.Open(v.With("Accept", linesType).Prepare("POST "+prefix+"/clusters/main/suspend", nil))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -301,12 +335,16 @@ func suspending(t *testing.T) (*node, client.Delivery, *bufio.Reader) {
 	if first := must(lines.ReadString('\n')); first != `{"progress":{}}`+"\n" {
 		t.Fatalf("the first line is %s", first)
 	}
-	eventually(t, "the cluster is suspended", func() bool { return v.do("GET /status", nil).at("clusters.0.suspended") == "true" })
+	eventually(t, "the cluster is suspended", func() bool { return v.Do("GET /status", nil).At("clusters.0.suspended") == "true" })
 	return n, held, lines
 }
 
 func TestLongActionReportsProgress(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testLongActionReportsProgress)
+}
+
+func testLongActionReportsProgress(t *testing.T) {
 	_, held, lines := suspending(t)
 	if err := held.Ack(); err != nil {
 		t.Fatal(err)
@@ -319,8 +357,12 @@ func TestLongActionReportsProgress(t *testing.T) {
 // A server that stops during a change must not say that the change was not made.
 func TestStopDuringChangeIsUnknown(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testStopDuringChangeIsUnknown)
+}
+
+func testStopDuringChangeIsUnknown(t *testing.T) {
 	n, _, lines := suspending(t)
-	n.kill()
+	n.Kill()
 	rest, err := io.ReadAll(lines)
 	if err == nil && !strings.Contains(string(rest), `"outcome":"unknown"`) {
 		t.Errorf("the answer ends with %s", rest)
@@ -329,19 +371,27 @@ func TestStopDuringChangeIsUnknown(t *testing.T) {
 
 func TestSaveWritesEachStorageClass(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testSaveWritesEachStorageClass)
+}
+
+func testSaveWritesEachStorageClass(t *testing.T) {
 	_, v := single(t, strings.Replace(shop(1), "      - name: failed\n", "      - name: failed\n      - {name: quotes, durability: memory}\n", 1))
-	v.do("POST /clusters/main/save", `{"online": true}`).has("files.#", "2", "files.1.cluster", `"main/memory"`)
-	v.do("POST /clusters/main/save", `{"online": true, "stores": ["quotes"]}`).has("files.#", "1", "files.0.cluster", `"main/memory"`)
-	v.ask("POST /clusters/main/save", `{"online": true, "stores": ["quotes", "none"]}`).refused(404, "NO_SUCH_STORE", "none")
+	v.Do("POST /clusters/main/save", `{"online": true}`).Has("files.#", "2", "files.1.cluster", `"main/memory"`)
+	v.Do("POST /clusters/main/save", `{"online": true, "stores": ["quotes"]}`).Has("files.#", "1", "files.0.cluster", `"main/memory"`)
+	v.Ask("POST /clusters/main/save", `{"online": true, "stores": ["quotes", "none"]}`).Refused(404, "NO_SUCH_STORE", "none")
 }
 
 func TestFailedBackupLeavesNothing(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testFailedBackupLeavesNothing)
+}
+
+func testFailedBackupLeavesNothing(t *testing.T) {
 	n := start(t, 1, nil)[0]
 	if err := os.MkdirAll(filepath.Join(n.api.backupsDir(), unfinished, "of a killed server"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	n.visit(t, nil).ask("POST /backups", nil).refused(400, "INVALID_ARGUMENT", "no realm definition")
+	n.visit(nil).Ask("POST /backups", nil).Refused(400, "INVALID_ARGUMENT", "no realm definition")
 	if left := must(os.ReadDir(n.api.backupsDir())); len(left) > 0 {
 		t.Errorf("it left %v", left)
 	}

@@ -8,6 +8,9 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/perdure/perdure/internal/apitest"
+	"github.com/perdure/perdure/internal/testnet"
 )
 
 func manual() string {
@@ -64,37 +67,45 @@ func TestCurlExamples(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "realm.yaml"), []byte(devRealm+"  - {name: second, store: default}\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	programs := map[string]func(visitor, []string) string{"without curl": func(v visitor, args []string) string { return likeCurl(v, dir, args) }}
-	if curl, err := exec.LookPath("curl"); err == nil {
-		programs["curl"] = func(v visitor, args []string) string {
-			cmd := exec.CommandContext(v.t.Context(), curl, append([]string{"-q", "-sS", "--noproxy", "*"}, args...)...)
-			cmd.Dir = dir
-			out, err := cmd.CombinedOutput()
-			if err != nil {
-				v.t.Errorf("curl %q: %v", args, err)
-			}
-			return string(out)
-		}
-	}
 	examples := regexp.MustCompile(`(?m)^\$ curl (.*)\n(.*)`).FindAllStringSubmatch(page, -1)
 	if len(examples) == 0 || len(examples) != strings.Count(page, "\n$ ") {
 		t.Fatalf("%d examples", len(examples))
 	}
-	for name, run := range programs {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			_, v := single(t, devRealm)
-			eventually(t, "the realm is healthy", func() bool { return v.do("GET /health", nil).at("healthy") == "true" })
-			for _, e := range examples {
-				args := regexp.MustCompile(`'[^']*'|\S+`).FindAllString(strings.Replace(e[1], "http://127.0.0.1:7402", v.origin, 1), -1)
-				for i := range args {
-					args[i] = strings.Trim(args[i], "'")
-				}
-				got := regexp.MustCompile(`(?m)^\{"progress".*\n`).ReplaceAllString(run(v, args), "")
-				if !strings.HasPrefix(got, e[2]) {
-					t.Errorf("curl %s\nprints %s\nnot    %s", e[1], got, e[2])
-				}
+	follow := func(t *testing.T, n *node, run func(visitor, []string) string) {
+		n.Apply(devRealm)
+		v := n.visit(nil)
+		eventually(t, "the realm is healthy", func() bool { return v.Ask("GET /health", nil).At("healthy") == "true" })
+		for _, e := range examples {
+			args := regexp.MustCompile(`'[^']*'|\S+`).FindAllString(strings.Replace(e[1], "http://127.0.0.1:7402", v.Origin, 1), -1)
+			for i := range args {
+				args[i] = strings.Trim(args[i], "'")
 			}
+			got := regexp.MustCompile(`(?m)^\{"progress".*\n`).ReplaceAllString(run(v, args), "")
+			if !strings.HasPrefix(got, e[2]) {
+				t.Errorf("curl %s\nprints %s\nnot    %s", e[1], got, e[2])
+			}
+		}
+	}
+	t.Run("without curl", func(t *testing.T) {
+		t.Parallel()
+		testnet.Bubble(t, func(t *testing.T) {
+			follow(t, start(t, 1, nil)[0], func(v visitor, args []string) string { return likeCurl(v, dir, args) })
+		})
+	})
+	if curl, err := exec.LookPath("curl"); err == nil {
+		t.Run("curl", func(t *testing.T) {
+			t.Parallel()
+			n := open(apitest.OnSockets(t, 1), nil)[0] // curl is another process
+			n.AwaitReady()
+			follow(t, n, func(_ visitor, args []string) string {
+				cmd := exec.CommandContext(t.Context(), curl, append([]string{"-q", "-sS", "--noproxy", "*"}, args...)...)
+				cmd.Dir = dir
+				out, err := cmd.CombinedOutput()
+				if err != nil {
+					t.Errorf("curl %q: %v", args, err)
+				}
+				return string(out)
+			})
 		})
 	}
 }
@@ -112,7 +123,7 @@ func likeCurl(v visitor, dir string, args []string) string {
 			method = next()
 		case "-H":
 			name, value, _ := strings.Cut(next(), ": ")
-			v = v.with(name, value)
+			v = v.With(name, value)
 		case "-d":
 			body = next()
 		case "--data-binary":
@@ -122,8 +133,8 @@ func likeCurl(v visitor, dir string, args []string) string {
 			body = name + "=" + url.QueryEscape(value)
 		default:
 			var ours bool
-			if path, ours = strings.CutPrefix(option, v.origin); !ours {
-				v.t.Fatalf("the test does not know the argument %s", option)
+			if path, ours = strings.CutPrefix(option, v.Origin); !ours {
+				v.T.Fatalf("the test does not know the argument %s", option)
 			}
 		}
 		args = args[1:]
@@ -131,8 +142,8 @@ func likeCurl(v visitor, dir string, args []string) string {
 	if inQuery {
 		path, body = path+"?"+body, ""
 	}
-	if body != "" && v.header.Get("Content-Type") == "" {
-		v = v.with("Content-Type", "application/x-www-form-urlencoded")
+	if body != "" && v.Header.Get("Content-Type") == "" {
+		v = v.With("Content-Type", "application/x-www-form-urlencoded")
 	}
-	return v.raw(method+" "+path, body).text
+	return v.Raw(method+" "+path, body).Text
 }

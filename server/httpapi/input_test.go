@@ -16,14 +16,19 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/gateway/httpjson"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server/access"
 )
 
 func TestWrongRequestsChangeNothing(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testWrongRequestsChangeNothing)
+}
+
+func testWrongRequestsChangeNothing(t *testing.T) {
 	_, v := single(t, shop(1))
-	v.do("POST /endpoints/orders/messages", "\xff\xfe"+strings.Join(strings.Split(`{"messages":[{"body":"UTF-16"}]}`, ""), "\x00")+"\x00")
+	v.Do("POST /endpoints/orders/messages", "\xff\xfe"+strings.Join(strings.Split(`{"messages":[{"body":"UTF-16"}]}`, ""), "\x00")+"\x00")
 	const purge = "POST /stores/orders/purge"
 	for _, c := range []struct{ request, body, says string }{
 		{purge, `{"untilid": 1}`, `did you mean \"until_id\"`},
@@ -62,17 +67,17 @@ func TestWrongRequestsChangeNothing(t *testing.T) {
 		{"POST /session", `{"user": "admin", "password": "secret"}`, "no section security"},
 		{"POST /session?password=secret", "", "no query"},
 	} {
-		v.ask(c.request, c.body).refused(400, "INVALID_ARGUMENT", c.says)
+		v.Ask(c.request, c.body).Refused(400, "INVALID_ARGUMENT", c.says)
 	}
-	v.ask("POST /clusters/_/suspend", nil).refused(400, "INVALID_NAME", "empty")
-	v.ask("GET /stores/orders/purge", nil).refused(405, "INVALID_ARGUMENT", "POST")
-	v.ask("GET /store", nil).refused(404, "NOT_FOUND", "/store")
-	v.do("GET /endpoints/orders/messages", nil).has("messages.#", "1", "messages.0.body", `"UTF-16"`)
+	v.Ask("POST /clusters/_/suspend", nil).Refused(400, "INVALID_NAME", "empty")
+	v.Ask("GET /stores/orders/purge", nil).Refused(405, "INVALID_ARGUMENT", "POST")
+	v.Ask("GET /store", nil).Refused(404, "NOT_FOUND", "/store")
+	v.Do("GET /endpoints/orders/messages", nil).Has("messages.#", "1", "messages.0.body", `"UTF-16"`)
 
 	const anyJSON = `{"_id": [1, null, "<"]}`
-	v.do("POST /endpoints/orders/messages", `{"messages": [{"body": `+anyJSON+`}]}`)
-	v.do("GET /endpoints/orders/messages", nil).has("messages.1.body_bytes", fmt.Sprint(len(anyJSON)))
-	v.do("POST /realm/plan", map[string]any{"document": "realm: shop\nclusters: [{name: other, stores: [{name: a, endpoint: true}]}]"})
+	v.Do("POST /endpoints/orders/messages", `{"messages": [{"body": `+anyJSON+`}]}`)
+	v.Do("GET /endpoints/orders/messages", nil).Has("messages.1.body_bytes", fmt.Sprint(len(anyJSON)))
+	v.Do("POST /realm/plan", map[string]any{"document": "realm: shop\nclusters: [{name: other, stores: [{name: a, endpoint: true}]}]"})
 }
 
 func TestBodyIsBounded(t *testing.T) {
@@ -89,24 +94,28 @@ func TestBodyIsBounded(t *testing.T) {
 // Callers who do not finish their requests take all slots. Probes and the login page still answer.
 func TestProbesAnswerUnderLoad(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testProbesAnswerUnderLoad)
+}
+
+func testProbesAnswerUnderLoad(t *testing.T) {
 	n, v := single(t, shop(1))
 	var slow []net.Conn
 	eventually(t, "all slots are free", func() bool { return len(n.api.slots.taken) == 0 })
 	for range cap(n.api.slots.taken) {
-		c := must(net.Dial("tcp", n.OpsAddr()))
+		c := must(n.Dial(t.Context(), n.OpsAddr()))
 		defer c.Close()
 		must(fmt.Fprintf(c, "POST %s/realm/plan HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 9\r\n\r\n{", prefix))
 		slow = append(slow, c)
 	}
 	eventually(t, "all slots are taken", func() bool { return len(n.api.slots.taken) == len(slow) })
-	v.ask("GET /status", nil).refused(503, "OVERLOADED", "limit").has("error.retryable", "true")
+	v.Ask("GET /status", nil).Refused(503, "OVERLOADED", "limit").Has("error.retryable", "true")
 	for _, path := range []string{"/livez", "/readyz", "/metrics", "/", prefix + "/session"} {
-		eventually(t, path+" answers", func() bool { return v.raw("GET "+path, nil).status == http.StatusOK })
+		eventually(t, path+" answers", func() bool { return v.Raw("GET "+path, nil).Status == http.StatusOK })
 	}
 	if err := slow[0].Close(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the API answers again", func() bool { return v.ask("GET /status", nil).status == http.StatusOK })
+	eventually(t, "the API answers again", func() bool { return v.Ask("GET /status", nil).Status == http.StatusOK })
 }
 
 func TestOneUserGetsHalfOfTheSlots(t *testing.T) {

@@ -32,6 +32,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/apitest"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server"
@@ -39,6 +40,7 @@ import (
 )
 
 // The matrix sends wrong requests to every method and every route of a server in a process of its own.
+// It measures the memory of that process, so it needs sockets and the real clock.
 // The methods come from the protocol's descriptors, their limits from the manual, and the routes
 // from their table. So a new method or route is part of it at once.
 
@@ -47,6 +49,8 @@ const (
 	matrixData = "MATRIX_DATA"
 	// memoryCap is what the peak of the server's memory must stay below.
 	memoryCap = 1 << 30
+	// patience bounds every wait.
+	patience = apitest.Patience
 	// afar is the loopback address whose connections the server takes for those of another machine.
 	afar = "127.0.0.2"
 
@@ -90,7 +94,7 @@ func TestMatrixServer(t *testing.T) {
 	}, logger))
 	must(fmt.Fprintln(os.Stdout, s.ClientAddr(), s.OpsAddr()))
 	must(io.Copy(io.Discard, os.Stdin))
-	(&node{Server: s, t: t}).kill()
+	(&apitest.Node{Server: s, T: t}).Kill()
 }
 
 type twoMachines struct{ net.Listener }
@@ -102,6 +106,10 @@ func (l twoMachines) Accept() (net.Conn, error) {
 	}
 	return c, err
 }
+
+type farConn struct{ net.Conn }
+
+func (farConn) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(192, 0, 2, 9), Port: 4321} }
 
 // matrix is a server in its own process.
 type matrix struct {

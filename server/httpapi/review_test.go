@@ -8,39 +8,45 @@ import (
 	"testing"
 
 	"github.com/perdure/perdure/gateway/httpjson"
+	"github.com/perdure/perdure/internal/apitest"
+	"github.com/perdure/perdure/internal/testnet"
 )
 
 // A route that reports progress checks the permission of each step. It gets none of them done for a user
 // who has lost the permission since the request began. Package server tests the streams of the steps.
 func TestLongRoutesAreReviewed(t *testing.T) {
 	t.Parallel()
-	a := newAuthority(t)
-	n := start(t, 1, a.secure)[0]
-	root := n.visit(t, a.trusted(a.issue("root")))
+	testnet.Bubble(t, testLongRoutesAreReviewed)
+}
+
+func testLongRoutesAreReviewed(t *testing.T) {
+	a := apitest.NewAuthority(t)
+	n := start(t, 1, a.Secure)[0]
+	root := n.visit(a.Trusted(a.Issue("root")))
 	const leaver = "    - {name: leaver, allow: [{may: [write-realm]}, {may: [administer], clusters: ['*']}]}\n"
-	v := n.visit(t, a.trusted(a.issue("leaver")))
+	v := n.visit(a.Trusted(a.Issue("leaver")))
 	working := func() int { return n.api.slots.count("leaver", 0) }
 	names := strings.NewReplacer("{cluster}", "main", "{store}", "orders")
 	for _, route := range routes {
 		if !route.long {
 			continue
 		}
-		root.do("POST /realm/apply", object{"document": shop(1) + grants() + leaver})
+		root.Do("POST /realm/apply", object{"document": shop(1) + grants() + leaver})
 		body, rest := io.Pipe()
 		method, path, _ := strings.Cut(names.Replace(route.pattern), " ")
-		request := must(http.NewRequestWithContext(t.Context(), method, v.origin+prefix+path, body))
+		request := must(http.NewRequestWithContext(t.Context(), method, v.Origin+prefix+path, body))
 		request.Header.Set("Content-Type", "application/json")
 		request.Header.Set("Accept", linesType)
 		answered := make(chan string, 1)
 		go func() {
-			answer := must(v.client.Do(request))
+			answer := must(v.Open(request))
 			text := must(io.ReadAll(answer.Body))
 			_ = answer.Body.Close() // it is read
 			answered <- string(text)
 		}()
 		must(rest.Write([]byte("{")))
 		eventually(t, "the request has begun", func() bool { return working() == 1 })
-		root.do("POST /realm/apply", object{"document": shop(1) + grants()})
+		root.Do("POST /realm/apply", object{"document": shop(1) + grants()})
 		_, _ = rest.Write([]byte("}")) // the server may have refused the request by now
 		_ = rest.Close()               // it cannot fail
 		lines := strings.Split(strings.TrimSpace(<-answered), "\n")
@@ -54,10 +60,14 @@ func TestLongRoutesAreReviewed(t *testing.T) {
 
 func TestOpeningTakesAWord(t *testing.T) {
 	t.Parallel()
-	a := newAuthority(t)
-	root := start(t, 1, a.secure)[0].visit(t, a.trusted(a.issue("root")))
-	root.do("POST /realm/apply", object{"document": shop(1) + grants()})
-	root.ask("POST /realm/apply", object{"document": shop(1)}).refused(409, "WOULD_OPEN", "security")
-	root.ask("POST /realm/apply", object{"document": shop(1), "allow_delete": true}).refused(409, "WOULD_OPEN", "security")
-	root.do("POST /realm/apply", object{"document": shop(1), "allow_open": true}).has("revision", "2")
+	testnet.Bubble(t, testOpeningTakesAWord)
+}
+
+func testOpeningTakesAWord(t *testing.T) {
+	a := apitest.NewAuthority(t)
+	root := start(t, 1, a.Secure)[0].visit(a.Trusted(a.Issue("root")))
+	root.Do("POST /realm/apply", object{"document": shop(1) + grants()})
+	root.Ask("POST /realm/apply", object{"document": shop(1)}).Refused(409, "WOULD_OPEN", "security")
+	root.Ask("POST /realm/apply", object{"document": shop(1), "allow_delete": true}).Refused(409, "WOULD_OPEN", "security")
+	root.Do("POST /realm/apply", object{"document": shop(1), "allow_open": true}).Has("revision", "2")
 }

@@ -1,0 +1,151 @@
+package apitest
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testnet"
+	"github.com/perdure/perdure/server"
+)
+
+// Patience bounds every wait of a test.
+const Patience = 2 * time.Minute
+
+// Must returns the result of a call that cannot fail.
+func Must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+// Eventually waits until a condition holds.
+func Eventually(t *testing.T, what string, holds func() bool) {
+	t.Helper()
+	tick, end := time.NewTicker(10*time.Millisecond), time.After(Patience)
+	defer tick.Stop()
+	for !holds() {
+		select {
+		case <-tick.C:
+		case <-end:
+			t.Fatalf("still waiting until %s", what)
+		}
+	}
+}
+
+// Node is a server.
+type Node struct {
+	*server.Server
+	T      *testing.T
+	Config server.Config
+	// Served has the names of the routes that a visitor has used with success.
+	Served sync.Map
+
+	host      *testnet.Host           // nil on sockets
+	listeners map[string]net.Listener // of all servers, by address
+}
+
+// InMemory prepares the servers s1, s2 and so on, on a network in memory.
+func InMemory(t *testing.T, count int) []*Node {
+	host := testnet.New().Host("test")
+	return prepare(t, count, &host)
+}
+
+// OnSockets is InMemory for servers that other programs can reach. They cannot run in a bubble.
+func OnSockets(t *testing.T, count int) []*Node { return prepare(t, count, nil) }
+
+func prepare(t *testing.T, count int, host *testnet.Host) []*Node {
+	nodes, listeners := make([]*Node, count), map[string]net.Listener{}
+	var core []string
+	for i := range nodes {
+		n := &Node{T: t, Config: server.Config{Name: fmt.Sprint("s", i+1), Data: t.TempDir()}, host: host, listeners: listeners}
+		n.Config.ListenClient, n.Config.ListenPeer, n.Config.ListenOps = n.Reserve(), n.Reserve(), n.Reserve()
+		nodes[i], core = n, append(core, n.Config.Name+"="+n.Config.ListenPeer)
+	}
+	for _, n := range nodes {
+		n.Config.Core = strings.Join(core, ",")
+	}
+	return nodes
+}
+
+// Listen opens a listener on the network of the server.
+func (n *Node) Listen() net.Listener {
+	if n.host == nil {
+		return Must(new(net.ListenConfig).Listen(n.T.Context(), "tcp", "127.0.0.1:0"))
+	}
+	return Must(n.host.Listen("127.0.0.1:0"))
+}
+
+// Reserve returns an address for the configuration. Call it before the first server opens.
+func (n *Node) Reserve() string {
+	l := n.Listen()
+	n.listeners[l.Addr().String()] = l
+	return l.Addr().String()
+}
+
+// Dial connects to an address on the network of the server.
+func (n *Node) Dial(ctx context.Context, address string) (net.Conn, error) {
+	if n.host == nil {
+		return new(net.Dialer).DialContext(ctx, "tcp", address)
+	}
+	return n.host.Dial(ctx, address)
+}
+
+// Logger returns a logger that shows errors in the output of the test.
+func (n *Node) Logger() *slog.Logger {
+	return slog.New(slog.NewTextHandler(n.T.Output(), &slog.HandlerOptions{Level: slog.LevelError}))
+}
+
+// Open starts the server with the APIs that a network names. The end of the test kills it.
+func (n *Node) Open(apis server.Network) {
+	apis.Listen, apis.Dial = func(address string) (net.Listener, error) { return n.listeners[address], nil }, n.Dial
+	n.Server = Must(server.OpenOn(n.T.Context(), apis, n.Config, n.Logger()))
+	n.T.Cleanup(n.Kill)
+}
+
+// AwaitReady waits until the server is ready.
+func (n *Node) AwaitReady() {
+	n.T.Helper()
+	Eventually(n.T, n.Config.Name+" is ready", n.Ready)
+}
+
+// Kill stops the server without a handover.
+func (n *Node) Kill() {
+	now, cancel := context.WithCancel(context.Background())
+	cancel()
+	if err := n.Close(now); err != nil {
+		n.T.Error(err)
+	}
+}
+
+// Connect returns a client, which the end of the test closes.
+func (n *Node) Connect(options ...client.Option) *client.Client {
+	c := Must(client.Connect(n.T.Context(), n.ClientAddr(), append(options, client.WithDialer(n.Dial), client.WithConnectTimeout(Patience))...))
+	n.T.Cleanup(func() { _ = c.Close(n.T.Context()) }) // the test has ended, and its context, too
+	return c
+}
+
+// Apply applies a realm definition through a new client.
+func (n *Node) Apply(definition string, options ...client.Option) {
+	Must(n.Connect(options...).Admin().ApplyRealm(n.T.Context(), []byte(definition), "realm.yaml"))
+}
+
+// Audited reports whether a line of the audit log has all the texts.
+func (n *Node) Audited(texts ...string) bool {
+	for line := range strings.Lines(string(Must(os.ReadFile(filepath.Join(n.Config.Data, "audit.log"))))) {
+		if !slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(line, text) }) {
+			return true
+		}
+	}
+	return false
+}
