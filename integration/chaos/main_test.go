@@ -24,6 +24,7 @@ var (
 	programFlag   = flag.String("program", "", "the program perdure for servers and commands; by default the servers are this test, and their disks and clocks can fail")
 	commandFlag   = flag.String("command", "", "the program perdure for commands; by default -program, or the test builds it")
 	oldFlag       = flag.String("old", "", "the program of the previous release: the servers begin with it, and are upgraded during the run")
+	backFlag      = flag.Bool("back", false, "with -old: the servers also go back to that release, which must have all that the run uses")
 	faultsFlag    = flag.String("faults", "", "only these faults, with commas; -NAME leaves one out; routine stands for those of maintenance")
 	workloadsFlag = flag.String("workloads", "", "only these workloads, with commas; -NAME leaves one out")
 	offFlag       = flag.String("off", "", "invariants that are not checked, with commas")
@@ -40,6 +41,7 @@ type options struct {
 	sites                 string // the key standby; "": the realm has no sites
 	secure                bool
 	program, command, old string
+	back                  string // instead of old: a release that needs no excuse, and with which the servers begin and end
 	faults                []fault
 	workloads             []workload
 	off                   []invariant
@@ -98,6 +100,11 @@ func TestBrokenPromisesAreReported(t *testing.T) {
 
 func fromFlags(t *testing.T) options {
 	o := options{time: *timeFlag, patience: *patienceFlag, sites: *sitesFlag, program: *programFlag, old: *oldFlag}
+	if *backFlag {
+		if o.old, o.back = "", o.old; o.back == "" {
+			t.Fatal("-back needs -old")
+		}
+	}
 	var routine []string
 	for _, f := range faults {
 		if f.routine {
@@ -106,6 +113,8 @@ func fromFlags(t *testing.T) options {
 	}
 	o.faults = choose(t, faults, func(f fault) string { return f.name }, strings.ReplaceAll(*faultsFlag, "routine", strings.Join(routine, ",")))
 	o.faults = slices.DeleteFunc(o.faults, func(f fault) bool { return f.onlySites && o.sites == "" || f.notSites && o.sites != "" })
+	// The disks and clocks of a release cannot fail, and a level that it lacks would close the way back.
+	o.faults = slices.DeleteFunc(o.faults, func(f fault) bool { return o.back != "" && (f.inside || f.name == raiseLevel.name) })
 	o.workloads = choose(t, workloads, func(w workload) string { return w.name }, *workloadsFlag)
 	o.workloads = slices.DeleteFunc(o.workloads, func(w workload) bool { return w.notOld && o.old != "" })
 	if *offFlag != "" {
@@ -115,7 +124,7 @@ func fromFlags(t *testing.T) options {
 		t.Fatal("-mode is memory, async or sync, and -tls is on or off")
 	}
 	if o.sites != "" && (o.sites != "sync" && o.sites != "async" || o.old != "") {
-		t.Fatal("-sites is sync or async, and the previous release has no sites")
+		t.Fatal("-sites is sync or async, and release 0.2.0 has no sites")
 	}
 	return o
 }

@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -68,7 +69,7 @@ func play(t *testing.T, o options) []violation {
 	for _, w := range r.workloads {
 		r.checks = append(r.checks, w.start(r))
 	}
-	if r.recovers() && r.allBroken() && r.beforeUpgrade() && r.rounds(r.time) && r.proves() && r.drain() {
+	if r.recovers() && r.allBroken() && r.beforeUpgrade() && r.rounds(r.time) && r.finishUpgrade() && r.proves() && r.drain() {
 		r.cast.close()
 		r.audit(r.connect(r.fleet), "the realm", time.Now(), false)
 		for _, c := range r.checks {
@@ -117,11 +118,7 @@ func open(t *testing.T, o options) *run {
 	}
 	r.fleet, r.links = harness.NewDisturbed(t, 3)
 	r.fleet.Tolerate("may have forgotten", "input/output error", "no space left on device")
-	program := o.program
-	if o.old != "" {
-		program = o.old
-	}
-	r.startServers(r.fleet, program, "")
+	r.startServers(r.fleet, cmp.Or(o.old, o.back, o.program), "")
 	r.admin = r.connect(r.fleet).Admin()
 	r.witness = r.ledger("witness")
 	ctx, cancel := context.WithTimeout(r.ctx, r.patience)
@@ -144,7 +141,7 @@ func (r *run) startServers(f *harness.Fleet, program, logPrefix string) {
 	}
 	for _, n := range f.Nodes {
 		n.Program, n.Log = program, filepath.Join(r.dir, logPrefix+n.Name+".log")
-		n.ServesHTTP = program == r.program // the previous release lacks the flag
+		n.ServesHTTP = r.old == "" || program == r.program // the previous release lacks the flag
 		r.security.equip(n)
 	}
 	f.StartAll()

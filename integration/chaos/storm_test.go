@@ -152,7 +152,7 @@ func (r *run) rounds(total time.Duration) bool {
 	routine := r.routineDecks("routine")
 	for began := time.Now(); time.Since(began) < total && !r.violated(invariants...); {
 		calm := min(10*time.Second+time.Duration(rng.Int64N(int64(10*time.Second))), total/3)
-		if len(routine) > 0 && calm >= shortestStorm && !r.hazards.mixed && !r.maintain(routine, calm, rng) {
+		if len(routine) > 0 && calm >= shortestStorm && !r.rolling() && !r.maintain(routine, calm, rng) {
 			return false
 		}
 		length := min(10*time.Second+time.Duration(rng.Int64N(int64(15*time.Second))), max(shortestStorm, total-time.Since(began)))
@@ -191,7 +191,7 @@ func (r *run) proves() bool {
 		wanted = append(wanted, w.proves...)
 	}
 	rng, routine := r.rng("proof"), r.routineDecks("proof")
-	if r.old != "" || !slices.ContainsFunc(r.faults, func(f fault) bool { return f.name == lead.name }) {
+	if r.old != "" || r.back != "" || !slices.ContainsFunc(r.faults, func(f fault) bool { return f.name == lead.name }) {
 		return true // such a run has another purpose
 	}
 	for began := time.Now(); len(r.docket.unproven(wanted...)) > 0 && !r.violated(invariants...); {
@@ -247,7 +247,7 @@ type hazards struct {
 	taken    map[*harness.Node]bool // a fault controls the process
 	frail    *harness.Node          // may lack its data
 	ahead    time.Duration
-	upgraded []*harness.Node
+	upgraded []*harness.Node // in their order; on the way back each comes a second time
 }
 
 // classes are the storage classes, the weakest first.

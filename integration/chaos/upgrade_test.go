@@ -10,9 +10,12 @@ import (
 	"github.com/perdure/perdure/realm"
 )
 
-// upgradeInStorm upgrades a share of the servers, while the faults of a storm happen.
+// rolling reports whether servers change their program during storms.
+func (r *run) rolling() bool { return r.hazards.mixed || r.back != "" }
+
+// upgradeInStorm does a share of the upgrade, while the faults of a storm happen.
 func (r *run) upgradeInStorm(storm context.Context, share float64) {
-	for r.hazards.mixed && sleep(storm, 2*time.Second) && r.upgradeOne(share) {
+	for r.rolling() && sleep(storm, 2*time.Second) && r.upgradeOne(share) {
 	}
 }
 
@@ -23,10 +26,20 @@ func (r *run) beforeUpgrade() bool {
 		return true
 	}
 	r.hazards.mixed = true
-	if !r.rounds(r.time * 2 / 3) {
+	if !r.rounds(r.time*2/3) || !r.finishUpgrade() {
 		return false
 	}
 	r.time /= 3
+	r.hazards.mixed = false
+	r.upgraded()
+	return true
+}
+
+// finishUpgrade does the steps that the storms have left, and lets the realm recover after each. It reports whether the realm works.
+func (r *run) finishUpgrade() bool {
+	if !r.rolling() {
+		return true
+	}
 	r.prepare(r.rng("upgrade"))
 	for r.upgradeOne(1) {
 		if !r.recovers() {
@@ -34,34 +47,36 @@ func (r *run) beforeUpgrade() bool {
 		}
 		r.hazards.frail = nil
 	}
-	r.hazards.mixed = false
-	r.upgraded()
 	return true
 }
 
-// upgradeOne restarts a server with the new program, unless a fault is in the way. It reports false if the share
-// of the servers has been upgraded before.
+// upgradeOne restarts a server with its next program, unless a fault is in the way. All servers get the new program,
+// and with -back all get the old one after that. It reports false if the share of these steps has been done before.
 func (r *run) upgradeOne(share float64) bool {
-	old := r.hazards.stillOld(r.fleet.Nodes)
-	if float64(len(r.fleet.Nodes)-len(old)+1) > share*float64(len(r.fleet.Nodes)) {
+	names, programs := []string{"upgrade"}, []string{r.program}
+	if r.back != "" {
+		names, programs = append(names, "go-back"), append(programs, r.back)
+	}
+	lap, waiting := r.hazards.lap(r.fleet.Nodes)
+	if size := len(r.fleet.Nodes); float64((lap+1)*size-len(waiting)+1) > share*float64(len(programs)*size) {
 		return false
 	}
-	u := &turn{run: r, name: "upgrade", rng: r.rng(fmt.Sprint("upgrade ", len(old)))}
+	u := &turn{run: r, name: names[lap], rng: r.rng(fmt.Sprint(names[lap], " ", len(waiting)))}
 	u.happen(fault{name: u.name, do: func(u *turn) error {
-		n := pick(u.rng, old)
+		n := pick(u.rng, waiting)
 		if !u.spare(n, realm.Async) {
 			return errNotNow
 		}
-		u.install(n)
+		u.install(n, programs[lap])
 		return nil
 	}})
 	return true
 }
 
-func (u *turn) install(n *harness.Node) {
+func (u *turn) install(n *harness.Node, program string) {
 	u.cycle(func(n *harness.Node) {
 		n.Stop()
-		n.Program, n.ServesHTTP = u.program, true
+		n.Program, n.ServesHTTP = program, true
 		u.hazards.mu.Lock()
 		defer u.hazards.mu.Unlock()
 		u.hazards.upgraded = append(u.hazards.upgraded, n)
@@ -72,7 +87,7 @@ func (u *turn) install(n *harness.Node) {
 // wait for ever there.
 func (r *run) upgradeStuck(ctx context.Context) {
 	if n := r.hazards.frail; slices.Contains(r.hazards.stillOld(r.fleet.Nodes), n) && n.Readyz(ctx) != nil {
-		(&turn{run: r, name: "upgrade a server that is stuck", rng: r.rng("stuck")}).install(n)
+		(&turn{run: r, name: "upgrade a server that is stuck", rng: r.rng("stuck")}).install(n, r.program)
 	}
 }
 
@@ -80,4 +95,12 @@ func (h *hazards) stillOld(servers []*harness.Node) []*harness.Node {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(servers), func(n *harness.Node) bool { return slices.Contains(h.upgraded, n) })
+}
+
+// lap returns how often all servers have changed their program, and the servers that have not changed it since.
+func (h *hazards) lap(servers []*harness.Node) (lap int, waiting []*harness.Node) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	lap = len(h.upgraded) / len(servers)
+	return lap, slices.DeleteFunc(slices.Clone(servers), func(n *harness.Node) bool { return slices.Contains(h.upgraded[lap*len(servers):], n) })
 }
