@@ -1,6 +1,6 @@
 # Few verbs. What each check does stands in .ci/run.
 
-.PHONY: check ci cross lint test long short race watermill chaos members moves fuzz sim soak long-soak poison fencing takeover urgent links sites greedy flights polls bench proto fmt demo release deploy-check deploy-all
+.PHONY: check ci cross lint test long short race watermill chaos members moves fuzz sim storm soak long-soak poison fencing takeover urgent links sites greedy flights polls bench proto fmt demo release deploy-check deploy-all
 
 SEED ?= 1
 SEEDS ?= 1
@@ -52,6 +52,9 @@ fuzz: ## guided fuzzing, two seconds for each target; the ordinary tests run onl
 
 sim: ## make sim SEED=42 replays a seed; SEEDS= STEPS= FAULTS=default|all WORKLOAD=streams|kinds|groups|links|sites
 	go test ./integration/sim -run TestSim -seed $(SEED) -seeds $(SEEDS) -steps $(STEPS) -workload $(WORKLOAD) -faults $(FAULTS) -timeout 0
+
+storm: ## storms over whole servers in virtual time; make storm SEED=42 SEEDS=20 ARGS='-faults wipe,resize'
+	go test ./integration/storm -run TestStorms -count 1 -timeout 0 -v -seed $(SEED) -seeds $(SEEDS) $(ARGS)
 
 soak: ## all tests with their large sizes, the chaos test in each mode, also with sites, and 9,000 seeds of the simulator
 	go test -tags long,soak -timeout 0 ./...
