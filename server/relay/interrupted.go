@@ -143,7 +143,7 @@ func (r *Relay) onward(ctx context.Context, to *grpc.ClientConn, method string) 
 	}
 	number := strconv.FormatUint(r.Process.NextID(), 16)
 	there, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	once := sync.OnceFunc(func() {
+	finish := func() {
 		defer cancel()
 		if !r.Interrupted(ctx, context.Cause(ctx)) {
 			return
@@ -152,10 +152,12 @@ func (r *Relay) onward(ctx context.Context, to *grpc.ClientConn, method string) 
 		defer done()
 		// If the call fails, the other server takes the client for dead, or has lost this server too.
 		_ = to.Invoke(call, "/"+interruptService+"/"+interruptMethod, wrapperspb.String(number), &emptypb.Empty{})
-	})
-	stop := context.AfterFunc(ctx, once)
+	}
+	stop := context.AfterFunc(ctx, finish)
 	return metadata.AppendToOutgoingContext(there, relayedStream, number), func() {
-		stop()
-		once()
+		if stop() {
+			finish()
+		}
+		<-there.Done()
 	}
 }
