@@ -45,6 +45,7 @@ func dial(t *testing.T, l *listeners.Bounded, accepted <-chan net.Conn) (client,
 	}
 }
 
+// The listener has real sockets here, as it has in a server.
 func TestBoundedListener(t *testing.T) {
 	inner, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -103,6 +103,10 @@ func (n *node) token() uint64 {
 
 func TestOldSiteReturnsWithWhatOnlyItHad(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testOldSiteReturnsWithWhatOnlyItHad)
+}
+
+func testOldSiteReturnsWithWhatOnlyItHad(t *testing.T) {
 	r := openSites(t, 1, "async")
 	e1, w1 := r.nodes["e1"], r.nodes["w1"]
 	main := &perdurepb.SiteLostRequest{Cluster: "main"}
@@ -182,6 +186,10 @@ func TestOldSiteReturnsWithWhatOnlyItHad(t *testing.T) {
 // The west does not know that a cluster without sites has deleted a store, so its promotion defines that store again.
 func TestRevivedStoreGetsNewIDs(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testRevivedStoreGetsNewIDs)
+}
+
+func testRevivedStoreGetsNewIDs(t *testing.T) {
 	r := openSites(t, 1, "async")
 	const near = ", {name: near, endpoint: true}"
 	r.document = replace(t, r.document, "clusters:\n", "clusters:\n  - {name: local, services: [{name: l, server: e1}], stores: [{name: other}"+near+"]}\n")
@@ -212,6 +220,10 @@ func TestRevivedStoreGetsNewIDs(t *testing.T) {
 // The standby's log has a store that its view of the realm lacks.
 func TestPromotedViewLacksAStore(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testPromotedViewLacksAStore)
+}
+
+func testPromotedViewLacksAStore(t *testing.T) {
 	r := openSites(t, 1, "async")
 	r.publish("e", "a", "w1")
 	if err := r.nodes["w1"].realm.SaveView(); err != nil {
@@ -241,6 +253,10 @@ func TestPromotedViewLacksAStore(t *testing.T) {
 
 func TestLoserOfAConflictIsSetAside(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testLoserOfAConflictIsSetAside)
+}
+
+func testLoserOfAConflictIsSetAside(t *testing.T) {
 	r := openSites(t, 1, "async")
 	r.publish("e", "a", "w1")
 	r.cut(wan)
@@ -342,6 +358,10 @@ var promotedBacklog = flag.Int("promoted-backlog", 10, "MiB of messages in TestP
 func TestPromotionWithABacklog(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
+	testnet.Bubble(t, testPromotionWithABacklog)
+}
+
+func testPromotionWithABacklog(t *testing.T) {
 	r := openSites(t, 1, "async")
 	r.with("big", "async")
 	p, w1 := r.serving("e", "big").mustPublisher("big"), r.nodes["w1"]

@@ -15,6 +15,10 @@ import (
 func TestClientsFollowAPromotion(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
+	testnet.Bubble(t, testClientsFollowAPromotion)
+}
+
+func testClientsFollowAPromotion(t *testing.T) {
 	r := openSites(t, 1, "async")
 	east, west := r.nodes["e1"], r.nodes["w1"]
 	check := func(err error) {
@@ -23,8 +27,8 @@ func TestClientsFollowAPromotion(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	dial := func(addresses string, opts ...client.Option) *client.Client {
-		c, err := east.connectTo(addresses, opts...)
+	dial := func(addresses string) *client.Client {
+		c, err := east.connectTo(addresses)
 		check(err)
 		t.Cleanup(func() { _ = c.Close(t.Context()) })
 		return c

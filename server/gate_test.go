@@ -164,6 +164,10 @@ func testGateOfAStandbySite(t *testing.T) {
 func TestFormedAgainServesOnlyBehindItsGate(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
+	testnet.Bubble(t, testFormedAgainServesOnlyBehindItsGate)
+}
+
+func testFormedAgainServesOnlyBehindItsGate(t *testing.T) {
 	r := openSites(t, 1, "sync\n    durability: memory")
 	r.protected("e")
 	r.publish("e", "before", "w1")
@@ -183,6 +187,10 @@ func TestFormedAgainServesOnlyBehindItsGate(t *testing.T) {
 func TestNewClusterWaitsForItsStandbySite(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
+	testnet.Bubble(t, testNewClusterWaitsForItsStandbySite)
+}
+
+func testNewClusterWaitsForItsStandbySite(t *testing.T) {
 	r := openSites(t, 1, "sync")
 	e1 := r.nodes["e1"]
 	more := replace(t, replace(t, r.document, "servers: [w1]", "servers: [w1, never], core: [w1]"), "endpoints:\n", `  - name: later

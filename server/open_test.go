@@ -306,6 +306,8 @@ func testTuningIsLive(t *testing.T) {
 
 // An Open that fails undoes what it did: the same directory and ports serve the
 // next one.
+//
+//lint:ignore house it tests that Open gives real sockets back
 func TestOpenUndoes(t *testing.T) {
 	t.Parallel()
 	used, err := net.Listen("tcp", "127.0.0.1:0")

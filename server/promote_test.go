@@ -241,6 +241,10 @@ const siteRefused = perdurepb.Reason_REASON_SITE_REFUSED
 // The east runs on behind a cut. It stops at the first contact, and returns as the standby.
 func TestPromoteAPair(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testPromoteAPair)
+}
+
+func testPromoteAPair(t *testing.T) {
 	r := openSites(t, 1, "async")
 	e1, w1 := r.nodes["e1"], r.nodes["w1"]
 	r.publish("e", "both", "w1")
@@ -289,6 +293,10 @@ func TestPromoteAPair(t *testing.T) {
 // A promotion undoes no removal of a password that has succeeded. While a site is away, the operator learns that it would.
 func TestRemovedPasswordsReachBothSites(t *testing.T) {
 	t.Parallel()
+	testnet.Bubble(t, testRemovedPasswordsReachBothSites)
+}
+
+func testRemovedPasswordsReachBothSites(t *testing.T) {
 	r := openSites(t, 1, "async")
 	e1, w1 := r.nodes["e1"], r.nodes["w1"]
 	e1.reaches(w1)
@@ -320,6 +328,10 @@ func TestRemovedPasswordsReachBothSites(t *testing.T) {
 func TestPromoteWithPermissions(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
+	testnet.Bubble(t, testPromoteWithPermissions)
+}
+
+func testPromoteWithPermissions(t *testing.T) {
 	r := openSites(t, 1, "async")
 	r.publish("e", "a", "w1")
 	e1, w1 := r.nodes["e1"], r.nodes["w1"]
@@ -384,6 +396,10 @@ func TestPromoteWithPermissions(t *testing.T) {
 func TestStartWaitsForTheOtherSite(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
+	testnet.Bubble(t, testStartWaitsForTheOtherSite)
+}
+
+func testStartWaitsForTheOtherSite(t *testing.T) {
 	r := openSites(t, 1, "async")
 	r.publish("e", "a", "w1")
 	r.stop("e1", "w1")
@@ -412,6 +428,10 @@ func TestStartWaitsForTheOtherSite(t *testing.T) {
 func TestBothSitesArePromoted(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
+	testnet.Bubble(t, testBothSitesArePromoted)
+}
+
+func testBothSitesArePromoted(t *testing.T) {
 	r := openSites(t, 1, "async")
 	r.publish("e", "a", "w1")
 	r.cut(wan)
@@ -469,6 +489,10 @@ func testStrangersPromoteNothing(t *testing.T) {
 func TestEmptyServerFoundsASecondRealm(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
+	testnet.Bubble(t, testEmptyServerFoundsASecondRealm)
+}
+
+func testEmptyServerFoundsASecondRealm(t *testing.T) {
 	r := openSites(t, 1, "async")
 	r.publish("e", "a", "w1")
 	wipe := func() {
@@ -503,6 +527,10 @@ func TestEmptyServerFoundsASecondRealm(t *testing.T) {
 func TestPromotionIsInterrupted(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
+	testnet.Bubble(t, testPromotionIsInterrupted)
+}
+
+func testPromotionIsInterrupted(t *testing.T) {
 	r := openSites(t, 3, "sync")
 	west := []string{"w1", "w2", "w3"}
 	r.publish("e", "a", west...)

@@ -80,6 +80,8 @@ func testOneAuthorityForClientsAndServers(t *testing.T) {
 }
 
 // A client with a valid token waits for an issuer that fails.
+//
+//lint:ignore house a server reaches its issuers only through sockets
 func TestIssuerIsAwayForAMoment(t *testing.T) {
 	t.Parallel()
 	signer, _ := newTokens(t)

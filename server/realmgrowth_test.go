@@ -36,6 +36,10 @@ func objectsOf(f func()) float64 {
 // size. The status of many stores comes in pieces, and is complete.
 func TestRealmChangeReadsOnce(t *testing.T) { // not parallel: it counts the objects of the process
 	testtier.Long(t)
+	testnet.Bubble(t, testRealmChangeReadsOnce)
+}
+
+func testRealmChangeReadsOnce(t *testing.T) {
 	for _, stores := range []int{300, 1100} {
 		n := start(t, string(manyStores(0)))
 		document := manyStores(stores)

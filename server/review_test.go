@@ -272,16 +272,14 @@ func TestEveryStreamIsReviewed(t *testing.T) {
 	const size, count = 256 << 10, 24
 	body := make([]byte, size)
 	must(rand.Read(body)) // it must not shrink if it is compressed
-	filled := func(t *testing.T) *reviewed {
-		r := startReviewed(t)
+	fill := func(r *reviewed) {
 		p := must(r.connect("root").Publisher(r.ctx(), "inner"))
 		for range count {
 			must(p.Publish(r.ctx(), &message.Message{Body: body}))
 		}
 		if err := errors.Join(os.MkdirAll(r.config.stateDir(), 0o700), os.WriteFile(filepath.Join(r.config.stateDir(), "large.state"), make([]byte, size*count), 0o600)); err != nil {
-			t.Fatal(err)
+			r.t.Fatal(err)
 		}
-		return r
 	}
 
 	for _, w := range []struct {
@@ -292,7 +290,8 @@ func TestEveryStreamIsReviewed(t *testing.T) {
 		for _, change := range changes {
 			t.Run(w.name+"/"+change.name, func(t *testing.T) {
 				testnet.Bubble(t, func(t *testing.T) {
-					r := filled(t)
+					r := startReviewed(t)
+					fill(r)
 					header := r.bearer("app", time.Hour)
 					if change.password {
 						password(r, hashes[0])

@@ -229,6 +229,10 @@ func testStoreOfALostMoveServesAgain(t *testing.T) {
 func TestMovedStoreSurvivesAPromotion(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
+	testnet.Bubble(t, testMovedStoreSurvivesAPromotion)
+}
+
+func testMovedStoreSurvivesAPromotion(t *testing.T) {
 	r := openSites(t, 1, "async")
 	w2 := single(t)
 	w2.Name, w2.Core, w2.ListenPeer = "w2", r.configs["w1"].Core, freeAddresses(t, 1)[0]

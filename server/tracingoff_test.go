@@ -11,6 +11,8 @@ import (
 
 // The exporter refuses an authority for a collector without TLS. The variable may be meant for
 // another program.
+//
+//lint:ignore house a server reaches its collector only through sockets
 func TestVariablesOfOpenTelemetryStopNoServer(t *testing.T) {
 	collector := httptest.NewServer(http.NotFoundHandler())
 	defer collector.Close()

@@ -341,7 +341,7 @@ func TestPositionOfADeletedMap(t *testing.T) {
 		return replace(t, replace(t, testRealm, "endpoints:\n", "endpoints:\n  - {name: seats, store: seats, template: ftl.map.template}\n"),
 			"    stores:\n", "    stores:\n      - {name: seats, durables: ["+durables+"]}\n")
 	}
-	open := func(m *heldMap) {
+	create := func(m *heldMap) {
 		if _, err := m.messages.GetKeys(m.ctx(), &perdurepb.GetKeysRequest{Endpoint: "seats", Durable: "table", Kind: perdurepb.Kind_KIND_MAP}); err != nil {
 			m.t.Fatal(err)
 		}
@@ -354,7 +354,7 @@ func TestPositionOfADeletedMap(t *testing.T) {
 			if _, err := m.admin.DeleteDurable(m.ctx(), &perdurepb.DeleteDurableRequest{Store: "seats", Durable: "table"}); err != nil {
 				m.t.Fatal(err)
 			}
-			open(m)
+			create(m)
 		}},
 		"by the definition": {"{name: table, type: map}", func(m *heldMap) {
 			m.apply(define(""))
@@ -364,7 +364,7 @@ func TestPositionOfADeletedMap(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			testnet.Bubble(t, func(t *testing.T) {
 				m := &heldMap{node: start(t, define(c.durables)), t: t}
-				open(m)
+				create(m)
 				m.p = m.mustPublisher("seats")
 				m.put("a")
 				_, old, err := m.watch(&perdurepb.WatchKeysRequest{})
