@@ -81,6 +81,8 @@ type object struct {
 
 // TestFlights works with the 20,000 flights of the sample data, by command line alone. It compares
 // the results with those that it computes from the file.
+//
+//lint:ignore house commands connect through sockets
 func TestFlights(t *testing.T) {
 	testtier.Long(t)
 	all, file := readFlights(t)

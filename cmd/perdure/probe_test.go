@@ -10,6 +10,7 @@ import (
 	"github.com/perdure/perdure/server"
 )
 
+//lint:ignore house commands connect through sockets
 func TestProbe(t *testing.T) {
 	dir := t.TempDir()
 	expect := func(code int, text string, environ []string, args ...string) {

@@ -45,6 +45,7 @@ type oneServer struct {
 	address string
 }
 
+//lint:ignore house commands connect through sockets
 func newServer(t *testing.T) *oneServer {
 	t.Helper()
 	s, err := server.Open(t.Context(), server.Config{

@@ -123,6 +123,7 @@ type tableScenario struct {
 	sent              int
 }
 
+//lint:ignore house the table servers are processes, and connect through sockets
 func newTableScenario(t *testing.T, key string) *tableScenario {
 	cluster := perduretest.Start(t, perduretest.Realm(tableRealm))
 	s := &tableScenario{T: t, key: key, connect: cluster.Addresses(), dir: t.TempDir()}

@@ -18,6 +18,8 @@ import (
 var definition string
 
 // start starts a real server in the process of the test. One is enough here.
+//
+//lint:ignore house the example shows the defaults of perduretest
 func start(t *testing.T) (context.Context, *perduretest.Cluster) {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)

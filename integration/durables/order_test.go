@@ -101,6 +101,8 @@ func (a *airports) handle(of *program, restart func()) client.Handler {
 // Twelve workers in three programs process the flights of all airports. Each airport has its flights
 // processed in order, one at a time, although deliveries fail, programs end and the leader is
 // killed.
+//
+//lint:ignore house integration tests keep real sockets and real stalls
 func TestOrderByKey(t *testing.T) {
 	cluster := perduretest.StartCluster(t, 3, perduretest.Realm(orderRealm))
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)

@@ -31,6 +31,8 @@ endpoints:
 
 // One message that always fails does not hold up the others, becomes a dead letter, and keeps
 // nothing on the disk of what was published with it. make poison does it with ten million messages.
+//
+//lint:ignore house integration tests keep real sockets and real stalls
 func TestPoison(t *testing.T) {
 	n := 300_000
 	if text := os.Getenv("PERDURE_POISON"); text != "" {

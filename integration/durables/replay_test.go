@@ -27,6 +27,8 @@ endpoints:
 
 // A new durable begins where its subscriber says, with the messages that the store retains. The
 // order stays that of the store, also while others publish and when the leader is killed.
+//
+//lint:ignore house integration tests keep real sockets and real stalls
 func TestReplay(t *testing.T) {
 	cluster := perduretest.StartCluster(t, 3, perduretest.Realm(replayRealm))
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)

@@ -48,6 +48,7 @@ type rig struct {
 	endpoint string
 }
 
+//lint:ignore house integration tests keep real sockets and real stalls
 func newRig(t *testing.T, servers int, endpoint string) *rig {
 	t.Parallel()
 	services := []string{"{name: m1, server: s1}", "{name: m2, server: s2}", "{name: m3, server: s3}"}[:servers]

@@ -18,6 +18,8 @@ import (
 
 // Every message passes a router, which receives, publishes and acknowledges in one transaction. The suite
 // then accepts no message twice.
+//
+//lint:ignore house Watermill's suite calls t.Run, which a bubble forbids
 func TestExactlyOnce(t *testing.T) {
 	servers := perduretest.Start(t, perduretest.Realm(realmText))
 	r := newRelay(t, servers)
@@ -41,6 +43,8 @@ func (p forgetful) Publish(topic string, messages ...*wmmessage.Message) error {
 }
 
 // Produced messages are stored once, while servers fail and routers lose confirmations.
+//
+//lint:ignore house integration tests keep real sockets and real stalls
 func TestRestart(t *testing.T) {
 	servers := perduretest.Start(t, perduretest.Realm(realmText))
 	r := newRelay(t, servers)

@@ -17,6 +17,8 @@ import (
 var whole = flag.Bool("whole", false, "the tests over HTTP have Watermill's usual sizes instead of its short ones, and restart the server")
 
 // suiteOverHTTP runs Watermill's tests through overHTTP. topic describes the endpoints that they create.
+//
+//lint:ignore house Watermill's suite calls t.Run, which a bubble forbids
 func suiteOverHTTP(t *testing.T, features tests.Features, topic client.Endpoint, key func(*wmmessage.Message) string) {
 	servers := perduretest.Start(t, perduretest.Realm(realmText), perduretest.HTTP())
 	if features.ForceShort = !*whole; *whole && !raceDetector {

@@ -26,6 +26,8 @@ clusters:
 `
 
 // suite runs Watermill's tests, with a server of their own. cfg may change the configuration.
+//
+//lint:ignore house Watermill's suite calls t.Run, which a bubble forbids
 func suite(t *testing.T, features tests.Features, cfg func(*testing.T, *watermill.Config)) {
 	suiteThrough(t, perduretest.Start(t, perduretest.Realm(realmText)), features, cfg, func(p wmmessage.Publisher) wmmessage.Publisher { return p })
 }

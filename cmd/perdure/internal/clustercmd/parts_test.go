@@ -21,6 +21,8 @@ import (
 
 // The parts of a cluster are saved into files of their own, and a file is loaded into the parts that have
 // its stores now.
+//
+//lint:ignore house commands connect through sockets
 func TestPartsAreSavedAndLoaded(t *testing.T) {
 	t.Parallel()
 	const definition = `realm: shop

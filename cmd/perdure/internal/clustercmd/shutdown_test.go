@@ -10,6 +10,8 @@ import (
 )
 
 // A server can be asked to stop after the only server whose address the user gave has ended.
+//
+//lint:ignore house commands connect through sockets
 func TestConnectEach(t *testing.T) {
 	t.Parallel()
 	cluster := perduretest.StartCluster(t, 3)

@@ -16,6 +16,8 @@ import (
 )
 
 // browse prints what sub would print, and leaves the messages to the subscriber.
+//
+//lint:ignore house commands connect through sockets
 func TestBrowse(t *testing.T) {
 	servers := perduretest.Start(t)
 	c := servers.Connect(t)
