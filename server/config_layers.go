@@ -106,6 +106,8 @@ func (l *layers) readEnvironment(env map[string]string) {
 			l.set(key, env[key], name)
 		case strings.HasPrefix(key, "client_tls_"), slices.Contains([]string{"client_user", "client_password", "client_password_file", "client_token_file"}, key):
 			// of commands that connect to servers
+		case strings.HasPrefix(key, "bench_"), key == "secure":
+			// of perdure bench and perdure dev, although they resemble keys
 		default:
 			// A name that resembles no key belongs to another command, such as
 			// PERDURE_CONNECT.
