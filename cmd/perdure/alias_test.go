@@ -1,7 +1,7 @@
 package main
 
 import (
-	"os"
+	"io"
 	"strings"
 	"testing"
 
@@ -36,6 +36,7 @@ func TestAliases(t *testing.T) {
 			if err := cmd.ParseFlags(args); err != nil {
 				t.Fatalf("%s %q: %v", tc.command, args, err)
 			}
+			cmd.SetErr(io.Discard)
 			if err := p.FromEnvironment(cmd); err != nil {
 				t.Fatalf("%s %q: %v", tc.command, environ, err)
 			}
@@ -56,51 +57,6 @@ func TestAliases(t *testing.T) {
 		code, help, _ := output(t, "", append(strings.Fields(tc.command), "--help")...)
 		if code != cli.ExitOK || strings.Contains(help, "--"+tc.alias+" ") || !strings.Contains(help, "["+tc.variable+"]") {
 			t.Errorf("%s: help shows the alias --%s, or lacks %s:\n%s", tc.command, tc.alias, tc.variable, help)
-		}
-	}
-}
-
-// Every command of release 0.2.0 accepts its arguments, flags and variables. The scripts run the spellings that
-// have become aliases.
-func TestCommandsOfPreviousRelease(t *testing.T) {
-	text, err := os.ReadFile("testdata/commands-0.2.0.txt")
-	if err != nil {
-		t.Fatal(err)
-	}
-	lines := strings.Split(strings.TrimSpace(string(text)), "\n")
-	connection := strings.TrimPrefix(lines[1], "CONNECTION")
-	p := &cli.Program{}
-	typed, inherited := root(&cli.Program{}), root(p) // for the command line, and for the environment
-	for _, line := range lines[2:] {
-		var args, environ []string
-		flagOf := map[string]string{} // by variable
-		var flag, value string
-		for _, word := range strings.Fields(strings.Replace(line, "CONNECTION", connection, 1))[1:] {
-			if variable, ok := strings.CutPrefix(word, "$"); ok {
-				environ, flagOf[variable] = append(environ, variable+"="+value), flag
-				continue
-			}
-			if long, ok := strings.CutPrefix(word, "--"); ok {
-				flag, value, _ = strings.Cut(long, "=")
-			}
-			args = append(args, word)
-		}
-		if err := checkArguments(typed, args, true); err != nil {
-			t.Errorf("%s: %v", line, err)
-			continue
-		}
-		p.Environ = environ
-		cmd, _, _ := inherited.Find(args) // checkArguments has found it
-		if _, own := cmd.Annotations[cli.OwnEnvironment]; own {
-			continue // TestDocumentedServerConfiguration and package server check these
-		}
-		if err := p.FromEnvironment(cmd); err != nil {
-			t.Errorf("%s: %v", line, err)
-		}
-		for variable, flag := range flagOf {
-			if from := cmd.Flags().Lookup(flag).Annotations[cli.FromVariable]; len(from) == 0 || from[0] != variable {
-				t.Errorf("%s: --%s does not read %s", cmd.CommandPath(), flag, variable)
-			}
 		}
 	}
 }

@@ -8,10 +8,10 @@
 // a usage error, and 3 if only a part was done. The text of an error says what happened and
 // what to do, and ends with a stable reason code. With -o json the error is an object.
 //
-// Every flag has an environment variable: --idle-timeout is PERDURE_IDLE_TIMEOUT. A flag
-// overrides its variable. The variable of a repeatable flag holds a list with commas. If the
-// same flag has another meaning in another command, the variable contains the name of the
-// command: PERDURE_BENCH_CONNECT, PERDURE_DEMO_COUNT, PERDURE_DEV_DATA.
+// Every flag has an environment variable, which the help shows. A flag overrides its variable. The
+// variable of a repeatable flag holds a list with commas. Most flags of release 0.3.0 have a short
+// variable: --idle-timeout is PERDURE_IDLE_TIMEOUT. That of a later flag contains the command, as in
+// PERDURE_RESTORE_CHECK, so that it captures no variable which a script sets for another command.
 //
 // Client commands keep no state between runs, except for the session file of an import. The
 // program has no configuration of its own: package server reads that of a server, and the realm

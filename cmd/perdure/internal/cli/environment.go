@@ -19,43 +19,8 @@ const OwnEnvironment = "environment"
 // the variable.
 const FromVariable = "from variable"
 
-// variable returns the usual name of the environment variable for a flag.
-func variable(flag string) string {
-	return "PERDURE_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
-}
-
-// EnvName returns the name of the environment variable for a flag of a command. If the same flag
-// has another meaning in another command, the name contains the command: a variable that is set
-// for pub --connect must not affect bench, nor one for server --data affect dev.
-func EnvName(cmd *cobra.Command, flag string) string {
-	if _, own := cmd.Annotations[OwnEnvironment]; own {
-		return variable(flag)
-	}
-	switch {
-	case flag == "print":
-		return variable("output") // the same variable as for -o of other commands
-	case (flag == "file" || flag == "output") && cmd.Flags().Lookup("print") != nil:
-		return variable(cmd.Name() + "-" + flag) // this --output is an alias of --file
-	}
-	switch flag {
-	case "proxy", "region", "tls-ca", "tls-cert", "tls-key", "tls-dir", "user", "password-file", "token-file":
-		return variable("client-" + flag) // the variables without client are those of a server
-	}
-	if flag != "output" && cmd.HasParent() {
-		top := cmd
-		for top.Parent().HasParent() {
-			top = top.Parent()
-		}
-		switch name := top.Name(); {
-		case name == "bench", name == "dev" && flag == "data", name == "demo" && flag == "count":
-			return variable(name + "-" + flag)
-		}
-	}
-	return variable(flag)
-}
-
 // FromEnvironment sets the flags that are missing on the command line from their variables. An
-// empty variable counts as missing.
+// empty variable counts as missing. It warns of a variable that had another meaning in release 0.2.0.
 func (p *Program) FromEnvironment(cmd *cobra.Command) error {
 	if _, own := cmd.Annotations[OwnEnvironment]; own {
 		return nil
@@ -81,6 +46,9 @@ func (p *Program) FromEnvironment(cmd *cobra.Command) error {
 		}
 		if e != nil {
 			err = Usagef(cmd, "environment: %s: %s", name, badValue(f, value, e))
+		} else if changedMeaning(cmd, name, value) {
+			fmt.Fprintf(cmd.ErrOrStderr(), "perdure: warning: %s=%s sets --%s; if that is meant, give the flag instead, and otherwise unset the variable\n",
+				name, Cell(value), f.Name)
 		}
 	})
 	if err == nil {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -27,7 +28,7 @@ func RestoreCommand(p *cli.Program) *cobra.Command {
 			"The definition names servers. If yours have other names, give --map-server.\n\n" +
 			"--check proves without servers that DIR can be restored, and names the servers that it needs. It\n" +
 			"ends with 1 if the backup is damaged or unfinished. It ends with 3 if the backup can be restored,\n" +
-			"but has gaps, such as a missing cluster.\n\n" +
+			"but has gaps, such as a missing cluster. With PERDURE_CHECK=true, give --check or --check=false.\n\n" +
 			"The users of the backup get their passwords and rights back. So give --user, if the backup has users.",
 		Example: "  perdure restore /backups/2026-11-22\n" +
 			"  perdure restore /backups/2026-11-22 --check\n" +
@@ -39,6 +40,9 @@ func RestoreCommand(p *cli.Program) *cobra.Command {
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := refuseCheckVariable(p, cmd); err != nil {
+			return err
+		}
 		servers, err := parsePairs(cmd, "--map-server", "server", splitPairs(*pairs))
 		if err == nil && !*check {
 			err = conn.Check(cmd)
@@ -70,6 +74,17 @@ func RestoreCommand(p *cli.Program) *cobra.Command {
 		return printBackup(p, "restored", args[0], b.Manifest, kept, *output)
 	}
 	return cmd
+}
+
+// refuseCheckVariable returns an error if PERDURE_CHECK might mean --check. Release 0.2.0 ignored the variable
+// and restored, and 0.3.0 only checked. A wrong guess would restore by surprise, or end with 0 and no data.
+func refuseCheckVariable(p *cli.Program, cmd *cobra.Command) error {
+	value := p.Variable("PERDURE_CHECK")
+	if on, err := strconv.ParseBool(value); value == "" || err == nil && !on || cmd.Flags().Changed("check") {
+		return nil
+	}
+	return cli.Usagef(cmd, "nothing was done: PERDURE_CHECK=%s is in the environment, and may be meant for another command; "+
+		"give --check to only check the backup, or --check=false to restore it", cli.Cell(value))
 }
 
 // readBackup reads and verifies a backup, and prints its warnings. With gaps, these include its gaps.

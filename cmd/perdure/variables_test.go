@@ -1,0 +1,286 @@
+package main
+
+import (
+	"cmp"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/server"
+)
+
+// A releasedCommand is one line of a file testdata/commands-VERSION.txt. Each release has such a file.
+type releasedCommand struct {
+	args     []string // with all flags
+	settings []setting
+}
+
+// A setting is a variable, the flag that it sets, and a valid value.
+type setting struct{ variable, flag, value string }
+
+func (c releasedCommand) reads(variable string) bool {
+	return slices.ContainsFunc(c.settings, func(s setting) bool { return s.variable == variable })
+}
+
+// released returns the commands of the releases that match a pattern.
+func released(t *testing.T, version string) (commands []releasedCommand) {
+	t.Helper()
+	files, err := filepath.Glob("testdata/commands-" + version + ".txt")
+	if err != nil || len(files) == 0 {
+		t.Fatalf("no list of the commands of %s: %v", version, err)
+	}
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		lines := strings.Split(strings.TrimSpace(string(text)), "\n")
+		connection := strings.TrimPrefix(lines[1], "CONNECTION")
+		for _, line := range lines[2:] {
+			var c releasedCommand
+			var flag, value string
+			for _, word := range strings.Fields(strings.Replace(line, "CONNECTION", connection, 1))[1:] {
+				if variable, ok := strings.CutPrefix(word, "$"); ok {
+					c.settings = append(c.settings, setting{variable, flag, value})
+					continue
+				}
+				if long, ok := strings.CutPrefix(word, "--"); ok {
+					flag, value, _ = strings.Cut(long, "=")
+				}
+				c.args = append(c.args, word)
+			}
+			commands = append(commands, c)
+		}
+	}
+	return commands
+}
+
+// variablesOf returns all variables that some commands read.
+func variablesOf(commands []releasedCommand) map[string]bool {
+	all := map[string]bool{}
+	for _, c := range commands {
+		for _, s := range c.settings {
+			all[s.variable] = true
+		}
+	}
+	return all
+}
+
+// inherit lets a command read an environment, and returns its warnings. The command forgets what it read before.
+func inherit(cmd *cobra.Command, environ ...string) (warnings string, err error) {
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		f.Changed = false
+		delete(f.Annotations, cli.FromVariable)
+	})
+	var said strings.Builder
+	cmd.SetErr(&said)
+	err = (&cli.Program{Environ: environ}).FromEnvironment(cmd)
+	return said.String(), err
+}
+
+// find returns the command that some arguments select.
+func find(t *testing.T, root *cobra.Command, args ...string) *cobra.Command {
+	t.Helper()
+	cmd, _, err := root.Find(args)
+	if err != nil {
+		t.Fatalf("%q: %v", args, err)
+	}
+	return cmd
+}
+
+// Every command of a release accepts its arguments, flags and variables. The scripts run the spellings that
+// have become aliases.
+func TestCommandsOfPreviousRelease(t *testing.T) {
+	typed, inherited := root(&cli.Program{}), root(&cli.Program{}) // for the command line, and for the environment
+	for _, c := range released(t, "*") {
+		if err := checkArguments(typed, c.args, true); err != nil {
+			t.Errorf("%q: %v", c.args, err)
+			continue
+		}
+		for _, s := range c.settings {
+			cmd := find(t, inherited, c.args...)
+			if _, own := cmd.Annotations[cli.OwnEnvironment]; own {
+				continue // TestDocumentedServerConfiguration and package server check these
+			}
+			if cmd.Name() == "restore" && s.variable == "PERDURE_CHECK" {
+				continue // see TestRestoreRefusesTheVariableOfStatus
+			}
+			_, err := inherit(cmd, s.variable+"="+s.value)
+			if from := cmd.Flags().Lookup(s.flag).Annotations[cli.FromVariable]; err != nil || !slices.Equal(from, []string{s.variable}) {
+				t.Errorf("%s: --%s does not read %s: %v", cmd.CommandPath(), s.flag, s.variable, err)
+			}
+		}
+	}
+}
+
+// captured returns the flags below root that read a variable of a release, although their command did not.
+func captured(t *testing.T, root *cobra.Command) (flags []string) {
+	commands := released(t, "*")
+	all := variablesOf(commands)
+	all["PERDURE_CLIENT_PASSWORD"] = true // it has no flag
+	was := map[*cobra.Command][]releasedCommand{}
+	for _, c := range commands {
+		cmd := find(t, root, c.args...)
+		was[cmd] = append(was[cmd], c)
+	}
+	shared := variablesOf(was[find(t, root, "client", "ls")]) // those of the connection, and -o
+	cli.EachCommand(root, func(cmd *cobra.Command) {
+		own := variablesOf(was[cmd])
+		cmd.Flags().VisitAll(func(f *pflag.Flag) {
+			for _, name := range append([]string{f.Name}, f.Annotations["aliases"]...) {
+				if v := cli.EnvName(cmd, name); all[v] && !own[v] && (was[cmd] != nil || !shared[v]) {
+					flags = append(flags, cmd.CommandPath()+" --"+name)
+				}
+			}
+		})
+	})
+	return flags
+}
+
+func TestNewFlagsReadNoReleasedVariable(t *testing.T) {
+	for _, flag := range captured(t, root(&cli.Program{})) {
+		t.Errorf("%s reads a variable that scripts may set for another command; give the flag another name", flag)
+	}
+}
+
+// A new flag needs only its declaration. The check finds the cases in which that is not enough.
+func TestVariablesOfNewFlags(t *testing.T) {
+	all := root(&cli.Program{})
+	added := &cobra.Command{Use: "fly-by"}
+	find(t, all, "realm").AddCommand(added)
+	cli.ConnectionFlags(added)
+	cli.OutputFlag(added)
+	added.Flags().Int("count", 0, "")
+	find(t, all, "status").Flags().Int("count", 0, "")
+	cli.OutputFlag(find(t, all, "tls", "init"))
+	for command, want := range map[string]string{
+		"realm fly-by --count": "PERDURE_REALM_FLY_BY_COUNT", "realm fly-by --output": "PERDURE_OUTPUT",
+		"realm fly-by --connect": "PERDURE_CONNECT", "realm fly-by --user": "PERDURE_CLIENT_USER",
+		"status --count": "PERDURE_STATUS_COUNT", "tls init --output": "PERDURE_TLS_INIT_OUTPUT",
+	} {
+		words, flag, _ := strings.Cut(command, " --")
+		cmd := find(t, all, strings.Fields(words)...)
+		if _, err := inherit(cmd, "PERDURE_COUNT=1"); err != nil || cmd.Flags().Changed(flag) {
+			t.Errorf("%s reads PERDURE_COUNT: %v", command, err)
+		}
+		value := cmp.Or(cmd.Flags().Lookup(flag).DefValue, "x")
+		if _, err := inherit(cmd, want+"="+value); err != nil || !cmd.Flags().Changed(flag) {
+			t.Errorf("%s does not read %s: %v", command, want, err)
+		}
+	}
+	if got := captured(t, all); len(got) > 0 {
+		t.Errorf("these flags capture variables: %q", got)
+	}
+	find(t, all, "server").Flags().Int("count", 0, "")
+	find(t, all, "tls").Flags().String("cert", "", "")
+	if got, want := captured(t, all), []string{"perdure server --count", "perdure tls --cert"}; !slices.Equal(got, want) {
+		t.Errorf("the check finds %q, want %q", got, want)
+	}
+}
+
+// A server refuses a variable that resembles one of its own. It must accept those of all other commands.
+func TestServerAcceptsVariablesOfCommands(t *testing.T) {
+	all := variablesOf(released(t, "*"))
+	cli.EachCommand(root(&cli.Program{}), func(cmd *cobra.Command) {
+		cmd.Flags().VisitAll(func(f *pflag.Flag) { all[cli.EnvName(cmd, f.Name)] = true })
+	})
+	delete(all, "PERDURE_CONFIG") // it names a file
+	for _, variable := range slices.Sorted(maps.Keys(all)) {
+		flags := pflag.NewFlagSet("server", pflag.ContinueOnError)
+		server.Flags(flags)
+		if _, err := server.LoadConfig(flags, []string{variable + "=1"}); err != nil && strings.Contains(err.Error(), variable+" is not known") {
+			t.Error(err)
+		}
+	}
+}
+
+// A command warns of each variable that it read in release 0.3.0 for the first time, although 0.2.0 had both. Of the
+// commands that were new, only those warn whose work a variable narrows.
+func TestVariablesWithAnotherMeaningAreNamed(t *testing.T) {
+	all, before := root(&cli.Program{}), released(t, "0.2.0")
+	known := variablesOf(before)
+	narrowing := []string{"perdure site lost PERDURE_STORE", "perdure site release PERDURE_CLUSTER", "perdure site switch PERDURE_CLUSTER"}
+	manual, err := os.ReadFile("../../docs/cli.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range released(t, "0.3.0") {
+		cmd := find(t, all, c.args...)
+		was := slices.IndexFunc(before, func(old releasedCommand) bool { return find(t, all, old.args...) == cmd })
+		for _, s := range c.settings {
+			if cmd.Flags().Lookup(s.flag).Hidden || cmd.Name() == "restore" && s.flag == "check" {
+				continue // the help of 0.2.0 omitted the same flags, and restore refuses its variable
+			}
+			want := was >= 0 && known[s.variable] && !before[was].reads(s.variable) || slices.Contains(narrowing, cmd.CommandPath()+" "+s.variable)
+			said, err := inherit(cmd, s.variable+"="+s.value)
+			if err != nil || want && !strings.Contains(said, s.variable+"="+s.value+" sets --"+s.flag) || !want && said != "" {
+				t.Errorf("%s with %s says %q: %v; want a warning: %v", cmd.CommandPath(), s.variable, said, err, want)
+			}
+			if want && !slices.ContainsFunc(strings.Split(string(manual), "\n"), func(row string) bool {
+				return strings.Contains(row, "`"+s.variable+"`") && strings.Contains(row, "`"+strings.TrimPrefix(cmd.CommandPath(), "perdure ")+"`")
+			}) {
+				t.Errorf("docs/cli.md does not say that %s warns of %s", cmd.CommandPath(), s.variable)
+			}
+		}
+	}
+}
+
+// A command names a variable only if that sets a flag.
+func TestWarningNeedsAnEffect(t *testing.T) {
+	for _, tc := range []struct {
+		args, variable string
+		warns          bool
+	}{
+		{"map ls", "PERDURE_COUNT=1", true},
+		{"map ls --count 2", "PERDURE_COUNT=1", false},
+		{"map ls", "PERDURE_COUNT=", false},
+		{"events --limit 2", "PERDURE_COUNT=1", false},
+		{"sub", "PERDURE_DURABLE=a,b", true},
+		{"sub", "PERDURE_DURABLE=a", false},
+		{"sub --durable a,b", "PERDURE_DURABLE=a,b", false},
+	} {
+		p := &cli.Program{Environ: []string{tc.variable}}
+		cmd, rest, err := root(p).Find(strings.Fields(tc.args))
+		if err != nil || cmd.ParseFlags(rest) != nil {
+			t.Fatalf("%s: %v", tc.args, err)
+		}
+		var said strings.Builder
+		cmd.SetErr(&said)
+		if err := p.FromEnvironment(cmd); err != nil || strings.Contains(said.String(), tc.variable) != tc.warns {
+			t.Errorf("%s with %s says %q: %v", tc.args, tc.variable, &said, err)
+		}
+	}
+}
+
+// The directory is missing, so a restore that is not refused fails with 1 before it connects.
+func TestRestoreRefusesTheVariableOfStatus(t *testing.T) {
+	for _, tc := range []struct {
+		environ, flag string
+		code          int
+	}{
+		{"PERDURE_CHECK=true", "", cli.ExitUsage},
+		{"PERDURE_CHECK=1", "", cli.ExitUsage},
+		{"PERDURE_CHECK=yes", "", cli.ExitUsage},
+		{"PERDURE_CHECK=false", "", cli.ExitFailed},
+		{"PERDURE_CHECK=", "", cli.ExitFailed},
+		{"PERDURE_CHECK=true", "--check", cli.ExitFailed},
+		{"PERDURE_CHECK=true", "--check=false", cli.ExitFailed},
+		{"PERDURE_CHECK=true PERDURE_RESTORE_CHECK=true", "", cli.ExitFailed},
+	} {
+		var said strings.Builder
+		args := append([]string{"restore", filepath.Join(t.TempDir(), "missing")}, strings.Fields(tc.flag)...)
+		code := run(t.Context(), args, strings.NewReader(""), io.Discard, &said, strings.Fields(tc.environ))
+		named := strings.Contains(said.String(), tc.environ) && strings.Contains(said.String(), "--check=false")
+		if code != tc.code || named != (code == cli.ExitUsage) {
+			t.Errorf("%s restore %s ends with %d, want %d: %s", tc.environ, tc.flag, code, tc.code, &said)
+		}
+	}
+}
