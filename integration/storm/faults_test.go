@@ -289,11 +289,19 @@ func forceQuorum(u *turn) bool {
 	u.destroy(victims)
 	mend()
 	if spared(core) < 2 {
-		u.force("", core, func(now *client.Status) bool { return now.Revision > status.Revision })
+		u.force("", core, func(ctx context.Context) bool { // an interrupted attempt may have raised the revision
+			now, err := u.admin.GetRealm(ctx, 0)
+			if err != nil || now.Revision <= status.Revision {
+				return false
+			}
+			core, err := u.admin.CoreServers(ctx)
+			return err == nil && slices.ContainsFunc(core.Servers, func(c client.CoreServer) bool { return c.State == "leader" })
+		})
 	}
 	for _, c := range dead {
-		u.force(c.Name, u.servers(), func(now *client.Status) bool {
-			return clusterIn(now, c.Name) != nil && clusterIn(now, c.Name).Epoch > c.Epoch
+		u.force(c.Name, u.servers(), func(ctx context.Context) bool {
+			now, err := u.admin.Status(ctx)
+			return err == nil && clusterIn(now, c.Name) != nil && clusterIn(now, c.Name).Epoch > c.Epoch
 		})
 	}
 	u.confirms()
@@ -302,12 +310,14 @@ func forceQuorum(u *turn) bool {
 }
 
 // force asks random servers to form a group again, until that has happened. An attempt may take effect and still fail.
-func (u *turn) force(cluster string, servers []string, formed func(*client.Status) bool) {
+func (u *turn) force(cluster string, servers []string, formed func(context.Context) bool) {
 	u.await(fmt.Sprintf("the group %q is formed again", cluster), func(ctx context.Context) error {
-		if status, err := u.admin.Status(ctx); err == nil && formed(status) {
+		if formed(ctx) {
 			return nil
 		}
-		return u.at(ctx, pick(u.rng, servers), func(a *client.Admin) error { return failure(a.ForceQuorum(ctx, cluster, nil, true)) })
+		err := u.at(ctx, pick(u.rng, servers), func(a *client.Admin) error { return failure(a.ForceQuorum(ctx, cluster, nil, true)) })
+		u.say("forces %q: %v", cluster, err)
+		return err
 	})
 	u.say("the group %q is formed again", cluster)
 }
