@@ -57,6 +57,8 @@ endpoints:
 
 // The test reads the options of curl itself. If the machine has curl, it also runs that. In the printed answers,
 // ... stands for any text, and RECEIPT and VERSION for texts that later commands use.
+//
+//lint:ignore house the program curl connects through sockets
 func TestCurlExamples(t *testing.T) {
 	t.Parallel()
 	page := strings.ReplaceAll(manual(), "\\\n", "")

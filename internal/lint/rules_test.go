@@ -59,9 +59,11 @@ var bans = []ban{{
 	applies: isPure,
 	instead: "the process's own source cannot be replayed; take a seed as an argument",
 }, {
-	from:    "time",
-	names:   []string{"Sleep"},
-	applies: func(s *source) bool { return s.test() && !uses(s, "testing/synctest") && !uses(s, module+"internal/testnet") },
+	from:  "time",
+	names: []string{"Sleep"},
+	applies: func(s *source) bool {
+		return s.test() && !uses(s, "testing/synctest") && !uses(s, module+"internal/testnet")
+	},
 	instead: "a real sleep; use testing/synctest, or wait for what you want to see",
 }, {
 	from:    "fmt",

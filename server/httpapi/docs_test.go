@@ -60,6 +60,8 @@ endpoints:
 `
 
 // The test reads the options of curl itself. If the machine has curl, it also runs that.
+//
+//lint:ignore house the program curl connects through sockets
 func TestCurlExamples(t *testing.T) {
 	t.Parallel()
 	page := strings.ReplaceAll(manual(), "\\\n", "")

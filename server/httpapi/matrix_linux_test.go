@@ -75,6 +75,8 @@ security:
 )
 
 // TestMatrixServer is the server of the matrix, until its input ends. In other processes it does nothing.
+//
+//lint:ignore house other processes connect to this server
 func TestMatrixServer(t *testing.T) {
 	if os.Getenv(matrixCore) == "" {
 		return
