@@ -8,6 +8,8 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+
+	"github.com/perdure/perdure/internal/longlock"
 )
 
 // LoadRequest tells LoadCluster what to load, and how.
@@ -134,7 +136,7 @@ type stateSender struct {
 	again chan struct{}
 	over  chan struct{} // closed when run has returned
 
-	mu sync.Mutex // one frame at a time
+	mu longlock.Mutex // one frame at a time
 }
 
 // alive is how often the client sends a keepalive while it reads the file. The

@@ -114,7 +114,7 @@ var layers = []layer{
 		"server/traces", "server/transfer", "server/upkeep",
 	)},
 
-	{"client", of("api/perdure/v1", "api/table/v1", "message", "internal/passwords", "internal/records", "internal/socket", "internal/tablelog", "internal/eventlog")},
+	{"client", of("api/perdure/v1", "api/table/v1", "message", "internal/longlock", "internal/passwords", "internal/records", "internal/socket", "internal/tablelog", "internal/eventlog")},
 	{"client/tracing", of("client", "message", "internal/spannames")},
 	{"client/health", of("client", "internal/usertext")},
 	{"client/backup", of("client", "realm", "message", "store/statefile", "internal/wholefile", "internal/usertext")},
