@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/perdure/perdure/client"
@@ -33,8 +34,7 @@ endpoints:
   - {name: jobs, store: jobs}
 `
 
-// inTime returns the next message, which must be the one that is wanted, and must not come before
-// a time. The test cannot say how much later it comes, because the machine may be loaded.
+// inTime returns the next message, which must be the one that is wanted, and must not come before a time.
 func inTime(t *testing.T, s *client.Subscription, want string, from time.Time) client.Delivery {
 	t.Helper()
 	d, err := s.Receive(limited(t))
@@ -72,14 +72,12 @@ func durable(t *testing.T, c *client.Client, name string, right func(client.Dura
 	t.Fatalf("durable %s is %+v", name, last)
 }
 
-// Messages expire, wait for their time and are redelivered when they must be, although the leader is
-// killed meanwhile.
-func TestLifetime(t *testing.T) {
-	t.Parallel()
-	cluster := perduretest.StartCluster(t, 3, perduretest.Realm(lifetimeRealm))
+// startJobs starts three servers with lifetimeRealm. It also returns a client, and a function that publishes for a durable.
+func startJobs(t *testing.T) (*perduretest.Cluster, *client.Client, func(to string, m message.Message)) {
+	cluster := perduretest.StartCluster(t, 3, perduretest.Realm(lifetimeRealm), perduretest.MemoryNetwork())
 	c := cluster.Connect(t)
 	p := publisher(t, c, "jobs")
-	send := func(to string, m message.Message) {
+	return cluster, c, func(to string, m message.Message) {
 		t.Helper()
 		m.Body = []byte(to + " " + m.Key)
 		m.SetString("to", to)
@@ -87,6 +85,18 @@ func TestLifetime(t *testing.T) {
 			t.Fatalf("publish %s: %v", m.Body, err)
 		}
 	}
+}
+
+func TestLifetime(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, testLifetime)
+	t.Run("ack timeout", func(t *testing.T) { synctest.Test(t, testAckTimeout) })
+}
+
+// Messages expire, wait for their time and are redelivered when they must be, although the leader is
+// killed meanwhile.
+func testLifetime(t *testing.T) {
+	cluster, c, send := startJobs(t)
 	work := subscribe(t, c, "jobs", client.Durable("work"))
 
 	start := time.Now()
@@ -121,52 +131,7 @@ func TestLifetime(t *testing.T) {
 	}
 	durable(t, c, "idle", func(d client.DurableStatus) bool { return d.Pending == 3 && d.Dropped.Expired == 1 })
 
-	t.Run("ack timeout", func(t *testing.T) {
-		one, two := subscribe(t, c, "jobs", client.Durable("quick"), client.Prefetch(1)), subscribe(t, cluster.Connect(t), "jobs", client.Durable("quick"), client.Prefetch(1))
-		send("quick", message.Message{Key: "slow"})
-		holder, other := one, two
-		short, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
-		d, err := one.Receive(short)
-		if cancel(); err != nil {
-			holder, other = two, one
-			d = inTime(t, holder, "quick slow", start)
-		}
-		// While the time is extended, nobody else gets the message.
-		for range 4 {
-			if err := d.Extend(time.Minute); err != nil {
-				t.Fatal(err)
-			}
-			short, cancel := context.WithTimeout(t.Context(), 400*time.Millisecond)
-			if d, err := other.Receive(short); err == nil {
-				t.Errorf("another subscriber received %s", d.Body())
-			}
-			cancel()
-		}
-		extended := time.Now()
-		if err := d.Extend(time.Second); err != nil {
-			t.Fatal(err)
-		}
-		again := inTime(t, other, "quick slow", extended.Add(time.Second-100*time.Millisecond))
-		if n := again.FailedDeliveries(); n != 1 {
-			t.Errorf("%d failed deliveries, want 1", n)
-		}
-		if err := d.AckSync(limited(t)); !errors.Is(err, client.ErrNotOwner) {
-			t.Errorf("the subscriber that was too slow acknowledges: %v", err)
-		}
-		if err := holder.Close(limited(t)); err != nil { // else it may get the message again
-			t.Fatal(err)
-		}
-		if err := again.Release(); err != nil {
-			t.Fatal(err)
-		}
-		if again = inTime(t, other, "quick slow", extended); again.FailedDeliveries() != 1 {
-			t.Errorf("%d failed deliveries after a release, want 1", again.FailedDeliveries())
-		}
-		if err := again.AckSync(limited(t)); err != nil {
-			t.Error(err)
-		}
-	})
-
+	send("quick", message.Message{Key: "slow"})
 	for range 4 {
 		send("nobody", message.Message{Key: "more"})
 	}
@@ -175,9 +140,62 @@ func TestLifetime(t *testing.T) {
 	receive(t, recent, "quick slow")
 }
 
+func testAckTimeout(t *testing.T) {
+	cluster, c, send := startJobs(t)
+	start := time.Now()
+	one := subscribe(t, c, "jobs", client.Durable("quick"), client.Prefetch(1))
+	two := subscribe(t, cluster.Connect(t), "jobs", client.Durable("quick"), client.Prefetch(1))
+	send("quick", message.Message{Key: "slow"})
+	holder, other := one, two
+	short, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+	d, err := one.Receive(short)
+	if cancel(); err != nil {
+		holder, other = two, one
+		d = inTime(t, holder, "quick slow", start)
+	}
+	// While the time is extended, nobody else gets the message.
+	for range 4 {
+		if err := d.Extend(time.Minute); err != nil {
+			t.Fatal(err)
+		}
+		short, cancel := context.WithTimeout(t.Context(), 400*time.Millisecond)
+		if d, err := other.Receive(short); err == nil {
+			t.Errorf("another subscriber received %s", d.Body())
+		}
+		cancel()
+	}
+	extended := time.Now()
+	if err := d.Extend(time.Second); err != nil {
+		t.Fatal(err)
+	}
+	again := inTime(t, other, "quick slow", extended.Add(time.Second-100*time.Millisecond))
+	if n := again.FailedDeliveries(); n != 1 {
+		t.Errorf("%d failed deliveries, want 1", n)
+	}
+	if err := d.AckSync(limited(t)); !errors.Is(err, client.ErrNotOwner) {
+		t.Errorf("the subscriber that was too slow acknowledges: %v", err)
+	}
+	if err := holder.Close(limited(t)); err != nil { // else it may get the message again
+		t.Fatal(err)
+	}
+	if err := again.Release(); err != nil {
+		t.Fatal(err)
+	}
+	if again = inTime(t, other, "quick slow", extended); again.FailedDeliveries() != 1 {
+		t.Errorf("%d failed deliveries after a release, want 1", again.FailedDeliveries())
+	}
+	if err := again.AckSync(limited(t)); err != nil {
+		t.Error(err)
+	}
+}
+
 // A store retains the newest messages within each kind of limit, although no durable wants them.
 func TestRetention(t *testing.T) {
 	t.Parallel()
+	synctest.Test(t, testRetention)
+}
+
+func testRetention(t *testing.T) {
 	stores := []struct{ name, retention, want string }{
 		{"brief", "time: 1s", ""}, {"long", "time: 1h", "abcde"}, {"small", "bytes: 3500", "cde"}, {"few", "messages: 2", "de"},
 	}
@@ -185,7 +203,7 @@ func TestRetention(t *testing.T) {
 	for _, s := range stores {
 		definition += "      - {name: " + s.name + ", endpoint: true, retention: {" + s.retention + "}}\n"
 	}
-	c := perduretest.Start(t, perduretest.Realm(definition)).Connect(t)
+	c := perduretest.Start(t, perduretest.Realm(definition), perduretest.MemoryNetwork()).Connect(t)
 	for _, s := range stores {
 		p := publisher(t, c, s.name)
 		for _, letter := range "abcde" {
