@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"slices"
 	"strings"
@@ -226,12 +227,45 @@ func testProxyFallback(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	for i := 0; log.any(); i++ {
+		pass(50 * time.Millisecond)
 		exchange(t, p, s, fmt.Sprint("later ", i))
 		if ctx.Err() != nil {
 			t.Fatal("the streams have not moved")
 		}
 	}
 	exchange(t, p, s, "direct")
+}
+
+// When the server that relays falls silent, the streams move to another relay. They do not wait for the timeout of the cluster.
+func TestStreamsLeaveASilentRelay(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		b, leader, near := behind(t)
+		b.set(leader)
+		log := &relays{last: map[string]string{}}
+		deaf, over := map[string]chan struct{}{}, make(chan struct{})
+		defer close(over)
+		for address := range strings.SplitSeq(b.servers.Addresses(), ",") {
+			deaf[address] = make(chan struct{})
+		}
+		c := connect(t, near, client.WithLogger(slog.New(log)), client.WithDialer(func(ctx context.Context, address string) (net.Conn, error) {
+			conn, err := b.dial(ctx, address)
+			if err != nil {
+				return nil, err
+			}
+			return deafConn{conn, deaf[address], over}, nil
+		}))
+		p, s := open(t, c)
+		exchange(t, p, s, "first relay")
+		log.mu.Lock()
+		relay := slices.Max(slices.Collect(maps.Values(log.last)))
+		log.mu.Unlock()
+		close(deaf[relay])
+		began := time.Now()
+		if exchange(t, p, s, "second relay"); time.Since(began) >= 5*time.Second {
+			t.Errorf("the streams have moved after %v", time.Since(began))
+		}
+	})
 }
 
 // Without a relay, a client reports why it does not reach the leader.

@@ -44,6 +44,7 @@ func testDurableTTL(t *testing.T) {
 	}
 	apply(", durable_ttl: 1s")
 	for err == nil {
+		pass(100 * time.Millisecond)
 		_, err = a.Durable(ctx, "default", "d")
 	}
 	check(t, "the unused durable", err, client.ErrNoSuchDurable)

@@ -168,6 +168,10 @@ func testRefusedTakes(t *testing.T) {
 		_, err := r.c.Take(r.ctx, c.endpoint, c.durable, c.o)
 		check(t, c.endpoint+"/"+c.durable, err, c.want)
 	}
+	ended, cancel := context.WithCancel(r.ctx)
+	cancel()
+	_, err = r.c.Take(ended, "orders", "many", client.TakeOptions{})
+	check(t, "a context that has ended", err, context.Canceled)
 	r.check(s.Close(r.ctx))
 	for err = client.ErrAlreadySubscribed; errors.Is(err, client.ErrAlreadySubscribed); { // Close may not wait for the server
 		_, err = r.c.Take(r.ctx, "orders", "one", client.TakeOptions{Wait: time.Millisecond})

@@ -38,6 +38,11 @@ func testSuspendedClusterNeedsAttention(t *testing.T) {
 	if e, err := health.Examine(ctx, c); err != nil || e.Healthy || !slices.Contains(e.Attention, want) {
 		t.Errorf("Examine: %+v, %v", e, err)
 	}
+	brief, stop := context.WithTimeout(ctx, 3*time.Second)
+	defer stop()
+	if report, err := health.Check(brief, c, health.Options{Wait: true}); err != nil || report.Healthy || brief.Err() == nil {
+		t.Errorf("a wait in vain: %+v, %v", report, err)
+	}
 	s, err := health.Status(ctx, c)
 	if err != nil {
 		t.Fatal(err)

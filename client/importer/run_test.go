@@ -9,6 +9,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"testing/iotest"
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/internal/testnet"
@@ -207,4 +208,24 @@ func testRunLeavesNoSession(t *testing.T) {
 	if report, err := r.run(t, "loose", numbered(5, false), Options{}); err != nil || *report != (Report{Published: 5}) || r.hasSession(t) {
 		t.Errorf("%+v, %v", report, err)
 	}
+}
+
+func TestRunReportsAFailedRead(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		r := newRig(t)
+		to, err := Find(t.Context(), r.client, "main", "flights")
+		if err != nil {
+			t.Fatal(err)
+		}
+		broken := errors.New("the disk has failed")
+		i, err := New("stdin", io.MultiReader(strings.NewReader(numbered(1000, false)), iotest.ErrReader(broken)), Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer i.Close()
+		if report, err := i.Run(t.Context(), r.client, to); !errors.Is(err, broken) || !strings.Contains(err.Error(), "stdin: ") {
+			t.Errorf("%+v, %v", report, err)
+		}
+	})
 }
