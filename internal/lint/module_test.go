@@ -75,6 +75,7 @@ func goList(args ...string) ([]byte, error) {
 // A source is one Go file, parsed.
 type source struct {
 	path      string // below the root, with slashes
+	text      string
 	generated bool
 	file      *ast.File
 	fset      *token.FileSet
@@ -114,7 +115,7 @@ func parse(name string, content []byte) (*source, error) {
 		return nil, err
 	}
 	return &source{
-		path: name, file: file, fset: fset,
+		path: name, text: string(content), file: file, fset: fset,
 		generated: ast.IsGenerated(file),
 	}, nil
 }
