@@ -125,7 +125,6 @@ func testTokenIsRenewedInTime(t *testing.T) {
 	r := startRenewals(t)
 	var until atomic.Int64
 	until.Store(time.Now().Unix() + 2)
-	r.pass(-patience) // the client must renew at once, but the server gives a slow machine time
 	check := r.work(r.connect(client.WithTLS(r.ours.client()), r.source(&until)))
 	seats := r.joins()
 	until.Add(3600)
@@ -208,7 +207,7 @@ func testChangedPasswordIsReported(t *testing.T) {
 			t.Fatalf("a subscription ends with %v", err)
 		}
 	}
-	// On a slow machine, the client may forget the refusal meanwhile.
+	// The client may forget the refusal meanwhile.
 	if tries := strings.Count(r.log.String(), `user=app err="the user or the password is wrong"`); tries == 0 || tries > 5 {
 		t.Errorf("the client has tried its old password %d times", tries)
 	}

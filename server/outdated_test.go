@@ -213,7 +213,9 @@ func TestOldPartIsFormedAgainBeforeTheCopy(t *testing.T) {
 						_, _ = n.ForceQuorum(n.ctx(), &perdurepb.ForceQuorumRequest{Cluster: old.Name, Confirm: true}) // refused until the replica has ended
 						return false
 					})
-				} else if r, err := n.realm.Submit(n.ctx(), catalog.FormAgain{Cluster: old.ID, Epoch: 1, Replicas: old.Replicas()}.Encode(), true); err != nil || r.Code != catalog.OK {
+				} else if r, err := n.realm.Submit(n.ctx(), catalog.FormAgain{
+					Cluster: old.ID, Epoch: 1, Replicas: old.Replicas(),
+				}.Encode(), true); err != nil || r.Code != catalog.OK {
 					t.Fatal(r, err)
 				}
 				n.until("the old part runs again", func() bool {

@@ -304,9 +304,8 @@ func testRemovedPasswordsReachBothSites(t *testing.T) {
 	for _, user := range []string{"ann", "bob"} {
 		must(e1.admin.PutUser(e1.ctx(), &perdurepb.PutUserRequest{Name: user, Hash: hash, Create: true}))
 	}
-	if _, err := e1.admin.RemoveUser(e1.ctx(), &perdurepb.RemoveUserRequest{Name: "ann"}); err != nil {
-		wantRefusal(t, err, siteRefused, "has not stored") // the machine is too busy
-	} else if v := must(catalog.DecodeView(must(os.ReadFile(filepath.Join(w1.config.Data, realmnode.ViewFile))))); v.Users["ann"] != "" {
+	must(e1.admin.RemoveUser(e1.ctx(), &perdurepb.RemoveUserRequest{Name: "ann"}))
+	if v := must(catalog.DecodeView(must(os.ReadFile(filepath.Join(w1.config.Data, realmnode.ViewFile))))); v.Users["ann"] != "" {
 		t.Error("the west has the password on disk")
 	}
 

@@ -277,7 +277,8 @@ func TestEveryStreamIsReviewed(t *testing.T) {
 		for range count {
 			must(p.Publish(r.ctx(), &message.Message{Body: body}))
 		}
-		if err := errors.Join(os.MkdirAll(r.config.stateDir(), 0o700), os.WriteFile(filepath.Join(r.config.stateDir(), "large.state"), make([]byte, size*count), 0o600)); err != nil {
+		dir := r.config.stateDir()
+		if err := errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(filepath.Join(dir, "large.state"), make([]byte, size*count), 0o600)); err != nil {
 			r.t.Fatal(err)
 		}
 	}

@@ -141,7 +141,8 @@ func TestSwitchThereAndBack(t *testing.T) {
 				for i, site := range []string{"west", "east"} {
 					r := nodes[1].switchSite(&perdurepb.SwitchSiteRequest{Site: site})
 					there := nodes[3-3*i:][:3]
-					if v := nodes[1].realm.View(); !slices.Equal(r.Clusters, []string{"main"}) || len(r.Core) != 3 || !v.KeepsRealm(v.SiteNamed(site)) || !slices.Contains(there, leader(t, nodes)) {
+					if v := nodes[1].realm.View(); !slices.Equal(r.Clusters, []string{"main"}) || len(r.Core) != 3 ||
+						!v.KeepsRealm(v.SiteNamed(site)) || !slices.Contains(there, leader(t, nodes)) {
 						t.Fatalf("to the %s: %v, with the core servers %v", site, r, v.Core)
 					}
 					if r := there[0].switchSite(&perdurepb.SwitchSiteRequest{Site: site}); len(r.Clusters) > 0 {
@@ -157,7 +158,8 @@ func TestSwitchThereAndBack(t *testing.T) {
 				}
 				stop()
 
-				if _, err := must(c.Publisher(first.ctx(), "flights")).PublishFenced(first.ctx(), lock.Fence(), &message.Message{}); err != nil || lock.Err() != nil {
+				fenced := must(c.Publisher(first.ctx(), "flights"))
+				if _, err := fenced.PublishFenced(first.ctx(), lock.Fence(), &message.Message{}); err != nil || lock.Err() != nil {
 					t.Errorf("the lock has lost its token: %v, %v", err, lock.Err())
 				}
 				for i, n := range nodes {

@@ -130,8 +130,9 @@ func testBacklogCrossesTheWANOnce(t *testing.T) {
 		t.Errorf("the outage has cost %d snapshots", n)
 	}
 	published, crossed := int64(sent)*60<<10, networkOf(t).Bytes(acrossSites)
-	t.Logf("%d bytes have crossed for %d published ones", crossed, published)
-	// On a stalled machine, standbys give up their sources. So package cluster tests the bytes, with a clock of its own.
+	if crossed < published || crossed > published*5/4 {
+		t.Errorf("%d bytes have crossed for %d published ones", crossed, published)
+	}
 	var fetched uint64
 	for _, n := range w.nodes[3:] {
 		fetched += n.services.All()[0].Group.StandbyCounts().Fetched

@@ -377,7 +377,9 @@ func TestPositionOfADeletedMap(t *testing.T) {
 					t.Fatal(err)
 				}
 				m.put("b")
-				for _, start := range []perdurepb.WatchKeysRequest_Start{perdurepb.WatchKeysRequest_START_UNSPECIFIED, perdurepb.WatchKeysRequest_START_REVISION} {
+				for _, start := range []perdurepb.WatchKeysRequest_Start{
+					perdurepb.WatchKeysRequest_START_UNSPECIFIED, perdurepb.WatchKeysRequest_START_REVISION,
+				} {
 					w, _, _ := m.watch(&perdurepb.WatchKeysRequest{AfterId: old.GetLastId(), Start: start})
 					_, err = w.next()
 					wantReason(t, err, perdurepb.Reason_REASON_COMPACTED)
