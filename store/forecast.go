@@ -10,6 +10,8 @@ import (
 
 // Forecast tells a leader below [LevelRoom] when a command needs that level. It counts the batches
 // that are in the log and not applied yet. The zero value is ready for a new term.
+//
+// Forecast is frozen. It serves realms that come from release 0.2.0, and later corrections get no forecast.
 type Forecast struct {
 	coming  map[uint64]volume // by store; for look-ups only
 	defined map[uint64]volume // limits of the stores with retention, by definitions that are on their way

@@ -5,18 +5,20 @@ import (
 	"github.com/perdure/perdure/store"
 )
 
-// raising is what a leader below store.LevelRoom knows about the need for that level.
+// raising is what a leader knows about the need for higher levels in its term.
 type raising struct {
+	issued store.Level // the highest Raise that the service has issued
+
+	wants  string // what has done without a level
+	wanted store.Level
+
 	forecast store.Forecast
-	needs    string // what has needed the level in this term
-	wants    string // what has done without it
-	issued   bool
+	needs    string // what the forecast has found to need store.LevelRoom
 }
 
-// foresees reports whether the leader must still look for commands that need the level.
-func (s *Service) foresees() bool {
-	return s.led && !s.raising.issued && s.MayRaise != nil && s.Level() < store.LevelRoom
-}
+// foresees reports whether the leader must still look for commands that need store.LevelRoom. Later levels have no
+// forecast, because only an operator raises them.
+func (s *Service) foresees() bool { return s.led && s.MayRaise != nil && !s.has(store.LevelRoom) }
 
 // Preview implements [cluster.Previewing]. The service's own commands come first in an entry, so
 // the level rises before the command that needs it.
@@ -33,7 +35,7 @@ func (s *Service) review(e cluster.Entry, results []store.Result) {
 	}
 }
 
-// raise issues a Raise if something needs it, and all replicas know the level.
+// raise issues a Raise if something needs it, and the cluster may rise.
 func (s *Service) raise(needs string) {
 	if needs == "" {
 		return
@@ -43,18 +45,18 @@ func (s *Service) raise(needs string) {
 }
 
 // has reports whether the next command that the service issues has a level.
-func (s *Service) has(level store.Level) bool { return s.Level() >= level || s.raising.issued }
+func (s *Service) has(level store.Level) bool { return max(s.Level(), s.raising.issued) >= level }
 
-// reach is has, but it first issues a Raise if all replicas know the level. what names the thing that needs it.
+// reach is has, but it first issues a Raise if the cluster may rise. what names the thing that needs it.
 func (s *Service) reach(level store.Level, what string) bool {
 	switch {
 	case s.has(level):
 		return true
 	case s.MayRaise == nil || !s.MayRaise(level):
-		s.raising.wants = what
+		s.raising.wants, s.raising.wanted = what, level
 		return false
 	}
-	s.raising.issued = true
+	s.raising.issued = level
 	s.enqueue(store.AppendRaise(nil, level), issued{then: func(r store.Result) {
 		if s.OnRaised != nil && r.Last < uint64(level) {
 			s.OnRaised(level, what)
@@ -72,12 +74,12 @@ func (s *Service) LevelWaits() (what string, level store.Level) {
 	return s.raising.needs, store.LevelRoom
 }
 
-// LevelWanted is LevelWaits for guarantees of delivery, which the cluster lacks as it did in release 0.2.0.
+// LevelWanted is LevelWaits for guarantees of delivery, which the cluster lacks as it did in an earlier release.
 func (s *Service) LevelWanted() (what string, level store.Level) {
-	if !s.foresees() {
+	if !s.led || s.has(s.raising.wanted) {
 		return "", 0
 	}
-	return s.raising.wants, store.LevelHolders
+	return s.raising.wants, s.raising.wanted
 }
 
 var _ cluster.Previewing = (*Service)(nil)
