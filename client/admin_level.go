@@ -19,7 +19,8 @@ type Raised struct {
 // is empty. A level says which corrections of replicated behaviour are in force. Releases that do not
 // know the level cannot open the group's data afterwards: see docs/upgrading.md.
 //
-// If a server does not know the level, the error names it. RaiseLevel may be called again.
+// If a server does not know the level, the error names it. A cluster follows the realm group if the level is held,
+// or above 1. RaiseLevel may be called again.
 func (a *Admin) RaiseLevel(ctx context.Context, cluster string) (*Raised, error) {
 	r, err := ask(ctx, a.c.router, "raise the level", repeats, rpc(perdurepb.AdminClient.RaiseLevel, &perdurepb.RaiseLevelRequest{Cluster: cluster}).
 		ifTooOld(ErrInvalidArgument, "a server runs a release before 0.3.0, which has no levels; perdure status shows which; upgrade all servers first"))
@@ -36,14 +37,19 @@ func (a *Admin) RaiseLevels(ctx context.Context) ([]Raised, error) {
 	if err != nil {
 		return nil, err
 	}
+	newest := uint32(1)
+	for _, server := range s.Servers {
+		newest = max(newest, server.NewestLevel)
+	}
 	var old []string
 	for _, server := range s.Servers {
-		if server.Version != "" && server.NewestLevel == 0 {
+		if server.Version != "" && server.NewestLevel < newest {
 			old = append(old, server.Name)
 		}
 	}
 	if len(old) > 0 {
-		return nil, refusal(ErrInvalidArgument, nil, "nothing was changed: these servers run a release before 0.3.0, which has no levels: %s; upgrade them first", strings.Join(old, ", "))
+		return nil, refusal(ErrInvalidArgument, nil, "nothing was changed: these servers run a release that does not know level %d: %s; upgrade them first",
+			newest, strings.Join(old, ", "))
 	}
 	names := []string{""}
 	for _, c := range s.Clusters {

@@ -9,14 +9,13 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/internal/testnet"
-	"github.com/perdure/perdure/perduretest"
 )
 
 const roomRealm = `realm: shop
 clusters:
   - name: main
     durability: sync
-    services: [{name: main-1, server: s1}, {name: main-2, server: s2}, {name: main-3, server: s3}]
+    services: [{name: main-1, server: s1}]
     stores:
       - {name: jobs, message_limit: 2, durables: [{name: d, type: standard}]}
       - {name: mails, durables: [{name: d, type: standard, dead_letter: failed}]}
@@ -37,7 +36,7 @@ type room struct {
 func startRoom(t *testing.T) room {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
-	return room{t, ctx, startServers(t, 3, perduretest.Realm(roomRealm)).Connect(t)}
+	return room{t, ctx, connectAtLevel0(t, roomRealm)}
 }
 
 func (r room) check(err error) {

@@ -11,7 +11,6 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
-	"github.com/perdure/perdure/perduretest"
 )
 
 const rewindRealm = `realm: test
@@ -43,7 +42,7 @@ func TestReplayBeyondTheLimit(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
-				c := startServers(t, 1, perduretest.Realm(rewindRealm)).Connect(t)
+				c := connectAtLevel0(t, rewindRealm)
 				p, err := c.Publisher(ctx, "orders")
 				check(err)
 				for i := range 10 {

@@ -36,6 +36,8 @@ type Status struct {
 	// NewestLevel is the highest level that the answering server knows. If merged, it is the
 	// highest level that all answering servers know.
 	NewestLevel uint32 `json:"newest_level"`
+	// LevelWaits says what the newest level brings, and for which step it waits. It is empty if the realm has that level.
+	LevelWaits string `json:"level_waits,omitempty"`
 	// Promotion is the number of the newest promotion of a site, or 0.
 	Promotion uint64 `json:"promotion,omitempty"`
 	// SetAside are states of clusters that the definition lacks.
@@ -117,7 +119,7 @@ type ClusterStatus struct {
 	OldStates []OldState `json:"old_states,omitempty"`
 	// Level says which corrections of replicated behaviour are in force. See [Admin.RaiseLevel].
 	Level uint32 `json:"level"`
-	// LevelWaits says what needs a higher level, and which servers do not know that level.
+	// LevelWaits says what needs a higher level, and for which servers or step that level waits.
 	LevelWaits string `json:"level_waits,omitempty"`
 	// Sites is nil if the cluster has no standby site.
 	Sites *ClusterSites `json:"sites,omitempty"`
@@ -356,6 +358,9 @@ func merge(answers map[string]*Status) *Status {
 		if merged.Realm == "" || s.NewestLevel < merged.NewestLevel {
 			merged.NewestLevel = s.NewestLevel
 		}
+		if s.Level > merged.Level || s.Level == merged.Level && merged.LevelWaits == "" { // a lower level is outdated
+			merged.LevelWaits = s.LevelWaits
+		}
 		merged.Level, merged.Promotion = max(merged.Level, s.Level), max(merged.Promotion, s.Promotion)
 		merged.SetAside = append(merged.SetAside, s.SetAside...)
 		merged.Warnings, merged.Problems = appendNew(merged.Warnings, s.Warnings), appendNew(merged.Problems, s.Problems)
@@ -505,7 +510,7 @@ func statusOf(r *perdurepb.StatusResponse) *Status {
 	s := &Status{
 		Realm: r.Realm, RealmID: r.RealmId, Revision: r.Revision, Server: r.Server, Version: r.Version,
 		Servers: []ServerStatus{}, Clusters: []ClusterStatus{}, ReadOnly: readOnlyOf(r.ReadOnly),
-		BuildRevision: r.BuildRevision, Level: r.Level, NewestLevel: r.NewestLevel,
+		BuildRevision: r.BuildRevision, Level: r.Level, NewestLevel: r.NewestLevel, LevelWaits: r.LevelWaits,
 		Warnings: r.Warnings, Problems: r.Problems, Promotion: r.Promotion,
 	}
 	for _, p := range r.Links {

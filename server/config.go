@@ -60,6 +60,7 @@ type Config struct {
 	NoAdminAPI      bool   `mapstructure:"no_admin_api"`
 	OpenAdminAPI    bool   `mapstructure:"open_admin_api"`
 	OpsHosts        string `mapstructure:"ops_hosts"`
+	HoldLevel       bool   `mapstructure:"hold_level"`
 }
 
 // Flags declares the flags of Config on f.
@@ -94,6 +95,7 @@ func Flags(f *pflag.FlagSet) {
 	f.String("log-level", "info", "debug, info, warn or error; also for single components, as in info,raft=debug")
 	f.String("log-format", "text", "text or json")
 	f.String("trace-endpoint", "", "URL of an OTLP/HTTP collector for spans; tracing is off unless given")
+	f.Bool("hold-level", false, "keep the way back to release 0.2.0 open: level 0 rises only by perdure realm upgrade")
 	f.Bool("allow-network-filesystem", false, "allow a data directory on a network file system")
 }
 

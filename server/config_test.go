@@ -72,6 +72,7 @@ var settings = []struct {
 	{"ops_hosts", func(c *Config) any { return c.OpsHosts }, "", "file.example", "env.example", "flag.example"},
 	{"open_admin_api", func(c *Config) any { return c.OpenAdminAPI }, "false", "true", "false", "true"},
 	{"no_admin_api", func(c *Config) any { return c.NoAdminAPI }, "false", "true", "false", "true"},
+	{"hold_level", func(c *Config) any { return c.HoldLevel }, "false", "true", "false", "true"},
 	{"allow_network_filesystem", func(c *Config) any { return c.NetworkFS }, "false", "true", "false", "true"},
 }
 

@@ -20,7 +20,7 @@ func TestDurablesWithOperators(t *testing.T) {
 func testDurablesWithOperators(t *testing.T) {
 	const matcher = `{"paid":{"is":true},"subject":{"like":"flights.LAS.*"}}`
 	for name, document := range map[string]string{"made": testRealm, "vegas": replace(t, testRealm, `{"origin":"LAS"}`, matcher)} {
-		n := start(t, document)
+		n := startAtLevel0(t, document)
 		s := n.mustSubscriber(&perdurepb.SubscribeOpen{Endpoint: "flights", Durable: name, Matcher: matcher, Kind: perdurepb.Kind_KIND_SHARED})
 		var list []*message.Message
 		for i := range 300 { // so many that the two wanted ones are read alone
@@ -50,7 +50,7 @@ func TestOperatorsNeedAllServers(t *testing.T) {
 }
 
 func testOperatorsNeedAllServers(t *testing.T) {
-	nodes := three(t)
+	nodes := atLevel0(t, 3, 0)
 	nodes[0].apply(replace(t, threeRealm, "default_durable: audit}", "template: ftl.standard.template}"))
 	old := nodes[2]
 	old.until("it is registered", func() bool { return old.process.ServerID() != 0 })

@@ -108,6 +108,7 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 	s.meter = meter.New(meter.Limit, pr.LimitLog(pr.ClientLog))
 	s.streams = streaming.NewStreams(cmp.Or(network.tuned.streams, streaming.MaxStreamsInAll))
 	s.peers = peers.New(pr, c.Data)
+	s.peers.HoldLevel = c.HoldLevel
 
 	listed := make([]realmnode.CoreServer, len(core))
 	for i := range core {

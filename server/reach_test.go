@@ -258,7 +258,7 @@ func TestConfinedRealmIsClosedToEarlierServers(t *testing.T) {
 
 func testConfinedRealmIsClosedToEarlierServers(t *testing.T) {
 	for document, want := range map[string]string{testRealm: "PRV1 0", regions: "PRV2 1"} {
-		v := start(t, document).realm.View()
+		v := startAtLevel0(t, document).realm.View()
 		encoded := v.Encode()
 		if got := fmt.Sprintf("%s %d", encoded[:4], v.Level); got != want {
 			t.Errorf("the view and the level are %s, want %s", got, want)

@@ -80,7 +80,7 @@ func TestLargeHistoryIsPacked(t *testing.T) {
 }
 
 func testLargeHistoryIsPacked(t *testing.T) {
-	n := start(t, emptyRealm)
+	n := startAtLevel0(t, emptyRealm)
 	read, padding := n.realm.View().Realm, strings.Repeat("#", realm.MaxDocument-100)
 	for i := range 17 {
 		if i == 15 && n.realm.View().Level != 0 {

@@ -18,7 +18,8 @@ func TestRemovedServerReturns(t *testing.T) {
 }
 
 func testRemovedServerReturns(t *testing.T) {
-	core, s2 := coreAndAuxiliary(t)
+	nodes := atLevel0(t, 1, 1)
+	core, s2 := nodes[0], nodes[1]
 	id := s2.process.ServerID()
 	remove := func() (*perdurepb.RemoveServerResponse, error) {
 		return core.admin.RemoveServer(core.ctx(), &perdurepb.RemoveServerRequest{Server: "s2"})

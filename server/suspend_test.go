@@ -315,7 +315,7 @@ func testSuspendedThreeServers(t *testing.T) {
 	}
 	p.stored(2, p.opened.Attempt, bodies("c"))
 	s = third.mustSubscriber(&perdurepb.SubscribeOpen{Endpoint: "flights"})
-	if got := s.receive(2); fmt.Sprint(got) != "[2 3]" { // the delay of 2 is lost: the cluster has no rules
+	if got := s.receive(1); fmt.Sprint(got) != "[3]" { // 2 still has its delay
 		t.Errorf("received %v", got)
 	}
 }

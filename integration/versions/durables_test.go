@@ -23,7 +23,7 @@ func TestWayBack(t *testing.T) {
 	both(t)
 	f := prepare(t, *newProgram)
 	f.Tolerate(laterVersion, unknownCommand)
-	f.StartAll()
+	startAtLevel0(f)
 	definition := harness.Definition(harness.Cluster{Name: "safe"}, harness.Cluster{Name: "quick", Durability: "async"})
 	template := func(prefetch int) string {
 		own := fmt.Sprintf("          - {name: %s, type: shared}\n        templates: [{name: own, type: shared, prefetch: %d}]\n", harness.Shared, prefetch)

@@ -19,7 +19,7 @@ func TestFeaturesWait(t *testing.T) {
 	f := prepare(t, *newProgram)
 	f.Tolerate("may have forgotten")
 	s1, s3 := f.Nodes[0], f.Nodes[2]
-	f.StartAll()
+	startAtLevel0(f)
 	clusters := []harness.Cluster{{Name: "main"}, {Name: "volatile", Durability: "memory"}}
 	definition := harness.Definition(clusters...)
 	f.Apply(harness.Definition(clusters[0]))

@@ -57,6 +57,17 @@ func restartAs(program string, servers ...*harness.Node) {
 	}
 }
 
+// startAtLevel0 founds a realm at level 0, as an earlier release does. No server holds the level afterwards.
+func startAtLevel0(f *harness.Fleet) {
+	for _, n := range f.Nodes {
+		n.StartWith("--hold-level")
+	}
+	for _, n := range f.Nodes {
+		n.Ready()
+	}
+	restartAs(*newProgram, f.Nodes...)
+}
+
 // TestLevelWaits wants level 1 while one server runs release 0.2.0. Every refusal must name that
 // server, and the way back must stay open.
 func TestLevelWaits(t *testing.T) {
@@ -110,7 +121,7 @@ func TestLevelWaits(t *testing.T) {
 func TestLevelClosesWayBack(t *testing.T) {
 	both(t)
 	f := prepare(t, *newProgram)
-	f.StartAll()
+	startAtLevel0(f)
 	f.Apply(levelRealm)
 	run(t, *newProgram, f, "pub", "orders", "one", "two")
 	before, after := t.TempDir()+"/before", t.TempDir()+"/after"

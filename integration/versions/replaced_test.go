@@ -26,7 +26,7 @@ func TestReplacedReplicas(t *testing.T) {
 	both(t)
 	f := prepare(t, *newProgram)
 	f.Tolerate("may have forgotten", laterVersion, "service does not start")
-	f.StartAll()
+	startAtLevel0(f)
 	f.Apply(harness.Definition(harness.Cluster{Name: "lost", Durability: "async"}, harness.Cluster{Name: "whole", Durability: "sync"}))
 	run(t, *newProgram, f, "pub", "lost", "one", "two", "three")
 	run(t, *newProgram, f, "pub", "whole", "one", "two")

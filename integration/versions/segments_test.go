@@ -16,7 +16,7 @@ import (
 func TestKilledWithLongLogs(t *testing.T) {
 	both(t)
 	f := prepare(t, *newProgram)
-	f.StartAll()
+	startAtLevel0(f)
 	f.Apply(harness.Definition(harness.Cluster{Name: "safe", Durability: "sync"}, harness.Cluster{Name: "quick", Durability: "async"}))
 	clusters := []string{"safe", "quick"}
 	h := harness.NewHistory(t)

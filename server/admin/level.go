@@ -12,7 +12,7 @@ import (
 	"github.com/perdure/perdure/store"
 )
 
-// RaiseLevel implements perdurepb.AdminServer.
+// RaiseLevel implements perdurepb.AdminServer. Only the realm group rises against a hold. Its clusters may then follow.
 func (adm *Admin) RaiseLevel(ctx context.Context, m *perdurepb.RaiseLevelRequest) (*perdurepb.RaiseLevelResponse, error) {
 	what := "an operator's upgrade" + guard.By(ctx)
 	if m.GetCluster() == "" {
@@ -54,7 +54,7 @@ func (adm *Admin) raiseRealm(ctx context.Context, what string) (*perdurepb.Raise
 	if f := adm.Peers.LackLevel(ctx, uint32(catalog.NewestLevel), servers, "the upgrade"); f != nil {
 		return nil, f
 	}
-	if err := adm.Realm.ReachRealmLevel(ctx, catalog.NewestLevel, what); err != nil {
+	if err := adm.Realm.RaiseRealm(ctx, catalog.NewestLevel, what); err != nil {
 		return nil, fault.Of(err)
 	}
 	return &perdurepb.RaiseLevelResponse{Before: uint32(v.Level), Level: uint32(catalog.NewestLevel)}, nil

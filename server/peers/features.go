@@ -14,13 +14,9 @@ import (
 	"sync"
 	"time"
 
-	perdurepb "github.com/perdure/perdure/api/perdure/v1"
-	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/cluster/peer"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/datadir"
-	"github.com/perdure/perdure/server/fault"
-	"github.com/perdure/perdure/store"
 )
 
 // A Feature is something that all members of a group must support before one of them
@@ -58,11 +54,6 @@ var KeyFeatures = map[string]Feature{
 	"no-lead":            FeatureLevel(uint32(catalog.LevelServices)),
 	"service-durability": FeatureLevel(uint32(catalog.LevelServices)),
 }
-
-// FeatureLevel names a replicated level: see store.Level and catalog.Level. A leader raises the level of its
-// group when a command first needs it, or when an operator asks. Until then a server can return to the
-// release before.
-func FeatureLevel(level uint32) Feature { return Feature(fmt.Sprintf("level/%d", level)) }
 
 // features are the features of this version. A server reports them when another asks
 // (CallFeatures). Versions without that call answer that they do not know it.
@@ -160,7 +151,7 @@ func (a *Announced) Infer(servers map[uint64]string, f Feature) {
 func (a *Announced) has(server uint64, f Feature) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return slices.Contains(a.known[server], f)
+	return announces(a.known[server], f)
 }
 
 // HasHeard reports whether an incarnation of a server has answered. A later one may run another
@@ -180,7 +171,7 @@ func (a *Announced) hear(server, incarnation uint64) {
 const featuresCall = Call[None, []Feature](CallFeatures)
 
 func (ps *Peers) serveCalls() {
-	featuresCall.Serve(ps, func(context.Context, None) ([]Feature, error) { return features, nil })
+	featuresCall.Serve(ps, func(context.Context, None) ([]Feature, error) { return ps.ownFeatures(), nil })
 	recallCall.Serve(ps, func(_ context.Context, servers []uint64) (map[uint64][]Feature, error) {
 		return ps.Announced.answers(servers...), nil
 	})
@@ -298,7 +289,7 @@ func (ps *Peers) Lacking(ctx context.Context, f Feature, servers map[uint64]stri
 func (a *Announced) lacks(server uint64, f Feature) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.answered(server) && !slices.Contains(a.known[server], f)
+	return a.answered(server) && !announces(a.known[server], f)
 }
 
 // answered reports whether the record of a server is more than Infer's. mu is held.
@@ -323,17 +314,3 @@ func (ps *Peers) KnownOlder(ctx context.Context, f Feature, servers map[uint64]s
 	slices.Sort(old)
 	return old, nil
 }
-
-// LackLevel returns the error that names the servers which have not announced a level, or nil if all
-// have. what names the thing that needs the level.
-func (ps *Peers) LackLevel(ctx context.Context, level uint32, servers map[uint64]string, what string) *fault.Fault {
-	names := ps.Lacking(ctx, FeatureLevel(level), servers, AskAlways)
-	if len(names) == 0 {
-		return nil
-	}
-	return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "%s needs level %d, and these servers run an earlier release or have never answered: %s; start or upgrade them first",
-		what, level, strings.Join(names, ", "))
-}
-
-// This fails to compile if the directory formats do not cover the newest levels.
-const _, _ = uint(cluster.NewestLevel - store.NewestLevel), uint(cluster.NewestLevel - catalog.NewestLevel)

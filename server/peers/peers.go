@@ -23,6 +23,8 @@ type Peers struct {
 	Shortages Shortages
 	// View returns the newest view of the realm, or nil. The part that has the views sets it before Open.
 	View func() *catalog.View
+	// HoldLevel is the setting --hold-level. The server sets it before Open.
+	HoldLevel bool
 
 	process  *process.Process
 	handlers map[uint8]handler

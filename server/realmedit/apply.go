@@ -106,13 +106,7 @@ func (ed *Editor) apply(ctx context.Context, m *perdurepb.ApplyRealmRequest, c c
 				return nil, f
 			}
 		}
-		level, what := catalog.LevelOf(next)
-		if level < catalog.LevelConfine && next.Confines() {
-			level, what = catalog.LevelConfine, "a confined endpoint"
-		}
-		if level < catalog.LevelMove && moves {
-			level, what = catalog.LevelMove, "the move of a store to another cluster"
-		}
+		level, what := levelFor(v, next)
 		if err := ed.Realm.ReachRealmLevel(ctx, level, what); err != nil {
 			return nil, fault.Of(err)
 		}

@@ -28,6 +28,11 @@ func (ed *Editor) PlanRealm(ctx context.Context, m *perdurepb.PlanRealmRequest) 
 	if r.Code != catalog.OK {
 		return nil, realmnode.Fault(r)
 	}
+	if level, what := levelFor(v, next); level > v.Level {
+		if f := ed.Realm.RefusesLevel(ctx, uint32(level), v.GroupServers(), what); f != nil {
+			return nil, f
+		}
+	}
 	return &perdurepb.PlanRealmResponse{Revision: r.Revision, Changes: ed.addHeldMessages(ctx, v, next, changesProto(r.Changes)), Warnings: translate.Problems(append(r.Problems, unsecuring(m.GetFile(), r.Changes)...))}, nil
 }
 
@@ -116,6 +121,18 @@ func (ed *Editor) checkDefinition(ctx context.Context, v *catalog.View, next *re
 		return findings{}, realmnode.Fault(catalog.Result{Code: catalog.Invalid, Problems: problems})
 	}
 	return findings{resizes, made, slices.Concat(realm.CheckReach(next), realm.CheckRerouting(v.Realm, next), unheard(silent))}, nil
+}
+
+// levelFor returns the level that the realm needs for its next definition, and what needs it.
+func levelFor(v *catalog.View, next *realm.Realm) (level catalog.Level, what string) {
+	level, what = catalog.LevelOf(next)
+	if level < catalog.LevelConfine && next.Confines() {
+		level, what = catalog.LevelConfine, "a confined endpoint"
+	}
+	if level < catalog.LevelMove && realm.ChangesClusters(v.Realm, next) {
+		level, what = catalog.LevelMove, "the move of a store to another cluster"
+	}
+	return level, what
 }
 
 // unknownKeys returns a problem for each key of a definition that some server of the

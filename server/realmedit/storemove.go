@@ -37,7 +37,7 @@ func (ed *Editor) refusesMoves(ctx context.Context, v *catalog.View, next *realm
 		if realm.ChangesClusters(v.Realm, next) {
 			servers = ed.Realm.Everyone(v) // an earlier release would let the next definition delete the old cluster
 		}
-		if f := ed.Peers.LackLevel(ctx, uint32(store.LevelSeal), servers, "the move of store "+moves[0].Store); f != nil {
+		if f := ed.Realm.RefusesLevel(ctx, uint32(store.LevelSeal), servers, "the move of store "+moves[0].Store); f != nil {
 			return f
 		}
 		why = ed.unready(ctx, v, parts, moves)

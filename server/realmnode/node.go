@@ -150,7 +150,7 @@ func (n *Node) waitingFor() string {
 	case n.formation.self.ID == 0:
 		return "a core server that answers"
 	case n.formation.founded():
-		return "the realm group's leader to record that it is founded"
+		return "the realm group's leader to record that it is founded; that needs an answer of every core server"
 	}
 	return n.formation.waitingFor()
 }
@@ -284,7 +284,7 @@ func (n *Node) runReplica(ctx context.Context) error {
 			// before it checks Leads. If the replica loses its leadership, the loop
 			// ends; the next leader gets its own signal.
 			for !n.found(ctx) && n.Group().Leads() && ctx.Err() == nil {
-				n.logger.Info("founding the realm once more")
+				process.Pause(ctx, lookEvery/2)
 			}
 		}
 	}
@@ -382,7 +382,7 @@ func (n *Node) noteFailure(err error) {
 	n.mu.err = err
 }
 
-// found records the realm's id and core list, as the first command of a realm. It
+// found records the realm's level, id and core list, as the first commands of a realm. It
 // returns false if the leader, which may be another server by then, must try again.
 func (n *Node) found(ctx context.Context) bool {
 	if v := n.View(); v != nil && v.Founded {
@@ -392,9 +392,16 @@ func (n *Node) found(ctx context.Context) bool {
 	for _, c := range n.Listed {
 		f.Core = append(f.Core, catalog.CoreServer{Name: c.Name, Peer: c.Addr})
 	}
-	r, err := submit.One[catalog.Result](ctx, n.Group(), f.Encode())
+	var r catalog.Result
+	level, err := n.foundersLevel(ctx)
+	if err == nil && level > 0 { // first, so that no founded realm has a lower one
+		_, err = submit.One[catalog.Result](ctx, n.Group(), catalog.Raise{To: level}.Encode())
+	}
+	if err == nil {
+		r, err = submit.One[catalog.Result](ctx, n.Group(), f.Encode())
+	}
 	if err != nil {
-		n.logger.Warn("founding the realm", "err", err)
+		n.logger.Warn("the realm is not founded yet; this server tries again", "err", err)
 		return false
 	}
 	if r.Code != catalog.OK {
@@ -445,20 +452,4 @@ func (n *Node) Forming() error {
 		return fault.Of(fmt.Errorf("server %s knows no realm: %w", n.Process.Name, err))
 	}
 	return fault.Newf(perdurepb.Reason_REASON_REALM_FORMING, "the realm is not formed yet; waiting for %s", n.waitingFor())
-}
-
-// ReachRealmLevel is route.ReachLevel for the realm group. Any server may call it.
-func (n *Node) ReachRealmLevel(ctx context.Context, level catalog.Level, what string) error {
-	v := n.View()
-	if v.Level >= level {
-		return nil
-	}
-	if f := n.Peers.LackLevel(ctx, uint32(level), v.GroupServers(), what); f != nil {
-		return f
-	}
-	if _, err := n.Submit(ctx, catalog.Raise{To: level}.Encode(), true); err != nil {
-		return fmt.Errorf("raise the level of the realm: %w", err)
-	}
-	n.Process.NoteRaised("", uint32(level), what)
-	return nil
 }

@@ -48,9 +48,12 @@ func (r *Reconciler) deployAll(ctx context.Context, v *catalog.View, list []*hos
 	wg.Wait()
 }
 
-// loadSaved has a saved state loaded into a cluster that is unused and may begin with one.
+// loadSaved has a saved state loaded into a cluster that is unused and may begin with one. With standby: sync, the
+// state waits for the gate, as clients do.
 func (r *Reconciler) loadSaved(ctx context.Context, h *hosted.Service, c *catalog.ClusterView) {
-	r.StartLoads.Look(ctx, r.Transfer.StateTarget(c, h))
+	if r.Services.WhyHeld(c) == "" {
+		r.StartLoads.Look(ctx, r.Transfer.StateTarget(c, h))
+	}
 }
 
 // deploy proposes the definition unless the service already has it. It then adopts
@@ -81,8 +84,14 @@ func (r *Reconciler) deploy(ctx context.Context, h *hosted.Service, v *catalog.V
 	if have == 0 && h.Judged.Load() == nil && readonly.Limited(v, c) {
 		return // clients may not use the stores before it is known which are read-only
 	}
-	if have == 0 && !r.beginsSuspended(ctx, h, v, c) {
-		return
+	if have == 0 {
+		if err := r.beginAtRealmLevel(ctx, h, v, c); err != nil {
+			r.Process.Logger.Warn("definition not deployed", "cluster", c.Name, "revision", v.Revision, "err", err)
+			return
+		}
+		if !r.beginsSuspended(ctx, h, v, c) {
+			return
+		}
 	}
 	if have == 0 && c.Epoch > 0 {
 		kept, err := r.Transfer.WithDeparting(ctx, v, c)
@@ -119,6 +128,23 @@ func (r *Reconciler) deploy(ctx context.Context, h *hosted.Service, v *catalog.V
 	default:
 		r.Process.Logger.Error("definition refused", "cluster", c.Name, "revision", v.Revision, "result", result.Code.String(), "detail", result.Detail)
 	}
+}
+
+// beginAtRealmLevel gives a cluster without a definition the level of its realm. If some of its servers run an earlier
+// release, the cluster gets the newest level that they know.
+func (r *Reconciler) beginAtRealmLevel(ctx context.Context, h *hosted.Service, v *catalog.View, c *catalog.ClusterView) error {
+	for level := uint32(v.Level); level > 0; level-- {
+		why, err := r.Realm.BarsLevel(ctx, level, c.ReplicaServers())
+		if err != nil {
+			return err
+		}
+		if why == "" {
+			_, err = submit.One[store.Result](ctx, h.Group, store.AppendRaise(nil, store.Level(level)))
+			return err
+		}
+		r.Process.Logger.Warn("the cluster begins below the level of its realm", "cluster", c.Name, "level", level, "why", why)
+	}
+	return nil
 }
 
 // reachLevel raises the level of a cluster as far as its definition needs. Below that, the cluster would refuse

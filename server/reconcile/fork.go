@@ -4,7 +4,6 @@ import (
 	"context"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	statepb "github.com/perdure/perdure/api/state/v1"
@@ -70,12 +69,12 @@ func (r *Reconciler) withFork(ctx context.Context, c *catalog.ClusterView, h *ho
 		return nil, err
 	}
 	if level < store.LevelFork {
-		old, err := r.Transfer.CannotFork(ctx, c)
+		why, err := r.Transfer.CannotFork(ctx, c)
 		if err != nil {
 			return nil, err
 		}
-		if len(old) > 0 {
-			logger.Warn("the stores use the ids of lost messages again, because servers run an earlier release", "servers", strings.Join(old, ", "))
+		if why != "" {
+			logger.Warn("the stores use the ids of lost messages again, because the cluster stays at level 0", "why", why)
 			return definition, nil
 		}
 		if _, err := t.Propose(ctx, store.AppendRaise(nil, store.LevelFork)); err != nil {

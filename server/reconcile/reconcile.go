@@ -331,7 +331,8 @@ func gaveUp(h *hosted.Service) bool { return h.Group != nil && h.Log.MayHaveForg
 func (r *Reconciler) allowRaises(svc *service.Service, c *catalog.ClusterView) {
 	svc.MayRaise = func(level store.Level) bool {
 		now := r.Realm.View().ClusterByID(c.ID)
-		return now != nil && len(r.Peers.Lacking(context.Background(), peers.FeatureLevel(uint32(level)), now.ReplicaServers(), peers.AskNever)) == 0
+		return now != nil && r.Realm.LevelAwaits(uint32(level)) == "" &&
+			len(r.Peers.Lacking(context.Background(), peers.FeatureLevel(uint32(level)), now.ReplicaServers(), peers.AskNever)) == 0
 	}
 	svc.OnRaised = func(level store.Level, what string) { r.Process.NoteRaised(c.Name, uint32(level), what) }
 }

@@ -317,7 +317,7 @@ func began(ctx context.Context, c *catalog.ClusterView, h *hosted.Service) (load
 // lastPlace returns the place of a cluster whose epoch ends, if its stores can keep their lineages in the
 // next one. Otherwise it returns nil: an earlier release could not read a state with lineages.
 func (rp *Repairer) lastPlace(ctx context.Context, c *catalog.ClusterView) (*store.Place, error) {
-	if old, err := rp.Transfer.CannotFork(ctx, c); err != nil || len(old) > 0 {
+	if why, err := rp.Transfer.CannotFork(ctx, c); err != nil || why != "" {
 		return nil, err
 	}
 	return &store.Place{Realm: rp.Realm.ID(), Cluster: c.ID, Epoch: c.Epoch}, nil

@@ -381,7 +381,7 @@ func cannotReturn(h *hosted.Service) bool { return strings.HasPrefix(h.Needs(), 
 
 // addLevels adds the levels of this server's replicas to a status.
 func (rep *Reporter) addLevels(ctx context.Context, v *catalog.View, r *perdurepb.StatusResponse) {
-	r.Level = uint32(v.Level)
+	r.Level, r.LevelWaits = uint32(v.Level), rep.Realm.LevelWaits(v)
 	for _, out := range r.Clusters {
 		for _, h := range rep.Services.Of(out.Id) {
 			var have, needed store.Level
@@ -402,9 +402,11 @@ func (rep *Reporter) addLevels(ctx context.Context, v *catalog.View, r *perdurep
 			}
 			if names := rep.Peers.Lacking(ctx, peers.FeatureLevel(uint32(needed)), v.ClusterByID(out.Id).ReplicaServers(), peers.AskNever); len(names) > 0 {
 				out.LevelWaits = fmt.Sprintf("%s waits for level %d, which these servers do not know: %s; upgrade them", what, needed, strings.Join(names, ", "))
-				if warns {
-					out.Warnings = append(out.Warnings, out.LevelWaits)
-				}
+			} else if step := rep.Realm.LevelAwaits(uint32(needed)); step != "" {
+				out.LevelWaits = fmt.Sprintf("%s needs level %d, which waits for %s", what, needed, step)
+			}
+			if warns && out.LevelWaits != "" {
+				out.Warnings = append(out.Warnings, out.LevelWaits)
 			}
 		}
 	}

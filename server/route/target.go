@@ -148,13 +148,13 @@ func (t *Target) AwaitQuiet(ctx context.Context) (recalled uint64, err error) {
 }
 
 // ReachLevel raises the level of the cluster that t leads, unless it has the level. what names the
-// thing that needs it. If a member does not know the level, the error names its server.
+// thing that needs it. The error names the servers or the operator's step for which the level waits.
 func (t *Target) ReachLevel(ctx context.Context, level store.Level, what string) error {
 	var have store.Level
 	if err := t.Service.Group.Do(ctx, func(cluster.Now) { have = t.Service.Machine.Level() }); err != nil || have >= level {
 		return err
 	}
-	if f := t.finder.Peers.LackLevel(ctx, uint32(level), t.Cluster.ReplicaServers(), what); f != nil {
+	if f := t.finder.Realm.RefusesLevel(ctx, uint32(level), t.Cluster.ReplicaServers(), what); f != nil {
 		return f
 	}
 	r, err := t.Propose(ctx, store.AppendRaise(nil, level))

@@ -9,7 +9,6 @@ import (
 	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
-	"github.com/perdure/perdure/server/peers"
 	"github.com/perdure/perdure/server/route"
 	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/store"
@@ -21,11 +20,9 @@ func EpochsOf(c *catalog.ClusterView, st *catalog.StoreView) int {
 	return (int(c.Epoch) + int(st.Epochs)) * store.EpochGap
 }
 
-// CannotFork returns the servers of a cluster that are known to run a release without forks. A server that
-// is down and has never answered does not count: it may be gone for good, and if it returns with such a
-// release, only its own replica waits for the upgrade. If such a server is up, the error asks for patience.
-func (tr *Transfer) CannotFork(ctx context.Context, c *catalog.ClusterView) (old []string, err error) {
-	return tr.Peers.KnownOlder(ctx, peers.FeatureLevel(uint32(store.LevelFork)), c.Servers())
+// CannotFork returns why a cluster cannot have the level of forks, or "". After an error the caller asks again.
+func (tr *Transfer) CannotFork(ctx context.Context, c *catalog.ClusterView) (why string, err error) {
+	return tr.Realm.BarsLevel(ctx, uint32(store.LevelFork), c.Servers())
 }
 
 // reserveTokens makes sure that the realm's floor of tokens is not below that of a state from another realm.

@@ -80,7 +80,7 @@ func (tr *Transfer) StateTarget(c *catalog.ClusterView, h *hosted.Service) *stat
 			if !dry {
 				return t.ReachLevel(ctx, level, what)
 			}
-			if f := tr.Peers.LackLevel(ctx, uint32(level), c.ReplicaServers(), what); f != nil {
+			if f := tr.Realm.RefusesLevel(ctx, uint32(level), c.ReplicaServers(), what); f != nil {
 				return f
 			}
 			return nil

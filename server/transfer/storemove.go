@@ -412,7 +412,7 @@ func (tr *Transfer) WithDeparting(ctx context.Context, v *catalog.View, c *catal
 	if len(kept.Stores) == len(c.Stores) {
 		return c, nil
 	}
-	if old, err := tr.CannotFork(ctx, c); err != nil || len(old) > 0 {
+	if why, err := tr.CannotFork(ctx, c); err != nil || why != "" {
 		return c, err // these servers could not seal the stores, so they would never leave
 	}
 	return &kept, nil

@@ -12957,6 +12957,7 @@ type StatusResponse struct {
 	Links         []*LinkStatus          `protobuf:"bytes,15,rep,name=links,proto3" json:"links,omitempty"`                                     // the pairs of all links; led_only and omit_idle apply to them, too
 	ReadOnly      *ReadOnly              `protobuf:"bytes,20,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`               // set if the realm is read-only
 	Promotion     uint64                 `protobuf:"varint,21,opt,name=promotion,proto3" json:"promotion,omitempty"`                            // as in ResolveResponse
+	LevelWaits    string                 `protobuf:"bytes,22,opt,name=level_waits,json=levelWaits,proto3" json:"level_waits,omitempty"`         // what the newest level brings, and for which step it waits; empty if the realm has it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -13108,6 +13109,13 @@ func (x *StatusResponse) GetPromotion() uint64 {
 		return x.Promotion
 	}
 	return 0
+}
+
+func (x *StatusResponse) GetLevelWaits() string {
+	if x != nil {
+		return x.LevelWaits
+	}
+	return ""
 }
 
 // ReadOnly says that something is read-only.
@@ -13421,7 +13429,7 @@ type ClusterStatus struct {
 	OldStates     []*OldState            `protobuf:"bytes,13,rep,name=old_states,json=oldStates,proto3" json:"old_states,omitempty"`    // of earlier epochs, in the state directory of the answering server
 	ReadOnly      *ReadOnly              `protobuf:"bytes,20,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`       // set if the cluster itself is read-only
 	Level         uint32                 `protobuf:"varint,14,opt,name=level,proto3" json:"level,omitempty"`                            // as the answering server's own replica knows
-	LevelWaits    string                 `protobuf:"bytes,15,opt,name=level_waits,json=levelWaits,proto3" json:"level_waits,omitempty"` // what needs a higher level, and which servers do not know it; from the leader
+	LevelWaits    string                 `protobuf:"bytes,15,opt,name=level_waits,json=levelWaits,proto3" json:"level_waits,omitempty"` // what needs a higher level, and for which servers or step that waits; from the leader
 	PartOf        string                 `protobuf:"bytes,21,opt,name=part_of,json=partOf,proto3" json:"part_of,omitempty"`             // the cluster whose stores of another storage class these are
 	Sites         *ClusterSites          `protobuf:"bytes,22,opt,name=sites,proto3" json:"sites,omitempty"`                             // set if the cluster has sites
 	unknownFields protoimpl.UnknownFields
@@ -17833,7 +17841,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\bled_only\x18\x02 \x01(\bR\aledOnly\x12\x1b\n" +
 	"\tomit_idle\x18\x03 \x01(\bR\bomitIdle\x12\x1d\n" +
 	"\n" +
-	"links_only\x18\x04 \x01(\bR\tlinksOnly\"\xf9\x04\n" +
+	"links_only\x18\x04 \x01(\bR\tlinksOnly\"\x9a\x05\n" +
 	"\x0eStatusResponse\x12\x14\n" +
 	"\x05realm\x18\x01 \x01(\tR\x05realm\x12\x19\n" +
 	"\brealm_id\x18\x02 \x01(\tR\arealmId\x12\x1a\n" +
@@ -17852,7 +17860,9 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\bproblems\x18\x0e \x03(\tR\bproblems\x12,\n" +
 	"\x05links\x18\x0f \x03(\v2\x16.perdure.v1.LinkStatusR\x05links\x121\n" +
 	"\tread_only\x18\x14 \x01(\v2\x14.perdure.v1.ReadOnlyR\breadOnly\x12\x1c\n" +
-	"\tpromotion\x18\x15 \x01(\x04R\tpromotion\"2\n" +
+	"\tpromotion\x18\x15 \x01(\x04R\tpromotion\x12\x1f\n" +
+	"\vlevel_waits\x18\x16 \x01(\tR\n" +
+	"levelWaits\"2\n" +
 	"\bReadOnly\x12\x14\n" +
 	"\x05until\x18\x01 \x01(\tR\x05until\x12\x10\n" +
 	"\x03why\x18\x02 \x01(\tR\x03why\"\x91\x03\n" +

@@ -740,7 +740,7 @@ type AdminClient interface {
 	RemoveServer(ctx context.Context, in *RemoveServerRequest, opts ...grpc.CallOption) (*RemoveServerResponse, error)
 	// RaiseLevel raises the level of a cluster's part, or of the realm group, to the newest one. It
 	// needs the leader of that group, and may be repeated. Earlier releases cannot serve the group
-	// afterwards.
+	// afterwards. If the level is held, or above 1, the realm group must rise first.
 	RaiseLevel(ctx context.Context, in *RaiseLevelRequest, opts ...grpc.CallOption) (*RaiseLevelResponse, error)
 	// PutUser gives a user a password, or another one. The client sends only its hash, so that
 	// the password itself reaches a server only when the user logs in.
@@ -1479,7 +1479,7 @@ type AdminServer interface {
 	RemoveServer(context.Context, *RemoveServerRequest) (*RemoveServerResponse, error)
 	// RaiseLevel raises the level of a cluster's part, or of the realm group, to the newest one. It
 	// needs the leader of that group, and may be repeated. Earlier releases cannot serve the group
-	// afterwards.
+	// afterwards. If the level is held, or above 1, the realm group must rise first.
 	RaiseLevel(context.Context, *RaiseLevelRequest) (*RaiseLevelResponse, error)
 	// PutUser gives a user a password, or another one. The client sends only its hash, so that
 	// the password itself reaches a server only when the user logs in.

@@ -34,8 +34,8 @@ func (g *grouping) text(preposition string) string {
 	return usertext.Shown(strings.Join(list, "; "))
 }
 
-// printVersions prints the versions of the servers and the levels of the groups. It names the servers
-// for which the next level waits.
+// printVersions prints the versions of the servers and the levels of the groups. It says
+// for which servers or which step the newest level waits.
 func printVersions(l *layout, v StatusView) {
 	var versions, levels grouping
 	var newest uint32
@@ -49,9 +49,11 @@ func printVersions(l *layout, v StatusView) {
 		return
 	}
 	levels.add(fmt.Sprint(v.Level), "the realm")
+	lowest := v.Level
 	for _, c := range v.Clusters {
 		if slices.ContainsFunc(c.Services, func(s ServiceStatusView) bool { return s.StateHash != "" }) { // else no replica has told its level
 			levels.add(fmt.Sprint(c.Level), c.Name)
+			lowest = min(lowest, c.Level)
 		}
 	}
 	l.say("version %s", versions.text("on"))
@@ -64,5 +66,11 @@ func printVersions(l *layout, v StatusView) {
 	}
 	if len(behind) > 0 {
 		l.say("level %d waits for the upgrade of %s", newest, usertext.Shown(strings.Join(behind, ", ")))
+	}
+	switch {
+	case v.LevelWaits != "":
+		l.say("%s", usertext.Shown(v.LevelWaits))
+	case lowest < v.Level && len(behind) == 0:
+		l.say("perdure realm upgrade raises all clusters to level %d", v.Level)
 	}
 }

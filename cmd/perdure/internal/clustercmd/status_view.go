@@ -18,6 +18,8 @@ type StatusView struct {
 	Links    []client.LinkStatus `json:"links,omitempty"`
 	ReadOnly *client.ReadOnly    `json:"read_only,omitempty"` // nil if the realm itself is read-write
 	Level    uint32              `json:"level"`               // of the realm group
+	// LevelWaits says what the newest level brings, and for which step it waits.
+	LevelWaits string `json:"level_waits,omitempty"`
 	// Promotion is the number of the newest promotion of a site.
 	Promotion uint64 `json:"promotion,omitempty"`
 	// SetAside are files with messages of clusters that the definition lacks.
@@ -70,7 +72,7 @@ type ClusterStatusView struct {
 	// Unavailable says why the cluster has no leader, and what to do.
 	Unavailable []string `json:"unavailable,omitempty"`
 	Level       uint32   `json:"level"`
-	// LevelWaits says what needs a higher level, and which servers do not know it.
+	// LevelWaits says what needs a higher level, and for which servers or step that level waits.
 	LevelWaits string `json:"level_waits,omitempty"`
 	// Sites is nil if the cluster has no standby site.
 	Sites *client.ClusterSites `json:"sites,omitempty"`
@@ -160,7 +162,8 @@ type DurableStatusView struct {
 
 // viewOf returns the stable part of a status. Lists can be empty, but not null in JSON.
 func viewOf(s *client.Status) StatusView {
-	v := StatusView{Realm: s.Realm, Revision: s.Revision, Servers: []ServerStatusView{}, Clusters: []ClusterStatusView{}, ReadOnly: s.ReadOnly, Level: s.Level}
+	v := StatusView{Realm: s.Realm, Revision: s.Revision, Servers: []ServerStatusView{}, Clusters: []ClusterStatusView{}, ReadOnly: s.ReadOnly}
+	v.Level, v.LevelWaits = s.Level, s.LevelWaits
 	v.Links, v.SetAside, v.Warnings, v.Promotion = s.Links, s.SetAside, s.Warnings, s.Promotion
 	for _, x := range s.Servers {
 		server := ServerStatusView{Name: x.Name, Client: x.Client, Peer: x.Peer, Ops: x.Ops, Up: x.Up, Region: x.Region, Site: x.Site, Problem: x.Problem}

@@ -22,9 +22,9 @@ func upgradeCommand(p *cli.Program) *cobra.Command {
 		Use:   "upgrade",
 		Short: "Raise the realm and all clusters to the newest level",
 		Long: "This closes the way back: earlier releases then refuse the data directories and saved states.\n\n" +
-			"A level says which corrections of replicated behaviour are in force. Leaders raise it by themselves\n" +
-			"when a command needs it. This command raises it everywhere now. All servers must run this release.\n" +
-			"You can repeat the command.",
+			"A level says which corrections of replicated behaviour are in force. A new realm begins at the newest one.\n" +
+			"After an upgrade, this command raises it everywhere, and ends a hold by perdure server --hold-level. Only\n" +
+			"level 1 also rises by itself. All servers must run this release. You can repeat the command.",
 		Example: "  perdure realm upgrade\n" +
 			"  perdure realm upgrade --yes -o json",
 		Args: cli.NoArgs,
