@@ -19,7 +19,11 @@ func TestCommands(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
 			f := prepare(t, test.servers)
-			f.StartAll()
+			if test.servers == *newProgram {
+				startAtLevel0(f) // the old store export reads a saved state
+			} else {
+				f.StartAll()
+			}
 			definition := harness.Definition(harness.Cluster{Name: "main"})
 			file := write(t, "realm.yaml", definition)
 			do := func(args ...string) string {

@@ -15,7 +15,7 @@ import (
 func TestJSONKeys(t *testing.T) {
 	both(t)
 	f := prepare(t, *newProgram)
-	f.StartAll()
+	startAtLevel0(f)
 	definition := harness.Definition(harness.Cluster{Name: "main"})
 	f.Apply(definition)
 	run(t, *newProgram, f, "pub", "main", "one", "two", "three", "four")

@@ -86,6 +86,6 @@ func (ps *Peers) LackLevel(ctx context.Context, level uint32, servers map[uint64
 	if len(names) == 0 {
 		return nil
 	}
-	return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "%s needs level %d, and these servers run an earlier release or have never answered: %s; start or upgrade them first",
-		what, level, strings.Join(names, ", "))
+	return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT,
+		"%s needs level %d, and these servers run an earlier release or have never answered: %s; start or upgrade them first", what, level, strings.Join(names, ", "))
 }
