@@ -13,6 +13,7 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -101,4 +102,21 @@ func TestNothingFollowsAnError(t *testing.T) {
 	if _, err := client.Write(make([]byte, 10)); !errors.Is(err, errBroken) || wire.writes.Load() != before {
 		t.Errorf("the next write: %v, %d writes", err, wire.writes.Load()-before)
 	}
+}
+
+// Close waits for a write that the other end does not read. In a bubble, the deadline of its last record must still come.
+func TestCloseEndsAWriteThatWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client, _, _ := secured(t)
+		wrote := make(chan error)
+		go func() {
+			_, err := client.Write(make([]byte, together))
+			wrote <- err
+		}()
+		synctest.Wait()
+		_ = client.Close() // it cannot send its last record
+		if err := <-wrote; err == nil {
+			t.Error("the write has succeeded")
+		}
+	})
 }
