@@ -2,7 +2,9 @@ package server
 
 import (
 	"slices"
+	"sync"
 	"testing"
+	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/testnet"
@@ -83,4 +85,30 @@ func testForceIsRepeated(t *testing.T) {
 	auxiliary(t, "s4", nodes[0].config.Core)
 	nodes[0].makeCore("s2", "s3", "s4")
 	nodes[0].makeCore("s1", "s2", "s3")
+}
+
+// The second call must not end the group that the first has formed. Its wait must not stop the clock of a bubble.
+func TestRealmIsFormedAgainByTwoCallsAtOnce(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testRealmIsFormedAgainByTwoCallsAtOnce)
+}
+
+func testRealmIsFormedAgainByTwoCallsAtOnce(t *testing.T) {
+	nodes := three(t)
+	nodes[0].apply(threeRealm)
+	for _, n := range nodes {
+		n.until("it has a replica of the realm group", n.knowsRealmLeader)
+	}
+	time.Sleep(time.Second) // all records become equal
+	var errs [2]error
+	var calls sync.WaitGroup
+	for i := range errs {
+		calls.Go(func() { errs[i] = nodes[0].realm.FormAgain(nodes[0].ctx()) })
+	}
+	if calls.Wait(); (errs[0] == nil) == (errs[1] == nil) {
+		t.Errorf("exactly one call must succeed: %v", errs)
+	}
+	for _, n := range nodes {
+		n.until("it is ready", n.Ready)
+	}
 }

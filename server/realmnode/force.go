@@ -273,6 +273,9 @@ func (m *epochStart) voters() []uint64 {
 func (n *Node) formAgain(ctx context.Context, members map[string]member) (err error) {
 	n.epochs.Lock()
 	defer n.epochs.Unlock()
+	if epoch := n.member().Epoch; epoch != members[n.Process.Name].Epoch { // this call would end the new replicas
+		return fmt.Errorf("server %s has entered epoch %d of the realm group meanwhile, so see perdure status first", n.Process.Name, epoch)
+	}
 	defer func() {
 		if err != nil {
 			n.reborn.Send() // to return to the old group with a new replica, if that has a leader
