@@ -66,6 +66,11 @@ func testClientsContinueThroughClassChanges(t *testing.T) {
 	p, err := c.Publisher(ctx, "b")
 	check("publisher", err)
 
+	// The id of a session comes from the time. In virtual time, two parts would give the same id to the sessions that the
+	// first round opens at once, and a move cannot keep both. So store a gets its session now.
+	_, err = c.Tx().ExpectLast("a", 0).Commit(ctx)
+	check("the session of a", err)
+
 	for i, class := range []string{"async", "memory", "sync"} {
 		key := fmt.Sprint("key ", i)
 		var held [2]client.Delivery
