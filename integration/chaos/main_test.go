@@ -24,6 +24,7 @@ var (
 	programFlag   = flag.String("program", "", "the program perdure for servers and commands; by default the servers are this test, and their disks and clocks can fail")
 	commandFlag   = flag.String("command", "", "the program perdure for commands; by default -program, or the test builds it")
 	oldFlag       = flag.String("old", "", "the program of the previous release: the servers begin with it, and are upgraded during the run")
+	holdFlag      = flag.Bool("hold", false, "with -old of release 0.2.0: the new servers hold level 0 until all are upgraded")
 	backFlag      = flag.Bool("back", false, "with -old: the servers also go back to that release, which must have all that the run uses")
 	faultsFlag    = flag.String("faults", "", "only these faults, with commas; -NAME leaves one out; routine stands for those of maintenance")
 	workloadsFlag = flag.String("workloads", "", "only these workloads, with commas; -NAME leaves one out")
@@ -41,6 +42,7 @@ type options struct {
 	sites                 string // the key standby; "": the realm has no sites
 	secure                bool
 	program, command, old string
+	hold                  bool
 	back                  string // instead of old: a release that needs no excuse, and with which the servers begin and end
 	faults                []fault
 	workloads             []workload
@@ -99,11 +101,14 @@ func TestBrokenPromisesAreReported(t *testing.T) {
 }
 
 func fromFlags(t *testing.T) options {
-	o := options{time: *timeFlag, patience: *patienceFlag, sites: *sitesFlag, program: *programFlag, old: *oldFlag}
+	o := options{time: *timeFlag, patience: *patienceFlag, sites: *sitesFlag, program: *programFlag, old: *oldFlag, hold: *holdFlag}
 	if *backFlag {
 		if o.old, o.back = "", o.old; o.back == "" {
 			t.Fatal("-back needs -old")
 		}
+	}
+	if o.hold && o.old == "" {
+		t.Fatal("-hold needs -old, without -back")
 	}
 	var routine []string
 	for _, f := range faults {

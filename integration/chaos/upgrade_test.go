@@ -29,6 +29,9 @@ func (r *run) beforeUpgrade() bool {
 	if !r.rounds(r.time*2/3) || !r.finishUpgrade() {
 		return false
 	}
+	if r.hold && !r.endHold() {
+		return false
+	}
 	r.time /= 3
 	r.hazards.mixed = false
 	r.upgraded()
@@ -77,6 +80,9 @@ func (u *turn) install(n *harness.Node, program string) {
 	u.cycle(func(n *harness.Node) {
 		n.Stop()
 		n.Program, n.ServesHTTP = program, true
+		if u.hold {
+			n.Flags = append(n.Flags, "--hold-level")
+		}
 		u.hazards.mu.Lock()
 		defer u.hazards.mu.Unlock()
 		u.hazards.upgraded = append(u.hazards.upgraded, n)
