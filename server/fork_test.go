@@ -3,7 +3,9 @@ package server
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
+	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/testnet"
@@ -41,4 +43,36 @@ func testNextLeaderFinishesTheLoadBehindAFork(t *testing.T) {
 	if o := served(t, []*node{n}).mustPublisher("flights").stored(1, 1, bodies("c")); message.ID(o.FirstId) != message.MakeID(8, 1) {
 		t.Errorf("the next id is %v", message.ID(o.FirstId))
 	}
+}
+
+// A cluster that is formed again resumes after its load. An operator's suspension must not be confirmed before that, and then undone.
+func TestSuspensionWaitsForTheFirstLoad(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		n := start(t, testRealm)
+		n.mustPublisher("flights").stored(1, 1, bodies("a"))
+		n.suspend()
+		_, saved, manifest := n.save(&perdurepb.SaveClusterRequest{ToServer: true})
+		file, aside := filepath.Join(n.config.stateDir(), saved.GetFile()), filepath.Join(t.TempDir(), "state")
+		if err := os.Rename(file, aside); err != nil {
+			t.Fatal(err)
+		}
+		c := n.realm.View().Clusters[0]
+		must(n.realm.Submit(n.ctx(), catalog.FormAgain{Cluster: c.ID, Epoch: 1, StateHash: manifest.StateHash, Replicas: c.Replicas()}.Encode(), true))
+		time.Sleep(5 * time.Second)
+		suspend := func() error {
+			_, err := n.admin.SuspendCluster(n.ctx(), &perdurepb.SuspendClusterRequest{Cluster: "main"})
+			return err
+		}
+		if e := wantReason(t, suspend(), perdurepb.Reason_REASON_NO_LEADER); !strings.Contains(e.Message, "is loading its saved state") {
+			t.Errorf("the refusal is %q", e.Message)
+		}
+
+		if err := os.Rename(aside, file); err != nil {
+			t.Fatal(err)
+		}
+		n.until("the suspension is confirmed", func() bool { return suspend() == nil })
+		time.Sleep(5 * time.Second)
+		n.wantSuspended(true)
+	})
 }

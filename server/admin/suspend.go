@@ -27,6 +27,12 @@ func (adm *Admin) SuspendCluster(ctx context.Context, m *perdurepb.SuspendCluste
 		return nil, t.Fault(err)
 	}
 	adm.awaitDefinition(ctx, t.Service)
+	// The load with which a cluster begins ends with a resumption, which would undo this suspension.
+	if loads := adm.Finder.StartLoads; loads.Why(t.Cluster) == "" {
+		if f := loads.Refuses(t.Cluster); f != nil {
+			return nil, fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "nothing was changed: %s; try again", f.Text)
+		}
+	}
 	if _, err := t.Propose(ctx, store.AppendSuspend(nil, int64(t.Cluster.Tuning.SuspendGrace))); err != nil {
 		return nil, t.Fault(err)
 	}
