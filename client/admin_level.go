@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -31,7 +32,8 @@ func (a *Admin) RaiseLevel(ctx context.Context, cluster string) (*Raised, error)
 }
 
 // RaiseLevels raises the realm group, and then every cluster. If a server of any group does not know
-// the level, it raises nothing. With an error, it returns the groups that have the level already.
+// the level, it raises nothing. A cluster that fails does not stop the others.
+// With an error, it returns the groups that have the level already.
 func (a *Admin) RaiseLevels(ctx context.Context) ([]Raised, error) {
 	s, err := a.Status(ctx)
 	if err != nil {
@@ -51,22 +53,31 @@ func (a *Admin) RaiseLevels(ctx context.Context) ([]Raised, error) {
 		return nil, refusal(ErrInvalidArgument, nil, "nothing was changed: these servers run a release that does not know level %d: %s; upgrade them first",
 			newest, strings.Join(old, ", "))
 	}
-	names := []string{""}
+	realm, err := a.RaiseLevel(ctx, "")
+	if err != nil {
+		return nil, err
+	}
+	var led, unled []string // a cluster without a leader may use up the time, so it comes last
 	for _, c := range s.Clusters {
-		if c.PartOf == "" {
-			names = append(names, c.Name)
+		switch {
+		case c.PartOf != "":
+		case c.Leader == "":
+			unled = append(unled, c.Name)
+		default:
+			led = append(led, c.Name)
 		}
 	}
-	var done []Raised
-	for _, name := range names {
+	done := []Raised{*realm}
+	var failures []error
+	for _, name := range append(led, unled...) {
 		r, err := a.RaiseLevel(ctx, name)
-		if err != nil && name != "" {
-			err = fmt.Errorf("cluster %s: %w", name, err)
+		if err == nil {
+			done = append(done, *r)
+			continue
 		}
-		if err != nil {
-			return done, err
+		if failures = append(failures, fmt.Errorf("cluster %s: %w", name, err)); ctx.Err() != nil {
+			break
 		}
-		done = append(done, *r)
 	}
-	return done, nil
+	return done, errors.Join(failures...)
 }

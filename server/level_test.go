@@ -183,3 +183,56 @@ func TestHeldLevelOutlastsALoss(t *testing.T) {
 		})
 	}
 }
+
+// Release 0.3.0 leaves many realms at level 0, with clusters at level 1. A hold comes too late there. It must not keep
+// such a cluster from its own state, or set its level back.
+func TestHoldAfterLevel1HasNoEffect(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ restarted, kept int }{"the majority": {2, 1}, "all servers": {3, 0}} {
+		t.Run(name, func(t *testing.T) {
+			testnet.Bubble(t, func(t *testing.T) {
+				nodes := atLevel0(t, 3, 0)
+				nodes[0].apply(replace(t, threeRealm, "durability: async", "durability: memory"))
+				first := leader(t, nodes)
+				first.mustPublisher("flights").stored(1, 1, bodies("a"))
+				must(first.admin.RaiseLevel(first.ctx(), &perdurepb.RaiseLevelRequest{Cluster: "main"}))
+				time.Sleep(time.Minute) // until a checkpoint
+				for _, n := range nodes[:c.restarted] {
+					n.stop()
+				}
+				for i, n := range nodes[:c.restarted] {
+					n.config.HoldLevel = true
+					nodes[i] = open(t, n.config)
+				}
+				for _, n := range nodes {
+					n.until("the cluster is formed again", func() bool { return n.Ready() && n.realm.View().Clusters[0].Epoch == 1 })
+				}
+				n := served(t, nodes)
+				if o := n.mustPublisher("flights").stored(1, 1, bodies("b")); message.ID(o.FirstId) != message.MakeID(8, 1) {
+					t.Errorf("the next id is %v", message.ID(o.FirstId))
+				}
+				s := n.wantLevels(0, 1)
+				if got := s.Clusters[0].Stores[0].Messages; got != uint64(c.kept+1) || !strings.Contains(s.LevelWaits, "--hold-level has no effect") {
+					t.Errorf("the store has %d messages, and status says: %s", got, s.LevelWaits)
+				}
+			})
+		})
+	}
+}
+
+// The operator's upgrade reaches the clusters behind one that has no leader.
+func TestUpgradePassesAClusterThatIsDown(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		nodes := atLevel0(t, 1, 1)
+		n := nodes[0]
+		n.apply(replace(t, replace(t, testRealm, "server: s1", "server: s2"), "endpoints:", secondCluster))
+		nodes[1].stop()
+		c := must(n.connectTo(n.ClientAddr()))
+		defer c.Close(n.ctx())
+		done, err := c.Admin().RaiseLevels(n.ctx())
+		if len(done) != 2 || done[1].Cluster != "second" || err == nil || !strings.Contains(err.Error(), "cluster main") {
+			t.Errorf("raised %v: %v", done, err)
+		}
+	})
+}

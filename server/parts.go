@@ -109,6 +109,7 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 	s.streams = streaming.NewStreams(cmp.Or(network.tuned.streams, streaming.MaxStreamsInAll))
 	s.peers = peers.New(pr, c.Data)
 	s.peers.HoldLevel = c.HoldLevel
+	s.peers.Raised.Store(s.engines.StoredLevel() > 0)
 
 	listed := make([]realmnode.CoreServer, len(core))
 	for i := range core {

@@ -72,6 +72,16 @@ func (c registryCopy) copy() Copy {
 	return Copy{ReplicaID: c.Replica, Epoch: c.Epoch, Voters: c.Voters}
 }
 
+// StoredLevel returns the highest replicated level that the engine in a directory has ever stored. It returns 0 if the
+// registry is missing or damaged; Open reports the damage.
+func StoredLevel(dir string) uint32 {
+	r, _ := loadRegistry(vfs.Default, dir)
+	if r == nil {
+		return 0
+	}
+	return uint32(max(0, r.Format-extendedFormat))
+}
+
 // loadRegistry returns nil if there is none.
 func loadRegistry(fs vfs.FS, dir string) (*registry, error) {
 	data, err := readFile(fs, fs.PathJoin(dir, registryFile))

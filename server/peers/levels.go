@@ -24,37 +24,50 @@ func FeatureLevel(level uint32) Feature { return Feature(fmt.Sprintf("level/%d",
 // the server for an earlier one, so its leaders respect the hold too. Later levels never rise by themselves.
 const featureHeld Feature = "level/1/held"
 
+// featureRaised is in the answer of a server that has or had a replica above level 0.
+const featureRaised Feature = "level/1/raised"
+
 // announces reports whether a server with these features knows f.
 func announces(list []Feature, f Feature) bool {
 	return slices.Contains(list, f) || slices.Contains(list, featureHeld) && f == FeatureLevel(1)
 }
 
-// holds reports whether this server holds the level. The hold ends when the realm has level 1.
-func (ps *Peers) holds() bool {
-	v := ps.View()
-	return ps.HoldLevel && (v == nil || v.Level == 0)
-}
-
 // ownFeatures returns what this server announces now.
 func (ps *Peers) ownFeatures() []Feature {
 	list := slices.Clone(features)
-	if ps.holds() {
+	if ps.Raised.Load() {
+		return append(list, featureRaised)
+	}
+	if v := ps.View(); ps.HoldLevel && (v == nil || len(ps.Holding(v)) > 0) {
 		list[slices.Index(list, FeatureLevel(1))] = featureHeld
 	}
 	return list
 }
 
-// Holding returns the names of the servers that hold a realm at level 0, in order. The last answer of a server
-// counts, also while it is down.
-func (ps *Peers) Holding(v *catalog.View) (names []string) {
-	if v.Level > 0 {
+// Holding returns the names of the servers that hold a realm at level 0. The last answer of a server counts, also
+// while it is down.
+//
+// No server holds the level once any group has had level 1. The way back is closed then, and a hold would keep a
+// cluster that is formed again from its own state.
+func (ps *Peers) Holding(v *catalog.View) []string {
+	if v.Level > 0 || len(ps.RaisedOn(v)) > 0 {
 		return nil
 	}
-	if ps.HoldLevel {
+	return ps.announcing(v, featureHeld, ps.HoldLevel)
+}
+
+// RaisedOn returns the names of the servers that are known to have had a replica above level 0.
+func (ps *Peers) RaisedOn(v *catalog.View) []string {
+	return ps.announcing(v, featureRaised, ps.Raised.Load())
+}
+
+// announcing returns the names of the servers that announce f, in order. own says whether this server does.
+func (ps *Peers) announcing(v *catalog.View, f Feature, own bool) (names []string) {
+	if own {
 		names = append(names, ps.process.Name)
 	}
 	for _, srv := range v.Servers {
-		if srv.Name != ps.process.Name && ps.Announced.has(srv.ID, featureHeld) {
+		if srv.Name != ps.process.Name && ps.Announced.has(srv.ID, f) {
 			names = append(names, srv.Name)
 		}
 	}

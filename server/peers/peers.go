@@ -25,6 +25,8 @@ type Peers struct {
 	View func() *catalog.View
 	// HoldLevel is the setting --hold-level. The server sets it before Open.
 	HoldLevel bool
+	// Raised says that this server has or had a replica above level 0.
+	Raised atomic.Bool
 
 	process  *process.Process
 	handlers map[uint8]handler

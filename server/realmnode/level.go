@@ -91,6 +91,10 @@ func (n *Node) LevelWaits(v *catalog.View) string {
 		return ""
 	}
 	step := awaited(v.Level, cluster.NewestLevel, n.Peers.Holding(v))
+	if raised := n.Peers.RaisedOn(v); step == "" && len(raised) > 0 {
+		return fmt.Sprintf("level 1 has begun on %s, so the way back to 0.2.0 is closed, and --hold-level has no effect; perdure realm upgrade raises it everywhere",
+			strings.Join(raised, ", "))
+	}
 	if step == "" {
 		step = "the first request that needs it, or for perdure realm upgrade"
 	}

@@ -78,6 +78,7 @@ func (r *Reconciler) Run(ctx context.Context) {
 				list := r.startServices(ctx, v)
 				tellGates(v, list)
 				r.WakeLinks.Send() // a lone service may lead before it is in the table
+				r.noteRaised(ctx, v, list)
 				r.Repair.Pass(ctx, v, list)
 				r.Transfer.Tidy(v)
 				r.deployAll(ctx, v, withoutHeld(list))
@@ -335,4 +336,21 @@ func (r *Reconciler) allowRaises(svc *service.Service, c *catalog.ClusterView) {
 			len(r.Peers.Lacking(context.Background(), peers.FeatureLevel(uint32(level)), now.ReplicaServers(), peers.AskNever)) == 0
 	}
 	svc.OnRaised = func(level store.Level, what string) { r.Process.NoteRaised(c.Name, uint32(level), what) }
+}
+
+// noteRaised ends a hold that has come too late, because a replica here is above level 0. The format of its directory
+// says that only after the next checkpoint.
+func (r *Reconciler) noteRaised(ctx context.Context, v *catalog.View, list []*hosted.Service) {
+	if len(r.Peers.Holding(v)) == 0 {
+		return
+	}
+	for _, h := range list {
+		if h.Running() {
+			_ = h.Group.Do(ctx, func(cluster.Now) { // the next pass looks again
+				if h.Machine.Level() > 0 {
+					r.Peers.Raised.Store(true)
+				}
+			})
+		}
+	}
 }

@@ -266,6 +266,9 @@ func (tr *Transfer) takeStore(ctx context.Context, h *hosted.Service, from, c *c
 	}
 	defer tr.States.Remove(file)
 	defer tr.Services.Occupied.Begin(c.ID, "loaded")()
+	if f := tr.Finder.TargetOf(c, h).Held(); f != nil {
+		return f
+	}
 	if err := tr.Finder.TargetOf(c, h).ReachLevel(ctx, store.LevelLineage, "the move of store "+st.Name); err != nil {
 		return err
 	}
