@@ -38,6 +38,8 @@ type Status struct {
 	NewestLevel uint32 `json:"newest_level"`
 	// LevelWaits says what the newest level brings, and for which step it waits. It is empty if the realm has that level.
 	LevelWaits string `json:"level_waits,omitempty"`
+	// HeldLevel is the lowest level that comes only by [Admin.RaiseLevels], or 0.
+	HeldLevel uint32 `json:"held_level,omitempty"`
 	// Promotion is the number of the newest promotion of a site, or 0.
 	Promotion uint64 `json:"promotion,omitempty"`
 	// SetAside are states of clusters that the definition lacks.
@@ -359,7 +361,7 @@ func merge(answers map[string]*Status) *Status {
 			merged.NewestLevel = s.NewestLevel
 		}
 		if s.Level > merged.Level || s.Level == merged.Level && merged.LevelWaits == "" { // a lower level is outdated
-			merged.LevelWaits = s.LevelWaits
+			merged.LevelWaits, merged.HeldLevel = s.LevelWaits, s.HeldLevel
 		}
 		merged.Level, merged.Promotion = max(merged.Level, s.Level), max(merged.Promotion, s.Promotion)
 		merged.SetAside = append(merged.SetAside, s.SetAside...)
@@ -510,7 +512,7 @@ func statusOf(r *perdurepb.StatusResponse) *Status {
 	s := &Status{
 		Realm: r.Realm, RealmID: r.RealmId, Revision: r.Revision, Server: r.Server, Version: r.Version,
 		Servers: []ServerStatus{}, Clusters: []ClusterStatus{}, ReadOnly: readOnlyOf(r.ReadOnly),
-		BuildRevision: r.BuildRevision, Level: r.Level, NewestLevel: r.NewestLevel, LevelWaits: r.LevelWaits,
+		BuildRevision: r.BuildRevision, Level: r.Level, NewestLevel: r.NewestLevel, LevelWaits: r.LevelWaits, HeldLevel: r.HeldLevel,
 		Warnings: r.Warnings, Problems: r.Problems, Promotion: r.Promotion,
 	}
 	for _, p := range r.Links {

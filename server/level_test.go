@@ -1,6 +1,7 @@
 package server
 
 import (
+	"errors"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -9,6 +10,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/backup"
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
@@ -234,5 +236,28 @@ func TestUpgradePassesAClusterThatIsDown(t *testing.T) {
 		if len(done) != 2 || done[1].Cluster != "second" || err == nil || !strings.Contains(err.Error(), "cluster main") {
 			t.Errorf("raised %v: %v", done, err)
 		}
+	})
+}
+
+// Empty servers may still have --hold-level in their files. A restore must fail before its definition opens empty clusters to clients.
+func TestRestoreIntoHeldRealmChangesNothing(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		source, dir := start(t, testRealm), filepath.Join(t.TempDir(), "backup")
+		source.mustPublisher("flights").stored(1, 1, bodies("a"))
+		from := must(source.connectTo(source.ClientAddr()))
+		defer from.Close(source.ctx())
+		must(backup.Create(source.ctx(), from, dir))
+
+		n := holding(t, 1, 0)[0]
+		to := must(n.connectTo(n.ClientAddr()))
+		defer to.Close(n.ctx())
+		_, err := must(backup.Read(dir)).Restore(n.ctx(), to)
+		if !errors.Is(err, client.ErrInvalidArgument) || !strings.Contains(err.Error(), "perdure realm upgrade") || n.realm.View().Revision != 0 {
+			t.Fatalf("the realm has revision %d after %v", n.realm.View().Revision, err)
+		}
+		must(to.Admin().RaiseLevels(n.ctx()))
+		must(must(backup.Read(dir)).Restore(n.ctx(), to))
+		n.mustSubscriber(&perdurepb.SubscribeOpen{Endpoint: "flights"}).receive(1)
 	})
 }

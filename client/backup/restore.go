@@ -26,6 +26,7 @@ type Backup struct {
 	document []byte
 	users    []client.UserHash
 	plan     plan
+	level    uint32 // the highest of the states
 }
 
 // Read reads the manifest of the backup in dir. If dir does not hold a finished backup, the

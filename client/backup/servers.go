@@ -111,12 +111,16 @@ const (
 
 // awaitServers returns an error that names the servers without which a cluster cannot begin. If the realm
 // has its definition already, its clusters may have begun: then the servers need not run.
+// It also refuses a realm that holds back the level of the backup, before a definition opens empty clusters to clients.
 func (r *restoration) awaitServers(ctx context.Context, defined bool) error {
 	needed := servers(r.realm, false)
 	for end := time.Now().Add(serversTimeout); ; {
 		status, err := r.client.Admin().Status(ctx)
 		if err != nil {
 			return err
+		}
+		if status.HeldLevel != 0 && r.level >= status.HeldLevel {
+			return &client.Error{Reason: "INVALID_ARGUMENT", Message: fmt.Sprintf("nothing was changed: the backup needs level %d, and %s", r.level, status.LevelWaits)}
 		}
 		missing := slices.DeleteFunc(slices.Clone(needed), func(name string) bool {
 			return slices.ContainsFunc(status.Servers, func(s client.ServerStatus) bool { return s.Name == name && (s.Up || defined) })

@@ -56,6 +56,7 @@ func (b *Backup) Verify(ctx context.Context) error {
 		if err := read(dir, &states[i].File, func(in io.Reader) error { return states[i].read(ctx, in) }); err != nil {
 			return err
 		}
+		b.level = max(b.level, states[i].manifest.Level)
 	}
 	if b.plan, err = newPlan(b.Manifest, r, states); err != nil {
 		return err

@@ -85,6 +85,16 @@ func (n *Node) BarsLevel(ctx context.Context, level uint32, servers map[uint64]s
 	return "", nil
 }
 
+// HeldLevel returns the lowest level of this version that comes only by an operator's upgrade, or 0.
+func (n *Node) HeldLevel(v *catalog.View) uint32 {
+	for level := uint32(1); level <= cluster.NewestLevel; level++ {
+		if awaited(v.Level, level, n.Peers.Holding(v)) != "" {
+			return level
+		}
+	}
+	return 0
+}
+
 // LevelWaits says what the realm lacks at its level, and how it gets that. It returns "" at the newest level.
 func (n *Node) LevelWaits(v *catalog.View) string {
 	if v.Level >= catalog.NewestLevel {

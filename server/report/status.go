@@ -381,7 +381,7 @@ func cannotReturn(h *hosted.Service) bool { return strings.HasPrefix(h.Needs(), 
 
 // addLevels adds the levels of this server's replicas to a status.
 func (rep *Reporter) addLevels(ctx context.Context, v *catalog.View, r *perdurepb.StatusResponse) {
-	r.Level, r.LevelWaits = uint32(v.Level), rep.Realm.LevelWaits(v)
+	r.Level, r.LevelWaits, r.HeldLevel = uint32(v.Level), rep.Realm.LevelWaits(v), rep.Realm.HeldLevel(v)
 	for _, out := range r.Clusters {
 		for _, h := range rep.Services.Of(out.Id) {
 			var have, needed store.Level

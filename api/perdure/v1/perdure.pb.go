@@ -12958,6 +12958,7 @@ type StatusResponse struct {
 	ReadOnly      *ReadOnly              `protobuf:"bytes,20,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`               // set if the realm is read-only
 	Promotion     uint64                 `protobuf:"varint,21,opt,name=promotion,proto3" json:"promotion,omitempty"`                            // as in ResolveResponse
 	LevelWaits    string                 `protobuf:"bytes,22,opt,name=level_waits,json=levelWaits,proto3" json:"level_waits,omitempty"`         // what the newest level brings, and for which step it waits; empty if the realm has it
+	HeldLevel     uint32                 `protobuf:"varint,23,opt,name=held_level,json=heldLevel,proto3" json:"held_level,omitempty"`           // the lowest level that comes only by an operator's upgrade; 0: none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -13116,6 +13117,13 @@ func (x *StatusResponse) GetLevelWaits() string {
 		return x.LevelWaits
 	}
 	return ""
+}
+
+func (x *StatusResponse) GetHeldLevel() uint32 {
+	if x != nil {
+		return x.HeldLevel
+	}
+	return 0
 }
 
 // ReadOnly says that something is read-only.
@@ -17841,7 +17849,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\bled_only\x18\x02 \x01(\bR\aledOnly\x12\x1b\n" +
 	"\tomit_idle\x18\x03 \x01(\bR\bomitIdle\x12\x1d\n" +
 	"\n" +
-	"links_only\x18\x04 \x01(\bR\tlinksOnly\"\x9a\x05\n" +
+	"links_only\x18\x04 \x01(\bR\tlinksOnly\"\xb9\x05\n" +
 	"\x0eStatusResponse\x12\x14\n" +
 	"\x05realm\x18\x01 \x01(\tR\x05realm\x12\x19\n" +
 	"\brealm_id\x18\x02 \x01(\tR\arealmId\x12\x1a\n" +
@@ -17862,7 +17870,9 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\tread_only\x18\x14 \x01(\v2\x14.perdure.v1.ReadOnlyR\breadOnly\x12\x1c\n" +
 	"\tpromotion\x18\x15 \x01(\x04R\tpromotion\x12\x1f\n" +
 	"\vlevel_waits\x18\x16 \x01(\tR\n" +
-	"levelWaits\"2\n" +
+	"levelWaits\x12\x1d\n" +
+	"\n" +
+	"held_level\x18\x17 \x01(\rR\theldLevel\"2\n" +
 	"\bReadOnly\x12\x14\n" +
 	"\x05until\x18\x01 \x01(\tR\x05until\x12\x10\n" +
 	"\x03why\x18\x02 \x01(\tR\x03why\"\x91\x03\n" +

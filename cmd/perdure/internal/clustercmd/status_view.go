@@ -20,6 +20,8 @@ type StatusView struct {
 	Level    uint32              `json:"level"`               // of the realm group
 	// LevelWaits says what the newest level brings, and for which step it waits.
 	LevelWaits string `json:"level_waits,omitempty"`
+	// HeldLevel is the lowest level that comes only by realm upgrade, or 0.
+	HeldLevel uint32 `json:"held_level,omitempty"`
 	// Promotion is the number of the newest promotion of a site.
 	Promotion uint64 `json:"promotion,omitempty"`
 	// SetAside are files with messages of clusters that the definition lacks.
@@ -163,7 +165,7 @@ type DurableStatusView struct {
 // viewOf returns the stable part of a status. Lists can be empty, but not null in JSON.
 func viewOf(s *client.Status) StatusView {
 	v := StatusView{Realm: s.Realm, Revision: s.Revision, Servers: []ServerStatusView{}, Clusters: []ClusterStatusView{}, ReadOnly: s.ReadOnly}
-	v.Level, v.LevelWaits = s.Level, s.LevelWaits
+	v.Level, v.LevelWaits, v.HeldLevel = s.Level, s.LevelWaits, s.HeldLevel
 	v.Links, v.SetAside, v.Warnings, v.Promotion = s.Links, s.SetAside, s.Warnings, s.Promotion
 	for _, x := range s.Servers {
 		server := ServerStatusView{Name: x.Name, Client: x.Client, Peer: x.Peer, Ops: x.Ops, Up: x.Up, Region: x.Region, Site: x.Site, Problem: x.Problem}
