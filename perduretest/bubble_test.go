@@ -79,6 +79,9 @@ func (r *refusals) Fatalf(format string, args ...any) { r.said = fmt.Sprintf(for
 func TestOwnClients(t *testing.T) {
 	t.Parallel()
 	t.Run("sockets", func(t *testing.T) { testOwnClients(t) })
+	t.Run("bubble", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) { testOwnClients(t, perduretest.MemoryNetwork()) })
+	})
 	t.Run("memory without a bubble", func(t *testing.T) { testOwnClients(t, perduretest.MemoryNetwork()) })
 }
 
@@ -92,7 +95,6 @@ func testOwnClients(t *testing.T, opts ...perduretest.Option) {
 	web := &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, address string) (net.Conn, error) {
 		return cluster.Dial(ctx, address)
 	}}}
-	defer web.CloseIdleConnections()
 	url := cluster.URLs()[0] + "/v1/endpoints/default/messages?timeout=1m"
 	request, err := http.NewRequestWithContext(limited(t), http.MethodPost, url, strings.NewReader("by HTTP"))
 	if err != nil {

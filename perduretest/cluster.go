@@ -176,6 +176,9 @@ func (c *Cluster) end() {
 		wait.Go(func() { errs[i] = m.end() })
 	}
 	wait.Wait()
+	if inBubble() {
+		time.Sleep(time.Second) // the clock stops when the test ends, and idle clients must still see their connections close
+	}
 	if err := errors.Join(errs...); err != nil {
 		c.t.Errorf("perduretest: end the servers: %v", err)
 	}
