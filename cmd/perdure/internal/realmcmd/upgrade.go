@@ -21,7 +21,7 @@ func upgradeCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "upgrade",
 		Short: "Raise the realm and all clusters to the newest level",
-		Long: "This closes the way back: earlier releases then refuse the data directories and saved states.\n\n" +
+		Long: "This closes the way back: releases that lack the level then refuse the data directories and saved states.\n\n" +
 			"A level says which corrections of replicated behaviour are in force. A new realm begins at the newest one.\n" +
 			"After an upgrade, this command raises it everywhere, and ends a hold by perdure server --hold-level. Only\n" +
 			"level 1 also rises by itself. All servers must run this release. You can repeat the command.",
@@ -34,7 +34,7 @@ func upgradeCommand(p *cli.Program) *cobra.Command {
 	yes := cli.YesFlag(cmd)
 	return conn.Run(func(cmd *cobra.Command, _ []string) error {
 		if *output == cli.FormatTable || !*yes && p.Interactive() {
-			fmt.Fprintln(p.Stderr, "This closes the way back: earlier releases then refuse the data directories and saved states.")
+			fmt.Fprintln(p.Stderr, "This closes the way back: releases that lack the level then refuse the data directories and saved states.")
 		}
 		if err := p.CheckYes(cmd, *yes); err != nil {
 			return err
