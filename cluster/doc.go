@@ -1,6 +1,8 @@
 // Package cluster replicates commands to the logs of a majority, applies them to
 // a state machine in order, and returns each result to its proposer.
 //
+// This package is not offered to users, and may change in any version.
+//
 // A group is a Raft group, the replicated form of one persistence cluster (or of
 // the realm itself). A [Replica] is one member of it: Raft and the machine as a
 // deterministic object without a goroutine, clock, random source or socket.

@@ -1,5 +1,7 @@
 // Package durable is the replicated record of what each durable still wants.
 //
+// This package is not offered to users, and may change in any version.
+//
 // A durable is a named, lasting interest in the messages of one store. The
 // store numbers its messages; a durable keeps no bodies, only the numbers of its
 // unacknowledged messages: its [Pending] set. For the few redelivered messages it also

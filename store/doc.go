@@ -1,6 +1,8 @@
 // Package store is the replicated state machine of one cluster: its stores, their
 // durables, the sessions of publishers, and the groups and locks of clients.
 //
+// This package is not offered to users, and may change in any version.
+//
 // [Machine] applies committed entries. It assigns an id to every accepted message,
 // decides which durables want it, remembers the outcomes that each publisher session
 // was told, enforces the limits of stores, and knows which entries hold no message

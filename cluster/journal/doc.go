@@ -2,6 +2,8 @@
 // groups of an engine go into one stream, with one write and one sync for all that
 // are pending.
 //
+// This package is not offered to users, and may change in any version.
+//
 // # What it guarantees
 //
 //   - Records come back in the order in which they were appended, and whole: a

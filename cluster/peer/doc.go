@@ -1,6 +1,8 @@
 // Package peer carries messages between servers over framed TCP. It implements
 // cluster.Transport for all groups of a process and calls cluster.Receiving.
 //
+// This package is not offered to users, and may change in any version.
+//
 // # What it guarantees
 //
 //   - A message that arrives is the one that was sent. Every frame has a checksum over

@@ -2,6 +2,8 @@
 // place for each durability mode, so that one sync serves every group that
 // waits. [Log] implements cluster.Log.
 //
+// This package is not offered to users, and may change in any version.
+//
 // # Shape
 //
 //	Engine (one per mode and server)

@@ -1,5 +1,7 @@
 // Package dispatch decides which subscriber gets a message now.
 //
+// This package is not offered to users, and may change in any version.
+//
 // The leader of a cluster has one [Dispatcher] for each durable. It matches
 // what the durable still owes, which the replicated record knows ([Source]),
 // with the credit of the subscribers that are attached.

@@ -1,5 +1,7 @@
 // Package openapi describes an HTTP API in OpenAPI 3.1. The admin API and the data API use it.
 //
+// This package is not offered to users, and may change in any version.
+//
 // The document comes from the values that serve the requests: the table of routes, the [httpjson.Kind] of
 // each parameter, and the Go type of each answer. It has names, types and limits. The manual explains them.
 //

@@ -1,6 +1,8 @@
 // Package faulty is a layer between a real server and its files. With it, tests cause
 // faults of disks without rights on the machine:
 //
+// This package is not offered to users, and may change in any version.
+//
 //   - The machine loses power. [LosePower] drops a random part of the data that the
 //     server has not synced, and the next process finds another boot id.
 //   - A sync fails. As on Linux, the data stays readable, later syncs skip it, and it is

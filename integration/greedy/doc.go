@@ -1,5 +1,7 @@
 // Package greedy measures what one greedy client costs a cluster and its other clients.
 //
+// This package is not offered to users, and may change in any version.
+//
 // The client opens thousands of connections to a server that the test has started on
 // loopback, and uses each of them badly in another way: see waste.go. It speaks the public
 // protocol, over sockets of its own, because the real client does not behave like that. It has a

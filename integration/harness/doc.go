@@ -1,6 +1,8 @@
 // Package harness runs real server processes for tests, and checks the results that
 // clients get.
 //
+// This package is not offered to users, and may change in any version.
+//
 // A Fleet is a set of servers on loopback, each in its own process. The process is the
 // test binary itself, which Main turns into a server, so that a test needs no other
 // program. A test can kill, pause, stop, wipe and restart the nodes. The nodes of

@@ -2,6 +2,8 @@
 // their plainest form (a map for a pending set, a list for the log) and nothing
 // of the code that it judges: it imports none of it.
 //
+// This package is not offered to users, and may change in any version.
+//
 // A [Judge] gets every event as it happens, and keeps the first violation of a rule. It
 // has four parts, each with its own rules:
 //

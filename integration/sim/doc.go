@@ -1,6 +1,8 @@
 // Package sim runs whole clusters in one goroutine, from one seed, with faults of
 // the network, the processes, the disks and the clocks.
 //
+// This package is not offered to users, and may change in any version.
+//
 // All decisions are made by real code: [cluster.Replica] with Raft inside,
 // [service.Service] with the state machine, sessions and dispatch, messages and
 // matchers. These parts are simulated: the shell around a replica (shell.go does

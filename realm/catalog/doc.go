@@ -1,6 +1,8 @@
 // Package catalog is the replicated state of the realm group: every revision of the
 // definition, and the ids of everything that is defined.
 //
+// This package is not offered to users, and may change in any version.
+//
 // Clusters, stores, static durables, endpoints and servers have names in the
 // definition and ids everywhere else. An id is assigned when a name first appears,
 // and is never reused. If something is deleted and defined again, it gets a new id,

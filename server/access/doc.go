@@ -1,6 +1,8 @@
 // Package access finds out who a client is: by its certificate, by a user and password, or by a
 // bearer token.
 //
+// This package is not offered to users, and may change in any version.
+//
 // realm.Security decides what the client may do. Package guard checks that for each
 // call.
 //

@@ -1,5 +1,7 @@
 // Package fault has the errors that a server sends to its clients.
 //
+// This package is not offered to users, and may change in any version.
+//
 // A [Fault] has a reason, a text, and, where it helps, the leader to ask instead.
 // [Of] translates the errors of other packages, and [OfResult] the results of
 // commands. [Suggest] proposes the name that a user has probably mistyped.

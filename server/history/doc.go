@@ -1,5 +1,7 @@
 // Package history keeps the last hour of rates and backlogs for the charts of the console.
 //
+// This package is not offered to users, and may change in any version.
+//
 // Every ten seconds, a server asks all servers with services for a report, and merges the reports into a
 // sample. So each server has the history of the whole realm, and the failure of a leader loses at most what
 // that leader has counted since its last report. A server that starts copies the earlier samples from the others.

@@ -2,5 +2,7 @@
 // service, to spread the load, away from a full disk, and when this server stops. Package placement
 // decides about preference and load.
 //
+// This package is not offered to users, and may change in any version.
+//
 // The package also watches the disks of this server, and reports a full one to the others and as an event.
 package leaders

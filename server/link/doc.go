@@ -1,5 +1,7 @@
 // Package link moves the messages of links between the leaders of two stores.
 //
+// This package is not offered to users, and may change in any version.
+//
 // A pair is one source and one destination of a link. The leader of the source's cluster runs a
 // goroutine for each pair. It opens a gRPC stream to the leader of the destination's cluster, over
 // the connection of package relay, and sends Forward commands. That leader proposes them in order,

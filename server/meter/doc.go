@@ -1,5 +1,7 @@
 // Package meter bounds the memory that a server uses for its clients.
 //
+// This package is not offered to users, and may change in any version.
+//
 // A [Meter] counts what each call holds: received data that its handler has not processed,
 // and data that the client has not read. gRPC's windows bound that for one call, but not for
 // thousands of them. If all calls together hold more than the limit, the meter

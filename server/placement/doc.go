@@ -2,6 +2,8 @@
 // definition prefers, or one that spreads the leaders evenly over the servers. Everything
 // here is a function of what the servers report, and of the time that the caller gives.
 //
+// This package is not offered to users, and may change in any version.
+//
 //	leader of a cluster  ── Sight ──▶ Return.See ──▶ hand over now?
 //	leader of the realm  ── Report of every server ──▶ Spread ──▶ Move
 //

@@ -3,5 +3,7 @@
 // package adds the checks that need the clusters or other servers: what a definition would delete, which
 // features the servers know, and whether someone can still log in.
 //
+// This package is not offered to users, and may change in any version.
+//
 // It applies a definition only to the revision against which it has checked it.
 package realmedit

@@ -3,6 +3,8 @@
 // that has lost its majority. It deletes copies that no service has any more, and first sets their
 // messages aside if the realm may have lost them.
 //
+// This package is not offered to users, and may change in any version.
+//
 // The reconciler calls [Repairer.Pass] once in each of its passes. Work that waits for other servers runs
 // in the background.
 package repair

@@ -2,6 +2,8 @@
 // replica and, while that replica leads, the dispatch of its durables, as one
 // deterministic object.
 //
+// This package is not offered to users, and may change in any version.
+//
 // It implements [cluster.Machine] and [cluster.Leading]. Applying an entry changes
 // the stores, tells the dispatchers which messages were added or settled, and
 // answers the clients that wait for a settlement. All of this happens in turns of the

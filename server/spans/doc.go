@@ -1,6 +1,8 @@
 // Package spans finds the sampled messages of batches, and exports a server's spans for them to an
 // OpenTelemetry collector. A message is sampled if its header traceparent says so.
 //
+// This package is not offered to users, and may change in any version.
+//
 //	Recorder.Sampled ─▶ Recorder.Record ─▶ queue ─▶ one goroutine ─▶ OTLP/HTTP
 //
 // Servers tell each other nothing about traces: each one reads the batches that it has anyway.

@@ -1,5 +1,7 @@
 // Package states saves, loads and backs up the states of the services on one server.
 //
+// This package is not offered to users, and may change in any version.
+//
 // [States.Save] writes the state of a service to a client or into the server's state
 // directory. [States.Load] replicates a saved state into a cluster. [States.RunBackups]
 // saves services on the schedule of their clusters. [StartLoads] implements --load: it

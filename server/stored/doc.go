@@ -1,6 +1,8 @@
 // Package stored reads messages from the log of a replica, for the work of a leader that depends on
 // their content: dead letters, replays with a matcher, ordering by key, and compaction.
 //
+// This package is not offered to users, and may change in any version.
+//
 // The state machine knows only where a message is, and a turn of the group must not wait for a
 // disk. So the caller asks the service in a turn, calls this package outside of it, and proposes or
 // reports the result. The server and the simulator both do that.

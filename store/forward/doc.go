@@ -1,5 +1,7 @@
 // Package forward decides what the source of a link sends, and when it settles.
 //
+// This package is not offered to users, and may change in any version.
+//
 // The leader of the source runs a [Sender] for each outlet. The sender first asks the destination for
 // its positions. Then it sends the backlog behind them as Forward commands, without waiting for each
 // answer. It settles what the destination has confirmed. After any doubt it asks again.

@@ -1,0 +1,90 @@
+package lint
+
+import (
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// notOffered is the sentence in the comment of each importable package that docs/promises.md does not list.
+const notOffered = "This package is not offered to users, and may change in any version."
+
+// exposed has the packages that release 0.3.0 let users import without offering them. The list never grows.
+var exposed = strings.Fields(`
+	cluster cluster/clustertest cluster/journal cluster/peer cluster/promotion cluster/raftlog durable durable/dispatch gateway/dataapi
+	gateway/httpjson gateway/openapi gateway/openapi/openapitest integration/faulty integration/greedy integration/harness integration/model
+	integration/sim realm/catalog server/access server/admin server/audit server/console server/datadir server/fault server/guard
+	server/history server/hosted server/httpapi server/inproc server/leaders server/link server/listeners server/loglimit server/messaging
+	server/meter server/metrics server/ops server/peers server/placement server/process server/readonly server/realmedit server/realmnode
+	server/reconcile server/relay server/repair server/report server/route server/secure server/service server/sites server/spans server/states
+	server/stored server/streaming server/submit server/traces server/transfer server/translate server/upkeep store store/forward`)
+
+// offered returns the packages in the table of docs/promises.md. The section api of .ci/run reads the same cells.
+func offered(t *testing.T) (dirs []string) {
+	text, err := os.ReadFile(root + "/docs/promises.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, cell := range regexp.MustCompile("(?m)^\\| (`[^|]*)\\|").FindAllStringSubmatch(string(text), -1) {
+		dirs = append(dirs, strings.Fields(strings.NewReplacer("`", "", ",", "").Replace(cell[1]))...)
+	}
+	return dirs
+}
+
+// offerProblem judges a package that has code. comment is its package comment.
+func offerProblem(dir, name, comment string, offered []string) string {
+	says := strings.Contains(strings.Join(strings.Fields(comment), " "), notOffered)
+	switch {
+	case name == "main" || slices.Contains(strings.Split(dir, "/"), "internal"):
+	case slices.Contains(offered, dir):
+		if says {
+			return dir + ": docs/promises.md offers it, and its comment says the opposite"
+		}
+	case !slices.Contains(exposed, dir):
+		return dir + ": users could import it; move it below a folder internal, or offer it for good in docs/promises.md"
+	case !says:
+		return dir + ": add to its package comment: " + notOffered
+	}
+	return ""
+}
+
+func TestPackagesAreOfferedOrSaySo(t *testing.T) {
+	comments, hasCode := map[string]string{}, map[string]bool{}
+	for _, s := range mustSources(t) {
+		if !s.test() {
+			comments[s.dir()] += s.file.Doc.Text()
+			hasCode[s.dir()] = hasCode[s.dir()] || len(s.file.Decls) > 0
+		}
+	}
+	all, listed := mustPackages(t), offered(t)
+	for _, p := range all {
+		if problem := offerProblem(p.dir(), p.Name, comments[p.dir()], listed); problem != "" && hasCode[p.dir()] {
+			t.Error(problem)
+		}
+	}
+	for _, dir := range missing(all, slices.Concat(listed, exposed)) {
+		t.Errorf("docs/promises.md or the list exposed names %s, which is not a package", dir)
+	}
+}
+
+func TestOffersSeePlantedPackages(t *testing.T) {
+	for _, tc := range []struct {
+		dir, name, comment string
+		problem            bool
+	}{
+		{"client", "client", "", false},
+		{"client", "client", notOffered, true},
+		{"store", "store", notOffered, false},
+		{"store", "store", "", true},
+		{"store/fresh", "fresh", notOffered, true},
+		{"store/internal/fresh", "fresh", "", false},
+		{"examples/fresh", "main", "", false},
+		{"message", "message", notOffered, true}, // the page has dropped it
+	} {
+		if got := offerProblem(tc.dir, tc.name, tc.comment, []string{"client"}); (got != "") != tc.problem {
+			t.Errorf("%s with the comment %q: %q", tc.dir, tc.comment, got)
+		}
+	}
+}
