@@ -38,7 +38,7 @@ func connect(t *testing.T) pair {
 // travel returns how long so many bytes take from one end to the other.
 func travel(from, to net.Conn, size int) time.Duration {
 	began := time.Now()
-	go from.Write(make([]byte, size)) //nolint:errcheck // the reader would wait for ever
+	go func() { _, _ = from.Write(make([]byte, size)) }() // after an error, the reader fails
 	must(io.ReadFull(to, make([]byte, size)))
 	return time.Since(began)
 }
