@@ -18,6 +18,13 @@ var ErrMayHaveForgotten = errors.New("cluster: this replica may have forgotten w
 // is needed any more.
 var ErrCollected = errors.New("cluster: entry was collected")
 
+// ErrDamaged means that the bytes of an entry have changed on this replica's disk, and are not repaired. The replica
+// still knows the entry's index and term, so it has forgotten no promise, and keeps its vote.
+var ErrDamaged = errors.New("cluster: an entry is damaged")
+
+// ErrRepairing is an ErrDamaged of Log.Entries that will probably be over soon.
+var ErrRepairing = fmt.Errorf("%w, and is being repaired", ErrDamaged)
+
 // Log is one replica's local copy of its group: the Raft log, whose entries are the
 // stored messages, and the pages of the state machine's last checkpoint. From the first
 // index ([raft.Storage.FirstIndex]) on, the log has every entry, and Raft may ask for

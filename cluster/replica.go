@@ -154,6 +154,7 @@ type Replica struct {
 	borrows    bool   // Log.Trim said that entries may be Lent
 	incoming   Receiver
 	installs   bool // a snapshot is being installed: the log has another state than the machine
+	repairing  bool // Raft asks for a snapshot next, in place of an entry that is being repaired
 	failed     error
 	toApply    []*pb.Entry
 	toStep     []*pb.Message
@@ -286,9 +287,21 @@ func (s storage) InitialState() (*pb.HardState, *pb.ConfState, error) {
 	return &pb.HardState{Term: new(hs.GetTerm()), Vote: new(hs.GetVote()), Commit: new(s.r.applied)}, cs, nil
 }
 
+// Entries hides damage in applied entries from Raft, which would panic. Raft reads these only for a follower, and
+// then asks for a snapshot instead. While the log repairs the entry, there is none, so Raft tries the entry again.
+func (s storage) Entries(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
+	entries, err := s.Log.Entries(lo, hi, maxSize)
+	if lo <= s.r.applied && errors.Is(err, ErrDamaged) {
+		s.r.repairing = errors.Is(err, ErrRepairing)
+		return nil, raft.ErrCompacted
+	}
+	return entries, err
+}
+
 func (s storage) Snapshot() (*pb.Snapshot, error) {
 	r := s.r
-	if r.applied == 0 {
+	if r.applied == 0 || r.repairing {
+		r.repairing = false
 		return nil, raft.ErrSnapshotTemporarilyUnavailable
 	}
 	return &pb.Snapshot{Metadata: &pb.SnapshotMetadata{

@@ -212,6 +212,15 @@ func (j *Journal) Read(p Position) (Record, error) {
 	return r, nil
 }
 
+// Header returns the record at p without its data, and the checksum that the data was written with. ok is false
+// if the header is damaged.
+func (j *Journal) Header(p Position) (r Record, sum uint32, ok bool) {
+	b := make([]byte, recordHeader)
+	nonce, err := j.readAt(b, p)
+	r, f, ok := parseRecord(b, nonce)
+	return r, f.dataSum, err == nil && ok && f.length == p.Length
+}
+
 // readAt reads what is at p, and returns the nonce of its segment.
 func (j *Journal) readAt(b []byte, p Position) (nonce uint32, err error) {
 	f := &j.files

@@ -119,6 +119,9 @@ func (l *Log) capture() (cluster.Capture, error) {
 		return nil, ErrClosed
 	}
 	c, err := l.engine.shelf.capture(l.group)
+	if err == nil && l.repairs() {
+		c = repairingCapture{c, l}
+	}
 	return c, inGroup(err, l.group)
 }
 

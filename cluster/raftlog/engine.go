@@ -44,6 +44,8 @@ type Engine struct {
 	cache     cache
 	appends   atomic.Uint64
 	entries   atomic.Uint64
+	repaired  atomic.Uint64 // entries
+	verified  atomic.Uint64 // bytes
 
 	stop     func()       // ends and joins the timer
 	interval atomic.Int64 // Options.SyncInterval as it is now
@@ -134,6 +136,10 @@ func (e *Engine) Open(group uint64) (*Log, error) {
 		return e.openGone(known)
 	}
 	v, err := e.shelf.recover(r.generation)
+	damaged := e.journal.foundDamaged(r.generation)
+	if n := len(damaged); err == nil && n > 0 && damaged[n-1].Index > v.applied && known != nil && known.Forgot != "" {
+		err = damaged[n-1] // no replica will repair it, and the log cannot be replayed
+	}
 	if err != nil {
 		var corrupt *CorruptError
 		if errors.As(err, &corrupt) {
@@ -157,6 +163,9 @@ func (e *Engine) Open(group uint64) (*Log, error) {
 	l := newLog(e, group, r.copy, v)
 	if known != nil {
 		l.mu.forgot = known.Forgot
+	}
+	for _, found := range damaged {
+		l.note(found)
 	}
 	e.mu.logs[group] = l
 	return l, nil

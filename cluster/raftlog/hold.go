@@ -59,7 +59,7 @@ func (l *Log) RescuedBytes() int {
 func (l *Log) rescue(dead []cluster.Range) {
 	for _, index := range l.holds.among(dead) {
 		// The holder gets ErrCollected for an entry that cannot be read.
-		if data, err := l.Command(index); err == nil && !l.holds.keep(index, data) {
+		if e, err := l.entry(index); err == nil && !l.holds.keep(index, e.GetData()) {
 			return
 		}
 	}

@@ -19,6 +19,8 @@ import (
 func (s *journalShelf) read(generation uint32, index uint64, p placed) (*pb.Entry, error) {
 	r, err := s.journal.Read(p.at)
 	switch {
+	case p.at.Segment == 0:
+		err = errors.New("the opening found no header")
 	case errors.Is(err, journal.ErrReleased):
 		return nil, nil
 	case errors.Is(err, journal.ErrClosed):
@@ -28,7 +30,7 @@ func (s *journalShelf) read(generation uint32, index uint64, p placed) (*pb.Entr
 	}
 	if err != nil {
 		s.damaged.Add(1)
-		return nil, &CorruptError{Index: index, What: "its record", Err: err}
+		return nil, &CorruptError{Index: index, What: "its record", Err: err, record: &spot{generation, p}}
 	}
 	return newEntry(index, p.term, p.kind, r.Data), nil
 }
@@ -42,7 +44,7 @@ func (s *journalShelf) readAgain(generation uint32, index uint64, was placed) (*
 			return nil, err
 		}
 		if p.at == was.at {
-			return nil, &CorruptError{Index: index, What: fmt.Sprintf("its record at %v is gone with its segment", p.at)}
+			return nil, &CorruptError{Index: index, What: fmt.Sprintf("its record at %v is gone with its segment", p.at), record: &spot{generation, *p}}
 		}
 		if e, err := s.read(generation, index, *p); err != nil || e != nil {
 			return e, err
@@ -80,6 +82,11 @@ func (s *journalShelf) positions(from pebble.Reader, generation uint32, r cluste
 }
 
 func (s *journalShelf) scan(generation uint32, r cluster.Range, yield func(*pb.Entry) bool) error {
+	return s.scanAfter(generation, r, nil, yield)
+}
+
+// scanAfter is scan. before, if not nil, gets the position of each entry before that is read.
+func (s *journalShelf) scanAfter(generation uint32, r cluster.Range, before func(journal.Position), yield func(*pb.Entry) bool) error {
 	s.life.RLock()
 	defer s.life.RUnlock()
 	if s.life.closed {
@@ -95,12 +102,14 @@ func (s *journalShelf) scan(generation uint32, r cluster.Range, yield func(*pb.E
 		}
 		entries, base := h.window(from)
 		return slices.Clone(entries), base
-	}, yield)
+	}, before, yield)
 }
 
 // each yields entries in r until yield returns false. hot is asked again for each
 // piece.
-func (s *journalShelf) each(from pebble.Reader, generation uint32, r cluster.Range, hot func(from uint64) ([]placed, uint64), yield func(*pb.Entry) bool) error {
+func (s *journalShelf) each(from pebble.Reader, generation uint32, r cluster.Range, hot func(from uint64) ([]placed, uint64),
+	before func(journal.Position), yield func(*pb.Entry) bool,
+) error {
 	for r.Lo < r.Hi {
 		entries, base := hot(r.Lo)
 		at, places, err := s.positions(from, generation, r, entries, base)
@@ -108,6 +117,9 @@ func (s *journalShelf) each(from pebble.Reader, generation uint32, r cluster.Ran
 			return err
 		}
 		for i, index := range at {
+			if before != nil {
+				before(places[i].at)
+			}
 			e, err := s.read(generation, index, places[i])
 			if err == nil && e == nil {
 				e, err = s.readAgain(generation, index, places[i])
@@ -143,7 +155,7 @@ func (s *journalShelf) recover(generation uint32) (view, error) {
 	}
 	for i := range h.entries {
 		p := &h.entries[i]
-		if p.damaged {
+		if p.damaged && s.disk.opts.Members == nil {
 			return v, &CorruptError{Index: v.last + 1, What: fmt.Sprintf("its record at %v", p.at)}
 		}
 		v.last++
@@ -253,13 +265,13 @@ func (c *journalCapture) Entries(live []cluster.Range, yield func(index uint64, 
 func (c *journalCapture) piece(r cluster.Range, yield func(*pb.Entry) bool) error {
 	for r.Lo < r.Hi {
 		entries, err := c.read(r)
-		if err != nil || len(entries) == 0 {
-			return err
-		}
-		for _, e := range entries {
+		for _, e := range entries { // also those before a damaged one
 			if !yield(e) {
 				return nil
 			}
+		}
+		if err != nil || len(entries) == 0 {
+			return err
 		}
 		r.Lo = entries[len(entries)-1].GetIndex() + 1
 	}
@@ -275,7 +287,7 @@ func (c *journalCapture) read(r cluster.Range) (entries []*pb.Entry, err error) 
 	}
 	size := 0
 	hot := func(from uint64) ([]placed, uint64) { return c.hot, c.base }
-	err = s.each(c.snapshot, c.generation, r, hot, func(e *pb.Entry) bool {
+	err = s.each(c.snapshot, c.generation, r, hot, nil, func(e *pb.Entry) bool {
 		entries = append(entries, e)
 		size += len(e.GetData())
 		return size < pieceBytes

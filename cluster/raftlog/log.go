@@ -61,6 +61,7 @@ type Log struct {
 	}
 	readers readers
 	holds   holds
+	damage  damage
 	// ops are the changes that wait for the append worker; queue.mu guards them.
 	ops []*change
 }
@@ -187,8 +188,34 @@ func (l *Log) Snapshot() (*pb.Snapshot, error) {
 // of a long log costs what it returns.
 const window = 256
 
-// Entries implements raft.Storage.
+// Entries implements raft.Storage. It ends before a damaged entry, unless that is the first one. Turns call it, so it
+// waits for a repair only if the entry is above the last checkpoint: the replica cannot continue without such an entry.
 func (l *Log) Entries(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
+	entries, err := l.entries(lo, hi, maxSize)
+	found := l.repairable(err)
+	switch {
+	case found == nil:
+		return entries, err
+	case found.Index > lo:
+		return l.Entries(lo, found.Index, maxSize)
+	case lo <= l.checkpointed():
+		return nil, l.repairLater(found)
+	}
+	e, err := l.repair(found)
+	if err != nil {
+		return nil, err
+	}
+	return []*pb.Entry{e}, nil
+}
+
+func (l *Log) checkpointed() uint64 {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return l.mu.applied
+}
+
+// entries is Entries without a repair.
+func (l *Log) entries(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 	var entries []*pb.Entry
 	version, size := uint64(0), uint64(0)
 	for at := lo; at < hi; {
@@ -230,9 +257,18 @@ func (m *limit) take(e *pb.Entry) bool {
 	return was == 0 || m.used <= m.most
 }
 
-// Command implements cluster.Log.
+// Command implements cluster.Log. It repairs a damaged entry, or returns a DamagedError.
 func (l *Log) Command(index uint64) ([]byte, error) {
 	l.readers.note(index)
+	e, err := l.entry(index)
+	if found := l.repairable(err); found != nil {
+		e, err = l.repair(found)
+	}
+	return e.GetData(), err
+}
+
+// entry reads one entry, also below the first index. It repairs nothing.
+func (l *Log) entry(index uint64) (*pb.Entry, error) {
 	for {
 		s := l.look(cluster.Range{Lo: index, Hi: index + 1}, index+1, limit{}, true)
 		switch {
@@ -243,11 +279,11 @@ func (l *Log) Command(index uint64) ([]byte, error) {
 		}
 		err := s.fill()
 		if err == nil {
-			return s.entries[0].GetData(), nil
+			return s.entries[0], nil
 		}
 		if index < s.first && err == errHole {
 			if data := l.holds.dead(index); data != nil {
-				return data, nil
+				return newEntry(index, 0, pb.EntryNormal, data), nil
 			}
 			err = cluster.ErrCollected
 		}
@@ -370,6 +406,10 @@ func (s *sight) read(from, to int) (got int, full bool, err error) {
 // settle decides what a failed read means. It returns nil if the log was changing
 // meanwhile; then the caller must look again.
 func (l *Log) settle(s *sight, err error) error {
+	// Damage in the right record is certain. A busy log always changes, so its reader must not wait for a quiet moment.
+	if c := l.repairable(err); c != nil && c.record != nil && (c.Index < s.first || c.record.term == s.terms.at(c.Index)) {
+		return inGroup(err, l.group)
+	}
 	l.mu.RLock()
 	changed := l.mu.version != s.version
 	l.mu.RUnlock()

@@ -27,6 +27,8 @@ type Metrics struct {
 	Flushes, Compactions    int64
 	FlushedBytes, Rewritten uint64 // bytes written to tables by flushes; by compactions
 	Damage                  uint64 // reports of damaged data
+	Repaired                uint64 // entries that were stored again
+	Verified                uint64 // bytes that Log.Verify has read
 }
 
 // Metrics returns the counts of now.
@@ -43,6 +45,8 @@ func (e *Engine) Metrics() Metrics {
 		Syncs:       e.disk.syncs.Load(),
 		SyncTimes:   e.disk.syncTime.Counts(),
 		SlowestSync: time.Duration(e.disk.slowest.Load()),
+		Repaired:    e.repaired.Load(),
+		Verified:    e.verified.Load(),
 		CacheBytes:  e.cache.used.Load(),
 		CacheHits:   e.cache.hits.Load(),
 		CacheMisses: e.cache.misses.Load(),

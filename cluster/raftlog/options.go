@@ -61,6 +61,9 @@ type Options struct {
 	// beside it, and starts without it. Every copy then may have forgotten something,
 	// so its service is fenced. Otherwise Open fails.
 	SetAside bool
+	// Members supplies whole copies of damaged entries. Without it the engine repairs nothing: all damage is a
+	// CorruptError, and a copy with a damaged entry from its first index on does not open.
+	Members Members
 	// Fatal is called when a write or a sync has failed; it should end the process. If
 	// it returns, the failed goroutine and every caller that waits for it block for
 	// ever. Default: exit with status 3.

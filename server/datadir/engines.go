@@ -27,6 +27,8 @@ type Engines struct {
 	dir       string
 	networkFS bool
 	logger    *slog.Logger
+	members   members
+	opened    time.Time
 
 	mu       sync.Mutex
 	byMode   map[realm.Durability]*raftlog.Engine
@@ -40,7 +42,10 @@ type Engines struct {
 // OpenEngines opens the engine of the realm group in dir, which locks the directory. networkFS allows a network
 // file system.
 func OpenEngines(dir string, networkFS bool, logger *slog.Logger) (*Engines, error) {
-	e := &Engines{dir: dir, networkFS: networkFS, logger: logger, byMode: map[realm.Durability]*raftlog.Engine{}, there: map[realm.Durability]map[uint64]bool{}}
+	e := &Engines{
+		dir: dir, networkFS: networkFS, logger: logger, opened: time.Now(),
+		byMode: map[realm.Durability]*raftlog.Engine{}, there: map[realm.Durability]map[uint64]bool{},
+	}
 	if _, err := e.engine(RealmMode); err != nil {
 		return nil, err
 	}
@@ -69,6 +74,7 @@ func (e *Engines) engine(d realm.Durability) (*raftlog.Engine, error) {
 	}
 	eng, err := raftlog.Open(raftlog.Options{
 		Dir: filepath.Join(e.dir, d.String()), Mode: Modes[d], Logger: e.logger.With("engine", d.String()), AllowNetworkFS: e.networkFS,
+		Members: &e.members,
 	})
 	if err != nil {
 		return nil, err
@@ -242,14 +248,21 @@ func (e *Engines) readNotes() (map[uint64]bool, error) {
 	return e.noted, nil
 }
 
+// repairPatience is how long after its start a server waits for the members that may have an entry without which a replica
+// cannot start. They may be starting too. Afterwards it gives the copy up.
+const repairPatience = 30 * time.Second
+
 // Open returns the log of a copy. It refuses a copy that may have lost data, because
-// its replica must not take part.
+// its replica must not take part. It returns raftlog.ErrRepairWaits if the replica can start only after a repair.
 func (e *Engines) Open(d realm.Durability, id uint64) (*raftlog.Log, error) {
 	log, err := e.Log(d, id)
 	if err != nil {
 		return nil, err
 	}
-	return log, log.MayHaveForgotten()
+	if err := log.MayHaveForgotten(); err != nil {
+		return log, err
+	}
+	return log, log.RepairUnapplied(time.Since(e.opened) < repairPatience)
 }
 
 // Log returns the log of a copy, which may have lost data.
