@@ -77,6 +77,7 @@ type batch struct {
 	born     time.Time // when its first message was published
 	left     time.Time // when it was last handed to a stream
 	sent     bool      // to some stream, under its present number: it may be stored
+	doubted  bool      // sent to a stream that has ended: a refusal on a later one does not prove that it is not stored
 	handed   int       // how often to a stream
 	complete bool
 	refused  bool // never taken: nothing of it was or will be sent

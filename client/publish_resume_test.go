@@ -167,7 +167,16 @@ func TestSequenceGap(t *testing.T) {
 
 func TestUnknownSession(t *testing.T) {
 	for name, forget := range map[string]func(w *world){
-		"found when publishing": func(w *world) { delete(w.store.sessions, 1) },
+		"found when publishing": func(w *world) { // for the second time, so the first copy may be stored
+			w.onBatch = func(*perdurepb.PublishRequest) verdict {
+				w.onBatch = func(*perdurepb.PublishRequest) verdict {
+					w.onBatch = nil
+					delete(w.store.sessions, 1)
+					return verdict{}
+				}
+				return verdict{drop: true}
+			}
+		},
 		"found when opening": func(w *world) {
 			delete(w.store.sessions, 1)
 			w.onBatch = func(*perdurepb.PublishRequest) verdict {
@@ -209,4 +218,27 @@ func TestUnknownSession(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A session expires during a long outage, but only with the first entry behind it. So the stream still opens.
+func TestUnsentMessagesOutliveTheirSession(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		c := w.connect()
+		defer closeAll(t, c)
+		p := publisher(t, c)
+		if _, err := p.PublishBatch(t.Context(), batchOf(0, 2)); err != nil {
+			t.Fatal(err)
+		}
+		w.with(func() { clear(w.store.sessions) })
+		var futures []client.Future
+		for first := 2; first < 10; first += 2 {
+			futures = append(futures, p.PublishBatchAsync(t.Context(), batchOf(first, 2)))
+		}
+		for i, f := range futures {
+			if _, err := f.Wait(t.Context()); err != nil {
+				t.Errorf("batch %d: %v", i, err)
+			}
+		}
+		wantStored(t, w, numbered(10))
+	})
 }

@@ -233,8 +233,10 @@ func (p *Publisher) outcome(l *publishLink, o *perdurepb.PublishOutcome) error {
 	}
 	err := errorOf(o.Error)
 	switch o.Error.Reason {
-	case perdurepb.Reason_REASON_SESSION_UNKNOWN, perdurepb.Reason_REASON_EPOCH_CHANGED,
-		perdurepb.Reason_REASON_SEQUENCE_REUSED:
+	case perdurepb.Reason_REASON_SESSION_UNKNOWN:
+		w.sessionEnded()
+		fallthrough
+	case perdurepb.Reason_REASON_EPOCH_CHANGED, perdurepb.Reason_REASON_SEQUENCE_REUSED:
 		p.endUnknown(w.abandon(), err)
 		p.broken(err)
 		err.Retryable = true

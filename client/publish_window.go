@@ -95,12 +95,25 @@ func (w *window) reject() {
 	w.attempt++
 	w.handed = 0
 	for _, b := range w.batches {
-		b.sent = false
+		b.sent, b.doubted = false, false
 	}
 }
 
 // lost records that the stream has ended.
-func (w *window) lost() { w.handed = 0 }
+func (w *window) lost() {
+	w.handed = 0
+	for _, b := range w.batches {
+		b.doubted = b.sent
+	}
+}
+
+// sessionEnded notes that the store no longer had the session when the oldest batch came. So it has stored none
+// of the batches that were sent only on the present stream, and they can go out under another session.
+func (w *window) sessionEnded() {
+	for _, b := range w.batches {
+		b.sent = b.doubted
+	}
+}
 
 // abandon gives up the session. It removes and returns the batches that may have
 // been stored under it: their outcome stays unknown.

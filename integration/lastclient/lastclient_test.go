@@ -26,6 +26,8 @@ var differences = map[string]string{
 	"client/TestFullStoreKeepsDeadLetters":         expectsLevel0,
 	"client/TestRaiseLevels":                       expectsLevel0,
 	"client/TestTransactionInFullStoreRaisesLevel": expectsLevel0,
+
+	"client/TestUnknownSession": "it expects an unknown outcome for a message that only an expired session has refused; it is now stored (docs/upgrading.md)",
 }
 
 const expectsLevel0 = "it expects a new realm at level 0; a new realm now begins at the newest level, and so has all corrections (docs/upgrading.md)"
