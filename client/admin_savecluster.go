@@ -111,6 +111,10 @@ func (a *Admin) SaveCluster(ctx context.Context, cluster string, r SaveRequest) 
 	})
 }
 
+// maxBegun bounds the tries of a long call that restart its retry duration. Each try begins at the first byte, so a
+// call that always fails halfway would never end.
+const maxBegun = 5
+
 // listen ends a stream whose server is silent for too long. Call heard for each
 // frame of the server; the retry duration then begins again.
 func listen(ctx context.Context, tries *retries) (_ context.Context, heard, end func()) {
@@ -118,9 +122,12 @@ func listen(ctx context.Context, tries *retries) (_ context.Context, heard, end 
 	timer := time.AfterFunc(stateSilence, func() {
 		cancel(&Error{Reason: "UNAVAILABLE", Retryable: true, Message: fmt.Sprintf("the server was silent for %v", stateSilence)})
 	})
+	begun := tries.begun + 1
 	heard = func() {
 		timer.Reset(stateSilence)
-		tries.since = time.Now()
+		if tries.begun = begun; begun <= maxBegun {
+			tries.since = time.Now()
+		}
 	}
 	return ctx, heard, func() {
 		timer.Stop()

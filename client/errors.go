@@ -230,7 +230,6 @@ var transient = map[perdurepb.Reason]bool{
 	perdurepb.Reason_REASON_STOPPING:           true,
 	perdurepb.Reason_REASON_OUTCOME_UNKNOWN:    true,
 	perdurepb.Reason_REASON_CLIENT_TIMEOUT:     true,
-	perdurepb.Reason_REASON_CORRUPT:            true,
 	perdurepb.Reason_REASON_SUSPENDED:          true,
 	perdurepb.Reason_REASON_REALM_FORMING:      true,
 	perdurepb.Reason_REASON_THROTTLED:          true,
@@ -286,14 +285,18 @@ func fromStatus(address string, err error) error {
 		}
 	}
 	e := &Error{Message: fmt.Sprintf("server %s: %s", address, s.Message())}
-	switch s.Code() {
-	case codes.Canceled:
+	switch code := s.Code(); {
+	case code == codes.Canceled:
 		return fmt.Errorf("client: server %s: %w", address, context.Canceled)
-	case codes.DeadlineExceeded:
+	case code == codes.DeadlineExceeded:
 		return fmt.Errorf("client: server %s: %w", address, context.DeadlineExceeded)
-	case codes.InvalidArgument:
+	case code == codes.InvalidArgument:
 		e.Reason = "INVALID_ARGUMENT"
-	case codes.Unimplemented:
+	// gRPC itself refuses a text that is not UTF-8, and a frame that is too large. It would do so again.
+	case code == codes.Internal && strings.Contains(s.Message(), "error while marshaling"),
+		code == codes.ResourceExhausted && strings.Contains(s.Message(), "larger than max"):
+		e.Reason = "INVALID_ARGUMENT"
+	case code == codes.Unimplemented:
 		e.Reason = "INTERNAL"
 	default:
 		// An error without a reason comes from the connection, not from the server.
@@ -314,6 +317,9 @@ func isRetryable(err error) bool {
 	}
 	return errors.Is(err, context.DeadlineExceeded)
 }
+
+// isLost reports whether err says that no server has a whole copy of some messages.
+func isLost(err error) bool { return errors.Is(err, ErrCorrupt) && !isRetryable(err) }
 
 // ownSide is an error of a file that the client reads or writes. Another server would
 // not help.

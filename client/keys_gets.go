@@ -119,8 +119,8 @@ func (g *gets) ask(now []*oneGet) {
 	}
 	f.unwanted()
 	answer, err := g.m.get(ctx, r)
-	if errors.Is(err, ErrInvalidArgument) && len(now) > 1 {
-		// Together the values are too large for one answer.
+	if (errors.Is(err, ErrInvalidArgument) || isLost(err)) && len(now) > 1 {
+		// Together the values are too large for one answer, or one of them is lost.
 		g.ask(now[:len(now)/2])
 		g.ask(now[len(now)/2:])
 		return

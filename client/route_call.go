@@ -88,6 +88,7 @@ func askWith[R any](ctx context.Context, r *router, what string, does effect, tr
 	doubtful := false
 	old := 0         // answers of servers that are too old
 	var before error // the error of the last round
+	var failed faults
 	fail := func(err error) (R, error) {
 		if doubtful {
 			err = unknown(err)
@@ -129,6 +130,9 @@ func askWith[R any](ctx context.Context, r *router, what string, does effect, tr
 			if hint := round.failed(address, err); hint != "" {
 				queue = slices.Insert(queue, 0, hint)
 			}
+		}
+		if err := failed.last(round.trouble, isFault(round.trouble)); err != nil {
+			return fail(err)
 		}
 		if !tries.wait(ctx) {
 			return fail(endOf(ctx, round.trouble))
@@ -176,14 +180,14 @@ func (r *askRound) failed(address string, err error) (next string) {
 	return hint
 }
 
-// note keeps the most informative error. A server's answer comes first, then that
+// note keeps the most informative error. A server's fault comes first, then other answers, then that
 // the server to ask does not answer, then that another server does not.
 func (r *askRound) note(err error, named *Leader) {
 	if named != nil && named.Server != "" {
 		err = unanswered(named.Server, err)
 	}
 	var kept *noAnswer
-	if r.trouble == nil || errors.Is(r.trouble, ErrUnavailable) && (named != nil || !errors.Is(err, ErrUnavailable)) && !(errors.As(r.trouble, &kept) && errors.Is(err, ErrUnavailable)) {
+	if r.trouble == nil || isFault(err) || errors.Is(r.trouble, ErrUnavailable) && (named != nil || !errors.Is(err, ErrUnavailable)) && !(errors.As(r.trouble, &kept) && errors.Is(err, ErrUnavailable)) {
 		r.trouble = err
 	}
 }

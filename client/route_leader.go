@@ -58,6 +58,7 @@ func (s seeking) lagging(err error) bool {
 func (s seeking) seek(ctx context.Context, try func(ctx context.Context, address string) error) error {
 	tries := retryFor(s.retry)
 	var before error // the error of the last round
+	var failed faults
 	for {
 		err := s.round(ctx, try)
 		if err == nil {
@@ -68,6 +69,9 @@ func (s seeking) seek(ctx context.Context, try func(ctx context.Context, address
 		}
 		before = err
 		if !isRetryable(err) {
+			return err
+		}
+		if err := failed.last(err, isFault(err)); err != nil {
 			return err
 		}
 		pause, ok := tries.next()
@@ -149,7 +153,7 @@ func (s seeking) round(ctx context.Context, try func(context.Context, string) er
 		if !isRetryable(err) || errors.Is(err, ErrSuspended) {
 			return err // only the leader says that it is suspended
 		}
-		if trouble == nil || errors.Is(trouble, ErrUnavailable) {
+		if trouble == nil || isFault(err) || errors.Is(trouble, ErrUnavailable) {
 			trouble = err
 		}
 		if hint := leaderHint(err); hint != "" {

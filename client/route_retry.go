@@ -31,6 +31,7 @@ func (p *pauses) next() time.Duration {
 type retries struct {
 	duration time.Duration // as for WithRetry
 	since    time.Time     // a long operation moves it forward while it makes progress
+	begun    int           // tries of such an operation that a server has begun to serve
 	pauses   pauses
 }
 
@@ -77,6 +78,41 @@ func (r *restarts) pause(ctx context.Context, lived time.Duration) {
 	if r.brief++; r.brief > 1 {
 		sleep(ctx, r.wait.next())
 	}
+}
+
+// An operation ends when the servers have failed it by faults of their own for faultPatience, and at least leastFaults
+// times in a row. That leaves time for a change of leader, after which the fault may be gone.
+const (
+	faultPatience = 30 * time.Second
+	leastFaults   = 5
+)
+
+// faults counts the tries in a row that a server has failed by a fault of its own. Another try may succeed, but
+// waiting does not help. So the retry duration does not apply, which is often for ever.
+type faults struct {
+	n     int
+	since time.Time
+}
+
+// isFault reports whether err is such a fault.
+func isFault(err error) bool { return errors.Is(err, ErrCorrupt) || errors.Is(err, ErrInternal) }
+
+// last records how a try has failed. If the operation must end, it returns the error for that.
+func (f *faults) last(err error, fault bool) error {
+	var e *Error
+	if !fault || !errors.As(err, &e) {
+		*f = faults{}
+		return nil
+	}
+	if f.n++; f.n == 1 {
+		f.since = time.Now()
+	}
+	if f.n < leastFaults || time.Since(f.since) < faultPatience {
+		return nil
+	}
+	final := *e
+	final.Retryable, final.Message = false, fmt.Sprintf("%s (%d tries in a row have failed)", e.Message, f.n)
+	return &final
 }
 
 // telling returns the more informative of two errors. That is the newer one, unless

@@ -67,6 +67,7 @@ func (s *resumable[L]) connect(ctx context.Context) error {
 // run serves one link after the other. It returns why the stream has ended for good.
 func (s *resumable[L]) run() error {
 	var brief restarts
+	var failed faults
 	for {
 		began := time.Now()
 		err := s.serve(s.current)
@@ -77,6 +78,11 @@ func (s *resumable[L]) run() error {
 			return endOf(s.life, err)
 		case errors.As(err, new(reopening)):
 		case !mayResume(err), s.retry == RetryNever && s.policy == resumeIfRetrying:
+			return err
+		}
+		// Each opening restarts the retry duration, so only this ends a stream that always fails at the same message. Servers
+		// up to 0.3.0 report a damaged message as MAY_HAVE_FORGOTTEN; a fenced replica would not have opened the stream.
+		if err := failed.last(err, time.Since(began) < faultPatience && (isFault(err) || errors.Is(err, ErrMayHaveForgotten))); err != nil {
 			return err
 		}
 		if s.resuming != nil {

@@ -142,6 +142,9 @@ func (c *Client) Subscribe(ctx context.Context, endpoint string, opts ...Subscri
 // Receive returns the next message. It waits for one until ctx ends. If the
 // subscription has ended, it returns the reason, such as ErrClosed after Drain or
 // Close, or ErrForceClosed.
+//
+// If no server has a whole copy of the next message, the error is ErrCorrupt. The program can still settle the
+// messages that it has received.
 func (s *Subscription) Receive(ctx context.Context) (Delivery, error) {
 	if err := ctx.Err(); err != nil {
 		return Delivery{}, context.Cause(ctx)
@@ -367,6 +370,9 @@ func (s *Subscription) pop() (Delivery, bool) {
 		}
 		s.mu.queue[0] = nil
 		s.mu.queue = s.mu.queue[1:]
+	}
+	if l := s.mu.link; l != nil && l.lost != nil {
+		s.halt(l.lost)
 	}
 	return Delivery{}, false
 }

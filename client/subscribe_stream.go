@@ -29,6 +29,7 @@ type subscribeLink struct {
 	carried uint64      // messages of credit that deliveries of earlier streams use
 	moving  atomic.Bool // the stream is being closed, and a direct one takes its place
 	left    bool        // the server has ended the stream after the client's close
+	lost    error       // why the server delivers no more; the subscription's lock guards it
 
 	// crossed are the messages of earlier streams that the program has given back on this one. A copy
 	// may have been on its way, and then the server sends a second one. Only its set of ids is used.
@@ -286,6 +287,9 @@ func (s *Subscription) flush(l *subscribeLink, tick bool) (frames []*perdurepb.S
 	if l.owed.IsZero() && s.mu.ledger.unanswered() {
 		l.owed = time.Now()
 	}
+	if tick && isLost(s.mu.err) && s.drained() {
+		s.mu.closing = true
+	}
 	return frames, s.mu.closing || l.moving.Load()
 }
 
@@ -310,7 +314,11 @@ func (s *Subscription) receive(l *subscribeLink) error {
 		l.heard()
 		switch {
 		case frame.Error != nil:
-			return errorOf(frame.Error)
+			err := errorOf(frame.Error)
+			if !isLost(err) {
+				return err
+			}
+			s.meetLost(l, err)
 		case frame.Opened != nil:
 			s.activated(l, frame.Opened.Token)
 		case frame.Settled != nil:
@@ -326,6 +334,17 @@ func (s *Subscription) receive(l *subscribeLink) error {
 				return err
 			}
 		}
+	}
+}
+
+// meetLost records that the next messages are lost. The program first gets those that have arrived, and the stream
+// stays open until it has settled them.
+func (s *Subscription) meetLost(l *subscribeLink, err error) {
+	s.c.cfg.log.Error("subscription ends at lost messages", "endpoint", s.endpoint, "durable", l.opened.Durable, "err", err)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if l.lost = err; len(s.mu.queue) == 0 {
+		s.halt(err)
 	}
 }
 
