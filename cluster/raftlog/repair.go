@@ -30,13 +30,14 @@ type damage struct {
 	repaired atomic.Uint64
 
 	mu      sync.Mutex
-	entries map[uint64]*damaged // by index
+	entries map[uint64]*unrepaired // by index
 }
 
-// damaged is one of them. damage.mu guards its fields.
-type damaged struct {
+// unrepaired is one of them. damage.mu guards its fields.
+type unrepaired struct {
 	since, tried time.Time
 	failure      *DamagedError // of the last attempt; nil before the first one has ended
+	lacks        bool          // that attempt got no copy
 	attempt      *attempt      // that is under way, or nil
 }
 
@@ -62,16 +63,16 @@ func (l *Log) repairable(err error) *CorruptError {
 }
 
 // note remembers a damaged entry.
-func (l *Log) note(found *CorruptError) *damaged {
+func (l *Log) note(found *CorruptError) *unrepaired {
 	m := &l.damage
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if d := m.entries[found.Index]; d != nil {
 		return d
 	}
-	d := &damaged{since: time.Now()}
+	d := &unrepaired{since: time.Now()}
 	if m.entries == nil {
-		m.entries = map[uint64]*damaged{}
+		m.entries = map[uint64]*unrepaired{}
 	}
 	if len(m.entries) >= maxDamaged {
 		d.since = time.Time{} // nobody will repair it in the background
@@ -96,7 +97,7 @@ func (l *Log) repairLater(found *CorruptError) error {
 }
 
 // errorOf returns how the repair of an entry stands. The caller holds damage.mu.
-func (l *Log) errorOf(index uint64, d *damaged) *DamagedError {
+func (l *Log) errorOf(index uint64, d *unrepaired) *DamagedError {
 	return cmp.Or(d.failure, &DamagedError{Group: l.group, Index: index, Waits: "it has just begun"})
 }
 
@@ -122,7 +123,7 @@ func (l *Log) try(found *CorruptError, pause time.Duration) *attempt {
 		<-a.done
 		return a
 	}
-	if failure := d.failure; time.Since(d.tried) < pause {
+	if failure := d.failure; d.lacks && time.Since(d.tried) < pause {
 		m.mu.Unlock()
 		return &attempt{failure: failure}
 	}
@@ -135,9 +136,7 @@ func (l *Log) try(found *CorruptError, pause time.Duration) *attempt {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	changed := a.failure == nil || d.failure == nil || *a.failure != *d.failure
-	if d.attempt, d.failure = nil, a.failure; a.entry == nil {
-		d.tried = time.Now()
-	}
+	d.attempt, d.failure, d.lacks, d.tried = nil, a.failure, a.entry == nil, time.Now()
 	if a.failure == nil {
 		delete(m.entries, found.Index)
 	}
@@ -188,7 +187,7 @@ func (l *Log) Repair(index uint64) error {
 	found := l.repairable(err)
 	if found == nil {
 		if err == nil {
-			l.Excuse(index)
+			l.forget(index)
 		}
 		return err
 	}
@@ -204,20 +203,27 @@ func (l *Log) generation() uint32 {
 	return l.mu.generation
 }
 
-// Excuse forgets that an entry is damaged, because no message needs it. A read that meets it notes it again.
-func (l *Log) Excuse(index uint64) {
+// forget records that an entry is not damaged any more.
+func (l *Log) forget(index uint64) {
 	l.damage.mu.Lock()
 	defer l.damage.mu.Unlock()
 	delete(l.damage.entries, index)
 }
 
-// Damaged returns the entries that are known to be damaged, ascending.
-func (l *Log) Damaged() (list []*DamagedError) {
+// Damage is an entry that is known to be damaged.
+type Damage struct {
+	DamagedError
+	Tried time.Time // when the last attempt to repair it has ended; zero before the first one
+}
+
+// Damaged returns the entries that are known to be damaged, ascending. Repair removes those that have died.
+func (l *Log) Damaged() (list []Damage) {
 	m := &l.damage
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, index := range slices.Sorted(maps.Keys(m.entries)) {
-		list = append(list, l.errorOf(index, m.entries[index]))
+		d := m.entries[index]
+		list = append(list, Damage{*l.errorOf(index, d), d.tried})
 	}
 	return list
 }
@@ -238,7 +244,7 @@ func (l *Log) RepairUnapplied(patient bool) error {
 			return err
 		}
 		if err != nil {
-			return l.engine.condemn(l, &CorruptError{Group: l.group, Index: d.Index, What: err.Error()})
+			return l.engine.condemn(l, &CorruptError{Group: l.group, Index: d.Index, What: "the replica must apply it, and got no whole copy"})
 		}
 	}
 	return nil

@@ -13,11 +13,11 @@ type Verified struct {
 	Next           uint64 // the index at which to continue
 	Entries, Bytes uint64 // that were read, the damaged ones included
 	Repaired       uint64
-	Damaged        []*DamagedError // the entries that are still damaged
 }
 
 // Verify reads the entries in r from the disk, past all caches, and repairs those that are damaged. It stops after so
-// many entries or bytes, and after a damaged entry. In mode memory it reads nothing.
+// many entries or bytes, and after a damaged entry. Damaged then lists those that it
+// could not repair. In mode memory it reads nothing.
 func (l *Log) Verify(r cluster.Range, entries, bytes uint64) (v Verified, err error) {
 	v.Next = r.Hi
 	if l.engine.journal == nil {
@@ -36,9 +36,7 @@ func (l *Log) Verify(r cluster.Range, entries, bytes uint64) (v Verified, err er
 		return v, inGroup(err, l.group)
 	}
 	v.Next, v.Entries, v.Bytes = found.Index+1, v.Entries+1, v.Bytes+uint64(found.record.size())
-	if a := l.try(found, 0); a.failure != nil {
-		v.Damaged = append(v.Damaged, a.failure)
-	} else {
+	if a := l.try(found, 0); a.failure == nil {
 		v.Repaired++
 	}
 	return v, nil
