@@ -97,17 +97,22 @@ type faults struct {
 // isFault reports whether err is such a fault.
 func isFault(err error) bool { return errors.Is(err, ErrCorrupt) || errors.Is(err, ErrInternal) }
 
-// last records how a try has failed. If the operation must end, it returns the error for that.
-func (f *faults) last(err error, fault bool) error {
-	var e *Error
-	if !fault || !errors.As(err, &e) {
+// lasts records whether a try has failed by a fault, and reports whether the faults have lasted for patience.
+func (f *faults) lasts(fault bool, patience time.Duration) bool {
+	if !fault {
 		*f = faults{}
-		return nil
+		return false
 	}
 	if f.n++; f.n == 1 {
 		f.since = time.Now()
 	}
-	if f.n < leastFaults || time.Since(f.since) < faultPatience {
+	return f.n >= leastFaults && time.Since(f.since) >= patience
+}
+
+// last records how a try has failed. If the operation must end, it returns the error for that.
+func (f *faults) last(err error, fault bool) error {
+	var e *Error
+	if !f.lasts(fault && errors.As(err, &e), faultPatience) {
 		return nil
 	}
 	final := *e

@@ -1,6 +1,7 @@
 package client_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -55,6 +56,19 @@ func TestStreamsEndAtLastingFaults(t *testing.T) {
 			})
 		}
 	}
+}
+
+// A server opens the stream, and then always waits for the repair of a message.
+func TestRetryDurationEndsAStreamThatGetsNowhere(t *testing.T) {
+	inStreamRig(t, streamKinds()["browse"], func(r *streamRig) {
+		r.w.with(func() {
+			r.serve = func(stream grpc.ServerStream) error {
+				return cmp.Or(stream.SendMsg(r.opened), retryable(perdurepb.Reason_REASON_OVERLOADED))
+			}
+		})
+		r.connect(client.WithRetry(3 * time.Second)).begin()
+		r.wantEnd(client.ErrTimeout)
+	})
 }
 
 func TestStreamEndsIfItCannotReopenForAFault(t *testing.T) {

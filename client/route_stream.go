@@ -67,7 +67,7 @@ func (s *resumable[L]) connect(ctx context.Context) error {
 // run serves one link after the other. It returns why the stream has ended for good.
 func (s *resumable[L]) run() error {
 	var brief restarts
-	var failed faults
+	var failed, busy faults
 	for {
 		began := time.Now()
 		err := s.serve(s.current)
@@ -80,10 +80,14 @@ func (s *resumable[L]) run() error {
 		case !mayResume(err), s.retry == RetryNever && s.policy == resumeIfRetrying:
 			return err
 		}
-		// Each opening restarts the retry duration, so only this ends a stream that always fails at the same message. Servers
+		// Each opening restarts the retry duration, so only these end a stream that always fails at the same message. Servers
 		// up to 0.3.0 report a damaged message as MAY_HAVE_FORGOTTEN; a fenced replica would not have opened the stream.
-		if err := failed.last(err, time.Since(began) < faultPatience && (isFault(err) || errors.Is(err, ErrMayHaveForgotten))); err != nil {
+		soon := time.Since(began) < faultPatience
+		if err := failed.last(err, soon && (isFault(err) || errors.Is(err, ErrMayHaveForgotten))); err != nil {
 			return err
+		}
+		if retry := s.after(err).retry; busy.lasts(soon && errors.Is(err, ErrOverloaded) && retry != RetryForever, retry) {
+			return timedOut(retry, err)
 		}
 		if s.resuming != nil {
 			s.resuming(err)
