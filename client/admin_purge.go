@@ -2,6 +2,8 @@ package client
 
 import (
 	"context"
+	"errors"
+	"slices"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/message"
@@ -42,7 +44,33 @@ func (a *Admin) PurgeMessages(ctx context.Context, store, durable string, which 
 	case n == 0 || n > MaxPurged:
 		return Purged{}, refusal(ErrInvalidArgument, nil, "the call names %d messages; name 1 to %d", n, MaxPurged)
 	}
-	m := &perdurepb.PurgeMessagesRequest{Store: store, Durable: durable, Lineage: which.Lineage, DryRun: true}
+	return a.purgeMessages(ctx, store, durable, which)
+}
+
+// PurgeStoreMessages is [Admin.PurgeMessages] for a whole store: for all its durables, its retention and the backlogs of its links.
+// It does not read the messages, so it also deletes those that an ErrCorrupt names. It takes any number of ids, and
+// needs several steps for many. Servers up to 0.3.0 delete nothing, and the error is ErrUnsupported.
+func (a *Admin) PurgeStoreMessages(ctx context.Context, store string, which Selection) (Purged, error) {
+	if len(which.IDs) == 0 {
+		return Purged{}, refusal(ErrInvalidArgument, nil, "the call names no message")
+	}
+	all := Purged{Lineage: which.Lineage}
+	for ids := range slices.Chunk(slices.Compact(slices.Sorted(slices.Values(which.IDs))), MaxPurged) {
+		some, err := a.purgeMessages(ctx, store, "", Selection{IDs: ids, Lineage: all.Lineage, DryRun: which.DryRun})
+		if errors.Is(err, ErrNoSuchDurable) {
+			err = refusal(ErrUnsupported, nil, "the leader of store %s runs an earlier version, which deletes single messages only from one durable; upgrade it", store)
+		}
+		if err != nil {
+			return all, err
+		}
+		all = Purged{all.Messages + some.Messages, some.Lineage}
+	}
+	return all, nil
+}
+
+// purgeMessages deletes messages from a durable, or without one from the whole store.
+func (a *Admin) purgeMessages(ctx context.Context, store, durable string, which Selection) (Purged, error) {
+	m := &perdurepb.PurgeMessagesRequest{Store: store, Durable: durable, WholeStore: durable == "", Lineage: which.Lineage, DryRun: true}
 	for _, id := range which.IDs {
 		m.Ids = append(m.Ids, uint64(id))
 	}

@@ -118,14 +118,14 @@ type Selection struct {
 	// Replayed is a named message that a replay has not reached yet, or 0. The replay would undo its deletion.
 	Replayed message.ID
 
-	settle *statepb.SettleIn
-	load   uint64
+	settles []*statepb.SettleIn
+	load    uint64
 }
 
 // Select finds messages of a durable by their ids, which ascend.
 func (m *Machine) Select(d Durable, ids []uint64) Selection {
 	in := &statepb.SettleIn{Durable: d.ID(), Why: 1 + uint32(Purged), Rewinds: new(d.Rewinds())}
-	s, replay := Selection{settle: in, load: m.LastLoad()}, d.d.extensions().record.replay
+	s, replay := Selection{settles: []*statepb.SettleIn{in}, load: m.LastLoad()}, d.d.extensions().record.replay
 	for _, id := range ids {
 		if at := message.ID(id); replay.next != 0 && replay.next <= at && at <= replay.end {
 			s.Replayed = at
@@ -143,8 +143,39 @@ func (m *Machine) Select(d Durable, ids []uint64) Selection {
 	return s
 }
 
-// AppendPurge appends a Transact that deletes the messages. The result's Last is how many the durable still had.
+// selectWork bounds the ids that SelectAll finds in its durables together. The last durable may exceed it.
+const selectWork = 1 << 15
+
+// SelectAll is Select for all durables of a store, also for its retention and its links. Messages counts each id once.
+// A replay cannot undo the deletion, because the retention comes first. The selection may leave out durables, so select
+// again after the deletion.
+func (m *Machine) SelectAll(store uint64, ids []uint64) Selection {
+	s, work := Selection{load: m.LastLoad()}, uint64(0)
+	var wanted durable.Pending
+	list := slices.Clone(m.durablesIn(store))
+	if at := slices.IndexFunc(list, (*durableState).retains); at > 0 {
+		list[0], list[at] = list[at], list[0]
+	}
+	for _, d := range list {
+		if !d.pending.Overlaps(message.ID(ids[0]), message.ID(ids[len(ids)-1])) {
+			continue
+		}
+		if work >= selectWork {
+			break
+		}
+		if one := m.Select(Durable{d}, ids); one.Messages > 0 {
+			s.settles, work = append(s.settles, one.settles...), work+one.Messages
+			for _, r := range rangesOf(one.settles[0]) {
+				wanted.AddRange(r.First, uint64(r.Last-r.First)+1)
+			}
+		}
+	}
+	s.Messages = wanted.Len()
+	return s
+}
+
+// AppendPurge appends a Transact that deletes the messages. The result's Last is how many the durables still had.
 // After a load, or a rewind of the durable, the result is Conflict.
 func (s Selection) AppendPurge(dst []byte) []byte {
-	return AppendTransact(dst, 0, 0, 0, &statepb.Transact{Settles: []*statepb.SettleIn{s.settle}, Load: &s.load})
+	return AppendTransact(dst, 0, 0, 0, &statepb.Transact{Settles: s.settles, Load: &s.load})
 }

@@ -98,7 +98,11 @@ func objectOf(request any) string {
 		}
 		return fmt.Sprintf("durable %s of store %s", m.GetDurable(), m.GetStore())
 	case *perdurepb.PurgeMessagesRequest:
-		return fmt.Sprintf("messages %s of durable %s of store %s", idsOf(m.GetIds()), m.GetDurable(), m.GetStore()) + map[bool]string{true: " (dry run)"}[m.GetDryRun()]
+		of := "store " + m.GetStore()
+		if !m.GetWholeStore() {
+			of = "durable " + m.GetDurable() + " of " + of
+		}
+		return fmt.Sprintf("messages %s of %s", idsOf(m.GetIds()), of) + map[bool]string{true: " (dry run)"}[m.GetDryRun()]
 	case *perdurepb.PauseDurableRequest:
 		return fmt.Sprintf("durable %s of store %s", m.GetDurable(), m.GetStore()) + map[bool]string{true: " paused", false: " resumed"}[m.GetPaused()]
 	case *perdurepb.PauseLinkRequest:

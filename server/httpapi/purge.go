@@ -17,10 +17,17 @@ type purgedMessages struct {
 }
 
 func purgeMessages(ctx context.Context, c *call) (purgedMessages, error) {
-	purged, err := c.admin.PurgeMessages(ctx, c.name("store"), c.name("durable"), client.Selection{
-		IDs: httpjson.Value[[]message.ID](c.Params, "ids"), Lineage: httpjson.Value[uint64](c.Params, "lineage"), DryRun: c.Flag("dry_run"),
-	})
+	purged, err := c.admin.PurgeMessages(ctx, c.name("store"), c.name("durable"), c.selection())
 	return purgedMessages{httpjson.LineageText(purged.Lineage), purged.Messages}, err
+}
+
+func purgeStoreMessages(ctx context.Context, c *call) (purgedMessages, error) {
+	purged, err := c.admin.PurgeStoreMessages(ctx, c.name("store"), c.selection())
+	return purgedMessages{httpjson.LineageText(purged.Lineage), purged.Messages}, err
+}
+
+func (c *call) selection() client.Selection {
+	return client.Selection{IDs: httpjson.Value[[]message.ID](c.Params, "ids"), Lineage: httpjson.Value[uint64](c.Params, "lineage"), DryRun: c.Flag("dry_run")}
 }
 
 var lineageKind = httpjson.Kind{Parse: parseLineage, Schema: httpjson.Schema{"type": "string", "pattern": "^[0-9a-fA-F]{16}$"}}

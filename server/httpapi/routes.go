@@ -81,6 +81,7 @@ var routes = []route{
 	{pattern: "GET /stores", name: "listStores", serve: typed(listStores), params: "search endpoint rates sort offset limit"},
 	{pattern: "GET /stores/{store}", name: "getStore", serve: typed(getStore)},
 	{pattern: "POST /stores/{store}/purge", name: "purgeStore", serve: typed(purgeStore), params: "until_id"},
+	{pattern: "POST /stores/{store}/messages/purge", name: "purgeStoreMessages", serve: typed(purgeStoreMessages), params: "ids! lineage dry_run"},
 	{pattern: "GET /stores/{store}/durables", name: "listDurables", serve: typed(listDurables), params: "prefix search sort offset limit"},
 	{pattern: "GET " + durablePath, name: "getDurable", serve: typed(getDurable)},
 	{pattern: "DELETE " + durablePath, name: "deleteDurable", serve: typed(deleteDurable)},

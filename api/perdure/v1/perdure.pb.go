@@ -10838,9 +10838,10 @@ type PurgeMessagesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Store         string                 `protobuf:"bytes,1,opt,name=store,proto3" json:"store,omitempty"`
 	Durable       string                 `protobuf:"bytes,2,opt,name=durable,proto3" json:"durable,omitempty"`
-	Ids           []uint64               `protobuf:"varint,3,rep,packed,name=ids,proto3" json:"ids,omitempty"`              // 1 to 10,000, in any order; none above the last id of the store
-	Lineage       uint64                 `protobuf:"fixed64,4,opt,name=lineage,proto3" json:"lineage,omitempty"`            // of the store, in which the ids were seen; only a dry run may have 0
-	DryRun        bool                   `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"` // only count
+	Ids           []uint64               `protobuf:"varint,3,rep,packed,name=ids,proto3" json:"ids,omitempty"`                          // 1 to 10,000, in any order; none above the last id of the store
+	Lineage       uint64                 `protobuf:"fixed64,4,opt,name=lineage,proto3" json:"lineage,omitempty"`                        // of the store, in which the ids were seen; only a dry run may have 0
+	DryRun        bool                   `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`             // only count
+	WholeStore    bool                   `protobuf:"varint,6,opt,name=whole_store,json=wholeStore,proto3" json:"whole_store,omitempty"` // instead of durable: from all durables, the retention and the links; 0.3.0 answers NO_SUCH_DURABLE
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10910,9 +10911,16 @@ func (x *PurgeMessagesRequest) GetDryRun() bool {
 	return false
 }
 
+func (x *PurgeMessagesRequest) GetWholeStore() bool {
+	if x != nil {
+		return x.WholeStore
+	}
+	return false
+}
+
 type PurgeMessagesResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Messages      uint64                 `protobuf:"varint,1,opt,name=messages,proto3" json:"messages,omitempty"` // that the durable had
+	Messages      uint64                 `protobuf:"varint,1,opt,name=messages,proto3" json:"messages,omitempty"` // that the durable or the store had
 	Lineage       uint64                 `protobuf:"fixed64,2,opt,name=lineage,proto3" json:"lineage,omitempty"`  // of the store
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -17709,13 +17717,15 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\adurable\x18\x03 \x01(\tR\adurable\x12\x17\n" +
 	"\alast_id\x18\x04 \x01(\x04R\x06lastId\"+\n" +
 	"\rPurgeResponse\x12\x1a\n" +
-	"\bmessages\x18\x01 \x01(\x04R\bmessages\"\x8b\x01\n" +
+	"\bmessages\x18\x01 \x01(\x04R\bmessages\"\xac\x01\n" +
 	"\x14PurgeMessagesRequest\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\tR\x05store\x12\x18\n" +
 	"\adurable\x18\x02 \x01(\tR\adurable\x12\x10\n" +
 	"\x03ids\x18\x03 \x03(\x04R\x03ids\x12\x18\n" +
 	"\alineage\x18\x04 \x01(\x06R\alineage\x12\x17\n" +
-	"\adry_run\x18\x05 \x01(\bR\x06dryRun\"M\n" +
+	"\adry_run\x18\x05 \x01(\bR\x06dryRun\x12\x1f\n" +
+	"\vwhole_store\x18\x06 \x01(\bR\n" +
+	"wholeStore\"M\n" +
 	"\x15PurgeMessagesResponse\x12\x1a\n" +
 	"\bmessages\x18\x01 \x01(\x04R\bmessages\x12\x18\n" +
 	"\alineage\x18\x02 \x01(\x06R\alineage\"w\n" +

@@ -337,23 +337,16 @@ func durablePurgeCommand(p *cli.Program) *cobra.Command {
 		Args: namesOf("STORE", "DURABLE..."),
 	}
 	until := cmd.Flags().String("until-id", "", "keep the messages behind this id")
-	ids := cmd.Flags().StringArray("ids", nil, "delete only these messages: ids, ranges or versions, with commas between")
+	selected := idsFlag(p, cmd, client.MaxPurged)
 	var which client.Selection
 	cmd.PreRunE = func(cmd *cobra.Command, _ []string) (err error) {
-		if !cmd.Flags().Changed("ids") {
-			// Other empty variables count as missing. This one would then delete all messages.
-			if name := cli.EnvName(cmd, "ids"); slices.ContainsFunc(p.Environ, func(kv string) bool { return strings.HasPrefix(kv, name+"=") }) {
-				return cli.Usagef(cmd, "environment: %s is empty; give ids, or unset the variable to delete all messages", name)
-			}
-			return notEmpty(cmd, "until-id")
-		}
-		if cmd.Flags().Changed("until-id") {
+		if cmd.Flags().Changed("ids") && cmd.Flags().Changed("until-id") {
 			return cli.Usagef(cmd, "give either --ids or --until-id")
 		}
-		if which, err = parseSelection(*ids); err != nil {
-			return cli.Usagef(cmd, "--ids: %v", err)
+		if which, err = selected(); err != nil {
+			return err
 		}
-		return nil
+		return notEmpty(cmd, "until-id")
 	}
 	return destroying(p, cmd, destruction{
 		find: func(ctx context.Context, a *client.Admin, names []string) (*DestroyedView, error) {

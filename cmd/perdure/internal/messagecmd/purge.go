@@ -4,9 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
+	"github.com/spf13/cobra"
+
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/message"
 )
 
@@ -23,15 +27,34 @@ func findSelected(ctx context.Context, a *client.Admin, names []string, which cl
 	return v, err
 }
 
+// idsFlag adds --ids, which names at most so many messages. The command calls the returned function before it runs. The
+// selection is empty without the flag.
+func idsFlag(p *cli.Program, cmd *cobra.Command, most int) func() (client.Selection, error) {
+	ids := cmd.Flags().StringArray("ids", nil, "delete only these messages: ids, ranges or versions, with commas between")
+	return func() (which client.Selection, err error) {
+		if cmd.Flags().Changed("ids") {
+			if which, err = parseSelection(*ids, most); err != nil {
+				err = cli.Usagef(cmd, "--ids: %v", err)
+			}
+			return which, err
+		}
+		// Other empty variables count as missing. This one would then delete all messages.
+		if name := cli.EnvName(cmd, "ids"); slices.ContainsFunc(p.Environ, func(kv string) bool { return strings.HasPrefix(kv, name+"=") }) {
+			err = cli.Usagef(cmd, "environment: %s is empty; give ids, or unset the variable to delete all messages", name)
+		}
+		return which, err
+	}
+}
+
 // parseSelection reads the values of --ids: ids, ranges and versions, with commas between them.
-func parseSelection(values []string) (which client.Selection, err error) {
+func parseSelection(values []string, most int) (which client.Selection, err error) {
 	for entry := range strings.SplitSeq(strings.Join(values, ","), ",") {
 		first, last, lineage, ok := parseEntry(strings.TrimSpace(entry))
 		switch {
 		case !ok:
 			return which, fmt.Errorf("%.60q is not an id, a range or a version, such as 17, 20-25 or 17@5d41402abc4b2a76", entry)
-		case uint64(last-first) >= uint64(client.MaxPurged-len(which.IDs)):
-			return which, fmt.Errorf("it names more than %d messages; run the command several times, or use --until-id", client.MaxPurged)
+		case uint64(last-first) >= uint64(most-len(which.IDs)):
+			return which, fmt.Errorf("it names more than %d messages; run the command several times", most)
 		case lineage != 0 && which.Lineage != 0 && lineage != which.Lineage:
 			return which, fmt.Errorf("%s has another lineage than the versions before it; browse again", entry)
 		}

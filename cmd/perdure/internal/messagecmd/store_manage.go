@@ -128,14 +128,25 @@ func endpointOf(ctx context.Context, c *client.Client, args []string) (string, [
 	return s.Endpoints[0], nil, nil
 }
 
+// maxStoreIDs bounds the --ids of a store, at 8 MB. An error CORRUPT names at most as many.
+const maxStoreIDs = 1_000_000
+
 func storePurgeCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "purge STORE",
-		Short: "Delete all messages of a store, for good",
+		Short: "Delete the messages of a store, for good",
 		Long: "Deletes the messages that the store has at this moment, from all of its durables, and those that it retains.\n" +
-			"Later messages and the durables stay. This cannot be undone.",
-		Example: "  perdure store purge default --dry-run\n  perdure store purge default --yes",
+			"Later messages and the durables stay. This cannot be undone.\n\n" +
+			"With --ids it deletes only these messages, also from the backlogs of links. It does not read them, so it\n" +
+			"deletes the messages that the error CORRUPT names.",
+		Example: "  perdure store purge default --dry-run\n  perdure store purge default --yes\n  perdure store purge default --ids 17,20-25",
 		Args:    namesOf("STORE"),
+	}
+	selected := idsFlag(p, cmd, maxStoreIDs)
+	var which client.Selection
+	cmd.PreRunE = func(*cobra.Command, []string) (err error) {
+		which, err = selected()
+		return err
 	}
 	return destroying(p, cmd, destruction{
 		find: func(ctx context.Context, a *client.Admin, names []string) (*DestroyedView, error) {
@@ -143,15 +154,26 @@ func storePurgeCommand(p *cli.Program) *cobra.Command {
 			if err != nil {
 				return nil, err
 			}
+			if len(which.IDs) > 0 {
+				found, err := a.PurgeStoreMessages(ctx, s.Name, client.Selection{IDs: which.IDs, Lineage: which.Lineage, DryRun: true})
+				return &DestroyedView{Store: s.Name, Messages: found.Messages, which: client.Selection{IDs: which.IDs, Lineage: found.Lineage}}, err
+			}
 			if 0 < s.Distinct && s.Distinct < s.Messages {
 				s.Messages, s.Bytes = s.Distinct, s.Bytes/s.Messages*s.Distinct
 			}
 			return &DestroyedView{Store: s.Name, Messages: s.Messages, Bytes: s.Bytes, Subscribers: s.Subscribers, last: s.LastID, durables: s.Durables}, nil
 		},
 		tell: func(v *DestroyedView) string {
+			if len(v.which.IDs) > 0 {
+				return fmt.Sprintf("This deletes %s from %s, for good.", v.held(), v.name())
+			}
 			return fmt.Sprintf("This deletes %s from %s of %s, for good.%s", v.held(), cli.CountOf(v.durables, "durable"), v.name(), v.subscribers())
 		},
 		do: func(ctx context.Context, a *client.Admin, v *DestroyedView) (uint64, error) {
+			if len(v.which.IDs) > 0 {
+				purged, err := a.PurgeStoreMessages(ctx, v.Store, v.which)
+				return purged.Messages, err
+			}
 			if v.last == 0 {
 				return 0, nil
 			}
