@@ -86,6 +86,10 @@ func backwards(first, last, limit uint64, read func(from, to, limit uint64, yiel
 			crowded = uint64(len(found)) > most || bytes > windowBytes && len(found) > 1
 			return !crowded
 		})
+		if isLost(err) && from < last { // the caller gets the messages behind the lost ones first
+			width = (last - from + 1) / 2
+			continue
+		}
 		if err != nil {
 			return err
 		}

@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 )
@@ -55,9 +56,26 @@ func (s *Subscription) subscribeKeys(ctx context.Context) error {
 	go func() {
 		defer close(s.done)
 		err := f.stream.run()
+		if isLost(err) {
+			s.awaitQueued()
+		}
 		s.streamEnded(cmp.Or(context.Cause(s.ctx), err))
 	}()
 	return nil
+}
+
+// awaitQueued waits until the program has got the queued events, or wants no more.
+func (s *Subscription) awaitQueued() {
+	s.mu.Lock()
+	queue := slices.Clone(s.mu.queue)
+	s.mu.Unlock()
+	for _, c := range queue {
+		select {
+		case <-c.drained:
+		case <-s.halted:
+		case <-s.ctx.Done():
+		}
+	}
 }
 
 // queueKeys returns a function that queues events for Receive. While one frame waits, the next

@@ -6,10 +6,7 @@ import "fmt"
 // the machine has the stores and durables that the cluster will have when it adopts that definition.
 // Call it at most once, and only after [Machine.LoadedToSave]: the machine is not a replica any more.
 func (m *Machine) Assume(definition []byte) error {
-	for _, s := range m.stores {
-		s.index.each(m.entries.load) // deleting needs the counts that LoadedToSave omits
-	}
-	m.entries.loaded()
+	m.countEntries()
 	suspended := m.suspended
 	m.suspended = false
 	m.extended = m.extended || extends(definition)
@@ -22,4 +19,12 @@ func (m *Machine) Assume(definition []byte) error {
 		err = fmt.Errorf("store: the state does not take the definition: %v: %s", out.Code, out.Detail)
 	}
 	return err
+}
+
+// countEntries adds the counts that LoadedToSave omits, and that deleting needs.
+func (m *Machine) countEntries() {
+	for _, s := range m.stores {
+		s.index.each(m.entries.load)
+	}
+	m.entries.loaded()
 }

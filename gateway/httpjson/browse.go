@@ -78,7 +78,7 @@ func (p Params) Browse(ctx context.Context, c *client.Client, endpoint string) (
 	}
 	for stored, err := range c.Browse(ctx, endpoint, p.browseOptions()...) {
 		switch {
-		case err != nil && next != 0 && errors.Is(ctx.Err(), context.DeadlineExceeded):
+		case err != nil && next != 0 && (errors.Is(ctx.Err(), context.DeadlineExceeded) || errors.Is(err, client.ErrCorrupt)):
 			return answer(next), nil // the caller continues the search
 		case err != nil:
 			return nil, err

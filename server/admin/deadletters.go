@@ -134,6 +134,11 @@ func (b *letterBox) page(ctx context.Context, most int) error {
 				case errors.Is(err, cluster.ErrCollected):
 					b.next = id // it was purged meanwhile, or compaction has moved it
 					return nil
+				case errors.Is(err, cluster.ErrDamaged) && len(b.letters) > 0:
+					b.next = id // the next page has the error
+					return nil
+				case errors.Is(err, cluster.ErrDamaged):
+					return b.target.NameLost(err)
 				case err != nil:
 					return fault.Damaged(f, err)
 				case !ok:

@@ -25,6 +25,7 @@ type Fault struct {
 	Problems []*perdurepb.Problem // of a realm definition
 	Deletes  []*perdurepb.Change  // that would delete messages
 
+	Final     bool   // no server will answer otherwise, although the reason is usually temporary
 	Promotion uint64 // the number of the newest promotion that the server knows
 }
 
@@ -117,7 +118,7 @@ var statusByReason = map[perdurepb.Reason]reasonStatus{
 // Proto returns the fault as clients get it.
 func (f *Fault) Proto() *perdurepb.Error {
 	return &perdurepb.Error{
-		Reason: f.Reason, Message: f.Text, Retryable: statusByReason[f.Reason].retry,
+		Reason: f.Reason, Message: f.Text, Retryable: statusByReason[f.Reason].retry && !f.Final,
 		Leader: f.Leader, LastSequence: f.Last, Problems: f.Problems, Deletes: f.Deletes, Promotion: f.Promotion,
 	}
 }
@@ -142,6 +143,9 @@ func Of(err error) *Fault {
 	}
 	if wrong := (*statefile.Error)(nil); errors.As(err, &wrong) {
 		return Newf(stateReasons[wrong.Code], "%v", wrong)
+	}
+	if _, lost := LostEntry(err); lost { // the caller could not name the messages
+		return &Fault{Reason: perdurepb.Reason_REASON_CORRUPT, Text: err.Error() + "; perdure status says what to do", Final: true}
 	}
 	for _, k := range known {
 		if errors.Is(err, k.err) {
@@ -169,7 +173,9 @@ var known = []struct {
 	reason perdurepb.Reason
 	text   string
 }{
+	{raftlog.ErrCorrupt, perdurepb.Reason_REASON_CORRUPT, "stored data failed a check; see the server's log"}, // it may match the next row too
 	{cluster.ErrMayHaveForgotten, perdurepb.Reason_REASON_MAY_HAVE_FORGOTTEN, ""},
+	{raftlog.ErrRepairWaits, perdurepb.Reason_REASON_OVERLOADED, ""},
 	{cluster.ErrNotLeader, perdurepb.Reason_REASON_NOT_LEADER, "this server does not lead the cluster"},
 	{cluster.ErrInstalling, perdurepb.Reason_REASON_OVERLOADED, "the service takes over a snapshot and has no state of its own; try again soon"},
 	{cluster.ErrStopped, perdurepb.Reason_REASON_STOPPING, "the service has stopped on this server; ask another"},
@@ -182,7 +188,6 @@ var known = []struct {
 	{service.ErrTooManyLeases, perdurepb.Reason_REASON_OVERLOADED, fmt.Sprintf("the durable has %d leases and waiting takes, which is its limit; settle messages, or try later", service.MaxLeases)},
 	{service.ErrLeaseInUse, perdurepb.Reason_REASON_INVALID_ARGUMENT, "another take has this lease; draw a random number for each take"},
 	{service.ErrSuspended, perdurepb.Reason_REASON_SUSPENDED, "the cluster is suspended; perdure cluster resume ends that"},
-	{raftlog.ErrCorrupt, perdurepb.Reason_REASON_CORRUPT, "stored data failed a check; see the server's log"},
 	{message.ErrMatcher, perdurepb.Reason_REASON_INVALID_MATCHER, ""},
 	{message.ErrName, perdurepb.Reason_REASON_INVALID_NAME, ""},
 	{message.ErrTooLarge, perdurepb.Reason_REASON_MESSAGE_TOO_LARGE, ""},

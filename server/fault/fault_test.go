@@ -90,6 +90,8 @@ func TestOf(t *testing.T) {
 		{service.ErrForceClosed, perdurepb.Reason_REASON_FORCE_CLOSED},
 		{service.ErrNoDurable, perdurepb.Reason_REASON_NO_SUCH_DURABLE},
 		{raftlog.ErrCorrupt, perdurepb.Reason_REASON_CORRUPT},
+		{&raftlog.CorruptError{What: "a page"}, perdurepb.Reason_REASON_CORRUPT},
+		{&raftlog.DamagedError{Waits: "s3 is away"}, perdurepb.Reason_REASON_OVERLOADED},
 		{message.ErrName, perdurepb.Reason_REASON_INVALID_NAME},
 		{message.ErrUTF8, perdurepb.Reason_REASON_INVALID_ARGUMENT},
 		{message.ErrVersion, perdurepb.Reason_REASON_BATCH_CORRUPT},

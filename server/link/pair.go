@@ -250,6 +250,9 @@ func (p *pair) send(o *outbound, parcels []forward.Parcel) (complete bool, err e
 			p.sender.Retry(len(parcels))
 			return false, nil
 		}
+		if errors.Is(unread, cluster.ErrDamaged) {
+			return false, p.service.NameLost(unread, p.store)
+		}
 		if unread != nil {
 			return false, fmt.Errorf("server %s cannot read messages of store %s: %w; stop that server, and another one takes over", p.links.Process.Name, p.from, unread)
 		}

@@ -87,7 +87,7 @@ func (msg *Messaging) browseEnd(ctx context.Context, err error, t *route.Target)
 	if gone := fault.ClientGone(ctx, err); gone != nil {
 		return gone
 	}
-	f := fault.Of(err)
+	f := fault.Of(t.NameLost(err))
 	if f.Reason == perdurepb.Reason_REASON_INTERNAL || f.Reason == perdurepb.Reason_REASON_CORRUPT {
 		msg.Process.Logger.Error("browsing failed", "cluster", t.Cluster.Name, "store", t.Store.Name, "err", err)
 	}

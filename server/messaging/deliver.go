@@ -32,7 +32,18 @@ func (p *subscribeStream) send(items []delivered) error {
 		if p.over.Load() {
 			continue // the message was released, and may be with another subscriber
 		}
-		if err := p.deliver(&read, &items[i].delivery); err != nil && !p.over.Load() {
+		var err error
+		switch d := &items[i].delivery; {
+		case items[i].again:
+			err = p.deliverAgain()
+		case p.withholds && d.Passed == nil:
+			err = p.withhold(d)
+		default:
+			if err = p.deliver(&read, d); errors.Is(err, cluster.ErrDamaged) {
+				err = p.stopAt(d, err)
+			}
+		}
+		if err != nil && !p.over.Load() {
 			return err
 		}
 	}

@@ -116,8 +116,12 @@ func (r *keyRange) send(ctx context.Context, page []store.Value, next string) (s
 			r.lost, next = *f, f.Key // the message has moved, or the cursor keeps it now
 			break
 		}
+		if errors.Is(err, cluster.ErrDamaged) && i > 0 {
+			next = f.Key // the client gets the keys before it
+			break
+		}
 		if err != nil {
-			return "", err
+			return "", r.lostValue(f, err)
 		}
 		v.Key, frame.Values = f.Key, append(frame.Values, v)
 		size += len(v.Key) + len(v.Body) + len(v.Message)

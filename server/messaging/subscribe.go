@@ -37,6 +37,7 @@ type delivered struct {
 	delivery service.Delivery
 	settled  *perdurepb.Settled
 	opened   *perdurepb.SubscribeOpened // ends the wait of a subscriber
+	again    bool                       // ends the withholding of deliveries
 }
 
 // subscribeStream is one subscriber's stream.
@@ -55,6 +56,7 @@ type subscribeStream struct {
 	rejects   bool       // the cluster knows failed messages
 	from      message.ID // the first message that a new durable may get; 0: only new ones
 	at        []int      // scratch
+	withholds bool       // a delivery was damaged; used by the sender
 
 	settlements uint64 // that the client has sent; used by the receiver
 	urged       uint64 // the client waits for the answers up to this settlement; used in turns

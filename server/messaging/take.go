@@ -325,7 +325,14 @@ func (p *takeStream) send(ctx context.Context, items []taken) error {
 		}
 		for j := range a.Deliveries {
 			if err := p.add(ctx, &read, a.Lease, &a.Deliveries[j]); err != nil {
-				return err
+				refused, err := p.cutShort(a, j, err)
+				if err != nil {
+					return err
+				}
+				if refused != nil {
+					outcome.Error = refused.Proto()
+				}
+				break
 			}
 		}
 		p.frame.Outcomes = append(p.frame.Outcomes, outcome)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -109,6 +110,16 @@ func (s *keyStream) sendOpened() error {
 	o, tuning := s.opened, s.target.Cluster.Tuning
 	o.HeartbeatMs, o.TimeoutMs = uint64(tuning.ClientHeartbeat.Milliseconds()), uint64(tuning.ClientTimeout.Milliseconds())
 	return s.stream.Send(&perdurepb.WatchKeysResponse{Opened: o})
+}
+
+// lostValue adds the key to an error that says that its value is lost.
+func (s *keyStream) lostValue(v *store.Value, err error) error {
+	if _, lost := fault.LostEntry(err); !lost {
+		return err
+	}
+	f := s.target.Fault(err)
+	f.Text = fmt.Sprintf("key %.200q: %s", v.Key, f.Text)
+	return f
 }
 
 // run sends values until the watcher has enough.
@@ -324,8 +335,16 @@ func (w *keyWatch) send(ctx context.Context, found []store.Value, all bool) erro
 	size := 0
 	for i := range found {
 		v, err := w.value(ctx, &found[i])
+		if n := len(r.Values); n > 0 && errors.Is(err, cluster.ErrDamaged) { // the client gets the values before it
+			if !w.scans {
+				r.NextId = r.Values[n-1].Id
+			}
+			if err := w.held.Behind(size, func() error { return w.stream.Send(r) }); err != nil {
+				return err
+			}
+		}
 		if err != nil {
-			return err
+			return w.lostValue(&found[i], err)
 		}
 		if v == nil {
 			continue

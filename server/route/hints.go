@@ -78,7 +78,7 @@ const (
 
 // Fault gives an error its reason. It adds a leader hint if the client should go to the leader.
 func (t *Target) Fault(err error) *fault.Fault {
-	f := fault.Of(err)
+	f := fault.Of(t.NameLost(err))
 	switch f.Reason {
 	case perdurepb.Reason_REASON_NOT_LEADER, perdurepb.Reason_REASON_OUTCOME_UNKNOWN, perdurepb.Reason_REASON_STOPPING:
 		if f.Leader == nil {
@@ -90,14 +90,22 @@ func (t *Target) Fault(err error) *fault.Fault {
 	return f
 }
 
+// NameLost is [hosted.Service.NameLost] for the store of t, or for all stores if it has none.
+func (t *Target) NameLost(err error) error {
+	if t.Store == nil {
+		return t.Service.NameLost(err, 0)
+	}
+	return t.Service.NameLost(err, t.Store.ID)
+}
+
 // StreamFault is fault for the error of a stream. It logs an error that is the server's.
 func (t *Target) StreamFault(err error) error {
-	f := fault.Of(err)
+	f := t.Fault(err)
 	switch f.Reason {
 	case perdurepb.Reason_REASON_INTERNAL, perdurepb.Reason_REASON_CORRUPT:
 		t.finder.Process.Logger.Error("stream failed", "cluster", t.Cluster.Name, "store", t.Store.Name, "err", err)
 	}
-	return t.Fault(f)
+	return f
 }
 
 // StreamEnd returns what a stream that ended with err returns to gRPC. ctx is gRPC's.

@@ -75,6 +75,17 @@ func (i *Image) Save(out io.Writer, about statefile.Manifest, stores ...string) 
 	return i.machine.Save(out, about, i.body, stores...)
 }
 
+// ReadAll reads the entries that Save would read. It passes each error to failed, and ends if that returns one.
+func (i *Image) ReadAll(stores []string, failed func(error) error) error {
+	entries, err := i.machine.EntriesOf(stores...)
+	for ; err == nil && len(entries) > 0; entries = entries[1:] {
+		if _, err = i.body(entries[0]); err != nil {
+			err = failed(err)
+		}
+	}
+	return err
+}
+
 // body is a [store.Bodies].
 func (i *Image) body(entry uint64) (body []byte, err error) {
 	if err := i.breathe(); err != nil {

@@ -139,6 +139,23 @@ func (v *saving) run(ctx context.Context) (*perdurepb.StateSaved, error) {
 	if err := v.check(image); err != nil {
 		return nil, err
 	}
+	saved, err := v.write(image)
+	index, lost := fault.LostEntry(err)
+	switch {
+	case !lost:
+		return saved, err
+	case !v.own || v.scheduled:
+		return nil, fault.Lost(image.Machine().InEntries(index))
+	}
+	if err := v.shedLost(image); err != nil {
+		return nil, err
+	}
+	v.bytes.Store(0)
+	return v.write(image)
+}
+
+// write writes an image into the file, or to the client.
+func (v *saving) write(image *service.Image) (*perdurepb.StateSaved, error) {
 	about := statefile.Manifest{Cluster: v.t.Cluster.Name, Epoch: uint64(v.t.Cluster.Epoch), Definition: v.s.definition(v.t.Cluster, image.Machine())}
 	if at := v.t.Ending; at != nil {
 		about.Lineages = image.Machine().Lineages(*at)

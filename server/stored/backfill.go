@@ -26,12 +26,13 @@ func Backfill(log Log, r store.Replay, matcher *message.Matcher, found []store.F
 			break
 		}
 		b, err := read.Batch(f.Batch)
-		if err != nil {
+		unknown := lost(err)
+		if err != nil && !unknown {
 			return nil, err
 		}
 		for _, run := range f.Runs {
 			for id := run.First; id <= run.Last; id++ {
-				if !matcher.Match(b, int(id-f.First)) {
+				if !unknown && !matcher.Match(b, int(id-f.First)) {
 					continue
 				}
 				if n := len(c.Ranges); n > 0 && c.Ranges[n-1]+1 == uint64(id) {

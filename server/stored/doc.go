@@ -10,4 +10,7 @@
 // The log may free an entry in between. Its messages were settled then, or compaction has moved them.
 // Backfill and Keys return cluster.ErrCollected in that case, and the caller asks the service again.
 // Letters and Compacts leave the messages out.
+//
+// If no member has a whole copy of an entry, its messages match each matcher of a replay, and have no key. So the work
+// continues, and the subscriber gets an error where these messages are due.
 package stored

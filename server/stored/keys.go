@@ -13,6 +13,9 @@ func Keys(log Log, u service.Unread) (keyed []dispatch.Keyed, err error) {
 	var key, names []byte
 	for _, f := range u.Found {
 		b, err := read.Batch(f.Batch)
+		if lost(err) {
+			continue
+		}
 		if err != nil {
 			return nil, err
 		}

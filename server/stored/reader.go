@@ -1,8 +1,11 @@
 package stored
 
 import (
+	"errors"
 	"fmt"
 
+	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/cluster/raftlog"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/store"
 )
@@ -12,6 +15,11 @@ type Log interface {
 	// Command returns the data of an entry, which the caller must not change. It may wait for a
 	// disk. The error is cluster.ErrCollected if the log has freed the entry.
 	Command(index uint64) ([]byte, error)
+}
+
+// lost reports whether err says that no member has a whole copy of an entry.
+func lost(err error) bool {
+	return errors.Is(err, cluster.ErrDamaged) && errors.Is(err, raftlog.ErrCorrupt)
 }
 
 // Reader reads messages from a log. It keeps the last batch, because many messages are in one. One

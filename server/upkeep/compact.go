@@ -34,7 +34,7 @@ func (up *Upkeep) compact(ctx context.Context, h *hosted.Service) time.Duration 
 	}
 	commands, err := stored.Compacts(h.Group.Log(), list)
 	if err != nil {
-		up.Process.Logger.Error("messages cannot be read for compaction, so their log entry stays", "cluster", h.Cluster, "err", err)
+		up.Process.Logger.Error("messages cannot be read for compaction, so their log entry stays", "cluster", h.Cluster, "err", h.NameLost(err, 0))
 	}
 	for _, command := range commands {
 		r, err := submit.One[store.Result](ctx, h.Group, command)

@@ -50,6 +50,7 @@ func (up *Upkeep) moveNextFailed(ctx context.Context, h *hosted.Service) time.Du
 	for {
 		t, batch, n, err := stored.Letters(h.Group.Log(), &f)
 		if err != nil {
+			err = h.NameLost(err, 0)
 			up.Process.Logger.Error("a failed message cannot be moved to the dead-letter store", "cluster", h.Cluster, "durable", f.Name, "message", f.Messages[0].ID.String(), "err", err)
 			up.noteLetters(h, &f, err)
 			return report(func(cluster.Now) { h.Machine.Skip(f.Durable, f.Messages[0].ID, err.Error()) })

@@ -1,0 +1,93 @@
+package store
+
+import (
+	"slices"
+
+	"github.com/perdure/perdure/durable"
+	"github.com/perdure/perdure/message"
+)
+
+// Contents are the messages of one store that durables want from some entries of the log.
+type Contents struct {
+	Store    uint64
+	Name     string // of the store
+	Messages uint64
+	// Ranges ascend, and have no id of a message in another entry. They may have ids that no durable wants.
+	Ranges []Range
+}
+
+// InEntries returns the wanted messages in some entries, for each store that has any. It reads no entry, so it can
+// tell which messages are lost with a damaged one. It looks at the batches in order, until it has found all.
+func (m *Machine) InEntries(entries ...uint64) (list []Contents) {
+	entries = slices.Compact(slices.Sorted(slices.Values(entries)))
+	left, counted := uint32(0), len(m.entries.chunks) > 0 // batches; LoadedToSave omits the counts
+	for _, index := range entries {
+		left += m.entries.use(index).live
+	}
+	for _, s := range m.stores {
+		c := Contents{Store: s.id, Name: s.spec.name}
+		var wants []*durable.Pending
+		adjacent := false // the batch before this one is in the entries too
+		for b := range s.index.from(0) {
+			if counted && left == 0 {
+				break
+			}
+			_, in := slices.BinarySearch(entries, b.entry)
+			if in {
+				if wants == nil {
+					wants = m.wanting(Reading{Store: s.id})
+				}
+				c.add(b.wanted(wants), adjacent)
+				left--
+			}
+			adjacent = in
+		}
+		if c.Messages > 0 {
+			list = append(list, c)
+		}
+	}
+	return list
+}
+
+// EntriesOf returns the entries that have the messages of these stores, ascending; without names, of all stores.
+func (m *Machine) EntriesOf(names ...string) (entries []uint64, err error) {
+	stores, _, err := m.chosen(names)
+	for _, s := range stores {
+		s.index.each(func(b *batch) {
+			if n := len(entries); n == 0 || entries[n-1] != b.entry {
+				entries = append(entries, b.entry)
+			}
+		})
+	}
+	slices.Sort(entries)
+	return slices.Compact(entries), err
+}
+
+// add adds the runs of a batch. join says that they continue the last range.
+func (c *Contents) add(runs []Range, join bool) {
+	for _, r := range runs {
+		c.Messages += uint64(r.Last-r.First) + 1
+	}
+	first, last := runs[0].First, runs[len(runs)-1].Last
+	if n := len(c.Ranges); join && first-c.Ranges[n-1].Last <= message.MaxBatchMessages {
+		c.Ranges[n-1].Last = last
+	} else {
+		c.Ranges = append(c.Ranges, Range{first, last})
+	}
+}
+
+// Shed deletes messages from all durables, outside the log, also from a sealed store. As with [Machine.Assume], call it at
+// most once, and only after [Machine.LoadedToSave].
+func (m *Machine) Shed(list []Contents) error {
+	m.countEntries()
+	for _, c := range list {
+		for _, d := range m.durablesIn(c.Store) {
+			for _, r := range c.Ranges {
+				if _, err := m.drop(d, r.First, r.Last, Purged); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return nil
+}
