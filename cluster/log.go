@@ -80,7 +80,8 @@ type Log interface {
 	Pages(yield func(key, value []byte) error) (applied uint64, err error)
 
 	// Command returns the data of the entry at index, also below the first
-	// index, or ErrCollected.
+	// index, or ErrCollected. It may wait for the repair of a damaged entry, and
+	// returns ErrDamaged if that fails. So do the entries of a Capture.
 	Command(index uint64) ([]byte, error)
 
 	// Capture pins a consistent view of the copy as of its last checkpoint, to be

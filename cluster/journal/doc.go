@@ -14,7 +14,8 @@
 //   - [Open] tells a torn tail from damage. Every record says how much of the
 //     journal was on disk when it was written. If a later record says that a bad
 //     record was on disk, the bad one is a [CorruptError]. Otherwise it was being
-//     written when the machine stopped, and the journal ends before it.
+//     written when the machine stopped, and the journal ends before it. With
+//     [Options].SkipsDamage, Open names the place of damaged records, and continues.
 //   - The former content of a recycled file is never taken for a record: sequences
 //     never fall within a file's life, and each opening has a nonce in its chain.
 //   - The disk has room for a record before it is written. If it has none, or no file

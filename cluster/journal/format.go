@@ -56,7 +56,7 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Kind says what a record is. The journal itself does not interpret it. 0 is invalid.
+// Kind says what a record is. The journal itself does not interpret it. No caller may append kind 0.
 type Kind uint8
 
 // Record is one record. Its sequence and chain are the journal's own.

@@ -20,6 +20,9 @@ const (
 	MaxSegmentBytes = 1 << 30
 )
 
+// Lost is the kind of a record that stands for unreadable ones: see Options.SkipsDamage. Its Index is their number.
+const Lost Kind = 0
+
 // The journal's own records.
 const (
 	kindNote Kind = 0xfe // says only how much was on disk
@@ -56,6 +59,9 @@ type Options struct {
 	// Bare are the kinds of records that Open's replay gets without their data. All
 	// other data that Open reads is in memory until it returns.
 	Bare []Kind
+	// SkipsDamage lets Open continue behind damaged headers of records that were on disk. In place of these
+	// records, replay gets one of kind Lost. The caller must be able to tell whether it needs them.
+	SkipsDamage bool
 }
 
 func (o *Options) prepare() error {

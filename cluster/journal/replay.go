@@ -15,7 +15,7 @@ import (
 // a new segment.
 //
 // A record with damaged data is passed without its data. Any other damage is a
-// CorruptError, and then Open has changed nothing.
+// CorruptError, unless Options.SkipsDamage covers it. Then Open has changed nothing.
 func Open(opts Options, replay func(Record, Position) error) (*Journal, error) {
 	if err := opts.prepare(); err != nil {
 		return nil, err
@@ -45,12 +45,13 @@ func (j *Journal) open(replay func(Record, Position) error) error {
 	if err != nil {
 		return err
 	}
-	for i, n := range numbers {
-		s, err := j.scan(n)
+	proven := uint64(0) // the same, from the search behind a damaged header
+	for i := 0; i < len(numbers); i++ {
+		s, err := j.scan(numbers[i], proven)
 		if err != nil {
 			return err
 		}
-		if s.on != nil && i+1 < len(numbers) {
+		if s.doubt && i+1 < len(numbers) {
 			if s, err = j.goOn(s, numbers[i+1]); err != nil {
 				return err
 			}
@@ -71,7 +72,13 @@ func (j *Journal) open(replay func(Record, Position) error) error {
 		if err != nil {
 			return err
 		}
-		known = max(known, behind)
+		if known = max(known, behind); behind > s.next {
+			if !j.opts.SkipsDamage || behind <= proven {
+				return s.bad
+			}
+			proven, i = behind, i-1 // read it again
+			continue
+		}
 		torn = s
 		break
 	}
@@ -98,16 +105,12 @@ func (j *Journal) open(replay func(Record, Position) error) error {
 // goOn returns how a segment continues behind a record with damaged data, if the next
 // segment says that it was on disk.
 func (j *Journal) goOn(s *scan, next uint64) (*scan, error) {
-	other, err := j.scan(next)
+	other, err := j.scan(next, 0)
 	if err != nil {
 		return nil, err
 	}
-	if err := other.file.Close(); err != nil {
-		return nil, fmt.Errorf("journal: close %s: %w", other.name, err)
-	}
-	delete(j.files.segments, next)
 	if other.begun && other.stable > s.bad.Sequence {
-		return s.on, nil
+		return j.scan(s.number, other.stable)
 	}
 	return s, nil
 }
@@ -139,6 +142,9 @@ func (j *Journal) floor(numbers []uint64) (some bool, rest []uint64, err error) 
 }
 
 func (j *Journal) openSegment(number uint64) (*segment, error) {
+	if s := j.files.segments[number]; s != nil {
+		return s, nil
+	}
 	name := segmentName(number)
 	file, err := j.opts.FS.OpenReadWrite(j.path(name), vfs.WriteCategoryUnspecified)
 	if err != nil {
@@ -195,18 +201,20 @@ func (j *Journal) was(name string) (uint64, error) {
 	return h.number, file.Close()
 }
 
-// judge decides whether the journal ends where s cannot be read further. It does,
-// unless a later record says that more was on disk. judge returns the highest such
-// claim that it found.
+// judge returns the highest claim of what was on disk, among the records behind those of s. The journal
+// ends where s cannot be read further, unless that claim is higher.
 func (j *Journal) judge(s *scan, behind []uint64) (known uint64, err error) {
 	nonces := j.nonces()
 	if known, err = s.ahead(nonces); err != nil {
 		return 0, err
 	}
 	for _, n := range behind {
-		other, err := j.scan(n)
+		other, err := j.scan(n, 0)
 		if err != nil {
 			return 0, err
+		}
+		if s.resumed != nil && other.begun && other.head.first < s.next {
+			return 0, s.bad // the lost record was its end, and an earlier opening had cut off what follows
 		}
 		if !other.begun {
 			other.next = s.next
@@ -216,9 +224,6 @@ func (j *Journal) judge(s *scan, behind []uint64) (known uint64, err error) {
 			return 0, err
 		}
 		known = max(known, other.stable, more)
-	}
-	if known > s.next {
-		return 0, s.bad
 	}
 	return known, nil
 }

@@ -28,6 +28,9 @@ func (j *Journal) rewrite(s *scan, known uint64) error {
 		}
 	}
 	at, next, chain := int64(segmentHeader), s.head.first, s.head.chain
+	if l := s.resumed; l != nil { // all before it was on disk
+		at, next, chain = l.at, l.sequence, l.chain
+	}
 	for ; at < s.end; next++ {
 		b, err := w.bytes(at, recordHeader)
 		if err != nil {

@@ -24,7 +24,15 @@ type scan struct {
 	found   *found        // its records, and perhaps some behind the last good one
 	records int           // how many are good
 	bad     *CorruptError // why reading stopped, nil at the end of the segment
-	on      *scan         // how it continues if a later segment says that all of it was on disk
+	doubt   bool          // only the data of that record is bad, and no record of this segment says that it was on disk
+	resumed *link         // the record behind the last lost ones; nil if none are lost
+}
+
+// link is a place in the chain of a segment's records.
+type link struct {
+	at       int64
+	sequence uint64
+	chain    uint32
 }
 
 // found is the records of a segment, in pieces of one size: there may be very many.
@@ -60,19 +68,19 @@ func (f *found) replay(n int, yield func(Record, Position) error) error {
 	return nil
 }
 
-// scan opens a segment and walks its records.
-func (j *Journal) scan(number uint64) (*scan, error) {
+// scan opens a segment and walks its records. Those below the sequence known were on disk.
+func (j *Journal) scan(number, known uint64) (*scan, error) {
 	seg, err := j.openSegment(number)
 	if err != nil {
 		return nil, err
 	}
 	s := &scan{segment: seg, found: &found{}}
-	return s, s.walk(j.window(seg.name, seg.file), j.opts.Bare)
+	return s, s.walk(j.window(seg.name, seg.file), &j.opts, known)
 }
 
 // walk reads records up to the first bad one, or to the end. It keeps their data,
-// except for the kinds in bare.
-func (s *scan) walk(w *window, bare []Kind) error {
+// except for the bare kinds.
+func (s *scan) walk(w *window, o *Options, known uint64) error {
 	header, err := w.bytes(0, segmentHeader)
 	if err != nil {
 		return err
@@ -87,19 +95,16 @@ func (s *scan) walk(w *window, bare []Kind) error {
 	}
 	s.nonce = h.nonce
 	s.head, s.begun, s.end, s.next, s.chain, s.stable = h, true, segmentHeader, h.first, h.chain, h.stable
-	group := *s     // at the beginning of the group
-	var doubt *scan // at the first record of which only the data is bad
+	group := *s       // at the beginning of the group
+	var doubts []scan // at the records of which only the data is bad
 	defer func() {
 		bad := s.bad
 		if bad != nil {
 			*s = group
 		}
 		s.bad = bad
-		if doubt != nil && s.stable <= doubt.bad.Sequence {
-			// No record in this segment says that it was on disk.
-			on := *s
-			*s = *doubt
-			s.on = &on
+		if i := slices.IndexFunc(doubts, func(d scan) bool { return s.stable <= d.bad.Sequence }); i >= 0 {
+			*s = doubts[i]
 		}
 	}()
 	for !s.ended {
@@ -120,18 +125,22 @@ func (s *scan) walk(w *window, bare []Kind) error {
 				return err
 			}
 			rec.Damaged = !f.holds(data)
-			if !rec.Damaged && !slices.Contains(bare, rec.Kind) {
+			if !rec.Damaged && !slices.Contains(o.Bare, rec.Kind) {
 				rec.Data = bytes.Clone(data)
 			}
-			if rec.Damaged && doubt == nil {
+			if rec.Damaged && s.next >= known {
 				d := group
-				d.bad = &CorruptError{s.number, s.end, s.next, "the data has a wrong checksum"}
-				doubt = &d
+				d.bad, d.doubt = &CorruptError{s.number, s.end, s.next, "the data has a wrong checksum"}, true
+				doubts = append(doubts, d)
 			}
 		}
 		if what != "" {
-			s.bad = &CorruptError{s.number, s.end, s.next, what}
-			return nil
+			if skipped, err := s.skip(w, o, known); !skipped {
+				s.bad = &CorruptError{s.number, s.end, s.next, what}
+				return err
+			}
+			group = *s
+			continue
 		}
 		switch rec.Kind {
 		case kindEnd:
@@ -148,6 +157,40 @@ func (s *scan) walk(w *window, bare []Kind) error {
 		}
 	}
 	return nil
+}
+
+// skip moves to the next readable record, if all records up to that one were on disk.
+func (s *scan) skip(w *window, o *Options, known uint64) (bool, error) {
+	if !o.SkipsDamage || s.next >= known {
+		return false, nil
+	}
+	to, err := s.find(w, s.end, s.next)
+	if to == nil || to.sequence > known {
+		return false, err
+	}
+	s.found.add(foundRecord{Record{Kind: Lost, Index: to.sequence - s.next, Damaged: true}, Position{Segment: s.number, Offset: uint32(s.end)}})
+	s.records++
+	s.end, s.next, s.chain, s.resumed = to.at, to.sequence, to.chain, to
+	return true, nil
+}
+
+// find returns the first record behind an offset whose sequence is above after, or nil. The former content of a
+// recycled file has lower sequences, and data lacks the nonce.
+func (s *segment) find(w *window, behind int64, after uint64) (*link, error) {
+	info, err := s.file.Stat()
+	if err != nil {
+		return nil, fmt.Errorf("journal: %s: %w", s.name, err)
+	}
+	for at := behind + align; at+recordHeader <= info.Size(); at += align {
+		b, err := w.bytes(at, recordHeader)
+		if err != nil {
+			return nil, err
+		}
+		if _, f, ok := parseRecord(b, s.nonce); ok && f.sequence > after {
+			return &link{at, f.sequence, f.chain}, nil
+		}
+	}
+	return nil, nil
 }
 
 // ahead returns the highest claim of what was on disk, among headers of records
@@ -197,7 +240,8 @@ func (s *scan) ahead(others map[uint32]bool) (known uint64, err error) {
 }
 
 // Scan yields the records of a full segment, in order. It leaves out records with
-// damaged data; other damage is a CorruptError. Yield must not keep the data.
+// damaged data, and with SkipsDamage those with damaged headers. Other damage is a CorruptError.
+// Yield must not keep the data.
 func (j *Journal) Scan(number uint64, yield func(Record, Position) error) error {
 	f := &j.files
 	f.RLock()
@@ -207,12 +251,22 @@ func (j *Journal) Scan(number uint64, yield func(Record, Position) error) error 
 		return err
 	}
 	w := j.window(s.name, unreleased{j, number})
-	for at := int64(segmentHeader); ; {
+	for at, last := int64(segmentHeader), uint64(0); ; {
 		b, err := w.bytes(at, recordHeader)
 		if err != nil {
 			return err
 		}
 		r, f, ok := parseRecord(b, s.nonce)
+		if !ok && j.opts.SkipsDamage {
+			to, err := s.find(w, at, last)
+			if err != nil {
+				return err
+			}
+			if to != nil {
+				at = to.at
+				continue
+			}
+		}
 		switch {
 		case !ok:
 			return &CorruptError{number, at, 0, "there is no record"}
@@ -227,7 +281,7 @@ func (j *Journal) Scan(number uint64, yield func(Record, Position) error) error 
 				return err
 			}
 		}
-		at += recordSize(int(f.length))
+		at, last = at+recordSize(int(f.length)), f.sequence
 	}
 }
 

@@ -76,12 +76,15 @@
 //     that free space: acknowledgements, checkpoints, the release of segments. See
 //     reserve.go.
 //   - Reads are checked: a hole, a record of another index or term, or a bad checksum
-//     is a [CorruptError], never a shorter log.
+//     is an error, never a shorter log.
+//   - With [Options].Members, a read repairs a damaged entry, durably, or returns a
+//     [DamagedError]. It never returns or stores a copy that [Wanted.Accepts] refuses.
+//     Other damage is a [CorruptError].
 //   - [Log.MayHaveForgotten] reports a copy that may lack something that it promised.
 //
 // # What it does not do
 //
-// It does not run Raft, decide what is dead, or repair. A copy that is corrupt or
+// It does not run Raft, decide what is dead, or repair pages. A copy that is corrupt or
 // may have forgotten is replaced by [Engine.Create] under a new replica id.
 //
 // Blind spot: damage to the end of the journal, or to the last 32 KiB of Pebble's log,

@@ -19,8 +19,6 @@ import (
 func (s *journalShelf) read(generation uint32, index uint64, p placed) (*pb.Entry, error) {
 	r, err := s.journal.Read(p.at)
 	switch {
-	case p.at.Segment == 0:
-		err = errors.New("the opening found no header")
 	case errors.Is(err, journal.ErrReleased):
 		return nil, nil
 	case errors.Is(err, journal.ErrClosed):

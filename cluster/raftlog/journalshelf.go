@@ -46,6 +46,7 @@ type journalShelf struct {
 	segment int64
 	thrift  thrift
 	writes  sync.Pool // of *journalWrite
+	gaps    gaps      // that the opening found
 
 	// keeping is held while Pebble and the account change together, and by those who rely on their
 	// agreement. It comes before mu. A large checkpoint holds it for long, so appends and reads do
@@ -121,7 +122,7 @@ func openJournal(s *pebbleShelf, dir string, nonce uint32, segment int64) (*jour
 	js.old = max(last, js.floor)
 	o := journal.Options{
 		Dir: path, After: js.old, FS: s.disk, Nonce: nonce, SegmentBytes: segment, Floor: js.floor, Ahead: min(aheadBytes, segment/4),
-		Bare: []journal.Kind{journalEntry, journalMoved},
+		Bare: []journal.Kind{journalEntry, journalMoved}, SkipsDamage: s.disk.opts.Members != nil,
 	}
 	if js.journal, err = journal.Open(o, js.replay); err != nil {
 		var corrupt *journal.CorruptError
@@ -141,11 +142,17 @@ func openJournal(s *pebbleShelf, dir string, nonce uint32, segment int64) (*jour
 func (s *journalShelf) replay(r journal.Record, at journal.Position) error {
 	p := placed{at: at, term: r.Term, kind: pb.EntryType(r.Type), damaged: r.Damaged}
 	switch r.Kind {
+	case journal.Lost:
+		s.lose(at, r.Index)
 	case journalEntry:
 		s.place(r.Generation, r.Index, p)
 	case journalMoved:
 		s.placeMoved(r.Generation, r.Index, p)
 	case journalHard:
+		if r.Damaged && s.disk.opts.Members != nil {
+			s.lose(at, 1)
+			break
+		}
 		h := hardPlace{segment: at.Segment, damaged: r.Damaged}
 		if !r.Damaged {
 			var err error
@@ -153,6 +160,7 @@ func (s *journalShelf) replay(r journal.Record, at journal.Position) error {
 			h.damaged = err != nil
 		}
 		s.mu.hard[r.Generation] = h
+		s.mu.hot[r.Generation].stillIn(h.term)
 	default:
 		return fmt.Errorf("raftlog: record of kind %d in the journal at %v: upgrade this server", r.Kind, at)
 	}
@@ -197,7 +205,7 @@ func (s *journalShelf) count() error {
 			return &CorruptError{What: "an edge", Err: err}
 		}
 		if h := w.hot[g]; h != nil {
-			h.join(e)
+			h.join(e, s.gaps)
 			for i := range h.entries {
 				w.live[h.entries[i].at.Segment] += h.entries[i].size()
 			}

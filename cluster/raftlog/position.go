@@ -32,6 +32,7 @@ type hotEnd struct {
 	loose   map[uint64]placed
 	highest uint64
 	hole    uint64 // index of an entry that exists although one before it is missing
+	doubts  []doubt
 }
 
 // find returns the entry at index, or nil.
@@ -138,14 +139,21 @@ func (h *hotEnd) end(index uint64) {
 // join completes the replay of a copy whose edge is known. It drops entries below the
 // first index. It also drops entries that had been overwritten by an entry which is
 // gone: their term is below that of an entry before them. If any other entry is
-// missing, there is a hole.
-func (h *hotEnd) join(e edge) {
+// missing, and no gap explains that, there is a hole.
+func (h *hotEnd) join(e edge, lost gaps) {
 	for i, p := range h.entries {
 		h.loosen(h.base+uint64(i), p)
 	}
 	h.base, h.entries = e.first, make([]placed, 0, len(h.loose))
 	term := e.termBefore
-	for p, ok := h.loose[h.base]; ok && p.term >= term; p, ok = h.loose[h.base+uint64(len(h.entries))] {
+	for {
+		p, ok := h.loose[h.base+uint64(len(h.entries))]
+		if !ok || p.term < term {
+			p, ok = h.standIn(term, lost)
+		}
+		if !ok || h.mayBeReplaced(p) {
+			break
+		}
 		h.entries, term = append(h.entries, p), p.term
 	}
 	last := h.base + uint64(len(h.entries))
@@ -154,7 +162,7 @@ func (h *hotEnd) join(e edge) {
 			h.hole = i
 		}
 	}
-	h.loose = nil
+	h.loose, h.doubts = nil, nil
 }
 
 // forget removes entries from the account.

@@ -135,7 +135,7 @@ func (m *replayModel) replay() *hotEnd {
 	if h == nil {
 		h = &hotEnd{}
 	}
-	h.join(edge{first: m.first, termBefore: m.before})
+	h.join(edge{first: m.first, termBefore: m.before}, nil)
 	return h
 }
 

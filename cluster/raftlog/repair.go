@@ -203,6 +203,15 @@ func (l *Log) generation() uint32 {
 	return l.mu.generation
 }
 
+// Suspect notes entries that were damaged when the log was last open. Repair finds out whether they still are.
+func (l *Log) Suspect(indexes []uint64) {
+	for _, index := range indexes {
+		if l.repairs() {
+			l.note(&CorruptError{Index: index, What: "it was before the restart"})
+		}
+	}
+}
+
 // forget records that an entry is not damaged any more.
 func (l *Log) forget(index uint64) {
 	l.damage.mu.Lock()
@@ -213,6 +222,7 @@ func (l *Log) forget(index uint64) {
 // Damage is an entry that is known to be damaged.
 type Damage struct {
 	DamagedError
+	Since time.Time // when it was found
 	Tried time.Time // when the last attempt to repair it has ended; zero before the first one
 }
 
@@ -223,7 +233,7 @@ func (l *Log) Damaged() (list []Damage) {
 	defer m.mu.Unlock()
 	for _, index := range slices.Sorted(maps.Keys(m.entries)) {
 		d := m.entries[index]
-		list = append(list, Damage{*l.errorOf(index, d), d.tried})
+		list = append(list, Damage{*l.errorOf(index, d), d.since, d.tried})
 	}
 	return list
 }

@@ -88,7 +88,7 @@ func (l *Log) wanted(found *CorruptError) Wanted {
 	if r == nil {
 		return w
 	}
-	if w.Term = r.term; r.at.Segment != 0 {
+	if w.Term = r.term; r.at.Length != 0 { // see hotEnd.standIn
 		w.Length = &r.at.Length
 	}
 	if h, sum, ok := l.engine.journal.journal.Header(r.at); ok && h.Generation == r.generation && h.Index == w.Index && h.Term == r.term {

@@ -1,0 +1,95 @@
+package raftlog
+
+import (
+	"log/slog"
+	"slices"
+
+	"github.com/perdure/perdure/cluster/journal"
+)
+
+// An opening continues behind records with damaged headers. Nothing says what they were, so each copy must show that it
+// lacks no promise:
+//
+//   - Pebble has the positions of entries below the first index. A read repairs them.
+//   - A missing entry between two of one term has that term. It gets a stand-in, which a read repairs.
+//   - The watermark notices a missing vote, and missing entries at the end.
+//   - A lost entry may have replaced one that is still there: see doubt.
+//
+// Any other copy has a hole, and does not open.
+
+// gap is a run of lost records.
+type gap struct {
+	at      journal.Position
+	records uint64
+}
+
+// gaps are in the order of the journal.
+type gaps []gap
+
+// doubt says that a gap follows entries that were not known to be committed.
+type doubt struct {
+	at     journal.Position // of the gap
+	commit uint64           // as known there
+	term   uint64           // of the last entry before it; 0 if it is unknown
+}
+
+func before(a, b journal.Position) bool {
+	return a.Segment < b.Segment || a.Segment == b.Segment && a.Offset < b.Offset
+}
+
+// lose records a gap during replay.
+func (s *journalShelf) lose(at journal.Position, records uint64) {
+	at.Length = 0
+	s.gaps = append(s.gaps, gap{at, records})
+	s.damaged.Add(1)
+	s.disk.opts.Logger.Warn("log engine: damaged records are skipped", slog.String("at", at.String()), slog.Uint64("records", records))
+	for generation, h := range s.mu.hot {
+		d, last := doubt{at: at, commit: s.mu.hard[generation].commit}, h.highest
+		if n := uint64(len(h.entries)); n > 0 && h.base+n > last {
+			last, d.term = h.base+n-1, h.entries[n-1].term
+		}
+		if last > d.commit {
+			h.doubts = append(h.doubts, d)
+		}
+	}
+}
+
+// stillIn ends the doubts about entries of the term that a later hard state has: a leader replaces none of its own
+// entries. h may be nil.
+func (h *hotEnd) stillIn(term uint64) {
+	if h != nil && len(h.doubts) > 0 {
+		h.doubts = slices.DeleteFunc(h.doubts, func(d doubt) bool { return d.term == term })
+	}
+}
+
+// mayBeReplaced reports whether a lost record may have replaced the last joined entry, which next is to follow.
+func (h *hotEnd) mayBeReplaced(next placed) bool {
+	n := uint64(len(h.entries))
+	if n == 0 || h.entries[n-1].term == next.term {
+		return false
+	}
+	return slices.ContainsFunc(h.doubts, func(d doubt) bool {
+		return h.base+n-1 > d.commit && before(h.entries[n-1].at, d.at) && !before(next.at, d.at)
+	})
+}
+
+// standIn returns a place for the missing entry behind the joined ones, whose last term is given. It is that of a gap, so
+// the gap's segment stays as long as the entry is missing. Its length is 0, which means unknown.
+func (h *hotEnd) standIn(term uint64, lost gaps) (placed, bool) {
+	index, most := h.base+uint64(len(h.entries)), uint64(0)
+	for _, g := range lost {
+		most += g.records
+	}
+	for i := index + 1; i <= min(index+most, h.highest); i++ {
+		if p, ok := h.loose[i]; ok && p.term >= term {
+			behind, _ := slices.BinarySearchFunc(lost, p.at, func(g gap, at journal.Position) int {
+				if before(g.at, at) {
+					return -1
+				}
+				return 1
+			})
+			return placed{at: lost[max(behind, 1)-1].at, term: term, damaged: true}, p.term == term
+		}
+	}
+	return placed{}, false
+}
