@@ -15,6 +15,7 @@ import (
 	"github.com/perdure/perdure/server/history"
 	"github.com/perdure/perdure/server/hosted"
 	"github.com/perdure/perdure/server/inproc"
+	"github.com/perdure/perdure/server/internal/decay"
 	"github.com/perdure/perdure/server/leaders"
 	"github.com/perdure/perdure/server/link"
 	"github.com/perdure/perdure/server/listeners"
@@ -56,6 +57,7 @@ type parts struct {
 	leaders    *leaders.Mover
 	transfer   *transfer.Transfer
 	repair     *repair.Repairer
+	mender     *decay.Mender
 	readOnly   *readonly.Switcher
 	reconciler *reconcile.Reconciler
 	relay      *relay.Relay
@@ -75,6 +77,7 @@ type handlers struct {
 	*report.Reporter
 	*readonly.Switcher
 	*repair.Repairer
+	*decay.Mender
 	*realmnode.Node
 	*sites.Sites
 	perdurepb.UnsafeMessagesServer
@@ -146,6 +149,7 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 		Process: pr, Engines: s.engines, Seats: s.seats, Streams: s.streams, Peers: s.peers, Realm: s.realm, Services: s.services,
 		Finder: s.finder, States: saved, StartLoads: loads, Transfer: s.transfer, WakeReconciler: wake,
 	})
+	s.mender = decay.New(decay.Options{Process: pr, Engines: s.engines, Streams: s.streams, Peers: s.peers, Realm: s.realm, Services: s.services, Data: c.Data})
 	s.readOnly = readonly.New(readonly.Options{
 		Process: pr, Peers: s.peers, Realm: s.realm, Services: s.services, Finder: s.finder, WakeReconciler: wake, WakeReadOnly: wakeReadOnly,
 	})
@@ -153,7 +157,7 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 	s.links = link.New(link.Options{
 		Process: pr, Streams: s.streams, Peers: s.peers, Realm: s.realm, Services: s.services, Finder: s.finder, Relay: s.relay, Wake: process.NewSignal(),
 	})
-	h := &handlers{Switcher: s.readOnly, Repairer: s.repair, Node: s.realm}
+	h := &handlers{Switcher: s.readOnly, Repairer: s.repair, Mender: s.mender, Node: s.realm}
 	h.Messaging = messaging.New(messaging.Options{
 		Process: pr, Streams: s.streams, Peers: s.peers, Guard: s.guard, Realm: s.realm, Services: s.services, Finder: s.finder,
 		Tracing: s.tracing, Relay: s.relay,
@@ -162,14 +166,14 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 		Process: pr, Engines: s.engines, Seats: s.seats, Identity: s.id, Peers: s.peers, Realm: s.realm, Services: s.services,
 		Finder: s.finder, StartLoads: loads, Tracing: s.tracing, Transfer: s.transfer, Repair: s.repair,
 		Upkeep: upkeep.New(upkeep.Options{Process: pr, Realm: s.realm, Finder: s.finder}), WakeReconciler: wake, WakeReadOnly: wakeReadOnly,
-		AfterPass: func() { s.report.Health.Refresh() }, Attend: h.Attend, WakeLinks: s.links.Wake, Elected: elected,
+		AfterPass: func() { s.report.Health.Refresh(); s.mender.Noticed() }, Attend: h.Attend, WakeLinks: s.links.Wake, Elected: elected,
 	})
 	s.host = inproc.New(pr, s.tls, s.guard, s.realm, s.relay)
 	s.history = history.New(history.Options{Peers: s.peers, Realm: s.realm, Services: s.services, Step: cmp.Or(network.tuned.step, history.Step)})
 
 	h.Reporter = report.New(report.Options{
 		Process: pr, Engines: s.engines, TLS: s.tls, Streams: s.streams, Meter: s.meter, Peers: s.peers, Guard: s.guard, Realm: s.realm,
-		Services: s.services, Finder: s.finder, States: saved, StartLoads: loads, Transfer: s.transfer, Repair: s.repair,
+		Services: s.services, Finder: s.finder, States: saved, StartLoads: loads, Transfer: s.transfer, Repair: s.repair, Mender: s.mender,
 		Messaging: h.Messaging, Links: s.links, Data: c.Data, Clients: s.clients, Describe: func() *perdurepb.DiagnoseResponse { return c.describe(s.tls) },
 	})
 	h.Editor = realmedit.New(realmedit.Options{

@@ -153,7 +153,7 @@ func (s *Server) start(ctx context.Context, network Network, core []CoreServer, 
 	s.guard.Start()
 	s.leaders.Start()
 	s.tls.Watch(pr, s.config.PeerTLSCA)
-	pr.Run(s.reconciler.Run, s.readOnly.Run, s.links.Run, s.transfer.RunBackups)
+	pr.Run(s.reconciler.Run, s.readOnly.Run, s.links.Run, s.transfer.RunBackups, s.mender.Run, s.mender.RunVerify)
 	if network.API != nil && !s.config.NoAdminAPI { // nothing else reads the history
 		pr.Run(s.history.Run)
 	}

@@ -148,6 +148,20 @@ groups:
         annotations:
           summary: "The disk of server {{ $labels.server }} has no room for new messages."
           description: "Acknowledge or purge messages, or enlarge the disk. The server recovers by itself."
+      - alert: PerdureDataDamaged
+        expr: max by (job, server, cluster) (perdure_cluster_damaged_entries) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Server {{ $labels.server }} has damaged data of cluster {{ $labels.cluster }} that it could not repair."
+          description: "perdure status names the messages, or the server for which the repair waits."
+      - alert: PerdureDataRepaired
+        expr: max by (job, server) (perdure_log_repaired_entries_total - (perdure_log_repaired_entries_total offset 1d <= perdure_log_repaired_entries_total
+          or 0 * perdure_log_repaired_entries_total)) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Server {{ $labels.server }} has repaired damaged entries within the last day."
+          description: "Nothing is lost. Run perdure cluster verify, and check the server's disk."
       - alert: PerdureDiskNearlyFull
         expr: min by (job, server) (perdure_log_disk_free_bytes / perdure_log_disk_size_bytes) < 0.1
         for: 5m

@@ -27,6 +27,8 @@ tests:
       - {series: 'perdure_standby_unprotected{job="p",server="s1",cluster="c"}', values: 1x60}
       - {series: 'perdure_standby_lag_seconds{job="p",server="s1",cluster="c"}', values: 61x60}
       - {series: 'perdure_log_disk_full{job="p",server="s1",durability="sync"}', values: 1x60}
+      - {series: 'perdure_cluster_damaged_entries{job="p",server="s1",cluster="c"}', values: 1x60}
+      - {series: 'perdure_log_repaired_entries_total{job="p",server="s1",durability="sync"}', values: 1x60}
       - {series: 'perdure_log_disk_free_bytes{job="p",server="s1",durability="sync"}', values: 9x60}
       - {series: 'perdure_log_disk_size_bytes{job="p",server="s1",durability="sync"}', values: 100x60}
       - {series: 'perdure_log_fsync_seconds_bucket{job="p",server="s1",le="0.25"}', values: 0+980x60}
@@ -61,6 +63,8 @@ tests:
           - {labels: '{alertname="PerdureClusterUnprotected"}', value: 1}
           - {labels: '{alertname="PerdureStandbySiteBehind"}', value: 1}
           - {labels: '{alertname="PerdureDiskFull"}', value: 1}
+          - {labels: '{alertname="PerdureDataDamaged"}', value: 1}
+          - {labels: '{alertname="PerdureDataRepaired"}', value: 1}
           - {labels: '{alertname="PerdureDiskNearlyFull"}', value: 1}
           - {labels: '{alertname="PerdureSlowFsync"}', value: 1}
           - {labels: '{alertname="PerdureConnectionsNearLimit"}', value: 1}
@@ -93,6 +97,8 @@ tests:
       - {series: 'perdure_standby_unprotected{job="p",server="s1",cluster="c"}', values: 0x52 1x7}
       - {series: 'perdure_standby_lag_seconds{job="p",server="s1",cluster="c"}', values: 60x60}
       - {series: 'perdure_log_disk_full{job="p",server="s1",durability="sync"}', values: 0x60}
+      - {series: 'perdure_cluster_damaged_entries{job="p",server="s1",cluster="c"}', values: 0x59 1}
+      - {series: 'perdure_log_repaired_entries_total{job="p",server="s1",durability="sync"}', values: 0x60}
       - {series: 'perdure_log_disk_free_bytes{job="p",server="s1",durability="sync"}', values: 10x60}
       - {series: 'perdure_log_disk_size_bytes{job="p",server="s1",durability="sync"}', values: 100x60}
       - {series: 'perdure_log_fsync_seconds_bucket{job="p",server="s1",le="0.25"}', values: 0+995x60}

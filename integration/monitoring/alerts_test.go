@@ -44,6 +44,7 @@ func TestAlertsFire(t *testing.T) {
 	p.until(`count(perdure_server_ready == 1) == 3 and absent(ALERTS)`, nil)
 
 	s.troubleMessages(p, sub)
+	s.troubleData(p)
 	s.troubleLink(p)
 	s.troubleResources(p)
 	troubleLoneServer(t, p, lone)

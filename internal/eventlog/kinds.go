@@ -64,6 +64,8 @@ var (
 	BackupFailed   = kind("backup-failed", Error, "a scheduled backup has failed")
 	DiskFull       = kind("disk-full", Error, "the data disk of a server is nearly full")
 	DiskRoom       = kind("disk-ok", Info, "the disk has room again")
+	Repaired       = kind("data-repaired", Warning, "a service has found damaged entries on its disk, and has repaired them from other servers")
+	Damaged        = kind("data-damaged", Error, "a service has damaged data that it could not repair")
 	StoreFull      = kind("store-full", Warning, "a store refuses messages, because it is at a limit")
 	LimitReached   = kind("limit-reached", Warning, "a server is at its limit of connections, streams, queues or memory")
 	DeadLetters    = kind("dead-letters", Warning, "messages have failed for good, or cannot move to the dead-letter store")

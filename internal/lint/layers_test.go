@@ -21,6 +21,7 @@ var layers = []layer{
 	{"api/table/v1", nil},
 	{"internal/wholefile", nil},
 	{"internal/tablelog", of("api/table/v1", "internal/wholefile")},
+	{"internal/bitrot", of("cluster", "store")},
 	{"internal/fleet", nil},
 	{"internal/flights", nil},
 	{"internal/lint", nil},
@@ -94,13 +95,16 @@ var layers = []layer{
 	{"server/transfer", part("server/hosted", "server/peers", "server/process", "server/realmnode", "server/route", "server/states", "server/streaming", "server/submit", "store/statefile")},
 	{"server/repair", part("cluster/raftlog", "internal/recovery", "server/datadir", "server/guard", "server/hosted", "server/peers", "server/process",
 		"server/realmnode", "server/route", "server/states", "server/streaming", "server/submit", "server/transfer", "server/translate")},
+	{"server/internal/decay", part("cluster/peer", "cluster/raftlog", "server/datadir", "server/hosted", "server/peers", "server/process",
+		"server/realmnode", "server/streaming")},
 	{"server/upkeep", part("server/hosted", "server/process", "server/realmnode", "server/route", "server/stored", "server/submit", "server/translate")},
 	{"server/readonly", part("realm/schedule", "server/guard", "server/hosted", "server/peers", "server/process", "server/realmnode", "server/route", "server/submit", "server/translate")},
 	{"server/reconcile", part("cluster/raftlog", "internal/histogram", "server/datadir", "server/hosted", "server/peers", "server/process", "server/readonly", "server/realmnode", "server/repair", "server/route", "server/states", "server/submit", "server/traces", "server/transfer", "server/translate", "server/upkeep")},
 	{"server/relay", part("server/access", "server/guard", "server/meter", "server/peers", "server/process", "server/realmnode", "server/streaming")},
 	{"server/link", part("api/peer/v1", "server/guard", "server/hosted", "server/peers", "server/process", "server/realmnode", "server/relay", "server/route", "server/streaming", "server/submit", "store/forward")},
 	{"server/messaging", part("cluster/raftlog", "durable", "durable/dispatch", "server/guard", "server/hosted", "server/meter", "server/peers", "server/process", "server/realmnode", "server/relay", "server/route", "server/spans", "server/streaming", "server/submit", "server/traces", "server/translate")},
-	{"server/report", part("internal/certs", "internal/heap", "internal/histogram", "internal/version", "server/datadir", "server/guard", "server/hosted", "server/link", "server/listeners", "server/messaging", "server/meter", "server/metrics", "server/peers", "server/process", "server/realmnode", "server/repair", "server/route", "server/states", "server/streaming", "server/transfer", "server/translate")},
+	{"server/report", part("internal/certs", "internal/heap", "internal/histogram", "internal/version", "server/datadir", "server/guard", "server/hosted", "server/link", "server/listeners", "server/messaging", "server/meter", "server/metrics", "server/peers", "server/process", "server/realmnode", "server/repair", "server/route", "server/states", "server/streaming", "server/transfer", "server/translate",
+		"server/internal/decay")},
 	{"server/realmedit", part("durable", "internal/passwords", "server/guard", "server/hosted", "server/peers", "server/process", "server/realmnode", "server/report", "server/transfer", "server/translate")},
 	{"server/admin", part("server/guard", "server/hosted", "server/leaders", "server/peers", "server/process", "server/realmnode", "server/relay", "server/route", "server/states", "server/stored", "server/submit", "server/transfer", "server/translate")},
 	{"server/sites", part("cluster/promotion", "server/datadir", "server/guard", "server/hosted", "server/peers", "server/process", "server/realmnode", "server/repair", "server/states", "server/transfer", "store/statefile")},
@@ -111,7 +115,7 @@ var layers = []layer{
 		"server/history", "server/hosted", "server/inproc", "server/leaders", "server/link", "server/listeners", "server/messaging", "server/meter", "server/ops", "server/peers",
 		"server/placement", "server/process", "server/readonly", "server/realmedit", "server/realmnode", "server/reconcile",
 		"server/relay", "server/repair", "server/report", "server/route", "server/sites", "server/spans", "server/states", "server/streaming",
-		"server/traces", "server/transfer", "server/upkeep",
+		"server/traces", "server/transfer", "server/upkeep", "server/internal/decay",
 	)},
 
 	{"client", of("api/perdure/v1", "api/table/v1", "message", "internal/longlock", "internal/passwords", "internal/records", "internal/socket", "internal/tablelog", "internal/eventlog")},
@@ -160,7 +164,7 @@ var layers = []layer{
 
 // testOnly packages hold harnesses. Only tests, integration and other harnesses import them, so
 // that no testing code is linked into the program.
-var testOnly = []string{"cluster/clustertest", "gateway/openapi/openapitest", "internal/apitest", "internal/testnet", "internal/testtier", "perduretest"}
+var testOnly = []string{"cluster/clustertest", "gateway/openapi/openapitest", "internal/apitest", "internal/bitrot", "internal/testnet", "internal/testtier", "perduretest"}
 
 type layer struct {
 	dir string

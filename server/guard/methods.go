@@ -118,6 +118,7 @@ var methods = map[string]method{
 	perdurepb.Admin_SuspendCluster_FullMethodName: {ofNames, onCluster, byView},
 	perdurepb.Admin_ResumeCluster_FullMethodName:  {ofNames, onCluster, byView},
 	perdurepb.Admin_LeadCluster_FullMethodName:    {ofNames, onCluster, byView},
+	perdurepb.Admin_VerifyCluster_FullMethodName:  {ofNames, onCluster, byView},
 	perdurepb.Admin_SaveCluster_FullMethodName:    {ofDocument, onCluster, 0},
 	perdurepb.Admin_LoadCluster_FullMethodName:    {ofState, onCluster, 0},
 	perdurepb.Admin_ForceQuorum_FullMethodName:    {ofNames, onGroup, 0},

@@ -227,6 +227,7 @@ func testClients(t *testing.T, v visitor, c *client.Client) {
 }
 
 func testStates(t *testing.T, v visitor, _ *client.Client) {
+	v.Do("POST /clusters/main/verify", nil).Has("whole", "true", "replicas.2.server", `"s3"`, "replicas.2.repaired", "0")
 	v.Ask("POST /clusters/main/save", nil).Refused(409, "NOT_SUSPENDED", "")
 	v.Do("POST /clusters/main/suspend", nil)
 	v.Do("GET /status", nil).Has("clusters.0.suspended", "true")

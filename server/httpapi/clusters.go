@@ -22,6 +22,13 @@ func leadCluster(ctx context.Context, c *call) (*client.Leadership, error) {
 	return c.admin.LeadCluster(ctx, c.name("cluster"), c.Text("service"))
 }
 
+func verifyCluster(ctx context.Context, c *call) (*client.Verification, error) {
+	return c.admin.VerifyCluster(ctx, c.name("cluster"), func(v *client.Verification) {
+		read, _ := v.Bytes()
+		c.lines.set(progress{Cluster: c.name("cluster"), Bytes: read})
+	})
+}
+
 // savedFile is a state file on a server.
 type savedFile struct {
 	Cluster string `json:"cluster"`

@@ -73,6 +73,7 @@ var routes = []route{
 	{pattern: "POST /clusters/{cluster}/suspend", name: "suspendCluster", serve: typed(suspendCluster), long: true},
 	{pattern: "POST /clusters/{cluster}/resume", name: "resumeCluster", serve: typed(resumeCluster)},
 	{pattern: "POST /clusters/{cluster}/lead", name: "leadCluster", serve: typed(leadCluster), params: "service!"},
+	{pattern: "POST /clusters/{cluster}/verify", name: "verifyCluster", serve: typed(verifyCluster), long: true},
 	{pattern: "POST /clusters/{cluster}/save", name: "saveCluster", serve: typed(saveCluster), params: "online service stores", long: true},
 	{pattern: "POST /backups", name: "createBackup", serve: typed(createBackup), params: "name", long: true, needs: []realm.Permission{realm.MayAdminister, realm.MayWriteRealm}},
 	{pattern: "GET /backups", name: "listBackups", serve: typed(listBackups), needs: []realm.Permission{realm.MayAdminister}},

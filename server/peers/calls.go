@@ -54,6 +54,8 @@ const (
 	CallSiteForks  = 81
 	CallListSites  = 85
 	CallRecall     = 90
+	CallLend       = 95
+	CallVerify     = 96
 )
 
 // Call is a kind of call to another server, with the question Q and the answer A. The types decide the

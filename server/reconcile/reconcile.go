@@ -239,6 +239,9 @@ func (r *Reconciler) start(h *hosted.Service, c *catalog.ClusterView) {
 	if h.Err == nil && h.Waiting == "" {
 		h.Err = r.open(h, c)
 	}
+	if errors.Is(h.Err, raftlog.ErrRepairWaits) {
+		h.Waiting, h.Err = h.Err.Error(), nil
+	}
 	if h.Err != nil && !errors.Is(h.Err, repair.ErrLate) && (h.Previous == nil || h.Previous.Error() != h.Err.Error()) {
 		level := slog.LevelError
 		if h.Lost() {

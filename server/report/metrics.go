@@ -120,6 +120,8 @@ func (rep *Reporter) collectEngines(out *table.Scrape) {
 		out.Count(table.LogBytes, m.DiskBytes, name)
 		out.Flag(table.DiskFull, engine.Space() != cluster.SpaceEnough, name)
 		out.Count(table.Damage, m.Damage, name)
+		out.Count(table.Repaired, m.Repaired, name)
+		out.Count(table.Verified, m.Verified, name)
 		if m.TotalBytes > 0 {
 			out.Count(table.DiskFree, m.FreeBytes, name)
 			out.Count(table.DiskSize, m.TotalBytes, name)

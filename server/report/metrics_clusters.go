@@ -35,6 +35,9 @@ func (rep *Reporter) collectClusters(ctx context.Context, out *table.Scrape, v *
 			continue
 		}
 		c.service(view, h, surveys[h])
+		if h.Running() {
+			out.Count(table.Damaged, rep.Mender.Condition(ctx, h).Damaged, view.Name)
+		}
 		reportStandby(out, rep.Services.SitesOf(ctx, view))
 		if every := view.Backup.Every; every > 0 {
 			newest := rep.States.NewestBackup(view.ID)

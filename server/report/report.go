@@ -8,6 +8,7 @@ import (
 	"github.com/perdure/perdure/server/datadir"
 	"github.com/perdure/perdure/server/guard"
 	"github.com/perdure/perdure/server/hosted"
+	"github.com/perdure/perdure/server/internal/decay"
 	"github.com/perdure/perdure/server/link"
 	"github.com/perdure/perdure/server/listeners"
 	"github.com/perdure/perdure/server/messaging"
@@ -39,6 +40,7 @@ type Options struct {
 	StartLoads *states.StartLoads
 	Transfer   *transfer.Transfer
 	Repair     *repair.Repairer
+	Mender     *decay.Mender
 	Messaging  *messaging.Messaging
 	Links      *link.Links
 	Data       string // the data directory

@@ -108,6 +108,10 @@ func (rep *Reporter) clusterStatus(ctx context.Context, m *perdurepb.StatusReque
 		if h.Leads() {
 			out.Problems = slices.Concat(out.Problems, h.Stall.Problems(time.Now(), "its services"), h.Saved.Load().Problems())
 		}
+		if h.Running() {
+			data := rep.Mender.Condition(ctx, h)
+			out.Problems, out.Warnings = append(out.Problems, data.Problems...), append(out.Warnings, data.Warnings...)
+		}
 	}
 	out.Problems = append(out.Problems, rep.gateProblems(c, led)...)
 	if why, _ := rep.Finder.Room(c, out.Leader); why != "" {

@@ -7545,6 +7545,234 @@ func (x *LeadClusterResponse) GetPreferred() string {
 	return ""
 }
 
+type VerifyClusterRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Cluster       string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"` // with all its parts
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VerifyClusterRequest) Reset() {
+	*x = VerifyClusterRequest{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[91]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VerifyClusterRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VerifyClusterRequest) ProtoMessage() {}
+
+func (x *VerifyClusterRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[91]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VerifyClusterRequest.ProtoReflect.Descriptor instead.
+func (*VerifyClusterRequest) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{91}
+}
+
+func (x *VerifyClusterRequest) GetCluster() string {
+	if x != nil {
+		return x.Cluster
+	}
+	return ""
+}
+
+type VerifyClusterResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Replicas      []*VerifiedReplica     `protobuf:"bytes,1,rep,name=replicas,proto3" json:"replicas,omitempty"`
+	Done          bool                   `protobuf:"varint,2,opt,name=done,proto3" json:"done,omitempty"` // this is the last response
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VerifyClusterResponse) Reset() {
+	*x = VerifyClusterResponse{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[92]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VerifyClusterResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VerifyClusterResponse) ProtoMessage() {}
+
+func (x *VerifyClusterResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[92]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VerifyClusterResponse.ProtoReflect.Descriptor instead.
+func (*VerifyClusterResponse) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{92}
+}
+
+func (x *VerifyClusterResponse) GetReplicas() []*VerifiedReplica {
+	if x != nil {
+		return x.Replicas
+	}
+	return nil
+}
+
+func (x *VerifyClusterResponse) GetDone() bool {
+	if x != nil {
+		return x.Done
+	}
+	return false
+}
+
+type VerifiedReplica struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Cluster       string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"` // or its part
+	Service       string                 `protobuf:"bytes,2,opt,name=service,proto3" json:"service,omitempty"`
+	Server        string                 `protobuf:"bytes,3,opt,name=server,proto3" json:"server,omitempty"`
+	InMemory      bool                   `protobuf:"varint,4,opt,name=in_memory,json=inMemory,proto3" json:"in_memory,omitempty"`       // it has nothing on a disk
+	Entries       uint64                 `protobuf:"varint,5,opt,name=entries,proto3" json:"entries,omitempty"`                         // that were read
+	Bytes         uint64                 `protobuf:"varint,6,opt,name=bytes,proto3" json:"bytes,omitempty"`                             // of these
+	TotalBytes    uint64                 `protobuf:"varint,7,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"` // an estimate, until it is done
+	Repaired      uint64                 `protobuf:"varint,8,opt,name=repaired,proto3" json:"repaired,omitempty"`                       // damaged entries that this call has repaired
+	Damaged       uint64                 `protobuf:"varint,9,opt,name=damaged,proto3" json:"damaged,omitempty"`                         // needed entries that are still damaged
+	Problems      []string               `protobuf:"bytes,10,rep,name=problems,proto3" json:"problems,omitempty"`                       // describe the damage that remains
+	Unverified    string                 `protobuf:"bytes,11,opt,name=unverified,proto3" json:"unverified,omitempty"`                   // why it was not read to its end
+	Done          bool                   `protobuf:"varint,12,opt,name=done,proto3" json:"done,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VerifiedReplica) Reset() {
+	*x = VerifiedReplica{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[93]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VerifiedReplica) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VerifiedReplica) ProtoMessage() {}
+
+func (x *VerifiedReplica) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[93]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VerifiedReplica.ProtoReflect.Descriptor instead.
+func (*VerifiedReplica) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{93}
+}
+
+func (x *VerifiedReplica) GetCluster() string {
+	if x != nil {
+		return x.Cluster
+	}
+	return ""
+}
+
+func (x *VerifiedReplica) GetService() string {
+	if x != nil {
+		return x.Service
+	}
+	return ""
+}
+
+func (x *VerifiedReplica) GetServer() string {
+	if x != nil {
+		return x.Server
+	}
+	return ""
+}
+
+func (x *VerifiedReplica) GetInMemory() bool {
+	if x != nil {
+		return x.InMemory
+	}
+	return false
+}
+
+func (x *VerifiedReplica) GetEntries() uint64 {
+	if x != nil {
+		return x.Entries
+	}
+	return 0
+}
+
+func (x *VerifiedReplica) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *VerifiedReplica) GetTotalBytes() uint64 {
+	if x != nil {
+		return x.TotalBytes
+	}
+	return 0
+}
+
+func (x *VerifiedReplica) GetRepaired() uint64 {
+	if x != nil {
+		return x.Repaired
+	}
+	return 0
+}
+
+func (x *VerifiedReplica) GetDamaged() uint64 {
+	if x != nil {
+		return x.Damaged
+	}
+	return 0
+}
+
+func (x *VerifiedReplica) GetProblems() []string {
+	if x != nil {
+		return x.Problems
+	}
+	return nil
+}
+
+func (x *VerifiedReplica) GetUnverified() string {
+	if x != nil {
+		return x.Unverified
+	}
+	return ""
+}
+
+func (x *VerifiedReplica) GetDone() bool {
+	if x != nil {
+		return x.Done
+	}
+	return false
+}
+
 type SaveClusterRequest struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Cluster  string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
@@ -7562,7 +7790,7 @@ type SaveClusterRequest struct {
 
 func (x *SaveClusterRequest) Reset() {
 	*x = SaveClusterRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[91]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7574,7 +7802,7 @@ func (x *SaveClusterRequest) String() string {
 func (*SaveClusterRequest) ProtoMessage() {}
 
 func (x *SaveClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[91]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7587,7 +7815,7 @@ func (x *SaveClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveClusterRequest.ProtoReflect.Descriptor instead.
 func (*SaveClusterRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{91}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *SaveClusterRequest) GetCluster() string {
@@ -7651,7 +7879,7 @@ type SaveClusterResponse struct {
 
 func (x *SaveClusterResponse) Reset() {
 	*x = SaveClusterResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[92]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7663,7 +7891,7 @@ func (x *SaveClusterResponse) String() string {
 func (*SaveClusterResponse) ProtoMessage() {}
 
 func (x *SaveClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[92]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7676,7 +7904,7 @@ func (x *SaveClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveClusterResponse.ProtoReflect.Descriptor instead.
 func (*SaveClusterResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{92}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *SaveClusterResponse) GetProgress() *StateProgress {
@@ -7712,7 +7940,7 @@ type StateProgress struct {
 
 func (x *StateProgress) Reset() {
 	*x = StateProgress{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[93]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7724,7 +7952,7 @@ func (x *StateProgress) String() string {
 func (*StateProgress) ProtoMessage() {}
 
 func (x *StateProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[93]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7737,7 +7965,7 @@ func (x *StateProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateProgress.ProtoReflect.Descriptor instead.
 func (*StateProgress) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{93}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *StateProgress) GetBytes() uint64 {
@@ -7776,7 +8004,7 @@ type StateSaved struct {
 
 func (x *StateSaved) Reset() {
 	*x = StateSaved{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[94]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7788,7 +8016,7 @@ func (x *StateSaved) String() string {
 func (*StateSaved) ProtoMessage() {}
 
 func (x *StateSaved) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[94]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7801,7 +8029,7 @@ func (x *StateSaved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateSaved.ProtoReflect.Descriptor instead.
 func (*StateSaved) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{94}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *StateSaved) GetServer() string {
@@ -7865,7 +8093,7 @@ type LoadClusterRequest struct {
 
 func (x *LoadClusterRequest) Reset() {
 	*x = LoadClusterRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[95]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7877,7 +8105,7 @@ func (x *LoadClusterRequest) String() string {
 func (*LoadClusterRequest) ProtoMessage() {}
 
 func (x *LoadClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[95]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7890,7 +8118,7 @@ func (x *LoadClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadClusterRequest.ProtoReflect.Descriptor instead.
 func (*LoadClusterRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{95}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *LoadClusterRequest) GetOpen() *LoadOpen {
@@ -7928,7 +8156,7 @@ type LoadOpen struct {
 
 func (x *LoadOpen) Reset() {
 	*x = LoadOpen{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[96]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7940,7 +8168,7 @@ func (x *LoadOpen) String() string {
 func (*LoadOpen) ProtoMessage() {}
 
 func (x *LoadOpen) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[96]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7953,7 +8181,7 @@ func (x *LoadOpen) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadOpen.ProtoReflect.Descriptor instead.
 func (*LoadOpen) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{96}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *LoadOpen) GetCluster() string {
@@ -8010,7 +8238,7 @@ type LoadClusterResponse struct {
 
 func (x *LoadClusterResponse) Reset() {
 	*x = LoadClusterResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[97]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8022,7 +8250,7 @@ func (x *LoadClusterResponse) String() string {
 func (*LoadClusterResponse) ProtoMessage() {}
 
 func (x *LoadClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[97]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8035,7 +8263,7 @@ func (x *LoadClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadClusterResponse.ProtoReflect.Descriptor instead.
 func (*LoadClusterResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{97}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *LoadClusterResponse) GetProgress() *StateProgress {
@@ -8069,7 +8297,7 @@ type LoadVerified struct {
 
 func (x *LoadVerified) Reset() {
 	*x = LoadVerified{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[98]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8081,7 +8309,7 @@ func (x *LoadVerified) String() string {
 func (*LoadVerified) ProtoMessage() {}
 
 func (x *LoadVerified) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[98]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8094,7 +8322,7 @@ func (x *LoadVerified) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadVerified.ProtoReflect.Descriptor instead.
 func (*LoadVerified) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{98}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *LoadVerified) GetLoad() uint64 {
@@ -8125,7 +8353,7 @@ type StateLoaded struct {
 
 func (x *StateLoaded) Reset() {
 	*x = StateLoaded{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[99]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8137,7 +8365,7 @@ func (x *StateLoaded) String() string {
 func (*StateLoaded) ProtoMessage() {}
 
 func (x *StateLoaded) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[99]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8150,7 +8378,7 @@ func (x *StateLoaded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateLoaded.ProtoReflect.Descriptor instead.
 func (*StateLoaded) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{99}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *StateLoaded) GetStateHash() string {
@@ -8208,7 +8436,7 @@ type StoreLoaded struct {
 
 func (x *StoreLoaded) Reset() {
 	*x = StoreLoaded{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[100]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8220,7 +8448,7 @@ func (x *StoreLoaded) String() string {
 func (*StoreLoaded) ProtoMessage() {}
 
 func (x *StoreLoaded) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[100]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8233,7 +8461,7 @@ func (x *StoreLoaded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreLoaded.ProtoReflect.Descriptor instead.
 func (*StoreLoaded) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{100}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *StoreLoaded) GetName() string {
@@ -8280,7 +8508,7 @@ type ReadStateRequest struct {
 
 func (x *ReadStateRequest) Reset() {
 	*x = ReadStateRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[101]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8292,7 +8520,7 @@ func (x *ReadStateRequest) String() string {
 func (*ReadStateRequest) ProtoMessage() {}
 
 func (x *ReadStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[101]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8305,7 +8533,7 @@ func (x *ReadStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadStateRequest.ProtoReflect.Descriptor instead.
 func (*ReadStateRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{101}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *ReadStateRequest) GetName() string {
@@ -8324,7 +8552,7 @@ type ReadStateResponse struct {
 
 func (x *ReadStateResponse) Reset() {
 	*x = ReadStateResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[102]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8336,7 +8564,7 @@ func (x *ReadStateResponse) String() string {
 func (*ReadStateResponse) ProtoMessage() {}
 
 func (x *ReadStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[102]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8349,7 +8577,7 @@ func (x *ReadStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadStateResponse.ProtoReflect.Descriptor instead.
 func (*ReadStateResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{102}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *ReadStateResponse) GetChunk() []byte {
@@ -8368,7 +8596,7 @@ type MarkLoadedRequest struct {
 
 func (x *MarkLoadedRequest) Reset() {
 	*x = MarkLoadedRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[103]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8380,7 +8608,7 @@ func (x *MarkLoadedRequest) String() string {
 func (*MarkLoadedRequest) ProtoMessage() {}
 
 func (x *MarkLoadedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[103]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8393,7 +8621,7 @@ func (x *MarkLoadedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkLoadedRequest.ProtoReflect.Descriptor instead.
 func (*MarkLoadedRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{103}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *MarkLoadedRequest) GetName() string {
@@ -8412,7 +8640,7 @@ type MarkLoadedResponse struct {
 
 func (x *MarkLoadedResponse) Reset() {
 	*x = MarkLoadedResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[104]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8424,7 +8652,7 @@ func (x *MarkLoadedResponse) String() string {
 func (*MarkLoadedResponse) ProtoMessage() {}
 
 func (x *MarkLoadedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[104]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8437,7 +8665,7 @@ func (x *MarkLoadedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkLoadedResponse.ProtoReflect.Descriptor instead.
 func (*MarkLoadedResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{104}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *MarkLoadedResponse) GetName() string {
@@ -8456,7 +8684,7 @@ type DiscardStateRequest struct {
 
 func (x *DiscardStateRequest) Reset() {
 	*x = DiscardStateRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[105]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8468,7 +8696,7 @@ func (x *DiscardStateRequest) String() string {
 func (*DiscardStateRequest) ProtoMessage() {}
 
 func (x *DiscardStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[105]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8481,7 +8709,7 @@ func (x *DiscardStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardStateRequest.ProtoReflect.Descriptor instead.
 func (*DiscardStateRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{105}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *DiscardStateRequest) GetName() string {
@@ -8499,7 +8727,7 @@ type DiscardStateResponse struct {
 
 func (x *DiscardStateResponse) Reset() {
 	*x = DiscardStateResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[106]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8511,7 +8739,7 @@ func (x *DiscardStateResponse) String() string {
 func (*DiscardStateResponse) ProtoMessage() {}
 
 func (x *DiscardStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[106]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8524,7 +8752,7 @@ func (x *DiscardStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardStateResponse.ProtoReflect.Descriptor instead.
 func (*DiscardStateResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{106}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{109}
 }
 
 type ForceQuorumRequest struct {
@@ -8538,7 +8766,7 @@ type ForceQuorumRequest struct {
 
 func (x *ForceQuorumRequest) Reset() {
 	*x = ForceQuorumRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[107]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8550,7 +8778,7 @@ func (x *ForceQuorumRequest) String() string {
 func (*ForceQuorumRequest) ProtoMessage() {}
 
 func (x *ForceQuorumRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[107]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8563,7 +8791,7 @@ func (x *ForceQuorumRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceQuorumRequest.ProtoReflect.Descriptor instead.
 func (*ForceQuorumRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{107}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *ForceQuorumRequest) GetCluster() string {
@@ -8598,7 +8826,7 @@ type ForceQuorumResponse struct {
 
 func (x *ForceQuorumResponse) Reset() {
 	*x = ForceQuorumResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[108]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8610,7 +8838,7 @@ func (x *ForceQuorumResponse) String() string {
 func (*ForceQuorumResponse) ProtoMessage() {}
 
 func (x *ForceQuorumResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[108]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8623,7 +8851,7 @@ func (x *ForceQuorumResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceQuorumResponse.ProtoReflect.Descriptor instead.
 func (*ForceQuorumResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{108}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *ForceQuorumResponse) GetMembers() []*QuorumMember {
@@ -8660,7 +8888,7 @@ type QuorumMember struct {
 
 func (x *QuorumMember) Reset() {
 	*x = QuorumMember{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[109]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8672,7 +8900,7 @@ func (x *QuorumMember) String() string {
 func (*QuorumMember) ProtoMessage() {}
 
 func (x *QuorumMember) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[109]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8685,7 +8913,7 @@ func (x *QuorumMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuorumMember.ProtoReflect.Descriptor instead.
 func (*QuorumMember) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{109}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *QuorumMember) GetName() string {
@@ -8731,7 +8959,7 @@ type ListSitesRequest struct {
 
 func (x *ListSitesRequest) Reset() {
 	*x = ListSitesRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[110]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8743,7 +8971,7 @@ func (x *ListSitesRequest) String() string {
 func (*ListSitesRequest) ProtoMessage() {}
 
 func (x *ListSitesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[110]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8756,7 +8984,7 @@ func (x *ListSitesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSitesRequest.ProtoReflect.Descriptor instead.
 func (*ListSitesRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{110}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{113}
 }
 
 type ListSitesResponse struct {
@@ -8774,7 +9002,7 @@ type ListSitesResponse struct {
 
 func (x *ListSitesResponse) Reset() {
 	*x = ListSitesResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[111]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8786,7 +9014,7 @@ func (x *ListSitesResponse) String() string {
 func (*ListSitesResponse) ProtoMessage() {}
 
 func (x *ListSitesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[111]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8799,7 +9027,7 @@ func (x *ListSitesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSitesResponse.ProtoReflect.Descriptor instead.
 func (*ListSitesResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{111}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *ListSitesResponse) GetRealm() string {
@@ -8863,7 +9091,7 @@ type SiteStatus struct {
 
 func (x *SiteStatus) Reset() {
 	*x = SiteStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[112]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8875,7 +9103,7 @@ func (x *SiteStatus) String() string {
 func (*SiteStatus) ProtoMessage() {}
 
 func (x *SiteStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[112]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8888,7 +9116,7 @@ func (x *SiteStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SiteStatus.ProtoReflect.Descriptor instead.
 func (*SiteStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{112}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *SiteStatus) GetName() string {
@@ -8932,7 +9160,7 @@ type SiteServer struct {
 
 func (x *SiteServer) Reset() {
 	*x = SiteServer{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[113]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8944,7 +9172,7 @@ func (x *SiteServer) String() string {
 func (*SiteServer) ProtoMessage() {}
 
 func (x *SiteServer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[113]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8957,7 +9185,7 @@ func (x *SiteServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SiteServer.ProtoReflect.Descriptor instead.
 func (*SiteServer) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{113}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *SiteServer) GetName() string {
@@ -9024,7 +9252,7 @@ type ClusterSites struct {
 
 func (x *ClusterSites) Reset() {
 	*x = ClusterSites{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[114]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9036,7 +9264,7 @@ func (x *ClusterSites) String() string {
 func (*ClusterSites) ProtoMessage() {}
 
 func (x *ClusterSites) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[114]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9049,7 +9277,7 @@ func (x *ClusterSites) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterSites.ProtoReflect.Descriptor instead.
 func (*ClusterSites) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{114}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *ClusterSites) GetCluster() string {
@@ -9198,7 +9426,7 @@ type SwitchSiteRequest struct {
 
 func (x *SwitchSiteRequest) Reset() {
 	*x = SwitchSiteRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[115]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9210,7 +9438,7 @@ func (x *SwitchSiteRequest) String() string {
 func (*SwitchSiteRequest) ProtoMessage() {}
 
 func (x *SwitchSiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[115]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9223,7 +9451,7 @@ func (x *SwitchSiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwitchSiteRequest.ProtoReflect.Descriptor instead.
 func (*SwitchSiteRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{115}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *SwitchSiteRequest) GetSite() string {
@@ -9273,7 +9501,7 @@ type SwitchSiteResponse struct {
 
 func (x *SwitchSiteResponse) Reset() {
 	*x = SwitchSiteResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[116]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9285,7 +9513,7 @@ func (x *SwitchSiteResponse) String() string {
 func (*SwitchSiteResponse) ProtoMessage() {}
 
 func (x *SwitchSiteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[116]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9298,7 +9526,7 @@ func (x *SwitchSiteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwitchSiteResponse.ProtoReflect.Descriptor instead.
 func (*SwitchSiteResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{116}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *SwitchSiteResponse) GetRevision() uint64 {
@@ -9340,7 +9568,7 @@ type PromoteSiteRequest struct {
 
 func (x *PromoteSiteRequest) Reset() {
 	*x = PromoteSiteRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[117]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9352,7 +9580,7 @@ func (x *PromoteSiteRequest) String() string {
 func (*PromoteSiteRequest) ProtoMessage() {}
 
 func (x *PromoteSiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[117]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9365,7 +9593,7 @@ func (x *PromoteSiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteSiteRequest.ProtoReflect.Descriptor instead.
 func (*PromoteSiteRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{117}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *PromoteSiteRequest) GetSite() string {
@@ -9404,7 +9632,7 @@ type PromoteSiteResponse struct {
 
 func (x *PromoteSiteResponse) Reset() {
 	*x = PromoteSiteResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[118]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9416,7 +9644,7 @@ func (x *PromoteSiteResponse) String() string {
 func (*PromoteSiteResponse) ProtoMessage() {}
 
 func (x *PromoteSiteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[118]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9429,7 +9657,7 @@ func (x *PromoteSiteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteSiteResponse.ProtoReflect.Descriptor instead.
 func (*PromoteSiteResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{118}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *PromoteSiteResponse) GetRealm() string {
@@ -9499,7 +9727,7 @@ type PromotedCluster struct {
 
 func (x *PromotedCluster) Reset() {
 	*x = PromotedCluster{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[119]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9511,7 +9739,7 @@ func (x *PromotedCluster) String() string {
 func (*PromotedCluster) ProtoMessage() {}
 
 func (x *PromotedCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[119]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9524,7 +9752,7 @@ func (x *PromotedCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromotedCluster.ProtoReflect.Descriptor instead.
 func (*PromotedCluster) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{119}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *PromotedCluster) GetCluster() string {
@@ -9600,7 +9828,7 @@ type ReleaseSiteRequest struct {
 
 func (x *ReleaseSiteRequest) Reset() {
 	*x = ReleaseSiteRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[120]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9612,7 +9840,7 @@ func (x *ReleaseSiteRequest) String() string {
 func (*ReleaseSiteRequest) ProtoMessage() {}
 
 func (x *ReleaseSiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[120]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9625,7 +9853,7 @@ func (x *ReleaseSiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseSiteRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseSiteRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{120}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *ReleaseSiteRequest) GetSite() string {
@@ -9652,7 +9880,7 @@ type ReleaseSiteResponse struct {
 
 func (x *ReleaseSiteResponse) Reset() {
 	*x = ReleaseSiteResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[121]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9664,7 +9892,7 @@ func (x *ReleaseSiteResponse) String() string {
 func (*ReleaseSiteResponse) ProtoMessage() {}
 
 func (x *ReleaseSiteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[121]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9677,7 +9905,7 @@ func (x *ReleaseSiteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseSiteResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseSiteResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{121}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *ReleaseSiteResponse) GetClusters() []string {
@@ -9705,7 +9933,7 @@ type SiteLostRequest struct {
 
 func (x *SiteLostRequest) Reset() {
 	*x = SiteLostRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[122]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9717,7 +9945,7 @@ func (x *SiteLostRequest) String() string {
 func (*SiteLostRequest) ProtoMessage() {}
 
 func (x *SiteLostRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[122]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9730,7 +9958,7 @@ func (x *SiteLostRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SiteLostRequest.ProtoReflect.Descriptor instead.
 func (*SiteLostRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{122}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *SiteLostRequest) GetCluster() string {
@@ -9768,7 +9996,7 @@ type SiteLostResponse struct {
 
 func (x *SiteLostResponse) Reset() {
 	*x = SiteLostResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[123]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9780,7 +10008,7 @@ func (x *SiteLostResponse) String() string {
 func (*SiteLostResponse) ProtoMessage() {}
 
 func (x *SiteLostResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[123]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9793,7 +10021,7 @@ func (x *SiteLostResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SiteLostResponse.ProtoReflect.Descriptor instead.
 func (*SiteLostResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{123}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *SiteLostResponse) GetSource() *LostSource {
@@ -9843,7 +10071,7 @@ type LostSource struct {
 
 func (x *LostSource) Reset() {
 	*x = LostSource{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[124]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9855,7 +10083,7 @@ func (x *LostSource) String() string {
 func (*LostSource) ProtoMessage() {}
 
 func (x *LostSource) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[124]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9868,7 +10096,7 @@ func (x *LostSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostSource.ProtoReflect.Descriptor instead.
 func (*LostSource) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{124}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *LostSource) GetServer() string {
@@ -9902,7 +10130,7 @@ type ListStoresRequest struct {
 
 func (x *ListStoresRequest) Reset() {
 	*x = ListStoresRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[125]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9914,7 +10142,7 @@ func (x *ListStoresRequest) String() string {
 func (*ListStoresRequest) ProtoMessage() {}
 
 func (x *ListStoresRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[125]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9927,7 +10155,7 @@ func (x *ListStoresRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStoresRequest.ProtoReflect.Descriptor instead.
 func (*ListStoresRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{125}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *ListStoresRequest) GetCluster() string {
@@ -9954,7 +10182,7 @@ type ListStoresResponse struct {
 
 func (x *ListStoresResponse) Reset() {
 	*x = ListStoresResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[126]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9966,7 +10194,7 @@ func (x *ListStoresResponse) String() string {
 func (*ListStoresResponse) ProtoMessage() {}
 
 func (x *ListStoresResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[126]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9979,7 +10207,7 @@ func (x *ListStoresResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStoresResponse.ProtoReflect.Descriptor instead.
 func (*ListStoresResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{126}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *ListStoresResponse) GetClusters() []string {
@@ -10023,7 +10251,7 @@ type StoreInfo struct {
 
 func (x *StoreInfo) Reset() {
 	*x = StoreInfo{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[127]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10035,7 +10263,7 @@ func (x *StoreInfo) String() string {
 func (*StoreInfo) ProtoMessage() {}
 
 func (x *StoreInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[127]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10048,7 +10276,7 @@ func (x *StoreInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreInfo.ProtoReflect.Descriptor instead.
 func (*StoreInfo) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{127}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *StoreInfo) GetCluster() string {
@@ -10198,7 +10426,7 @@ type ListDurablesRequest struct {
 
 func (x *ListDurablesRequest) Reset() {
 	*x = ListDurablesRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[128]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10210,7 +10438,7 @@ func (x *ListDurablesRequest) String() string {
 func (*ListDurablesRequest) ProtoMessage() {}
 
 func (x *ListDurablesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[128]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10223,7 +10451,7 @@ func (x *ListDurablesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDurablesRequest.ProtoReflect.Descriptor instead.
 func (*ListDurablesRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{128}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *ListDurablesRequest) GetCluster() string {
@@ -10279,7 +10507,7 @@ type ListDurablesResponse struct {
 
 func (x *ListDurablesResponse) Reset() {
 	*x = ListDurablesResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[129]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10291,7 +10519,7 @@ func (x *ListDurablesResponse) String() string {
 func (*ListDurablesResponse) ProtoMessage() {}
 
 func (x *ListDurablesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[129]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10304,7 +10532,7 @@ func (x *ListDurablesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDurablesResponse.ProtoReflect.Descriptor instead.
 func (*ListDurablesResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{129}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *ListDurablesResponse) GetDurables() []*DurableInfo {
@@ -10359,7 +10587,7 @@ type DurableInfo struct {
 
 func (x *DurableInfo) Reset() {
 	*x = DurableInfo{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[130]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10371,7 +10599,7 @@ func (x *DurableInfo) String() string {
 func (*DurableInfo) ProtoMessage() {}
 
 func (x *DurableInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[130]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10384,7 +10612,7 @@ func (x *DurableInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DurableInfo.ProtoReflect.Descriptor instead.
 func (*DurableInfo) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{130}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *DurableInfo) GetCluster() string {
@@ -10556,7 +10784,7 @@ type SubscriberInfo struct {
 
 func (x *SubscriberInfo) Reset() {
 	*x = SubscriberInfo{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[131]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10568,7 +10796,7 @@ func (x *SubscriberInfo) String() string {
 func (*SubscriberInfo) ProtoMessage() {}
 
 func (x *SubscriberInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[131]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10581,7 +10809,7 @@ func (x *SubscriberInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscriberInfo.ProtoReflect.Descriptor instead.
 func (*SubscriberInfo) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{131}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *SubscriberInfo) GetProcess() uint64 {
@@ -10637,7 +10865,7 @@ type DeleteDurableRequest struct {
 
 func (x *DeleteDurableRequest) Reset() {
 	*x = DeleteDurableRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[132]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10649,7 +10877,7 @@ func (x *DeleteDurableRequest) String() string {
 func (*DeleteDurableRequest) ProtoMessage() {}
 
 func (x *DeleteDurableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[132]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10662,7 +10890,7 @@ func (x *DeleteDurableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteDurableRequest.ProtoReflect.Descriptor instead.
 func (*DeleteDurableRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{132}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *DeleteDurableRequest) GetCluster() string {
@@ -10694,7 +10922,7 @@ type DeleteDurableResponse struct {
 
 func (x *DeleteDurableResponse) Reset() {
 	*x = DeleteDurableResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[133]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10706,7 +10934,7 @@ func (x *DeleteDurableResponse) String() string {
 func (*DeleteDurableResponse) ProtoMessage() {}
 
 func (x *DeleteDurableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[133]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10719,7 +10947,7 @@ func (x *DeleteDurableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteDurableResponse.ProtoReflect.Descriptor instead.
 func (*DeleteDurableResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{133}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{136}
 }
 
 type PurgeRequest struct {
@@ -10734,7 +10962,7 @@ type PurgeRequest struct {
 
 func (x *PurgeRequest) Reset() {
 	*x = PurgeRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[134]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10746,7 +10974,7 @@ func (x *PurgeRequest) String() string {
 func (*PurgeRequest) ProtoMessage() {}
 
 func (x *PurgeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[134]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10759,7 +10987,7 @@ func (x *PurgeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeRequest.ProtoReflect.Descriptor instead.
 func (*PurgeRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{134}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *PurgeRequest) GetCluster() string {
@@ -10799,7 +11027,7 @@ type PurgeResponse struct {
 
 func (x *PurgeResponse) Reset() {
 	*x = PurgeResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[135]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10811,7 +11039,7 @@ func (x *PurgeResponse) String() string {
 func (*PurgeResponse) ProtoMessage() {}
 
 func (x *PurgeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[135]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10824,7 +11052,7 @@ func (x *PurgeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeResponse.ProtoReflect.Descriptor instead.
 func (*PurgeResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{135}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *PurgeResponse) GetMessages() uint64 {
@@ -10848,7 +11076,7 @@ type PurgeMessagesRequest struct {
 
 func (x *PurgeMessagesRequest) Reset() {
 	*x = PurgeMessagesRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[136]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10860,7 +11088,7 @@ func (x *PurgeMessagesRequest) String() string {
 func (*PurgeMessagesRequest) ProtoMessage() {}
 
 func (x *PurgeMessagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[136]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10873,7 +11101,7 @@ func (x *PurgeMessagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeMessagesRequest.ProtoReflect.Descriptor instead.
 func (*PurgeMessagesRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{136}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *PurgeMessagesRequest) GetStore() string {
@@ -10928,7 +11156,7 @@ type PurgeMessagesResponse struct {
 
 func (x *PurgeMessagesResponse) Reset() {
 	*x = PurgeMessagesResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[137]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10940,7 +11168,7 @@ func (x *PurgeMessagesResponse) String() string {
 func (*PurgeMessagesResponse) ProtoMessage() {}
 
 func (x *PurgeMessagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[137]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10953,7 +11181,7 @@ func (x *PurgeMessagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeMessagesResponse.ProtoReflect.Descriptor instead.
 func (*PurgeMessagesResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{137}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *PurgeMessagesResponse) GetMessages() uint64 {
@@ -10982,7 +11210,7 @@ type PauseDurableRequest struct {
 
 func (x *PauseDurableRequest) Reset() {
 	*x = PauseDurableRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10994,7 +11222,7 @@ func (x *PauseDurableRequest) String() string {
 func (*PauseDurableRequest) ProtoMessage() {}
 
 func (x *PauseDurableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11007,7 +11235,7 @@ func (x *PauseDurableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseDurableRequest.ProtoReflect.Descriptor instead.
 func (*PauseDurableRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{138}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *PauseDurableRequest) GetCluster() string {
@@ -11046,7 +11274,7 @@ type PauseDurableResponse struct {
 
 func (x *PauseDurableResponse) Reset() {
 	*x = PauseDurableResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11058,7 +11286,7 @@ func (x *PauseDurableResponse) String() string {
 func (*PauseDurableResponse) ProtoMessage() {}
 
 func (x *PauseDurableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11071,7 +11299,7 @@ func (x *PauseDurableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseDurableResponse.ProtoReflect.Descriptor instead.
 func (*PauseDurableResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{139}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{142}
 }
 
 type RewindDurableRequest struct {
@@ -11086,7 +11314,7 @@ type RewindDurableRequest struct {
 
 func (x *RewindDurableRequest) Reset() {
 	*x = RewindDurableRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11098,7 +11326,7 @@ func (x *RewindDurableRequest) String() string {
 func (*RewindDurableRequest) ProtoMessage() {}
 
 func (x *RewindDurableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11111,7 +11339,7 @@ func (x *RewindDurableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RewindDurableRequest.ProtoReflect.Descriptor instead.
 func (*RewindDurableRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{140}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *RewindDurableRequest) GetCluster() string {
@@ -11151,7 +11379,7 @@ type RewindDurableResponse struct {
 
 func (x *RewindDurableResponse) Reset() {
 	*x = RewindDurableResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11163,7 +11391,7 @@ func (x *RewindDurableResponse) String() string {
 func (*RewindDurableResponse) ProtoMessage() {}
 
 func (x *RewindDurableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11176,7 +11404,7 @@ func (x *RewindDurableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RewindDurableResponse.ProtoReflect.Descriptor instead.
 func (*RewindDurableResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{141}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *RewindDurableResponse) GetFromId() uint64 {
@@ -11201,7 +11429,7 @@ type UnsubscribeRequest struct {
 
 func (x *UnsubscribeRequest) Reset() {
 	*x = UnsubscribeRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11213,7 +11441,7 @@ func (x *UnsubscribeRequest) String() string {
 func (*UnsubscribeRequest) ProtoMessage() {}
 
 func (x *UnsubscribeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11226,7 +11454,7 @@ func (x *UnsubscribeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsubscribeRequest.ProtoReflect.Descriptor instead.
 func (*UnsubscribeRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{142}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *UnsubscribeRequest) GetEndpoint() string {
@@ -11286,7 +11514,7 @@ type UnsubscribeResponse struct {
 
 func (x *UnsubscribeResponse) Reset() {
 	*x = UnsubscribeResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11298,7 +11526,7 @@ func (x *UnsubscribeResponse) String() string {
 func (*UnsubscribeResponse) ProtoMessage() {}
 
 func (x *UnsubscribeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11311,7 +11539,7 @@ func (x *UnsubscribeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsubscribeResponse.ProtoReflect.Descriptor instead.
 func (*UnsubscribeResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{143}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{146}
 }
 
 type EnsureEndpointRequest struct {
@@ -11332,7 +11560,7 @@ type EnsureEndpointRequest struct {
 
 func (x *EnsureEndpointRequest) Reset() {
 	*x = EnsureEndpointRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11344,7 +11572,7 @@ func (x *EnsureEndpointRequest) String() string {
 func (*EnsureEndpointRequest) ProtoMessage() {}
 
 func (x *EnsureEndpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11357,7 +11585,7 @@ func (x *EnsureEndpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnsureEndpointRequest.ProtoReflect.Descriptor instead.
 func (*EnsureEndpointRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{144}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *EnsureEndpointRequest) GetName() string {
@@ -11442,7 +11670,7 @@ type EnsureEndpointResponse struct {
 
 func (x *EnsureEndpointResponse) Reset() {
 	*x = EnsureEndpointResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11454,7 +11682,7 @@ func (x *EnsureEndpointResponse) String() string {
 func (*EnsureEndpointResponse) ProtoMessage() {}
 
 func (x *EnsureEndpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11467,7 +11695,7 @@ func (x *EnsureEndpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnsureEndpointResponse.ProtoReflect.Descriptor instead.
 func (*EnsureEndpointResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{145}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *EnsureEndpointResponse) GetRevision() uint64 {
@@ -11506,7 +11734,7 @@ type ListClientsRequest struct {
 
 func (x *ListClientsRequest) Reset() {
 	*x = ListClientsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11518,7 +11746,7 @@ func (x *ListClientsRequest) String() string {
 func (*ListClientsRequest) ProtoMessage() {}
 
 func (x *ListClientsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11531,7 +11759,7 @@ func (x *ListClientsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListClientsRequest.ProtoReflect.Descriptor instead.
 func (*ListClientsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{146}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{149}
 }
 
 type ListClientsResponse struct {
@@ -11545,7 +11773,7 @@ type ListClientsResponse struct {
 
 func (x *ListClientsResponse) Reset() {
 	*x = ListClientsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11557,7 +11785,7 @@ func (x *ListClientsResponse) String() string {
 func (*ListClientsResponse) ProtoMessage() {}
 
 func (x *ListClientsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11570,7 +11798,7 @@ func (x *ListClientsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListClientsResponse.ProtoReflect.Descriptor instead.
 func (*ListClientsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{147}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *ListClientsResponse) GetServer() string {
@@ -11608,7 +11836,7 @@ type ClientInfo struct {
 
 func (x *ClientInfo) Reset() {
 	*x = ClientInfo{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11620,7 +11848,7 @@ func (x *ClientInfo) String() string {
 func (*ClientInfo) ProtoMessage() {}
 
 func (x *ClientInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11633,7 +11861,7 @@ func (x *ClientInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientInfo.ProtoReflect.Descriptor instead.
 func (*ClientInfo) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{148}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *ClientInfo) GetProcess() uint64 {
@@ -11692,7 +11920,7 @@ type ClientStream struct {
 
 func (x *ClientStream) Reset() {
 	*x = ClientStream{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11704,7 +11932,7 @@ func (x *ClientStream) String() string {
 func (*ClientStream) ProtoMessage() {}
 
 func (x *ClientStream) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11717,7 +11945,7 @@ func (x *ClientStream) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientStream.ProtoReflect.Descriptor instead.
 func (*ClientStream) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{149}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *ClientStream) GetWhat() string {
@@ -11772,7 +12000,7 @@ type DisconnectClientRequest struct {
 
 func (x *DisconnectClientRequest) Reset() {
 	*x = DisconnectClientRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11784,7 +12012,7 @@ func (x *DisconnectClientRequest) String() string {
 func (*DisconnectClientRequest) ProtoMessage() {}
 
 func (x *DisconnectClientRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11797,7 +12025,7 @@ func (x *DisconnectClientRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectClientRequest.ProtoReflect.Descriptor instead.
 func (*DisconnectClientRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{150}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *DisconnectClientRequest) GetClient() string {
@@ -11823,7 +12051,7 @@ type DisconnectClientResponse struct {
 
 func (x *DisconnectClientResponse) Reset() {
 	*x = DisconnectClientResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11835,7 +12063,7 @@ func (x *DisconnectClientResponse) String() string {
 func (*DisconnectClientResponse) ProtoMessage() {}
 
 func (x *DisconnectClientResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11848,7 +12076,7 @@ func (x *DisconnectClientResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectClientResponse.ProtoReflect.Descriptor instead.
 func (*DisconnectClientResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{151}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *DisconnectClientResponse) GetStreams() uint64 {
@@ -11866,7 +12094,7 @@ type CoreServersRequest struct {
 
 func (x *CoreServersRequest) Reset() {
 	*x = CoreServersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11878,7 +12106,7 @@ func (x *CoreServersRequest) String() string {
 func (*CoreServersRequest) ProtoMessage() {}
 
 func (x *CoreServersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11891,7 +12119,7 @@ func (x *CoreServersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoreServersRequest.ProtoReflect.Descriptor instead.
 func (*CoreServersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{152}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{155}
 }
 
 type CoreServersResponse struct {
@@ -11905,7 +12133,7 @@ type CoreServersResponse struct {
 
 func (x *CoreServersResponse) Reset() {
 	*x = CoreServersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11917,7 +12145,7 @@ func (x *CoreServersResponse) String() string {
 func (*CoreServersResponse) ProtoMessage() {}
 
 func (x *CoreServersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11930,7 +12158,7 @@ func (x *CoreServersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoreServersResponse.ProtoReflect.Descriptor instead.
 func (*CoreServersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{153}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *CoreServersResponse) GetRevision() uint64 {
@@ -11966,7 +12194,7 @@ type CoreServer struct {
 
 func (x *CoreServer) Reset() {
 	*x = CoreServer{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11978,7 +12206,7 @@ func (x *CoreServer) String() string {
 func (*CoreServer) ProtoMessage() {}
 
 func (x *CoreServer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11991,7 +12219,7 @@ func (x *CoreServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoreServer.ProtoReflect.Descriptor instead.
 func (*CoreServer) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{154}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *CoreServer) GetName() string {
@@ -12033,7 +12261,7 @@ type ChangeCoreServersRequest struct {
 
 func (x *ChangeCoreServersRequest) Reset() {
 	*x = ChangeCoreServersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12045,7 +12273,7 @@ func (x *ChangeCoreServersRequest) String() string {
 func (*ChangeCoreServersRequest) ProtoMessage() {}
 
 func (x *ChangeCoreServersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12058,7 +12286,7 @@ func (x *ChangeCoreServersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeCoreServersRequest.ProtoReflect.Descriptor instead.
 func (*ChangeCoreServersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{155}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *ChangeCoreServersRequest) GetServers() []string {
@@ -12091,7 +12319,7 @@ type ChangeCoreServersResponse struct {
 
 func (x *ChangeCoreServersResponse) Reset() {
 	*x = ChangeCoreServersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12103,7 +12331,7 @@ func (x *ChangeCoreServersResponse) String() string {
 func (*ChangeCoreServersResponse) ProtoMessage() {}
 
 func (x *ChangeCoreServersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12116,7 +12344,7 @@ func (x *ChangeCoreServersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeCoreServersResponse.ProtoReflect.Descriptor instead.
 func (*ChangeCoreServersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{156}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *ChangeCoreServersResponse) GetRevision() uint64 {
@@ -12137,7 +12365,7 @@ type RemoveServerRequest struct {
 
 func (x *RemoveServerRequest) Reset() {
 	*x = RemoveServerRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12149,7 +12377,7 @@ func (x *RemoveServerRequest) String() string {
 func (*RemoveServerRequest) ProtoMessage() {}
 
 func (x *RemoveServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12162,7 +12390,7 @@ func (x *RemoveServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServerRequest.ProtoReflect.Descriptor instead.
 func (*RemoveServerRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{157}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *RemoveServerRequest) GetServer() string {
@@ -12195,7 +12423,7 @@ type RemoveServerResponse struct {
 
 func (x *RemoveServerResponse) Reset() {
 	*x = RemoveServerResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12207,7 +12435,7 @@ func (x *RemoveServerResponse) String() string {
 func (*RemoveServerResponse) ProtoMessage() {}
 
 func (x *RemoveServerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12220,7 +12448,7 @@ func (x *RemoveServerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServerResponse.ProtoReflect.Descriptor instead.
 func (*RemoveServerResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{158}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *RemoveServerResponse) GetRemoved() bool {
@@ -12239,7 +12467,7 @@ type RaiseLevelRequest struct {
 
 func (x *RaiseLevelRequest) Reset() {
 	*x = RaiseLevelRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[159]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12251,7 +12479,7 @@ func (x *RaiseLevelRequest) String() string {
 func (*RaiseLevelRequest) ProtoMessage() {}
 
 func (x *RaiseLevelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[159]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12264,7 +12492,7 @@ func (x *RaiseLevelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseLevelRequest.ProtoReflect.Descriptor instead.
 func (*RaiseLevelRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{159}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *RaiseLevelRequest) GetCluster() string {
@@ -12284,7 +12512,7 @@ type RaiseLevelResponse struct {
 
 func (x *RaiseLevelResponse) Reset() {
 	*x = RaiseLevelResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[160]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12296,7 +12524,7 @@ func (x *RaiseLevelResponse) String() string {
 func (*RaiseLevelResponse) ProtoMessage() {}
 
 func (x *RaiseLevelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[160]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12309,7 +12537,7 @@ func (x *RaiseLevelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseLevelResponse.ProtoReflect.Descriptor instead.
 func (*RaiseLevelResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{160}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *RaiseLevelResponse) GetBefore() uint32 {
@@ -12338,7 +12566,7 @@ type PutUserRequest struct {
 
 func (x *PutUserRequest) Reset() {
 	*x = PutUserRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[161]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12350,7 +12578,7 @@ func (x *PutUserRequest) String() string {
 func (*PutUserRequest) ProtoMessage() {}
 
 func (x *PutUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[161]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12363,7 +12591,7 @@ func (x *PutUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutUserRequest.ProtoReflect.Descriptor instead.
 func (*PutUserRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{161}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *PutUserRequest) GetName() string {
@@ -12403,7 +12631,7 @@ type PutUserResponse struct {
 
 func (x *PutUserResponse) Reset() {
 	*x = PutUserResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[162]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12415,7 +12643,7 @@ func (x *PutUserResponse) String() string {
 func (*PutUserResponse) ProtoMessage() {}
 
 func (x *PutUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[162]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12428,7 +12656,7 @@ func (x *PutUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutUserResponse.ProtoReflect.Descriptor instead.
 func (*PutUserResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{162}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *PutUserResponse) GetDefined() bool {
@@ -12447,7 +12675,7 @@ type RemoveUserRequest struct {
 
 func (x *RemoveUserRequest) Reset() {
 	*x = RemoveUserRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[163]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12459,7 +12687,7 @@ func (x *RemoveUserRequest) String() string {
 func (*RemoveUserRequest) ProtoMessage() {}
 
 func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[163]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12472,7 +12700,7 @@ func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserRequest.ProtoReflect.Descriptor instead.
 func (*RemoveUserRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{163}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *RemoveUserRequest) GetName() string {
@@ -12490,7 +12718,7 @@ type RemoveUserResponse struct {
 
 func (x *RemoveUserResponse) Reset() {
 	*x = RemoveUserResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12502,7 +12730,7 @@ func (x *RemoveUserResponse) String() string {
 func (*RemoveUserResponse) ProtoMessage() {}
 
 func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12515,7 +12743,7 @@ func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserResponse.ProtoReflect.Descriptor instead.
 func (*RemoveUserResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{164}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{167}
 }
 
 type ListUsersRequest struct {
@@ -12526,7 +12754,7 @@ type ListUsersRequest struct {
 
 func (x *ListUsersRequest) Reset() {
 	*x = ListUsersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12538,7 +12766,7 @@ func (x *ListUsersRequest) String() string {
 func (*ListUsersRequest) ProtoMessage() {}
 
 func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12551,7 +12779,7 @@ func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersRequest.ProtoReflect.Descriptor instead.
 func (*ListUsersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{165}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{168}
 }
 
 type ListUsersResponse struct {
@@ -12564,7 +12792,7 @@ type ListUsersResponse struct {
 
 func (x *ListUsersResponse) Reset() {
 	*x = ListUsersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12576,7 +12804,7 @@ func (x *ListUsersResponse) String() string {
 func (*ListUsersResponse) ProtoMessage() {}
 
 func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12589,7 +12817,7 @@ func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersResponse.ProtoReflect.Descriptor instead.
 func (*ListUsersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{166}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *ListUsersResponse) GetUsers() []*User {
@@ -12617,7 +12845,7 @@ type User struct {
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12629,7 +12857,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12642,7 +12870,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{167}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *User) GetName() string {
@@ -12674,7 +12902,7 @@ type ExportUsersRequest struct {
 
 func (x *ExportUsersRequest) Reset() {
 	*x = ExportUsersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12686,7 +12914,7 @@ func (x *ExportUsersRequest) String() string {
 func (*ExportUsersRequest) ProtoMessage() {}
 
 func (x *ExportUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12699,7 +12927,7 @@ func (x *ExportUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportUsersRequest.ProtoReflect.Descriptor instead.
 func (*ExportUsersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{168}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{171}
 }
 
 type ExportUsersResponse struct {
@@ -12711,7 +12939,7 @@ type ExportUsersResponse struct {
 
 func (x *ExportUsersResponse) Reset() {
 	*x = ExportUsersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12723,7 +12951,7 @@ func (x *ExportUsersResponse) String() string {
 func (*ExportUsersResponse) ProtoMessage() {}
 
 func (x *ExportUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12736,7 +12964,7 @@ func (x *ExportUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportUsersResponse.ProtoReflect.Descriptor instead.
 func (*ExportUsersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{169}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *ExportUsersResponse) GetUsers() []*UserHash {
@@ -12756,7 +12984,7 @@ type UserHash struct {
 
 func (x *UserHash) Reset() {
 	*x = UserHash{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12768,7 +12996,7 @@ func (x *UserHash) String() string {
 func (*UserHash) ProtoMessage() {}
 
 func (x *UserHash) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12781,7 +13009,7 @@ func (x *UserHash) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserHash.ProtoReflect.Descriptor instead.
 func (*UserHash) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{170}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *UserHash) GetName() string {
@@ -12807,7 +13035,7 @@ type StopServerRequest struct {
 
 func (x *StopServerRequest) Reset() {
 	*x = StopServerRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12819,7 +13047,7 @@ func (x *StopServerRequest) String() string {
 func (*StopServerRequest) ProtoMessage() {}
 
 func (x *StopServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12832,7 +13060,7 @@ func (x *StopServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopServerRequest.ProtoReflect.Descriptor instead.
 func (*StopServerRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{171}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *StopServerRequest) GetServer() string {
@@ -12850,7 +13078,7 @@ type StopServerResponse struct {
 
 func (x *StopServerResponse) Reset() {
 	*x = StopServerResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12862,7 +13090,7 @@ func (x *StopServerResponse) String() string {
 func (*StopServerResponse) ProtoMessage() {}
 
 func (x *StopServerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12875,7 +13103,7 @@ func (x *StopServerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopServerResponse.ProtoReflect.Descriptor instead.
 func (*StopServerResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{172}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{175}
 }
 
 type StatusRequest struct {
@@ -12890,7 +13118,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12902,7 +13130,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12915,7 +13143,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{173}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *StatusRequest) GetProcessOnly() bool {
@@ -12973,7 +13201,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12985,7 +13213,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12998,7 +13226,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{174}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *StatusResponse) GetRealm() string {
@@ -13145,7 +13373,7 @@ type ReadOnly struct {
 
 func (x *ReadOnly) Reset() {
 	*x = ReadOnly{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13157,7 +13385,7 @@ func (x *ReadOnly) String() string {
 func (*ReadOnly) ProtoMessage() {}
 
 func (x *ReadOnly) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13170,7 +13398,7 @@ func (x *ReadOnly) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOnly.ProtoReflect.Descriptor instead.
 func (*ReadOnly) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{175}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *ReadOnly) GetUntil() string {
@@ -13207,7 +13435,7 @@ type ProcessStatus struct {
 
 func (x *ProcessStatus) Reset() {
 	*x = ProcessStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13219,7 +13447,7 @@ func (x *ProcessStatus) String() string {
 func (*ProcessStatus) ProtoMessage() {}
 
 func (x *ProcessStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13232,7 +13460,7 @@ func (x *ProcessStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessStatus.ProtoReflect.Descriptor instead.
 func (*ProcessStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{176}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *ProcessStatus) GetIncarnation() uint64 {
@@ -13330,7 +13558,7 @@ type ServerStatus struct {
 
 func (x *ServerStatus) Reset() {
 	*x = ServerStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13342,7 +13570,7 @@ func (x *ServerStatus) String() string {
 func (*ServerStatus) ProtoMessage() {}
 
 func (x *ServerStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13355,7 +13583,7 @@ func (x *ServerStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServerStatus.ProtoReflect.Descriptor instead.
 func (*ServerStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{177}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *ServerStatus) GetId() uint64 {
@@ -13454,7 +13682,7 @@ type ClusterStatus struct {
 
 func (x *ClusterStatus) Reset() {
 	*x = ClusterStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13466,7 +13694,7 @@ func (x *ClusterStatus) String() string {
 func (*ClusterStatus) ProtoMessage() {}
 
 func (x *ClusterStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13479,7 +13707,7 @@ func (x *ClusterStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatus.ProtoReflect.Descriptor instead.
 func (*ClusterStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{178}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *ClusterStatus) GetId() uint64 {
@@ -13622,7 +13850,7 @@ type OldState struct {
 
 func (x *OldState) Reset() {
 	*x = OldState{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13634,7 +13862,7 @@ func (x *OldState) String() string {
 func (*OldState) ProtoMessage() {}
 
 func (x *OldState) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13647,7 +13875,7 @@ func (x *OldState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OldState.ProtoReflect.Descriptor instead.
 func (*OldState) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{179}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *OldState) GetFile() string {
@@ -13717,7 +13945,7 @@ type ServiceStatus struct {
 
 func (x *ServiceStatus) Reset() {
 	*x = ServiceStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13729,7 +13957,7 @@ func (x *ServiceStatus) String() string {
 func (*ServiceStatus) ProtoMessage() {}
 
 func (x *ServiceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13742,7 +13970,7 @@ func (x *ServiceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceStatus.ProtoReflect.Descriptor instead.
 func (*ServiceStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{180}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *ServiceStatus) GetName() string {
@@ -13882,7 +14110,7 @@ type StoreStatus struct {
 
 func (x *StoreStatus) Reset() {
 	*x = StoreStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13894,7 +14122,7 @@ func (x *StoreStatus) String() string {
 func (*StoreStatus) ProtoMessage() {}
 
 func (x *StoreStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13907,7 +14135,7 @@ func (x *StoreStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreStatus.ProtoReflect.Descriptor instead.
 func (*StoreStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{181}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *StoreStatus) GetName() string {
@@ -14004,7 +14232,7 @@ type LinkStatus struct {
 
 func (x *LinkStatus) Reset() {
 	*x = LinkStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14016,7 +14244,7 @@ func (x *LinkStatus) String() string {
 func (*LinkStatus) ProtoMessage() {}
 
 func (x *LinkStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14029,7 +14257,7 @@ func (x *LinkStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkStatus.ProtoReflect.Descriptor instead.
 func (*LinkStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{182}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *LinkStatus) GetLink() string {
@@ -14148,7 +14376,7 @@ type StatsRequest struct {
 
 func (x *StatsRequest) Reset() {
 	*x = StatsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14160,7 +14388,7 @@ func (x *StatsRequest) String() string {
 func (*StatsRequest) ProtoMessage() {}
 
 func (x *StatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14173,7 +14401,7 @@ func (x *StatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsRequest.ProtoReflect.Descriptor instead.
 func (*StatsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{183}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *StatsRequest) GetDurables() uint32 {
@@ -14208,7 +14436,7 @@ type StatsResponse struct {
 
 func (x *StatsResponse) Reset() {
 	*x = StatsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14220,7 +14448,7 @@ func (x *StatsResponse) String() string {
 func (*StatsResponse) ProtoMessage() {}
 
 func (x *StatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14233,7 +14461,7 @@ func (x *StatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse.ProtoReflect.Descriptor instead.
 func (*StatsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{184}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *StatsResponse) GetServer() string {
@@ -14273,7 +14501,7 @@ type ClusterStats struct {
 
 func (x *ClusterStats) Reset() {
 	*x = ClusterStats{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14285,7 +14513,7 @@ func (x *ClusterStats) String() string {
 func (*ClusterStats) ProtoMessage() {}
 
 func (x *ClusterStats) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14298,7 +14526,7 @@ func (x *ClusterStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStats.ProtoReflect.Descriptor instead.
 func (*ClusterStats) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{185}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *ClusterStats) GetName() string {
@@ -14370,7 +14598,7 @@ type ServiceLag struct {
 
 func (x *ServiceLag) Reset() {
 	*x = ServiceLag{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14382,7 +14610,7 @@ func (x *ServiceLag) String() string {
 func (*ServiceLag) ProtoMessage() {}
 
 func (x *ServiceLag) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14395,7 +14623,7 @@ func (x *ServiceLag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceLag.ProtoReflect.Descriptor instead.
 func (*ServiceLag) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{186}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *ServiceLag) GetName() string {
@@ -14442,7 +14670,7 @@ type StoreStats struct {
 
 func (x *StoreStats) Reset() {
 	*x = StoreStats{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14454,7 +14682,7 @@ func (x *StoreStats) String() string {
 func (*StoreStats) ProtoMessage() {}
 
 func (x *StoreStats) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14467,7 +14695,7 @@ func (x *StoreStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreStats.ProtoReflect.Descriptor instead.
 func (*StoreStats) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{187}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *StoreStats) GetName() string {
@@ -14537,7 +14765,7 @@ type DurableStats struct {
 
 func (x *DurableStats) Reset() {
 	*x = DurableStats{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14549,7 +14777,7 @@ func (x *DurableStats) String() string {
 func (*DurableStats) ProtoMessage() {}
 
 func (x *DurableStats) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14562,7 +14790,7 @@ func (x *DurableStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DurableStats.ProtoReflect.Descriptor instead.
 func (*DurableStats) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{188}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *DurableStats) GetName() string {
@@ -14606,7 +14834,7 @@ type Flow struct {
 
 func (x *Flow) Reset() {
 	*x = Flow{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[189]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14618,7 +14846,7 @@ func (x *Flow) String() string {
 func (*Flow) ProtoMessage() {}
 
 func (x *Flow) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[189]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14631,7 +14859,7 @@ func (x *Flow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flow.ProtoReflect.Descriptor instead.
 func (*Flow) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{189}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *Flow) GetPending() uint64 {
@@ -14726,7 +14954,7 @@ type LetterFilter struct {
 
 func (x *LetterFilter) Reset() {
 	*x = LetterFilter{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[190]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14738,7 +14966,7 @@ func (x *LetterFilter) String() string {
 func (*LetterFilter) ProtoMessage() {}
 
 func (x *LetterFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[190]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14751,7 +14979,7 @@ func (x *LetterFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LetterFilter.ProtoReflect.Descriptor instead.
 func (*LetterFilter) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{190}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *LetterFilter) GetStore() string {
@@ -14808,7 +15036,7 @@ type DeadLettersRequest struct {
 
 func (x *DeadLettersRequest) Reset() {
 	*x = DeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[191]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14820,7 +15048,7 @@ func (x *DeadLettersRequest) String() string {
 func (*DeadLettersRequest) ProtoMessage() {}
 
 func (x *DeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[191]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14833,7 +15061,7 @@ func (x *DeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*DeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{191}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *DeadLettersRequest) GetStore() string {
@@ -14876,7 +15104,7 @@ type DeadLettersResponse struct {
 
 func (x *DeadLettersResponse) Reset() {
 	*x = DeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[192]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14888,7 +15116,7 @@ func (x *DeadLettersResponse) String() string {
 func (*DeadLettersResponse) ProtoMessage() {}
 
 func (x *DeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[192]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14901,7 +15129,7 @@ func (x *DeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*DeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{192}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *DeadLettersResponse) GetLetters() []*DeadLetter {
@@ -14951,7 +15179,7 @@ type DeadLetter struct {
 
 func (x *DeadLetter) Reset() {
 	*x = DeadLetter{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[193]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14963,7 +15191,7 @@ func (x *DeadLetter) String() string {
 func (*DeadLetter) ProtoMessage() {}
 
 func (x *DeadLetter) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[193]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14976,7 +15204,7 @@ func (x *DeadLetter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetter.ProtoReflect.Descriptor instead.
 func (*DeadLetter) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{193}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *DeadLetter) GetId() uint64 {
@@ -15067,7 +15295,7 @@ type RedriveDeadLettersRequest struct {
 
 func (x *RedriveDeadLettersRequest) Reset() {
 	*x = RedriveDeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[194]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15079,7 +15307,7 @@ func (x *RedriveDeadLettersRequest) String() string {
 func (*RedriveDeadLettersRequest) ProtoMessage() {}
 
 func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[194]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15092,7 +15320,7 @@ func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{194}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *RedriveDeadLettersRequest) GetStore() string {
@@ -15128,7 +15356,7 @@ type RedriveDeadLettersResponse struct {
 
 func (x *RedriveDeadLettersResponse) Reset() {
 	*x = RedriveDeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[195]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15140,7 +15368,7 @@ func (x *RedriveDeadLettersResponse) String() string {
 func (*RedriveDeadLettersResponse) ProtoMessage() {}
 
 func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[195]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15153,7 +15381,7 @@ func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{195}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *RedriveDeadLettersResponse) GetLetters() uint64 {
@@ -15197,7 +15425,7 @@ type LostOrigin struct {
 
 func (x *LostOrigin) Reset() {
 	*x = LostOrigin{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[196]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15209,7 +15437,7 @@ func (x *LostOrigin) String() string {
 func (*LostOrigin) ProtoMessage() {}
 
 func (x *LostOrigin) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[196]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15222,7 +15450,7 @@ func (x *LostOrigin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostOrigin.ProtoReflect.Descriptor instead.
 func (*LostOrigin) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{196}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *LostOrigin) GetStore() string {
@@ -15263,7 +15491,7 @@ type PurgeDeadLettersRequest struct {
 
 func (x *PurgeDeadLettersRequest) Reset() {
 	*x = PurgeDeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[197]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15275,7 +15503,7 @@ func (x *PurgeDeadLettersRequest) String() string {
 func (*PurgeDeadLettersRequest) ProtoMessage() {}
 
 func (x *PurgeDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[197]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15288,7 +15516,7 @@ func (x *PurgeDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*PurgeDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{197}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *PurgeDeadLettersRequest) GetStore() string {
@@ -15316,7 +15544,7 @@ type PurgeDeadLettersResponse struct {
 
 func (x *PurgeDeadLettersResponse) Reset() {
 	*x = PurgeDeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[198]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15328,7 +15556,7 @@ func (x *PurgeDeadLettersResponse) String() string {
 func (*PurgeDeadLettersResponse) ProtoMessage() {}
 
 func (x *PurgeDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[198]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15341,7 +15569,7 @@ func (x *PurgeDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*PurgeDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{198}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *PurgeDeadLettersResponse) GetLetters() uint64 {
@@ -15389,7 +15617,7 @@ type DurableStatus struct {
 
 func (x *DurableStatus) Reset() {
 	*x = DurableStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[199]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15401,7 +15629,7 @@ func (x *DurableStatus) String() string {
 func (*DurableStatus) ProtoMessage() {}
 
 func (x *DurableStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[199]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15414,7 +15642,7 @@ func (x *DurableStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DurableStatus.ProtoReflect.Descriptor instead.
 func (*DurableStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{199}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *DurableStatus) GetName() string {
@@ -15544,7 +15772,7 @@ type StuckKeys struct {
 
 func (x *StuckKeys) Reset() {
 	*x = StuckKeys{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[200]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15556,7 +15784,7 @@ func (x *StuckKeys) String() string {
 func (*StuckKeys) ProtoMessage() {}
 
 func (x *StuckKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[200]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15569,7 +15797,7 @@ func (x *StuckKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StuckKeys.ProtoReflect.Descriptor instead.
 func (*StuckKeys) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{200}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *StuckKeys) GetCount() uint64 {
@@ -15626,7 +15854,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[201]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15638,7 +15866,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[201]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15651,7 +15879,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{201}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *EventsRequest) GetIncarnation() uint64 {
@@ -15696,7 +15924,7 @@ type EventsResponse struct {
 
 func (x *EventsResponse) Reset() {
 	*x = EventsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[202]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15708,7 +15936,7 @@ func (x *EventsResponse) String() string {
 func (*EventsResponse) ProtoMessage() {}
 
 func (x *EventsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[202]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15721,7 +15949,7 @@ func (x *EventsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsResponse.ProtoReflect.Descriptor instead.
 func (*EventsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{202}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *EventsResponse) GetServer() string {
@@ -15781,7 +16009,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[203]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15793,7 +16021,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[203]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15806,7 +16034,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{203}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *Event) GetSequence() uint64 {
@@ -15866,7 +16094,7 @@ type LogLevelsRequest struct {
 
 func (x *LogLevelsRequest) Reset() {
 	*x = LogLevelsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[204]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15878,7 +16106,7 @@ func (x *LogLevelsRequest) String() string {
 func (*LogLevelsRequest) ProtoMessage() {}
 
 func (x *LogLevelsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[204]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15891,7 +16119,7 @@ func (x *LogLevelsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevelsRequest.ProtoReflect.Descriptor instead.
 func (*LogLevelsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{204}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{207}
 }
 
 type SetLogLevelsRequest struct {
@@ -15905,7 +16133,7 @@ type SetLogLevelsRequest struct {
 
 func (x *SetLogLevelsRequest) Reset() {
 	*x = SetLogLevelsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[205]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15917,7 +16145,7 @@ func (x *SetLogLevelsRequest) String() string {
 func (*SetLogLevelsRequest) ProtoMessage() {}
 
 func (x *SetLogLevelsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[205]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15930,7 +16158,7 @@ func (x *SetLogLevelsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLogLevelsRequest.ProtoReflect.Descriptor instead.
 func (*SetLogLevelsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{205}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *SetLogLevelsRequest) GetLevels() string {
@@ -15964,7 +16192,7 @@ type LogLevelsResponse struct {
 
 func (x *LogLevelsResponse) Reset() {
 	*x = LogLevelsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[206]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15976,7 +16204,7 @@ func (x *LogLevelsResponse) String() string {
 func (*LogLevelsResponse) ProtoMessage() {}
 
 func (x *LogLevelsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[206]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15989,7 +16217,7 @@ func (x *LogLevelsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevelsResponse.ProtoReflect.Descriptor instead.
 func (*LogLevelsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{206}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *LogLevelsResponse) GetServer() string {
@@ -16018,7 +16246,7 @@ type LogLevel struct {
 
 func (x *LogLevel) Reset() {
 	*x = LogLevel{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[207]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16030,7 +16258,7 @@ func (x *LogLevel) String() string {
 func (*LogLevel) ProtoMessage() {}
 
 func (x *LogLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[207]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16043,7 +16271,7 @@ func (x *LogLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevel.ProtoReflect.Descriptor instead.
 func (*LogLevel) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{207}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *LogLevel) GetComponent() string {
@@ -16082,7 +16310,7 @@ type DiagnoseRequest struct {
 
 func (x *DiagnoseRequest) Reset() {
 	*x = DiagnoseRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[208]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16094,7 +16322,7 @@ func (x *DiagnoseRequest) String() string {
 func (*DiagnoseRequest) ProtoMessage() {}
 
 func (x *DiagnoseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[208]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16107,7 +16335,7 @@ func (x *DiagnoseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnoseRequest.ProtoReflect.Descriptor instead.
 func (*DiagnoseRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{208}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{211}
 }
 
 type DiagnoseResponse struct {
@@ -16135,7 +16363,7 @@ type DiagnoseResponse struct {
 
 func (x *DiagnoseResponse) Reset() {
 	*x = DiagnoseResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[209]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16147,7 +16375,7 @@ func (x *DiagnoseResponse) String() string {
 func (*DiagnoseResponse) ProtoMessage() {}
 
 func (x *DiagnoseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[209]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16160,7 +16388,7 @@ func (x *DiagnoseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnoseResponse.ProtoReflect.Descriptor instead.
 func (*DiagnoseResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{209}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *DiagnoseResponse) GetServer() string {
@@ -16294,7 +16522,7 @@ type DiagnosedListener struct {
 
 func (x *DiagnosedListener) Reset() {
 	*x = DiagnosedListener{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[210]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16306,7 +16534,7 @@ func (x *DiagnosedListener) String() string {
 func (*DiagnosedListener) ProtoMessage() {}
 
 func (x *DiagnosedListener) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[210]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16319,7 +16547,7 @@ func (x *DiagnosedListener) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnosedListener.ProtoReflect.Descriptor instead.
 func (*DiagnosedListener) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{210}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *DiagnosedListener) GetName() string {
@@ -16360,7 +16588,7 @@ type DiagnosedCertificate struct {
 
 func (x *DiagnosedCertificate) Reset() {
 	*x = DiagnosedCertificate{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[211]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16372,7 +16600,7 @@ func (x *DiagnosedCertificate) String() string {
 func (*DiagnosedCertificate) ProtoMessage() {}
 
 func (x *DiagnosedCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[211]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16385,7 +16613,7 @@ func (x *DiagnosedCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnosedCertificate.ProtoReflect.Descriptor instead.
 func (*DiagnosedCertificate) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{211}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *DiagnosedCertificate) GetFile() string {
@@ -16416,7 +16644,7 @@ type DiagnosedPeer struct {
 
 func (x *DiagnosedPeer) Reset() {
 	*x = DiagnosedPeer{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[212]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16428,7 +16656,7 @@ func (x *DiagnosedPeer) String() string {
 func (*DiagnosedPeer) ProtoMessage() {}
 
 func (x *DiagnosedPeer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[212]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16441,7 +16669,7 @@ func (x *DiagnosedPeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnosedPeer.ProtoReflect.Descriptor instead.
 func (*DiagnosedPeer) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{212}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *DiagnosedPeer) GetName() string {
@@ -16499,7 +16727,7 @@ type Transaction_Post struct {
 
 func (x *Transaction_Post) Reset() {
 	*x = Transaction_Post{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[213]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16511,7 +16739,7 @@ func (x *Transaction_Post) String() string {
 func (*Transaction_Post) ProtoMessage() {}
 
 func (x *Transaction_Post) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[213]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16571,7 +16799,7 @@ type Transaction_Acked struct {
 
 func (x *Transaction_Acked) Reset() {
 	*x = Transaction_Acked{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[214]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16583,7 +16811,7 @@ func (x *Transaction_Acked) String() string {
 func (*Transaction_Acked) ProtoMessage() {}
 
 func (x *Transaction_Acked) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[214]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16653,7 +16881,7 @@ type Transaction_Keys struct {
 
 func (x *Transaction_Keys) Reset() {
 	*x = Transaction_Keys{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[215]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16665,7 +16893,7 @@ func (x *Transaction_Keys) String() string {
 func (*Transaction_Keys) ProtoMessage() {}
 
 func (x *Transaction_Keys) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[215]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16719,7 +16947,7 @@ type Transaction_Condition struct {
 
 func (x *Transaction_Condition) Reset() {
 	*x = Transaction_Condition{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[216]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16731,7 +16959,7 @@ func (x *Transaction_Condition) String() string {
 func (*Transaction_Condition) ProtoMessage() {}
 
 func (x *Transaction_Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[216]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17436,7 +17664,29 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\aservice\x18\x02 \x01(\tR\aservice\"K\n" +
 	"\x13LeadClusterResponse\x12\x16\n" +
 	"\x06server\x18\x01 \x01(\tR\x06server\x12\x1c\n" +
-	"\tpreferred\x18\x02 \x01(\tR\tpreferred\"\xcb\x01\n" +
+	"\tpreferred\x18\x02 \x01(\tR\tpreferred\"0\n" +
+	"\x14VerifyClusterRequest\x12\x18\n" +
+	"\acluster\x18\x01 \x01(\tR\acluster\"d\n" +
+	"\x15VerifyClusterResponse\x127\n" +
+	"\breplicas\x18\x01 \x03(\v2\x1b.perdure.v1.VerifiedReplicaR\breplicas\x12\x12\n" +
+	"\x04done\x18\x02 \x01(\bR\x04done\"\xd1\x02\n" +
+	"\x0fVerifiedReplica\x12\x18\n" +
+	"\acluster\x18\x01 \x01(\tR\acluster\x12\x18\n" +
+	"\aservice\x18\x02 \x01(\tR\aservice\x12\x16\n" +
+	"\x06server\x18\x03 \x01(\tR\x06server\x12\x1b\n" +
+	"\tin_memory\x18\x04 \x01(\bR\binMemory\x12\x18\n" +
+	"\aentries\x18\x05 \x01(\x04R\aentries\x12\x14\n" +
+	"\x05bytes\x18\x06 \x01(\x04R\x05bytes\x12\x1f\n" +
+	"\vtotal_bytes\x18\a \x01(\x04R\n" +
+	"totalBytes\x12\x1a\n" +
+	"\brepaired\x18\b \x01(\x04R\brepaired\x12\x18\n" +
+	"\adamaged\x18\t \x01(\x04R\adamaged\x12\x1a\n" +
+	"\bproblems\x18\n" +
+	" \x03(\tR\bproblems\x12\x1e\n" +
+	"\n" +
+	"unverified\x18\v \x01(\tR\n" +
+	"unverified\x12\x12\n" +
+	"\x04done\x18\f \x01(\bR\x04done\"\xcb\x01\n" +
 	"\x12SaveClusterRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x18\n" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12\x16\n" +
@@ -18305,7 +18555,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x05Reply\x12\x1a.perdure.v1.RepliesRequest\x1a\x1b.perdure.v1.RepliesResponse(\x010\x01\x12A\n" +
 	"\x06Browse\x12\x19.perdure.v1.BrowseRequest\x1a\x1a.perdure.v1.BrowseResponse0\x01\x12B\n" +
 	"\aGetKeys\x12\x1a.perdure.v1.GetKeysRequest\x1a\x1b.perdure.v1.GetKeysResponse\x12J\n" +
-	"\tWatchKeys\x12\x1c.perdure.v1.WatchKeysRequest\x1a\x1d.perdure.v1.WatchKeysResponse0\x012\x97\"\n" +
+	"\tWatchKeys\x12\x1c.perdure.v1.WatchKeysRequest\x1a\x1d.perdure.v1.WatchKeysResponse0\x012\xef\"\n" +
 	"\x05Admin\x12E\n" +
 	"\bGetRealm\x12\x1b.perdure.v1.GetRealmRequest\x1a\x1c.perdure.v1.GetRealmResponse\x12H\n" +
 	"\tPlanRealm\x12\x1c.perdure.v1.PlanRealmRequest\x1a\x1d.perdure.v1.PlanRealmResponse\x12K\n" +
@@ -18321,7 +18571,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\rResumeCluster\x12 .perdure.v1.ResumeClusterRequest\x1a!.perdure.v1.ResumeClusterResponse\x12N\n" +
 	"\vSetReadOnly\x12\x1e.perdure.v1.SetReadOnlyRequest\x1a\x1f.perdure.v1.SetReadOnlyResponse\x12H\n" +
 	"\tPauseLink\x12\x1c.perdure.v1.PauseLinkRequest\x1a\x1d.perdure.v1.PauseLinkResponse\x12N\n" +
-	"\vLeadCluster\x12\x1e.perdure.v1.LeadClusterRequest\x1a\x1f.perdure.v1.LeadClusterResponse\x12N\n" +
+	"\vLeadCluster\x12\x1e.perdure.v1.LeadClusterRequest\x1a\x1f.perdure.v1.LeadClusterResponse\x12V\n" +
+	"\rVerifyCluster\x12 .perdure.v1.VerifyClusterRequest\x1a!.perdure.v1.VerifyClusterResponse0\x01\x12N\n" +
 	"\vDeadLetters\x12\x1e.perdure.v1.DeadLettersRequest\x1a\x1f.perdure.v1.DeadLettersResponse\x12c\n" +
 	"\x12RedriveDeadLetters\x12%.perdure.v1.RedriveDeadLettersRequest\x1a&.perdure.v1.RedriveDeadLettersResponse\x12]\n" +
 	"\x10PurgeDeadLetters\x12#.perdure.v1.PurgeDeadLettersRequest\x1a$.perdure.v1.PurgeDeadLettersResponse\x12P\n" +
@@ -18383,7 +18634,7 @@ func file_api_perdure_v1_perdure_proto_rawDescGZIP() []byte {
 }
 
 var file_api_perdure_v1_perdure_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_api_perdure_v1_perdure_proto_msgTypes = make([]protoimpl.MessageInfo, 221)
+var file_api_perdure_v1_perdure_proto_msgTypes = make([]protoimpl.MessageInfo, 224)
 var file_api_perdure_v1_perdure_proto_goTypes = []any{
 	(Reason)(0),                        // 0: perdure.v1.Reason
 	(Durability)(0),                    // 1: perdure.v1.Durability
@@ -18481,136 +18732,139 @@ var file_api_perdure_v1_perdure_proto_goTypes = []any{
 	(*PauseLinkResponse)(nil),          // 93: perdure.v1.PauseLinkResponse
 	(*LeadClusterRequest)(nil),         // 94: perdure.v1.LeadClusterRequest
 	(*LeadClusterResponse)(nil),        // 95: perdure.v1.LeadClusterResponse
-	(*SaveClusterRequest)(nil),         // 96: perdure.v1.SaveClusterRequest
-	(*SaveClusterResponse)(nil),        // 97: perdure.v1.SaveClusterResponse
-	(*StateProgress)(nil),              // 98: perdure.v1.StateProgress
-	(*StateSaved)(nil),                 // 99: perdure.v1.StateSaved
-	(*LoadClusterRequest)(nil),         // 100: perdure.v1.LoadClusterRequest
-	(*LoadOpen)(nil),                   // 101: perdure.v1.LoadOpen
-	(*LoadClusterResponse)(nil),        // 102: perdure.v1.LoadClusterResponse
-	(*LoadVerified)(nil),               // 103: perdure.v1.LoadVerified
-	(*StateLoaded)(nil),                // 104: perdure.v1.StateLoaded
-	(*StoreLoaded)(nil),                // 105: perdure.v1.StoreLoaded
-	(*ReadStateRequest)(nil),           // 106: perdure.v1.ReadStateRequest
-	(*ReadStateResponse)(nil),          // 107: perdure.v1.ReadStateResponse
-	(*MarkLoadedRequest)(nil),          // 108: perdure.v1.MarkLoadedRequest
-	(*MarkLoadedResponse)(nil),         // 109: perdure.v1.MarkLoadedResponse
-	(*DiscardStateRequest)(nil),        // 110: perdure.v1.DiscardStateRequest
-	(*DiscardStateResponse)(nil),       // 111: perdure.v1.DiscardStateResponse
-	(*ForceQuorumRequest)(nil),         // 112: perdure.v1.ForceQuorumRequest
-	(*ForceQuorumResponse)(nil),        // 113: perdure.v1.ForceQuorumResponse
-	(*QuorumMember)(nil),               // 114: perdure.v1.QuorumMember
-	(*ListSitesRequest)(nil),           // 115: perdure.v1.ListSitesRequest
-	(*ListSitesResponse)(nil),          // 116: perdure.v1.ListSitesResponse
-	(*SiteStatus)(nil),                 // 117: perdure.v1.SiteStatus
-	(*SiteServer)(nil),                 // 118: perdure.v1.SiteServer
-	(*ClusterSites)(nil),               // 119: perdure.v1.ClusterSites
-	(*SwitchSiteRequest)(nil),          // 120: perdure.v1.SwitchSiteRequest
-	(*SwitchSiteResponse)(nil),         // 121: perdure.v1.SwitchSiteResponse
-	(*PromoteSiteRequest)(nil),         // 122: perdure.v1.PromoteSiteRequest
-	(*PromoteSiteResponse)(nil),        // 123: perdure.v1.PromoteSiteResponse
-	(*PromotedCluster)(nil),            // 124: perdure.v1.PromotedCluster
-	(*ReleaseSiteRequest)(nil),         // 125: perdure.v1.ReleaseSiteRequest
-	(*ReleaseSiteResponse)(nil),        // 126: perdure.v1.ReleaseSiteResponse
-	(*SiteLostRequest)(nil),            // 127: perdure.v1.SiteLostRequest
-	(*SiteLostResponse)(nil),           // 128: perdure.v1.SiteLostResponse
-	(*LostSource)(nil),                 // 129: perdure.v1.LostSource
-	(*ListStoresRequest)(nil),          // 130: perdure.v1.ListStoresRequest
-	(*ListStoresResponse)(nil),         // 131: perdure.v1.ListStoresResponse
-	(*StoreInfo)(nil),                  // 132: perdure.v1.StoreInfo
-	(*ListDurablesRequest)(nil),        // 133: perdure.v1.ListDurablesRequest
-	(*ListDurablesResponse)(nil),       // 134: perdure.v1.ListDurablesResponse
-	(*DurableInfo)(nil),                // 135: perdure.v1.DurableInfo
-	(*SubscriberInfo)(nil),             // 136: perdure.v1.SubscriberInfo
-	(*DeleteDurableRequest)(nil),       // 137: perdure.v1.DeleteDurableRequest
-	(*DeleteDurableResponse)(nil),      // 138: perdure.v1.DeleteDurableResponse
-	(*PurgeRequest)(nil),               // 139: perdure.v1.PurgeRequest
-	(*PurgeResponse)(nil),              // 140: perdure.v1.PurgeResponse
-	(*PurgeMessagesRequest)(nil),       // 141: perdure.v1.PurgeMessagesRequest
-	(*PurgeMessagesResponse)(nil),      // 142: perdure.v1.PurgeMessagesResponse
-	(*PauseDurableRequest)(nil),        // 143: perdure.v1.PauseDurableRequest
-	(*PauseDurableResponse)(nil),       // 144: perdure.v1.PauseDurableResponse
-	(*RewindDurableRequest)(nil),       // 145: perdure.v1.RewindDurableRequest
-	(*RewindDurableResponse)(nil),      // 146: perdure.v1.RewindDurableResponse
-	(*UnsubscribeRequest)(nil),         // 147: perdure.v1.UnsubscribeRequest
-	(*UnsubscribeResponse)(nil),        // 148: perdure.v1.UnsubscribeResponse
-	(*EnsureEndpointRequest)(nil),      // 149: perdure.v1.EnsureEndpointRequest
-	(*EnsureEndpointResponse)(nil),     // 150: perdure.v1.EnsureEndpointResponse
-	(*ListClientsRequest)(nil),         // 151: perdure.v1.ListClientsRequest
-	(*ListClientsResponse)(nil),        // 152: perdure.v1.ListClientsResponse
-	(*ClientInfo)(nil),                 // 153: perdure.v1.ClientInfo
-	(*ClientStream)(nil),               // 154: perdure.v1.ClientStream
-	(*DisconnectClientRequest)(nil),    // 155: perdure.v1.DisconnectClientRequest
-	(*DisconnectClientResponse)(nil),   // 156: perdure.v1.DisconnectClientResponse
-	(*CoreServersRequest)(nil),         // 157: perdure.v1.CoreServersRequest
-	(*CoreServersResponse)(nil),        // 158: perdure.v1.CoreServersResponse
-	(*CoreServer)(nil),                 // 159: perdure.v1.CoreServer
-	(*ChangeCoreServersRequest)(nil),   // 160: perdure.v1.ChangeCoreServersRequest
-	(*ChangeCoreServersResponse)(nil),  // 161: perdure.v1.ChangeCoreServersResponse
-	(*RemoveServerRequest)(nil),        // 162: perdure.v1.RemoveServerRequest
-	(*RemoveServerResponse)(nil),       // 163: perdure.v1.RemoveServerResponse
-	(*RaiseLevelRequest)(nil),          // 164: perdure.v1.RaiseLevelRequest
-	(*RaiseLevelResponse)(nil),         // 165: perdure.v1.RaiseLevelResponse
-	(*PutUserRequest)(nil),             // 166: perdure.v1.PutUserRequest
-	(*PutUserResponse)(nil),            // 167: perdure.v1.PutUserResponse
-	(*RemoveUserRequest)(nil),          // 168: perdure.v1.RemoveUserRequest
-	(*RemoveUserResponse)(nil),         // 169: perdure.v1.RemoveUserResponse
-	(*ListUsersRequest)(nil),           // 170: perdure.v1.ListUsersRequest
-	(*ListUsersResponse)(nil),          // 171: perdure.v1.ListUsersResponse
-	(*User)(nil),                       // 172: perdure.v1.User
-	(*ExportUsersRequest)(nil),         // 173: perdure.v1.ExportUsersRequest
-	(*ExportUsersResponse)(nil),        // 174: perdure.v1.ExportUsersResponse
-	(*UserHash)(nil),                   // 175: perdure.v1.UserHash
-	(*StopServerRequest)(nil),          // 176: perdure.v1.StopServerRequest
-	(*StopServerResponse)(nil),         // 177: perdure.v1.StopServerResponse
-	(*StatusRequest)(nil),              // 178: perdure.v1.StatusRequest
-	(*StatusResponse)(nil),             // 179: perdure.v1.StatusResponse
-	(*ReadOnly)(nil),                   // 180: perdure.v1.ReadOnly
-	(*ProcessStatus)(nil),              // 181: perdure.v1.ProcessStatus
-	(*ServerStatus)(nil),               // 182: perdure.v1.ServerStatus
-	(*ClusterStatus)(nil),              // 183: perdure.v1.ClusterStatus
-	(*OldState)(nil),                   // 184: perdure.v1.OldState
-	(*ServiceStatus)(nil),              // 185: perdure.v1.ServiceStatus
-	(*StoreStatus)(nil),                // 186: perdure.v1.StoreStatus
-	(*LinkStatus)(nil),                 // 187: perdure.v1.LinkStatus
-	(*StatsRequest)(nil),               // 188: perdure.v1.StatsRequest
-	(*StatsResponse)(nil),              // 189: perdure.v1.StatsResponse
-	(*ClusterStats)(nil),               // 190: perdure.v1.ClusterStats
-	(*ServiceLag)(nil),                 // 191: perdure.v1.ServiceLag
-	(*StoreStats)(nil),                 // 192: perdure.v1.StoreStats
-	(*DurableStats)(nil),               // 193: perdure.v1.DurableStats
-	(*Flow)(nil),                       // 194: perdure.v1.Flow
-	(*LetterFilter)(nil),               // 195: perdure.v1.LetterFilter
-	(*DeadLettersRequest)(nil),         // 196: perdure.v1.DeadLettersRequest
-	(*DeadLettersResponse)(nil),        // 197: perdure.v1.DeadLettersResponse
-	(*DeadLetter)(nil),                 // 198: perdure.v1.DeadLetter
-	(*RedriveDeadLettersRequest)(nil),  // 199: perdure.v1.RedriveDeadLettersRequest
-	(*RedriveDeadLettersResponse)(nil), // 200: perdure.v1.RedriveDeadLettersResponse
-	(*LostOrigin)(nil),                 // 201: perdure.v1.LostOrigin
-	(*PurgeDeadLettersRequest)(nil),    // 202: perdure.v1.PurgeDeadLettersRequest
-	(*PurgeDeadLettersResponse)(nil),   // 203: perdure.v1.PurgeDeadLettersResponse
-	(*DurableStatus)(nil),              // 204: perdure.v1.DurableStatus
-	(*StuckKeys)(nil),                  // 205: perdure.v1.StuckKeys
-	(*EventsRequest)(nil),              // 206: perdure.v1.EventsRequest
-	(*EventsResponse)(nil),             // 207: perdure.v1.EventsResponse
-	(*Event)(nil),                      // 208: perdure.v1.Event
-	(*LogLevelsRequest)(nil),           // 209: perdure.v1.LogLevelsRequest
-	(*SetLogLevelsRequest)(nil),        // 210: perdure.v1.SetLogLevelsRequest
-	(*LogLevelsResponse)(nil),          // 211: perdure.v1.LogLevelsResponse
-	(*LogLevel)(nil),                   // 212: perdure.v1.LogLevel
-	(*DiagnoseRequest)(nil),            // 213: perdure.v1.DiagnoseRequest
-	(*DiagnoseResponse)(nil),           // 214: perdure.v1.DiagnoseResponse
-	(*DiagnosedListener)(nil),          // 215: perdure.v1.DiagnosedListener
-	(*DiagnosedCertificate)(nil),       // 216: perdure.v1.DiagnosedCertificate
-	(*DiagnosedPeer)(nil),              // 217: perdure.v1.DiagnosedPeer
-	(*Transaction_Post)(nil),           // 218: perdure.v1.Transaction.Post
-	(*Transaction_Acked)(nil),          // 219: perdure.v1.Transaction.Acked
-	(*Transaction_Keys)(nil),           // 220: perdure.v1.Transaction.Keys
-	(*Transaction_Condition)(nil),      // 221: perdure.v1.Transaction.Condition
-	nil,                                // 222: perdure.v1.LoadOpen.RenameEntry
-	nil,                                // 223: perdure.v1.DurableInfo.DroppedEntry
-	nil,                                // 224: perdure.v1.LinkStatus.DroppedEntry
-	nil,                                // 225: perdure.v1.DurableStatus.DroppedEntry
+	(*VerifyClusterRequest)(nil),       // 96: perdure.v1.VerifyClusterRequest
+	(*VerifyClusterResponse)(nil),      // 97: perdure.v1.VerifyClusterResponse
+	(*VerifiedReplica)(nil),            // 98: perdure.v1.VerifiedReplica
+	(*SaveClusterRequest)(nil),         // 99: perdure.v1.SaveClusterRequest
+	(*SaveClusterResponse)(nil),        // 100: perdure.v1.SaveClusterResponse
+	(*StateProgress)(nil),              // 101: perdure.v1.StateProgress
+	(*StateSaved)(nil),                 // 102: perdure.v1.StateSaved
+	(*LoadClusterRequest)(nil),         // 103: perdure.v1.LoadClusterRequest
+	(*LoadOpen)(nil),                   // 104: perdure.v1.LoadOpen
+	(*LoadClusterResponse)(nil),        // 105: perdure.v1.LoadClusterResponse
+	(*LoadVerified)(nil),               // 106: perdure.v1.LoadVerified
+	(*StateLoaded)(nil),                // 107: perdure.v1.StateLoaded
+	(*StoreLoaded)(nil),                // 108: perdure.v1.StoreLoaded
+	(*ReadStateRequest)(nil),           // 109: perdure.v1.ReadStateRequest
+	(*ReadStateResponse)(nil),          // 110: perdure.v1.ReadStateResponse
+	(*MarkLoadedRequest)(nil),          // 111: perdure.v1.MarkLoadedRequest
+	(*MarkLoadedResponse)(nil),         // 112: perdure.v1.MarkLoadedResponse
+	(*DiscardStateRequest)(nil),        // 113: perdure.v1.DiscardStateRequest
+	(*DiscardStateResponse)(nil),       // 114: perdure.v1.DiscardStateResponse
+	(*ForceQuorumRequest)(nil),         // 115: perdure.v1.ForceQuorumRequest
+	(*ForceQuorumResponse)(nil),        // 116: perdure.v1.ForceQuorumResponse
+	(*QuorumMember)(nil),               // 117: perdure.v1.QuorumMember
+	(*ListSitesRequest)(nil),           // 118: perdure.v1.ListSitesRequest
+	(*ListSitesResponse)(nil),          // 119: perdure.v1.ListSitesResponse
+	(*SiteStatus)(nil),                 // 120: perdure.v1.SiteStatus
+	(*SiteServer)(nil),                 // 121: perdure.v1.SiteServer
+	(*ClusterSites)(nil),               // 122: perdure.v1.ClusterSites
+	(*SwitchSiteRequest)(nil),          // 123: perdure.v1.SwitchSiteRequest
+	(*SwitchSiteResponse)(nil),         // 124: perdure.v1.SwitchSiteResponse
+	(*PromoteSiteRequest)(nil),         // 125: perdure.v1.PromoteSiteRequest
+	(*PromoteSiteResponse)(nil),        // 126: perdure.v1.PromoteSiteResponse
+	(*PromotedCluster)(nil),            // 127: perdure.v1.PromotedCluster
+	(*ReleaseSiteRequest)(nil),         // 128: perdure.v1.ReleaseSiteRequest
+	(*ReleaseSiteResponse)(nil),        // 129: perdure.v1.ReleaseSiteResponse
+	(*SiteLostRequest)(nil),            // 130: perdure.v1.SiteLostRequest
+	(*SiteLostResponse)(nil),           // 131: perdure.v1.SiteLostResponse
+	(*LostSource)(nil),                 // 132: perdure.v1.LostSource
+	(*ListStoresRequest)(nil),          // 133: perdure.v1.ListStoresRequest
+	(*ListStoresResponse)(nil),         // 134: perdure.v1.ListStoresResponse
+	(*StoreInfo)(nil),                  // 135: perdure.v1.StoreInfo
+	(*ListDurablesRequest)(nil),        // 136: perdure.v1.ListDurablesRequest
+	(*ListDurablesResponse)(nil),       // 137: perdure.v1.ListDurablesResponse
+	(*DurableInfo)(nil),                // 138: perdure.v1.DurableInfo
+	(*SubscriberInfo)(nil),             // 139: perdure.v1.SubscriberInfo
+	(*DeleteDurableRequest)(nil),       // 140: perdure.v1.DeleteDurableRequest
+	(*DeleteDurableResponse)(nil),      // 141: perdure.v1.DeleteDurableResponse
+	(*PurgeRequest)(nil),               // 142: perdure.v1.PurgeRequest
+	(*PurgeResponse)(nil),              // 143: perdure.v1.PurgeResponse
+	(*PurgeMessagesRequest)(nil),       // 144: perdure.v1.PurgeMessagesRequest
+	(*PurgeMessagesResponse)(nil),      // 145: perdure.v1.PurgeMessagesResponse
+	(*PauseDurableRequest)(nil),        // 146: perdure.v1.PauseDurableRequest
+	(*PauseDurableResponse)(nil),       // 147: perdure.v1.PauseDurableResponse
+	(*RewindDurableRequest)(nil),       // 148: perdure.v1.RewindDurableRequest
+	(*RewindDurableResponse)(nil),      // 149: perdure.v1.RewindDurableResponse
+	(*UnsubscribeRequest)(nil),         // 150: perdure.v1.UnsubscribeRequest
+	(*UnsubscribeResponse)(nil),        // 151: perdure.v1.UnsubscribeResponse
+	(*EnsureEndpointRequest)(nil),      // 152: perdure.v1.EnsureEndpointRequest
+	(*EnsureEndpointResponse)(nil),     // 153: perdure.v1.EnsureEndpointResponse
+	(*ListClientsRequest)(nil),         // 154: perdure.v1.ListClientsRequest
+	(*ListClientsResponse)(nil),        // 155: perdure.v1.ListClientsResponse
+	(*ClientInfo)(nil),                 // 156: perdure.v1.ClientInfo
+	(*ClientStream)(nil),               // 157: perdure.v1.ClientStream
+	(*DisconnectClientRequest)(nil),    // 158: perdure.v1.DisconnectClientRequest
+	(*DisconnectClientResponse)(nil),   // 159: perdure.v1.DisconnectClientResponse
+	(*CoreServersRequest)(nil),         // 160: perdure.v1.CoreServersRequest
+	(*CoreServersResponse)(nil),        // 161: perdure.v1.CoreServersResponse
+	(*CoreServer)(nil),                 // 162: perdure.v1.CoreServer
+	(*ChangeCoreServersRequest)(nil),   // 163: perdure.v1.ChangeCoreServersRequest
+	(*ChangeCoreServersResponse)(nil),  // 164: perdure.v1.ChangeCoreServersResponse
+	(*RemoveServerRequest)(nil),        // 165: perdure.v1.RemoveServerRequest
+	(*RemoveServerResponse)(nil),       // 166: perdure.v1.RemoveServerResponse
+	(*RaiseLevelRequest)(nil),          // 167: perdure.v1.RaiseLevelRequest
+	(*RaiseLevelResponse)(nil),         // 168: perdure.v1.RaiseLevelResponse
+	(*PutUserRequest)(nil),             // 169: perdure.v1.PutUserRequest
+	(*PutUserResponse)(nil),            // 170: perdure.v1.PutUserResponse
+	(*RemoveUserRequest)(nil),          // 171: perdure.v1.RemoveUserRequest
+	(*RemoveUserResponse)(nil),         // 172: perdure.v1.RemoveUserResponse
+	(*ListUsersRequest)(nil),           // 173: perdure.v1.ListUsersRequest
+	(*ListUsersResponse)(nil),          // 174: perdure.v1.ListUsersResponse
+	(*User)(nil),                       // 175: perdure.v1.User
+	(*ExportUsersRequest)(nil),         // 176: perdure.v1.ExportUsersRequest
+	(*ExportUsersResponse)(nil),        // 177: perdure.v1.ExportUsersResponse
+	(*UserHash)(nil),                   // 178: perdure.v1.UserHash
+	(*StopServerRequest)(nil),          // 179: perdure.v1.StopServerRequest
+	(*StopServerResponse)(nil),         // 180: perdure.v1.StopServerResponse
+	(*StatusRequest)(nil),              // 181: perdure.v1.StatusRequest
+	(*StatusResponse)(nil),             // 182: perdure.v1.StatusResponse
+	(*ReadOnly)(nil),                   // 183: perdure.v1.ReadOnly
+	(*ProcessStatus)(nil),              // 184: perdure.v1.ProcessStatus
+	(*ServerStatus)(nil),               // 185: perdure.v1.ServerStatus
+	(*ClusterStatus)(nil),              // 186: perdure.v1.ClusterStatus
+	(*OldState)(nil),                   // 187: perdure.v1.OldState
+	(*ServiceStatus)(nil),              // 188: perdure.v1.ServiceStatus
+	(*StoreStatus)(nil),                // 189: perdure.v1.StoreStatus
+	(*LinkStatus)(nil),                 // 190: perdure.v1.LinkStatus
+	(*StatsRequest)(nil),               // 191: perdure.v1.StatsRequest
+	(*StatsResponse)(nil),              // 192: perdure.v1.StatsResponse
+	(*ClusterStats)(nil),               // 193: perdure.v1.ClusterStats
+	(*ServiceLag)(nil),                 // 194: perdure.v1.ServiceLag
+	(*StoreStats)(nil),                 // 195: perdure.v1.StoreStats
+	(*DurableStats)(nil),               // 196: perdure.v1.DurableStats
+	(*Flow)(nil),                       // 197: perdure.v1.Flow
+	(*LetterFilter)(nil),               // 198: perdure.v1.LetterFilter
+	(*DeadLettersRequest)(nil),         // 199: perdure.v1.DeadLettersRequest
+	(*DeadLettersResponse)(nil),        // 200: perdure.v1.DeadLettersResponse
+	(*DeadLetter)(nil),                 // 201: perdure.v1.DeadLetter
+	(*RedriveDeadLettersRequest)(nil),  // 202: perdure.v1.RedriveDeadLettersRequest
+	(*RedriveDeadLettersResponse)(nil), // 203: perdure.v1.RedriveDeadLettersResponse
+	(*LostOrigin)(nil),                 // 204: perdure.v1.LostOrigin
+	(*PurgeDeadLettersRequest)(nil),    // 205: perdure.v1.PurgeDeadLettersRequest
+	(*PurgeDeadLettersResponse)(nil),   // 206: perdure.v1.PurgeDeadLettersResponse
+	(*DurableStatus)(nil),              // 207: perdure.v1.DurableStatus
+	(*StuckKeys)(nil),                  // 208: perdure.v1.StuckKeys
+	(*EventsRequest)(nil),              // 209: perdure.v1.EventsRequest
+	(*EventsResponse)(nil),             // 210: perdure.v1.EventsResponse
+	(*Event)(nil),                      // 211: perdure.v1.Event
+	(*LogLevelsRequest)(nil),           // 212: perdure.v1.LogLevelsRequest
+	(*SetLogLevelsRequest)(nil),        // 213: perdure.v1.SetLogLevelsRequest
+	(*LogLevelsResponse)(nil),          // 214: perdure.v1.LogLevelsResponse
+	(*LogLevel)(nil),                   // 215: perdure.v1.LogLevel
+	(*DiagnoseRequest)(nil),            // 216: perdure.v1.DiagnoseRequest
+	(*DiagnoseResponse)(nil),           // 217: perdure.v1.DiagnoseResponse
+	(*DiagnosedListener)(nil),          // 218: perdure.v1.DiagnosedListener
+	(*DiagnosedCertificate)(nil),       // 219: perdure.v1.DiagnosedCertificate
+	(*DiagnosedPeer)(nil),              // 220: perdure.v1.DiagnosedPeer
+	(*Transaction_Post)(nil),           // 221: perdure.v1.Transaction.Post
+	(*Transaction_Acked)(nil),          // 222: perdure.v1.Transaction.Acked
+	(*Transaction_Keys)(nil),           // 223: perdure.v1.Transaction.Keys
+	(*Transaction_Condition)(nil),      // 224: perdure.v1.Transaction.Condition
+	nil,                                // 225: perdure.v1.LoadOpen.RenameEntry
+	nil,                                // 226: perdure.v1.DurableInfo.DroppedEntry
+	nil,                                // 227: perdure.v1.LinkStatus.DroppedEntry
+	nil,                                // 228: perdure.v1.DurableStatus.DroppedEntry
 }
 var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	0,   // 0: perdure.v1.Error.reason:type_name -> perdure.v1.Reason
@@ -18626,10 +18880,10 @@ var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	16,  // 10: perdure.v1.RepliesResponse.outcomes:type_name -> perdure.v1.ReplyOutcome
 	5,   // 11: perdure.v1.ReplyOutcome.error:type_name -> perdure.v1.Error
 	19,  // 12: perdure.v1.PublishRequest.open:type_name -> perdure.v1.PublishOpen
-	218, // 13: perdure.v1.Transaction.posts:type_name -> perdure.v1.Transaction.Post
-	219, // 14: perdure.v1.Transaction.acked:type_name -> perdure.v1.Transaction.Acked
-	221, // 15: perdure.v1.Transaction.conditions:type_name -> perdure.v1.Transaction.Condition
-	220, // 16: perdure.v1.Transaction.deletes:type_name -> perdure.v1.Transaction.Keys
+	221, // 13: perdure.v1.Transaction.posts:type_name -> perdure.v1.Transaction.Post
+	222, // 14: perdure.v1.Transaction.acked:type_name -> perdure.v1.Transaction.Acked
+	224, // 15: perdure.v1.Transaction.conditions:type_name -> perdure.v1.Transaction.Condition
+	223, // 16: perdure.v1.Transaction.deletes:type_name -> perdure.v1.Transaction.Keys
 	40,  // 17: perdure.v1.Transaction.fences:type_name -> perdure.v1.Fence
 	21,  // 18: perdure.v1.PublishResponse.opened:type_name -> perdure.v1.PublishOpened
 	23,  // 19: perdure.v1.PublishResponse.outcomes:type_name -> perdure.v1.PublishOutcome
@@ -18689,209 +18943,212 @@ var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	6,   // 73: perdure.v1.ApplyRealmResponse.warnings:type_name -> perdure.v1.Problem
 	80,  // 74: perdure.v1.RealmHistoryResponse.revisions:type_name -> perdure.v1.RealmRevision
 	83,  // 75: perdure.v1.LockRealmResponse.lock:type_name -> perdure.v1.RealmLock
-	98,  // 76: perdure.v1.SaveClusterResponse.progress:type_name -> perdure.v1.StateProgress
-	99,  // 77: perdure.v1.SaveClusterResponse.saved:type_name -> perdure.v1.StateSaved
-	101, // 78: perdure.v1.LoadClusterRequest.open:type_name -> perdure.v1.LoadOpen
-	222, // 79: perdure.v1.LoadOpen.rename:type_name -> perdure.v1.LoadOpen.RenameEntry
-	98,  // 80: perdure.v1.LoadClusterResponse.progress:type_name -> perdure.v1.StateProgress
-	103, // 81: perdure.v1.LoadClusterResponse.verified:type_name -> perdure.v1.LoadVerified
-	104, // 82: perdure.v1.LoadClusterResponse.loaded:type_name -> perdure.v1.StateLoaded
-	105, // 83: perdure.v1.StateLoaded.stores:type_name -> perdure.v1.StoreLoaded
-	114, // 84: perdure.v1.ForceQuorumResponse.members:type_name -> perdure.v1.QuorumMember
-	117, // 85: perdure.v1.ListSitesResponse.sites:type_name -> perdure.v1.SiteStatus
-	119, // 86: perdure.v1.ListSitesResponse.clusters:type_name -> perdure.v1.ClusterSites
-	118, // 87: perdure.v1.SiteStatus.servers:type_name -> perdure.v1.SiteServer
-	124, // 88: perdure.v1.PromoteSiteResponse.clusters:type_name -> perdure.v1.PromotedCluster
-	129, // 89: perdure.v1.SiteLostResponse.source:type_name -> perdure.v1.LostSource
-	55,  // 90: perdure.v1.SiteLostResponse.delivery:type_name -> perdure.v1.Delivery
-	132, // 91: perdure.v1.ListStoresResponse.stores:type_name -> perdure.v1.StoreInfo
-	180, // 92: perdure.v1.StoreInfo.read_only:type_name -> perdure.v1.ReadOnly
-	135, // 93: perdure.v1.ListDurablesResponse.durables:type_name -> perdure.v1.DurableInfo
-	2,   // 94: perdure.v1.DurableInfo.kind:type_name -> perdure.v1.Kind
-	223, // 95: perdure.v1.DurableInfo.dropped:type_name -> perdure.v1.DurableInfo.DroppedEntry
-	136, // 96: perdure.v1.DurableInfo.subscribed:type_name -> perdure.v1.SubscriberInfo
-	205, // 97: perdure.v1.DurableInfo.stuck_keys:type_name -> perdure.v1.StuckKeys
-	47,  // 98: perdure.v1.RewindDurableRequest.from:type_name -> perdure.v1.From
-	6,   // 99: perdure.v1.EnsureEndpointResponse.warnings:type_name -> perdure.v1.Problem
-	153, // 100: perdure.v1.ListClientsResponse.clients:type_name -> perdure.v1.ClientInfo
-	154, // 101: perdure.v1.ClientInfo.streams:type_name -> perdure.v1.ClientStream
-	159, // 102: perdure.v1.CoreServersResponse.servers:type_name -> perdure.v1.CoreServer
-	172, // 103: perdure.v1.ListUsersResponse.users:type_name -> perdure.v1.User
-	175, // 104: perdure.v1.ExportUsersResponse.users:type_name -> perdure.v1.UserHash
-	182, // 105: perdure.v1.StatusResponse.servers:type_name -> perdure.v1.ServerStatus
-	183, // 106: perdure.v1.StatusResponse.clusters:type_name -> perdure.v1.ClusterStatus
-	181, // 107: perdure.v1.StatusResponse.process:type_name -> perdure.v1.ProcessStatus
-	184, // 108: perdure.v1.StatusResponse.set_aside:type_name -> perdure.v1.OldState
-	187, // 109: perdure.v1.StatusResponse.links:type_name -> perdure.v1.LinkStatus
-	180, // 110: perdure.v1.StatusResponse.read_only:type_name -> perdure.v1.ReadOnly
-	1,   // 111: perdure.v1.ClusterStatus.durability:type_name -> perdure.v1.Durability
-	185, // 112: perdure.v1.ClusterStatus.services:type_name -> perdure.v1.ServiceStatus
-	186, // 113: perdure.v1.ClusterStatus.stores:type_name -> perdure.v1.StoreStatus
-	184, // 114: perdure.v1.ClusterStatus.old_states:type_name -> perdure.v1.OldState
-	180, // 115: perdure.v1.ClusterStatus.read_only:type_name -> perdure.v1.ReadOnly
-	119, // 116: perdure.v1.ClusterStatus.sites:type_name -> perdure.v1.ClusterSites
-	204, // 117: perdure.v1.StoreStatus.durables:type_name -> perdure.v1.DurableStatus
-	180, // 118: perdure.v1.StoreStatus.read_only:type_name -> perdure.v1.ReadOnly
-	224, // 119: perdure.v1.LinkStatus.dropped:type_name -> perdure.v1.LinkStatus.DroppedEntry
-	190, // 120: perdure.v1.StatsResponse.clusters:type_name -> perdure.v1.ClusterStats
-	182, // 121: perdure.v1.StatsResponse.servers:type_name -> perdure.v1.ServerStatus
-	191, // 122: perdure.v1.ClusterStats.services:type_name -> perdure.v1.ServiceLag
-	192, // 123: perdure.v1.ClusterStats.stores:type_name -> perdure.v1.StoreStats
-	194, // 124: perdure.v1.StoreStats.flow:type_name -> perdure.v1.Flow
-	193, // 125: perdure.v1.StoreStats.durables:type_name -> perdure.v1.DurableStats
-	194, // 126: perdure.v1.DurableStats.flow:type_name -> perdure.v1.Flow
-	195, // 127: perdure.v1.DeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	198, // 128: perdure.v1.DeadLettersResponse.letters:type_name -> perdure.v1.DeadLetter
-	195, // 129: perdure.v1.RedriveDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	201, // 130: perdure.v1.RedriveDeadLettersResponse.lost:type_name -> perdure.v1.LostOrigin
-	195, // 131: perdure.v1.PurgeDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	225, // 132: perdure.v1.DurableStatus.dropped:type_name -> perdure.v1.DurableStatus.DroppedEntry
-	205, // 133: perdure.v1.DurableStatus.stuck_keys:type_name -> perdure.v1.StuckKeys
-	208, // 134: perdure.v1.EventsResponse.events:type_name -> perdure.v1.Event
-	182, // 135: perdure.v1.EventsResponse.servers:type_name -> perdure.v1.ServerStatus
-	212, // 136: perdure.v1.LogLevelsResponse.components:type_name -> perdure.v1.LogLevel
-	215, // 137: perdure.v1.DiagnoseResponse.listeners:type_name -> perdure.v1.DiagnosedListener
-	216, // 138: perdure.v1.DiagnoseResponse.certificates:type_name -> perdure.v1.DiagnosedCertificate
-	217, // 139: perdure.v1.DiagnoseResponse.peers:type_name -> perdure.v1.DiagnosedPeer
-	8,   // 140: perdure.v1.Messages.Resolve:input_type -> perdure.v1.ResolveRequest
-	10,  // 141: perdure.v1.Messages.ResolveSubjects:input_type -> perdure.v1.ResolveSubjectsRequest
-	17,  // 142: perdure.v1.Messages.Publish:input_type -> perdure.v1.PublishRequest
-	24,  // 143: perdure.v1.Messages.Subscribe:input_type -> perdure.v1.SubscribeRequest
-	24,  // 144: perdure.v1.Messages.SubscribeInTurn:input_type -> perdure.v1.SubscribeRequest
-	58,  // 145: perdure.v1.Messages.Take:input_type -> perdure.v1.TakeRequest
-	36,  // 146: perdure.v1.Messages.Join:input_type -> perdure.v1.JoinRequest
-	13,  // 147: perdure.v1.Messages.Inbox:input_type -> perdure.v1.RepliesRequest
-	13,  // 148: perdure.v1.Messages.Reply:input_type -> perdure.v1.RepliesRequest
-	66,  // 149: perdure.v1.Messages.Browse:input_type -> perdure.v1.BrowseRequest
-	28,  // 150: perdure.v1.Messages.GetKeys:input_type -> perdure.v1.GetKeysRequest
-	30,  // 151: perdure.v1.Messages.WatchKeys:input_type -> perdure.v1.WatchKeysRequest
-	69,  // 152: perdure.v1.Admin.GetRealm:input_type -> perdure.v1.GetRealmRequest
-	71,  // 153: perdure.v1.Admin.PlanRealm:input_type -> perdure.v1.PlanRealmRequest
-	76,  // 154: perdure.v1.Admin.ApplyRealm:input_type -> perdure.v1.ApplyRealmRequest
-	76,  // 155: perdure.v1.Admin.ApplyRealmKeeping:input_type -> perdure.v1.ApplyRealmRequest
-	41,  // 156: perdure.v1.Admin.ListRosters:input_type -> perdure.v1.ListRostersRequest
-	45,  // 157: perdure.v1.Admin.ReleaseGroup:input_type -> perdure.v1.ReleaseGroupRequest
-	78,  // 158: perdure.v1.Admin.RealmHistory:input_type -> perdure.v1.RealmHistoryRequest
-	81,  // 159: perdure.v1.Admin.LockRealm:input_type -> perdure.v1.LockRealmRequest
-	84,  // 160: perdure.v1.Admin.UnlockRealm:input_type -> perdure.v1.UnlockRealmRequest
-	86,  // 161: perdure.v1.Admin.SuspendCluster:input_type -> perdure.v1.SuspendClusterRequest
-	88,  // 162: perdure.v1.Admin.ResumeCluster:input_type -> perdure.v1.ResumeClusterRequest
-	90,  // 163: perdure.v1.Admin.SetReadOnly:input_type -> perdure.v1.SetReadOnlyRequest
-	92,  // 164: perdure.v1.Admin.PauseLink:input_type -> perdure.v1.PauseLinkRequest
-	94,  // 165: perdure.v1.Admin.LeadCluster:input_type -> perdure.v1.LeadClusterRequest
-	196, // 166: perdure.v1.Admin.DeadLetters:input_type -> perdure.v1.DeadLettersRequest
-	199, // 167: perdure.v1.Admin.RedriveDeadLetters:input_type -> perdure.v1.RedriveDeadLettersRequest
-	202, // 168: perdure.v1.Admin.PurgeDeadLetters:input_type -> perdure.v1.PurgeDeadLettersRequest
-	96,  // 169: perdure.v1.Admin.SaveCluster:input_type -> perdure.v1.SaveClusterRequest
-	100, // 170: perdure.v1.Admin.LoadCluster:input_type -> perdure.v1.LoadClusterRequest
-	106, // 171: perdure.v1.Admin.ReadState:input_type -> perdure.v1.ReadStateRequest
-	108, // 172: perdure.v1.Admin.MarkLoaded:input_type -> perdure.v1.MarkLoadedRequest
-	110, // 173: perdure.v1.Admin.DiscardState:input_type -> perdure.v1.DiscardStateRequest
-	112, // 174: perdure.v1.Admin.ForceQuorum:input_type -> perdure.v1.ForceQuorumRequest
-	115, // 175: perdure.v1.Admin.ListSites:input_type -> perdure.v1.ListSitesRequest
-	120, // 176: perdure.v1.Admin.SwitchSite:input_type -> perdure.v1.SwitchSiteRequest
-	122, // 177: perdure.v1.Admin.PromoteSite:input_type -> perdure.v1.PromoteSiteRequest
-	125, // 178: perdure.v1.Admin.ReleaseSite:input_type -> perdure.v1.ReleaseSiteRequest
-	127, // 179: perdure.v1.Admin.SiteLost:input_type -> perdure.v1.SiteLostRequest
-	130, // 180: perdure.v1.Admin.ListStores:input_type -> perdure.v1.ListStoresRequest
-	133, // 181: perdure.v1.Admin.ListDurables:input_type -> perdure.v1.ListDurablesRequest
-	32,  // 182: perdure.v1.Admin.EnsureDurable:input_type -> perdure.v1.SubscribeOpen
-	137, // 183: perdure.v1.Admin.DeleteDurable:input_type -> perdure.v1.DeleteDurableRequest
-	139, // 184: perdure.v1.Admin.Purge:input_type -> perdure.v1.PurgeRequest
-	141, // 185: perdure.v1.Admin.PurgeMessages:input_type -> perdure.v1.PurgeMessagesRequest
-	143, // 186: perdure.v1.Admin.PauseDurable:input_type -> perdure.v1.PauseDurableRequest
-	145, // 187: perdure.v1.Admin.RewindDurable:input_type -> perdure.v1.RewindDurableRequest
-	147, // 188: perdure.v1.Admin.Unsubscribe:input_type -> perdure.v1.UnsubscribeRequest
-	149, // 189: perdure.v1.Admin.EnsureEndpoint:input_type -> perdure.v1.EnsureEndpointRequest
-	151, // 190: perdure.v1.Admin.ListClients:input_type -> perdure.v1.ListClientsRequest
-	155, // 191: perdure.v1.Admin.DisconnectClient:input_type -> perdure.v1.DisconnectClientRequest
-	157, // 192: perdure.v1.Admin.CoreServers:input_type -> perdure.v1.CoreServersRequest
-	160, // 193: perdure.v1.Admin.ChangeCoreServers:input_type -> perdure.v1.ChangeCoreServersRequest
-	162, // 194: perdure.v1.Admin.RemoveServer:input_type -> perdure.v1.RemoveServerRequest
-	164, // 195: perdure.v1.Admin.RaiseLevel:input_type -> perdure.v1.RaiseLevelRequest
-	166, // 196: perdure.v1.Admin.PutUser:input_type -> perdure.v1.PutUserRequest
-	168, // 197: perdure.v1.Admin.RemoveUser:input_type -> perdure.v1.RemoveUserRequest
-	170, // 198: perdure.v1.Admin.ListUsers:input_type -> perdure.v1.ListUsersRequest
-	173, // 199: perdure.v1.Admin.ExportUsers:input_type -> perdure.v1.ExportUsersRequest
-	176, // 200: perdure.v1.Admin.StopServer:input_type -> perdure.v1.StopServerRequest
-	178, // 201: perdure.v1.Admin.Status:input_type -> perdure.v1.StatusRequest
-	188, // 202: perdure.v1.Admin.Stats:input_type -> perdure.v1.StatsRequest
-	206, // 203: perdure.v1.Admin.Events:input_type -> perdure.v1.EventsRequest
-	209, // 204: perdure.v1.Admin.LogLevels:input_type -> perdure.v1.LogLevelsRequest
-	210, // 205: perdure.v1.Admin.SetLogLevels:input_type -> perdure.v1.SetLogLevelsRequest
-	213, // 206: perdure.v1.Admin.Diagnose:input_type -> perdure.v1.DiagnoseRequest
-	9,   // 207: perdure.v1.Messages.Resolve:output_type -> perdure.v1.ResolveResponse
-	11,  // 208: perdure.v1.Messages.ResolveSubjects:output_type -> perdure.v1.ResolveSubjectsResponse
-	20,  // 209: perdure.v1.Messages.Publish:output_type -> perdure.v1.PublishResponse
-	53,  // 210: perdure.v1.Messages.Subscribe:output_type -> perdure.v1.SubscribeResponse
-	53,  // 211: perdure.v1.Messages.SubscribeInTurn:output_type -> perdure.v1.SubscribeResponse
-	61,  // 212: perdure.v1.Messages.Take:output_type -> perdure.v1.TakeResponse
-	37,  // 213: perdure.v1.Messages.Join:output_type -> perdure.v1.JoinResponse
-	14,  // 214: perdure.v1.Messages.Inbox:output_type -> perdure.v1.RepliesResponse
-	14,  // 215: perdure.v1.Messages.Reply:output_type -> perdure.v1.RepliesResponse
-	67,  // 216: perdure.v1.Messages.Browse:output_type -> perdure.v1.BrowseResponse
-	29,  // 217: perdure.v1.Messages.GetKeys:output_type -> perdure.v1.GetKeysResponse
-	31,  // 218: perdure.v1.Messages.WatchKeys:output_type -> perdure.v1.WatchKeysResponse
-	70,  // 219: perdure.v1.Admin.GetRealm:output_type -> perdure.v1.GetRealmResponse
-	72,  // 220: perdure.v1.Admin.PlanRealm:output_type -> perdure.v1.PlanRealmResponse
-	77,  // 221: perdure.v1.Admin.ApplyRealm:output_type -> perdure.v1.ApplyRealmResponse
-	77,  // 222: perdure.v1.Admin.ApplyRealmKeeping:output_type -> perdure.v1.ApplyRealmResponse
-	42,  // 223: perdure.v1.Admin.ListRosters:output_type -> perdure.v1.ListRostersResponse
-	46,  // 224: perdure.v1.Admin.ReleaseGroup:output_type -> perdure.v1.ReleaseGroupResponse
-	79,  // 225: perdure.v1.Admin.RealmHistory:output_type -> perdure.v1.RealmHistoryResponse
-	82,  // 226: perdure.v1.Admin.LockRealm:output_type -> perdure.v1.LockRealmResponse
-	85,  // 227: perdure.v1.Admin.UnlockRealm:output_type -> perdure.v1.UnlockRealmResponse
-	87,  // 228: perdure.v1.Admin.SuspendCluster:output_type -> perdure.v1.SuspendClusterResponse
-	89,  // 229: perdure.v1.Admin.ResumeCluster:output_type -> perdure.v1.ResumeClusterResponse
-	91,  // 230: perdure.v1.Admin.SetReadOnly:output_type -> perdure.v1.SetReadOnlyResponse
-	93,  // 231: perdure.v1.Admin.PauseLink:output_type -> perdure.v1.PauseLinkResponse
-	95,  // 232: perdure.v1.Admin.LeadCluster:output_type -> perdure.v1.LeadClusterResponse
-	197, // 233: perdure.v1.Admin.DeadLetters:output_type -> perdure.v1.DeadLettersResponse
-	200, // 234: perdure.v1.Admin.RedriveDeadLetters:output_type -> perdure.v1.RedriveDeadLettersResponse
-	203, // 235: perdure.v1.Admin.PurgeDeadLetters:output_type -> perdure.v1.PurgeDeadLettersResponse
-	97,  // 236: perdure.v1.Admin.SaveCluster:output_type -> perdure.v1.SaveClusterResponse
-	102, // 237: perdure.v1.Admin.LoadCluster:output_type -> perdure.v1.LoadClusterResponse
-	107, // 238: perdure.v1.Admin.ReadState:output_type -> perdure.v1.ReadStateResponse
-	109, // 239: perdure.v1.Admin.MarkLoaded:output_type -> perdure.v1.MarkLoadedResponse
-	111, // 240: perdure.v1.Admin.DiscardState:output_type -> perdure.v1.DiscardStateResponse
-	113, // 241: perdure.v1.Admin.ForceQuorum:output_type -> perdure.v1.ForceQuorumResponse
-	116, // 242: perdure.v1.Admin.ListSites:output_type -> perdure.v1.ListSitesResponse
-	121, // 243: perdure.v1.Admin.SwitchSite:output_type -> perdure.v1.SwitchSiteResponse
-	123, // 244: perdure.v1.Admin.PromoteSite:output_type -> perdure.v1.PromoteSiteResponse
-	126, // 245: perdure.v1.Admin.ReleaseSite:output_type -> perdure.v1.ReleaseSiteResponse
-	128, // 246: perdure.v1.Admin.SiteLost:output_type -> perdure.v1.SiteLostResponse
-	131, // 247: perdure.v1.Admin.ListStores:output_type -> perdure.v1.ListStoresResponse
-	134, // 248: perdure.v1.Admin.ListDurables:output_type -> perdure.v1.ListDurablesResponse
-	54,  // 249: perdure.v1.Admin.EnsureDurable:output_type -> perdure.v1.SubscribeOpened
-	138, // 250: perdure.v1.Admin.DeleteDurable:output_type -> perdure.v1.DeleteDurableResponse
-	140, // 251: perdure.v1.Admin.Purge:output_type -> perdure.v1.PurgeResponse
-	142, // 252: perdure.v1.Admin.PurgeMessages:output_type -> perdure.v1.PurgeMessagesResponse
-	144, // 253: perdure.v1.Admin.PauseDurable:output_type -> perdure.v1.PauseDurableResponse
-	146, // 254: perdure.v1.Admin.RewindDurable:output_type -> perdure.v1.RewindDurableResponse
-	148, // 255: perdure.v1.Admin.Unsubscribe:output_type -> perdure.v1.UnsubscribeResponse
-	150, // 256: perdure.v1.Admin.EnsureEndpoint:output_type -> perdure.v1.EnsureEndpointResponse
-	152, // 257: perdure.v1.Admin.ListClients:output_type -> perdure.v1.ListClientsResponse
-	156, // 258: perdure.v1.Admin.DisconnectClient:output_type -> perdure.v1.DisconnectClientResponse
-	158, // 259: perdure.v1.Admin.CoreServers:output_type -> perdure.v1.CoreServersResponse
-	161, // 260: perdure.v1.Admin.ChangeCoreServers:output_type -> perdure.v1.ChangeCoreServersResponse
-	163, // 261: perdure.v1.Admin.RemoveServer:output_type -> perdure.v1.RemoveServerResponse
-	165, // 262: perdure.v1.Admin.RaiseLevel:output_type -> perdure.v1.RaiseLevelResponse
-	167, // 263: perdure.v1.Admin.PutUser:output_type -> perdure.v1.PutUserResponse
-	169, // 264: perdure.v1.Admin.RemoveUser:output_type -> perdure.v1.RemoveUserResponse
-	171, // 265: perdure.v1.Admin.ListUsers:output_type -> perdure.v1.ListUsersResponse
-	174, // 266: perdure.v1.Admin.ExportUsers:output_type -> perdure.v1.ExportUsersResponse
-	177, // 267: perdure.v1.Admin.StopServer:output_type -> perdure.v1.StopServerResponse
-	179, // 268: perdure.v1.Admin.Status:output_type -> perdure.v1.StatusResponse
-	189, // 269: perdure.v1.Admin.Stats:output_type -> perdure.v1.StatsResponse
-	207, // 270: perdure.v1.Admin.Events:output_type -> perdure.v1.EventsResponse
-	211, // 271: perdure.v1.Admin.LogLevels:output_type -> perdure.v1.LogLevelsResponse
-	211, // 272: perdure.v1.Admin.SetLogLevels:output_type -> perdure.v1.LogLevelsResponse
-	214, // 273: perdure.v1.Admin.Diagnose:output_type -> perdure.v1.DiagnoseResponse
-	207, // [207:274] is the sub-list for method output_type
-	140, // [140:207] is the sub-list for method input_type
-	140, // [140:140] is the sub-list for extension type_name
-	140, // [140:140] is the sub-list for extension extendee
-	0,   // [0:140] is the sub-list for field type_name
+	98,  // 76: perdure.v1.VerifyClusterResponse.replicas:type_name -> perdure.v1.VerifiedReplica
+	101, // 77: perdure.v1.SaveClusterResponse.progress:type_name -> perdure.v1.StateProgress
+	102, // 78: perdure.v1.SaveClusterResponse.saved:type_name -> perdure.v1.StateSaved
+	104, // 79: perdure.v1.LoadClusterRequest.open:type_name -> perdure.v1.LoadOpen
+	225, // 80: perdure.v1.LoadOpen.rename:type_name -> perdure.v1.LoadOpen.RenameEntry
+	101, // 81: perdure.v1.LoadClusterResponse.progress:type_name -> perdure.v1.StateProgress
+	106, // 82: perdure.v1.LoadClusterResponse.verified:type_name -> perdure.v1.LoadVerified
+	107, // 83: perdure.v1.LoadClusterResponse.loaded:type_name -> perdure.v1.StateLoaded
+	108, // 84: perdure.v1.StateLoaded.stores:type_name -> perdure.v1.StoreLoaded
+	117, // 85: perdure.v1.ForceQuorumResponse.members:type_name -> perdure.v1.QuorumMember
+	120, // 86: perdure.v1.ListSitesResponse.sites:type_name -> perdure.v1.SiteStatus
+	122, // 87: perdure.v1.ListSitesResponse.clusters:type_name -> perdure.v1.ClusterSites
+	121, // 88: perdure.v1.SiteStatus.servers:type_name -> perdure.v1.SiteServer
+	127, // 89: perdure.v1.PromoteSiteResponse.clusters:type_name -> perdure.v1.PromotedCluster
+	132, // 90: perdure.v1.SiteLostResponse.source:type_name -> perdure.v1.LostSource
+	55,  // 91: perdure.v1.SiteLostResponse.delivery:type_name -> perdure.v1.Delivery
+	135, // 92: perdure.v1.ListStoresResponse.stores:type_name -> perdure.v1.StoreInfo
+	183, // 93: perdure.v1.StoreInfo.read_only:type_name -> perdure.v1.ReadOnly
+	138, // 94: perdure.v1.ListDurablesResponse.durables:type_name -> perdure.v1.DurableInfo
+	2,   // 95: perdure.v1.DurableInfo.kind:type_name -> perdure.v1.Kind
+	226, // 96: perdure.v1.DurableInfo.dropped:type_name -> perdure.v1.DurableInfo.DroppedEntry
+	139, // 97: perdure.v1.DurableInfo.subscribed:type_name -> perdure.v1.SubscriberInfo
+	208, // 98: perdure.v1.DurableInfo.stuck_keys:type_name -> perdure.v1.StuckKeys
+	47,  // 99: perdure.v1.RewindDurableRequest.from:type_name -> perdure.v1.From
+	6,   // 100: perdure.v1.EnsureEndpointResponse.warnings:type_name -> perdure.v1.Problem
+	156, // 101: perdure.v1.ListClientsResponse.clients:type_name -> perdure.v1.ClientInfo
+	157, // 102: perdure.v1.ClientInfo.streams:type_name -> perdure.v1.ClientStream
+	162, // 103: perdure.v1.CoreServersResponse.servers:type_name -> perdure.v1.CoreServer
+	175, // 104: perdure.v1.ListUsersResponse.users:type_name -> perdure.v1.User
+	178, // 105: perdure.v1.ExportUsersResponse.users:type_name -> perdure.v1.UserHash
+	185, // 106: perdure.v1.StatusResponse.servers:type_name -> perdure.v1.ServerStatus
+	186, // 107: perdure.v1.StatusResponse.clusters:type_name -> perdure.v1.ClusterStatus
+	184, // 108: perdure.v1.StatusResponse.process:type_name -> perdure.v1.ProcessStatus
+	187, // 109: perdure.v1.StatusResponse.set_aside:type_name -> perdure.v1.OldState
+	190, // 110: perdure.v1.StatusResponse.links:type_name -> perdure.v1.LinkStatus
+	183, // 111: perdure.v1.StatusResponse.read_only:type_name -> perdure.v1.ReadOnly
+	1,   // 112: perdure.v1.ClusterStatus.durability:type_name -> perdure.v1.Durability
+	188, // 113: perdure.v1.ClusterStatus.services:type_name -> perdure.v1.ServiceStatus
+	189, // 114: perdure.v1.ClusterStatus.stores:type_name -> perdure.v1.StoreStatus
+	187, // 115: perdure.v1.ClusterStatus.old_states:type_name -> perdure.v1.OldState
+	183, // 116: perdure.v1.ClusterStatus.read_only:type_name -> perdure.v1.ReadOnly
+	122, // 117: perdure.v1.ClusterStatus.sites:type_name -> perdure.v1.ClusterSites
+	207, // 118: perdure.v1.StoreStatus.durables:type_name -> perdure.v1.DurableStatus
+	183, // 119: perdure.v1.StoreStatus.read_only:type_name -> perdure.v1.ReadOnly
+	227, // 120: perdure.v1.LinkStatus.dropped:type_name -> perdure.v1.LinkStatus.DroppedEntry
+	193, // 121: perdure.v1.StatsResponse.clusters:type_name -> perdure.v1.ClusterStats
+	185, // 122: perdure.v1.StatsResponse.servers:type_name -> perdure.v1.ServerStatus
+	194, // 123: perdure.v1.ClusterStats.services:type_name -> perdure.v1.ServiceLag
+	195, // 124: perdure.v1.ClusterStats.stores:type_name -> perdure.v1.StoreStats
+	197, // 125: perdure.v1.StoreStats.flow:type_name -> perdure.v1.Flow
+	196, // 126: perdure.v1.StoreStats.durables:type_name -> perdure.v1.DurableStats
+	197, // 127: perdure.v1.DurableStats.flow:type_name -> perdure.v1.Flow
+	198, // 128: perdure.v1.DeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	201, // 129: perdure.v1.DeadLettersResponse.letters:type_name -> perdure.v1.DeadLetter
+	198, // 130: perdure.v1.RedriveDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	204, // 131: perdure.v1.RedriveDeadLettersResponse.lost:type_name -> perdure.v1.LostOrigin
+	198, // 132: perdure.v1.PurgeDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	228, // 133: perdure.v1.DurableStatus.dropped:type_name -> perdure.v1.DurableStatus.DroppedEntry
+	208, // 134: perdure.v1.DurableStatus.stuck_keys:type_name -> perdure.v1.StuckKeys
+	211, // 135: perdure.v1.EventsResponse.events:type_name -> perdure.v1.Event
+	185, // 136: perdure.v1.EventsResponse.servers:type_name -> perdure.v1.ServerStatus
+	215, // 137: perdure.v1.LogLevelsResponse.components:type_name -> perdure.v1.LogLevel
+	218, // 138: perdure.v1.DiagnoseResponse.listeners:type_name -> perdure.v1.DiagnosedListener
+	219, // 139: perdure.v1.DiagnoseResponse.certificates:type_name -> perdure.v1.DiagnosedCertificate
+	220, // 140: perdure.v1.DiagnoseResponse.peers:type_name -> perdure.v1.DiagnosedPeer
+	8,   // 141: perdure.v1.Messages.Resolve:input_type -> perdure.v1.ResolveRequest
+	10,  // 142: perdure.v1.Messages.ResolveSubjects:input_type -> perdure.v1.ResolveSubjectsRequest
+	17,  // 143: perdure.v1.Messages.Publish:input_type -> perdure.v1.PublishRequest
+	24,  // 144: perdure.v1.Messages.Subscribe:input_type -> perdure.v1.SubscribeRequest
+	24,  // 145: perdure.v1.Messages.SubscribeInTurn:input_type -> perdure.v1.SubscribeRequest
+	58,  // 146: perdure.v1.Messages.Take:input_type -> perdure.v1.TakeRequest
+	36,  // 147: perdure.v1.Messages.Join:input_type -> perdure.v1.JoinRequest
+	13,  // 148: perdure.v1.Messages.Inbox:input_type -> perdure.v1.RepliesRequest
+	13,  // 149: perdure.v1.Messages.Reply:input_type -> perdure.v1.RepliesRequest
+	66,  // 150: perdure.v1.Messages.Browse:input_type -> perdure.v1.BrowseRequest
+	28,  // 151: perdure.v1.Messages.GetKeys:input_type -> perdure.v1.GetKeysRequest
+	30,  // 152: perdure.v1.Messages.WatchKeys:input_type -> perdure.v1.WatchKeysRequest
+	69,  // 153: perdure.v1.Admin.GetRealm:input_type -> perdure.v1.GetRealmRequest
+	71,  // 154: perdure.v1.Admin.PlanRealm:input_type -> perdure.v1.PlanRealmRequest
+	76,  // 155: perdure.v1.Admin.ApplyRealm:input_type -> perdure.v1.ApplyRealmRequest
+	76,  // 156: perdure.v1.Admin.ApplyRealmKeeping:input_type -> perdure.v1.ApplyRealmRequest
+	41,  // 157: perdure.v1.Admin.ListRosters:input_type -> perdure.v1.ListRostersRequest
+	45,  // 158: perdure.v1.Admin.ReleaseGroup:input_type -> perdure.v1.ReleaseGroupRequest
+	78,  // 159: perdure.v1.Admin.RealmHistory:input_type -> perdure.v1.RealmHistoryRequest
+	81,  // 160: perdure.v1.Admin.LockRealm:input_type -> perdure.v1.LockRealmRequest
+	84,  // 161: perdure.v1.Admin.UnlockRealm:input_type -> perdure.v1.UnlockRealmRequest
+	86,  // 162: perdure.v1.Admin.SuspendCluster:input_type -> perdure.v1.SuspendClusterRequest
+	88,  // 163: perdure.v1.Admin.ResumeCluster:input_type -> perdure.v1.ResumeClusterRequest
+	90,  // 164: perdure.v1.Admin.SetReadOnly:input_type -> perdure.v1.SetReadOnlyRequest
+	92,  // 165: perdure.v1.Admin.PauseLink:input_type -> perdure.v1.PauseLinkRequest
+	94,  // 166: perdure.v1.Admin.LeadCluster:input_type -> perdure.v1.LeadClusterRequest
+	96,  // 167: perdure.v1.Admin.VerifyCluster:input_type -> perdure.v1.VerifyClusterRequest
+	199, // 168: perdure.v1.Admin.DeadLetters:input_type -> perdure.v1.DeadLettersRequest
+	202, // 169: perdure.v1.Admin.RedriveDeadLetters:input_type -> perdure.v1.RedriveDeadLettersRequest
+	205, // 170: perdure.v1.Admin.PurgeDeadLetters:input_type -> perdure.v1.PurgeDeadLettersRequest
+	99,  // 171: perdure.v1.Admin.SaveCluster:input_type -> perdure.v1.SaveClusterRequest
+	103, // 172: perdure.v1.Admin.LoadCluster:input_type -> perdure.v1.LoadClusterRequest
+	109, // 173: perdure.v1.Admin.ReadState:input_type -> perdure.v1.ReadStateRequest
+	111, // 174: perdure.v1.Admin.MarkLoaded:input_type -> perdure.v1.MarkLoadedRequest
+	113, // 175: perdure.v1.Admin.DiscardState:input_type -> perdure.v1.DiscardStateRequest
+	115, // 176: perdure.v1.Admin.ForceQuorum:input_type -> perdure.v1.ForceQuorumRequest
+	118, // 177: perdure.v1.Admin.ListSites:input_type -> perdure.v1.ListSitesRequest
+	123, // 178: perdure.v1.Admin.SwitchSite:input_type -> perdure.v1.SwitchSiteRequest
+	125, // 179: perdure.v1.Admin.PromoteSite:input_type -> perdure.v1.PromoteSiteRequest
+	128, // 180: perdure.v1.Admin.ReleaseSite:input_type -> perdure.v1.ReleaseSiteRequest
+	130, // 181: perdure.v1.Admin.SiteLost:input_type -> perdure.v1.SiteLostRequest
+	133, // 182: perdure.v1.Admin.ListStores:input_type -> perdure.v1.ListStoresRequest
+	136, // 183: perdure.v1.Admin.ListDurables:input_type -> perdure.v1.ListDurablesRequest
+	32,  // 184: perdure.v1.Admin.EnsureDurable:input_type -> perdure.v1.SubscribeOpen
+	140, // 185: perdure.v1.Admin.DeleteDurable:input_type -> perdure.v1.DeleteDurableRequest
+	142, // 186: perdure.v1.Admin.Purge:input_type -> perdure.v1.PurgeRequest
+	144, // 187: perdure.v1.Admin.PurgeMessages:input_type -> perdure.v1.PurgeMessagesRequest
+	146, // 188: perdure.v1.Admin.PauseDurable:input_type -> perdure.v1.PauseDurableRequest
+	148, // 189: perdure.v1.Admin.RewindDurable:input_type -> perdure.v1.RewindDurableRequest
+	150, // 190: perdure.v1.Admin.Unsubscribe:input_type -> perdure.v1.UnsubscribeRequest
+	152, // 191: perdure.v1.Admin.EnsureEndpoint:input_type -> perdure.v1.EnsureEndpointRequest
+	154, // 192: perdure.v1.Admin.ListClients:input_type -> perdure.v1.ListClientsRequest
+	158, // 193: perdure.v1.Admin.DisconnectClient:input_type -> perdure.v1.DisconnectClientRequest
+	160, // 194: perdure.v1.Admin.CoreServers:input_type -> perdure.v1.CoreServersRequest
+	163, // 195: perdure.v1.Admin.ChangeCoreServers:input_type -> perdure.v1.ChangeCoreServersRequest
+	165, // 196: perdure.v1.Admin.RemoveServer:input_type -> perdure.v1.RemoveServerRequest
+	167, // 197: perdure.v1.Admin.RaiseLevel:input_type -> perdure.v1.RaiseLevelRequest
+	169, // 198: perdure.v1.Admin.PutUser:input_type -> perdure.v1.PutUserRequest
+	171, // 199: perdure.v1.Admin.RemoveUser:input_type -> perdure.v1.RemoveUserRequest
+	173, // 200: perdure.v1.Admin.ListUsers:input_type -> perdure.v1.ListUsersRequest
+	176, // 201: perdure.v1.Admin.ExportUsers:input_type -> perdure.v1.ExportUsersRequest
+	179, // 202: perdure.v1.Admin.StopServer:input_type -> perdure.v1.StopServerRequest
+	181, // 203: perdure.v1.Admin.Status:input_type -> perdure.v1.StatusRequest
+	191, // 204: perdure.v1.Admin.Stats:input_type -> perdure.v1.StatsRequest
+	209, // 205: perdure.v1.Admin.Events:input_type -> perdure.v1.EventsRequest
+	212, // 206: perdure.v1.Admin.LogLevels:input_type -> perdure.v1.LogLevelsRequest
+	213, // 207: perdure.v1.Admin.SetLogLevels:input_type -> perdure.v1.SetLogLevelsRequest
+	216, // 208: perdure.v1.Admin.Diagnose:input_type -> perdure.v1.DiagnoseRequest
+	9,   // 209: perdure.v1.Messages.Resolve:output_type -> perdure.v1.ResolveResponse
+	11,  // 210: perdure.v1.Messages.ResolveSubjects:output_type -> perdure.v1.ResolveSubjectsResponse
+	20,  // 211: perdure.v1.Messages.Publish:output_type -> perdure.v1.PublishResponse
+	53,  // 212: perdure.v1.Messages.Subscribe:output_type -> perdure.v1.SubscribeResponse
+	53,  // 213: perdure.v1.Messages.SubscribeInTurn:output_type -> perdure.v1.SubscribeResponse
+	61,  // 214: perdure.v1.Messages.Take:output_type -> perdure.v1.TakeResponse
+	37,  // 215: perdure.v1.Messages.Join:output_type -> perdure.v1.JoinResponse
+	14,  // 216: perdure.v1.Messages.Inbox:output_type -> perdure.v1.RepliesResponse
+	14,  // 217: perdure.v1.Messages.Reply:output_type -> perdure.v1.RepliesResponse
+	67,  // 218: perdure.v1.Messages.Browse:output_type -> perdure.v1.BrowseResponse
+	29,  // 219: perdure.v1.Messages.GetKeys:output_type -> perdure.v1.GetKeysResponse
+	31,  // 220: perdure.v1.Messages.WatchKeys:output_type -> perdure.v1.WatchKeysResponse
+	70,  // 221: perdure.v1.Admin.GetRealm:output_type -> perdure.v1.GetRealmResponse
+	72,  // 222: perdure.v1.Admin.PlanRealm:output_type -> perdure.v1.PlanRealmResponse
+	77,  // 223: perdure.v1.Admin.ApplyRealm:output_type -> perdure.v1.ApplyRealmResponse
+	77,  // 224: perdure.v1.Admin.ApplyRealmKeeping:output_type -> perdure.v1.ApplyRealmResponse
+	42,  // 225: perdure.v1.Admin.ListRosters:output_type -> perdure.v1.ListRostersResponse
+	46,  // 226: perdure.v1.Admin.ReleaseGroup:output_type -> perdure.v1.ReleaseGroupResponse
+	79,  // 227: perdure.v1.Admin.RealmHistory:output_type -> perdure.v1.RealmHistoryResponse
+	82,  // 228: perdure.v1.Admin.LockRealm:output_type -> perdure.v1.LockRealmResponse
+	85,  // 229: perdure.v1.Admin.UnlockRealm:output_type -> perdure.v1.UnlockRealmResponse
+	87,  // 230: perdure.v1.Admin.SuspendCluster:output_type -> perdure.v1.SuspendClusterResponse
+	89,  // 231: perdure.v1.Admin.ResumeCluster:output_type -> perdure.v1.ResumeClusterResponse
+	91,  // 232: perdure.v1.Admin.SetReadOnly:output_type -> perdure.v1.SetReadOnlyResponse
+	93,  // 233: perdure.v1.Admin.PauseLink:output_type -> perdure.v1.PauseLinkResponse
+	95,  // 234: perdure.v1.Admin.LeadCluster:output_type -> perdure.v1.LeadClusterResponse
+	97,  // 235: perdure.v1.Admin.VerifyCluster:output_type -> perdure.v1.VerifyClusterResponse
+	200, // 236: perdure.v1.Admin.DeadLetters:output_type -> perdure.v1.DeadLettersResponse
+	203, // 237: perdure.v1.Admin.RedriveDeadLetters:output_type -> perdure.v1.RedriveDeadLettersResponse
+	206, // 238: perdure.v1.Admin.PurgeDeadLetters:output_type -> perdure.v1.PurgeDeadLettersResponse
+	100, // 239: perdure.v1.Admin.SaveCluster:output_type -> perdure.v1.SaveClusterResponse
+	105, // 240: perdure.v1.Admin.LoadCluster:output_type -> perdure.v1.LoadClusterResponse
+	110, // 241: perdure.v1.Admin.ReadState:output_type -> perdure.v1.ReadStateResponse
+	112, // 242: perdure.v1.Admin.MarkLoaded:output_type -> perdure.v1.MarkLoadedResponse
+	114, // 243: perdure.v1.Admin.DiscardState:output_type -> perdure.v1.DiscardStateResponse
+	116, // 244: perdure.v1.Admin.ForceQuorum:output_type -> perdure.v1.ForceQuorumResponse
+	119, // 245: perdure.v1.Admin.ListSites:output_type -> perdure.v1.ListSitesResponse
+	124, // 246: perdure.v1.Admin.SwitchSite:output_type -> perdure.v1.SwitchSiteResponse
+	126, // 247: perdure.v1.Admin.PromoteSite:output_type -> perdure.v1.PromoteSiteResponse
+	129, // 248: perdure.v1.Admin.ReleaseSite:output_type -> perdure.v1.ReleaseSiteResponse
+	131, // 249: perdure.v1.Admin.SiteLost:output_type -> perdure.v1.SiteLostResponse
+	134, // 250: perdure.v1.Admin.ListStores:output_type -> perdure.v1.ListStoresResponse
+	137, // 251: perdure.v1.Admin.ListDurables:output_type -> perdure.v1.ListDurablesResponse
+	54,  // 252: perdure.v1.Admin.EnsureDurable:output_type -> perdure.v1.SubscribeOpened
+	141, // 253: perdure.v1.Admin.DeleteDurable:output_type -> perdure.v1.DeleteDurableResponse
+	143, // 254: perdure.v1.Admin.Purge:output_type -> perdure.v1.PurgeResponse
+	145, // 255: perdure.v1.Admin.PurgeMessages:output_type -> perdure.v1.PurgeMessagesResponse
+	147, // 256: perdure.v1.Admin.PauseDurable:output_type -> perdure.v1.PauseDurableResponse
+	149, // 257: perdure.v1.Admin.RewindDurable:output_type -> perdure.v1.RewindDurableResponse
+	151, // 258: perdure.v1.Admin.Unsubscribe:output_type -> perdure.v1.UnsubscribeResponse
+	153, // 259: perdure.v1.Admin.EnsureEndpoint:output_type -> perdure.v1.EnsureEndpointResponse
+	155, // 260: perdure.v1.Admin.ListClients:output_type -> perdure.v1.ListClientsResponse
+	159, // 261: perdure.v1.Admin.DisconnectClient:output_type -> perdure.v1.DisconnectClientResponse
+	161, // 262: perdure.v1.Admin.CoreServers:output_type -> perdure.v1.CoreServersResponse
+	164, // 263: perdure.v1.Admin.ChangeCoreServers:output_type -> perdure.v1.ChangeCoreServersResponse
+	166, // 264: perdure.v1.Admin.RemoveServer:output_type -> perdure.v1.RemoveServerResponse
+	168, // 265: perdure.v1.Admin.RaiseLevel:output_type -> perdure.v1.RaiseLevelResponse
+	170, // 266: perdure.v1.Admin.PutUser:output_type -> perdure.v1.PutUserResponse
+	172, // 267: perdure.v1.Admin.RemoveUser:output_type -> perdure.v1.RemoveUserResponse
+	174, // 268: perdure.v1.Admin.ListUsers:output_type -> perdure.v1.ListUsersResponse
+	177, // 269: perdure.v1.Admin.ExportUsers:output_type -> perdure.v1.ExportUsersResponse
+	180, // 270: perdure.v1.Admin.StopServer:output_type -> perdure.v1.StopServerResponse
+	182, // 271: perdure.v1.Admin.Status:output_type -> perdure.v1.StatusResponse
+	192, // 272: perdure.v1.Admin.Stats:output_type -> perdure.v1.StatsResponse
+	210, // 273: perdure.v1.Admin.Events:output_type -> perdure.v1.EventsResponse
+	214, // 274: perdure.v1.Admin.LogLevels:output_type -> perdure.v1.LogLevelsResponse
+	214, // 275: perdure.v1.Admin.SetLogLevels:output_type -> perdure.v1.LogLevelsResponse
+	217, // 276: perdure.v1.Admin.Diagnose:output_type -> perdure.v1.DiagnoseResponse
+	209, // [209:277] is the sub-list for method output_type
+	141, // [141:209] is the sub-list for method input_type
+	141, // [141:141] is the sub-list for extension type_name
+	141, // [141:141] is the sub-list for extension extendee
+	0,   // [0:141] is the sub-list for field type_name
 }
 
 func init() { file_api_perdure_v1_perdure_proto_init() }
@@ -18905,7 +19162,7 @@ func file_api_perdure_v1_perdure_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_perdure_v1_perdure_proto_rawDesc), len(file_api_perdure_v1_perdure_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   221,
+			NumMessages:   224,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -575,6 +575,7 @@ const (
 	Admin_SetReadOnly_FullMethodName        = "/perdure.v1.Admin/SetReadOnly"
 	Admin_PauseLink_FullMethodName          = "/perdure.v1.Admin/PauseLink"
 	Admin_LeadCluster_FullMethodName        = "/perdure.v1.Admin/LeadCluster"
+	Admin_VerifyCluster_FullMethodName      = "/perdure.v1.Admin/VerifyCluster"
 	Admin_DeadLetters_FullMethodName        = "/perdure.v1.Admin/DeadLetters"
 	Admin_RedriveDeadLetters_FullMethodName = "/perdure.v1.Admin/RedriveDeadLetters"
 	Admin_PurgeDeadLetters_FullMethodName   = "/perdure.v1.Admin/PurgeDeadLetters"
@@ -658,6 +659,9 @@ type AdminClient interface {
 	// LeadCluster moves the leadership of a cluster to one of its services. It needs the
 	// cluster's leader, and may be repeated.
 	LeadCluster(ctx context.Context, in *LeadClusterRequest, opts ...grpc.CallOption) (*LeadClusterResponse, error)
+	// VerifyCluster lets every replica of a cluster read its data from the disk, and repair
+	// damaged entries from the others. Each response has the progress, and the last one the result.
+	VerifyCluster(ctx context.Context, in *VerifyClusterRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[VerifyClusterResponse], error)
 	// DeadLetters returns the next dead letters of a store. It needs the leader of the store's
 	// cluster, as the other two calls do.
 	DeadLetters(ctx context.Context, in *DeadLettersRequest, opts ...grpc.CallOption) (*DeadLettersResponse, error)
@@ -917,6 +921,25 @@ func (c *adminClient) LeadCluster(ctx context.Context, in *LeadClusterRequest, o
 	return out, nil
 }
 
+func (c *adminClient) VerifyCluster(ctx context.Context, in *VerifyClusterRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[VerifyClusterResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[0], Admin_VerifyCluster_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[VerifyClusterRequest, VerifyClusterResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Admin_VerifyClusterClient = grpc.ServerStreamingClient[VerifyClusterResponse]
+
 func (c *adminClient) DeadLetters(ctx context.Context, in *DeadLettersRequest, opts ...grpc.CallOption) (*DeadLettersResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(DeadLettersResponse)
@@ -949,7 +972,7 @@ func (c *adminClient) PurgeDeadLetters(ctx context.Context, in *PurgeDeadLetters
 
 func (c *adminClient) SaveCluster(ctx context.Context, in *SaveClusterRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[SaveClusterResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[0], Admin_SaveCluster_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[1], Admin_SaveCluster_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -968,7 +991,7 @@ type Admin_SaveClusterClient = grpc.ServerStreamingClient[SaveClusterResponse]
 
 func (c *adminClient) LoadCluster(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[LoadClusterRequest, LoadClusterResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[1], Admin_LoadCluster_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[2], Admin_LoadCluster_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -981,7 +1004,7 @@ type Admin_LoadClusterClient = grpc.BidiStreamingClient[LoadClusterRequest, Load
 
 func (c *adminClient) ReadState(ctx context.Context, in *ReadStateRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReadStateResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[2], Admin_ReadState_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[3], Admin_ReadState_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -1070,7 +1093,7 @@ func (c *adminClient) ReleaseSite(ctx context.Context, in *ReleaseSiteRequest, o
 
 func (c *adminClient) SiteLost(ctx context.Context, in *SiteLostRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[SiteLostResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[3], Admin_SiteLost_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[4], Admin_SiteLost_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -1397,6 +1420,9 @@ type AdminServer interface {
 	// LeadCluster moves the leadership of a cluster to one of its services. It needs the
 	// cluster's leader, and may be repeated.
 	LeadCluster(context.Context, *LeadClusterRequest) (*LeadClusterResponse, error)
+	// VerifyCluster lets every replica of a cluster read its data from the disk, and repair
+	// damaged entries from the others. Each response has the progress, and the last one the result.
+	VerifyCluster(*VerifyClusterRequest, grpc.ServerStreamingServer[VerifyClusterResponse]) error
 	// DeadLetters returns the next dead letters of a store. It needs the leader of the store's
 	// cluster, as the other two calls do.
 	DeadLetters(context.Context, *DeadLettersRequest) (*DeadLettersResponse, error)
@@ -1557,6 +1583,9 @@ func (UnimplementedAdminServer) PauseLink(context.Context, *PauseLinkRequest) (*
 }
 func (UnimplementedAdminServer) LeadCluster(context.Context, *LeadClusterRequest) (*LeadClusterResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method LeadCluster not implemented")
+}
+func (UnimplementedAdminServer) VerifyCluster(*VerifyClusterRequest, grpc.ServerStreamingServer[VerifyClusterResponse]) error {
+	return status.Error(codes.Unimplemented, "method VerifyCluster not implemented")
 }
 func (UnimplementedAdminServer) DeadLetters(context.Context, *DeadLettersRequest) (*DeadLettersResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeadLetters not implemented")
@@ -1953,6 +1982,17 @@ func _Admin_LeadCluster_Handler(srv interface{}, ctx context.Context, dec func(i
 	}
 	return interceptor(ctx, in, info, handler)
 }
+
+func _Admin_VerifyCluster_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(VerifyClusterRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(AdminServer).VerifyCluster(m, &grpc.GenericServerStream[VerifyClusterRequest, VerifyClusterResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Admin_VerifyClusterServer = grpc.ServerStreamingServer[VerifyClusterResponse]
 
 func _Admin_DeadLetters_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(DeadLettersRequest)
@@ -2873,6 +2913,11 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 		},
 	},
 	Streams: []grpc.StreamDesc{
+		{
+			StreamName:    "VerifyCluster",
+			Handler:       _Admin_VerifyCluster_Handler,
+			ServerStreams: true,
+		},
 		{
 			StreamName:    "SaveCluster",
 			Handler:       _Admin_SaveCluster_Handler,

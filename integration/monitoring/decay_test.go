@@ -1,0 +1,33 @@
+//go:build prometheus
+
+package monitoring
+
+import (
+	"slices"
+
+	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/internal/bitrot"
+)
+
+// troubleData damages a pending message on one server, and then on all.
+func (s *shop) troubleData(p *prometheus) {
+	s.publish("orders", 1)
+	s.AwaitIdentical("main")
+	damage := func(servers ...*harness.Node) {
+		for _, n := range servers {
+			records, err := bitrot.Publishes(n.Data)
+			s.must(err)
+			newest := slices.MaxFunc(records, func(a, b bitrot.Record) int { return int(a.Index) - int(b.Index) })
+			s.must(newest.Flip(bitrot.Header))
+		}
+		_, err := s.client.Admin().VerifyCluster(s.ctx, "main", nil)
+		s.must(err)
+	}
+	damage(s.Nodes[0])
+	p.fires("PerdureDataRepaired", `server="s1"`, nil)
+	damage(s.Nodes...)
+	p.fires("PerdureDataDamaged", `cluster="main"`, nil)
+	_, err := s.client.Admin().PurgeStore(s.ctx, "orders", 0)
+	s.must(err)
+	p.ends("PerdureDataDamaged")
+}
