@@ -1,6 +1,6 @@
 # Few verbs. What each check does stands in .ci/run.
 
-.PHONY: check ci cross lint test long short race watermill chaos members moves fuzz sim storm soak long-soak poison fencing takeover urgent links sites greedy flights polls bench proto fmt demo release deploy-check deploy-all
+.PHONY: check ci cross lint test long short race watermill chaos members moves decay decay-cost fuzz sim storm soak long-soak poison fencing takeover urgent links sites greedy flights polls bench proto fmt demo release deploy-check deploy-all
 
 SEED ?= 1
 SEEDS ?= 1
@@ -46,6 +46,12 @@ members: ## server replace and a new read replica end in 30 of 30 rounds, with t
 
 moves: ## moves 200 MB to another cluster with two kills; 50 kills beside a voter of weight 0; 100 MB in a read replica in memory
 	go test -tags long ./integration -run 'TestMoveUnderLoad|TestVoterThatDoesNotLead|TestReadReplicaInMemory' -count 1 -parallel 1 -v -move-mb 200 -yield-kills 50 -reader-mb 100
+
+decay: ## 100 damaged entries on each of three servers, in a backlog of 1 GB; it needs 4 GB in TMPDIR
+	go test -tags long ./integration -run TestDecayOnEveryServer -count 1 -v -timeout 30m -decay-mb 1000
+
+decay-cost: ## what the verification in the background costs publishers and idle servers, in alternating runs; ARGS='-decay-rounds 10'
+	go test -tags long ./integration -run '^$$' -bench BackgroundVerification -benchtime 1x -v -timeout 60m $(ARGS)
 
 fuzz: ## guided fuzzing, two seconds for each target; the ordinary tests run only their seeds
 	.ci/run fuzz

@@ -8,7 +8,7 @@ var workloads = []workload{
 var faults = []fault{
 	// Crashes.
 	kill, killMany, restart, rollingRestart, restartAll, freeze, partition, brokenLink, unreachable, wipe, powerLoss, powerLossOfAll,
-	fullDisk, clockStep,
+	decay, fullDisk, clockStep,
 	// Clients.
 	killClient, closeClient, freezeClient,
 	// The operator.

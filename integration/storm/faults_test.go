@@ -21,6 +21,7 @@ var faults = []fault{
 	{name: "cut", do: cut},
 	{name: "isolate-leader", do: isolateLeader},
 	{name: "wipe", do: wipe, needs: []resource{redundancy}},
+	{name: "decay", do: decay, needs: []resource{redundancy}},
 	{name: "resize", do: resize, needs: []resource{definition}, only: withoutSites},
 	{name: "move", do: move, needs: []resource{definition}},
 	{name: "switch", do: switchSite, needs: []resource{definition}, only: withSites},
