@@ -251,6 +251,8 @@ func TestStatusReportsAnEntryWithoutAWholeCopy(t *testing.T) {
 	t.Parallel()
 	testnet.Bubble(t, func(t *testing.T) {
 		d := newDecaying(t, "sync", 20)
+		const lost = "service main-1 on server s1 has 1 damaged entry: no server has a whole copy of 1 message of store flights; " +
+			"to continue, delete what is lost: perdure store purge flights --ids 4"
 		index := must(bitrot.Publishes(d.nodes[0].config.Data))[3].Index
 		for server := range d.nodes {
 			d.spoil(server, 200+server, 3)
@@ -261,11 +263,11 @@ func TestStatusReportsAnEntryWithoutAWholeCopy(t *testing.T) {
 		}
 		d.awaitProblem("server s3 may have a whole copy, and does not answer")
 		d.restart(2)
-		d.awaitProblem("service main-1 on server s1: " + lostText(index))
+		d.awaitProblem(lost)
 		d.wantEvent(0, "data-damaged")
 		d.wantMetric(0, `perdure_cluster_damaged_entries{cluster="main"} 1`)
 		d.restart(0, 1, 2)
-		d.awaitProblem("service main-1 on server s1: " + lostText(index))
+		d.awaitProblem(lost)
 		if _, err := d.service(0).Log.Command(index); !errors.Is(err, raftlog.ErrCorrupt) {
 			t.Error(err)
 		}
@@ -279,10 +281,6 @@ func TestStatusReportsAnEntryWithoutAWholeCopy(t *testing.T) {
 	})
 }
 
-func lostText(index uint64) string {
-	return fmt.Sprintf("entry %d of the log is damaged, and no member has a whole copy", index)
-}
-
 func TestRepairContinuesWhenTheWholeCopyReturns(t *testing.T) {
 	t.Parallel()
 	testnet.Bubble(t, func(t *testing.T) {
@@ -291,7 +289,7 @@ func TestRepairContinuesWhenTheWholeCopyReturns(t *testing.T) {
 		d.spoil(1, 200, 3)
 		d.nodes[2].stop()
 		d.restart(0, 1)
-		d.awaitProblem("its repair waits")
+		d.awaitProblem("whose repair waits")
 		time.AfterFunc(5*time.Second, func() { d.nodes[2] = open(t, d.nodes[2].config) })
 		d.wantDelivery()
 		d.awaitProblem("")

@@ -36,7 +36,7 @@ func (rep *Reporter) collectClusters(ctx context.Context, out *table.Scrape, v *
 		}
 		c.service(view, h, surveys[h])
 		if h.Running() {
-			out.Count(table.Damaged, rep.Mender.Condition(ctx, h).Damaged, view.Name)
+			out.Count(table.Damaged, rep.Mender.Damaged(ctx, h), view.Name)
 		}
 		reportStandby(out, rep.Services.SitesOf(ctx, view))
 		if every := view.Backup.Every; every > 0 {

@@ -109,8 +109,8 @@ func (rep *Reporter) clusterStatus(ctx context.Context, m *perdurepb.StatusReque
 			out.Problems = slices.Concat(out.Problems, h.Stall.Problems(time.Now(), "its services"), h.Saved.Load().Problems())
 		}
 		if h.Running() {
-			data := rep.Mender.Condition(ctx, h)
-			out.Problems, out.Warnings = append(out.Problems, data.Problems...), append(out.Warnings, data.Warnings...)
+			problems, warnings := rep.Mender.Condition(ctx, h)
+			out.Problems, out.Warnings = append(out.Problems, problems...), append(out.Warnings, warnings...)
 		}
 	}
 	out.Problems = append(out.Problems, rep.gateProblems(c, led)...)

@@ -3,13 +3,11 @@ package decay
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"log/slog"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/cluster/raftlog"
 	"github.com/perdure/perdure/internal/eventlog"
 	"github.com/perdure/perdure/server/datadir"
@@ -27,10 +25,6 @@ const (
 	tellAfter = 10 * time.Second
 	// failuresAtOnce bounds the failed repairs of one replica in one round. The others wait for the next round.
 	failuresAtOnce = 16
-	// problemsShown bounds the entries of one replica that a status names.
-	problemsShown = 8
-	// warnFor is how long the status mentions a repair.
-	warnFor = verifyEvery
 )
 
 // Options are what a Mender needs.
@@ -49,6 +43,7 @@ type Mender struct {
 	Options
 	wake  process.Signal
 	notes *notes
+	lost  sync.Map // by copy: the last lostText
 
 	mu struct {
 		sync.Mutex
@@ -111,10 +106,11 @@ func (m *Mender) attend(ctx context.Context, h *hosted.Service) told {
 	m.retry(ctx, h)
 	if n := h.Log.Repaired(); n > t.repaired {
 		m.Process.Logger.Warn("damaged entries are repaired", "cluster", h.Known.Name, "service", h.Name, "entries", n-t.repaired)
-		m.Process.Events.Add(eventlog.Repaired, h.Known.Name, "service %s of cluster %s has repaired %s from other servers", h.Name, h.Known.Name, entries(n-t.repaired))
+		m.Process.Events.Add(eventlog.Repaired, h.Known.Name, "service %s of cluster %s has repaired %s from other servers",
+			h.Name, h.Known.Name, entries(n-t.repaired))
 		t.repaired, t.at = n, time.Now()
 	}
-	list, err := harms(ctx, h, h.Log.Damaged())
+	list, err := neededOf(ctx, h, h.Log.Damaged())
 	if err != nil {
 		return t
 	}
@@ -131,8 +127,8 @@ func (m *Mender) attend(ctx context.Context, h *hosted.Service) told {
 			if d.Waits != "" {
 				level = slog.LevelWarn
 			}
-			m.Process.Logger.Log(ctx, level, "a damaged entry is not repaired", "cluster", h.Known.Name, "service", h.Name, "err", d.text)
-			m.Process.Events.Add(eventlog.Damaged, h.Known.Name, "service %s of cluster %s: %s", h.Name, h.Known.Name, d.text)
+			m.Process.Logger.Log(ctx, level, "a damaged entry is not repaired", "cluster", h.Known.Name, "service", h.Name, "err", d.Error())
+			m.Process.Events.Add(eventlog.Damaged, h.Known.Name, "service %s of cluster %s: %s", h.Name, h.Known.Name, d.Error())
 		}
 	}
 	if !slices.Equal(indexes, m.notes.get(h.Copy).Damaged) {
@@ -146,14 +142,14 @@ func (m *Mender) attend(ctx context.Context, h *hosted.Service) told {
 // attempt, because a follower may want it.
 func (m *Mender) retry(ctx context.Context, h *hosted.Service) {
 	all := h.Log.Damaged()
-	needed, err := harms(ctx, h, all)
+	needed, err := neededOf(ctx, h, all)
 	if err != nil || len(all) == 0 {
 		return
 	}
 	first, _ := h.Log.FirstIndex() // it never fails
 	all = slices.DeleteFunc(all, func(d raftlog.Damage) bool {
-		_, harmful := slices.BinarySearchFunc(needed, d.Index, func(n harm, index uint64) int { return cmp.Compare(n.Index, index) })
-		return time.Since(d.Tried) < min(retryEvery, d.Tried.Sub(d.Since)) || !harmful && !d.Tried.IsZero() && d.Index >= first
+		_, isNeeded := slices.BinarySearchFunc(needed, d.Index, func(n raftlog.Damage, index uint64) int { return cmp.Compare(n.Index, index) })
+		return time.Since(d.Tried) < min(retryEvery, d.Tried.Sub(d.Since)) || !isNeeded && !d.Tried.IsZero() && d.Index >= first
 	})
 	slices.SortStableFunc(all, func(a, b raftlog.Damage) int { return a.Tried.Compare(b.Tried) })
 	for failures := 0; len(all) > 0 && failures < failuresAtOnce && ctx.Err() == nil; all = all[1:] {
@@ -161,73 +157,4 @@ func (m *Mender) retry(ctx context.Context, h *hosted.Service) {
 			failures++
 		}
 	}
-}
-
-// harm is a damaged entry that the service needs.
-type harm struct {
-	raftlog.Damage
-	text string // for the operator
-}
-
-// harms returns those of the damaged entries that hold a needed message, or are not applied yet.
-func harms(ctx context.Context, h *hosted.Service, all []raftlog.Damage) (list []harm, err error) {
-	if len(all) == 0 {
-		return nil, nil
-	}
-	status, err := h.Group.Status(ctx)
-	if err != nil {
-		return nil, err
-	}
-	err = h.Group.Do(ctx, func(cluster.Now) {
-		for _, d := range all {
-			needed := d.Index > status.Applied
-			h.Machine.Live(cluster.Range{Lo: d.Index, Hi: d.Index + 1}, func(uint64) { needed = true })
-			if needed {
-				list = append(list, harm{d, d.Error()})
-			}
-		}
-	})
-	return list, err
-}
-
-// Condition is what a server knows about the data of one of its services.
-type Condition struct {
-	Damaged            uint64 // needed entries whose repair has failed; a damaged state counts as one
-	Problems, Warnings []string
-}
-
-// Condition describes a service that runs.
-func (m *Mender) Condition(ctx context.Context, h *hosted.Service) (c Condition) {
-	where := fmt.Sprintf("service %s on server %s", h.Name, m.Process.Name)
-	failed := slices.DeleteFunc(h.Log.Damaged(), func(d raftlog.Damage) bool { return d.Tried.IsZero() })
-	list, err := harms(ctx, h, failed)
-	if err != nil { // so nothing says that the messages are gone
-		for _, d := range failed {
-			list = append(list, harm{d, d.Error()})
-		}
-	}
-	c.Damaged = uint64(len(list))
-	for _, d := range list[:min(len(list), problemsShown)] {
-		c.Problems = append(c.Problems, where+": "+d.text)
-	}
-	if len(list) > problemsShown {
-		c.Problems = append(c.Problems, fmt.Sprintf("%s has %s in all", where, entries(c.Damaged)))
-	}
-	if m.notes.get(h.Copy).Broken {
-		c.Damaged, c.Problems = c.Damaged+1, append(c.Problems, where+" "+brokenText)
-	}
-	if t, _ := m.toldOf(h.Log); t.repaired > 0 && time.Since(t.at) < warnFor {
-		c.Warnings = append(c.Warnings, fmt.Sprintf("%s has repaired %s; check its disk", where, entries(t.repaired)))
-	}
-	return c
-}
-
-// brokenText follows the name of a service whose pages or positions are damaged.
-const brokenText = "has a damaged state on its disk, which no repair covers; stop the server, and start it with an empty data directory"
-
-func entries(n uint64) string {
-	if n == 1 {
-		return "1 damaged entry"
-	}
-	return fmt.Sprintf("%d damaged entries", n)
 }

@@ -43,11 +43,12 @@ type share struct {
 
 // verified is its answer.
 type verified struct {
-	Next, Until              uint64 // equal at the end
-	Entries, Bytes, Repaired uint64 // of this share
-	Total                    uint64 // bytes of all shares, roughly; only in the first answer
-	Unverified               string // why the server cannot continue
-	Condition                       // at the end
+	Next, Until              uint64   // equal at the end
+	Entries, Bytes, Repaired uint64   // of this share
+	Total                    uint64   // bytes of all shares, roughly; only in the first answer
+	Unverified               string   // why the server cannot continue
+	Damaged                  uint64   // at the end
+	Problems                 []string // the same
 }
 
 // verifySome answers verifyCall.
@@ -75,7 +76,8 @@ func (m *Mender) verifySome(ctx context.Context, q share) (verified, error) {
 	if m.judge(h, err); err != nil && !errors.Is(err, raftlog.ErrCorrupt) {
 		a.Unverified = fault.Plain(err)
 	}
-	a.Next, a.Condition = a.Until, m.Condition(ctx, h)
+	a.Next, a.Damaged = a.Until, m.Damaged(ctx, h)
+	a.Problems, _ = m.Condition(ctx, h)
 	return a, nil
 }
 
