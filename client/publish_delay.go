@@ -1,7 +1,6 @@
 package client
 
 import (
-	"slices"
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
@@ -13,11 +12,21 @@ import (
 // delay as a delivery time after 1970, and asks for the time before it first sends the batch. Then
 // it adds the answer. The batch does not change afterwards, so the store recognises it when it is
 // sent again. One answer serves all batches that were in the window at the request.
+//
+// Each frame also marks the messages that have a delay, and says how much of it has passed. So the
+// store can count the rest without a wall clock.
 
 // delays says which messages of an encoded batch have a delay in place of a delivery time.
 type delays struct {
 	from, to  int // where the batch is in the data to send
+	before    int // how many messages the batches before it have
 	positions []int
+}
+
+// origin is the time from which the delays of a batch count.
+type origin struct {
+	cluster int64     // nanoseconds since 1970; 0 until the delays are delivery times
+	heard   time.Time // when the publisher learned it
 }
 
 // addMessage adds m to a builder. If m has a delay, it appends its position to delayed.
@@ -63,24 +72,41 @@ func (b *batch) encode(from *message.Builder, delayed []int, how message.Compres
 // delaysOf returns the delays of a transaction of size bytes, which ends with the batches. delayed
 // has the positions for each of them.
 func delaysOf(size int, batches [][]byte, delayed [][]int) (list []delays) {
-	for i, b := range slices.Backward(batches) {
-		if len(delayed[i]) > 0 {
-			list = append(list, delays{size - len(b), size, delayed[i]})
-		}
+	for _, b := range batches {
 		size -= len(b)
+	}
+	before := 0
+	for i, b := range batches {
+		if len(delayed[i]) > 0 {
+			list = append(list, delays{size, size + len(b), before, delayed[i]})
+		}
+		h, _ := message.ParseHeader(b) // the server refuses a batch without a header
+		size, before = size+len(b), before+int(h.Count)
 	}
 	return list
 }
 
-// schedule turns the delays of b into delivery times. now is the time of the cluster.
-func (b *batch) schedule(now int64) {
+// schedule turns the delays of b into delivery times.
+func (b *batch) schedule(from origin) {
 	for _, d := range b.delays {
-		if err := message.Postpone(b.data[d.from:d.to], d.positions, now); err != nil {
+		if err := message.Postpone(b.data[d.from:d.to], d.positions, from.cluster); err != nil {
 			panic(err) // the publisher has encoded the batch itself
 		}
-		b.origin = now
+		for _, i := range d.positions {
+			i += d.before
+			b.marks = append(b.marks, make([]byte, max(0, i/8+1-len(b.marks)))...)
+			b.marks[i/8] |= 1 << (i % 8)
+		}
+		b.origin = from
 	}
 	b.delays = nil
+}
+
+// mark tells the server which messages of b have a delay, and how much of it has passed.
+func (b *batch) mark(r *perdurepb.PublishRequest) {
+	if r.DelayMarks, r.DelaysFrom = b.marks, 0; b.marks != nil {
+		r.DelaysFrom = b.origin.cluster + int64(time.Since(b.origin.heard))
+	}
 }
 
 // needsTime reports whether the next batch to send has delays.
@@ -107,7 +133,7 @@ func (p *Publisher) hearTime(l *publishLink, now int64) {
 	l.asking, l.inFlight, l.progress = false, max(0, l.inFlight-1), time.Now()
 	for _, b := range p.mu.win.batches {
 		if b.asked {
-			b.schedule(now)
+			b.schedule(origin{now, l.progress})
 		}
 	}
 	l.wake.nudge()

@@ -84,7 +84,8 @@ type batch struct {
 
 	delays []delays // until they are delivery times
 	asked  bool     // the publisher has asked for the time since the batch came into the window
-	origin int64    // the time from which the delays count; 0 until they are delivery times
+	origin origin
+	marks  []byte // see PublishRequest.DelayMarks
 
 	transaction bool     // data has the head and the batches of a transaction
 	keyed       bool     // which has a publish key

@@ -11,8 +11,8 @@ import (
 const (
 	// MaxPublishKeyLen is the longest publish key, in bytes.
 	MaxPublishKeyLen = 256
-	// PublishKeyWindow is how long a store remembers a publish key. Time in which the cluster is suspended or
-	// down does not count.
+	// PublishKeyWindow is how long a store remembers a publish key. The time runs only while the cluster has a leader
+	// and is not suspended. Below level 2, up to a minute of each outage counts.
 	PublishKeyWindow = 10 * time.Minute
 )
 

@@ -69,8 +69,9 @@ func (p *Publisher) sendNext(l *publishLink) {
 	b, sequence, attempt := p.mu.win.take()
 	b.left = time.Now()
 	if b.delays != nil {
-		b.schedule(p.mu.clock.now().UnixNano())
+		b.schedule(origin{p.mu.clock.now().UnixNano(), b.left})
 	}
+	b.mark(&l.request)
 	if l.opened.ReportsDone && p.c.events != nil {
 		p.mu.unheard.add(sequence, b.count)
 	}

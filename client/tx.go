@@ -472,7 +472,7 @@ func (p *Publisher) publishIf(ctx context.Context, head *perdurepb.Transaction, 
 		return Receipt{}, err
 	}
 	for _, d := range b.delays {
-		t.delays = append(t.delays, delays{len(t.data) - len(b.data), len(t.data), d.positions})
+		t.delays = append(t.delays, delays{len(t.data) - len(b.data), len(t.data), 0, d.positions})
 	}
 	r, err := t.wait(ctx)
 	if len(r.stores) > 0 {

@@ -83,10 +83,10 @@ func (t *transacting) wait(ctx context.Context) (transacted, error) {
 	if t.tries.since.IsZero() {
 		t.tries = *retryFor(t.c.cfg.retry)
 	}
-	var origin int64
+	var from origin
 	for {
 		if t.sent == nil {
-			if err := t.send(ctx, origin); err != nil {
+			if err := t.send(ctx, from); err != nil {
 				return transacted{}, err
 			}
 		}
@@ -101,7 +101,7 @@ func (t *transacting) wait(ctx context.Context) (transacted, error) {
 		if errors.Is(err, ErrOutcomeUnknown) {
 			return transacted{}, err
 		}
-		origin, t.sent = t.sent.origin, nil // it was refused
+		from, t.sent = t.sent.origin, nil // it was refused
 		// The publisher has tried again after all other temporary errors.
 		if !errors.Is(err, ErrStoreFull) && !errors.Is(err, ErrOverloaded) || !t.tries.wait(ctx) {
 			return transacted{}, err
@@ -109,8 +109,8 @@ func (t *transacting) wait(ctx context.Context) (transacted, error) {
 	}
 }
 
-// send makes one try. The delays count from origin, which is 0 unless an earlier try has set it.
-func (t *transacting) send(ctx context.Context, origin int64) error {
+// send makes one try. The delays count from an origin, which is zero unless an earlier try has set it.
+func (t *transacting) send(ctx context.Context, from origin) error {
 	p, err := t.through, error(nil)
 	if p == nil || p.lacksSession() {
 		if p, err = t.c.txPublisher(ctx, t.endpoint); err != nil {
@@ -121,8 +121,8 @@ func (t *transacting) send(ctx context.Context, origin int64) error {
 	b.data, b.count, b.transaction, b.keyed = t.data, 1, true, t.keyed
 	if t.delays != nil {
 		b.data, b.delays = slices.Clone(t.data), t.delays
-		if origin != 0 {
-			b.schedule(origin)
+		if from.cluster != 0 {
+			b.schedule(from)
 		}
 	}
 	if err := p.pushBatch(ctx, b); err != nil {

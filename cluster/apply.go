@@ -23,6 +23,9 @@ func (r *Replica) apply(now Now, entries []*pb.Entry) error {
 		r.edges.applied(e.GetIndex(), len(e.GetData()))
 		if r.role == raft.StateLeader && !r.led && e.GetTerm() == r.term {
 			r.led, r.sealedTerm, r.stamp = true, r.term, max(r.stamp, r.edges.stamp)
+			if r.steady() {
+				r.stamp = r.edges.stamp // the log has lost what this replica sealed beyond that
+			}
 			r.compareSeats()
 			r.leading.Lead(r.term, now)
 			r.askForReaders()
@@ -51,7 +54,7 @@ func (r *Replica) applyEntry(e *pb.Entry) error {
 		// A command decided in another term than the entry's is void: its leader no
 		// longer leads.
 		if r.open.decided == e.GetTerm() {
-			entry.Stamp = max(entry.Stamp, r.open.stamp)
+			entry.Stamp, r.unlogged = r.open.stampAfter(entry.Stamp), unlogged{since: r.now.Mono}
 			entry.Commands, entry.Offsets = r.open.commands, r.open.offsets
 		}
 	}

@@ -227,7 +227,7 @@ func (s *survey) take(e *pb.Entry) error {
 	}
 	err := s.open.open(e.GetData())
 	if err == nil && s.open.decided == e.GetTerm() {
-		s.stamp = max(s.stamp, s.open.stamp)
+		s.stamp = s.open.stampAfter(s.stamp)
 	}
 	return err
 }

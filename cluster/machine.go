@@ -10,8 +10,8 @@ type Now struct {
 type Entry struct {
 	Index uint64
 	Term  uint64
-	// Stamp is the cluster time T of the entry in nanoseconds since 1970. It
-	// never falls from one entry to the next.
+	// Stamp is the cluster time T of the entry in nanoseconds since 1970. An entry with commands never
+	// lowers it. From [LevelSteady] on, an entry without commands may set it to any time; see time.go.
 	Stamp int64
 	// Commands are the commands merged into the entry, in order. They alias the
 	// entry: a machine may remember where they are, never the slices. Empty for
@@ -71,7 +71,13 @@ type Previewing interface {
 }
 
 // NewestLevel is the highest level that a machine of this version can have.
-const NewestLevel = 1
+const NewestLevel = 2
+
+// Dated is implemented by machines that can load a state with a time of its own.
+type Dated interface {
+	// StateTime returns the cluster time T of the state. Below [LevelSteady], the leader's stamps continue from there.
+	StateTime() int64
+}
 
 // Leading is the additional work of a machine while its replica leads. All its state
 // is volatile and may be lost at any moment. It is called in the group's turns only.

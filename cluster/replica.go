@@ -117,6 +117,7 @@ type Replica struct {
 	appliedT  uint64 // term of applied
 	stamp     int64  // of the last entry applied or sealed
 	sealMono  int64  // when stamp was given, 0 before the first of a term
+	unlogged  unlogged
 	confState *pb.ConfState
 	open      opened
 
@@ -440,7 +441,7 @@ func (r *Replica) Stored(w StorageWrite, eff *Effects) error {
 			return err
 		}
 		r.confState, r.installs, r.told = meta.GetConfState(), false, nothingTold
-		r.applied, r.appliedT = meta.GetIndex(), meta.GetTerm()
+		r.applied, r.appliedT, r.unlogged = meta.GetIndex(), meta.GetTerm(), unlogged{since: r.now.Mono}
 	}
 	if hs := w.Write.HardState; hs != nil {
 		r.stored = hs.GetTerm()
@@ -491,6 +492,9 @@ func (r *Replica) observe(rd raft.Ready) {
 		clear(r.echoed)
 	}
 	was := r.leader
+	if leader != was || term != r.term {
+		r.unlogged.turn(r.contact, r.now)
+	}
 	r.term, r.role, r.leader = term, role, leader
 	r.loans.review(role, term)
 	if leader != 0 {

@@ -97,8 +97,10 @@ func (r *Replica) give() bool {
 				s.release()
 				s.release = nil
 			}
-			r.sealed.Push(s)
-			r.uncommitted += s.bytes
+			if s.proposals+s.internal > 0 { // nobody waits for a correction of the time
+				r.sealed.Push(s)
+				r.uncommitted += s.bytes
+			}
 			h.bytes -= s.bytes
 		}
 		h.entries, h.data = slices.Delete(h.entries, 0, n), slices.Delete(h.data, 0, n)
@@ -128,8 +130,9 @@ func (r *Replica) sealNext(now Now) bool {
 	}
 	r.inEntries += n
 	r.unsealed -= size - entryHeaderSize
+	stamp := r.stampEntry(now)
 	if n == 1 && len(r.commands) == 0 && len(proposals[0].Memory) >= size {
-		r.sealInPlace(&proposals[0], size, now)
+		r.sealInPlace(&proposals[0], size, stamp, now)
 		return true
 	}
 	for _, c := range r.commands {
@@ -140,7 +143,7 @@ func (r *Replica) sealNext(now Now) bool {
 		h.buf = make([]byte, 0, max(size, min(2*cap(h.buf), sealBytes+2*mergeTarget)))
 	}
 	start := len(h.buf)
-	data := beginEntry(h.buf, r.term, r.nextStamp(now))
+	data := beginEntry(h.buf, r.term, stamp)
 	for _, c := range r.commands {
 		data = appendCommand(data, c, nil)
 	}
@@ -159,9 +162,9 @@ const EntryFront = entryHeaderSize + commandHeader
 
 // sealInPlace makes an entry of size bytes in the memory that ends with the body of
 // p. Only Raft sees that memory. Once Raft has copied it, it is released.
-func (r *Replica) sealInPlace(p *Proposal, size int, now Now) {
+func (r *Replica) sealInPlace(p *Proposal, size int, stamp int64, now Now) {
 	data := p.Memory[len(p.Memory)-size:]
-	head := beginEntry(data[:0], r.term, r.nextStamp(now))
+	head := beginEntry(data[:0], r.term, stamp)
 	head = binary.LittleEndian.AppendUint32(head, uint32(p.size()))
 	copy(data[len(head):], p.Command)
 	sealEntry(data)
@@ -191,18 +194,19 @@ func (r *Replica) take() (n, size int) {
 	return n, size
 }
 
-// nextStamp returns the cluster time T of the next entry. T never falls. When a
+// nextStamp returns the cluster time T of the next entry below [LevelSteady]. T never falls. When a
 // leader takes over, T may jump to the wall clock. Afterwards it advances at most
 // twice as fast as the leader's monotonic clock, so a wall clock that jumps expires
 // nothing. It advances at least half as fast, so what waits for its time does not wait
 // for a wall clock that was set back.
 func (r *Replica) nextStamp(now Now) int64 {
-	next := now.Wall
+	next, stamp := now.Wall, r.stamp
+	if m, ok := r.machine.(Dated); ok {
+		stamp = max(stamp, m.StateTime())
+	}
 	if r.sealMono != 0 {
 		passed := now.Mono - r.sealMono
-		next = min(max(next, r.stamp+passed/2), r.stamp+2*passed)
+		next = min(max(next, stamp+passed/2), stamp+2*passed)
 	}
-	r.stamp = max(r.stamp, next)
-	r.sealMono = max(now.Mono, 1)
-	return r.stamp
+	return max(stamp, next)
 }

@@ -26,10 +26,10 @@ func TestClusterTimeAdvances(t *testing.T) {
 	} {
 		second := int64(time.Second)
 		now := Now{Mono: tc.mono * second, Wall: 50*year + tc.wall*second}
-		if bound := r.latestStamp(now); bound != 50*year+max(tc.want, tc.wall)*second {
+		if bound := max(r.comingStamp(now), now.Wall); bound != 50*year+max(tc.want, tc.wall)*second {
 			t.Errorf("after %d s a delay counts from %d ns, and the time is %d s", tc.mono, bound-50*year, tc.want)
 		}
-		if got := r.nextStamp(now); got != 50*year+tc.want*second {
+		if got := r.stampEntry(now); got != 50*year+tc.want*second {
 			t.Errorf("after %d s the time is %d ns, want %d s", tc.mono, got-50*year, tc.want)
 		}
 	}

@@ -40,6 +40,8 @@ type Status struct {
 	// Held says that this replica was elected, and that the gate holds everything back: a majority of
 	// the standbys is silent, or has stored nothing for an election timeout.
 	Held bool
+	// Ahead is how far the stamp of a leader's next entry is ahead of the wall clocks. It is negative if the stamp is behind.
+	Ahead time.Duration
 	// Rank and ElectionTimeout decide when the replica campaigns.
 	Rank            int
 	ElectionTimeout time.Duration
@@ -59,6 +61,9 @@ func (r *Replica) Status(now Now) Status {
 		Applied: r.applied, First: r.edges.first, Hash: r.machine.Hash(), Quorum: r.Quorum(now), Seats: r.Seats(), Joint: len(r.confState.GetVotersOutgoing()) > 0,
 		Revision: r.members.revision, Gate: r.members.gate, Protected: r.protected(), Held: r.reportsHeld(),
 		Rank: r.opts.Rank, ElectionTimeout: time.Duration(r.opts.electionTimeout()),
+	}
+	if r.led {
+		s.Ahead = time.Duration(r.comingStamp(now) - now.Wall)
 	}
 	if s.Joint {
 		s.Halves = [][]uint64{slices.Clone(r.confState.GetVoters()), slices.Clone(r.confState.GetVotersOutgoing())}

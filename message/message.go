@@ -25,9 +25,9 @@ type Message struct {
 	// DeliverAt is the earliest time of delivery, between the years 1678 and 2262. The
 	// zero time means at once.
 	DeliverAt time.Time
-	// DeliverAfter delays the delivery. The client turns it into DeliverAt when it sends the
-	// message, with the time of the cluster. So received messages never have it, and a Builder
-	// refuses it.
+	// DeliverAfter delays the delivery, whatever happens to the clocks meanwhile.
+	// The client turns it into DeliverAt when it sends the message, with the time of the
+	// cluster. So received messages never have it, and a Builder refuses it.
 	DeliverAfter time.Duration
 	// Key is the key for last-value and map durables: at most 256 bytes of UTF-8, or
 	// empty for none.

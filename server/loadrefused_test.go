@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
@@ -141,10 +140,6 @@ func testLoadRefused(t *testing.T) {
 		if other.services.All()[0].Suspended.Load() {
 			t.Error("it is suspended")
 		}
-	}
-	_, err = n.load(&perdurepb.LoadOpen{Replace: true}, crafted(t, statefile.Manifest{Cluster: "main", Time: time.Now().Add(24 * time.Hour).UnixNano()}, &statefile.Store{Name: "flights"}))
-	if e := wantReason(t, err, perdurepb.Reason_REASON_LOAD_REFUSED); !strings.Contains(e.Message, "ahead of the clock") {
-		t.Errorf("a state of tomorrow: %s", e.Message)
 	}
 	for what, first := range map[string]*perdurepb.LoadClusterRequest{"no open": {}, "a chunk": {Chunk: file}, "both": {Open: &perdurepb.LoadOpen{Cluster: "main"}, Chunk: file}} {
 		stream, err := n.admin.LoadCluster(n.ctx())

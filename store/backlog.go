@@ -54,7 +54,8 @@ func (s *dueSet) add(r Range, from int, time int64) {
 
 // mayWait reports whether a message of d may wait for its time.
 func (d *durableState) mayWait() bool {
-	return d.store.ext != nil && d.store.ext.delayed.set.Len() > 0 || d.ext != nil && d.ext.held.set.Len() > 0
+	x := d.store.ext
+	return x != nil && x.timed.set.Len()+x.delayed.set.Len() > 0 || d.ext != nil && d.ext.held.set.Len() > 0
 }
 
 // sortAll gives d a dueSet, if it needs one and has none.
@@ -72,10 +73,12 @@ func (d *durableState) sortOut(r Range, time int64) {
 		d.sortAll()
 		return
 	}
-	delayed, held := &d.store.extensions().delayed.set, &d.extensions().held.set
+	x, held := d.store.extensions(), &d.extensions().held.set
 	d.pending.Runs(r.First, r.Last, func(first message.ID, n uint64) bool {
-		outside(delayed, Range{first, first + message.ID(n-1)}, func(r Range) {
-			outside(held, r, func(r Range) { d.due.add(r, 0, time) })
+		outside(&x.timed.set, Range{first, first + message.ID(n-1)}, func(r Range) {
+			outside(&x.delayed.set, r, func(r Range) {
+				outside(held, r, func(r Range) { d.due.add(r, 0, time) })
+			})
 		})
 		return true
 	})

@@ -46,7 +46,7 @@ func (m *Machine) Browse(r Reading, batches int) (found []Found, next message.ID
 		return nil, 0
 	}
 	from := max(r.From, 1)
-	if first := s.index.since(r.Since); first > from {
+	if first := s.since(r.Since); first > from {
 		from = first
 	}
 	for work := 0; from <= r.Until; {
@@ -141,14 +141,16 @@ func wantedRuns(wants []*durable.Pending, first, last message.ID) (runs []Range)
 }
 
 // since returns the first id of the page that has the first batch with a stamp of at least t,
-// or of a page before it. Stamps never fall from one batch to the next.
-func (x *index) since(t int64) message.ID {
+// or of a page before it.
+func (s *storeState) since(t int64) message.ID {
+	x := &s.index
 	if t <= 0 || len(x.pages) == 0 {
 		return 0
 	}
+	end := s.sorted(t)
 	page, _ := slices.BinarySearchFunc(x.pages, t, func(p *indexPage, t int64) int {
 		x.open(p)
-		if p.batches[0].stamp < t {
+		if b := &p.batches[0]; b.stamp < t && b.first < end {
 			return -1
 		}
 		return 1

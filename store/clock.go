@@ -3,15 +3,21 @@ package store
 import (
 	"math"
 	"slices"
+	"sort"
 
 	"github.com/perdure/perdure/durable"
 	"github.com/perdure/perdure/message"
 )
 
-// clock is the time of one store, from which durations are measured. It runs as R does, not
-// while the cluster is suspended, and continues when the state is loaded elsewhere. So a message
-// keeps the rest of its time to live. Unlike R it also runs between two leaders, for up to maxGap: a
-// change of leader delays nothing, and messages do not expire while all servers are down.
+// The machine has two times. T is the cluster time: it follows the wall clocks, in both directions, and gives stamps
+// and delivery times their meaning. R is the running time, in which all durations count. R runs only while the cluster has a
+// leader and is not suspended, and no wall clock affects it. Below LevelSteady, clock_level1.go says how both advance.
+
+// LevelSteady separates R from T, and adds the command Delays. It equals cluster.LevelSteady.
+const LevelSteady Level = 2
+
+// clock is the time of one store, from which durations are measured. It runs as R does, and continues when
+// the state is loaded elsewhere. So a message keeps the rest of its time to live.
 //
 // Batches have only their cluster time T. lost says how much less has passed since then.
 type clock struct {
@@ -38,39 +44,36 @@ func (m *Machine) timed(s *storeState) {
 	}
 }
 
-// maxGap is the most that the time of the stores advances from one entry to the next. A leader logs
-// an entry at least twice as often while something waits for its time, so only the time without a
-// leader is longer, and the jump of a clock.
-const maxGap = 60e9
-
-// curb keeps the time of the stores from advancing by more than maxGap. The first entry of a leader has the time
-// of the last one before it, so R includes the time without a leader. gap is the time since the last
-// entry.
-func (m *Machine) curb(gap int64) {
-	if gap <= maxGap {
+// pass takes the stamp of an entry. An entry without commands corrects T, and lets no time pass.
+func (m *Machine) pass(term uint64, stamp int64, empty bool) {
+	passed := max(0, stamp-m.time) // T is ahead if the state was loaded below LevelSteady
+	if empty {
+		passed = 0
+	}
+	if stamp != m.time+passed {
+		for _, s := range m.stores {
+			if len(s.index.pages) > 0 {
+				m.timed(s) // later, T would not tell the age of the messages any more
+			}
+		}
+	}
+	if m.time = stamp; m.suspended {
 		return
 	}
-	for _, s := range m.stores {
-		if s.ext != nil {
-			s.ext.clock.touch()
-			s.ext.clock.shift -= gap - maxGap
-			m.alarms.running = 1
-		}
+	m.running += passed
+	if term > m.term {
+		m.wake()
+	}
+	if term > m.term || m.lingering {
+		m.linger(passed)
 	}
 }
 
-// bridge continues the time of the stores after a change of leader. gap is the time since the last
-// entry.
-func (m *Machine) bridge(gap int64) {
-	for _, s := range m.stores {
-		if s.ext == nil {
-			continue
-		}
-		s.ext.clock.touch()
-		s.ext.clock.shift += min(gap, maxGap)
-		m.alarms.running = 1 // the leader's alarms are new
+// wake has the leader propose an Advance, which finds the alarms. They are not part of the state.
+func (m *Machine) wake() {
+	if slices.ContainsFunc(m.stores, func(s *storeState) bool { return s.ext != nil }) {
+		m.alarms.running = 1
 	}
-	m.linger(gap)
 }
 
 // linger leaves a dynamic durable at least half of its time to live under a new leader. Without a
@@ -97,11 +100,8 @@ func (m *Machine) now(s *storeState) int64 { return m.running + s.ext.clock.shif
 // born returns the store's time at which b was stored.
 func (s *storeState) born(b *batch) int64 {
 	list := s.ext.clock.lost
-	i := len(list) - 1
-	for i > 0 && list[i].from > b.first {
-		i--
-	}
-	return b.stamp - list[i].time
+	after := sort.Search(len(list), func(i int) bool { return list[i].from > b.first })
+	return b.stamp - list[max(0, after-1)].time
 }
 
 // date notes when the messages from first on are stored, which are the newest.
@@ -122,7 +122,53 @@ func (m *Machine) date(s *storeState, first message.ID) {
 	} else {
 		c.lost = c.lost[:0]
 	}
-	c.lost = append(c.lost, lost{from: first, time: now})
+	if c.lost = append(c.lost, lost{from: first, time: now}); len(c.lost) > maxLost && m.level >= LevelSteady {
+		c.join()
+	}
+}
+
+// maxLost is how many corrections and pauses of its time a store remembers for its messages.
+const maxLost = 1024
+
+// join merges the two neighbours that differ least, except the newest. Their messages count as younger by at most that difference.
+func (c *clock) join() {
+	gap := func(i int) int64 { return max(c.lost[i].time-c.lost[i-1].time, c.lost[i-1].time-c.lost[i].time) }
+	best := 1
+	for i := 2; i < len(c.lost)-1; i++ {
+		if gap(i) < gap(best) {
+			best = i
+		}
+	}
+	c.lost[best-1].time = min(c.lost[best-1].time, c.lost[best].time)
+	c.lost = slices.Delete(c.lost, best, best+1)
+}
+
+// sorted returns an id below which the first batch with a stamp of at least t lies, if there is one. Below that id, no batch
+// with a lower stamp follows it. Stamps fall only where T was set back, and the clock has these places.
+func (s *storeState) sorted(t int64) message.ID {
+	list := s.extensions().clock.lost
+	for i := 1; i < len(list); i++ {
+		if list[i].time >= list[i-1].time {
+			continue
+		}
+		if b := s.index.before(list[i].from); b != nil && b.stamp >= t {
+			return list[i].from
+		}
+	}
+	return ^message.ID(0)
+}
+
+// before returns the last batch that ends below an id, or nil.
+func (x *index) before(id message.ID) *batch {
+	page, at, _ := x.find(id)
+	if at == 0 {
+		if page--; page < 0 {
+			return nil
+		}
+		x.open(x.pages[page])
+		at = len(x.pages[page].batches)
+	}
+	return &x.pages[page].batches[at-1]
 }
 
 // first returns the id of the first message in the index, which must not be empty.

@@ -239,7 +239,7 @@ func (x *session) decode(b []byte) error {
 	return d.end()
 }
 
-// appendTo stores ids, entries and stamps as differences: they ascend. Compaction moves a batch to a
+// appendTo stores ids, entries and stamps as differences: they ascend. The difference of a stamp that falls wraps around. Compaction moves a batch to a
 // later entry, so an entry may lie before the previous one. That difference and a compacted batch
 // need level 1. They are in a longer record, which has 0 in the place of the count.
 func (p *indexPage) appendTo(dst []byte) []byte {
@@ -308,7 +308,7 @@ func loadPage(number uint64, b []byte) (*indexPage, error) {
 		later, live := d.uint64(), d.uint64()
 		first := next + gap
 		if d.failed || first < next || first == 0 || count == 0 || first+count < first || live == 0 || p.count == pageBatches ||
-			entry+more < entry || later > math.MaxInt64-stamp {
+			entry+more < entry || stamp+later > math.MaxInt64 {
 			return nil, errDecode
 		}
 		next, entry, stamp = first+count, entry+more-less, stamp+later

@@ -260,6 +260,9 @@ func Command(c []byte) string {
 	if len(c) == 0 {
 		return "empty command"
 	}
+	if d, command := splitDelays(c); len(command) < len(c) {
+		return fmt.Sprintf("delays from=%d marks=%d %s", d.From, len(d.Marks), Command(command))
+	}
 	le := binary.LittleEndian
 	switch {
 	case c[0] == kindPublish, c[0] == kindPublishControl:

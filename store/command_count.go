@@ -5,7 +5,7 @@ import "github.com/perdure/perdure/message"
 // MessagesIn returns how many messages a command brings, whether the machine stores them or not.
 func MessagesIn(c []byte) (n int) {
 	var batches [][]byte
-	switch {
+	switch _, c = splitDelays(c); {
 	case len(c) == 0:
 	case c[0] == kindPublish, c[0] == kindPublishControl:
 		p, _ := decodePublish(c)

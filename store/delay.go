@@ -12,7 +12,7 @@ import (
 )
 
 // A message can have a time to live, and a time before which it is not delivered. The store has a
-// calendar of each. Messages that wait for their time are pending like others; only the
+// calendar of each, and one of delays. Messages that wait for their time are pending like others; only the
 // dispatchers skip them. A durable has one more calendar, of messages whose delivery failed.
 
 // LevelCalendar keeps the calendars of stores on sheets, and lets an Advance count durables and keys
@@ -89,8 +89,8 @@ func (v Durable) NextDue(from, until message.ID) (first message.ID, n uint64, ok
 		if first, n, ok = d.pending.NextRun(from); !ok || first > until {
 			return from, 0, false
 		}
-		if d.store.ext != nil {
-			first, n = d.store.ext.delayed.next(first, n)
+		if x := d.store.ext; x != nil {
+			first, n = x.delayed.next(x.timed.next(first, n))
 		}
 		if d.ext != nil && n > 0 {
 			first, n = d.ext.held.next(first, n)
@@ -102,40 +102,50 @@ func (v Durable) NextDue(from, until message.ID) (first message.ID, n uint64, ok
 }
 
 // control notes times to live and times of delivery of the messages of a batch, which is stored
-// now.
-func (m *Machine) control(s *storeState, b message.Batch, first message.ID) {
+// now. The command has so many messages before the batch.
+func (m *Machine) control(s *storeState, b message.Batch, first message.ID, before int) {
 	m.timed(s)
-	var ttl, at int64
+	var run times
 	from := 0
 	for i := 0; i <= b.Count(); i++ {
-		var t, a int64
+		var t times
 		if i < b.Count() {
-			if t, a, _ = b.Control(i); t == ttl && a == at {
+			if t.ttl, t.at, _ = b.Control(i); m.scratch.delays.has(before + i) {
+				t.at, t.delay = 0, m.scratch.delays.until(t.at)
+			}
+			if t == run {
 				continue
 			}
 		}
 		if i > from {
-			m.schedule(s, ttl, at, first+message.ID(from), first+message.ID(i-1))
+			m.schedule(s, run, first+message.ID(from), first+message.ID(i-1))
 		}
-		ttl, at, from = t, a, i
+		run, from = t, i
 	}
 }
 
+// times are the time to live, the delivery time and the delay of a message. Each may be 0.
+type times struct{ ttl, at, delay int64 }
+
 // schedule notes times for a run of messages that were stored now.
-func (m *Machine) schedule(s *storeState, ttl, at int64, first, last message.ID) {
+func (m *Machine) schedule(s *storeState, t times, first, last message.ID) {
 	x := s.ext
-	if ttl > 0 && ttl < maxTTL {
-		m.alarm(s, m.note(&x.expiry, m.now(s)+ttl, first, last))
+	if t.ttl > 0 && t.ttl < maxTTL {
+		m.alarm(s, m.note(&x.expiry, m.now(s)+t.ttl, first, last))
 		if m.level < LevelCalendar && x.expiry.Crowded() {
 			x.expiry.Sweep(s.index.mayHave)
 		}
 	}
-	if at > m.time {
-		x.delayed.set.Add(first, last)
-		m.alarmAt(m.note(&x.delayed.Calendar, at, first, last))
+	if t.at > m.time {
+		x.timed.set.Add(first, last)
+		m.alarmAt(m.note(&x.timed.Calendar, t.at, first, last))
 		if m.level < LevelCalendar {
-			x.delayed.sweep(s.index.mayHave)
+			x.timed.sweep(s.index.mayHave)
 		}
+	}
+	if t.delay > 0 {
+		x.delayed.set.Add(first, last)
+		m.alarm(s, m.note(&x.delayed.Calendar, m.now(s)+t.delay, first, last))
 	}
 }
 
@@ -154,13 +164,15 @@ func (s *storeState) sweep(r Range) {
 		return
 	}
 	s.ext.expiry.Discard(r, s.index.has)
-	s.ext.delayed.Discard(r, func(sheet Range) bool {
-		if s.index.has(sheet) {
-			return true
-		}
-		s.ext.delayed.set.Delete(sheet.First, sheet.Last)
-		return false
-	})
+	for _, w := range [...]*waits{&s.ext.timed, &s.ext.delayed} {
+		w.Discard(r, func(sheet Range) bool {
+			if s.index.has(sheet) {
+				return true
+			}
+			w.set.Delete(sheet.First, sheet.Last)
+			return false
+		})
+	}
 }
 
 // has reports whether a batch of the index has one of these ids.
@@ -198,22 +210,31 @@ func (m *Machine) applyCalendars(s *storeState, work *budget) error {
 	if err != nil {
 		return err
 	}
-	runs := m.takeDue(s, &x.delayed.Calendar, m.time, work)
-	for _, r := range runs {
-		x.delayed.set.Delete(r.First, r.Last)
+	m.ripen(s, &x.timed, m.time, work)
+	m.ripen(s, &x.delayed, m.now(s), work)
+	if at, ok := x.expiry.Next(); ok {
+		m.alarm(s, at)
 	}
-	err = m.share(s, runs, func(d *durableState, r Range) error {
+	if at, ok := x.timed.Next(); ok {
+		m.alarmAt(at)
+	}
+	if at, ok := x.delayed.Next(); ok {
+		m.alarm(s, at)
+	}
+	return nil
+}
+
+// ripen releases the messages of s whose wait has ended.
+func (m *Machine) ripen(s *storeState, w *waits, now int64, work *budget) {
+	runs := m.takeDue(s, &w.Calendar, now, work)
+	for _, r := range runs {
+		w.set.Delete(r.First, r.Last)
+	}
+	_ = m.share(s, runs, func(d *durableState, r Range) error { // which cannot fail
 		d.sortOut(r, m.time)
 		m.events.ripe(d, r)
 		return nil
 	})
-	if at, ok := x.expiry.Next(); ok {
-		m.alarm(s, at)
-	}
-	if at, ok := x.delayed.Next(); ok {
-		m.alarmAt(at)
-	}
-	return err
 }
 
 // takeDue removes the runs whose time has come from a calendar of s, as far as the work allows.

@@ -13,8 +13,8 @@
 //
 // Equal entries leave equal states and give equal results on every replica.
 // There is no clock here, no goroutine, no random number, no I/O, and no map is
-// ranged over. Time comes with the entry: T, the stamp, for instants, and R, T
-// without the time between leaders and the time while suspended, for durations.
+// ranged over. Time comes with the entry: T, the stamp, for instants, and R, the
+// running time, for durations. clock.go says how both advance.
 //
 // A command that does not decode changes nothing. It is counted and answered with
 // [Invalid], because a malformed entry must not stop every replica for ever. A

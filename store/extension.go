@@ -26,7 +26,8 @@ type extension interface {
 type storeExtensions struct {
 	clock    clock
 	expiry   durable.Calendar // by the store's time: when messages expire
-	delayed  waits            // by T: when messages may be delivered
+	timed    waits            // by T: when messages with a delivery time may be delivered
+	delayed  waits            // by the store's time: the same for messages with a delay
 	keys     publishKeys
 	branches branches // of a source of links
 	inlets   inlets   // of a destination
@@ -38,12 +39,13 @@ func (x *storeExtensions) each(yield func(kind byte, p extension)) {
 	if x != nil {
 		yield(pageClock, &x.clock)
 		yield(pageExpiry, &x.expiry)
-		yield(pageDelayed, &x.delayed)
+		yield(pageTimed, &x.timed)
 		yield(pagePublishKeys, &x.keys)
 		yield(pageBranches, &x.branches)
 		yield(pageInlets, &x.inlets)
 		yield(pageOrigins, &x.origins)
 		yield(pageArrivals, &x.arrivals)
+		yield(pageDelayed, &x.delayed)
 	}
 }
 

@@ -23,6 +23,7 @@ const (
 	kindCompact        = 12 // see AppendCompact
 	kindLease          = 13 // see leases.go
 	kindForward        = 14 // store u64, source, positions, batch; see Forward
+	kindDelays         = 15 // from i64, length u32, marks, a PublishControl or a Transact; see Delays
 
 	// Protobuf commands, of api/state/v1.
 	kindOpenSession       = 16
@@ -104,6 +105,7 @@ func init() {
 		kindCompact:        {feature: extendedState, level: LevelCompact, what: "a compaction"},
 		kindLease:          {feature: extendedState, subject: aDurable, level: LevelLeases, what: "a lease"},
 		kindForward:        {feature: extendedState, subject: aStore, level: LevelLinks, what: "a link"},
+		kindDelays:         {feature: extendedState, level: LevelSteady, what: "a delay"},
 
 		kindOpenSession:       {feature: firstRelease, proto: applying((*Machine).openSession)},
 		kindCloseSession:      {feature: firstRelease, proto: applying((*Machine).closeSession)},

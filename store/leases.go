@@ -268,9 +268,10 @@ func (d *durableState) leased() bool {
 }
 
 // keepTime sets an alarm while d has leases. Without entries, the time of its store would fall behind.
+// The leader logs entries long before the alarm.
 func (m *Machine) keepTime(d *durableState) {
 	if d.leased() {
-		m.alarm(d.store, m.now(d.store)+maxGap/2)
+		m.alarm(d.store, m.now(d.store)+3600e9)
 	}
 }
 

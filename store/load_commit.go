@@ -50,7 +50,9 @@ func (m *Machine) loadCommit(c *statepb.LoadCommit) Result {
 	m.unstage(false)
 	ahead := now - m.running
 	// The times change before the stores get their content, because that looks at them.
-	m.time, m.running, m.session = max(m.time, g.state.time), now, max(m.session, g.state.session)
+	if m.running, m.session = now, max(m.session, g.state.session); m.level < LevelSteady {
+		m.time = max(m.time, g.state.time)
+	}
 	for _, s := range m.stores {
 		if s.ext != nil { // the time of the other stores continues
 			s.ext.clock.touch()
@@ -152,6 +154,7 @@ func (m *Machine) adopt(a *adoption, g *staging) {
 	s.index = f.index
 	s.index.move()
 	s.ext = f.ext
+	undated := f.ext == nil || m.level >= LevelSteady && !f.ext.clock.there
 	moveExtensions(s.ext.each)
 	if s.ext != nil {
 		s.ext.clock.shift += g.state.running - m.running
@@ -178,8 +181,11 @@ func (m *Machine) adopt(a *adoption, g *staging) {
 		}
 		m.rule(d) // durables that the file lacks may need a clock too
 	}
-	if f.ext == nil && s.ext != nil {
-		// The definition has rules that need the time. The messages are as old as when they were saved.
+	if g.state.time > m.time { // the next stamp may be lower than those of the file
+		m.timed(s)
+	}
+	if undated && s.ext != nil {
+		// The store needs the time, and the file had none. The messages are as old as when they were saved.
 		s.ext.clock.lost = []lost{{time: g.state.time - m.now(s)}}
 	}
 }

@@ -399,7 +399,7 @@ func (m *Machine) stageBatch(r *statefile.Batch, index uint64, offset uint32) er
 	if err != nil {
 		return fmt.Errorf("batch %v: %w", r.First, err)
 	}
-	if p.Count() != int(r.Count) || r.Stamp > state.time || r.Stamp < s.index.stamp() {
+	if p.Count() != int(r.Count) || m.level < LevelSteady && (r.Stamp > state.time || r.Stamp < s.index.stamp()) {
 		return fmt.Errorf("batch %v of %d messages does not fit the others", r.First, r.Count)
 	}
 	for _, d := range g.durables[r.Store] {

@@ -60,8 +60,8 @@ type Machine struct {
 
 // meta is what the machine knows beside stores, durables and sessions.
 type meta struct {
-	time     int64  // T: nanoseconds since 1970
-	running  int64  // R: nanoseconds, T without the time between leaders and suspended
+	time     int64  // T: nanoseconds since 1970; see clock.go
+	running  int64  // R: nanoseconds
 	term     uint64 // of the last entry
 	revision uint64 // of the last Deploy
 	session  uint64 // last session id given
@@ -84,6 +84,7 @@ type scratch struct {
 	key    [durable.KeyLen]byte
 	latest map[string]int // of one batch: positions in table.next; for look-ups only
 	text   []byte         // a key
+	delays Delays         // of the command that is being applied
 
 	limited []*durableState // they may have more than they are allowed
 	err     error           // of making room for a batch, or of superseding messages
@@ -132,7 +133,7 @@ func (m *Machine) Apply(index, term uint64, stamp int64, commands [][]byte, offs
 		}
 	}
 	m.applied, m.stamp = index, stamp
-	m.advance(term, stamp)
+	m.advance(term, stamp, len(commands) == 0)
 	var size uint32
 	for i, c := range commands {
 		size = max(size, offsets[i]+uint32(len(c)))
@@ -154,20 +155,14 @@ func (m *Machine) Apply(index, term uint64, stamp int64, commands [][]byte, offs
 	return out, nil
 }
 
-// advance updates the two times, and records a change of leader.
-func (m *Machine) advance(term uint64, stamp int64) {
+// advance updates the two times, and records a change of leader. empty says that the entry has no commands.
+func (m *Machine) advance(term uint64, stamp int64, empty bool) {
 	m.touchMeta()
-	now := max(m.time, stamp)
-	if term == m.term && !m.suspended {
-		m.running += now - m.time
-		m.curb(now - m.time)
-		if m.lingering {
-			m.linger(now - m.time)
-		}
-	} else if !m.suspended {
-		m.bridge(now - m.time)
+	if m.level >= LevelSteady {
+		m.pass(term, stamp, empty)
+	} else {
+		m.follow(term, stamp)
 	}
-	m.time = now
 	if term > m.term {
 		m.term = term
 		for _, d := range m.durables {
@@ -218,6 +213,8 @@ func (m *Machine) apply(c []byte, index uint64, offset uint32) (Result, error) {
 		return m.forward(c, index, offset), nil
 	case kindHold:
 		return m.applyHold(c), nil
+	case kindDelays:
+		return m.applyDelays(c, index, offset)
 	}
 	return m.applyProto(c)
 }
@@ -239,8 +236,11 @@ func (m *Machine) Applied() uint64 { return m.applied }
 func (m *Machine) Term() uint64 { return m.term }
 
 // Time returns two times of the last entry, in nanoseconds. T is the cluster time, since
-// 1970. R is the time for which the cluster has had a leader and was not suspended.
+// 1970. R is the running time, in which durations count.
 func (m *Machine) Time() (t, r int64) { return m.time, m.running }
+
+// StateTime implements cluster.Dated.
+func (m *Machine) StateTime() int64 { return m.time }
 
 // Revision returns the realm revision that was deployed last; 0 is none.
 func (m *Machine) Revision() uint64 { return m.revision }

@@ -12,6 +12,7 @@ import (
 
 // rig drives a machine and checks it after every entry.
 type rig struct {
+	pages disk // see restarted
 	t     testing.TB
 	m     *Machine
 	index uint64

@@ -27,12 +27,13 @@ const (
 	pagesOfStores   = 16
 	pageClock       = 16
 	pageExpiry      = 17
-	pageDelayed     = 18
+	pageTimed       = 18
 	pagePublishKeys = 19
 	pageBranches    = 20
 	pageInlets      = 21
 	pageOrigins     = 22
 	pageArrivals    = 23
+	pageDelayed     = 24 // of LevelSteady
 
 	// Kinds of extensions of durables; see durableExtensions.
 	pagesOfDurables = 32

@@ -20,7 +20,7 @@ type Posted struct {
 // EachPosted calls f for each batch that a command stored when it was applied with result r. A
 // command that was refused, or that repeats an earlier one, has none.
 func EachPosted(command []byte, r *Result, f func(Posted)) {
-	if r.Code != OK || r.Duplicate || len(command) < transactHeader {
+	if _, command = splitDelays(command); r.Code != OK || r.Duplicate || len(command) < transactHeader {
 		return
 	}
 	switch command[0] {

@@ -89,6 +89,7 @@ type posting struct {
 	matched bool          // scratch has the matches already, and pairs their number
 	pairs   uint64
 	control bool   // TTL, time of delivery and key of the messages count
+	before  int    // how many messages the earlier batches of the command have
 	from    uint64 // the publisher's session; 0: none
 	via     string // the store from which a link has brought the batch; "": none
 	origin  Origin // of such a batch
@@ -153,11 +154,14 @@ func (m *Machine) accept(s *storeState, data []byte, entry uint64, offset uint32
 	s.index.add(added)
 	m.entries.add(&added)
 	s.crammed = false // perhaps the store only retains them
+	if m.level >= LevelSteady {
+		m.timed(s) // otherwise a correction would give it a clock, and change the state of a suspended cluster
+	}
 	if s.ext != nil {
 		m.date(s, first)
 	}
 	if how.control && b.HasControl() {
-		m.control(s, b, first)
+		m.control(s, b, first, how.before)
 	}
 	if s.ext != nil { // else nothing waits
 		for _, list := range [][]*durableState{how.whole(s), m.scratch.hits} {

@@ -55,7 +55,7 @@ func (s *storeState) position(start *statepb.Start) message.ID {
 	if id := start.GetId(); id != 0 {
 		return message.ID(id)
 	}
-	return max(s.index.at(start.GetTime()), 1)
+	return max(s.at(start.GetTime()), 1)
 }
 
 // createDurableFrom applies a CreateDurableFrom. A durable that exists is not rewound.
@@ -168,9 +168,9 @@ func (x *index) want(first message.ID, n uint64, changed func(b *batch, needed u
 
 // at returns the id of the first message that was stored at or after t, or the highest id if
 // there is none.
-func (x *index) at(t int64) message.ID {
-	first := ^message.ID(0)
-	from := x.since(max(t, 1))
+func (s *storeState) at(t int64) message.ID {
+	x, first := &s.index, ^message.ID(0)
+	from := s.since(max(t, 1))
 	for page, at, ok := x.find(from); ok && page < len(x.pages); page, at = page+1, 0 {
 		p := x.pages[page]
 		x.open(p)

@@ -13,9 +13,11 @@ import (
 // restarted returns the machine as it is after a start.
 func (r *rig) restarted() *Machine {
 	r.t.Helper()
-	pages := disk{}
-	pages.save(r.t, r.m)
-	return pages.load(r.t, r.index)
+	if r.pages == nil {
+		r.pages = disk{}
+	}
+	r.pages.save(r.t, r.m)
+	return r.pages.load(r.t, r.index)
 }
 
 // A full store that found nothing to give up searches again when there is something, as a

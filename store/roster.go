@@ -286,7 +286,7 @@ func (m *Machine) fence(f *statepb.Fence) Result {
 }
 
 // absentAll makes all members absent, because a new leader has none of their streams. Their leases
-// begin with the next Advance: R may include the time without a leader until then.
+// begin with the next Advance: below LevelSteady, R includes the time without a leader until then.
 func (m *Machine) absentAll() {
 	for _, r := range treeOf(&m.rosters.byName).Values() {
 		m.rosters.absent, m.alarms.running = true, 1

@@ -2,7 +2,6 @@ package store
 
 import (
 	"fmt"
-	"slices"
 
 	statepb "github.com/perdure/perdure/api/state/v1"
 )
@@ -42,9 +41,7 @@ func (m *Machine) resume(*statepb.Resume) Result {
 		m.touchLoads()
 	}
 	m.suspended = false
-	if slices.ContainsFunc(m.stores, func(s *storeState) bool { return s.ext != nil }) {
-		m.alarms.running = 1 // an Advance finds what is due, also after a start or a load
-	}
+	m.wake()
 	m.useLate()
 	return Result{}
 }

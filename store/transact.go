@@ -157,10 +157,10 @@ func (m *Machine) carryOut(t *transaction, index uint64, offset uint32) (Result,
 	if r := m.possible(t); r.Code != OK {
 		return r, nil
 	}
-	r := Result{Posts: noPosts}
+	r, before := Result{Posts: noPosts}, 0
 	for i, p := range t.Posts {
 		a := m.accept(m.store(p.Store), t.batches[i], index, offset+t.at[i],
-			posting{only: m.byID[p.Durable], from: t.session, decided: true, control: true, matched: t.matched, pairs: t.pairs})
+			posting{only: m.byID[p.Durable], from: t.session, decided: true, control: true, before: before, matched: t.matched, pairs: t.pairs})
 		if a.result.Code != OK {
 			return r, fmt.Errorf("%w: post %d of a transaction that was possible: %s", ErrState, i, a.result.Detail)
 		}
@@ -169,7 +169,7 @@ func (m *Machine) carryOut(t *transaction, index uint64, offset uint32) (Result,
 		} else {
 			r.Interested = r.Interested || a.result.Interested
 		}
-		r.Posts = r.Posts.with(a.result.First)
+		r.Posts, before = r.Posts.with(a.result.First), before+int(a.result.Count)
 	}
 	for _, c := range t.Removes {
 		had, err := m.removeKeys(c)

@@ -92,7 +92,7 @@ func TestCheckpointSharesTheKeys(t *testing.T) {
 // Messages with different times share pages, and these go when the messages are gone.
 func TestCalendarsHaveFewPages(t *testing.T) {
 	const n = 100 * 128
-	for _, kind := range []byte{pageExpiry, pageDelayed} {
+	for _, kind := range []byte{pageExpiry, pageTimed} {
 		r := newRig(t)
 		r.deploy(&statepb.Store{}, standard(10, "a"))
 		r.want(OK, AppendRaise(nil, LevelCalendar))

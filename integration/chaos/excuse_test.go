@@ -24,10 +24,11 @@ const clientTimeout = 5 * time.Second
 type cause uint
 
 const (
-	cutOff     cause = 1 << iota // a client was killed, closed, frozen or cut off, or no leader answered
-	newHistory                   // a store moved to another class, or its cluster was formed again
-	oldRelease                   // a server may have run the previous release
-	timeStood                    // the cluster was suspended, or clocks were wrong
+	cutOff      cause = 1 << iota // a client was killed, closed, frozen or cut off, or no leader answered
+	newHistory                    // a store moved to another class, or its cluster was formed again
+	oldRelease                    // a server may have run the previous release
+	timeStood                     // the cluster was suspended, or clocks were wrong below level 2
+	clocksWrong                   // stamps and delivery times were wrong
 
 	unhealthy = cutOff | newHistory | oldRelease
 )

@@ -61,8 +61,8 @@ func startFragile(r *run) checks {
 			if a.err = cmp.Or(a.err, err); err != nil {
 				return
 			}
-			// A stamp is early by seconds while the clocks are behind.
-			o := occasion{span: span{sentAt(string(m.Body)), letter.Stamp()}, of: onlyPoisonDies, unless: unhealthy | timeStood, who: []string{"fragile-worker-"}}
+			sent := sentAt(string(m.Body))
+			o := occasion{span: span{sent, stampedAt(sent, letter.Stamp())}, of: onlyPoisonDies, unless: unhealthy | timeStood | clocksWrong, who: []string{"fragile-worker-"}}
 			if keyOf(string(m.Body)) != "poison" {
 				o.breach = fmt.Sprintf("%q is a dead letter", m.Body)
 			}

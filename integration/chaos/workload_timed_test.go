@@ -81,12 +81,13 @@ func checkTimes(l *life, g *ledger, d client.Delivery) {
 		return // the ledger has reported it
 	}
 	due := time.Unix(0, nanos)
+	sent := due.Add(-3 * time.Second) // or later
 	switch early := time.Until(due) - unsure - l.hazards.clocksAhead(); {
 	case kind == "after":
-		l.expect(early <= 0, delayInFull, oldRelease, d.Stamp(), "gets %v, %v early", d.ID(), time.Until(due))
+		l.expect(early <= 0, delayInFull, oldRelease, sent, "gets %v, %v early", d.ID(), time.Until(due))
 	case early > 0:
-		l.violate(notEarly, "%v comes %v early", d.ID(), time.Until(due))
+		l.expect(false, notEarly, clocksWrong, sent, "gets %v, %v before its delivery time", d.ID(), time.Until(due))
 	case kind == "short" && due.Sub(d.Stamp()) > shortLife+unsure && ranUntil(g, d.ID(), due):
-		l.violate(notExpired, "%v lives for %v, and comes although it was stored %v before its delivery time", d.ID(), shortLife, due.Sub(d.Stamp()))
+		l.expect(false, notExpired, clocksWrong, sent, "gets %v, which lives for %v and was stored %v before its delivery time", d.ID(), shortLife, due.Sub(d.Stamp()))
 	}
 }

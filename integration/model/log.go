@@ -5,6 +5,7 @@ package model
 type Entry struct {
 	Index, Term uint64
 	Stamp       int64
+	Corrects    bool // it may set the time back
 	Content     uint64
 	Results     uint64
 	State       uint64
@@ -92,7 +93,7 @@ func (j *Judge) Applied(replica uint64, e Entry) (first bool) {
 	}
 	if n := len(j.log.applied); n > 0 {
 		last := j.log.applied[n-1]
-		if e.Term < last.Term || e.Stamp < last.Stamp {
+		if e.Term < last.Term || e.Stamp < last.Stamp && !e.Corrects {
 			j.Failf("entry %d has term %d and stamp %d, the one before %d and %d", e.Index, e.Term, e.Stamp, last.Term, last.Stamp)
 		}
 	}

@@ -203,13 +203,35 @@ type reign struct {
 	stamp int64 // stamp of its first own entry; 0 before that
 }
 
+// steadiness adds up the time in which durations have run since the log reached store.LevelSteady.
+type steadiness struct {
+	on            bool
+	stamp, passed int64
+}
+
 // leadBegins records when a leader began to lead.
 func (w *world) leadBegins(term uint64) { w.reigns[term] = &reign{at: w.now} }
 
 // checkStamp checks that cluster time runs at most twice as fast as the leader's
-// monotonic time.
-func (w *world) checkStamp(e cluster.Entry) {
+// monotonic time. In a steady state, corrections apart, it runs no faster than the simulator's own time.
+func (w *world) checkStamp(e cluster.Entry, steady bool) {
+	before := w.steady.stamp
+	if w.steady.stamp = e.Stamp; steady && w.steady.on {
+		if len(e.Commands) > 0 {
+			w.steady.passed += e.Stamp - before
+		} else if e.Stamp != before {
+			w.seen.hit(TimeCorrected)
+		}
+		if w.steady.passed > w.now {
+			w.judge.Failf("durations have run for %d ns, and only %d ns have passed", w.steady.passed, w.now)
+		}
+		return
+	}
+	w.steady.on = steady && len(e.Commands) > 0
 	r := w.reigns[e.Term]
+	if steady {
+		return
+	}
 	if r == nil || len(e.Commands) == 0 {
 		return
 	}

@@ -42,6 +42,7 @@ const (
 	DurableDeleted
 	ChecksumApplied
 	ClockJumped
+	TimeCorrected
 	HourPassed
 	WatermarkRaised
 	MessageReturned
@@ -143,7 +144,7 @@ var eventNames = [events]string{
 	"session expired", "session given up", "redelivery", "redelivery after failover", "possible count above 0",
 	"written and not synced lost", "queued write lost", "fence seen", "leader isolated", "leader changed", "leadership transferred",
 	"silent death of a client", "subscriber force-closed", "acknowledgement of another's message", "settled before it was sent",
-	"durable created", "durable deleted", "checksum applied", "clock jumped", "an hour passed at once",
+	"durable created", "durable deleted", "checksum applied", "clock jumped", "time corrected", "an hour passed at once",
 	"watermark raised by a command", "message given back",
 	"crash at a bad moment", "command that makes no sense applied", "batch without a session", "store dropped",
 	"liveness with a lame replica", "group went quiet", "leader of a quiet group crashed", "quiet group roused after a fault",

@@ -16,9 +16,6 @@ func (k *kinds) renew() {
 	for _, c := range k.callers {
 		c.abandon()
 	}
-	if s := k.w.saved; s != nil { // back-offs stand still until the clocks have reached the time of the state
-		k.w.earliest = max(k.w.earliest, s.manifest.Time)
-	}
 	k.openLedger()
 	k.w.tellPast(k.tell)
 	for _, a := range k.durables { // the order does not matter

@@ -112,7 +112,7 @@ func (k *kinds) learn(_ *machine, e cluster.Entry, results []store.Result) {
 func (k *kinds) tell(t *told, index uint64) {
 	w := k.w
 	w.time = max(w.time, t.stamp)
-	k.book.advance(t.stamp)
+	k.book.advance(t.stamp, len(t.commands) == 0)
 	for i, c := range t.commands {
 		r := t.results[i]
 		if w.opts.Verbose && !w.again {

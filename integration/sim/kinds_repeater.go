@@ -71,10 +71,12 @@ type usedKey struct {
 	at       int64 // by the clock
 }
 
-// advance notes the time of an entry. The time of a store advances by at most a minute from one to the next.
-func (b *keyBook) advance(stamp int64) {
-	b.clock += min(max(0, stamp-b.stamp), 60*second)
-	b.stamp = max(b.stamp, stamp)
+// advance notes the time of an entry. The time of a store advances by no more than the stamps do.
+func (b *keyBook) advance(stamp int64, corrects bool) {
+	if !corrects {
+		b.clock += max(0, stamp-b.stamp)
+	}
+	b.stamp = stamp
 }
 
 // answeredByKey reports whether the publish key of a new transaction decides it, and compares that with the result.

@@ -39,7 +39,7 @@ func (m *machine) Loaded(applied uint64) error {
 
 // Apply implements cluster.Machine.
 func (m *machine) Apply(e cluster.Entry, out []store.Result) ([]store.Result, error) {
-	from, w := len(out), m.n.w
+	from, w, steady := len(out), m.n.w, m.Level() >= store.LevelSteady
 	m.n.checkKnown(e.Commands)
 	out, err := m.apply(e, out)
 	if err != nil {
@@ -50,13 +50,13 @@ func (m *machine) Apply(e cluster.Entry, out []store.Result) ([]store.Result, er
 	}
 	results := out[from:]
 	first := w.judge.Applied(m.n.replicaID, model.Entry{
-		Index: e.Index, Term: e.Term, Stamp: e.Stamp,
+		Index: e.Index, Term: e.Term, Stamp: e.Stamp, Corrects: len(e.Commands) == 0 && steady,
 		Content: m.contentOf(e), Results: m.resultsOf(results), State: m.Hash(),
 	})
 	w.note(m.n.id, "apply", e.Index, e.Term, uint64(len(e.Commands)))
 	if first {
 		w.work.learn(m, e, results)
-		w.checkStamp(e)
+		w.checkStamp(e, steady)
 	}
 	if w.judge.Err() != nil {
 		panic(errOver)

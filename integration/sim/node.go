@@ -102,9 +102,9 @@ func (n *node) now() cluster.Now { return cluster.Now{Mono: n.w.now - n.born + 1
 
 func (n *node) wall() int64 {
 	if n.frozen != 0 {
-		return max(n.frozen, n.w.earliest)
+		return n.frozen
 	}
-	return max(wallStart+n.w.now+n.skew, n.w.earliest)
+	return wallStart + n.w.now + n.skew
 }
 
 const wallStart = int64(1_790_000_000) * second

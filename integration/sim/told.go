@@ -36,16 +36,17 @@ type history struct {
 	again bool   // a new judge is being told the past
 	lag   int64  // running time R of the present epoch, less that of the judge
 
-	earliest int64                   // no clock shows an earlier time
-	token    uint64                  // the highest one that a client got
-	time     int64                   // cluster time T of the last entry
-	made     []*outgoing             // all batches
-	sums     []uint64                // of the messages, by number
-	firsts   map[uint64]*model.Batch // by the number of the first message
-	stamps   map[*model.Batch]int64  // of stored batches
-	gone     uint64                  // durables that no longer exist have ids of their own
-	heirs    map[uint64]uint64       // the ids of durables in the next epoch, by present id
-	next     map[durableName]uint64  // the same by name
+	steady steadiness
+	timed  bool                    // messages have delivery times
+	token  uint64                  // the highest one that a client got
+	time   int64                   // cluster time T of the last entry
+	made   []*outgoing             // all batches
+	sums   []uint64                // of the messages, by number
+	firsts map[uint64]*model.Batch // by the number of the first message
+	stamps map[*model.Batch]int64  // of stored batches
+	gone   uint64                  // durables that no longer exist have ids of their own
+	heirs  map[uint64]uint64       // the ids of durables in the next epoch, by present id
+	next   map[durableName]uint64  // the same by name
 }
 
 type durableName struct {
@@ -109,6 +110,7 @@ func (w *world) tell(t *told, index uint64) {
 
 // tellAgain makes a new judge, and lets the workload tell it the past.
 func (w *world) tellAgain() {
+	w.steady = steadiness{}
 	w.judge, w.log, w.lag, w.time, w.reigns = model.New(), nil, 0, 0, map[uint64]*reign{}
 	w.adopted, w.stamps = map[uint64]uint64{}, map[*model.Batch]int64{}
 	for _, b := range w.made {

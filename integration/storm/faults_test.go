@@ -20,6 +20,7 @@ var faults = []fault{
 	{name: "crash", do: crash},
 	{name: "cut", do: cut},
 	{name: "isolate-leader", do: isolateLeader},
+	{name: "clocks", do: stepClocks, needs: []resource{clocks}},
 	{name: "wipe", do: wipe, needs: []resource{redundancy}},
 	{name: "decay", do: decay, needs: []resource{redundancy}},
 	{name: "resize", do: resize, needs: []resource{definition}, only: withoutSites},
@@ -48,6 +49,7 @@ type resource int
 const (
 	redundancy resource = iota // the right to destroy data; the fault keeps it until the data is copied again
 	definition                 // the right to change the realm
+	clocks                     // the right to set the wall clocks
 	resources
 )
 

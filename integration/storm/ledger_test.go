@@ -42,7 +42,7 @@ type sight struct {
 type risk struct{ from, to time.Time }
 
 func newLedger() *ledger {
-	l := &ledger{books: map[string]*book{}}
+	l := &ledger{books: map[string]*book{timers: {}}}
 	for _, store := range stores {
 		l.books[store] = &book{}
 	}
@@ -63,7 +63,11 @@ func (l *ledger) mayLose(from time.Time, clusters ...*client.ClusterStatus) (end
 			l.with(store.Name, func(b *book) { b.risks = append(b.risks, r) })
 		}
 	}
-	return func() { r.to = time.Now() } // judge runs after all faults
+	return func() {
+		l.Lock()
+		defer l.Unlock()
+		r.to = time.Now()
+	}
 }
 
 // judge compares a book with the messages of its store. It returns how many confirmed ones were lost with an excuse.
@@ -154,6 +158,11 @@ func (s *storm) startClients(rng *rand.Rand) (finish func()) {
 		own := rand.New(rand.NewPCG(rng.Uint64(), 0))
 		publishers.Go(func() { s.ended("the publisher of "+store, s.publish(c, store, own, last)) })
 		subscribers.Go(func() { s.ended("the subscriber of "+store, s.subscribe(c, store)) })
+	}
+	if c := s.connect("client-" + timers); c != nil {
+		clients = append(clients, c)
+		own := rand.New(rand.NewPCG(rng.Uint64(), 0))
+		publishers.Go(func() { s.ended("the client of "+timers, s.watchTimers(c, own, last)) })
 	}
 	return func() {
 		close(last)

@@ -68,7 +68,7 @@ func (l layout) definition() []byte {
 		for _, server := range servers {
 			text += fmt.Sprintf("      - {name: on-%s, server: %[1]s}\n", server)
 		}
-		text += fmt.Sprintf("    stores: [{name: %s, endpoint: true, durables: [{name: archive, type: standard}, {name: work, type: standard}]}]\n", stores[i])
+		text += fmt.Sprintf("    stores: [{name: %s, endpoint: true, durables: [{name: archive, type: standard}, {name: work, type: standard}]}%s]\n", stores[i], []string{", " + timerStore, ""}[i])
 	}
 	return []byte(text)
 }
@@ -94,7 +94,7 @@ func (s *storm) open(dir string) bool {
 	var core []string
 	for _, name := range s.servers() {
 		host := s.net.Host(name)
-		n := &node{token: newToken(), network: server.Network{Listen: host.Listen, Dial: host.Dial}, config: server.Config{
+		n := &node{token: newToken(), network: server.Network{Listen: host.Listen, Dial: host.Dial, Now: s.wallClock}, config: server.Config{
 			Name: name, Data: filepath.Join(dir, name), ListenClient: s.net.FreeAddress(), ListenPeer: s.net.FreeAddress(), ListenOps: s.net.FreeAddress(),
 		}}
 		s.nodes, core = append(s.nodes, n), append(core, name+"="+n.config.ListenPeer)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -87,6 +88,7 @@ type storm struct {
 	admin    *client.Admin
 	ledger   *ledger
 	tokens   [resources]token
+	ahead    atomic.Int64 // of the servers' wall clocks
 
 	mu struct {
 		sync.Mutex

@@ -11,7 +11,7 @@ import (
 type Level uint32
 
 // The levels, by what needs them. Release 0.2.0 and those before it know only level 0.
-// Release 0.3.0 has level 1, so that level is frozen: the next change takes level 2.
+// Release 0.3.0 has level 1, so that level is frozen. Level 2 changes no command: from there on, the stamps of entries may fall.
 const (
 	// LevelRemoveServer adds the command that forgets a server.
 	LevelRemoveServer Level = 1
@@ -32,7 +32,7 @@ const (
 	LevelSites Level = 1
 
 	// NewestLevel is the highest level that this version knows.
-	NewestLevel Level = 1
+	NewestLevel Level = 2
 )
 
 // keyLevels has those of realm.LaterKeys that a definition may use only from a level on, each with words for errors.

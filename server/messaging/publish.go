@@ -132,7 +132,7 @@ func (p *publishStream) open(ctx context.Context, open *perdurepb.PublishOpen) (
 	var epoch uint16
 	var crossed crossing
 	if err := t.Do(ctx, func(svc *service.Service) {
-		p.clock.last, _ = svc.Time()
+		p.clock.open(t.Service.Group, svc)
 		st, ok := svc.Store(t.Store.ID)
 		if !ok {
 			crossed.refused = fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "cluster %s does not have store %s yet, or not any more; try again", t.Cluster.Name, t.Store.Name)
@@ -288,8 +288,8 @@ func (p *publishStream) answerTime(ctx context.Context) error {
 	}
 	h := p.target.Service
 	h.Group.Go(func(now cluster.Now) {
-		stored, _ := h.Machine.Time() // ahead of the group's if a loaded state was
-		p.out.Put(published{time: max(stored, h.Group.Time(now))})
+		p.clock.steady.Store(h.Machine.Level() >= store.LevelSteady)
+		p.out.Put(published{time: h.Group.Time(now)})
 	})
 	return nil
 }
@@ -337,7 +337,7 @@ func (p *publishStream) propose(ctx context.Context, m *perdurepb.PublishFrame) 
 	}
 	head := store.AppendPublishHeader(make([]byte, 0, store.PublishHeaderLen), p.target.Store.ID, p.session, attempt, sequence)
 	if hasControl(batch) {
-		head = store.AppendPublishMoreHeader(head[:0], p.target.Store.ID, p.session, attempt, sequence)
+		head = store.AppendPublishMoreHeader(p.clock.appendDelays(head[:0], m), p.target.Store.ID, p.session, attempt, sequence)
 	}
 	return p.submit(ctx, sequence, attempt, nil, nil, cluster.Proposal{Command: head, Body: batch, Memory: memory, Release: release})
 }

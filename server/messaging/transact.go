@@ -65,7 +65,7 @@ func (p *publishStream) transact(ctx context.Context, m *perdurepb.PublishFrame)
 	default:
 		return p.refuse(ctx, sequence, attempt, refused)
 	}
-	head := store.AppendTransact(nil, p.session, attempt, sequence, t.head)
+	head := store.AppendTransact(p.clock.appendDelays(nil, m), p.session, attempt, sequence, t.head)
 	stores := make([]string, len(t.into))
 	for i, into := range t.into {
 		stores[i] = into.Store.Name

@@ -74,6 +74,7 @@ var features = []Feature{
 	featureClasses,
 	featureReach,
 	FeatureLevel(1),
+	FeatureLevel(2),
 }
 
 // AskTimeout bounds the wait for a server's answer about its features.

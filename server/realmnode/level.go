@@ -21,6 +21,7 @@ const selfRising = 1
 // levelBrings tells an operator what each level changes, from level 1 on.
 var levelBrings = [...]string{
 	"leases, publish keys, links, sites, and corrections of delivery and of full stores",
+	"delays and times to live that no wall clock affects, and stamps that follow a corrected clock",
 }
 
 // This fails to compile if a level has no text.

@@ -113,7 +113,7 @@ func (rep *Reporter) clusterStatus(ctx context.Context, m *perdurepb.StatusReque
 			out.Problems, out.Warnings = append(out.Problems, problems...), append(out.Warnings, warnings...)
 		}
 	}
-	out.Problems = append(out.Problems, rep.gateProblems(c, led)...)
+	out.Problems = slices.Concat(out.Problems, rep.gateProblems(c, led), timeProblems(led))
 	if why, _ := rep.Finder.Room(c, out.Leader); why != "" {
 		out.Problems = append(out.Problems, why)
 	}

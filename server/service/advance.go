@@ -10,9 +10,12 @@ import (
 const (
 	// advanceGap is the least time between two Advances, in nanoseconds.
 	advanceGap = 20e6
-	// advanceAtLeast is how often there is one while something waits for its time. Thus the time
-	// of the stores loses nothing when the leader changes; see the clock of package store.
+	// advanceAtLeast is how often there is one while something waits for its time. A server that starts does
+	// not know how much time has passed with a leader since the last entry, so that time is lost.
 	advanceAtLeast = 30e9
+	// From store.LevelSteady on, the leader logs the time after 1/advanceShare of a wait, but at most every advanceOften.
+	advanceShare = 64
+	advanceOften = 1e9
 )
 
 // advancing is the leader's part in expiring messages and durables: it proposes an Advance
@@ -36,6 +39,9 @@ func (s *Service) look(now cluster.Now) {
 	}
 	a.due = 0
 	if wait, ok := s.Machine.Due(); ok && !a.sent {
+		if s.Machine.Level() >= store.LevelSteady {
+			wait = min(wait, max(wait/advanceShare, advanceOften))
+		}
 		a.due = max(1, a.last+advanceGap, a.seen+min(wait, advanceAtLeast))
 	}
 }

@@ -38,6 +38,7 @@ type leasing struct {
 	returned  []Range       // of these, the ids that wait in the dispatcher until the command is applied
 	wanted    bool          // waiters need a command, even without changes
 	unstarted []Range       // the record says when their leases end, and the dispatcher does not know it yet
+	inherited []Range       // the same for the leases that the record had before this dispatch
 }
 
 // record adds a change for the next command.
@@ -92,34 +93,44 @@ func (s *Service) restoreLeases(t *durableDispatch) {
 		return
 	}
 	t.leasing.restored, t.leasing.rewinds = true, d.Rewinds()
+	var inherited []Range
 	s.Machine.Leases(d, 0, ^message.ID(0), func(x store.Lease) {
 		if r := x.Range; x.ID == store.Rejected {
 			t.d.RestoreParked(r)
 			t.failing.reasons.set(r, "")
 		} else {
 			t.d.Restore(x.ID, r)
+			inherited = append(inherited, r)
 		}
 	})
 	if t.d.Leases() > 0 {
 		// The store's time is that of the last entry, which may be old. A new entry tells what is left of each lease.
-		s.whenRecorded(t, func() { t.leasing.unstarted = append(t.leasing.unstarted, dispatch.All) })
+		s.whenRecorded(t, func() { t.leasing.inherited = inherited })
 	}
 }
 
-// startLeases tells the dispatcher when the leases end that the log has just recorded.
+// startLeases tells the dispatcher when the leases end that the log has just recorded. An inherited lease has at least
+// client_timeout left: its taker could not extend it without a leader, and must find this one first.
 func (s *Service) startLeases(t *durableDispatch) {
-	if len(t.leasing.unstarted) == 0 {
+	l := &t.leasing
+	if len(l.unstarted)+len(l.inherited) == 0 {
 		return
 	}
 	d, _ := s.Machine.Durable(t.id)
-	for _, r := range t.leasing.unstarted {
-		s.Machine.Leases(d, r.First, r.Last, func(x store.Lease) {
-			if x.ID != store.Rejected {
-				t.d.Start(x.ID, x.Range, s.now+x.For)
-			}
-		})
+	start := func(runs []Range, least int64) {
+		for _, r := range runs {
+			s.Machine.Leases(d, r.First, r.Last, func(x store.Lease) {
+				if x.ID != store.Rejected {
+					t.d.Start(x.ID, x.Range, s.now+max(x.For, least))
+				}
+			})
+		}
 	}
-	t.leasing.unstarted = t.leasing.unstarted[:0]
+	start(l.unstarted, 0)
+	if l.inherited != nil {
+		start(l.inherited, s.Patience())
+	}
+	l.unstarted, l.inherited = l.unstarted[:0], nil
 }
 
 // leaseTime returns how long a lease runs for which a client has asked with a time, or with 0.

@@ -155,7 +155,9 @@ func TestLeaseOutlastsEvents(t *testing.T) {
 				r.wantFailures(durable, 2, 1)
 				r.wantFailures(durable, 3, 0)
 				r.changeLeader()
-				r.passBy(2100 * time.Millisecond)
+				r.passBy(4900 * time.Millisecond) // the last lease had 2 s left, and now has client_timeout
+				r.wantFailures(durable, 3, 0)
+				r.passBy(200 * time.Millisecond)
 				r.taker(durable).take(9, map[uint64][]message.ID{audit: {2, 3}, delays: {3, 2}}[durable]...)
 				r.wantFailures(durable, 2, 1)
 				r.wantFailures(durable, 3, 1)

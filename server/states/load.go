@@ -10,7 +10,6 @@ import (
 	"io"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	statepb "github.com/perdure/perdure/api/state/v1"
@@ -148,17 +147,9 @@ func (l *loading) verify() error {
 	return nil
 }
 
-// maxAhead is how far the cluster time of a state may be ahead of this server's clock:
-// after the load the time of the cluster would stand still for that long.
-const maxAhead = 10 * time.Minute
-
 // prepare checks that the state fits the cluster. Unless this is a dry run, it then
 // begins the load or resumes it.
 func (l *loading) prepare(ctx context.Context) error {
-	if ahead := time.Until(time.Unix(0, l.manifest.Time)); ahead > maxAhead {
-		return fault.Newf(perdurepb.Reason_REASON_LOAD_REFUSED, "the state was saved at %v, %v ahead of the clock of server %s; correct that clock",
-			time.Unix(0, l.manifest.Time).UTC().Format(time.RFC3339), ahead.Round(time.Second), l.s.options.Server)
-	}
 	if len(l.manifest.Stores) == 0 {
 		return fault.Newf(perdurepb.Reason_REASON_LOAD_REFUSED, "the file has no stores")
 	}

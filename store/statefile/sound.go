@@ -16,10 +16,14 @@ const MaxIdle = int64(3600 * 1e9)
 // load.
 const MaxCounter = math.MaxInt64
 
+// levelSteady is store.LevelSteady.
+const levelSteady = 2
+
 // soundness checks records against later ones. Tally has already checked that every
 // record is in its place.
 type soundness struct {
 	time     int64
+	falls    bool // the time of the state may have been set back, so stamps need not be in order
 	stores   []soundStore
 	durables []*soundDurable
 	idle     int64 // of the previous session
@@ -123,7 +127,7 @@ func (d *Durable) Sound() error {
 
 func (s *soundness) batch(b *Batch) error {
 	st := &s.stores[b.Store]
-	if b.Stamp < st.stamp || b.Stamp > s.time {
+	if !s.falls && (b.Stamp < st.stamp || b.Stamp > s.time) {
 		return fmt.Errorf("batch %v of time %d, after one of %d, in a state of %d", b.First, b.Stamp, st.stamp, s.time)
 	}
 	st.stamp = b.Stamp

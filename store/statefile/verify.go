@@ -22,7 +22,7 @@ func Verify(in io.Reader, visit func(Record) error) (*Manifest, Totals, error) {
 		return nil, Totals{}, err
 	}
 	m := r.Manifest()
-	t, s := NewTally(m.LastSession), soundness{time: m.Time, idle: MaxIdle, size: &r.totals.Size, limit: keptLimit}
+	t, s := NewTally(m.LastSession), soundness{time: m.Time, falls: m.Level >= levelSteady, idle: MaxIdle, size: &r.totals.Size, limit: keptLimit}
 	err = r.Each(func(x Record) error {
 		for _, check := range []func(Record) error{t.Put, s.put} {
 			if err := check(x); err != nil {

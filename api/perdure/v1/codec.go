@@ -139,7 +139,11 @@ func (m *PublishRequest) appendHead(b []byte) ([]byte, error) {
 	b = appendUint(b, 3, uint64(m.Attempt))
 	b = appendBool(b, 4, m.Heartbeat)
 	b = appendBool(b, 5, m.Transaction)
-	return appendBool(b, 6, m.Close), nil
+	b = appendBool(b, 6, m.Close)
+	if b = appendUint(b, 7, uint64(m.DelaysFrom)); len(m.DelayMarks) > 0 {
+		b = protowire.AppendBytes(protowire.AppendTag(b, 8, protowire.BytesType), m.DelayMarks)
+	}
+	return b, nil
 }
 
 func (m *SubscribeResponse) appendHead(b []byte) ([]byte, error) {
@@ -215,6 +219,10 @@ func (m *PublishRequest) decode(b []byte) bool {
 			m.Transaction = protowire.DecodeBool(f.varint)
 		case 6 << 3:
 			m.Close = protowire.DecodeBool(f.varint)
+		case 7 << 3:
+			m.DelaysFrom = int64(f.varint)
+		case 8<<3 | 2:
+			m.DelayMarks = f.bytes
 		case batchTag:
 			m.Batch = f.bytes
 		default:

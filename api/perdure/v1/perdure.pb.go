@@ -1427,8 +1427,10 @@ type PublishRequest struct {
 	Attempt       uint32                 `protobuf:"varint,3,opt,name=attempt,proto3" json:"attempt,omitempty"`   // of the session, from 1 on
 	Heartbeat     bool                   `protobuf:"varint,4,opt,name=heartbeat,proto3" json:"heartbeat,omitempty"`
 	Transaction   bool                   `protobuf:"varint,5,opt,name=transaction,proto3" json:"transaction,omitempty"`
-	Close         bool                   `protobuf:"varint,6,opt,name=close,proto3" json:"close,omitempty"` // with heartbeat, as the last frame: end the session after the batches before it
-	Batch         []byte                 `protobuf:"bytes,15,opt,name=batch,proto3" json:"batch,omitempty"` // see package message
+	Close         bool                   `protobuf:"varint,6,opt,name=close,proto3" json:"close,omitempty"`                             // with heartbeat, as the last frame: end the session after the batches before it
+	DelaysFrom    int64                  `protobuf:"varint,7,opt,name=delays_from,json=delaysFrom,proto3" json:"delays_from,omitempty"` // with delay_marks: the rest of a delay is its delivery time less this
+	DelayMarks    []byte                 `protobuf:"bytes,8,opt,name=delay_marks,json=delayMarks,proto3" json:"delay_marks,omitempty"`  // bit i%8 of byte i/8: message i of the frame has a delay, and no fixed delivery time
+	Batch         []byte                 `protobuf:"bytes,15,opt,name=batch,proto3" json:"batch,omitempty"`                             // see package message
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1503,6 +1505,20 @@ func (x *PublishRequest) GetClose() bool {
 		return x.Close
 	}
 	return false
+}
+
+func (x *PublishRequest) GetDelaysFrom() int64 {
+	if x != nil {
+		return x.DelaysFrom
+	}
+	return 0
+}
+
+func (x *PublishRequest) GetDelayMarks() []byte {
+	if x != nil {
+		return x.DelayMarks
+	}
+	return nil
 }
 
 func (x *PublishRequest) GetBatch() []byte {
@@ -17104,14 +17120,18 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x06ticket\x18\x01 \x01(\x04R\x06ticket\x12\x1a\n" +
 	"\breceived\x18\x02 \x01(\bR\breceived\x12\x14\n" +
 	"\x05again\x18\x03 \x01(\bR\x05again\x12'\n" +
-	"\x05error\x18\x04 \x01(\v2\x11.perdure.v1.ErrorR\x05error\"\xdf\x01\n" +
+	"\x05error\x18\x04 \x01(\v2\x11.perdure.v1.ErrorR\x05error\"\xa1\x02\n" +
 	"\x0ePublishRequest\x12+\n" +
 	"\x04open\x18\x01 \x01(\v2\x17.perdure.v1.PublishOpenR\x04open\x12\x1a\n" +
 	"\bsequence\x18\x02 \x01(\x04R\bsequence\x12\x18\n" +
 	"\aattempt\x18\x03 \x01(\rR\aattempt\x12\x1c\n" +
 	"\theartbeat\x18\x04 \x01(\bR\theartbeat\x12 \n" +
 	"\vtransaction\x18\x05 \x01(\bR\vtransaction\x12\x14\n" +
-	"\x05close\x18\x06 \x01(\bR\x05close\x12\x14\n" +
+	"\x05close\x18\x06 \x01(\bR\x05close\x12\x1f\n" +
+	"\vdelays_from\x18\a \x01(\x03R\n" +
+	"delaysFrom\x12\x1f\n" +
+	"\vdelay_marks\x18\b \x01(\fR\n" +
+	"delayMarks\x12\x14\n" +
 	"\x05batch\x18\x0f \x01(\fR\x05batch\"\xfd\x06\n" +
 	"\vTransaction\x122\n" +
 	"\x05posts\x18\x01 \x03(\v2\x1c.perdure.v1.Transaction.PostR\x05posts\x123\n" +
