@@ -140,12 +140,12 @@ func testRaiseLevels(t *testing.T) {
 	if _, err := r.c.Admin().RaiseLevel(r.ctx, "other"); !errors.Is(err, client.ErrNoSuchCluster) {
 		t.Errorf("another cluster: %v", err)
 	}
-	for before := range uint32(2) {
+	for _, before := range []uint32{0, 2} {
 		got, err := r.c.Admin().RaiseLevels(r.ctx)
 		r.check(err)
-		if want := []client.Raised{{Before: before, Level: 1}, {Cluster: "main", Before: before, Level: 1}}; !slices.Equal(got, want) {
+		if want := []client.Raised{{Before: before, Level: 2}, {Cluster: "main", Before: before, Level: 2}}; !slices.Equal(got, want) {
 			t.Errorf("raised %v, want %v", got, want)
 		}
-		r.wantLevels(1, 1, 1)
+		r.wantLevels(2, 2, 2)
 	}
 }

@@ -158,6 +158,20 @@ func (c *Calendar) Discard(r Range, needed func(Range) bool) {
 	x.cut(keep, i)
 }
 
+// TimeOf returns the time of an id that [Calendar.Append] has noted.
+func (c *Calendar) TimeOf(id message.ID) (at int64, ok bool) {
+	list := c.sheets.list
+	i := sort.Search(len(list), func(i int) bool { return list[i].notes[0].First > id })
+	for _, s := range list[max(0, i-1):min(len(list), i+1)] { // the first note of a sheet need not have its lowest id
+		for _, n := range s.notes {
+			if n.First <= id && id <= n.Last {
+				return timeOf(n.step), true
+			}
+		}
+	}
+	return 0, false
+}
+
 func (c *Calendar) appendSheet(dst []byte, page uint64) ([]byte, *Mark) {
 	i, ok := c.sheets.find(page)
 	if !ok {

@@ -193,7 +193,7 @@ func TestClockThatWasAhead(t *testing.T) {
 				dir := filepath.Join(t.TempDir(), "backup")
 				must(backup.Create(t.Context(), r.c, dir))
 				must(r.c.Admin().SuspendCluster(t.Context(), "main"))
-				r.nodes[0].apply(timedDefinition(1, "durability: async,"))
+				must(r.c.Admin().ApplyRealm(t.Context(), []byte(timedDefinition(1, "durability: async,")), "test.yaml"))
 				r.nodes[0].until("the store has moved", func() bool { return r.c.Admin().ResumeCluster(t.Context(), "main") == nil })
 				r.after(0, 2, 0)
 				r.nodes[0].stop()
@@ -239,4 +239,27 @@ func TestLeaseOutlastsOutage(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Delays cross a link as delays, also those that were published while the clocks were wrong.
+func TestLinkKeepsDelays(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		r := newTimedRealm(t, 1, true)
+		r.nodes[0].apply(timedDefinition(1, "") + "\nlinks: [{name: l, from: [other], to: q}]")
+		must(r.c.Admin().PauseLink(t.Context(), "l"))
+		r.set(year)
+		tx := r.c.Tx().Publish("other", &message.Message{DeliverAt: r.now().Add(time.Hour)})
+		for _, delay := range []time.Duration{time.Second, 30 * time.Second, 20 * time.Second} {
+			tx = tx.Publish("other", &message.Message{DeliverAfter: delay})
+		}
+		must(tx.Commit(t.Context()))
+		must(r.c.Tx().Publish("other", &message.Message{DeliverAfter: time.Second}).Commit(t.Context()))
+		r.set(0)
+		time.Sleep(10 * time.Second)
+		must(r.c.Admin().ResumeLink(t.Context(), "l"))
+		r.after(9*time.Second, 5, 3)
+		r.after(3*time.Second, 5, 2)
+		r.after(10*time.Second, 5, 1)
+	})
 }

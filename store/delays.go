@@ -1,6 +1,12 @@
 package store
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+	"math"
+	"slices"
+
+	"github.com/perdure/perdure/message"
+)
 
 // Delays tells the delays of a command from its delivery times. A batch has only delivery times, because its publisher adds
 // each delay to the cluster time. But a delay must not follow a clock that is set afterwards.
@@ -12,7 +18,7 @@ type Delays struct {
 // delaysHeader is the length of a Delays without its marks and its command: from i64, and the length of the marks u32.
 const delaysHeader = 1 + 8 + 4
 
-// AppendDelays appends the beginning of a Delays, which needs [LevelSteady]. A PublishControl or a Transact must follow.
+// AppendDelays appends the beginning of a Delays, which needs [LevelSteady]. A PublishControl, a Transact or a Forward must follow.
 // It has its usual effect and result.
 func AppendDelays(dst []byte, d Delays) []byte {
 	le := binary.LittleEndian
@@ -27,7 +33,7 @@ func splitDelays(c []byte) (d Delays, command []byte) {
 	}
 	le := binary.LittleEndian
 	n, rest := uint64(le.Uint32(c[1+8:])), c[delaysHeader:]
-	if n >= uint64(len(rest)) || rest[n] != kindPublishControl && rest[n] != kindTransact {
+	if n >= uint64(len(rest)) || !slices.Contains([]byte{kindPublishControl, kindTransact, kindForward}, rest[n]) {
 		return d, c
 	}
 	return Delays{From: int64(le.Uint64(c[1:])), Marks: rest[:n]}, rest[n:]
@@ -53,3 +59,54 @@ func (d *Delays) has(i int) bool { return i/8 < len(d.Marks) && d.Marks[i/8]>>(i
 
 // until returns the rest of a delay with this delivery time.
 func (d *Delays) until(at int64) int64 { return min(max(at, d.From)-d.From, maxTTL) }
+
+// Waiting says for what some messages of a batch wait. With it, the destination of a link continues their delays.
+type Waiting struct {
+	marks []byte // the messages that do not wait for a delivery time; nil below LevelSteady
+	first int    // the position of a message whose delay runs
+	rest  int64  // of that delay; 0 if none runs
+}
+
+// WaitingOf describes the messages of some runs of one batch, in their order.
+func (m *Machine) WaitingOf(o Outlet, runs []Range) (w Waiting) {
+	x := o.d.store.ext
+	if m.level < LevelSteady || x == nil {
+		return w
+	}
+	before := 0
+	for _, r := range runs {
+		end := before + int(r.Last-r.First) + 1
+		w.marks = append(w.marks, make([]byte, (end+7)/8-len(w.marks))...)
+		outside(&x.timed.set, r, func(free Range) {
+			for i := before + int(free.First-r.First); i <= before+int(free.Last-r.First); i++ {
+				w.marks[i/8] |= 1 << (i % 8)
+			}
+		})
+		if id, _, ok := x.delayed.set.NextRun(r.First); ok && id <= r.Last && w.rest == 0 {
+			at, _ := x.delayed.TimeOf(id)
+			w.first, w.rest = before+int(id-r.First), max(1, at-m.now(o.d.store))
+		}
+		before = end
+	}
+	return w
+}
+
+// Delays returns the delays of a batch that has these messages. What is due at the source is due at once. The
+// result has no marks if no message has a delivery time. The head of a batch with delays is never compressed.
+func (w Waiting) Delays(batch []byte) Delays {
+	if h, err := message.ParseHeader(batch); err != nil || w.marks == nil || h.Flags&message.FlagControl == 0 || h.HeadCompression != message.CompressNone {
+		return Delays{}
+	}
+	b, err := message.OpenBatch(batch)
+	if err != nil {
+		return Delays{} // the destination refuses it
+	}
+	for i := w.first; i < b.Count(); i++ {
+		if _, at, _ := b.Control(i); at != 0 && w.rest != 0 {
+			return Delays{From: max(1, at-w.rest), Marks: w.marks}
+		} else if at != 0 {
+			return Delays{From: math.MaxInt64, Marks: w.marks}
+		}
+	}
+	return Delays{}
+}

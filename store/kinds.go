@@ -23,7 +23,7 @@ const (
 	kindCompact        = 12 // see AppendCompact
 	kindLease          = 13 // see leases.go
 	kindForward        = 14 // store u64, source, positions, batch; see Forward
-	kindDelays         = 15 // from i64, length u32, marks, a PublishControl or a Transact; see Delays
+	kindDelays         = 15 // from i64, length u32, marks, a command with messages; see Delays
 
 	// Protobuf commands, of api/state/v1.
 	kindOpenSession       = 16

@@ -18,7 +18,7 @@ const aYear = 365 * 24 * time.Hour
 func steadyRig(t *testing.T) *rig {
 	r := newRig(t)
 	r.now = int64(50 * aYear)
-	r.deploy(&statepb.Store{}, standard(10, "a"))
+	r.want(OK, AppendCloseSession(nil, r.deploy(&statepb.Store{}, standard(10, "a"))))
 	r.want(OK, AppendRaise(nil, LevelSteady))
 	return r
 }
@@ -140,7 +140,7 @@ func TestStoreRemembersFewCorrections(t *testing.T) {
 	r := steadyRig(t)
 	command := AppendPublish(nil, 1, 0, 1, 1, plainBatch(t, 1, 1))
 	var stored []int64
-	for i := range maxLost + 100 {
+	for i := range maxLost + 300 {
 		r.now += int64(i%7-3) * 1e9
 		r.index++
 		if _, err := r.m.Apply(r.index, r.term, r.now, nil, nil, nil); err != nil {

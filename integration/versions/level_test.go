@@ -127,7 +127,7 @@ func TestLevelClosesWayBack(t *testing.T) {
 	before, after := t.TempDir()+"/before", t.TempDir()+"/after"
 	run(t, *newProgram, f, "backup", "--all", before)
 	run(t, *newProgram, f, "realm", "upgrade", "--yes")
-	statusSays(t, f, "\nlevel 1\n")
+	statusSays(t, f, "\nlevel 2\n")
 	run(t, *newProgram, f, "backup", "--all", after)
 	refuses(t, *previousProgram, f, "state file is of a newer version", "state", "verify", after+"/main.state")
 

@@ -23,13 +23,14 @@ func (adm *Admin) RaiseLevel(ctx context.Context, m *perdurepb.RaiseLevelRequest
 		return nil, fault.Of(err)
 	}
 	var before store.Level
+	level := store.Level(adm.Realm.LevelOfClusters(ctx))
 	if err = t.Do(ctx, func(svc *service.Service) { before = svc.Level() }); err == nil {
-		err = t.ReachLevel(ctx, store.NewestLevel, what)
+		err = t.ReachLevel(ctx, level, what)
 	}
 	if err != nil {
 		return nil, t.Fault(err)
 	}
-	r := &perdurepb.RaiseLevelResponse{Before: uint32(before), Level: uint32(store.NewestLevel)}
+	r := &perdurepb.RaiseLevelResponse{Before: uint32(before), Level: uint32(max(before, level))}
 	for _, part := range adm.Realm.View().OtherParts(m.GetCluster()) {
 		other, err := atLeader(ctx, adm, &perdurepb.RaiseLevelRequest{Cluster: part}, adm.RaiseLevel, perdurepb.AdminClient.RaiseLevel)
 		if err != nil {

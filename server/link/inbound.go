@@ -35,6 +35,7 @@ type inbound struct {
 	out    *streaming.Outbox[forward.Answer] // the window of the source bounds it
 
 	answered atomic.Uint64 // commands
+	steady   bool          // the cluster has store.LevelSteady; used by the receiver
 }
 
 // serve stores what the leader of a source sends, and returns why the stream ends.
@@ -109,11 +110,20 @@ func (in *inbound) refuses() *fault.Fault {
 func (in *inbound) receive(ctx context.Context, frame *peerpb.LinkCommands) error {
 	var proposed uint64
 	for {
-		for _, command := range frame.GetCommands() {
+		delays, err := in.delaysOf(ctx, frame)
+		if err != nil {
+			return err
+		}
+		for i, command := range frame.GetCommands() {
 			if err := in.check(command); err != nil {
 				return err
 			}
-			if err := in.target.Service.Group.Propose(ctx, cluster.Proposal{Command: command, Done: cluster.Then(in.done(proposed))}); err != nil {
+			p := cluster.Proposal{Command: command, Done: cluster.Then(in.done(proposed))}
+			if len(delays) > 0 && int(delays[0].GetCommand()) == i {
+				p.Command, p.Body = store.AppendDelays(nil, store.Delays{From: delays[0].GetFrom(), Marks: delays[0].GetMarks()}), command
+				delays = delays[1:]
+			}
+			if err := in.target.Service.Group.Propose(ctx, p); err != nil {
 				return err
 			}
 			proposed++
@@ -126,6 +136,17 @@ func (in *inbound) receive(ctx context.Context, frame *peerpb.LinkCommands) erro
 			return f
 		}
 	}
+}
+
+// delaysOf returns the delays of a frame, if the cluster has their level.
+func (in *inbound) delaysOf(ctx context.Context, frame *peerpb.LinkCommands) (delays []*peerpb.LinkDelays, err error) {
+	if len(frame.GetDelays()) > 0 && !in.steady {
+		err = in.target.Do(ctx, func(svc *service.Service) { in.steady = svc.Level() >= store.LevelSteady })
+	}
+	if err != nil || !in.steady {
+		return nil, err
+	}
+	return frame.GetDelays(), nil
 }
 
 // done returns the function that answers a command, which has n others before it. The source counts the answers.

@@ -69,21 +69,21 @@ func (o *outbound) close() {
 	}
 }
 
-// send waits until the way has room for about so many bytes. Then it sends the commands that encode returns, and
+// send waits until the way has room for about so many bytes. Then it sends the frame that encode returns, and
 // blocks while the other server does not read.
-func (o *outbound) send(room int, encode func() [][]byte) error {
+func (o *outbound) send(room int, encode func() *peerpb.LinkCommands) error {
 	if err := o.way.take(o.ctx, room); err != nil {
 		return err
 	}
-	commands := encode()
+	frame := encode()
 	o.mu.Lock()
-	for _, c := range commands {
+	for _, c := range frame.Commands {
 		o.mu.sizes = append(o.mu.sizes, len(c)+commandRoom)
 		room -= len(c) + commandRoom
 	}
 	o.way.give(room) // the error of the estimate
 	o.mu.Unlock()
-	if len(commands) == 0 || o.stream.SendMsg(&peerpb.LinkCommands{Commands: commands}) == nil {
+	if len(frame.Commands) == 0 || o.stream.SendMsg(frame) == nil {
 		return nil
 	}
 	<-o.ctx.Done() // gRPC has ended the stream, and receive learns why

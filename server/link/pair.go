@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	peerpb "github.com/perdure/perdure/api/peer/v1"
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/internal/eventlog"
 	"github.com/perdure/perdure/realm/catalog"
@@ -239,10 +240,16 @@ func (p *pair) send(o *outbound, parcels []forward.Parcel) (complete bool, err e
 	for len(parcels) > 0 {
 		n, room := nextFrame(parcels)
 		var unread error
-		if err := o.send(room, func() (commands [][]byte) {
-			commands, unread = p.encode(parcels[:n], room)
-			parcels = parcels[len(commands):]
-			return commands
+		if err := o.send(room, func() *peerpb.LinkCommands {
+			frame := new(peerpb.LinkCommands)
+			frame.Commands, unread = p.encode(parcels[:n], room)
+			for i, c := range frame.Commands {
+				if d := parcels[i].Delays(c); d.Marks != nil {
+					frame.Delays = append(frame.Delays, &peerpb.LinkDelays{Command: uint32(i), From: d.From, Marks: d.Marks})
+				}
+			}
+			parcels = parcels[len(frame.Commands):]
+			return frame
 		}); err != nil {
 			return false, err
 		}

@@ -1,6 +1,7 @@
 package realmnode
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -56,6 +57,14 @@ func (n *Node) confirmedAwaits(ctx context.Context, level uint32) string {
 	return n.LevelAwaits(level)
 }
 
+// LevelOfClusters returns the level to which an operator raises a single cluster: that of the realm, but at least the one that needs no upgrade of the realm.
+func (n *Node) LevelOfClusters(ctx context.Context) uint32 {
+	if n.View().Level < catalog.NewestLevel {
+		_ = n.Confirm(ctx) // the operator may have upgraded the realm a moment ago; without a majority, the view decides
+	}
+	return max(uint32(n.View().Level), selfRising)
+}
+
 // RefusesLevel returns why a group on these servers may not rise to a level, or nil if it may. what names the thing
 // that needs the level.
 func (n *Node) RefusesLevel(ctx context.Context, level uint32, servers map[uint64]string, what string) *fault.Fault {
@@ -98,18 +107,17 @@ func (n *Node) HeldLevel(v *catalog.View) uint32 {
 
 // LevelWaits says what the realm lacks at its level, and how it gets that. It returns "" at the newest level.
 func (n *Node) LevelWaits(v *catalog.View) string {
-	if v.Level >= catalog.NewestLevel {
-		return ""
+	var waits []string
+	for level := uint32(v.Level) + 1; level <= cluster.NewestLevel; level++ {
+		step := awaited(v.Level, level, n.Peers.Holding(v))
+		if raised := n.Peers.RaisedOn(v); step == "" && len(raised) > 0 {
+			waits = append(waits, fmt.Sprintf("level 1 has begun on %s, so the way back to 0.2.0 is closed, and --hold-level has no effect", strings.Join(raised, ", ")))
+			continue
+		}
+		step = cmp.Or(step, "the first request that needs it, or for perdure realm upgrade")
+		waits = append(waits, fmt.Sprintf("level %d waits for %s; it brings %s", level, step, levelBrings[level-1]))
 	}
-	step := awaited(v.Level, cluster.NewestLevel, n.Peers.Holding(v))
-	if raised := n.Peers.RaisedOn(v); step == "" && len(raised) > 0 {
-		return fmt.Sprintf("level 1 has begun on %s, so the way back to 0.2.0 is closed, and --hold-level has no effect; perdure realm upgrade raises it everywhere",
-			strings.Join(raised, ", "))
-	}
-	if step == "" {
-		step = "the first request that needs it, or for perdure realm upgrade"
-	}
-	return fmt.Sprintf("level %d waits for %s; it brings %s", cluster.NewestLevel, step, strings.Join(levelBrings[v.Level:], "; "))
+	return strings.Join(waits, "; ")
 }
 
 // ReachRealmLevel is route.Target.ReachLevel for the realm group. Any server may call it.

@@ -21,5 +21,6 @@ func timeProblems(led *cluster.Status) []string {
 		where, effect = "behind", "delays are late, and times to live take half as long"
 	}
 	return []string{fmt.Sprintf("the cluster's time is %v %s the clocks of its servers, because a clock was wrong: stamps are wrong, %s; "+
-		"check the clocks, and run perdure realm upgrade, because level %d corrects the time at once", led.Ahead.Abs().Round(time.Second), where, effect, cluster.LevelSteady)}
+		"check the clocks, and run perdure realm upgrade, because level %d corrects the time at once",
+		led.Ahead.Abs().Round(time.Second), where, effect, cluster.LevelSteady)}
 }

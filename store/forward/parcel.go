@@ -14,6 +14,7 @@ type Parcel struct {
 
 	head  store.Forward
 	batch store.Found
+	waits store.Waiting
 }
 
 // pack returns a parcel with the first messages of a batch, or with all if most is 0. cut says that some are left.
@@ -52,6 +53,12 @@ func (p *Parcel) Append(dst []byte, read store.Bodies) ([]byte, error) {
 		return dst, err
 	}
 	return command, nil
+}
+
+// Delays returns what the destination must know about the delays in a command that Append has returned.
+func (p *Parcel) Delays(command []byte) store.Delays {
+	f, _ := store.DecodeForward(command)
+	return p.waits.Delays(f.Batch)
 }
 
 // Answer is the destination's answer to a parcel.

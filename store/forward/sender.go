@@ -186,6 +186,7 @@ func (s *Sender) send(m *store.Machine, o store.Outlet, from string, step *Step)
 	}
 	for _, batch := range found {
 		p, cut := pack(batch, s.piece)
+		p.waits = m.WaitingOf(o, p.batch.Runs)
 		p.head = store.Forward{Store: s.destination, From: from, After: s.sent.Last(), Last: o.PositionOf(p.lastID()), Origin: o.OriginOf(p.batch.Runs)}
 		s.sent, s.bytes = s.sent.With(p.head.Last), s.bytes+p.Bytes
 		s.flights = append(s.flights, flight{last: p.head.Last, messages: p.Messages, bytes: p.Bytes, cut: cut})

@@ -28,6 +28,7 @@ const (
 type LinkCommands struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Commands      [][]byte               `protobuf:"bytes,1,rep,name=commands,proto3" json:"commands,omitempty"` // Forward commands of package store; all of one stream have the same stores
+	Delays        []*LinkDelays          `protobuf:"bytes,2,rep,name=delays,proto3" json:"delays,omitempty"`     // ascending by command
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -69,6 +70,74 @@ func (x *LinkCommands) GetCommands() [][]byte {
 	return nil
 }
 
+func (x *LinkCommands) GetDelays() []*LinkDelays {
+	if x != nil {
+		return x.Delays
+	}
+	return nil
+}
+
+// LinkDelays is the store.Delays of a command. A destination below level 2 ignores it.
+type LinkDelays struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Command       uint32                 `protobuf:"varint,1,opt,name=command,proto3" json:"command,omitempty"` // its position in the frame
+	From          int64                  `protobuf:"varint,2,opt,name=from,proto3" json:"from,omitempty"`
+	Marks         []byte                 `protobuf:"bytes,3,opt,name=marks,proto3" json:"marks,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LinkDelays) Reset() {
+	*x = LinkDelays{}
+	mi := &file_api_peer_v1_link_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LinkDelays) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LinkDelays) ProtoMessage() {}
+
+func (x *LinkDelays) ProtoReflect() protoreflect.Message {
+	mi := &file_api_peer_v1_link_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LinkDelays.ProtoReflect.Descriptor instead.
+func (*LinkDelays) Descriptor() ([]byte, []int) {
+	return file_api_peer_v1_link_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *LinkDelays) GetCommand() uint32 {
+	if x != nil {
+		return x.Command
+	}
+	return 0
+}
+
+func (x *LinkDelays) GetFrom() int64 {
+	if x != nil {
+		return x.From
+	}
+	return 0
+}
+
+func (x *LinkDelays) GetMarks() []byte {
+	if x != nil {
+		return x.Marks
+	}
+	return nil
+}
+
 // LinkAnswers has the answers to the next commands, in their order.
 type LinkAnswers struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -79,7 +148,7 @@ type LinkAnswers struct {
 
 func (x *LinkAnswers) Reset() {
 	*x = LinkAnswers{}
-	mi := &file_api_peer_v1_link_proto_msgTypes[1]
+	mi := &file_api_peer_v1_link_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -91,7 +160,7 @@ func (x *LinkAnswers) String() string {
 func (*LinkAnswers) ProtoMessage() {}
 
 func (x *LinkAnswers) ProtoReflect() protoreflect.Message {
-	mi := &file_api_peer_v1_link_proto_msgTypes[1]
+	mi := &file_api_peer_v1_link_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -104,7 +173,7 @@ func (x *LinkAnswers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkAnswers.ProtoReflect.Descriptor instead.
 func (*LinkAnswers) Descriptor() ([]byte, []int) {
-	return file_api_peer_v1_link_proto_rawDescGZIP(), []int{1}
+	return file_api_peer_v1_link_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *LinkAnswers) GetAnswers() []*LinkAnswer {
@@ -127,7 +196,7 @@ type LinkAnswer struct {
 
 func (x *LinkAnswer) Reset() {
 	*x = LinkAnswer{}
-	mi := &file_api_peer_v1_link_proto_msgTypes[2]
+	mi := &file_api_peer_v1_link_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -139,7 +208,7 @@ func (x *LinkAnswer) String() string {
 func (*LinkAnswer) ProtoMessage() {}
 
 func (x *LinkAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_peer_v1_link_proto_msgTypes[2]
+	mi := &file_api_peer_v1_link_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -152,7 +221,7 @@ func (x *LinkAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkAnswer.ProtoReflect.Descriptor instead.
 func (*LinkAnswer) Descriptor() ([]byte, []int) {
-	return file_api_peer_v1_link_proto_rawDescGZIP(), []int{2}
+	return file_api_peer_v1_link_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *LinkAnswer) GetRepeats() uint32 {
@@ -194,7 +263,7 @@ type LinkPosition struct {
 
 func (x *LinkPosition) Reset() {
 	*x = LinkPosition{}
-	mi := &file_api_peer_v1_link_proto_msgTypes[3]
+	mi := &file_api_peer_v1_link_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -206,7 +275,7 @@ func (x *LinkPosition) String() string {
 func (*LinkPosition) ProtoMessage() {}
 
 func (x *LinkPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_api_peer_v1_link_proto_msgTypes[3]
+	mi := &file_api_peer_v1_link_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -219,7 +288,7 @@ func (x *LinkPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkPosition.ProtoReflect.Descriptor instead.
 func (*LinkPosition) Descriptor() ([]byte, []int) {
-	return file_api_peer_v1_link_proto_rawDescGZIP(), []int{3}
+	return file_api_peer_v1_link_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *LinkPosition) GetBranch() uint64 {
@@ -240,9 +309,15 @@ var File_api_peer_v1_link_proto protoreflect.FileDescriptor
 
 const file_api_peer_v1_link_proto_rawDesc = "" +
 	"\n" +
-	"\x16api/peer/v1/link.proto\x12\x0fperdure.peer.v1\"*\n" +
+	"\x16api/peer/v1/link.proto\x12\x0fperdure.peer.v1\"_\n" +
 	"\fLinkCommands\x12\x1a\n" +
-	"\bcommands\x18\x01 \x03(\fR\bcommands\"D\n" +
+	"\bcommands\x18\x01 \x03(\fR\bcommands\x123\n" +
+	"\x06delays\x18\x02 \x03(\v2\x1b.perdure.peer.v1.LinkDelaysR\x06delays\"P\n" +
+	"\n" +
+	"LinkDelays\x12\x18\n" +
+	"\acommand\x18\x01 \x01(\rR\acommand\x12\x12\n" +
+	"\x04from\x18\x02 \x01(\x03R\x04from\x12\x14\n" +
+	"\x05marks\x18\x03 \x01(\fR\x05marks\"D\n" +
 	"\vLinkAnswers\x125\n" +
 	"\aanswers\x18\x01 \x03(\v2\x1b.perdure.peer.v1.LinkAnswerR\aanswers\"\x8f\x01\n" +
 	"\n" +
@@ -267,21 +342,23 @@ func file_api_peer_v1_link_proto_rawDescGZIP() []byte {
 	return file_api_peer_v1_link_proto_rawDescData
 }
 
-var file_api_peer_v1_link_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_api_peer_v1_link_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
 var file_api_peer_v1_link_proto_goTypes = []any{
 	(*LinkCommands)(nil), // 0: perdure.peer.v1.LinkCommands
-	(*LinkAnswers)(nil),  // 1: perdure.peer.v1.LinkAnswers
-	(*LinkAnswer)(nil),   // 2: perdure.peer.v1.LinkAnswer
-	(*LinkPosition)(nil), // 3: perdure.peer.v1.LinkPosition
+	(*LinkDelays)(nil),   // 1: perdure.peer.v1.LinkDelays
+	(*LinkAnswers)(nil),  // 2: perdure.peer.v1.LinkAnswers
+	(*LinkAnswer)(nil),   // 3: perdure.peer.v1.LinkAnswer
+	(*LinkPosition)(nil), // 4: perdure.peer.v1.LinkPosition
 }
 var file_api_peer_v1_link_proto_depIdxs = []int32{
-	2, // 0: perdure.peer.v1.LinkAnswers.answers:type_name -> perdure.peer.v1.LinkAnswer
-	3, // 1: perdure.peer.v1.LinkAnswer.positions:type_name -> perdure.peer.v1.LinkPosition
-	2, // [2:2] is the sub-list for method output_type
-	2, // [2:2] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	1, // 0: perdure.peer.v1.LinkCommands.delays:type_name -> perdure.peer.v1.LinkDelays
+	3, // 1: perdure.peer.v1.LinkAnswers.answers:type_name -> perdure.peer.v1.LinkAnswer
+	4, // 2: perdure.peer.v1.LinkAnswer.positions:type_name -> perdure.peer.v1.LinkPosition
+	3, // [3:3] is the sub-list for method output_type
+	3, // [3:3] is the sub-list for method input_type
+	3, // [3:3] is the sub-list for extension type_name
+	3, // [3:3] is the sub-list for extension extendee
+	0, // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_api_peer_v1_link_proto_init() }
@@ -295,7 +372,7 @@ func file_api_peer_v1_link_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_peer_v1_link_proto_rawDesc), len(file_api_peer_v1_link_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   5,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
