@@ -14,6 +14,10 @@ import (
 // disk space. The leader usually sends the next snapshot within seconds.
 const resumeWithin = 10 * time.Minute
 
+// damagedPause is the time between two snapshots that fail at a damaged entry. Each takes a checkpoint, and the next one
+// fails too, until a member returns or the operator deletes the messages.
+const damagedPause = 10 * time.Second
+
 var (
 	errOutrun  = errors.New("cluster: the log has outrun this snapshot; the next one resumes it")
 	errDeposed = errors.New("cluster: this replica does not lead any more; the next leader's snapshot resumes this one")
@@ -32,7 +36,17 @@ func (g *Group) send(s SnapshotSend) {
 		} else if err != nil {
 			g.logger.Warn("snapshot not sent", "to", to, "err", err)
 		}
-		g.Go(func(Now) { g.replica.SnapshotSent(to, err) })
+		if !errors.Is(err, ErrDamaged) {
+			g.Go(func(Now) { g.replica.SnapshotSent(to, err) })
+			return
+		}
+		time.AfterFunc(damagedPause, func() { // Raft sends no other snapshot until then
+			g.Go(func(Now) {
+				if g.replica.term == s.Message.GetTerm() {
+					g.replica.SnapshotSent(to, err)
+				}
+			})
+		})
 	})
 }
 
