@@ -55,14 +55,17 @@ func (m *Map) Range(ctx context.Context, prefix string, opts ...ReadOption) iter
 				return
 			}
 		}
-		if err != nil && !errors.Is(err, errEnough) {
-			yield(Entry{}, during(err, "read map %s", m.opened.GetDurable()))
-			return
+		failed := err != nil && !errors.Is(err, errEnough)
+		if failed && (r.buffered || !isLost(err)) { // the keys before a lost one are of the right moment
+			r.rest = nil
 		}
 		for _, e := range r.rest {
 			if !yield(e, nil) {
 				return
 			}
+		}
+		if failed {
+			yield(Entry{}, during(err, "read map %s", m.opened.GetDurable()))
 		}
 	}
 }

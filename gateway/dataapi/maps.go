@@ -245,10 +245,6 @@ func listKeys(ctx context.Context, c *call) (any, error) {
 		more = false
 		options := append(c.readOptions(), client.FromKey(from), client.MaxKeys(c.Limit()+1-len(page.Entries)), client.MaxValueBytes(takeBytes), client.Buffered())
 		for e, err := range m.Range(ctx, c.Text("prefix"), options...) {
-			if errors.Is(err, client.ErrCorrupt) && len(page.Entries) > 0 {
-				page.Next = from // the next page has the error
-				return page, nil
-			}
 			if err != nil {
 				return nil, err
 			}

@@ -39,6 +39,9 @@ func (p *subscribeStream) withhold(d *service.Delivery) error {
 // deliverAgain ends the withholding.
 func (p *subscribeStream) deliverAgain() error {
 	p.withholds = false
+	if err := p.stream.Send(&perdurepb.SubscribeResponse{Heartbeat: true}); err != nil { // the outbox was not idle, so it has sent none
+		return err
+	}
 	return p.target.Do(p.stream.Context(), func(svc *service.Service) { svc.DeliverAgain(p.sub.ID) })
 }
 
