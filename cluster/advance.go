@@ -19,6 +19,7 @@ func (r *Replica) Advance(now Now, eff *Effects) error {
 	from := len(eff.Messages)
 	r.yield(now, eff)
 	for {
+		r.leap()
 		r.keepGate(now, eff)
 		r.seal(now)
 		r.changeGate(now)
@@ -37,6 +38,7 @@ func (r *Replica) Advance(now Now, eff *Effects) error {
 	}
 	eff.Messages = r.followers.flush(now, eff.Messages)
 	r.attendStandbys(now, eff, from)
+	r.testify(now, eff)
 	r.answerReaders()
 	r.dropIncoming()
 	r.maybeTrim(now)
@@ -53,6 +55,9 @@ func (r *Replica) ready(now Now, eff *Effects) error {
 		// A former leader, which may have been removed, sends the appends that it still keeps.
 		eff.Messages = r.followers.release(eff.Messages)
 	} else if r.gate.first == 0 {
+		if r.checkElection(); r.failed != nil {
+			return r.failed
+		}
 		if err := r.takeGate(); err != nil {
 			return err
 		}
@@ -84,6 +89,7 @@ func (r *Replica) ready(now Now, eff *Effects) error {
 		default:
 			r.addQuietNote(now, m)
 			r.addClock(now, m)
+			r.addCommitTerm(m)
 			eff.Messages = append(eff.Messages, m)
 		}
 	}

@@ -38,7 +38,8 @@
 // something is fenced ([ErrMayHaveForgotten]): no replica is started on it, and nothing
 // is sent under its old id. These copies may have lost something: a memory copy after a
 // restart, an async copy after a power loss, an empty directory of a known replica, and
-// a log shorter than its watermark or its state. A new replica can take the place of a
+// a log shorter than its watermark or its state. A log from an older copy of a disk is
+// fenced when another member proves that: see past.go. A new replica can take the place of a
 // fenced one: see membership.go.
 //
 // # Elections

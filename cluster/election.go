@@ -50,6 +50,7 @@ type election struct {
 func (r *Replica) PeerDown(now Now, replica uint64) {
 	r.keepContact(now)
 	r.gone[replica] = true
+	r.past.down(replica)
 	if r.role == raft.StateLeader {
 		r.wake()
 	}

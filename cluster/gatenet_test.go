@@ -31,6 +31,7 @@ type gateNet struct {
 	sync, beginning  bool
 	releases         uint64
 	haste            cluster.Haste
+	wary             time.Duration // of the replicas that start from now on
 }
 
 // post is a seat's server.
@@ -40,6 +41,9 @@ type post struct {
 	log              *clustertest.MemLog
 	machine          *tally
 	stalls           bool // its disk
+	restored         bool // so a proof may stop it
+	written          []cluster.Write
+	proof            *cluster.PastError
 	eff              cluster.Effects
 }
 
@@ -104,6 +108,7 @@ func (s *gateNet) start(seats ...uint64) {
 		var err error
 		p.Replica, err = cluster.NewReplica(cluster.Options{
 			Group: 7, ID: p.id, Rank: int(seat-1) % len(s.east), Tick: siteTick, HeartbeatTicks: 2, ElectionTicks: 20, Gather: cluster.Gather, Seed: seat,
+			Wary: s.wary,
 		}, p.log, p.machine, p.machine, s.now)
 		if err != nil {
 			s.t.Fatal(err)
@@ -240,7 +245,10 @@ func (s *gateNet) deliver(f travel) {
 
 func (s *gateNet) turn(p *post) {
 	for {
-		if err := p.Advance(s.now, &p.eff); err != nil {
+		if err := p.Advance(s.now, &p.eff); p.restored && errors.As(err, &p.proof) {
+			s.stop(p.seat)
+			return
+		} else if err != nil {
 			s.t.Fatal(err)
 		}
 		for _, m := range p.eff.Messages {
@@ -256,6 +264,7 @@ func (s *gateNet) turn(p *post) {
 		p.eff.Writes = nil
 		for _, w := range writes {
 			p.log.Append(w.Write, func(bool) {})
+			p.written = append(p.written, w.Write)
 			if err := p.Stored(w, &p.eff); err != nil {
 				s.t.Fatal(err)
 			}

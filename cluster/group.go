@@ -35,6 +35,9 @@ type GroupConfig struct {
 	// OnFail is called once, on the group's own goroutine, when an error stops the
 	// replica.
 	OnFail func(error)
+	// OnPast, if not nil, is called before the replica counts as stopped by a proof. It must make sure that no
+	// replica starts on this log again.
+	OnPast func(*PastError)
 	// OnVoters, if not nil, is called in a turn when other replicas have a vote than before, or
 	// when this one has become a member without a vote.
 	OnVoters func()
@@ -358,6 +361,9 @@ func (g *Group) end() {
 		g.survives(g.replica.Stop)
 	}
 	g.drain()
+	if past, ok := errors.AsType[*PastError](g.err); ok && g.cfg.OnPast != nil {
+		g.cfg.OnPast(past)
+	}
 	g.mu.Lock()
 	close(g.done)
 	rest := g.mu.inbox

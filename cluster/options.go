@@ -71,7 +71,10 @@ type Options struct {
 	// so that they share the next one. Those of a crowd wait twice as long. With 0 they never wait, and
 	// no follower is a spare.
 	Gather time.Duration
-	// Seed draws the jitter of campaigns.
+	// Wary is how long a replica that starts waits for silent members before it votes: see past.go. With 0 it
+	// exchanges no testimonies, and its term never leaps.
+	Wary time.Duration
+	// Seed draws the jitter of campaigns, and the leap of a term. Each start needs another one.
 	Seed uint64
 	// Space reports how much room the replica's disk has; nil means enough. Any
 	// goroutine may call it, and often.

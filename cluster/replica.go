@@ -150,6 +150,7 @@ type Replica struct {
 	site       site
 	quiescence quiescence
 	stall      stall
+	past       past
 	loans      loans
 	trimmed    uint64 // edges.total when the log was last trimmed
 	borrows    bool   // Log.Trim said that entries may be Lent
@@ -221,6 +222,9 @@ func newReplica(opts Options, log Log, machine applier, leading Leading, now Now
 	}
 	r.formed = last > 0
 	r.term, r.stored = hs.GetTerm(), hs.GetTerm()
+	if err := r.recallPromises(last); err != nil {
+		return nil, err
+	}
 	r.rn, err = raft.NewRawNode(&raft.Config{
 		ID: opts.ID, ElectionTick: opts.ElectionTicks, HeartbeatTick: opts.HeartbeatTicks,
 		Storage: storage{log, r}, Applied: r.applied, AsyncStorageWrites: true,
@@ -335,6 +339,9 @@ func (r *Replica) Step(now Now, m *pb.Message) {
 
 // step takes one of Raft's own messages.
 func (r *Replica) step(now Now, m *pb.Message) {
+	if !r.examine(now, m) {
+		return
+	}
 	r.keepContact(now)
 	r.takeClock(m)
 	// A replica that asks for votes, or is still in an earlier term, does not follow
@@ -448,13 +455,14 @@ func (r *Replica) Stored(w StorageWrite, eff *Effects) error {
 		r.countVotes()
 	}
 	for _, m := range w.responses {
-		if m.GetTo() == r.opts.ID {
+		r.past.own.raise(m)
+		if m.GetTo() != r.opts.ID {
+			eff.Messages = append(eff.Messages, m)
+		} else if r.mayCount(r.now, m) {
 			// A leader that has just been removed may have had a write in progress.
 			if err := r.rn.Step(r.throughGate(m)); err != nil && !errors.Is(err, raft.ErrStepPeerNotFound) {
 				return fmt.Errorf("cluster: group %d: %w", r.opts.Group, err)
 			}
-		} else {
-			eff.Messages = append(eff.Messages, m)
 		}
 	}
 	return nil
@@ -490,6 +498,7 @@ func (r *Replica) observe(rd raft.Ready) {
 		r.since = r.now.Mono
 		clear(r.still)
 		clear(r.echoed)
+		r.past.wary, r.past.leaps = false, false
 	}
 	was := r.leader
 	if leader != was || term != r.term {
@@ -544,6 +553,7 @@ func (r *Replica) Stop() {
 
 func (r *Replica) storageWrite(m *pb.Message) (StorageWrite, error) {
 	w := StorageWrite{Write: Write{Entries: m.GetEntries(), Summed: true, Lent: len(m.GetEntries()) > 0 && len(r.loans.open) > 0}, responses: m.GetResponses()}
+	r.past.wrote(m)
 	// If the hard state is unchanged, all three are 0 and must not overwrite it.
 	hs := &pb.HardState{Term: m.Term, Vote: m.Vote, Commit: m.Commit}
 	if !raft.IsEmptyHardState(hs) {

@@ -73,13 +73,11 @@ func TestABigProposalGetsRoom(t *testing.T) {
 	})
 }
 
-// poison makes a replica's Raft panic. It sends a heartbeat with a commit index far
-// above the end of the replica's log.
+// poison makes a replica's Raft panic. It sends a heartbeat in the name of that replica.
 func (c *trio) poison(i int) {
-	term, commit := uint64(99), uint64(1<<40)
-	from, to := uint64((i+1)%3+1), uint64(i+1)
+	term, from, to := uint64(99), uint64(i+1), uint64(i+1)
 	c.hosts[i].Receive(from, cluster.Envelope{Group: 7, From: from, To: to}, &pb.Message{
-		Type: pb.MsgHeartbeat.Enum(), From: &from, To: &to, Term: &term, Commit: &commit,
+		Type: pb.MsgHeartbeat.Enum(), From: &from, To: &to, Term: &term,
 	}, cluster.Arrival{Lone: i%2 == 0})
 }
 
@@ -101,7 +99,7 @@ func TestWhatWaitsIsAnsweredWhenAReplicaFails(t *testing.T) {
 		case <-time.After(time.Minute):
 			t.Fatal("nobody answers a proposal that the failed replica had taken")
 		}
-		if err := <-c.fails; !strings.Contains(err.Error(), "tocommit") {
+		if err := <-c.fails; !strings.Contains(err.Error(), "self-addressed") {
 			t.Errorf("it failed by %v", err)
 		}
 	})

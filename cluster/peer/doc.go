@@ -103,6 +103,11 @@
 // A standby announces that it knows them with Vote = 1 in its MsgHeartbeatResp. LogTerm in
 // a MsgHeartbeat is the first index that a standby lacks. Earlier versions ignore both fields.
 //
+// # Testimonies
+//
+// A MsgReadIndexResp without entries has a testimony in its context: see past.go in package cluster. RejectHint
+// in a MsgHeartbeat is the term of the entry that Commit names. Earlier versions ignore both.
+//
 // # Who owns bytes
 //
 // Send encodes control messages at once and keeps nothing. An append's entries are kept

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"math/bits"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -99,7 +100,26 @@ func (l *Log) forgotten() string {
 
 // GiveUp records, durably, that the replica of this copy never runs again. From then on
 // MayHaveForgotten reports it. The copy keeps what it has.
-func (l *Log) GiveUp() error {
+func (l *Log) GiveUp() error { return l.fence(gaveUp) }
+
+// The beginnings of the reasons that FenceAsPast records.
+const (
+	fromThePast = "its data is from the past, as after the restore of a disk: "
+	astray      = fromThePast + "it has left the history of its group: "
+)
+
+// FenceAsPast is GiveUp for a copy that is older than what its group knows.
+func (l *Log) FenceAsPast(e *cluster.PastError) error {
+	if e.Astray {
+		return l.fence(astray + e.Proof)
+	}
+	return l.fence(fromThePast + e.Proof)
+}
+
+// Astray reports whether the copy was fenced with [cluster.PastError.Astray].
+func (l *Log) Astray() bool { return strings.HasPrefix(l.forgotten(), astray) }
+
+func (l *Log) fence(why string) error {
 	e := l.engine
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -108,7 +128,7 @@ func (l *Log) GiveUp() error {
 		return ErrClosed
 	}
 	if known.Forgot == "" {
-		known.Forgot = gaveUp
+		known.Forgot = why
 		if err := e.mu.registry.save(e.disk, e.opts.Dir); err != nil {
 			known.Forgot = ""
 			return err

@@ -128,7 +128,7 @@ func (n *node) start() {
 	m := newMachine(n, svc)
 	opts := cluster.Options{
 		Group: group, Epoch: w.epoch, ID: n.replicaID, Rank: int(n.id) - 1, Tick: w.setup.tick, HeartbeatTicks: 2, ElectionTicks: electionTicks,
-		Beat: time.Duration(beatEvery), Gather: cluster.Gather, Seed: w.opts.Seed ^ n.life<<32,
+		Beat: time.Duration(beatEvery), Gather: cluster.Gather, Wary: 2 * electionTicks * w.setup.tick, Seed: w.opts.Seed ^ n.life<<32,
 	}
 	m.loads = true
 	replica, err := cluster.NewReplica(opts, n.log, m, leading{svc, n}, n.now())

@@ -85,7 +85,7 @@ var layers = []layer{
 	{"server/streaming", part("server/process")},
 	{"server/peers", part("cluster/peer", "server/datadir", "server/process")},
 	{"server/guard", part("server/access", "server/audit", "server/listeners", "server/meter", "server/process", "server/streaming")},
-	{"server/realmnode", part("cluster/peer", "server/datadir", "server/guard", "server/listeners", "server/peers", "server/process", "server/secure", "server/submit", "server/translate")},
+	{"server/realmnode", part("cluster/peer", "cluster/raftlog", "server/datadir", "server/guard", "server/listeners", "server/peers", "server/process", "server/secure", "server/submit", "server/translate")},
 	{"server/hosted", part("cluster/raftlog", "internal/histogram", "internal/recovery", "server/datadir", "server/peers",
 		"server/realmnode", "server/submit", "server/translate")},
 	{"server/route", part("server/access", "server/datadir", "server/hosted", "server/peers", "server/process", "server/realmnode", "server/states", "server/submit")},

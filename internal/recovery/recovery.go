@@ -29,6 +29,9 @@ type Member struct {
 	Leader  bool   `json:"leader,omitempty"` // the service knows a leader
 	Lost    bool   `json:"lost,omitempty"`   // the replica may have forgotten something
 	Allowed bool   `json:"allowed,omitempty"`
+	// Astray means that the replica was elected with a log from the past. Its log may look the most advanced, and still lack
+	// confirmed entries.
+	Astray bool `json:"astray,omitempty"`
 	// Term and Last are of the last entry in the replica's log, 0 if the log is empty or
 	// cannot be read.
 	Term uint64 `json:"term,string"`
@@ -51,6 +54,14 @@ type Member struct {
 // compareLogs orders two replicas as an election does.
 func compareLogs(a, b Member) int {
 	return cmp.Or(cmp.Compare(a.Term, b.Term), cmp.Compare(a.Last, b.Last))
+}
+
+// rank puts the replicas that have gone astray behind all others.
+func (m Member) rank() int {
+	if m.Astray {
+		return 1
+	}
+	return 0
 }
 
 // Outlook is what can become of a cluster.
@@ -91,7 +102,7 @@ func Assess(c Cluster, members map[uint64]Member) Outlook {
 			o.Sources = append(o.Sources, m)
 		}
 	}
-	slices.SortStableFunc(o.Sources, func(a, b Member) int { return compareLogs(b, a) })
+	slices.SortStableFunc(o.Sources, func(a, b Member) int { return cmp.Or(cmp.Compare(a.rank(), b.rank()), compareLogs(b, a)) })
 	if o.Dead = 2*lost >= voters; c.Resizing {
 		o.Dead = lost > 0 && len(o.Silent) == 0 && !mayElect(members)
 	}

@@ -427,3 +427,9 @@ func (e *Engines) Position(d realm.Durability, copyID uint64) (term, last uint64
 	}
 	return term, last, log.LossAllowed()
 }
+
+// Astray is [raftlog.Log.Astray] for a copy that may be missing.
+func (e *Engines) Astray(d realm.Durability, copyID uint64) bool {
+	log, err := e.Log(d, copyID)
+	return err == nil && log.Astray()
+}

@@ -75,6 +75,7 @@ func (tb *Table) members(cluster uint64) []recovery.Member {
 			continue // it is not known yet whether it has its data
 		}
 		m.Term, m.Last, m.Allowed = tb.Engines.Position(h.Durability, h.Copy)
+		m.Astray = m.Lost && tb.Engines.Astray(h.Durability, h.Copy)
 		list = append(list, m)
 	}
 	return list

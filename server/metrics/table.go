@@ -54,7 +54,7 @@ var clusters = section("Clusters", "A server reports the clusters in which it ha
 // Metrics of clusters.
 var (
 	Leader      = clusters.gauge("cluster_is_leader", "1 if the service on this server leads the cluster.", "cluster")
-	Term        = clusters.gauge("cluster_term", "Raft term. Each election raises it.", "cluster")
+	Term        = clusters.gauge("cluster_term", "Raft term. Each election raises it; the first after a restart may raise it by a large random number.", "cluster")
 	Running     = clusters.gauge("cluster_service_running", "1 if the service on this server runs as a member and responds; 0 if it is fenced, rejoins, has stopped or stalls.", "cluster")
 	Invalid     = clusters.counter("cluster_invalid_commands_total", "Commands in the log that made no sense, and were skipped. Report an increase.", "cluster")
 	Damaged     = clusters.gauge("cluster_damaged_entries", "Needed entries that the service could not repair. A damaged state counts as one.", "cluster")

@@ -77,8 +77,11 @@ func (n *Node) noteRealmFailure(err error) {
 	n.Process.Events.AddRarely(kind, "the realm", "", "%s takes no part in the realm group: %s", n.Process.Name, fault.Plain(err))
 }
 
-// GroupFailed reports that a replica stopped. Other replicas continue. cluster is empty for the realm group.
-func (n *Node) GroupFailed(cluster string, err error) {
+// GroupFailed reports that a replica stopped. Other replicas continue. name is that of the cluster, and empty for the realm group.
+func (n *Node) GroupFailed(name string, err error) {
+	if errors.As(err, new(*cluster.PastError)) {
+		return // the event for a fenced replica follows
+	}
 	n.Process.Logger.Error("a replica stopped", "err", err)
-	n.Process.Events.Add(eventlog.ServiceFailed, cluster, "a replica has stopped: %s", fault.Plain(err))
+	n.Process.Events.Add(eventlog.ServiceFailed, name, "a replica has stopped: %s", fault.Plain(err))
 }

@@ -78,6 +78,7 @@ type Node struct {
 	vouchers     sync.Map        // name of a server that has told its standing -> whether it vouches
 	otherRealm   sync.Map        // name of a server -> sighting
 
+	compared     sync.Map // the names of the servers whose views compareViews has seen
 	portable     portable
 	reportedDown sync.Map       // the ids of servers that were reported as down
 	told         atomic.Uint64  // revision of the core servers that the group was told
@@ -194,6 +195,7 @@ func (n *Node) takePart(ctx context.Context) {
 	}
 	for ctx.Err() == nil {
 		if err == nil {
+			n.compareViews(ctx)
 			err = n.start()
 		}
 		if errors.Is(err, errHeld) {
@@ -269,6 +271,7 @@ func (n *Node) runReplica(ctx context.Context) error {
 			return nil
 		case <-look.C:
 			n.packHistory(ctx, v)
+			n.compareViews(ctx)
 			answers := n.askOthers(ctx)
 			if err := n.superseded(answers); err != nil {
 				return err
@@ -323,7 +326,12 @@ func (n *Node) start() error {
 		n.WakeReadOnly.Send()
 		n.lead.Send()
 	}}
-	g, err := cluster.StartGroup(n.Peers.Host, n.config(id, cluster.Options{Epoch: epochOfReplica(id)}), log, machine, machine)
+	config := n.config(id, cluster.Options{Epoch: epochOfReplica(id), Wary: cluster.Wary})
+	config.OnPast = func(past *cluster.PastError) {
+		n.Fence(log)(past)
+		n.reborn.Send()
+	}
+	g, err := cluster.StartGroup(n.Peers.Host, config, log, machine, machine)
 	if err != nil {
 		return err
 	}

@@ -56,6 +56,8 @@ func (n *Node) rejoin(ctx context.Context, why error) error {
 			if _, replica, err := n.heldReplica(); replica == 0 && err == nil {
 				wait = time.Hour // until the view changes
 			}
+		case len(n.others()) == 0 && n.Engines.Astray(datadir.RealmMode, n.copyNumber(n.replica())):
+			return n.cannotReturn(ctx, why)
 		case len(n.others()) == 0:
 			return why
 		default:

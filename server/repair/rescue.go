@@ -255,10 +255,10 @@ func (rp *Repairer) outdated(d realm.Durability, c *catalog.ClusterView) []uint6
 }
 
 // discard deletes a copy from an earlier epoch. If the service was missing when the present
-// epoch began, the copy may have messages that the cluster has lost, so its state is saved
+// epoch began, or had gone astray, the copy may have messages that the cluster has lost, so its state is saved
 // first. The same holds if the realm has lost the copy's revision.
 func (rp *Repairer) discard(ctx context.Context, v *catalog.View, c *catalog.ClusterView, h *hosted.Service, copyID uint64) error {
-	if _, last, _ := rp.Engines.Position(h.Durability, copyID); last > 0 && h.Late {
+	if _, last, _ := rp.Engines.Position(h.Durability, copyID); last > 0 && (h.Late || rp.Engines.Astray(h.Durability, copyID)) {
 		log, err := rp.Engines.Log(h.Durability, copyID)
 		if err != nil {
 			return err
@@ -276,7 +276,7 @@ func (rp *Repairer) discard(ctx context.Context, v *catalog.View, c *catalog.Clu
 		}); err != nil {
 			return fmt.Errorf("its state is not set aside: %w", err)
 		}
-		rp.Process.Logger.Warn("this service was missing when its cluster was formed again; its state is set aside, and may have messages that the cluster has lost", "cluster", c.Name, "service", h.Name, "file", file)
+		rp.Process.Logger.Warn("the cluster was formed again without the data of this service; its state is set aside, and may have messages that the cluster has lost", "cluster", c.Name, "service", h.Name, "file", file)
 	} else if err := rp.saveIfLost(ctx, v, leftover{c, h.Name, h.Durability, copyID}); err != nil {
 		return fmt.Errorf("its state is not set aside: %w", err)
 	}

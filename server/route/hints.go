@@ -10,6 +10,7 @@ import (
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/hosted"
 	"github.com/perdure/perdure/server/submit"
 )
 
@@ -40,7 +41,8 @@ func (t *Target) NotLeader() *fault.Fault {
 		}
 		for _, h := range t.finder.Services.Of(t.Cluster.ID) {
 			if errors.Is(h.Err, cluster.ErrMayHaveForgotten) {
-				return fault.Newf(perdurepb.Reason_REASON_MAY_HAVE_FORGOTTEN, "service %s of cluster %s takes no part, and server %s knows no leader: %v; ask another server", h.Name, t.Cluster.Name, t.finder.Process.Name, h.Err)
+				return fault.Newf(perdurepb.Reason_REASON_MAY_HAVE_FORGOTTEN, "service %s of cluster %s takes no part, and server %s knows no leader; it %s; ask another server",
+					h.Name, t.Cluster.Name, t.finder.Process.Name, hosted.Unready(h))
 			}
 		}
 		return fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "cluster %s has no leader that server %s knows of; try again, or another server", t.Cluster.Name, t.finder.Process.Name)
