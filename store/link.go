@@ -252,12 +252,24 @@ func (v Outlet) Confirmed() message.ID { return v.d.extensions().outlet.confirme
 func (v Outlet) Reached(have Positions) (through message.ID, by Position) {
 	s := v.d.store
 	for _, b := range slices.Backward(s.extensions().branches.list) {
-		if at := have.index(b.name); at >= 0 {
-			through, _ = s.reach(have[at])
-			return through, have[at]
+		if end := have.End(b.name); end.Branch != 0 {
+			by = Position{b.name, end.ID}
+			through, _ = s.reach(by)
+			return through, by
 		}
 	}
 	return 0, Position{}
+}
+
+// Certain returns the id up to which a position in a branch is beyond doubt: the destination has confirmed that
+// much, or the branch begins there.
+func (v Outlet) Certain(branch uint64) message.ID {
+	for _, b := range v.d.store.extensions().branches.list {
+		if b.name == branch {
+			return max(b.after, v.Confirmed())
+		}
+	}
+	return v.Confirmed()
 }
 
 // PositionOf returns the position of a stored message.

@@ -54,6 +54,34 @@ func (p Positions) With(next Position) Positions {
 	return append(p, next)
 }
 
+// A source that returns from an older copy of its disk assigns ids again within its open branch. The destination takes
+// no id of a branch twice. So the sender begins a detour: a branch that only the destination records, and whose name
+// follows from the false position. The detour ends when the ids have passed that position.
+
+// detour returns the name of the branch that replaces a false position.
+func (p Position) detour() uint64 { return max(1, xxhash.Sum64(putInts(nil, p.Branch, uint64(p.ID)))) }
+
+// End returns the position that counts for a branch: its own, or that of its last detour. It is zero if there is none.
+func (p Positions) End(branch uint64) (end Position) {
+	for at := p.index(branch); at >= 0; at = p.index(end.detour()) {
+		end = p[at]
+	}
+	return end
+}
+
+// Name returns the position under which a destination with these positions takes a message.
+func (p Positions) Name(next Position) Position {
+	for at := p.index(next.Branch); at >= 0 && p[at].ID >= next.ID; at = p.index(next.Branch) {
+		next.Branch = p[at].detour()
+	}
+	return next
+}
+
+// Detour returns the positions with a detour that replaces a false one, and begins after an id. The last position stays.
+func (p Positions) Detour(wrong Position, after message.ID) Positions {
+	return append(Positions{{wrong.detour(), after}}, p...)
+}
+
 // branches has the branches of a store with outlets.
 type branches struct {
 	singlePage

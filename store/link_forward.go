@@ -17,6 +17,7 @@ const MaxInlets = 2048
 // Forward is a command that stores a batch which a link has brought. It does so only if After is the last
 // position that the store has of that source. So nothing is stored twice, and a batch that is lost or
 // refused stops those behind it. Without a batch, it changes nothing, and its result has [Result.Positions].
+// If such a question has an origin that the store does not know, a zero position ends them. Release 0.3.0 ignores that origin.
 //
 // If the store knows all messages by their origin, only the position moves. If it knows only the first ones, the
 // result is [SequenceReused], and the sender must cut the batch.
@@ -81,6 +82,9 @@ func (m *Machine) forward(c []byte, index uint64, offset uint32) Result {
 		var list []byte
 		for _, p := range have {
 			list = putInts(list, p.Branch, uint64(p.ID))
+		}
+		if _, all := s.extensions().arrivals.knows(f.Origin.via(f.From)); f.Origin.Series != 0 && !all {
+			list = putInts(list, 0, 0)
 		}
 		return Result{positions: string(list)}
 	case f.After != have.Last():

@@ -148,6 +148,29 @@ func (v Outlet) OriginOf(ids []Range) (o Origin) {
 	return o
 }
 
+// LastOrigins returns the origin of the last message of each series, for the backlog above one id and up to another.
+func (v Outlet) LastOrigins(after, through message.ID) (list []Origin) {
+	x, places := &v.d.store.extensions().origins, map[uint64]int{}
+	v.d.pending.Runs(after+1, through, func(id message.ID, n uint64) bool {
+		for last := id + message.ID(n-1); id <= last; {
+			s, end := x.at(id)
+			if end == 0 { // it is older than all origins
+				break
+			}
+			end = min(end, last)
+			o := Origin{s.series, []Range{{s.numberOf(end), s.numberOf(end)}}}
+			if at, seen := places[s.series]; seen {
+				list[at] = o
+			} else if s.series != 0 {
+				places[s.series], list = len(list), append(list, o)
+			}
+			id = end + 1
+		}
+		return true
+	})
+	return list
+}
+
 // noteOrigin records the origin of the batch at an offset of the entry. first is its first id in s, which has outlets.
 func (m *Machine) noteOrigin(s *storeState, first message.ID, offset uint32, how *posting) {
 	switch {

@@ -14,6 +14,8 @@ const (
 	DestinationLost EventKind = iota + 1
 	// SourceLost means that the destination has messages that the source has lost.
 	SourceLost
+	// SourceWentBack means that the source has lost messages too, and gives their ids to others.
+	SourceWentBack
 )
 
 // Event tells an operator of lost messages. They have ids of the source, above After and up to Last.
@@ -28,6 +30,10 @@ type Event struct {
 func (e *Event) String() string {
 	if e.Kind == SourceLost {
 		return fmt.Sprintf("the source has lost its ids after %v, whose messages the destination has up to %v; those that get new ids do not cross again", e.After, e.Last)
+	}
+	if e.Kind == SourceWentBack {
+		return fmt.Sprintf("the source has returned from an older copy of its disk: the destination has messages with ids after %v and up to %v "+
+			"that the source has lost; the new messages with these ids cross too", e.After, e.Last)
 	}
 	lost := fmt.Sprintf("the destination has lost the source's messages after %v and up to %v", e.After, e.Last)
 	if e.Gone != 0 {

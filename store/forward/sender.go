@@ -32,6 +32,7 @@ const (
 	doubting phase = iota // it must ask for them
 	asking                // it waits for the answer
 	answered              // it must compare them with the outlet
+	checking              // it waits for the answers that tell whether they are of this history
 	sending
 )
 
@@ -45,6 +46,13 @@ type Sender struct {
 	before message.ID      // what the destination had confirmed then
 	have   store.Positions // of the destination, by its answers
 	sent   store.Positions // that it will have after all parcels
+
+	term    uint64         // of the source when the sender asked
+	newest  message.ID     // the last id of the source then
+	barrier bool           // it has proposed a command since the answer
+	leads   bool           // and that is committed
+	checked store.Position // the last position that is known to be of this history
+	wrong   store.Position // the last position that has turned out to be of another history
 
 	flights []flight // the parcels without an answer, the oldest first
 	bytes   int      // of these
@@ -119,7 +127,7 @@ func (s *Sender) Next(m *store.Machine) (step Step) {
 	if step.Stall != nil {
 		return step
 	}
-	if s.phase == answered && !s.proposing {
+	if s.phase == answered && !s.proposing && s.check(m, o, st.Name(), &step) {
 		s.compare(m, o, &step)
 	}
 	if s.phase == sending {
@@ -127,10 +135,42 @@ func (s *Sender) Next(m *store.Machine) (step Step) {
 	}
 	if s.phase == doubting {
 		s.phase, s.load, s.before = asking, m.LastLoad(), o.Confirmed()
+		s.term, s.newest = m.Term(), st.LastID()
 		step.Parcels = append(step.Parcels, Parcel{head: store.Forward{Store: s.destination, From: st.Name()}})
 		s.flights = append(s.flights, flight{})
 	}
 	return step
+}
+
+// check reports whether the positions are fit to be compared. A source from an older copy of its disk gives ids
+// again, so the position may name another message than the source's. There are two proofs of that: the source had not
+// given the id yet, or the destination does not know the origin of a message that the position covers.
+func (s *Sender) check(m *store.Machine, o store.Outlet, from string, step *Step) bool {
+	through, by := o.Reached(s.have)
+	end, certain := s.have.End(by.Branch), o.Certain(by.Branch)
+	switch {
+	case through <= certain || end == s.checked && end != s.wrong:
+		return true
+	case end == s.wrong:
+	case through <= s.newest:
+		origins := o.LastOrigins(certain, through)
+		for _, origin := range origins[:min(len(origins), MaxParcels)] {
+			step.Parcels = append(step.Parcels, Parcel{head: store.Forward{Store: s.destination, From: from, Origin: origin}})
+			s.phase, s.flights = checking, append(s.flights, flight{last: end})
+		}
+		return len(origins) == 0
+	case m.Term() != s.term:
+		s.doubt()
+		return false
+	case !s.leads: // a later leader may have given the id, so commit a command that changes nothing
+		step.Command, s.barrier = s.settle(o, store.Position{}), true
+		return false
+	}
+	s.wrong, s.have, s.sent = end, s.have.Detour(end, certain), s.sent.Detour(end, certain)
+	if s.told != end {
+		s.told, step.Event, step.More = end, &Event{Kind: SourceWentBack, After: certain, Last: end.ID}, true
+	}
+	return step.Event == nil // a step has only one event
 }
 
 // compare finds out whether one end has lost messages. The destination has lost only what it had confirmed
@@ -187,7 +227,8 @@ func (s *Sender) send(m *store.Machine, o store.Outlet, from string, step *Step)
 	for _, batch := range found {
 		p, cut := pack(batch, s.piece)
 		p.waits = m.WaitingOf(o, p.batch.Runs)
-		p.head = store.Forward{Store: s.destination, From: from, After: s.sent.Last(), Last: o.PositionOf(p.lastID()), Origin: o.OriginOf(p.batch.Runs)}
+		last := s.sent.Name(o.PositionOf(p.lastID()))
+		p.head = store.Forward{Store: s.destination, From: from, After: s.sent.Last(), Last: last, Origin: o.OriginOf(p.batch.Runs)}
 		s.sent, s.bytes = s.sent.With(p.head.Last), s.bytes+p.Bytes
 		s.flights = append(s.flights, flight{last: p.head.Last, messages: p.Messages, bytes: p.Bytes, cut: cut})
 		if step.Parcels = append(step.Parcels, p); s.bytes >= Window {
@@ -222,10 +263,18 @@ func (s *Sender) Answered(a Answer) error {
 			s.piece = (s.piece + 1) / 2
 		}
 		return &Refusal{Code: a.Code, Detail: a.Detail}
+	case s.phase == checking:
+		if slices.Contains(a.Positions, store.Position{}) {
+			s.wrong = f.last
+		}
+		if len(s.flights) == 0 {
+			s.phase, s.checked = answered, f.last
+		}
 	case f.messages == 0:
 		s.phase, s.have, s.sent = answered, slices.Clone(a.Positions), slices.Clone(a.Positions)
+		s.barrier, s.leads = false, false
 	default:
-		s.have, s.refused = s.have.With(f.last), false
+		s.have, s.checked, s.refused = s.have.With(f.last), f.last, false
 		if s.piece *= 2; !f.cut {
 			s.piece = 0
 		}
@@ -236,6 +285,7 @@ func (s *Sender) Answered(a Answer) error {
 // Applied takes the outcome of [Step.Command], which may be unknown. It returns an event for the operator, or nil.
 func (s *Sender) Applied(r store.Result, err error) *Event {
 	e := s.rewind
+	s.leads = s.barrier && err == nil && r.Code == store.OK
 	s.proposing, s.rewind = false, nil
 	if e == nil || err != nil || r.Code != store.OK {
 		return nil

@@ -14,15 +14,16 @@ import (
 // rig has a source and a destination in one machine.
 type rig struct {
 	*Sender
-	t   testing.TB
-	m   *store.Machine
-	log [][]byte
+	t    testing.TB
+	m    *store.Machine
+	log  [][]byte
+	term uint64
 }
 
 const source, destination, reader = 1, 2, 10
 
 func newRig(t testing.TB, limit uint64) *rig {
-	r := &rig{Sender: NewSender(source, "hq"), t: t, m: store.New()}
+	r := &rig{Sender: NewSender(source, "hq"), t: t, m: store.New(), term: 1}
 	r.apply(store.AppendRaise(nil, store.LevelLinks))
 	r.apply(store.AppendDefine(nil, &statepb.Deploy{Revision: 1, Stores: []*statepb.Store{
 		{Id: source, Name: "shop"},
@@ -34,7 +35,7 @@ func newRig(t testing.TB, limit uint64) *rig {
 
 func (r *rig) apply(command []byte) store.Result {
 	r.log = append(r.log, command)
-	out, err := r.m.Apply(uint64(len(r.log)), 1, int64(len(r.log)), [][]byte{command}, []uint32{0}, nil)
+	out, err := r.m.Apply(uint64(len(r.log)), r.term, int64(len(r.log)), [][]byte{command}, []uint32{0}, nil)
 	if err != nil || out[0].Code == store.Invalid {
 		r.t.Fatal(out, err)
 	}
@@ -193,5 +194,50 @@ func BenchmarkBacklog(b *testing.B) {
 	b.ResetTimer()
 	for r.stored() < message.ID(b.N) {
 		r.round()
+	}
+}
+
+// A position beyond the source's last id is no proof of a loss while a later leader may have given that id.
+func TestOnlyALeaderBeginsADetour(t *testing.T) {
+	for _, outcome := range []error{errors.New("this replica does not lead"), nil} {
+		r := newRig(t, 0)
+		r.publish(1, 3, 1)
+		o, _ := r.m.Outlet(source, "hq")
+		r.Next(r.m)
+		if err := r.Answered(Answer{Positions: []store.Position{o.PositionOf(5)}}); err != nil {
+			t.Fatal(err)
+		}
+		r.publish(1, 3, 1) // these ids were not given when the sender asked
+		step := r.Next(r.m)
+		if step.Command == nil || step.Event != nil || len(step.Parcels) > 0 {
+			t.Fatalf("before a commit: %+v", step)
+		}
+		r.Applied(r.apply(step.Command), outcome)
+		if e := r.Next(r.m).Event; (e != nil) != (outcome == nil) || e != nil && *e != (Event{Kind: SourceWentBack, Last: 5}) || o.Pending().Len() != 6 {
+			t.Errorf("after the outcome %v, the event is %v, and the backlog has %d messages", outcome, e, o.Pending().Len())
+		}
+	}
+}
+
+// The position covers messages of two series. The destination knows only the later one, as after the restore of a hub.
+func TestEachSeriesIsChecked(t *testing.T) {
+	r := newRig(t, 0)
+	r.publish(1, 2, 1)
+	var known message.Builder
+	if err := known.Add(&message.Message{}); err != nil {
+		t.Fatal(err)
+	}
+	batch := known.AppendTo(nil, message.Options{})
+	r.term++
+	r.apply(store.AppendPublish(nil, source, 0, 0, 0, batch))
+	o, _ := r.m.Outlet(source, "hq")
+	r.apply(store.AppendForward(nil, store.Forward{
+		Store: destination, From: "shop", Last: o.PositionOf(3), Origin: o.OriginOf([]store.Range{{First: 3, Last: 3}}), Batch: batch,
+	}))
+	for range 6 {
+		r.round()
+	}
+	if r.stored() != 3 || o.Pending().Len() > 0 {
+		t.Errorf("the destination has %v messages, and the backlog %d", r.stored(), o.Pending().Len())
 	}
 }
