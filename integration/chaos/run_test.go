@@ -79,6 +79,7 @@ func play(t *testing.T, o options) []violation {
 		}
 		r.decide(time.Now().Add(time.Hour))
 		r.checkBackups()
+		r.checkAlarms()
 		r.lastFault()
 	}
 	r.cast.close()

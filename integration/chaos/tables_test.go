@@ -15,7 +15,7 @@ var faults = []fault{
 	resize, readReplica, replace, changeCore, changeDurability, changeClass, suspend, lead, backUp, fullStores, raiseLevel, removeServer,
 	moveStores, pauseLink, weightZero, memoryReplica,
 	// Alone.
-	minorityDown, lostMajority, failedSync, fullDisks, classBehindLink, backupAtDeposed, durabilityAndWipe, onlyAtWeightZero,
+	minorityDown, lostMajority, failedSync, fullDisks, classBehindLink, backupAtDeposed, durabilityAndWipe, onlyAtWeightZero, olderDisk,
 	// Last.
 	lostTail,
 	// With -sites.
@@ -78,6 +78,7 @@ var (
 	neverLeads       = promise("never-leads")
 	gateHolds        = promise("gate-holds")
 	promotes         = promise("promotes")
+	noFalseAlarm     = promise("no-false-alarm")
 	accountedFor     = promise("accounted-for")
 )
 

@@ -2,10 +2,12 @@ package storm
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -23,6 +25,7 @@ var faults = []fault{
 	{name: "clocks", do: stepClocks, needs: []resource{clocks}},
 	{name: "wipe", do: wipe, needs: []resource{redundancy}},
 	{name: "decay", do: decay, needs: []resource{redundancy}},
+	{name: "past", do: past, needs: []resource{redundancy}},
 	{name: "resize", do: resize, needs: []resource{definition}, only: withoutSites},
 	{name: "move", do: move, needs: []resource{definition}},
 	{name: "switch", do: switchSite, needs: []resource{definition}, only: withSites},
@@ -69,9 +72,22 @@ func (u *turn) take() bool {
 	if u.ctx.Err() != nil {
 		return false
 	}
+	u.calm.lock()
+	u.active.Add(1)
+	u.calm.unlock()
+	defer u.active.Add(-1)
 	effect := u.do(u)
 	u.say("ends; took effect: %v", effect)
 	return effect
+}
+
+// alone waits until all other faults have ended, and lets none begin until end is called. The fault needs redundancy.
+func (u *turn) alone() (end func()) {
+	u.calm.lock()
+	for u.active.Load() > 1 && u.ctx.Err() == nil {
+		u.sleep(time.Second / 10)
+	}
+	return u.calm.unlock
 }
 
 func (u *turn) say(format string, args ...any) { u.step(u.name+": "+format, args...) }
@@ -175,6 +191,50 @@ func wipe(u *turn) bool {
 	}
 	u.destroy([]string{pick(u.rng, c.Services).Server})
 	return u.heals() != nil
+}
+
+// past lets a server return from an older copy of its directory. It takes effect if the server fences a replica for that.
+func past(u *turn) bool {
+	n := u.node(pick(u.rng, u.servers()))
+	name, data, older := n.config.Name, n.config.Data, n.config.Data+".older"
+	u.down([]string{name}, u.rng.IntN(2) == 0, func() {
+		if err := os.CopyFS(older, os.DirFS(data)); err != nil {
+			u.failf("%v", err)
+		}
+	})
+	u.sleep(time.Second + u.upTo(5*time.Second))
+	// Only the others know better, so nothing else may fail until the server has met them.
+	defer u.alone()()
+	if u.heals() == nil {
+		return false
+	}
+	u.restored.Store(true)
+	mend, proofs := func() {}, u.proofs()
+	if lagging := pick(u.rng, u.servers()); lagging != name && u.rng.IntN(2) == 0 {
+		u.say("lets %s fall behind", lagging)
+		mend = u.breakLinks(u.apart([]string{lagging}), testnet.Link{Cut: true})
+		u.sleep(time.Second + u.upTo(3*time.Second))
+	}
+	u.down([]string{name}, true, func() {
+		if err := errors.Join(os.RemoveAll(data), os.Rename(older, data)); err != nil {
+			u.failf("%v", err)
+		}
+		u.sleep(u.upTo(3 * time.Second))
+		mend()
+	})
+	return u.heals() != nil && u.proofs() > proofs
+}
+
+// proofs counts the lines of the servers' logs that name a copy from the past.
+func (s *storm) proofs() (n int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, line := range s.mu.logs {
+		if strings.Contains(line, "from the past") {
+			n++
+		}
+	}
+	return n
 }
 
 // resize puts a cluster on three servers, or on all five. It takes effect when other servers have the votes.

@@ -89,6 +89,9 @@ type storm struct {
 	ledger   *ledger
 	tokens   [resources]token
 	ahead    atomic.Int64 // of the servers' wall clocks
+	restored atomic.Bool  // a server has returned from an older copy of its directory
+	calm     token        // while a fault holds it, no other one begins
+	active   atomic.Int32 // the faults under way
 
 	mu struct {
 		sync.Mutex
@@ -108,6 +111,7 @@ func run(t *testing.T, seed uint64, table []fault) *storm {
 		first := table[seed%uint64(len(table))]
 		s.ctx, s.cancel = context.WithCancel(t.Context())
 		s.began, s.layout, s.net, s.ledger = time.Now(), drawLayout(rng, first), testnet.New(), newLedger()
+		s.calm = newToken()
 		defer s.close()
 		if s.step("%+v", s.layout); !s.open(t.TempDir()) {
 			return
@@ -117,6 +121,9 @@ func run(t *testing.T, seed uint64, table []fault) *storm {
 		s.blow(rng, first, slices.DeleteFunc(slices.Clone(table), func(f fault) bool { return !f.fits(s.layout) }))
 		if s.step("the faults have ended"); s.heals() != nil {
 			s.step("the realm is healthy")
+		}
+		if s.proofs() > 0 && !s.restored.Load() {
+			s.failf("a server takes its data for a copy from the past, and no fault has restored one")
 		}
 	})
 	return s
