@@ -361,7 +361,8 @@ func (g *Group) end() {
 		g.survives(g.replica.Stop)
 	}
 	g.drain()
-	if past, ok := errors.AsType[*PastError](g.err); ok && g.cfg.OnPast != nil {
+	past, fenced := errors.AsType[*PastError](g.err)
+	if fenced && g.cfg.OnPast != nil {
 		g.cfg.OnPast(past)
 	}
 	g.mu.Lock()
@@ -377,7 +378,11 @@ func (g *Group) end() {
 	}
 	g.forgetInterrupted()
 	if g.err != nil {
-		g.logger.Error("replica stopped", "err", g.err)
+		level := slog.LevelError
+		if fenced {
+			level = slog.LevelWarn // it usually returns by itself
+		}
+		g.logger.Log(context.Background(), level, "replica stopped", "err", g.err)
 		if g.cfg.OnFail != nil {
 			g.cfg.OnFail(g.err)
 		}
