@@ -33,8 +33,12 @@ type decaying struct {
 }
 
 func newDecaying(t *testing.T, durability string, messages int) *decaying {
+	return newDecayingOf(t, replace(t, threeRealm, "async", durability), messages)
+}
+
+func newDecayingOf(t *testing.T, document string, messages int) *decaying {
 	d := &decaying{t: t, nodes: three(t)}
-	d.nodes[0].apply(replace(t, threeRealm, "async", durability))
+	d.nodes[0].apply(document)
 	var addresses []string
 	for _, n := range d.nodes {
 		n.config.ListenClient = n.ClientAddr()
@@ -355,5 +359,26 @@ func TestBackgroundVerificationOutlastsRestarts(t *testing.T) {
 		if n := len(must(bitrot.Publishes(d.nodes[0].config.Data))); n != 24 {
 			t.Errorf("%d records are whole", n)
 		}
+	})
+}
+
+// The only voter and its read replicas repair each other.
+func TestReadReplicasRepairAndLend(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		d := newDecayingOf(t, readerRealm, 20)
+		d.spoil(0, 200, 3, 4)
+		d.spoil(1, 200, 3, 5)
+		d.spoil(2, 200, 4, 5)
+		if v := d.verify(); !v.Whole || slices.ContainsFunc(v.Replicas, func(r client.VerifiedReplica) bool { return r.Repaired == 0 }) {
+			t.Errorf("%+v", v)
+		}
+		for _, n := range d.nodes {
+			if whole := len(must(bitrot.Publishes(n.config.Data))); whole != 20 {
+				t.Errorf("server %s has %d whole records", n.config.Name, whole)
+			}
+		}
+		d.wantDelivery()
+		d.wantNoCopying()
 	})
 }

@@ -23,9 +23,12 @@ const (
 // Lost is the kind of a record that stands for unreadable ones: see Options.SkipsDamage. Its Index is their number.
 const Lost Kind = 0
 
+// Remark is the kind of a record that releases up to 0.3 skip. It needs a Generation, and has no data. Scan leaves it out.
+const Remark = kindNote
+
 // The journal's own records.
 const (
-	kindNote Kind = 0xfe // says only how much was on disk
+	kindNote Kind = 0xfe // says how much was on disk, and no more unless it is a Remark
 	kindEnd  Kind = 0xff // ends a segment
 )
 

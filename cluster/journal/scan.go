@@ -142,10 +142,10 @@ func (s *scan) walk(w *window, o *Options, known uint64) error {
 			group = *s
 			continue
 		}
-		switch rec.Kind {
-		case kindEnd:
+		switch {
+		case rec.Kind == kindEnd:
 			s.ended = true
-		case kindNote:
+		case rec.Kind == kindNote && rec.Generation == 0:
 		default:
 			s.found.add(foundRecord{rec, Position{s.number, uint32(s.end), f.length}})
 			s.records++

@@ -48,6 +48,8 @@
 // out of a segment in which little else was needed. If an entry carries its checksum
 // (cluster.EntrySum), and was appended as one that does, the journal computes none.
 //
+// Before moved entries stands a journal.Remark, whose index is the commit index of their copy.
+//
 // An entry replaces all entries with higher indexes in its generation. The engine
 // finds entries from the first index on by replaying the journal from its floor. For
 // entries that a checkpoint leaves below the first index, it writes their positions

@@ -37,6 +37,36 @@ func before(a, b journal.Position) bool {
 	return a.Segment < b.Segment || a.Segment == b.Segment && a.Offset < b.Offset
 }
 
+// appendAgain appends entries that move, behind a remark with the commit index of each of their copies. An opening may not
+// reach the last hard state of an idle copy. Without the remark, each later gap would cast doubt on its entries.
+func (s *journalShelf) appendAgain(at []journal.Position, moved []journal.Record) ([]journal.Position, error) {
+	var remarks []journal.Record
+	seen := map[uint32]bool{}
+	for i := range moved {
+		if g := moved[i].Generation; !seen[g] {
+			seen[g] = true
+			remarks = append(remarks, journal.Record{Kind: journal.Remark, Generation: g, Index: s.commitOf(g)})
+		}
+	}
+	all, err := s.journal.Append(nil, append(remarks, moved...))
+	if err != nil {
+		return nil, err
+	}
+	return append(at, all[len(remarks):]...), nil
+}
+
+// commitOf returns the commit index in the last hard state of a generation, or 0.
+func (s *journalShelf) commitOf(generation uint32) uint64 {
+	s.mu.RLock()
+	h, ok := s.mu.hard[generation]
+	s.mu.RUnlock()
+	if ok {
+		return h.commit
+	}
+	v, _ := s.outline(generation) // the copy's own readers report damage
+	return v.hard.commit
+}
+
 // lose records a gap during replay.
 func (s *journalShelf) lose(at journal.Position, records uint64) {
 	at.Length = 0
@@ -44,7 +74,7 @@ func (s *journalShelf) lose(at journal.Position, records uint64) {
 	s.damaged.Add(1)
 	s.disk.opts.Logger.Warn("log engine: damaged records are skipped", slog.String("at", at.String()), slog.Uint64("records", records))
 	for generation, h := range s.mu.hot {
-		d, last := doubt{at: at, commit: s.mu.hard[generation].commit}, h.highest
+		d, last := doubt{at: at, commit: max(s.mu.hard[generation].commit, s.remarked[generation])}, h.highest
 		if n := uint64(len(h.entries)); n > 0 && h.base+n > last {
 			last, d.term = h.base+n-1, h.entries[n-1].term
 		}

@@ -48,7 +48,7 @@ func (s *journalShelf) restore(was *spot, e *pb.Entry) (stored bool, err error) 
 	if s.disk.reserve.exhausted() {
 		return false, journal.ErrNoRoom
 	}
-	stored, err = s.appendAgain(was, e)
+	stored, err = s.replace(was, e)
 	if err == nil {
 		err = s.keepHard(0)
 	}
@@ -58,7 +58,8 @@ func (s *journalShelf) restore(was *spot, e *pb.Entry) (stored bool, err error) 
 	return stored, err
 }
 
-func (s *journalShelf) appendAgain(was *spot, e *pb.Entry) (stored bool, err error) {
+// replace appends the copy, and gives the entry its position.
+func (s *journalShelf) replace(was *spot, e *pb.Entry) (stored bool, err error) {
 	w, flight := &s.mu, new(journalWrite)
 	w.Lock()
 	w.flying[flight] = s.journal.Current() // so that tidy does not release the segment before it is on the account
@@ -69,7 +70,7 @@ func (s *journalShelf) appendAgain(was *spot, e *pb.Entry) (stored bool, err err
 		delete(w.flying, flight)
 	}()
 	generation, index := was.generation, e.GetIndex()
-	at, err := s.journal.Append(nil, []journal.Record{{
+	at, err := s.appendAgain(nil, []journal.Record{{
 		Kind: journalMoved, Type: uint8(e.GetType()), Generation: generation, Index: index, Term: was.term, Data: e.GetData(),
 	}})
 	if err == nil {

@@ -46,7 +46,10 @@ type journalShelf struct {
 	segment int64
 	thrift  thrift
 	writes  sync.Pool // of *journalWrite
-	gaps    gaps      // that the opening found
+
+	// Used by the opening only.
+	gaps     gaps
+	remarked map[uint32]uint64 // generation -> commit index
 
 	// keeping is held while Pebble and the account change together, and by those who rely on their
 	// agreement. It comes before mu. A large checkpoint holds it for long, so appends and reads do
@@ -106,7 +109,7 @@ func openJournal(s *pebbleShelf, dir string, nonce uint32, segment int64) (*jour
 	w.hot, w.hard, w.live = map[uint32]*hotEnd{}, map[uint32]hardPlace{}, map[uint64]int64{}
 	w.pins = map[uint64]int{}
 	w.flying, w.cold, w.dropped = map[*journalWrite]uint64{}, map[uint32]map[uint64]int64{}, map[uint32]bool{}
-	w.uncounted = map[uint32]uint64{}
+	w.uncounted, js.remarked = map[uint32]uint64{}, map[uint32]uint64{}
 	path := s.disk.PathJoin(dir, journalDir)
 	if err := makeDir(s.disk, path); err != nil {
 		return nil, err
@@ -144,6 +147,8 @@ func (s *journalShelf) replay(r journal.Record, at journal.Position) error {
 	switch r.Kind {
 	case journal.Lost:
 		s.lose(at, r.Index)
+	case journal.Remark:
+		s.remarked[r.Generation] = r.Index
 	case journalEntry:
 		s.place(r.Generation, r.Index, p)
 	case journalMoved:

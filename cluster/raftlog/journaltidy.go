@@ -363,7 +363,7 @@ func (s *journalShelf) appendMoved(moves []moving) (at []journal.Position, err e
 	for i := range moves {
 		piece, size = append(piece, moves[i].record), size+moves[i].size
 		if size >= s.segment/8 || i == len(moves)-1 {
-			if at, err = s.journal.Append(at, piece); err != nil {
+			if at, err = s.appendAgain(at, piece); err != nil {
 				return nil, err
 			}
 			piece, size = piece[:0], 0

@@ -17,6 +17,7 @@ import (
 
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/cluster/journal"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // pair is a log that gets damaged, and another member with the same entries.
@@ -383,6 +384,41 @@ func TestLostHeadersThatNothingExplainsFenceTheCopy(t *testing.T) {
 	}
 }
 
+// The entries of an idle copy have moved, and its hard state is below the floor. A gap in another copy does not concern it.
+func TestGapDoesNotFenceAnIdleCopy(t *testing.T) {
+	p := newPair(t, Sync, Memory)
+	idle, err := p.engine.Create(8, Copy{ReplicaID: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	write := func(term uint64) {
+		idle.Append(cluster.Write{HardState: &pb.HardState{Term: &term, Commit: &term}, Entries: []*pb.Entry{pairEntry(term, term)}}, nil)
+		idle.drain()
+	}
+	write(1)
+	last, born := uint64(pairEntries), p.engine.journal.journal.Current()
+	grow := func() {
+		last++
+		p.both(1, last, pairEntry(last, 1))
+	}
+	for p.engine.journal.floor <= born {
+		grow()
+		p.checkpoint(last, last+1)
+		if err := p.engine.note(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for range 3 {
+		grow()
+	}
+	write(2)
+	spoil(p.engineSubject, last-1, 0, 1)
+	p.Reopen()
+	if err := openingOf(p.engine, 8); err != nil || len(p.engine.journal.gaps) != 1 {
+		t.Error(err, p.engine.journal.gaps)
+	}
+}
+
 func openingOf(e *Engine, group uint64) error {
 	l, err := e.Open(group)
 	if err != nil {
@@ -394,6 +430,7 @@ func openingOf(e *Engine, group uint64) error {
 // Any one byte of the journal changes. Then the engine does not open, the copy is fenced, or the copy has all entries. Most bytes
 // have the last effect.
 func TestAnyByteOfTheJournal(t *testing.T) {
+	testtier.Long(t)
 	p := newPair(t, Sync, Memory)
 	p.checkpoint(30, 10)
 	if err := p.engine.Close(); err != nil {
