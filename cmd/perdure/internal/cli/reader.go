@@ -17,8 +17,8 @@ const (
 )
 
 // WhileRead is for a command that must end in order when the reader of its output leaves. The context ends
-// when the terminal hangs up, or the pipe has no reader. Until stop is called, a write to such a pipe returns
-// an error instead of ending the process.
+// when the terminal hangs up, or the pipe has no reader. From now on, a write to such a pipe returns an error instead of
+// ending the process. That outlasts stop, because a write that the command has given up may still be under way.
 func (p *Program) WhileRead(ctx context.Context) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	broken, hangUp := make(chan os.Signal, 1), make(chan os.Signal, 1)
@@ -44,7 +44,6 @@ func (p *Program) WhileRead(ctx context.Context) (_ context.Context, stop func()
 	return ctx, func() {
 		cancel()
 		watching.Wait()
-		signal.Stop(broken)
 		signal.Stop(hangUp)
 	}
 }
