@@ -293,6 +293,8 @@ func (s *saved) nextCommand(m *store.Machine, load uint64) []byte {
 		return store.AppendResume(nil)
 	case m.LastLoad() == load:
 		return nil
+	case m.Level() < store.Level(s.manifest.Level):
+		return store.AppendRaise(nil, store.Level(s.manifest.Level))
 	case !m.Suspended():
 		return store.AppendSuspendUnused(nil, 0)
 	case loading == 0:

@@ -57,6 +57,9 @@ func (m *machine) Apply(e cluster.Entry, out []store.Result) ([]store.Result, er
 	if first {
 		w.work.learn(m, e, results)
 		w.checkStamp(e, steady)
+		if r := w.reigns[e.Term]; r != nil && m.StateTime() > e.Stamp { // the stamps continue from a loaded state
+			r.stamp = 0
+		}
 	}
 	if w.judge.Err() != nil {
 		panic(errOver)

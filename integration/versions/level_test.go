@@ -81,7 +81,7 @@ func TestLevelWaits(t *testing.T) {
 	for range 3 {
 		run(t, *newProgram, f, "pub", "history", "x")
 	}
-	statusSays(t, f, "0.1.0 or 0.2.0 on s3", "\nlevel 0\n", "level 1 waits for the upgrade of s3", `store "history" waits for level 1, which these servers do not know: s3`)
+	statusSays(t, f, "0.1.0 or 0.2.0 on s3", "\nlevel 0\n", "level 2 waits for the upgrade of s3", `store "history" waits for level 1, which these servers do not know: s3`)
 	if r := try(t, *newProgram, f, "doctor"); !strings.Contains(r.output, "0.2.0 on s3") {
 		t.Errorf("doctor says\n%s%s", r.output, r.errors)
 	}
