@@ -17,7 +17,7 @@ func (ps *Peers) noteSites(v *catalog.View) {
 		ps.far.Store(nil)
 		return
 	}
-	ps.Announced.presume(v.Servers)
+	ps.Announced.presume(v.Servers, max(v.Level, catalog.LevelSites))
 	var far []uint64
 	for _, srv := range v.Servers {
 		if site := v.SiteOf(srv.Name); site != nil && site != v.SiteOf(ps.process.Name) {
@@ -40,14 +40,17 @@ func (ps *Peers) cutOff(server uint64) error {
 	return nil
 }
 
-// presume records the features up to the level of sites for servers that have never answered. A server cannot
-// be in a realm with sites without them, and a lost site never answers again.
-func (a *Announced) presume(servers []catalog.Server) {
+// presume records the features up to a level for servers that have never answered. A server cannot be in a realm
+// with sites without those of sites and of the realm's level, and a lost site never answers again.
+func (a *Announced) presume(servers []catalog.Server, level catalog.Level) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	presumed := features[:slices.Index(features, FeatureLevel(uint32(level)))+1]
 	for _, srv := range servers {
-		if len(a.known[srv.ID]) == 0 && a.heard[srv.ID] == 0 || slices.Equal(a.known[srv.ID], []Feature{FeatureDurables}) { // Infer records that
-			a.known[srv.ID] = features[:slices.Index(features, FeatureLevel(uint32(catalog.LevelSites)))+1]
+		known := a.known[srv.ID]
+		fewer := len(known) < len(presumed) && slices.Equal(known, presumed[:len(known)])     // none, or those of a lower level
+		if fewer && a.heard[srv.ID] == 0 || slices.Equal(known, []Feature{FeatureDurables}) { // Infer records that
+			a.known[srv.ID] = presumed
 		}
 	}
 }
