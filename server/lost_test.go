@@ -21,6 +21,7 @@ import (
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/gateway/dataapi"
 	"github.com/perdure/perdure/internal/testnet"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 )
 
@@ -487,6 +488,7 @@ func TestStoreMovesWithoutItsLostMessages(t *testing.T) {
 
 // The only whole copy is on a server that is down. The messages are not lost, and no delivery fails meanwhile.
 func TestSubscriberWaitsForAWholeCopy(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	testnet.Bubble(t, func(t *testing.T) {
 		r := newLostRig(t, 3)
@@ -518,6 +520,7 @@ func TestSubscriberWaitsForAWholeCopy(t *testing.T) {
 
 // A new replica cannot copy a lost entry. The leader must not try that in a tight loop, and the deletion lets it join.
 func TestNewReplicaWaitsAtLostMessages(t *testing.T) {
+	testtier.Long(t)
 	t.Parallel()
 	testnet.Bubble(t, func(t *testing.T) {
 		r := newLostRig(t, 3)

@@ -37,7 +37,7 @@ func (p *subscribeStream) send(items []delivered) error {
 		case items[i].again:
 			err = p.deliverAgain()
 		case p.withholds && d.Passed == nil:
-			err = p.withhold(d)
+			err = p.withhold(*d)
 		default:
 			if err = p.deliver(&read, d); errors.Is(err, cluster.ErrDamaged) {
 				err = p.stopAt(d, err)

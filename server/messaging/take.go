@@ -325,7 +325,7 @@ func (p *takeStream) send(ctx context.Context, items []taken) error {
 		}
 		for j := range a.Deliveries {
 			if err := p.add(ctx, &read, a.Lease, &a.Deliveries[j]); err != nil {
-				refused, err := p.cutShort(a, j, err)
+				refused, err := p.cutShort(*a, j, err)
 				if err != nil {
 					return err
 				}

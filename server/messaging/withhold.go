@@ -20,7 +20,7 @@ const repairWait = time.Second
 // subscriber gets an error. Otherwise the stream tries again later.
 func (p *subscribeStream) stopAt(d *service.Delivery, cause error) error {
 	p.withholds = true
-	if err := p.withhold(d); err != nil {
+	if err := p.withhold(*d); err != nil {
 		return err
 	}
 	if f := p.target.Fault(cause); f.Final {
@@ -32,8 +32,8 @@ func (p *subscribeStream) stopAt(d *service.Delivery, cause error) error {
 }
 
 // withhold gives a delivery back, and keeps the service from making further ones.
-func (p *subscribeStream) withhold(d *service.Delivery) error {
-	return p.target.Do(p.stream.Context(), func(svc *service.Service) { svc.Withhold(p.sub.ID, *d) })
+func (p *subscribeStream) withhold(d service.Delivery) error {
+	return p.target.Do(p.stream.Context(), func(svc *service.Service) { svc.Withhold(p.sub.ID, d) })
 }
 
 // deliverAgain ends the withholding.
@@ -47,7 +47,7 @@ func (p *subscribeStream) deliverAgain() error {
 
 // cutShort gives back the deliveries of a take from the nth on, because that one has failed with cause. It returns the
 // error for the take, which is nil if the take has messages before these.
-func (p *takeStream) cutShort(a *service.Answer, n int, cause error) (*fault.Fault, error) {
+func (p *takeStream) cutShort(a service.Answer, n int, cause error) (*fault.Fault, error) {
 	if !errors.Is(cause, cluster.ErrDamaged) {
 		return nil, cause
 	}
