@@ -48,7 +48,7 @@ func (a *Announced) presume(servers []catalog.Server, level catalog.Level) {
 	presumed := features[:slices.Index(features, FeatureLevel(uint32(level)))+1]
 	for _, srv := range servers {
 		known := a.known[srv.ID]
-		fewer := len(known) < len(presumed) && slices.Equal(known, presumed[:len(known)])     // none, or those of a lower level
+		fewer := len(known) == 0 || len(known) < len(presumed) && slices.Contains(known, FeatureLevel(uint32(catalog.LevelSites)))
 		if fewer && a.heard[srv.ID] == 0 || slices.Equal(known, []Feature{FeatureDurables}) { // Infer records that
 			a.known[srv.ID] = presumed
 		}
