@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -221,7 +222,7 @@ func verifies(b *testing.B, n *harness.Node) bool {
 	noError(b, err)
 	text, err := io.ReadAll(r.Body)
 	noError(b, errors.Join(err, r.Body.Close()))
-	return !bytes.Contains(text, []byte(`perdure_log_verified_bytes_total{durability="async"} 0`+"\n"))
+	return regexp.MustCompile(`\nperdure_log_verified_bytes_total\{durability="async"\S* [1-9]`).Match(text)
 }
 
 // serverCores returns how many cores all servers use during work, and its seconds.
