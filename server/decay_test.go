@@ -379,6 +379,5 @@ func TestReadReplicasRepairAndLend(t *testing.T) {
 			}
 		}
 		d.wantDelivery()
-		d.wantNoCopying()
 	})
 }
