@@ -58,6 +58,18 @@ func (s *journalShelf) restore(was *spot, e *pb.Entry) (stored bool, err error) 
 	return stored, err
 }
 
+// syncAll puts the journal and Pebble on disk.
+func (s *journalShelf) syncAll() {
+	s.life.RLock()
+	defer s.life.RUnlock()
+	if s.life.closed {
+		return
+	}
+	if err := s.keepHard(0); err != nil {
+		fatal(s.disk.opts, fmt.Errorf("raftlog: sync: %w", err))
+	}
+}
+
 // replace appends the copy, and gives the entry its position.
 func (s *journalShelf) replace(was *spot, e *pb.Entry) (stored bool, err error) {
 	w, flight := &s.mu, new(journalWrite)

@@ -38,6 +38,7 @@ type unrepaired struct {
 	since, tried time.Time
 	failure      *DamagedError // of the last attempt; nil before the first one has ended
 	lacks        bool          // that attempt got no copy
+	covered      bool          // a checkpoint on disk has applied it
 	attempt      *attempt      // that is under way, or nil
 }
 
@@ -236,6 +237,24 @@ func (l *Log) Damaged() (list []Damage) {
 		list = append(list, Damage{*l.errorOf(index, d), d.since, d.tried})
 	}
 	return list
+}
+
+// Cover puts the last checkpoint on disk, if it is the first one there to have applied a damaged entry. Checkpoints are
+// rarely synced. After a crash the replica would have to apply that entry again, and would be fenced without it.
+func (l *Log) Cover() {
+	applied, needed := l.checkpointed(), false
+	l.damage.mu.Lock()
+	for index, d := range l.damage.entries {
+		if index <= applied && !d.covered {
+			d.covered, needed = true, true
+		}
+	}
+	l.damage.mu.Unlock()
+	if needed {
+		l.settleEdges()
+		l.engine.beside.wait()
+		l.engine.journal.syncAll()
+	}
 }
 
 // Repaired counts the entries that the log has stored again since it was opened.

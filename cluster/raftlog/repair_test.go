@@ -229,6 +229,29 @@ func TestRepairSurvivesAPowerCut(t *testing.T) {
 	p.wantWholeAlone()
 }
 
+// A replica that has applied an entry without a whole copy need not apply it again after a power cut.
+func TestCoveredDamageDoesNotFenceAfterAPowerCut(t *testing.T) {
+	p := newPair(t, Sync, Sync)
+	fs := vfs.NewCrashableMem()
+	p.opts.FS, p.away = fs, errors.New("it is away")
+	p.engineSubject = newSubject(t, p.opts)
+	for i := uint64(1); i <= 5; i++ {
+		p.log.Append(cluster.Write{Entries: []*pb.Entry{pairEntry(i, 1)}, Summed: true}, func(bool) {})
+		p.Settle()
+	}
+	p.checkpoint(5, 1)
+	spoil(p.engineSubject, 3, 100, 1)
+	if err := p.log.Repair(3); err == nil {
+		t.Fatal("it is repaired")
+	}
+	p.log.Cover()
+	p.opts.FS = fs.CrashClone(vfs.CrashCloneCfg{})
+	p.Reopen()
+	if err := p.log.RepairUnapplied(false); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestDamageWithoutAWholeCopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t, Sync, Sync)

@@ -104,6 +104,7 @@ func (m *Mender) attend(ctx context.Context, h *hosted.Service) told {
 		h.Log.Suspect(m.notes.get(h.Copy).Damaged)
 	}
 	m.retry(ctx, h)
+	h.Log.Cover()
 	if n := h.Log.Repaired(); n > t.repaired {
 		m.Process.Logger.Warn("damaged entries are repaired", "cluster", h.Known.Name, "service", h.Name, "entries", n-t.repaired)
 		m.Process.Events.Add(eventlog.Repaired, h.Known.Name, "service %s of cluster %s has repaired %s from other servers",
