@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/client/backup"
 	"github.com/perdure/perdure/internal/testnet"
@@ -262,4 +263,33 @@ func TestLinkKeepsDelays(t *testing.T) {
 		r.after(3*time.Second, 5, 2)
 		r.after(10*time.Second, 5, 1)
 	})
+}
+
+// A state that was saved while the clocks were ahead has the greater time. --load takes the later one all the same.
+func TestStartLoadAfterClockWasAhead(t *testing.T) {
+	t.Parallel()
+	for _, newest := range []bool{false, true} {
+		t.Run(fmt.Sprint("newest ", newest), func(t *testing.T) {
+			testnet.Bubble(t, func(t *testing.T) {
+				r := newTimedRealm(t, 3, newest)
+				r.nodes[0].apply(timedDefinition(3, ""))
+				save := func(i int) {
+					r.publish(&message.Message{})
+					time.Sleep(time.Second)
+					r.nodes[i].save(&perdurepb.SaveClusterRequest{Service: fmt.Sprint("main-", i+1), ToServer: true, Online: true})
+				}
+				r.set(year)
+				r.restart(0)
+				save(0)
+				r.set(0)
+				must(r.c.Admin().RaiseLevels(t.Context()))
+				save(1)
+				r.nodes = afresh(t, r.nodes, true)
+				r.nodes[0].apply(timedDefinition(3, ""))
+				r.nodes[0].wantStates("main.main-1.state.loaded")
+				r.nodes[1].wantStates("main.main-2.state.loaded")
+				r.after(time.Second, 2, 0)
+			})
+		})
+	}
 }

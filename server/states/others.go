@@ -12,12 +12,31 @@ import (
 // stateAge is another server's answer about a cluster: its newest state that can be
 // loaded, and what is wrong with newer ones.
 type stateAge struct {
-	Found   bool     `json:"found"`
-	Time    int64    `json:"time"`    // of the cluster, when it was saved
-	Applied uint64   `json:"applied"` // entries
-	Hash    string   `json:"hash"`    // of the state
-	Busy    bool     `json:"busy"`    // it is still reading its files, and the other fields are empty
-	Bad     []string `json:"bad"`
+	savedAt
+	Found bool     `json:"found"`
+	Hash  string   `json:"hash"` // of the state
+	Busy  bool     `json:"busy"` // it is still reading its files, and the other fields are empty
+	Bad   []string `json:"bad"`
+}
+
+// savedAt says when a state was saved. It has the fields of its manifest.
+type savedAt struct {
+	Time      int64  `json:"time"`
+	Applied   uint64 `json:"applied"`
+	ClusterID string `json:"cluster_id,omitempty"`
+	Epoch     uint64 `json:"epoch,omitempty"`
+	Term      uint64 `json:"term,omitempty"`
+}
+
+// compare is positive if a is later than b. From level 2 on, the time of a cluster may fall, so its log orders its states.
+func (a savedAt) compare(b savedAt) int {
+	switch {
+	case a.ClusterID != "" && a.ClusterID == b.ClusterID:
+		return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.Term, b.Term), cmp.Compare(a.Applied, b.Applied))
+	case (a.ClusterID == "") != (b.ClusterID == ""):
+		return cmp.Compare(a.ClusterID, b.ClusterID) // a state without an id is from before the level rose
+	}
+	return cmp.Or(cmp.Compare(a.Time, b.Time), cmp.Compare(a.Applied, b.Applied))
 }
 
 // compare is positive if a is of a later state than b, and 0 if both are of the same
@@ -31,21 +50,20 @@ func (a stateAge) compare(b stateAge) int {
 	case a.Hash == b.Hash:
 		return 0
 	}
-	return cmp.Or(cmp.Compare(a.Time, b.Time), cmp.Compare(a.Applied, b.Applied))
+	return a.savedAt.compare(b.savedAt)
 }
 
 // loadedState tells other servers which state was loaded, because they may have it too.
 type loadedState struct {
 	Cluster string `json:"cluster"`
 	Hash    string `json:"hash"`
-	Time    int64  `json:"time"`    // of the cluster, when it was saved
-	Applied uint64 `json:"applied"` // entries
+	savedAt
 }
 
 // markOlder renames the files of the loaded state and of older ones. Otherwise a later
 // start could load them over newer data.
 func (s *States) markOlder(m loadedState) {
-	loaded := stateAge{Found: true, Time: m.Time, Applied: m.Applied, Hash: m.Hash}
+	loaded := stateAge{Found: true, savedAt: m.savedAt, Hash: m.Hash}
 	list, _ := s.savedFiles(m.Cluster)
 	for _, f := range list {
 		if f.age().compare(loaded) > 0 {

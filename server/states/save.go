@@ -157,6 +157,9 @@ func (v *saving) run(ctx context.Context) (*perdurepb.StateSaved, error) {
 // write writes an image into the file, or to the client.
 func (v *saving) write(image *service.Image) (*perdurepb.StateSaved, error) {
 	about := statefile.Manifest{Cluster: v.t.Cluster.Name, Epoch: uint64(v.t.Cluster.Epoch), Definition: v.s.definition(v.t.Cluster, image.Machine())}
+	if view, _ := v.s.options.Realm(); view != nil && image.Machine().Level() >= store.LevelSteady {
+		about.ClusterID = fmt.Sprintf("%x-%d", view.RealmID, v.t.Cluster.ID)
+	}
 	if at := v.t.Ending; at != nil {
 		about.Lineages = image.Machine().Lineages(*at)
 	}

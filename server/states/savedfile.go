@@ -117,7 +117,8 @@ func (f *savedFile) age() stateAge {
 	if f == nil {
 		return stateAge{}
 	}
-	return stateAge{Found: true, Time: f.manifest.Time, Applied: f.manifest.Applied, Hash: f.manifest.StateHash}
+	m := f.manifest
+	return stateAge{Found: true, Hash: m.StateHash, savedAt: savedAt{Time: m.Time, Applied: m.Applied, ClusterID: m.ClusterID, Epoch: m.Epoch, Term: m.Term}}
 }
 
 // missing returns the stores that the cluster had when f was saved and that f lacks.

@@ -296,7 +296,7 @@ func (l *StartLoads) finish(ctx context.Context, t *Target, own *savedFile, resu
 	}
 	m := loadedState{Cluster: t.Cluster.Name, Hash: own.manifest.StateHash}
 	if t.Cluster.StateHash == "" { // else older files stay: nobody asked for them
-		m.Time, m.Applied = own.manifest.Time, own.manifest.Applied
+		m.savedAt = own.age().savedAt
 	}
 	l.s.markOlder(m)
 	for _, svc := range t.Cluster.Present() {

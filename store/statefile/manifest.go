@@ -23,6 +23,8 @@ type Manifest struct {
 	Extended bool `json:"extended,omitempty"`
 	// Level is the replicated level of the state. A cluster must have it before it loads the file.
 	Level uint32 `json:"level,omitempty"`
+	// ClusterID is the same in all states of one cluster of one realm, from level 2 on. Time does not order these: it may fall.
+	ClusterID string `json:"cluster_id,omitempty"`
 	// LastToken is the last token of a lock or group, from level 1 on. It may be ahead of Time.
 	LastToken uint64 `json:"last_token,omitempty"`
 	// Histories are those of the stores whose ids have jumped, or were restored. The keys are names.
