@@ -1,6 +1,7 @@
 package server
 
 import (
+	"errors"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -292,4 +293,21 @@ func TestStartLoadAfterClockWasAhead(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A window opens and closes when the clocks are set across its edges.
+func TestWindowFollowsTheClocks(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		r := newTimedRealm(t, 1, true)
+		clock := func(after time.Duration) string { return r.now().UTC().Add(after).Format(time.TimeOnly) }
+		r.nodes[0].apply(timedDefinition(1, fmt.Sprintf("read_write: [{from: %q, to: %q}],", clock(2*time.Hour), clock(4*time.Hour))))
+		for _, ahead := range []time.Duration{0, 3 * time.Hour, 0} {
+			r.set(ahead)
+			time.Sleep(2 * time.Second)
+			if _, err := r.c.Tx().Publish("q", &message.Message{}).Commit(r.nodes[0].ctx()); errors.Is(err, client.ErrReadOnly) != (ahead == 0) {
+				t.Fatalf("with clocks that are %v ahead: %v", ahead, err)
+			}
+		}
+	})
 }

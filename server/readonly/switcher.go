@@ -52,6 +52,7 @@ type judgement struct {
 	view *catalog.View
 	term uint64
 	next time.Time // when it has to be computed again; zero: when view or term change
+	set  int64     // the wall clocks less the monotonic one; it changes when somebody sets them
 }
 
 const (
@@ -98,8 +99,7 @@ func (sw *Switcher) look(ctx context.Context, v *catalog.View) (next time.Time) 
 		sw.view, sw.uses = v, len(v.Access.Hands) > 0 || len(realm.Uses(v.Realm, "read_write")) > 0
 	}
 	if g := sw.Realm.Group(); g != nil && g.Leads() && (sw.uses || len(v.Access.ReadOnly) > 0) {
-		_, term := g.Leader()
-		next = sw.begin(v, catalog.RealmGroup, term, func() (time.Time, bool) { return sw.judgeRealm(ctx, g, v) })
+		next = sw.begin(v, catalog.RealmGroup, g, func() (time.Time, bool) { return sw.judgeRealm(ctx, g, v) })
 	}
 	for _, h := range sw.Services.All() {
 		c := v.ClusterByID(h.Cluster)
@@ -110,21 +110,23 @@ func (sw *Switcher) look(ctx context.Context, v *catalog.View) (next time.Time) 
 			h.Judged.Store(v)
 			continue
 		}
-		_, term := h.Group.Leader()
-		next = schedule.Earlier(next, sw.begin(v, c.ID, term, func() (time.Time, bool) { return sw.judgeCluster(ctx, h, v, c) }))
+		next = schedule.Earlier(next, sw.begin(v, c.ID, h.Group, func() (time.Time, bool) { return sw.judgeCluster(ctx, h, v, c) }))
 	}
 	return next
 }
 
 // begin calls judge on a goroutine of its own, unless its last result still holds. Then it
 // returns until when. judge returns that, too, and false if it failed.
-func (sw *Switcher) begin(v *catalog.View, group, term uint64, judge func() (time.Time, bool)) (next time.Time) {
+func (sw *Switcher) begin(v *catalog.View, group uint64, g *cluster.Group, judge func() (time.Time, bool)) (next time.Time) {
+	_, term := g.Leader()
+	set := g.Wall() - g.Mono()
 	sw.mu.Lock()
 	defer sw.mu.Unlock()
 	if sw.busy[group] {
 		return next
 	}
-	if j := sw.done[group]; j.view == v && j.term == term && (j.next.IsZero() || time.Now().Before(j.next)) {
+	j := sw.done[group]
+	if j.view == v && j.term == term && time.Duration(set-j.set).Abs() < readOnlyEvery && (j.next.IsZero() || time.Now().Before(j.next)) {
 		return j.next
 	}
 	sw.busy[group] = true
@@ -135,7 +137,7 @@ func (sw *Switcher) begin(v *catalog.View, group, term uint64, judge func() (tim
 		delete(sw.busy, group)
 		delete(sw.done, group)
 		if ok {
-			sw.done[group] = judgement{v, term, next}
+			sw.done[group] = judgement{v, term, next, set}
 			sw.WakeReadOnly.Send() // the view may have changed meanwhile
 		}
 	})
