@@ -47,6 +47,8 @@ type watch struct {
 	first     uint64 // the index of this leader's first entry
 	stored    uint64 // the last index on its own disk
 	counts    uint64 // Raft gets acknowledgements of voters up to here
+	looked    int64  // Mono of the last keepGate
+	heldFor   int64  // how long the gate has held since the last stamp
 	chosen    uint64
 	passed    uint64
 	moved     int64 // Mono at which the gate last passed more, or had nothing to pass
@@ -110,7 +112,10 @@ func (r *Replica) keepGate(now Now, eff *Effects) {
 	if passed > g.passed || passed >= g.chosen {
 		g.moved = now.Mono
 	}
-	g.passed = passed
+	if g.held {
+		g.heldFor += now.Mono - g.looked
+	}
+	g.passed, g.looked = passed, now.Mono
 	g.held = !r.hearsGate(now) || now.Mono-g.moved > r.opts.electionTimeout()
 	if g.active = g.unapplied > 0 || !r.members.gate.Open(); !g.active {
 		g.chosen = math.MaxUint64 // each entry that is not chosen follows the open gate

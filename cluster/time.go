@@ -47,6 +47,7 @@ func (r *Replica) steadyStamp(now Now) (stamp, passed int64) {
 	if r.sealMono == 0 { // the time without a leader is missing, however short it was
 		passed, behind = r.unlogged.before+max(0, now.Mono-r.unlogged.since), 0
 	}
+	passed = max(0, passed-r.gate.heldFor) // clients had no leader meanwhile
 	if stamp = r.stamp + passed; stamp < now.Wall-behind || stamp > now.Wall+mostAhead {
 		stamp = max(now.Wall, passed+1) // a stamp is above 0, whatever the clocks say
 	}
@@ -64,7 +65,7 @@ func (r *Replica) stampEntry(now Now) int64 {
 		r.held.hold(data, sealed{bytes: len(data)})
 		r.stamp = stamp
 	}
-	r.sealMono = max(now.Mono, 1)
+	r.sealMono, r.gate.heldFor = max(now.Mono, 1), 0
 	return r.stamp
 }
 

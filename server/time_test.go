@@ -311,3 +311,31 @@ func TestWindowFollowsTheClocks(t *testing.T) {
 		}
 	})
 }
+
+// While a cluster waits for its standby site, its leader refuses all clients. No time to live and no lease ends meanwhile.
+func TestDurationsWaitForTheStandby(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		sites := openSites(t, 1, "sync")
+		e1 := sites.nodes["e1"]
+		e1.apply(replace(t, sites.document, "stores: [", "stores: [{name: q, endpoint: true, durables: [{name: w, type: shared}]}, "))
+		sites.publish("e", "a", "w1")
+		e1.until("the cluster is protected", func() bool {
+			list, err := e1.admin.ListSites(e1.ctx(), &perdurepb.ListSitesRequest{})
+			return err == nil && list.Clusters[0].Protected
+		})
+		r := &timedRealm{t: t, nodes: []*node{e1}, c: must(e1.connectTo(e1.ClientAddr()))}
+		t.Cleanup(func() { _ = r.c.Close(t.Context()) }) // the context has ended
+		r.publish(&message.Message{}, &message.Message{TTL: 20 * time.Second})
+		m := r.take(20 * time.Second)
+		sites.stop("w1")
+		time.Sleep(time.Minute)
+		sites.start("w1")
+		r.after(8*time.Second, 2, 0)
+		r.settle(client.Extend(m.Receipt(), time.Second))
+		if again := r.take(0); again.ID() != m.ID() && r.take(0).ID() != m.ID() {
+			t.Error("the lease does not end")
+		}
+		r.after(15*time.Second, 1, 0)
+	})
+}

@@ -145,6 +145,7 @@ func earliest(a, b int64) int64 {
 func (s *Service) Settled(quorum bool, now cluster.Now) {
 	s.quorum = quorum
 	s.look(now)
+	s.suspension.stopClock(!quorum || s.Machine.Suspended(), now)
 	if s.suspended(now) || !quorum {
 		return
 	}

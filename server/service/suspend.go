@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"errors"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
@@ -21,18 +22,25 @@ var ErrResumed = errors.New("service: the cluster was resumed meanwhile")
 type suspension struct {
 	since    int64  // when the leader saw the suspension; 0 if not suspended
 	until    int64  // end of the grace period; 0 after it
-	before   int64  // total nanoseconds of earlier suspensions under this leader
+	stopped  int64  // when the clock of dispatch stopped; 0 while it runs
+	before   int64  // total nanoseconds of its earlier stops under this leader
 	recalled uint64 // messages that were not settled in time
 	waiters  []func(recalled uint64, err error)
 }
 
-// clock is the time of dispatch. It stands still while the cluster is suspended, so
-// that no delay runs out.
+// clock is the time of dispatch. It stands still while the cluster is suspended or the leader
+// has no quorum, so that no delay or lease runs out.
 func (s *Service) clock(now cluster.Now) int64 {
-	if s.suspension.since != 0 {
-		return s.suspension.since - s.suspension.before
+	return cmp.Or(s.suspension.stopped, now.Mono) - s.suspension.before
+}
+
+// stopClock stops the clock of dispatch, or lets it run.
+func (x *suspension) stopClock(stop bool, now cluster.Now) {
+	if stop {
+		x.stopped = cmp.Or(x.stopped, max(1, now.Mono))
+	} else if x.stopped != 0 {
+		x.before, x.stopped = x.before+now.Mono-x.stopped, 0
 	}
-	return now.Mono - s.suspension.before
 }
 
 // suspended follows the applied state, and reports whether the cluster is suspended, so
@@ -46,7 +54,6 @@ func (s *Service) suspended(now cluster.Now) bool {
 		x.since, x.recalled = max(1, now.Mono), 0
 		x.until = x.since + s.Machine.Grace()
 	case !on:
-		x.before += now.Mono - x.since
 		x.since, x.until = 0, 0
 		s.answerQuiet(ErrResumed)
 		return false
