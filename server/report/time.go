@@ -17,10 +17,11 @@ func timeProblems(led *cluster.Status) []string {
 		return nil
 	}
 	where, effect := "ahead of", "delivery times come early, and delays and times to live take twice as long"
+	caveat := "; a delay that still waits then ends that much later"
 	if led.Ahead < 0 {
-		where, effect = "behind", "delays are late, and times to live take half as long"
+		where, effect, caveat = "behind", "delays are late, and times to live take half as long", ""
 	}
 	return []string{fmt.Sprintf("the cluster's time is %v %s the clocks of its servers, because a clock was wrong: stamps are wrong, %s; "+
-		"check the clocks, and run perdure realm upgrade, because level %d corrects the time at once",
-		led.Ahead.Abs().Round(time.Second), where, effect, cluster.LevelSteady)}
+		"check the clocks, and run perdure realm upgrade, because level %d corrects the time at once%s",
+		led.Ahead.Abs().Round(time.Second), where, effect, cluster.LevelSteady, caveat)}
 }
