@@ -71,7 +71,7 @@ func TestHealth(t *testing.T) {
 			c.Leader, c.Services[0].State, c.Services[1].State = "", "fenced", "fenced"
 		}, []string{
 			"needs attention, no leader, 1 of 3 services run",
-			"the cluster is not available: 2 of its services may have forgotten something, so no majority can return; see whether a disk is not mounted; if the data is gone for good, perdure cluster force-quorum main continues with the others, or empty if they have no data",
+			"the cluster is not available: 2 of its services may have forgotten something, so no majority can return; see whether a disk is not mounted; if the data is gone for good, perdure cluster force-quorum main continues with the data that is left, or empty without any",
 			"service main-1 on server s1 may have forgotten something, and takes no part",
 			"service main-2 on server s2 may have forgotten something, and takes no part",
 		}},

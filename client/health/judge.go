@@ -160,7 +160,7 @@ func withoutLeader(h *Cluster, fenced int, down bool) Problem {
 	case h.Services-fenced < h.Services/2+1:
 		return Problem{
 			What: fmt.Sprintf("%s: %d of its services may have forgotten something, so no majority can return", unavailable, fenced),
-			Do:   "see whether a disk is not mounted; if the data is gone for good, perdure cluster force-quorum " + usertext.ShellQuote(h.Name) + " continues with the others, or empty if they have no data",
+			Do:   "see whether a disk is not mounted; if the data is gone for good, perdure cluster force-quorum " + usertext.ShellQuote(h.Name) + " continues with the data that is left, or empty without any",
 		}
 	}
 	p := Problem{What: fmt.Sprintf("%s: %s must run before it has a majority", unavailable, usertext.Count(h.Missing, "more service"))}

@@ -136,10 +136,6 @@ func (e *Engine) Open(group uint64) (*Log, error) {
 		return e.openGone(known)
 	}
 	v, err := e.shelf.recover(r.generation)
-	damaged := e.journal.foundDamaged(r.generation)
-	if n := len(damaged); err == nil && n > 0 && damaged[n-1].Index > v.applied && known != nil && known.Forgot != "" {
-		err = damaged[n-1] // no replica will repair it, and the log cannot be replayed
-	}
 	if err != nil {
 		var corrupt *CorruptError
 		if errors.As(err, &corrupt) {
@@ -158,6 +154,12 @@ func (e *Engine) Open(group uint64) (*Log, error) {
 			if err := e.mu.registry.save(e.disk, e.opts.Dir); err != nil {
 				return nil, err
 			}
+		}
+	}
+	damaged := e.journal.foundDamaged(r.generation)
+	if known != nil && known.Forgot != "" {
+		if err := e.shorten(known, &v, damaged); err != nil {
+			return nil, err
 		}
 	}
 	l := newLog(e, group, r.copy, v)

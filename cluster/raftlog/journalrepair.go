@@ -34,6 +34,15 @@ func (s *journalShelf) foundDamaged(generation uint32) (list []*CorruptError) {
 	return list
 }
 
+// markDamaged lets foundDamaged return an entry that a read has found damaged.
+func (s *journalShelf) markDamaged(generation uint32, index uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if p := s.mu.hot[generation].find(index); p != nil {
+		p.damaged = true
+	}
+}
+
 // restore appends a whole copy of a damaged entry, like an entry that moves, and puts it on disk. It reports false if
 // the entry has died or moved meanwhile.
 func (s *journalShelf) restore(was *spot, e *pb.Entry) (stored bool, err error) {

@@ -273,6 +273,7 @@ func (l *Log) RepairUnapplied(patient bool) error {
 			return err
 		}
 		if err != nil {
+			l.engine.journal.markDamaged(l.generation(), d.Index)
 			return l.engine.condemn(l, &CorruptError{Group: l.group, Index: d.Index, What: "the replica must apply it, and got no whole copy"})
 		}
 	}

@@ -362,9 +362,51 @@ func TestUnappliedDamageIsRepairedOrCondemns(t *testing.T) {
 			continue
 		}
 		given := p.log.RepairUnapplied(false)
-		if _, err := p.engine.Open(7); !errors.Is(given, cluster.ErrMayHaveForgotten) || !errors.Is(err, cluster.ErrMayHaveForgotten) {
+		if err := openingOf(p.engine, 7); !errors.Is(given, cluster.ErrMayHaveForgotten) || !errors.Is(err, cluster.ErrMayHaveForgotten) {
 			t.Fatal(given, err)
 		}
+		for _, want := range []uint64{29, pairEntries} { // the member returns after the first round
+			l, err := p.engine.Open(7)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if v := l.mu.view; v.last != want || v.hard.commit != want || l.MayHaveForgotten() == nil || l.LossAllowed() {
+				t.Errorf("the fenced log is %+v, and should end with %d", v, want)
+			}
+			p.away = nil
+			l.Lengthen()
+		}
+	}
+}
+
+// A replica that has run alone on a shortened log can do so again after a restart.
+func TestShortenedLogTakesOtherEntries(t *testing.T) {
+	p := newPair(t, Sync, Sync)
+	p.checkpoint(20, 1)
+	if err := p.engine.journal.keepHard(p.engine.journal.journal.Current()); err != nil {
+		t.Fatal(err)
+	}
+	p.log.Trim(pairEntries + 1)
+	spoil(p.engineSubject, 30, 100, 1) // no opening has seen this
+	p.away = errors.New("it is away")
+	if p.log.Repair(30) == nil || p.log.RepairUnapplied(false) == nil {
+		t.Fatal("it is repaired")
+	}
+	l, err := p.engine.Open(7)
+	if err != nil {
+		t.Fatal(err)
+	}
+	l.Append(cluster.Write{HardState: &pb.HardState{Term: new(uint64(2))}, Entries: []*pb.Entry{pairEntry(30, 2)}}, nil)
+	l.drain()
+	if err := p.engine.Close(); err != nil {
+		t.Fatal(err)
+	}
+	p.open()
+	if l, err = p.engine.Open(7); err != nil {
+		t.Fatal(err)
+	}
+	if v := l.mu.view; v.last != 30 || v.terms.last() != 2 || v.hard.commit > 30 || l.MayHaveForgotten() == nil {
+		t.Errorf("%+v", v)
 	}
 }
 

@@ -86,6 +86,9 @@ func (rp *Repairer) onRescue(ctx context.Context, m rescue) (rescued, error) {
 		return rescued{}, err
 	}
 	if m.End {
+		if log, err := rp.Engines.Log(h.Durability, h.Copy); err == nil {
+			log.Lengthen() // a server with a whole copy may have returned since the replica was fenced
+		}
 		return rescued{}, nil
 	}
 	if !rp.saving.Begin(c.ID) {

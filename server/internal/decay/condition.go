@@ -19,7 +19,8 @@ const (
 	// lostTextLasts is how long the ids of lost messages are reused. Finding them walks the index, in a turn.
 	lostTextLasts = 5 * time.Second
 	// brokenText follows the name of a service whose pages or positions are damaged.
-	brokenText = "has a damaged state on its disk, which no repair covers; stop the server, and start it with an empty data directory"
+	brokenText = "has a damaged state on its disk, which no repair covers; if another service of the cluster is whole, " +
+		"start the server with an empty data directory; otherwise keep it running until subscribers have its messages"
 )
 
 // neededOf returns those of the damaged entries that hold a needed message, or are not applied yet.

@@ -53,7 +53,7 @@ func (m *Mender) Fetch(copyID uint64, w raftlog.Wanted) (*raftlog.Whole, error) 
 		return nil, nil
 	}
 	for _, h := range m.Services.Of(q.Cluster) {
-		if h.Copy == copyID && !h.Lost() {
+		if h.Copy == copyID && (!h.Lost() || w.Committed && m.keptHistory(h)) {
 			q.Epoch, q.Member = h.Epoch, true
 		}
 	}
@@ -72,6 +72,11 @@ func (m *Mender) Fetch(copyID uint64, w raftlog.Wanted) (*raftlog.Whole, error) 
 		}
 	}
 	return nil, waits
+}
+
+// keptHistory reports whether a service is fenced, and its log is a part of the history of its epoch.
+func (m *Mender) keptHistory(h *hosted.Service) bool {
+	return h.Lost() && !m.Engines.Astray(h.Durability, h.Copy)
 }
 
 // These follow the name of a server. They do not vary, so that neither does the status.
@@ -154,7 +159,7 @@ func (m *Mender) lend(_ context.Context, q plea) ([]byte, error) {
 	return slices.Concat(head, []byte{'\n'}, piece[:min(len(piece), pieceBytes)]), err
 }
 
-// find looks into all copies of a cluster on this server. Those of earlier epochs and of fenced replicas count too,
+// find looks into all copies of a cluster on this server. Those of earlier epochs count too,
 // if the checksum proves the entry.
 func (m *Mender) find(q plea) (l loan) {
 	const notYet = "may have a whole copy, and its service does not run"
@@ -165,7 +170,9 @@ func (m *Mender) find(q plea) (l loan) {
 	answered := map[uint64]bool{}
 	for d := range datadir.Modes {
 		for _, id := range m.Engines.Of(d, q.Cluster) {
-			kin := q.Member && slices.ContainsFunc(here, func(h *hosted.Service) bool { return h.Copy == id && h.Epoch == q.Epoch && h.Running() })
+			at := slices.IndexFunc(here, func(h *hosted.Service) bool { return q.Member && h.Copy == id && h.Epoch == q.Epoch })
+			runs := at >= 0 && here[at].Running()
+			kin := runs || at >= 0 && m.keptHistory(here[at])
 			log, err := m.Engines.Log(d, id)
 			if err == nil {
 				l.Whole, err = log.Lend(q.Wanted, kin)
@@ -174,7 +181,7 @@ func (m *Mender) find(q plea) (l loan) {
 			switch {
 			case l.Whole != nil:
 				return loan{Whole: l.Whole}
-			case freed && kin:
+			case freed && runs:
 				l.Waits = "has freed it, so no message needs it any more"
 			}
 			answered[id] = (err == nil || freed) && (kin || q.Wanted.Sum != nil)

@@ -80,7 +80,8 @@ func (f *Force) show(plan *client.ForcedQuorum) {
 		fmt.Fprintf(f.p.Stdout, "\nNo member has any data: the %s begins empty.\n", f.what)
 		return
 	}
-	fmt.Fprintf(f.p.Stdout, "\nThe %s continues with the data of %s. Data that only the others had is lost, even if it was confirmed.\n", f.what, Cell(plan.Source))
+	fmt.Fprintf(f.p.Stdout, "\nThe %s continues with the data of %s, up to its last usable entry. Later data is lost, even if it was confirmed.\n",
+		f.what, Cell(plan.Source))
 }
 
 // Consent returns an error unless the user agrees to lose data, by giving the name of what has

@@ -1,0 +1,58 @@
+package raftlog
+
+import (
+	"fmt"
+	"strings"
+)
+
+// A fenced copy never runs again, but its group may be formed again from it. Nobody can apply a damaged entry. So the view of such
+// a copy ends before the first damaged entry above its checkpoint. The disk keeps the later entries until somebody appends.
+
+// shortened is in the reason for which such a copy is fenced. With it, LossAllowed is false, so an operator decides.
+const shortened = "; its log is usable only before the damaged entry "
+
+// shorten ends the view of a fenced copy before the first of the damaged entries that it has not applied. e.mu is held.
+func (e *Engine) shorten(known *registryCopy, v *view, damaged []*CorruptError) (err error) {
+	was := strings.Contains(known.Forgot, shortened)
+	for _, d := range damaged {
+		if d.Index <= v.applied {
+			continue
+		}
+		if !was {
+			known.Forgot, was = fmt.Sprintf("%s%s%d of %d", known.Forgot, shortened, d.Index, v.last), true
+			err = e.mu.registry.save(e.disk, e.opts.Dir)
+		}
+		v.last = d.Index - 1
+		v.terms.cut(d.Index)
+		break
+	}
+	if was { // also after an append, because Pebble may have kept the higher commit index
+		v.hard.commit = min(v.hard.commit, v.last)
+	}
+	return err
+}
+
+// Lengthen repairs the entries before which the log of a fenced copy ends. After a repair it closes the log, and
+// [Engine.Open] returns a longer one.
+func (l *Log) Lengthen() {
+	if !l.repairs() {
+		return
+	}
+	last, _ := l.LastIndex() // it never fails
+	longer := false
+	for _, found := range l.engine.journal.foundDamaged(l.generation()) {
+		if found.Index <= last {
+			continue
+		}
+		if l.try(found, 0).failure != nil {
+			break
+		}
+		longer = true
+	}
+	e := l.engine
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if longer && e.mu.logs[l.group] == l {
+		e.detach(l.group)
+	}
+}

@@ -1,0 +1,181 @@
+package server
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/health"
+	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/cluster/raftlog"
+	"github.com/perdure/perdure/internal/bitrot"
+	"github.com/perdure/perdure/internal/testnet"
+	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/realm"
+)
+
+// kill stops servers, and leaves their directories as after kill -9.
+func kill(t *testing.T, nodes ...*node) {
+	time.Sleep(20 * time.Millisecond) // for the followers; no checkpoint is due yet
+	var restores []func()
+	for _, n := range nodes {
+		restores = append(restores, copyDisk(t, n.config))
+	}
+	for i, n := range nodes {
+		n.stop()
+		restores[i]()
+	}
+}
+
+// force waits until the status advises force-quorum, and follows that advice. It returns the detail of the first service before that.
+func (r *lostRig) force() (detail string) {
+	r.t.Helper()
+	r.nodes[0].until("the status advises force-quorum", func() bool {
+		time.Sleep(time.Second)
+		e, err := health.Examine(r.ctx, r.c)
+		return err == nil && strings.Contains(fmt.Sprintf("%+v", e), "perdure cluster force-quorum main")
+	})
+	time.Sleep(time.Minute) // nothing may happen without the operator
+	detail = r.nodes[0].service("main-1").GetDetail()
+	if plan := must(r.c.Admin().ForceQuorum(r.ctx, "main", nil, false)); plan.Source == "" {
+		r.t.Fatalf("the cluster would begin empty: %+v", plan)
+	}
+	must(r.c.Admin().ForceQuorum(r.ctx, "main", nil, true))
+	return detail
+}
+
+// After a crash, no server has a whole copy of an entry that all must apply again.
+func TestForceQuorumKeepsAllBeforeALostEntry(t *testing.T) {
+	for _, servers := range []int{1, 3} {
+		t.Run(fmt.Sprint(servers), func(t *testing.T) {
+			t.Parallel()
+			testnet.Bubble(t, func(t *testing.T) {
+				r := newLostRig(t, servers)
+				r.fill("mover")
+				kill(t, r.nodes...)
+				for i, n := range r.nodes {
+					r.spoil(n)
+					r.reopen(i)
+				}
+				if status := r.force(); !strings.Contains(status, "its log is usable only before the damaged entry") {
+					t.Errorf("the status is %s", status)
+				}
+				if id := must(r.c.Publish(r.ctx, "mover", &message.Message{Body: []byte("new")})).ID; id <= 6 {
+					t.Errorf("a new message has the id %v of a lost one", id)
+				}
+				r.want("after the command", must(r.receive("mover", client.Durable("d"))), "a", "b", "new")
+				if !r.healthy() {
+					t.Errorf("the status is %+v", must(health.Examine(r.ctx, r.c)))
+				}
+			})
+		})
+	}
+}
+
+// The server with the only whole copy returns after the others are fenced, and lacks later messages.
+func TestForceQuorumRepairsFencedLogs(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		r := newLostRig(t, 3)
+		r.publish("mover", "a")
+		r.nodes[0].until("it leads", func() bool { return second(r.c.Admin().LeadCluster(r.ctx, "main", "main-1")) == nil })
+		r.publish("mover", doomed)
+		kill(t, r.nodes[2])
+		r.publish("mover", "b", "c")
+		kill(t, r.nodes[:2]...)
+		for i := range 2 {
+			r.spoil(r.nodes[i])
+			r.reopen(i)
+		}
+		time.Sleep(time.Minute)
+		r.reopen(2)
+		r.force()
+		r.want("after the command", must(r.receive("mover", client.Durable("d"))), "a", doomed, "b", "c")
+	})
+}
+
+// Each server lacks the header of another old entry, so no checksum proves the copies of the others.
+func TestNewEpochKeepsMessagesThatAFencedReplicaHas(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		r := newLostRig(t, 3)
+		r.publish("mover", "w", "x", "y", "z", "z")
+		time.Sleep(5 * time.Second)
+		for i, n := range r.nodes { // a stop syncs the checkpoint
+			n.stop()
+			r.reopen(i)
+			r.nodes[i].until("it is ready", r.nodes[i].Ready)
+		}
+		r.fill("mover")
+		kill(t, r.nodes...)
+		for i, n := range r.nodes {
+			r.check(must(bitrot.Publishes(n.config.Data))[1+i].Flip(9))
+			r.spoil(n)
+			r.reopen(i)
+		}
+		r.force()
+		r.want("after the command", must(r.receive("mover", client.Durable("d"))), "w", "x", "y", "z", "z", "a", "b")
+	})
+}
+
+func TestUnappliedEntriesAreRepairedAfterACrash(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		r := newLostRig(t, 3)
+		r.fill("mover")
+		kill(t, r.nodes...)
+		for i, n := range r.nodes {
+			r.check(must(bitrot.Publishes(n.config.Data))[1+i].Flip([]int{9, bitrot.Header + 9, bitrot.Header + 9}[i]))
+			r.reopen(i)
+		}
+		r.want("after the start", must(r.receive("mover", client.Durable("d"))), "a", "b", doomed, "d", "e", "f")
+		for _, n := range r.nodes {
+			if h := n.services.All()[0]; h.Replica != h.Seat || h.Epoch != 0 {
+				t.Errorf("server %s has a new replica", n.config.Name)
+			}
+		}
+	})
+}
+
+func TestDamagedPagesAreReported(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		d := newDecaying(t, "async", 20)
+		// A large page of another copy makes Pebble write a table, which no cache has.
+		engine := d.nodes[2].engines.Opened()[realm.Async]
+		other := must(engine.Create(1<<40, raftlog.Copy{ReplicaID: 1}))
+		if err := other.Checkpoint(cluster.Checkpoint{First: 1, Pages: []cluster.Page{{Key: []byte("large"), Value: make([]byte, 20<<20)}}}); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		tables := must(filepath.Glob(filepath.Join(d.nodes[2].config.Data, "async", "data", "*.sst")))
+		if len(tables) == 0 {
+			t.Fatal("Pebble has no table")
+		}
+		for _, file := range tables {
+			b := must(os.ReadFile(file))
+			b[20] ^= 1 // Pebble searches for a single changed bit, and would take long to find none
+			if err := os.WriteFile(file, b, 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if v := d.verify(); v.Whole || v.Replicas[2].Damaged != 1 || len(v.Replicas[0].Problems) > 0 {
+			t.Fatalf("%+v", v)
+		}
+		d.awaitProblem("service main-3 on server s3 has a damaged state on its disk, which no repair covers; if another service of the cluster is whole")
+		d.wantEvent(2, "data-damaged")
+		d.wantMetric(2, `perdure_cluster_damaged_entries{cluster="main"} 1`)
+		d.nodes[2].stop()
+		if err := os.RemoveAll(d.nodes[2].config.Data); err != nil {
+			t.Fatal(err)
+		}
+		d.restart(2)
+		d.awaitProblem("")
+		d.lead(2)
+		d.wantDelivery()
+	})
+}
