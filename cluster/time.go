@@ -22,6 +22,9 @@ const (
 	mostAhead  = int64(100 * time.Millisecond)
 )
 
+// MostTimeError is how far the time of a group may differ from the wall clocks before it counts as wrong.
+const MostTimeError = 5 * time.Second
+
 // unlogged measures the time with a leader that has passed since the last stamp that a replica has applied.
 // It may be too low, but never too high: so nothing is due early.
 type unlogged struct {

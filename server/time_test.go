@@ -339,3 +339,34 @@ func TestDurationsWaitForTheStandby(t *testing.T) {
 		r.after(15*time.Second, 1, 0)
 	})
 }
+
+// A cluster below level 2 is a day ahead, so its delays are delivery times of tomorrow. They must not wait for that day
+// when the level rises, or when a new realm restores them.
+func TestDelaysOfAWrongTimeOutlastItsCorrection(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		r := newTimedRealm(t, 1, false)
+		r.nodes[0].apply(timedDefinition(1, ""))
+		r.set(24 * time.Hour)
+		r.restart(0)
+		r.publish(&message.Message{})
+		r.set(0)
+		r.publish(&message.Message{DeliverAfter: time.Minute}, &message.Message{DeliverAfter: 30 * time.Second})
+		dir := filepath.Join(t.TempDir(), "backup")
+		must(backup.Create(t.Context(), r.c, dir))
+		for _, correct := range []func(){
+			func() { must(r.c.Admin().RaiseLevels(t.Context())) },
+			func() {
+				r.nodes[0].stop()
+				r = newTimedRealm(t, 1, true)
+				must(must(backup.Read(dir)).Restore(t.Context(), r.c))
+			},
+		} {
+			correct()
+			r.restart(0)
+			r.after(25*time.Second, 3, 2)
+			r.after(10*time.Second, 3, 1)
+			r.after(30*time.Second, 3, 0)
+		}
+	})
+}

@@ -217,6 +217,11 @@ func AppendLoadCommit(dst []byte, load, parts uint64) []byte {
 	return appendProto(dst, kindLoadCommit, &statepb.LoadCommit{Load: load, Parts: parts})
 }
 
+// AppendLoadCommitAhead is AppendLoadCommit for a state below [LevelSteady] whose time is ahead of the clocks. See [AppendRaiseAhead].
+func AppendLoadCommitAhead(dst []byte, load, parts uint64) []byte {
+	return appendProto(dst, kindLoadCommit, &statepb.LoadCommit{Load: load, Parts: parts, Ahead: true})
+}
+
 // AppendLoadAbort appends a LoadAbort.
 func AppendLoadAbort(dst []byte, load uint64) []byte {
 	return appendProto(dst, kindLoadAbort, &statepb.LoadAbort{Load: load})

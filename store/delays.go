@@ -1,10 +1,12 @@
 package store
 
 import (
+	"cmp"
 	"encoding/binary"
 	"math"
 	"slices"
 
+	"github.com/perdure/perdure/durable"
 	"github.com/perdure/perdure/message"
 )
 
@@ -109,4 +111,25 @@ func (w Waiting) Delays(batch []byte) Delays {
 		}
 	}
 	return Delays{}
+}
+
+// delayAll turns the delivery times of s into delays. time is T of their state. That is below LevelSteady, so s has no delays yet.
+func (m *Machine) delayAll(s *storeState, time int64) {
+	x := s.ext
+	if x == nil {
+		return
+	}
+	type wait struct {
+		Range
+		at int64
+	}
+	var list []wait
+	for at, ok := x.timed.Next(); ok; at, ok = x.timed.Next() {
+		list = append(list, wait{x.timed.Take(at, 1, nil)[0], at})
+	}
+	slices.SortStableFunc(list, func(a, b wait) int { return cmp.Compare(a.First, b.First) })
+	for _, w := range list {
+		m.schedule(s, times{delay: min(max(1, w.at-time), maxTTL)}, w.First, w.Last)
+	}
+	x.timed.set = durable.Set{}
 }

@@ -37,12 +37,23 @@ func AppendRaise(dst []byte, to Level) []byte {
 	return binary.LittleEndian.AppendUint32(append(dst, kindRaise), uint32(to))
 }
 
+// AppendRaiseAhead appends a Raise to [LevelSteady] or above, for a cluster whose time is ahead of the clocks. That time
+// will be set back. So the messages that wait for it keep the rest of their wait, as delays.
+func AppendRaiseAhead(dst []byte, to Level) []byte { return append(AppendRaise(dst, to), raiseAhead) }
+
+// raiseAhead ends such a Raise.
+const raiseAhead = 'a'
+
 // raisesTo returns the level of a Raise. It returns 0 for all other commands.
 func raisesTo(c []byte) Level {
-	if len(c) != raiseLen || c[0] != kindRaise {
+	if len(c) < raiseLen || c[0] != kindRaise {
 		return 0
 	}
-	return Level(binary.LittleEndian.Uint32(c[1:]))
+	to := Level(binary.LittleEndian.Uint32(c[1:]))
+	if len(c) == raiseLen || len(c) == raiseLen+1 && c[raiseLen] == raiseAhead && to >= LevelSteady {
+		return to
+	}
+	return 0
 }
 
 // raise applies a Raise. The result's Last is the level before it.
@@ -52,7 +63,11 @@ func (m *Machine) raise(c []byte) Result {
 		return invalid("raise is cut off or has level 0")
 	}
 	r := Result{Last: uint64(m.level)}
-	m.level = max(m.level, to)
+	if m.level = max(m.level, to); len(c) > raiseLen && Level(r.Last) < LevelSteady {
+		for _, s := range m.stores {
+			m.delayAll(s, m.time)
+		}
+	}
 	return r
 }
 

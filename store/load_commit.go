@@ -60,7 +60,9 @@ func (m *Machine) loadCommit(c *statepb.LoadCommit) Result {
 		}
 	}
 	for i := range plan {
-		m.adopt(&plan[i], g)
+		if m.adopt(&plan[i], g); c.Ahead && m.level >= LevelSteady {
+			m.delayAll(plan[i].to, g.state.time)
+		}
 	}
 	m.adoptSessions(g, plan, ahead)
 	m.keepHistories(g, plan)

@@ -138,7 +138,8 @@ func (n *Node) ForceGroup(ctx context.Context, m *perdurepb.ForceQuorumRequest) 
 		return out, nil
 	}
 	n.logger.Warn("an operator forces a quorum of the realm group", "missing", m.GetMissing())
-	n.Process.Events.Add(eventlog.QuorumForced, "", "the realm continues without %s%s", strings.Join(m.GetMissing(), ", "), guard.By(ctx))
+	n.Process.Events.Add(eventlog.QuorumForced, "", "the realm continues without %s%s",
+		cmp.Or(strings.Join(m.GetMissing(), ", "), "the data that its core servers have lost"), guard.By(ctx))
 	if err := n.formAgain(ctx, members); err != nil {
 		return nil, fault.ForceRefused("the realm group is not formed again; repeat the command: %v", err)
 	}

@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -79,7 +80,8 @@ func (rp *Repairer) forcePart(ctx context.Context, c *catalog.ClusterView, m *pe
 		}
 	}
 	rp.Process.Logger.Warn("an operator forces a quorum", "cluster", c.Name, "missing", m.GetMissing(), "source", out.GetSource())
-	rp.Process.Events.Add(eventlog.QuorumForced, c.Name, "cluster %s continues without %s%s", c.Name, strings.Join(m.GetMissing(), ", "), guard.By(ctx))
+	rp.Process.Events.Add(eventlog.QuorumForced, c.Name, "cluster %s continues without %s%s", c.Name,
+		cmp.Or(strings.Join(m.GetMissing(), ", "), "the data that its services have lost"), guard.By(ctx))
 	forming, cancel := context.WithTimeout(context.WithoutCancel(ctx), formAgainTimeout) // longestCall is too short for a large state
 	defer cancel()
 	if why := rp.beginEpoch(forming, rp.Realm.View(), c, missing); why != "" {

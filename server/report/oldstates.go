@@ -52,6 +52,6 @@ func (rep *Reporter) waysBack(part, file string) string {
 	if states.IsOfSite(file) {
 		return fmt.Sprintf("perdure site lost %s exports those that the promotion has lost, perdure cluster discard %[1]s deletes the file", name)
 	}
-	return fmt.Sprintf("perdure cluster load %s --from-server %s %s loads them in place of what their stores have, perdure state export shows them, perdure cluster discard %s deletes them",
-		name, rep.Process.Name, file, name)
+	return fmt.Sprintf("perdure state export shows them, perdure cluster discard %s deletes them; "+
+		"perdure cluster load %[1]s --from-server %s %s loads them in place of what their stores have, which may be newer", name, rep.Process.Name, file)
 }

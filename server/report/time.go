@@ -7,21 +7,17 @@ import (
 	"github.com/perdure/perdure/cluster"
 )
 
-// mostTimeError is how far the time of a cluster may differ from the clocks of its servers.
-const mostTimeError = 5 * time.Second
-
 // timeProblems reports a cluster whose time differs from the clocks. That lasts only below cluster.LevelSteady.
 // led is the status of the leader, or nil on other servers.
 func timeProblems(led *cluster.Status) []string {
-	if led == nil || led.Ahead.Abs() <= mostTimeError {
+	if led == nil || led.Ahead.Abs() <= cluster.MostTimeError {
 		return nil
 	}
 	where, effect := "ahead of", "delivery times come early, and delays and times to live take twice as long"
-	caveat := "; a delay that still waits then ends that much later"
 	if led.Ahead < 0 {
-		where, effect, caveat = "behind", "delays are late, and times to live take half as long", ""
+		where, effect = "behind", "delays are late, and times to live take half as long"
 	}
 	return []string{fmt.Sprintf("the cluster's time is %v %s the clocks of its servers, because a clock was wrong: stamps are wrong, %s; "+
-		"check the clocks, and run perdure realm upgrade, because level %d corrects the time at once%s",
-		led.Ahead.Abs().Round(time.Second), where, effect, cluster.LevelSteady, caveat)}
+		"check the clocks, and run perdure realm upgrade, because level %d corrects the time at once",
+		led.Ahead.Abs().Round(time.Second), where, effect, cluster.LevelSteady)}
 }

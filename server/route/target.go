@@ -157,7 +157,17 @@ func (t *Target) ReachLevel(ctx context.Context, level store.Level, what string)
 	if f := t.finder.Realm.RefusesLevel(ctx, uint32(level), t.Cluster.ReplicaServers(), what); f != nil {
 		return f
 	}
-	r, err := t.Propose(ctx, store.AppendRaise(nil, level))
+	command := store.AppendRaise(nil, level)
+	if level >= store.LevelSteady {
+		s, err := t.Service.Group.Status(ctx)
+		if err != nil {
+			return err
+		}
+		if s.Ahead > cluster.MostTimeError {
+			command = store.AppendRaiseAhead(nil, level)
+		}
+	}
+	r, err := t.Propose(ctx, command)
 	if err == nil && r.Last < uint64(level) {
 		t.finder.Process.NoteRaised(t.Cluster.Name, uint32(level), what)
 	}

@@ -13,6 +13,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	statepb "github.com/perdure/perdure/api/state/v1"
+	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/internal/eventlog"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/fault"
@@ -457,7 +458,11 @@ func (l *loading) replicate(ctx context.Context) error {
 	if l.in.mark() != l.file {
 		return l.altered(ctx, errChanged)
 	}
-	result, err := l.t.Propose(ctx, store.AppendLoadCommit(nil, l.load, parts))
+	command := store.AppendLoadCommit(nil, l.load, parts)
+	if l.manifest.Level < cluster.LevelSteady && l.manifest.Time > l.t.Group.Wall()+int64(cluster.MostTimeError) {
+		command = store.AppendLoadCommitAhead(nil, l.load, parts)
+	}
+	result, err := l.t.Propose(ctx, command)
 	if err == nil && result.Code != store.OK {
 		err = l.refused(result)
 	}

@@ -1259,6 +1259,7 @@ type LoadCommit struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Load          uint64                 `protobuf:"fixed64,1,opt,name=load,proto3" json:"load,omitempty"`
 	Parts         uint64                 `protobuf:"varint,2,opt,name=parts,proto3" json:"parts,omitempty"` // how many there are
+	Ahead         bool                   `protobuf:"varint,3,opt,name=ahead,proto3" json:"ahead,omitempty"` // from level 2 on: the state is of a lower level, and ahead of the clocks; its delivery times become delays
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1305,6 +1306,13 @@ func (x *LoadCommit) GetParts() uint64 {
 		return x.Parts
 	}
 	return 0
+}
+
+func (x *LoadCommit) GetAhead() bool {
+	if x != nil {
+		return x.Ahead
+	}
+	return false
 }
 
 // LoadAbort ends a load and deletes what was loaded so far.
@@ -3452,11 +3460,12 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\x06IdFork\x12\x12\n" +
 	"\x04last\x18\x01 \x01(\x04R\x04last\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\rR\x05epoch\x12!\n" +
-	"\flast_session\x18\x03 \x01(\x04R\vlastSession\"6\n" +
+	"\flast_session\x18\x03 \x01(\x04R\vlastSession\"L\n" +
 	"\n" +
 	"LoadCommit\x12\x12\n" +
 	"\x04load\x18\x01 \x01(\x06R\x04load\x12\x14\n" +
-	"\x05parts\x18\x02 \x01(\x04R\x05parts\"\x1f\n" +
+	"\x05parts\x18\x02 \x01(\x04R\x05parts\x12\x14\n" +
+	"\x05ahead\x18\x03 \x01(\bR\x05ahead\"\x1f\n" +
 	"\tLoadAbort\x12\x12\n" +
 	"\x04load\x18\x01 \x01(\x06R\x04load\"\x1a\n" +
 	"\x04Tick\x12\x12\n" +

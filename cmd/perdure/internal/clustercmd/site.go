@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -112,6 +113,9 @@ func printStandbys(l *layout, clusters []client.ClusterSites) {
 		{Title: "cluster", Elastic: true}, {Title: "active"}, {Title: "standby"}, {Title: "state"},
 		{Title: "standbys", Spare: 1}, {Title: "lag"}, {Title: "size", Spare: 2}, {Title: "behind"},
 	}, rows)
+	if slices.ContainsFunc(clusters, func(c client.ClusterSites) bool { return protection(&c) == "no leader" }) {
+		l.say("perdure status says why a cluster has no leader")
+	}
 }
 
 // standbyText says the same as a row of printStandbys.

@@ -136,9 +136,11 @@ func (r *report) clocks(answered []client.Diagnosis) {
 		}
 		doubt = max(doubt, d.SkewError)
 	}
-	const advice = "synchronize the clocks, as with NTP: stamps, expiry, tokens and the order of events depend on them"
+	const advice = "synchronize the clocks, as with NTP: stamps, delivery times, tokens and the order of events depend on them"
 	ahead, behind := first.Skew-first.SkewError, last.Skew+last.SkewError
 	switch {
+	case ahead-behind > maxSkew && -behind > ahead: // name first the one that differs more from this machine
+		r.add("clock", warning, "", advice, "the clock of %s is %v behind that of %s", last.Server, rounded(first.Skew-last.Skew), first.Server)
 	case ahead-behind > maxSkew:
 		r.add("clock", warning, "", advice, "the clock of %s is %v ahead of that of %s", first.Server, rounded(first.Skew-last.Skew), last.Server)
 	case ahead > maxSkew:
@@ -239,7 +241,8 @@ func (r *report) quorum(what, member string, n, running int) {
 	majority := n/2 + 1
 	switch {
 	case running < majority:
-		r.add("quorum", broken, "", "start the servers that are down", "%s has no majority: it has %d of %s, and needs %d", what, running, cli.CountOf(n, member), majority)
+		r.add("quorum", broken, "", "start the servers that are down; perdure status says what to do about a fenced service",
+			"%s has no majority: it has %d of %s, and needs %d", what, running, cli.CountOf(n, member), majority)
 	case running < n && running == majority:
 		r.add("quorum", warning, "", "start the servers that are down before you stop another", "%s has %d of %s, and stops at the next failure", what, running, cli.CountOf(n, member))
 	case running < n:

@@ -133,7 +133,7 @@ var all = []Reason{
 		Do:    "Wait until `perdure cluster health` finds no problem, or choose another service"},
 	{Name: "CORRUPT", From: Server, Retry: "yes (elsewhere), unless the text names lost messages",
 		Means: "no server has a whole copy of some messages, or other data that one server has stored failed a check",
-		Do:    "Delete [lost messages](failures.md#no-server-has-a-whole-copy) with the command in the text. " +
+		Do: "Delete [lost messages](failures.md#no-server-has-a-whole-copy) with the command in the text. " +
 			"Otherwise start that server with an empty data directory"},
 	{Name: "REALM_INVALID", From: Server,
 		Means: "the definition has problems; all are listed with line and column",
