@@ -227,7 +227,8 @@ func testProxyFallback(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	for i := 0; log.any(); i++ {
-		pass(50 * time.Millisecond)
+		// A subscriber moves at a beat at which it is idle. In virtual time, an even pace could meet every beat.
+		pass(time.Duration(47+i%7) * time.Millisecond)
 		exchange(t, p, s, fmt.Sprint("later ", i))
 		if ctx.Err() != nil {
 			t.Fatal("the streams have not moved")
