@@ -31,6 +31,14 @@ func kill(t *testing.T, nodes ...*node) {
 	}
 }
 
+// fillAndKill adds the message g to those of fill. Its record says that the others were on disk, so their damage is no torn write.
+func (r *lostRig) fillAndKill() {
+	r.fill("mover")
+	time.Sleep(20 * time.Millisecond)
+	r.publish("mover", "g")
+	kill(r.t, r.nodes...)
+}
+
 // force waits until the status advises force-quorum, and follows that advice. It returns the detail of the first service before that.
 func (r *lostRig) force() (detail string) {
 	r.t.Helper()
@@ -55,8 +63,7 @@ func TestForceQuorumKeepsAllBeforeALostEntry(t *testing.T) {
 			t.Parallel()
 			testnet.Bubble(t, func(t *testing.T) {
 				r := newLostRig(t, servers)
-				r.fill("mover")
-				kill(t, r.nodes...)
+				r.fillAndKill()
 				for i, n := range r.nodes {
 					r.spoil(n)
 					r.reopen(i)
@@ -64,7 +71,7 @@ func TestForceQuorumKeepsAllBeforeALostEntry(t *testing.T) {
 				if status := r.force(); !strings.Contains(status, "its log is usable only before the damaged entry") {
 					t.Errorf("the status is %s", status)
 				}
-				if id := must(r.c.Publish(r.ctx, "mover", &message.Message{Body: []byte("new")})).ID; id <= 6 {
+				if id := must(r.c.Publish(r.ctx, "mover", &message.Message{Body: []byte("new")})).ID; id <= 7 {
 					t.Errorf("a new message has the id %v of a lost one", id)
 				}
 				r.want("after the command", must(r.receive("mover", client.Durable("d"))), "a", "b", "new")
@@ -110,8 +117,7 @@ func TestNewEpochKeepsMessagesThatAFencedReplicaHas(t *testing.T) {
 			r.reopen(i)
 			r.nodes[i].until("it is ready", r.nodes[i].Ready)
 		}
-		r.fill("mover")
-		kill(t, r.nodes...)
+		r.fillAndKill()
 		for i, n := range r.nodes {
 			r.check(must(bitrot.Publishes(n.config.Data))[1+i].Flip(9))
 			r.spoil(n)
@@ -126,13 +132,12 @@ func TestUnappliedEntriesAreRepairedAfterACrash(t *testing.T) {
 	t.Parallel()
 	testnet.Bubble(t, func(t *testing.T) {
 		r := newLostRig(t, 3)
-		r.fill("mover")
-		kill(t, r.nodes...)
+		r.fillAndKill()
 		for i, n := range r.nodes {
 			r.check(must(bitrot.Publishes(n.config.Data))[1+i].Flip([]int{9, bitrot.Header + 9, bitrot.Header + 9}[i]))
 			r.reopen(i)
 		}
-		r.want("after the start", must(r.receive("mover", client.Durable("d"))), "a", "b", doomed, "d", "e", "f")
+		r.want("after the start", must(r.receive("mover", client.Durable("d"))), "a", "b", doomed, "d", "e", "f", "g")
 		for _, n := range r.nodes {
 			if h := n.services.All()[0]; h.Replica != h.Seat || h.Epoch != 0 {
 				t.Errorf("server %s has a new replica", n.config.Name)
