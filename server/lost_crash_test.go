@@ -83,6 +83,32 @@ func TestForceQuorumKeepsAllBeforeALostEntry(t *testing.T) {
 	}
 }
 
+// An entry decays after its messages were settled. A crash must not make the replica need it again.
+func TestCrashNeedsNoOldEntry(t *testing.T) {
+	for _, verifies := range []bool{false, true} {
+		t.Run(fmt.Sprint("verifies ", verifies), func(t *testing.T) {
+			t.Parallel()
+			testnet.Bubble(t, func(t *testing.T) {
+				r := newLostRig(t, 1)
+				r.publish("mover", doomed)
+				must(r.c.Admin().PurgeStore(r.ctx, "mover", 0))
+				r.publish("mover", "a")
+				if time.Sleep(3 * time.Second); verifies {
+					must(r.c.Admin().VerifyCluster(r.ctx, "main", nil))
+				} else {
+					time.Sleep(70 * time.Second)
+				}
+				r.publish("mover", "b")
+				kill(t, r.nodes...)
+				r.spoil(r.nodes[0])
+				r.reopen(0)
+				r.nodes[0].until("it is ready", r.nodes[0].Ready)
+				r.want("after the crash", must(r.receive("mover", client.Durable("d"))), "a", "b")
+			})
+		})
+	}
+}
+
 // The server with the only whole copy returns after the others are fenced, and lacks later messages.
 func TestForceQuorumRepairsFencedLogs(t *testing.T) {
 	t.Parallel()

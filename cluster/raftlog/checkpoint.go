@@ -20,6 +20,7 @@ func (l *Log) Checkpoint(p cluster.Checkpoint) error {
 	if err != nil {
 		return err
 	}
+	defer l.engine.unsynced.Store(true) // afterwards, so that SyncCheckpoints can wait for the write
 	if l.engine.journal != nil && (work >= besideBytes || l.engine.opts.allBeside || l.engine.beside.busy()) {
 		l.checkpointBeside(c, work)
 		return nil
@@ -39,6 +40,22 @@ func (l *Log) Checkpoint(p cluster.Checkpoint) error {
 	// checkpoints are rare.
 	l.engine.shelf.commit([]*change{c}, l.engine.opts.Mode == Async)
 	return nil
+}
+
+// SyncCheckpoints puts the last checkpoints of some logs on disk, with at most one sync for each engine. Otherwise a crash can
+// take a log back to a checkpoint of any age, and the replica then needs every entry behind it, also those of settled messages.
+func SyncCheckpoints(logs ...*Log) {
+	due := map[*Engine]bool{}
+	for _, l := range logs {
+		if e := l.engine; e.journal != nil && (e.unsynced.Swap(false) || due[e]) {
+			due[e] = true
+			l.settleEdges()
+		}
+	}
+	for e := range due {
+		e.beside.wait()
+		e.journal.syncAll()
+	}
 }
 
 // takeCheckpoint brings p into the view. It returns the change that writes it, and about how many

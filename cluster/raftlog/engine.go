@@ -38,6 +38,7 @@ type Engine struct {
 	lock      io.Closer
 	shelf     shelf
 	journal   *journalShelf // the shelf; nil in mode memory
+	unsynced  atomic.Bool   // a log has taken a checkpoint since the last SyncCheckpoints
 	watermark *watermark    // nil in mode memory
 	queue     *queue        // nil unless mode sync
 	beside    beside

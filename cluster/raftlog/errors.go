@@ -48,7 +48,7 @@ func (e *CorruptError) Error() string {
 	if e.Index != 0 {
 		where += fmt.Sprintf(" entry %d", e.Index)
 	}
-	s := fmt.Sprintf("%v: %s: %s; this copy takes no part any more, its cluster goes on with the others", ErrCorrupt, where, e.What)
+	s := fmt.Sprintf("%v: %s: %s; this copy takes no part any more", ErrCorrupt, where, e.What)
 	if e.Err != nil {
 		s += ": " + e.Err.Error()
 	}

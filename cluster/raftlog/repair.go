@@ -251,9 +251,8 @@ func (l *Log) Cover() {
 	}
 	l.damage.mu.Unlock()
 	if needed {
-		l.settleEdges()
-		l.engine.beside.wait()
-		l.engine.journal.syncAll()
+		l.engine.unsynced.Store(true)
+		SyncCheckpoints(l)
 	}
 }
 

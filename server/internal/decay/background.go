@@ -25,7 +25,7 @@ const (
 	stepEvery   = time.Second
 	stepBytes   = 4 << 20
 	stepEntries = 4096
-	// lookEvery is how often a server looks for a copy that is due, and saves its progress.
+	// lookEvery is how often a server looks for a copy that is due, saves its progress, and syncs the checkpoints.
 	lookEvery = time.Minute
 	// firstLook gives the services of a starting server time to run.
 	firstLook = 5 * time.Second
@@ -47,10 +47,22 @@ func (m *Mender) RunVerify(ctx context.Context) {
 		}
 		if time.Since(looked) >= lookEvery {
 			looked = time.Now()
+			m.syncCheckpoints()
 			m.notes.keep(m.exists)
 			m.notes.save()
 		}
 	}
+}
+
+// syncCheckpoints keeps the entries that a start must apply again young, so they have no time to decay.
+func (m *Mender) syncCheckpoints() {
+	var logs []*raftlog.Log
+	for _, h := range m.Services.All() {
+		if h.Running() {
+			logs = append(logs, h.Log)
+		}
+	}
+	raftlog.SyncCheckpoints(logs...)
 }
 
 // exists reports whether a copy may still be in use.

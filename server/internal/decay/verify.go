@@ -57,6 +57,9 @@ func (m *Mender) verifySome(ctx context.Context, q share) (verified, error) {
 	if h == nil || !h.Running() {
 		return verified{Unverified: "it does not run: " + hosted.Unready(h)}, nil
 	}
+	if !h.Joined() {
+		return verified{Unverified: "it has a new replica, which still copies the data"}, nil
+	}
 	a := verified{Next: q.Next, Until: q.Until}
 	if a.Until == 0 {
 		a.Until, a.Total = end(h.Log), h.Log.StoredBytes()
@@ -71,6 +74,7 @@ func (m *Mender) verifySome(ctx context.Context, q share) (verified, error) {
 		a.Next, a.Entries, a.Bytes, a.Repaired = v.Next, a.Entries+v.Entries, a.Bytes+v.Bytes, a.Repaired+v.Repaired
 	}
 	if err == nil {
+		raftlog.SyncCheckpoints(h.Log) // the verdict leaves out the entries that no message needs, so no start may need them
 		err = h.Log.VerifyPages(func(int) error { return ctx.Err() })
 	}
 	if m.judge(h, err); err != nil && !errors.Is(err, raftlog.ErrCorrupt) {
