@@ -128,7 +128,7 @@ func Electable(members map[uint64]Member) bool {
 	var newest Member
 	for _, seat := range slices.Sorted(maps.Keys(members)) { // equal logs may have different configurations
 		m := members[seat]
-		if m.Leader {
+		if m.Leader || !m.Lost && winsJoint(m, members) {
 			return true
 		}
 		whole[m.Replica] = !m.Lost
