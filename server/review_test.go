@@ -175,6 +175,9 @@ func (r *reviewed) openAll(t *testing.T, ctx context.Context, conn grpc.ClientCo
 			if m.Name == "SiteLost" {
 				continue // it opens only after a promotion: see TestPromoteWithPermissions
 			}
+			if m.Name == "VerifyCluster" {
+				continue // it ends at once while the cluster works: see TestVerificationIsReviewed
+			}
 			s := openStream{firstRequest: known[m.Name], path: "/" + service + "/" + m.Name}
 			if s.request == nil {
 				t.Fatalf("firstRequests does not say how to open a stream of %s", m.Name)
@@ -339,6 +342,29 @@ func TestEveryStreamIsReviewed(t *testing.T) {
 			})
 		}
 	}
+}
+
+// A verification that waits for a silent server ends with the token of its caller.
+func TestVerificationIsReviewed(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		r := startReviewed(t)
+		r.define("services: [", "services: [{name: far, server: s3, voter: false}, ")
+		networkOf(t).Set(testnet.Around("s3"), testnet.Link{Silent: true})
+		stream := must(r.admin.VerifyCluster(r.with(r.bearer("app", time.Hour)), &perdurepb.VerifyClusterRequest{Cluster: "main"}))
+		if must(stream.Recv()).GetDone() || !r.serves(perdurepb.Admin_VerifyCluster_FullMethodName) {
+			t.Fatal("the verification does not wait")
+		}
+		r.ahead.Add(int64(2 * time.Hour))
+		r.guard.Review(r.realm.View())
+		var err error
+		for err == nil {
+			_, err = stream.Recv()
+		}
+		if errors.Is(err, io.EOF) || !strings.Contains(reasonOf(t, err).GetMessage(), "expired") {
+			t.Errorf("it ends with %v", err)
+		}
+	})
 }
 
 // A call that waits for the next event gets none that follows the loss of its permission.
