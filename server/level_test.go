@@ -167,6 +167,30 @@ func TestHeldLevelRefuses(t *testing.T) {
 	})
 }
 
+// The refusal of a held level must not wait for a silent server. A take would give up its stream, and try for ever.
+func TestHeldLevelRefusesBesideASilentServer(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		nodes := holding(t, 3, 0)
+		nodes[0].apply(threeRealm)
+		n := leader(t, nodes)
+		silent := nodes[0]
+		if silent == n {
+			silent = nodes[1]
+		}
+		c := must(n.connectTo(n.ClientAddr()))
+		defer c.Close(n.ctx())
+		networkOf(t).Set(testnet.Around(silent.config.Name), testnet.Link{Silent: true})
+		defer networkOf(t).Heal()
+		time.Sleep(3 * time.Second)
+		began := time.Now()
+		_, err := c.Take(n.ctx(), "flights", "audit", client.TakeOptions{})
+		if !errors.Is(err, client.ErrInvalidArgument) || time.Since(began) > time.Second {
+			t.Errorf("after %v: %v", time.Since(began), err)
+		}
+	})
+}
+
 // A cluster that is formed again raises level 0 for new ids, unless the level is held.
 func TestHeldLevelOutlastsALoss(t *testing.T) {
 	t.Parallel()

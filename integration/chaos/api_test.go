@@ -104,10 +104,15 @@ func (l *life) hasty() (context.Context, context.CancelFunc) {
 	if l.rng.IntN(8) == 0 {
 		return context.WithTimeout(l.ctx, time.Duration(l.rng.Int64N(int64(5*time.Millisecond))))
 	}
-	if len(l.oldServers()) > 0 {
+	if l.lacksLevel() {
 		return context.WithTimeout(l.ctx, 2*takeWait)
 	}
 	return context.WithCancel(l.ctx)
+}
+
+// lacksLevel reports whether an old server or the hold keeps the cluster at level 0.
+func (r *run) lacksLevel() bool {
+	return len(r.oldServers()) > 0 || r.hold && !r.hazards.holdEnded.Load()
 }
 
 // oldServers returns the servers that still run the previous release.
@@ -130,7 +135,7 @@ func (l *life) endure(err error) error {
 		l.step()
 		sleep(l.ctx, 200*time.Millisecond)
 	case temporary(err):
-		if l.count("calls given up"); len(l.oldServers()) > 0 {
+		if l.count("calls given up"); l.lacksLevel() {
 			l.step()
 		}
 	default:

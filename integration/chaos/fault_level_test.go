@@ -55,5 +55,6 @@ func (r *run) endHold() bool {
 		_, err := r.admin.RaiseLevels(ctx)
 		return err
 	})
+	r.hazards.holdEnded.Store(true)
 	return true
 }

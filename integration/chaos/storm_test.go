@@ -241,6 +241,7 @@ type hazards struct {
 	mixed   bool             // servers of the previous release may run
 
 	clockWrong atomic.Bool
+	holdEnded  atomic.Bool
 	volatile   atomic.Bool // a read replica may be in memory
 
 	mu       sync.Mutex

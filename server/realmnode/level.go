@@ -68,10 +68,16 @@ func (n *Node) LevelOfClusters(ctx context.Context) uint32 {
 // RefusesLevel returns why a group on these servers may not rise to a level, or nil if it may. what names the thing
 // that needs the level.
 func (n *Node) RefusesLevel(ctx context.Context, level uint32, servers map[uint64]string, what string) *fault.Fault {
-	if f := n.Peers.LackLevel(ctx, level, servers, what); f != nil {
+	step, asking := n.confirmedAwaits(ctx, level), ctx
+	if step != "" { // the refusal is certain, and a client would give up its stream while a silent server is asked
+		var cancel context.CancelFunc
+		asking, cancel = context.WithTimeout(ctx, peers.AskTimeout/8)
+		defer cancel()
+	}
+	if f := n.Peers.LackLevel(asking, level, servers, what); f != nil {
 		return f
 	}
-	if step := n.confirmedAwaits(ctx, level); step != "" {
+	if step != "" {
 		return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "%s needs level %d, which waits for %s; that command closes the way back to earlier releases",
 			what, level, step)
 	}
