@@ -118,8 +118,10 @@ func fromFlags(t *testing.T) options {
 	}
 	o.faults = choose(t, faults, func(f fault) string { return f.name }, strings.ReplaceAll(*faultsFlag, "routine", strings.Join(routine, ",")))
 	o.faults = slices.DeleteFunc(o.faults, func(f fault) bool { return f.onlySites && o.sites == "" || f.notSites && o.sites != "" })
-	// The disks and clocks of a release cannot fail, and a level that it lacks would close the way back.
-	o.faults = slices.DeleteFunc(o.faults, func(f fault) bool { return o.back != "" && (f.inside || f.name == raiseLevel.name) })
+	// The disks and clocks of a release cannot fail, it survives no damaged or older disk, and a level that it lacks would close the way back.
+	o.faults = slices.DeleteFunc(o.faults, func(f fault) bool {
+		return o.back != "" && (f.inside || slices.Contains([]string{raiseLevel.name, decay.name, olderDisk.name}, f.name))
+	})
 	o.workloads = choose(t, workloads, func(w workload) string { return w.name }, *workloadsFlag)
 	o.workloads = slices.DeleteFunc(o.workloads, func(w workload) bool { return w.notOld && o.old != "" })
 	if *offFlag != "" {

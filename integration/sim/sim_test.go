@@ -198,6 +198,8 @@ func TestSometimes(t *testing.T) {
 // workloadOf returns a workload in which an event happens.
 func workloadOf(e Event) Workload {
 	switch {
+	case e == TimeCorrected:
+		return Kinds
 	case e >= SiteSwitched:
 		return Sites
 	case e >= LinkRefused:
