@@ -22,9 +22,6 @@ func (w *world) finish() {
 	clear(w.holes)
 	for _, n := range w.everyone() {
 		n.slowUntil, n.doom = 0, notDoomed // frozen nodes continue soon
-		if w.timed {                       // a clock that was set back would hold them for years
-			n.frozen, n.skew = 0, w.time-wallStart-w.now
-		}
 		if !n.up && !n.fenced {
 			n.start()
 		}

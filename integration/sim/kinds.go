@@ -173,7 +173,8 @@ func (k *kinds) produce(p *caller) {
 		if w.chance(0.8) {
 			m.Key = fmt.Sprint("key-", w.rng.IntN(k.keys))
 		} else if w.time > 0 && w.chance(0.5) {
-			m.DeliverAt, w.timed = time.Unix(0, w.time+w.draw(second)), true
+			m.DeliverAt = time.Unix(0, w.time+w.draw(second))
+			w.allDue = max(w.allDue, m.DeliverAt.UnixNano()+second)
 		}
 		jobs[i] = m
 	}

@@ -101,10 +101,14 @@ func (n *node) sit() {
 func (n *node) now() cluster.Now { return cluster.Now{Mono: n.w.now - n.born + 1, Wall: n.wall()} }
 
 func (n *node) wall() int64 {
+	now := wallStart + n.w.now + n.skew
 	if n.frozen != 0 {
-		return n.frozen
+		now = n.frozen
 	}
-	return wallStart + n.w.now + n.skew
+	if n.w.healed && n.w.allDue != 0 { // a clock that was set back would hold messages for years
+		return max(now, n.w.allDue)
+	}
+	return now
 }
 
 const wallStart = int64(1_790_000_000) * second

@@ -37,7 +37,7 @@ type history struct {
 	lag   int64  // running time R of the present epoch, less that of the judge
 
 	steady steadiness
-	timed  bool                    // messages have delivery times
+	allDue int64                   // a time after all delivery times
 	token  uint64                  // the highest one that a client got
 	time   int64                   // cluster time T of the last entry
 	made   []*outgoing             // all batches
