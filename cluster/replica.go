@@ -293,7 +293,7 @@ func (s storage) InitialState() (*pb.HardState, *pb.ConfState, error) {
 }
 
 // Entries hides damage in applied entries from Raft, which would panic. Raft reads these only for a follower, and
-// then asks for a snapshot instead. While the log repairs the entry, there is none, so Raft tries the entry again.
+// then asks for a snapshot instead. Raft gets no snapshot while the log repairs the entry, so it reads the entry again.
 func (s storage) Entries(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 	entries, err := s.Log.Entries(lo, hi, maxSize)
 	if lo <= s.r.applied && errors.Is(err, ErrDamaged) {

@@ -93,8 +93,9 @@ func (m *Machine) WaitingOf(o Outlet, runs []Range) (w Waiting) {
 	return w
 }
 
-// Delays returns the delays of a batch that has these messages. What is due at the source is due at once. The
-// result has no marks if no message has a delivery time. The head of a batch with delays is never compressed.
+// Delays returns the delays of a batch that has these messages. The destination delivers a message at once if
+// the source would. The result has no marks if no message has a delivery time.
+// The head of a batch with delays is never compressed.
 func (w Waiting) Delays(batch []byte) Delays {
 	if h, err := message.ParseHeader(batch); err != nil || w.marks == nil || h.Flags&message.FlagControl == 0 || h.HeadCompression != message.CompressNone {
 		return Delays{}

@@ -61,7 +61,8 @@ func (p Positions) With(next Position) Positions {
 // detour returns the name of the branch that replaces a false position.
 func (p Position) detour() uint64 { return max(1, xxhash.Sum64(putInts(nil, p.Branch, uint64(p.ID)))) }
 
-// End returns the position that counts for a branch: its own, or that of its last detour. It is zero if there is none.
+// End returns the position of a branch. If the branch has detours, End returns the position of the last one.
+// It returns zero for an unknown branch.
 func (p Positions) End(branch uint64) (end Position) {
 	for at := p.index(branch); at >= 0; at = p.index(end.detour()) {
 		end = p[at]
