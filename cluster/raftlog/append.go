@@ -36,20 +36,20 @@ func (l *Log) Append(w cluster.Write, done func(here bool)) (waits bool) {
 	e := l.engine
 	e.appends.Add(1)
 	e.entries.Add(uint64(len(w.Entries)))
-	c.done = done
+	c.done, c.sync = done, !c.empty()
 	switch {
 	case c.empty() && l.pending.Load() == 0:
 		done(true)
 	case e.queue != nil:
-		if c.sync = !c.empty(); c.empty() {
+		if c.empty() {
 			l.pending.Add(1) // nothing to write, but done must run in order
 		}
 		waits = w.Here && c.sync
 		e.queue.add(c, !waits)
 	default:
 		e.shelf.commit([]*change{c}, true)
-		l.pending.Add(-1)
-		l.promise(c)
+		e.promise(c)
+		l.pending.Add(-1) // only now may the engine close
 		done(true)
 	}
 	return waits
@@ -87,10 +87,13 @@ func (l *Log) expect(c *change) {
 	}
 }
 
-// promise records what the change's done is about to confirm.
-func (l *Log) promise(c *change) {
-	if w := l.engine.watermark; w != nil {
-		w.set(l.group, c.mark)
+// promise records what the done functions of changes are about to confirm.
+func (e *Engine) promise(changes ...*change) {
+	if e.watermark == nil {
+		return
+	}
+	if err := e.watermark.promise(changes...); err != nil {
+		fatal(&e.opts, err)
 	}
 }
 

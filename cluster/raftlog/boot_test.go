@@ -377,19 +377,25 @@ func TestWatermarkSlots(t *testing.T) {
 	if err := w.fill(); err != nil {
 		t.Fatal(err)
 	}
+	promise := func(last uint64) {
+		if err := w.promise(&change{group: 7, sync: true, mark: mark{last: last}}); err != nil {
+			t.Fatal(err)
+		}
+	}
 	for i := uint64(1); i <= 5; i++ {
-		w.set(7, mark{last: i})
+		promise(i)
 		if err := w.write(w.take()); err != nil {
 			t.Fatal(err)
 		}
 	}
-	w.set(7, mark{last: 5})
+	promise(5)
 	if w.take() != nil {
 		t.Error("nothing changed and there is something to write")
 	}
 	if err := w.close(); err != nil {
 		t.Fatal(err)
 	}
+	rewrite(t, fs, recentFile, func([]byte) []byte { return nil }) // as after a power cut
 	want := uint64(5)
 	for range 2 {
 		w, lost, err = openWatermark(fs, "")

@@ -9,7 +9,7 @@
 //	Engine (one per mode and server)
 //	├── registry        which copies exist; boot id; clean stop   (file, replaced whole)
 //	├── reserve         room on the disk for when it is full      (empty files)
-//	├── watermark       what each copy promised, every 100 ms     (two slots)
+//	├── watermark       what each copy promised                   (two slots, and a cell for each copy)
 //	├── append worker   mode sync: one batch and one sync for all groups
 //	├── beside          writes large checkpoints while their groups continue
 //	├── shelf           where the bytes are: a journal and Pebble, or memory
@@ -89,8 +89,8 @@
 // It does not run Raft, decide what is dead, or repair pages. A copy that is corrupt or
 // may have forgotten is replaced by [Engine.Create] under a new replica id.
 //
-// Blind spot: damage to the end of the journal, or to the last 32 KiB of Pebble's log,
-// looks like a torn write. The watermark narrows this to the promises since it was last
-// written, about 100 ms. Damage (not a crash) inside that window is not detected. Pages
-// lost in that window are harmless: they are made again from the log.
+// Damage to the end of the journal, or to the last 32 KiB of Pebble's log, looks like a torn
+// write. Such pages are made again from the log. For entries and votes, the watermark tells
+// the two apart: it is ahead of each confirmation, and on disk 100 ms later. Only a power cut
+// in these 100 ms can take that proof, and only a second sync for each write could prevent that.
 package raftlog

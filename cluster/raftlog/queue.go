@@ -139,10 +139,10 @@ func (q *queue) perform(round []*change, here bool) {
 	if write {
 		q.engine.shelf.commit(round, wait)
 	}
+	if wait {
+		q.engine.promise(round...)
+	}
 	for _, c := range round {
-		if c.sync {
-			c.log.promise(c)
-		}
 		// A checkpoint has no done.
 		if c.done != nil {
 			c.done(here)

@@ -56,7 +56,7 @@ type change struct {
 	// For the append worker.
 	log  *Log
 	mark mark
-	sync bool
+	sync bool // its done promises something
 	done func(here bool)
 }
 

@@ -47,24 +47,26 @@ func watermarkName(slot int) string { return fmt.Sprintf("watermark.%d", slot) }
 // watermark is the durable note of all marks of an engine, in two slots that
 // are written in turn, so that a torn write leaves the other. A slot is magic
 // (4), CRC32C of the rest (4), sequence (8), count (4), and per copy group (8),
-// generation (4) and the mark (32).
+// generation (4) and the mark (32). Newer marks are in [recent].
 type watermark struct {
 	fs      vfs.FS
+	dir     string
 	slots   [2]vfs.File
 	changed chan struct{} // has a value when a copy has promised something since the last slot
 
 	mu struct {
 		sync.Mutex
-		marks map[uint64]mark
-		dirty bool
+		marks  map[uint64]mark
+		dirty  bool
+		recent recent
 	}
-	sequence uint64 // of the last written slot; one writer at a time
+	sequence uint64 // of the last slot; its one writer changes it under mu
 }
 
 // openWatermark reads the slots. lost says that both exist and neither is readable,
 // so nothing is known about earlier promises.
 func openWatermark(fs vfs.FS, dir string) (w *watermark, lost bool, err error) {
-	w = &watermark{fs: fs, changed: make(chan struct{}, 1)}
+	w = &watermark{fs: fs, dir: dir, changed: make(chan struct{}, 1)}
 	w.mu.marks = map[uint64]mark{}
 	damaged := 0
 	for slot := range w.slots {
@@ -81,6 +83,11 @@ func openWatermark(fs vfs.FS, dir string) (w *watermark, lost bool, err error) {
 			w.sequence, w.mu.marks = sequence, marks
 		}
 	}
+	cells, err := readFile(fs, fs.PathJoin(dir, recentFile))
+	if err != nil {
+		return nil, false, err
+	}
+	readRecent(cells, w.sequence, w.mu.marks)
 	for slot := range w.slots {
 		path := fs.PathJoin(dir, watermarkName(slot))
 		if w.slots[slot], err = fs.OpenReadWrite(path, vfs.WriteCategoryUnspecified); err != nil {
@@ -107,15 +114,29 @@ func parseWatermark(b []byte) (uint64, map[uint64]mark, error) {
 	marks := make(map[uint64]mark, count)
 	sequence := binary.BigEndian.Uint64(b[8:])
 	for b = b[watermarkHeader:]; len(b) > 0; b = b[watermarkEntry:] {
-		marks[binary.BigEndian.Uint64(b)] = mark{
-			generation: binary.BigEndian.Uint32(b[8:]),
-			term:       binary.BigEndian.Uint64(b[12:]),
-			vote:       binary.BigEndian.Uint64(b[20:]),
-			lastTerm:   binary.BigEndian.Uint64(b[28:]),
-			last:       binary.BigEndian.Uint64(b[36:]),
-		}
+		group, m := parseMark(b)
+		marks[group] = m
 	}
 	return sequence, marks, nil
+}
+
+func parseMark(b []byte) (group uint64, m mark) {
+	return binary.BigEndian.Uint64(b), mark{
+		generation: binary.BigEndian.Uint32(b[8:]),
+		term:       binary.BigEndian.Uint64(b[12:]),
+		vote:       binary.BigEndian.Uint64(b[20:]),
+		lastTerm:   binary.BigEndian.Uint64(b[28:]),
+		last:       binary.BigEndian.Uint64(b[36:]),
+	}
+}
+
+func appendMark(b []byte, group uint64, m mark) []byte {
+	b = binary.BigEndian.AppendUint64(b, group)
+	b = binary.BigEndian.AppendUint32(b, m.generation)
+	for _, v := range [...]uint64{m.term, m.vote, m.lastTerm, m.last} {
+		b = binary.BigEndian.AppendUint64(b, v)
+	}
+	return b
 }
 
 func encodeWatermark(sequence uint64, marks map[uint64]mark) []byte {
@@ -124,11 +145,7 @@ func encodeWatermark(sequence uint64, marks map[uint64]mark) []byte {
 	binary.BigEndian.PutUint64(b[8:], sequence)
 	binary.BigEndian.PutUint32(b[16:], uint32(len(marks)))
 	for group, m := range marks {
-		b = binary.BigEndian.AppendUint64(b, group)
-		b = binary.BigEndian.AppendUint32(b, m.generation)
-		for _, v := range [...]uint64{m.term, m.vote, m.lastTerm, m.last} {
-			b = binary.BigEndian.AppendUint64(b, v)
-		}
+		b = appendMark(b, group, m)
 	}
 	binary.BigEndian.PutUint32(b[4:], crc32.Checksum(b[8:], castagnoli))
 	return b
@@ -142,14 +159,18 @@ func (w *watermark) get(group uint64) (mark, bool) {
 	return m, ok
 }
 
-// set records what a group has promised. It does not touch the disk.
-func (w *watermark) set(group uint64, m mark) {
+// promise records what the done functions of changes are about to confirm. It does not wait for the disk.
+func (w *watermark) promise(changes ...*change) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.mu.marks[group] != m {
-		w.mu.marks[group] = m
-		w.differs()
+	for _, c := range changes {
+		if c.sync && w.mu.marks[c.group] != c.mark {
+			w.mu.marks[c.group] = c.mark
+			w.mu.recent.set(c.group, c.mark, w.sequence)
+			w.differs()
+		}
 	}
+	return w.mu.recent.write()
 }
 
 // differs notes that the next slot is to be written; mu is held.
@@ -173,6 +194,7 @@ func (w *watermark) forget(group uint64) {
 	defer w.mu.Unlock()
 	if _, ok := w.mu.marks[group]; ok {
 		delete(w.mu.marks, group)
+		w.mu.recent.forget(group)
 		w.differs()
 	}
 }
@@ -203,7 +225,7 @@ func (w *watermark) write(slot []byte) error {
 }
 
 // fill writes both slots, so that from now on two unreadable ones mean damage
-// and not a first write that was cut short.
+// and not a first write that was cut short. The slots then have all marks, so the cells begin empty.
 func (w *watermark) fill() error {
 	for range w.slots {
 		w.mu.Lock()
@@ -213,12 +235,21 @@ func (w *watermark) fill() error {
 			return err
 		}
 	}
-	return nil
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	path := w.fs.PathJoin(w.dir, recentFile)
+	f, err := w.fs.Create(path, vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return fmt.Errorf("raftlog: create %s: %w", path, err)
+	}
+	w.mu.recent = recent{file: f, cells: map[uint64]int{}}
+	w.mu.recent.grow(firstCells)
+	return w.mu.recent.write()
 }
 
 func (w *watermark) close() error {
 	var errs []error
-	for _, f := range w.slots {
+	for _, f := range append(w.slots[:], w.mu.recent.file) {
 		if f != nil {
 			errs = append(errs, f.Close())
 		}

@@ -1,0 +1,83 @@
+package raftlog
+
+import (
+	"bytes"
+	"errors"
+	"math/rand/v2"
+	"path"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/cluster/clustertest"
+)
+
+// The process ends right after a confirmation, and then the disk damages that entry. It must not pass for a torn write.
+func TestDamageInTheLastWrite(t *testing.T) {
+	const groups = firstCells + 2
+	for _, mode := range []Mode{Async, Sync} {
+		for _, damaged := range []bool{false, true} {
+			fs := vfs.NewCrashableMem()
+			e := start(t, mode, fs, "boot 1")
+			for group := uint64(1); group <= groups; group++ {
+				l, err := e.Create(group, Copy{ReplicaID: 2, Voters: clustertest.Voters})
+				if err != nil {
+					t.Fatal(err)
+				}
+				body, done := "earlier", make(chan struct{})
+				if group == groups {
+					body = "the last one"
+				}
+				l.Append(cluster.Write{HardState: &pb.HardState{Term: new(uint64(1))}, Entries: []*pb.Entry{data(1, 1, body)}}, func(bool) { close(done) })
+				<-done
+			}
+			left := fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rand.New(rand.NewPCG(1, 1))})
+			if err := e.Close(); err != nil {
+				t.Fatal(err)
+			}
+			if damaged {
+				dir := path.Join("log", dataDir, journalDir)
+				names, err := left.List(dir)
+				if err != nil {
+					t.Fatal(err)
+				}
+				for _, name := range names {
+					rewrite(t, left, path.Join(dir, name), func(b []byte) []byte { return bytes.Replace(b, []byte("last"), []byte("lost"), 1) })
+				}
+			}
+			// The first start opens no copy. It must keep the proof for the second one.
+			if err := start(t, mode, left, "boot 1").Close(); err != nil {
+				t.Fatal(err)
+			}
+			e = start(t, mode, left, "boot 1")
+			for group := uint64(1); group <= groups; group++ {
+				if err := forgotten(t, e, group); errors.Is(err, cluster.ErrMayHaveForgotten) != (damaged && group == groups) {
+					t.Errorf("mode %v, damaged %v, group %d: %v", mode, damaged, group, err)
+				}
+			}
+			if err := e.Close(); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+}
+
+// A power cut, or a run of an earlier release, leaves cells that are older than the slot.
+func TestOnlyNewWholeCellsCount(t *testing.T) {
+	r := recent{cells: map[uint64]int{}}
+	for group := range uint64(5) {
+		r.set(group, mark{last: 9}, 6+group)
+	}
+	r.forget(2)
+	r.image[r.cells[3]+50] ^= 1
+	marks := map[uint64]mark{0: {last: 10}, 1: {last: 8}}
+	readRecent(r.image, 7, marks)
+	if len(marks) != 3 || marks[0].last != 10 || marks[1].last != 9 || marks[4].last != 9 {
+		t.Errorf("the marks are %v", marks)
+	}
+	if r.set(8, mark{}, 7); len(r.image) != 5*cellBytes {
+		t.Errorf("a new copy did not get the free cell: %d bytes", len(r.image))
+	}
+}
