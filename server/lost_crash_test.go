@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -16,6 +17,7 @@ import (
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"
+	"github.com/perdure/perdure/store/statefile"
 )
 
 // kill stops servers, and leaves their directories as after kill -9.
@@ -75,12 +77,59 @@ func TestForceQuorumKeepsAllBeforeALostEntry(t *testing.T) {
 					t.Errorf("a new message has the id %v of a lost one", id)
 				}
 				r.want("after the command", must(r.receive("mover", client.Durable("d"))), "a", "b", "new")
+				if status := fmt.Sprintf("%+v", must(r.c.Admin().Status(r.ctx))); !strings.Contains(status, "keeps 3 old messages") {
+					t.Errorf("the status is %s", status)
+				}
+				for _, n := range r.nodes {
+					r.want("behind the damage", takeBehind(t, n), "e", "f", "g")
+				}
 				if !r.healthy() {
 					t.Errorf("the status is %+v", must(health.Examine(r.ctx, r.c)))
 				}
 			})
 		})
 	}
+}
+
+// takeBehind deletes the only file that a server has for the entries behind a damaged one, and returns its messages.
+func takeBehind(t *testing.T, n *node) (bodies []string) {
+	t.Helper()
+	files := must(filepath.Glob(filepath.Join(n.config.Data, "state", "*.behind-*.set-aside")))
+	if len(files) != 1 {
+		t.Fatalf("server %s has the files %v", n.config.Name, files)
+	}
+	content := must(os.ReadFile(files[0]))
+	if _, _, err := statefile.Verify(bytes.NewReader(content), nil); err != nil || os.Remove(files[0]) != nil {
+		t.Fatal(err)
+	}
+	if err := statefile.Export(bytes.NewReader(content), statefile.Selection{Store: "mover"}, func(m *statefile.Message) error {
+		bodies = append(bodies, string(m.Body))
+		return nil
+	}); err != nil {
+		t.Fatal(err)
+	}
+	return bodies
+}
+
+// The disk damages the newest confirmed message after a crash. The server must not drop it as a torn write, and give its id again.
+func TestDamageInTheLastWriteIsNoticed(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		r := newLostRig(t, 1)
+		r.publish("mover", "a")
+		time.Sleep(5 * time.Second)
+		lost := must(r.c.Publish(r.ctx, "mover", &message.Message{Body: []byte(doomed)})).ID
+		restore := copyDisk(t, r.nodes[0].config)
+		r.nodes[0].stop()
+		restore()
+		r.spoil(r.nodes[0])
+		r.reopen(0)
+		r.force()
+		if id := must(r.c.Publish(r.ctx, "mover", &message.Message{Body: []byte("new")})).ID; id <= lost {
+			t.Errorf("a new message has the id %v, and the lost one had %v", id, lost)
+		}
+		r.want("after the command", must(r.receive("mover", client.Durable("d"))), "a", "new")
+	})
 }
 
 // An entry decays after its messages were settled. A crash must not make the replica need it again.

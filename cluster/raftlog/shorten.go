@@ -1,8 +1,13 @@
 package raftlog
 
 import (
+	"errors"
 	"fmt"
 	"strings"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/perdure/perdure/cluster"
 )
 
 // A fenced copy never runs again, but its group may be formed again from it. Nobody can apply a damaged entry. So the view of such
@@ -54,5 +59,31 @@ func (l *Log) Lengthen() {
 	defer e.mu.Unlock()
 	if longer && e.mu.logs[l.group] == l {
 		e.detach(l.group)
+	}
+}
+
+// Behind returns the entries that the disk has behind the end of a shortened log, from the damaged one on. The next append
+// deletes them. read returns the data of such an entry, or nil for a damaged one.
+func (l *Log) Behind() (entries cluster.Range, read func(index uint64) ([]byte, error)) {
+	s, generation := l.engine.journal, l.generation()
+	if !strings.Contains(l.forgotten(), shortened) {
+		return cluster.Range{}, nil
+	}
+	last, _ := l.LastIndex() // it never fails
+	entries = cluster.Range{Lo: last + 1, Hi: last + 1}
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	for s.mu.hot[generation].find(entries.Hi) != nil {
+		entries.Hi++
+	}
+	return entries, func(index uint64) (data []byte, err error) {
+		err = s.scan(generation, cluster.Range{Lo: index, Hi: index + 1}, func(e *pb.Entry) bool {
+			data = e.GetData()
+			return false
+		})
+		if errors.Is(err, ErrCorrupt) {
+			return nil, nil
+		}
+		return data, err
 	}
 }

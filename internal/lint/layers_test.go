@@ -73,7 +73,7 @@ var layers = []layer{
 	{"server/metrics", of("internal/histogram")},
 	{"server/spans", of("message", "internal/spannames")},
 	{"server/console", nil},
-	{"server/states", of("server/fault", "server/service", "cluster", "store", "store/statefile", "message", "realm", "realm/catalog",
+	{"server/states", of("server/fault", "server/service", "cluster", "store", "store/statefile", "durable", "message", "realm", "realm/catalog",
 		"api/perdure/v1", "api/state/v1", "internal/wholefile", "internal/eventlog", "internal/usertext")},
 
 	// The parts of a server. None imports package server.

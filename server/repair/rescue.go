@@ -7,7 +7,10 @@ import (
 	"slices"
 
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/cluster/raftlog"
+	"github.com/perdure/perdure/internal/eventlog"
 	"github.com/perdure/perdure/internal/recovery"
+	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/datadir"
@@ -89,6 +92,9 @@ func (rp *Repairer) onRescue(ctx context.Context, m rescue) (rescued, error) {
 		if log, err := rp.Engines.Log(h.Durability, h.Copy); err == nil {
 			log.Lengthen() // a server with a whole copy may have returned since the replica was fenced
 		}
+		if log, err := rp.Engines.Log(h.Durability, h.Copy); err == nil {
+			return rescued{}, rp.saveBehind(c, h, log) // also if another service becomes the source: this log may be longer
+		}
 		return rescued{}, nil
 	}
 	if !rp.saving.Begin(c.ID) {
@@ -140,6 +146,9 @@ func (rp *Repairer) aloneFor(ctx context.Context, c *catalog.ClusterView, h *hos
 	if err != nil {
 		return err
 	}
+	if err := rp.saveBehind(c, h, log); err != nil {
+		return err
+	}
 	svc := service.New()
 	machine := &doubting{Service: svc, cluster: c, place: rp.Finder.TargetOf(c, h).Place()}
 	if m.Doubt {
@@ -172,6 +181,24 @@ func (rp *Repairer) aloneFor(ctx context.Context, c *catalog.ClusterView, h *hos
 	alone := *h
 	alone.Group, alone.Machine, alone.Progress = g, svc, new(hosted.Progress)
 	return f(&alone)
+}
+
+// saveBehind sets the messages aside that a log has behind an entry without a whole copy.
+func (rp *Repairer) saveBehind(c *catalog.ClusterView, h *hosted.Service, log *raftlog.Log) error {
+	entries, read := log.Behind()
+	if entries.Lo == entries.Hi {
+		return nil
+	}
+	file := states.FileOfBehind(c.Name, h.Name, h.Replica, entries.Lo)
+	n, err := rp.States.SaveBehind(c, file, entries, read)
+	if err != nil {
+		return fmt.Errorf("the messages behind its damaged entry %d are not set aside: %w", entries.Lo, err)
+	}
+	if n > 0 {
+		rp.Process.Events.Add(eventlog.MessagesLost, c.Name, "cluster %s continues without its entries from %d on, because no server has a whole copy of that one; "+
+			"server %s has set the %s of the later ones aside, in %s", c.Name, entries.Lo, rp.Process.Name, usertext.Count(n, "message"), file)
+	}
+	return nil
 }
 
 // retireReplica ends the replica of a service for good, and returns the service. If its cluster gets a
