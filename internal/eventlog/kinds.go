@@ -71,7 +71,7 @@ var (
 	DeadLetters    = kind("dead-letters", Warning, "messages have failed for good, or cannot move to the dead-letter store")
 	DurableChanged = kind("durable-changed", Info, "an operator has deleted, paused, resumed or rewound a durable")
 	Purged         = kind("messages-purged", Warning, "an operator has deleted messages")
-	MessagesLost   = kind("messages-lost", Error, "a store has moved, was saved by a server for itself, or continues in a new epoch, without messages of which no server has a whole copy")
+	MessagesLost   = kind("messages-lost", Error, "a store has moved, was set aside or began an epoch without messages of which no server has a whole copy")
 	LinkPaused     = kind("link-paused", Info, "an operator has paused a link")
 	LinkResumed    = kind("link-resumed", Info, "an operator has resumed a link")
 	LinkStalled    = kind("link-stalled", Warning, "a link has failed to reach or to fill a destination for 10 seconds")
