@@ -26,7 +26,8 @@ import (
 // A promotion stops a majority of the standbys, so the old site never passes the gate again. No
 // clock takes part in that.
 //
-// A leader obeys the newest gate in its log, applied or not. gatechange.go says how gates change.
+// A leader obeys the newest gate in its log, applied or not. gatechange.go says how gates change, and
+// excuse.go how lost standbys return.
 
 // ErrHeld means that nothing happened: the leader lacks the standbys that its gate needs.
 var ErrHeld = errors.New("cluster: a majority of the standby site does not answer, or does not store")
@@ -53,6 +54,9 @@ type watch struct {
 	passed    uint64
 	moved     int64 // Mono at which the gate last passed more, or had nothing to pass
 	held      bool  // see Status.Held
+
+	excused uint64 // the gate passes up to here now, because it excuses lost standbys; 0 if it does not
+	owed    uint64 // it has done so up to here, and holds until the standbys have that entry
 
 	delayed []*pb.Message // appends to learners, in order
 
@@ -122,7 +126,8 @@ func (r *Replica) keepGate(now Now, eff *Effects) {
 	}
 	// Raft commits nothing by acknowledgements below the first entry of its term. It needs them to
 	// bring a follower up to date.
-	r.count(max(passed, g.first-1, r.applied))
+	g.excused = r.excuse(now)
+	r.count(max(passed, g.excused, g.first-1, r.applied))
 	r.sendChosen(now, eff)
 	r.passReads(now, eff)
 }
@@ -176,9 +181,10 @@ func (r *Replica) stores(replica uint64) uint64 {
 	return 0
 }
 
-// hearsGate reports whether a majority of each set followed this leader within the election timeout.
+// hearsGate reports whether a majority of each set followed this leader within the election timeout, and has
+// the entries that have passed without it.
 func (r *Replica) hearsGate(now Now) bool {
-	return r.gateReached(func(id uint64) uint64 {
+	return r.gate.passed >= r.gate.owed && r.gateReached(func(id uint64) uint64 {
 		if id == r.opts.ID || r.hears(id, now) && !r.answersLate(id, now) {
 			return 1
 		}

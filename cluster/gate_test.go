@@ -36,9 +36,9 @@ func TestGateHolds(t *testing.T) {
 		before := s.status()
 		late := s.propose("late")
 		s.leader().Transfer(s.leader().seat%n + 1)
-		s.leader().AdmitReader(s.west[0], s.revision, func(_ uint64, err error) {
+		s.leader().AdmitReader(2*n+1, s.revision, func(_ uint64, err error) {
 			if !errors.Is(err, cluster.ErrHeld) {
-				t.Errorf("an admission ends with %v", err)
+				t.Errorf("the admission of a read replica ends with %v", err)
 			}
 		})
 		s.pass(10 * time.Second)
@@ -110,7 +110,7 @@ func TestRelease(t *testing.T) {
 	})
 }
 
-// A majority of the standbys has lost its disks. Only a release lets the leader admit new ones.
+// A majority of the standbys has lost its disks. After a release, the leader admits new ones, and closes the gate again.
 func TestLostStandbys(t *testing.T) {
 	eachSize(t, func(t *testing.T, n uint64) {
 		s := wholeGateNet(t, n, true)

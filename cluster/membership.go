@@ -256,6 +256,7 @@ type readmission struct {
 	seat     uint64
 	revision uint64 // of a definition that has the seat; 0 if the group has it anyway
 	number   uint64 // of the replica that was proposed, 0 if none was
+	since    int64  // Mono at which a leader with a gate has first seen the request
 	done     func(replica uint64, err error)
 }
 
@@ -284,16 +285,15 @@ func (r *Replica) AdmitReader(seat, revision uint64, done func(replica uint64, e
 }
 
 func (r *Replica) admit(a readmission) {
-	if !r.led {
+	switch {
+	case r.gate.held: // it may be unable to commit its first entry
+		r.admitHeld(a)
+	case !r.led:
 		a.done(0, ErrNotLeader)
-		return
+	default:
+		r.wake()
+		r.readmissions = append(r.readmissions, a)
 	}
-	if r.gate.held {
-		a.done(0, ErrHeld)
-		return
-	}
-	r.wake()
-	r.readmissions = append(r.readmissions, a)
 }
 
 // SetSeats says which seats the group shall have according to a revision of the definition:
@@ -351,7 +351,10 @@ func (r *Replica) Fits() bool {
 // saying so, so the leader repeats a change that was not applied in time.
 func (r *Replica) changeMembers(now Now) {
 	joint := len(r.confState.GetVotersOutgoing()) > 0
-	if !r.led || r.gate.held || !joint && !r.resizes && len(r.readmissions) == 0 && len(r.confState.GetLearners()) == 0 {
+	if !r.led || !joint && !r.resizes && len(r.readmissions) == 0 && len(r.confState.GetLearners()) == 0 {
+		return
+	}
+	if r.gate.held && (joint || r.gate.excused == 0) {
 		return
 	}
 	if r.changed != 0 && now.Mono-r.changed < r.opts.electionTimeout() {
@@ -372,14 +375,25 @@ func (r *Replica) changeMembers(now Now) {
 
 // nextChange returns the change to propose now, or nil.
 func (r *Replica) nextChange() *pb.ConfChangeV2 {
+	if r.gate.held {
+		return r.nextAdmission()
+	}
 	for _, s := range r.members.seats {
 		if slices.Contains(r.confState.GetVoters(), s.Replica) && r.caughtUp(s) {
 			return r.change(changeVoter, []seated{{s.ID, number(s.Learner)}},
 				single(pb.ConfChangeRemoveNode, s.Replica), single(pb.ConfChangeAddNode, s.Learner))
 		}
 	}
-	if c := r.resize(); c != nil || len(r.readmissions) == 0 {
+	if c := r.resize(); c != nil {
 		return c
+	}
+	return r.nextAdmission()
+}
+
+// nextAdmission returns the change that gives the first waiting server a new replica, or nil.
+func (r *Replica) nextAdmission() *pb.ConfChangeV2 {
+	if len(r.readmissions) == 0 {
+		return nil
 	}
 	next := &r.readmissions[0]
 	next.number = max(r.members.last, firstAssigned-1) + 1

@@ -3,7 +3,7 @@
 //
 // One model has two sites of one server each, with switch, gate, release, promotion, restart and
 // return. The other has an abstract active site and three or five standbys, with interrupted
-// promotions and a lost disk. Each planted bug removes one rule, and the search must then find
+// promotions, a lost disk and its return. Each planted bug removes one rule, and the search must then find
 // a trace that breaks an invariant. go test -v prints the shortest one.
 //
 // The models abstract from elections within a site. A majority pledges in one step, and a

@@ -22,6 +22,7 @@ type standby struct {
 	commit, heard, view uint8
 	empty               bool // it lacks data that it may have acknowledged
 	wiped               bool // it has also forgotten its pledges
+	admitted            bool // the east has given it a new replica, which has no copy yet
 }
 
 // A plan is what a promotion has decided.
@@ -80,6 +81,16 @@ func (m standbys) next(s standbysState, emit func(step, standbysState)) {
 		do("east confirms", 0, func(t *standbysState) { t.confirmed = true })
 	}
 	for i, r := range s.at[:m.servers] {
+		others := m.where(&s, func(r standby) bool { return r.heard == 0 }) == m.all() || m.bug == "excuse without the others"
+		if r.wiped && !r.admitted && r.heard == 0 && s.chosen && m.sync && others {
+			// The gate counts the lost replica as if it had the entry, which is confirmed with the admission.
+			if majority(m.where(&s, func(r standby) bool { return r.heard == 0 && r.log == s.east })|1<<i, m.all()) {
+				do("east excuses and admits", i, func(t *standbysState) { t.confirmed, t.at[i].admitted = true, true })
+			}
+		}
+		if r.admitted && r.heard == 0 {
+			do("east copies", i, func(t *standbysState) { t.at[i] = standby{log: s.east, commit: 1} })
+		}
 		if !r.empty && (r.heard == 0 || m.bug == "no era") && (s.chosen || !m.sync || m.bug == "send before the voters store") {
 			do("east sends", i, func(t *standbysState) {
 				if t.at[i].log = s.east; s.confirmed {
@@ -246,6 +257,7 @@ func TestStandbysFindPlantedBugs(t *testing.T) {
 		{servers: 3, promotions: 1, sync: true, release: true, bug: "send before the voters store"}: idTwice,
 		{servers: 3, promotions: 2, bug: "keep every pledged replica"}:                              diverged,
 		{servers: 3, promotions: 2, sync: true, diskLoss: true, bug: "count an empty server"}:       sameEra,
+		{servers: 3, promotions: 1, sync: true, diskLoss: true, bug: "excuse without the others"}:   sameEra,
 		{servers: 3, promotions: 2, sync: true, diskLoss: true, bug: "install without a pledge"}:    twoRealms,
 	} {
 		expect(t, m, want)

@@ -185,9 +185,9 @@ func (rp *Repairer) onReadmit(ctx context.Context, m realmnode.Readmission) (rea
 	if service == nil || service.ServerID != server {
 		return realmnode.Readmitted{}, fmt.Errorf("cluster %s has no service with replica %d on server %d", c.Name, m.Seat, server)
 	}
-	h := rp.Services.LeaderHere(c.ID)
-	if h == nil {
-		return realmnode.Readmitted{}, fmt.Errorf("server %s does not lead cluster %s", rp.Process.Name, c.Name)
+	h, err := rp.admitter(ctx, c, m.Seat)
+	if err != nil {
+		return realmnode.Readmitted{}, err
 	}
 	if service.Late && c.Resizing != 0 {
 		if !rp.admitting.Begin(c.ID) {
@@ -208,7 +208,7 @@ func (rp *Repairer) onReadmit(ctx context.Context, m realmnode.Readmission) (rea
 		return realmnode.Readmitted{}, fmt.Errorf("a new replica needs all servers of cluster %s; these do not answer, or must be upgraded first: %s", c.Name, strings.Join(names, ", "))
 	}
 	h.Group.Place(hosted.Members(c))
-	id, err := uint64(0), error(nil)
+	var id uint64
 	if service.Reader {
 		id, err = h.Group.AdmitReader(ctx, m.Seat, cmp.Or(c.Resizing, v.Revision))
 	} else {
@@ -223,6 +223,22 @@ func (rp *Repairer) onReadmit(ctx context.Context, m realmnode.Readmission) (rea
 	}
 	rp.Process.Logger.Info("new replica admitted", "cluster", c.Name, "service", service.Name, "replica", id)
 	return realmnode.Readmitted{Replica: id, Founders: log.Copy().Voters}, nil
+}
+
+// admitter returns the service on this server that can give a seat a new replica. That is the leader, also while
+// its gate holds its first entry back.
+func (rp *Repairer) admitter(ctx context.Context, c *catalog.ClusterView, seat uint64) (*hosted.Service, error) {
+	here := rp.Services.Of(c.ID)
+	i := slices.IndexFunc(here, func(h *hosted.Service) bool { return h.Leads() || h.Held() })
+	if i < 0 {
+		return nil, fmt.Errorf("server %s does not lead cluster %s", rp.Process.Name, c.Name)
+	}
+	// A gate takes the request as proof that the replica is lost, so the request must not be an old one.
+	h := here[i]
+	if (h.Group.Gated() || h.Held()) && !rp.Services.AskMembers(ctx, c)[seat].Lost {
+		return nil, fmt.Errorf("the server of replica %d of cluster %s does not confirm that it needs a new one", seat, c.Name)
+	}
+	return h, nil
 }
 
 // The calls with which servers repair a cluster.
