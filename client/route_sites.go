@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -35,7 +36,23 @@ const (
 type standing struct {
 	realm     string
 	promotion uint64
-	site      int
+	site      int  // -1 if the server is in none
+	second    bool // another realm claims the server, so it may have founded a second one
+}
+
+// outranks reports whether a server of one realm has a better claim to the client than one of another. A switch raises
+// no number, so a realm with sites must also win against an empty one with the same number.
+func (s standing) outranks(o standing) bool {
+	credit := func(s standing) int {
+		switch {
+		case s.realm == "" || s.second:
+			return 0
+		case s.site < 0:
+			return 1
+		}
+		return 2
+	}
+	return cmp.Or(cmp.Compare(s.promotion, o.promotion), cmp.Compare(credit(s), credit(o))) > 0
 }
 
 // sites is what a router knows of sites.
@@ -167,6 +184,7 @@ func (r *router) probe(ctx context.Context, cc *connection) (said standing, err 
 	_, err = perdurepb.NewRelayClient(cc).Reach(brief, &perdurepb.ReachRequest{}, grpc.Header(&header))
 	if values := header[siteHeader]; err == nil && len(values) > 0 {
 		_, err = fmt.Sscan(values[0], &said.realm, &said.promotion, &said.site)
+		said.second = slices.Contains(strings.Fields(values[0]), "second")
 	}
 	if ctx.Err() == nil && r.sites.note(cc, said, err == nil) {
 		r.cfg.log.Warn("a site was promoted; the client follows it", "promotion", said.promotion, "server", cc.address)
@@ -201,7 +219,7 @@ func (s *sites) supersedes(said standing) bool {
 	}
 	for _, realm := range s.realms {
 		if realm == s.newest.realm {
-			return said.promotion > s.newest.promotion
+			return said.outranks(s.newest)
 		}
 	}
 	return true

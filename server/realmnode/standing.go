@@ -10,7 +10,7 @@ import (
 const StandingHeader = "perdure-site"
 
 // Standing returns the id of the realm, its promotion number, and the index of this server's site or -1. Clients choose
-// a site by that. It returns "" if the server knows no realm yet.
+// a site by that. The word "second" follows if this server may have founded a second realm. It returns "" if the server knows no realm yet.
 func (n *Node) Standing() string {
 	v := n.View()
 	if v == nil {
@@ -20,8 +20,15 @@ func (n *Node) Standing() string {
 	if site := v.SiteOf(n.Process.Name); site != nil {
 		index = site.Index
 	}
-	return fmt.Sprint(datadir.RealmID(v.RealmID).String(), " ", v.Promotions.Number(), " ", index)
+	standing := fmt.Sprint(datadir.RealmID(v.RealmID).String(), " ", v.Promotions.Number(), " ", index)
+	if n.MayBeSecond() {
+		standing += " second"
+	}
+	return standing
 }
+
+// MayBeSecond reports whether another realm claims the name and the address of this server.
+func (n *Node) MayBeSecond() bool { return n.OtherRealm(n.Process.Name) != "" }
 
 // Sited reports whether the realm has sites, or had a promotion.
 func (n *Node) Sited() bool {

@@ -96,7 +96,7 @@ func (r *Readiness) Refresh() { r.set(r.status()) }
 
 // Check implements healthpb.HealthServer.
 func (r *Readiness) Check(ctx context.Context, m *healthpb.HealthCheckRequest) (*healthpb.HealthCheckResponse, error) {
-	if r.reporter.Realm.Sited() {
+	if r.reporter.Realm.Sited() || r.reporter.Realm.MayBeSecond() {
 		_ = grpc.SetHeader(ctx, metadata.Pairs(realmnode.StandingHeader, "yes")) // a stranger learns no more; it fails only outside a call
 	}
 	for _, name := range healthNames {
