@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"unicode/utf16"
 
@@ -92,5 +93,18 @@ func TestOutputIsLost(t *testing.T) {
 		if code := run(t.Context(), args, strings.NewReader(""), disk, &errs, nil); code != cli.ExitFailed || !strings.Contains(errs.String(), "no space left") {
 			t.Errorf("%q: ended with %d: %s", args, code, &errs)
 		}
+	}
+}
+
+// A write may fail after the command has given it up. A reader that has left is no cause for a message then, either.
+func TestReaderThatLeftIsNotReported(t *testing.T) {
+	t.Parallel()
+	r, w := io.Pipe()
+	if err := r.CloseWithError(syscall.EPIPE); err != nil {
+		t.Fatal(err)
+	}
+	var errs strings.Builder
+	if code := run(t.Context(), []string{"version"}, strings.NewReader(""), w, &errs, nil); code != cli.ExitFailed || errs.Len() > 0 {
+		t.Errorf("exit status %d: %s", code, &errs)
 	}
 }

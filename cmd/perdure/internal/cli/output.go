@@ -3,12 +3,14 @@ package cli
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
@@ -145,6 +147,9 @@ func (w *CheckedWriter) Write(b []byte) (int, error) {
 	n, err := w.Writer.Write(b)
 	if err != nil {
 		failed := fmt.Errorf("the output is incomplete: %w", err)
+		if errors.Is(err, syscall.EPIPE) { // the user has ended the reader, and needs no error about it
+			failed = &AlreadyReported{Err: failed}
+		}
 		w.first.CompareAndSwap(nil, &failed)
 		return n, failed
 	}

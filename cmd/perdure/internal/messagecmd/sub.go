@@ -222,8 +222,8 @@ func sub(ctx context.Context, p *cli.Program, conn *cli.Connection, args []strin
 	if cli.IsTerminal(p.Stderr) {
 		fmt.Fprintf(p.Stderr, "perdure: received %s\n", cli.CountOf(received, "message"))
 	}
-	if errors.Is(err, syscall.EPIPE) { // the user has ended the reader, and needs no error about it
-		return cmp.Or[error](unsettled, &cli.AlreadyReported{Err: err})
+	if errors.Is(err, syscall.EPIPE) { // the program prints no error about a reader that has left
+		return cmp.Or(unsettled, err)
 	}
 	return cmp.Or(err, unsettled)
 }
