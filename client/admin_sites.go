@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync"
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/standby"
 )
 
 const (
@@ -62,6 +64,10 @@ type ClusterSites struct {
 	Standbys   int    `json:"standbys"` // services in the standby site
 	// LastEntry is the time of the last change that the standby site has. It is zero if that is not known.
 	LastEntry time.Time `json:"last_entry,omitzero"`
+	// State and Loses are the verdict on all other fields. State is one of waiting, promoting, switching, no leader,
+	// copying, async, protected, released and unprotected. Loses says in words what a promotion would lose now.
+	State string `json:"state"`
+	Loses string `json:"loses"`
 
 	// Leader is the server that has reported all that follows. It is empty if no leader answered.
 	Leader string `json:"leader"`
@@ -72,11 +78,14 @@ type ClusterSites struct {
 	// Waiting says that it confirms nothing, because it needs the standby site.
 	Waiting    bool `json:"waiting"`
 	StandbysUp int  `json:"standbys_up"`
-	// The lag is what a majority of the standby services lacks. A large one has estimates of messages and bytes.
-	LagEntries  uint64        `json:"lag_entries"`
-	LagMessages uint64        `json:"lag_messages"`
-	LagBytes    uint64        `json:"lag_bytes"`
-	Lag         time.Duration `json:"lag"` // the age of the oldest of these entries
+	// Copying says that the standby site needs a whole new copy, or is getting one.
+	Copying bool `json:"copying,omitempty"`
+	// The lag is what a majority of the standby services lacks. A large one is an upper bound, unless LagEstimated is set.
+	LagEstimated bool          `json:"lag_estimated,omitempty"`
+	LagEntries   uint64        `json:"lag_entries"`
+	LagMessages  uint64        `json:"lag_messages"`
+	LagBytes     uint64        `json:"lag_bytes"`
+	Lag          time.Duration `json:"lag"` // the age of the oldest of these entries
 }
 
 // Sites describes the sites. Any server answers, also in a standby site whose other site is gone.
@@ -97,6 +106,15 @@ func (a *Admin) Sites(ctx context.Context) (*Sites, error) {
 	for _, p := range r.Clusters {
 		all.Clusters = append(all.Clusters, *clusterSitesOf(p))
 	}
+	var unreached []string
+	for _, site := range all.Sites {
+		for _, s := range site.Servers {
+			if !s.Answers && s.Client != "" && all.Promotion > 0 {
+				unreached = append(unreached, s.Client)
+			}
+		}
+	}
+	all.Warnings = append(missedPromotion(a.lookAcross(ctx, unreached), all.Promotion), all.Warnings...)
 	return all, nil
 }
 
@@ -104,7 +122,11 @@ func clusterSitesOf(p *perdurepb.ClusterSites) *ClusterSites {
 	if p == nil {
 		return nil
 	}
+	if p.State == "" {
+		standby.Judge(p)
+	}
 	return &ClusterSites{
+		State: p.State, Loses: p.Loses, Copying: p.Copying, LagEstimated: p.LagEstimated,
 		Cluster: p.Cluster, PartOf: p.PartOf, Active: p.Active, Standby: p.Standby, Sync: p.Sync, Switching: p.Switching, Beginning: p.Beginning,
 		StandbyLog: p.StandbyLog, Standbys: int(p.Standbys), LastEntry: entryTime(p.LastEntry),
 		Leader: p.Leader, Protected: p.Protected, Released: p.Released, Waiting: p.Waiting, StandbysUp: int(p.StandbysUp),
@@ -148,6 +170,8 @@ type Promotion struct {
 	Realm    string `json:"realm"`
 	Number   uint64 `json:"promotion"`
 	Promoted bool   `json:"promoted"`
+	// Cluster is set if only that cluster is promoted. Such a promotion has no number of its own.
+	Cluster string `json:"cluster,omitempty"`
 	// Already says that the site is active everywhere, so that nothing is left to do.
 	Already  bool              `json:"already"`
 	Clusters []PromotedCluster `json:"clusters"`
@@ -167,13 +191,41 @@ type PromotedCluster struct {
 	LastEntry time.Time `json:"last_entry,omitzero"`
 	Lossless  bool      `json:"lossless"` // it has all that was confirmed
 	Sync      bool      `json:"sync"`
-	// NeedsRelease says why it may lose confirmed messages in spite of standby: sync.
+	// File is set if Source has no log. The cluster then begins with this older state from the state directory of Server.
+	File string `json:"file,omitempty"`
+	// Loses says in words what the cluster loses, and Doubt why it is not lossless.
+	Loses string `json:"loses"`
+	Doubt string `json:"doubt,omitempty"`
+	// NeedsRelease says why the promotion needs a release: it may lose confirmed messages in spite of standby: sync, or no log is left.
 	NeedsRelease string `json:"needs_release,omitempty"`
 }
 
-// PlanPromotion returns what PromoteSite would do, and changes nothing.
+// PlanPromotion returns what PromoteSite would do, and changes nothing. Its first warnings name the leaders in the other
+// site that this client reaches.
 func (a *Admin) PlanPromotion(ctx context.Context, site string) (*Promotion, error) {
-	return a.promote(ctx, "plan promotion", reads, &perdurepb.PromoteSiteRequest{Site: site})
+	return a.PlanClusterPromotion(ctx, site, "")
+}
+
+// PlanClusterPromotion is PlanPromotion for PromoteCluster. An empty cluster stands for the whole site.
+func (a *Admin) PlanClusterPromotion(ctx context.Context, site, cluster string) (*Promotion, error) {
+	var answers map[string]*Status
+	var looking sync.WaitGroup
+	looking.Go(func() { answers = a.lookAcross(ctx, a.c.router.known()) })
+	plan, err := a.promote(ctx, "plan promotion", reads, &perdurepb.PromoteSiteRequest{Site: site, Cluster: cluster})
+	if looking.Wait(); err != nil {
+		return nil, err
+	}
+	plan.Warnings = append(stillLeading(answers, site, plan), plan.Warnings...)
+	return plan, nil
+}
+
+// PromoteCluster is PromoteSite for one cluster whose servers in the active site are lost, while the realm has a leader.
+// The realm and the other clusters stay where they are. An empty cluster stands for the whole site.
+func (a *Admin) PromoteCluster(ctx context.Context, site, cluster, realm string, release bool) (*Promotion, error) {
+	if cluster == "" || realm == "" {
+		return a.PromoteSite(ctx, site, realm, release)
+	}
+	return a.promote(ctx, "promote cluster", promotes, &perdurepb.PromoteSiteRequest{Site: site, Cluster: cluster, ConfirmCluster: realm, Release: release})
 }
 
 // PromoteSite makes a site the active one of all its clusters without the other site, which stops at its next contact.
@@ -193,11 +245,18 @@ func (a *Admin) promote(ctx context.Context, what string, does effect, request *
 	if err != nil {
 		return nil, err
 	}
+	if request.Cluster != "" && r.Cluster == "" {
+		return nil, refusal(ErrSiteRefused, nil, "nothing was changed: the servers of the site run an earlier release, which promotes only whole sites")
+	}
 	p := &Promotion{Realm: r.Realm, Number: r.Promotion, Promoted: r.Promoted, Already: r.Already, Clusters: []PromotedCluster{}, Missing: r.Missing, Warnings: r.Warnings}
+	p.Cluster = r.Cluster
 	for _, c := range r.Clusters {
+		if c.Loses == "" {
+			standby.JudgePlan(c)
+		}
 		p.Clusters = append(p.Clusters, PromotedCluster{
 			Cluster: c.Cluster, Continues: c.Continues, Source: c.Source, Server: c.Server, LastIndex: c.LastIndex, LastEntry: entryTime(c.LastEntry),
-			Lossless: c.Lossless, Sync: c.Sync, NeedsRelease: c.NeedsRelease,
+			Lossless: c.Lossless, Sync: c.Sync, NeedsRelease: c.NeedsRelease, File: c.File, Loses: c.Loses, Doubt: c.Doubt,
 		})
 	}
 	if p.Promoted {

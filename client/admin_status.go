@@ -137,6 +137,8 @@ type OldState struct {
 	// SetAside says that the file may have messages that the cluster has lost. Otherwise an
 	// epoch of the cluster began with it.
 	SetAside bool `json:"set_aside,omitempty"`
+	// Lossless says that a promotion has set the file aside, and has lost no confirmed message of it.
+	Lossless bool `json:"lossless,omitempty"`
 }
 
 // SetAsideState is a state file with stores that the definition lacks.
@@ -150,7 +152,7 @@ type SetAsideState struct {
 type ServiceStatus struct {
 	Name       string `json:"name"`
 	Server     string `json:"server"`
-	State      string `json:"state"` // leader, follower, candidate, fenced, rejoining, stopped, waiting or unknown
+	State      string `json:"state"` // leader, follower, candidate, fenced, rejoining, stopped, waiting, outdated or unknown
 	Applied    uint64 `json:"applied"`
 	LagEntries uint64 `json:"lag_entries"` // that the service has not applied, of those that the leader has committed
 	StateHash  string `json:"state_hash"`  // of applied, in hex
@@ -381,6 +383,8 @@ func merge(answers map[string]*Status) *Status {
 			said[c] = s
 		}
 	}
+	missed := missedPromotion(answers, merged.Promotion)
+	merged.Problems, merged.Warnings = slices.Concat(missed, merged.Problems), slices.Concat(missed, merged.Warnings)
 	for _, name := range slices.Sorted(maps.Keys(servers)) {
 		server := servers[name]
 		if own := answers[name]; own != nil {
@@ -390,10 +394,24 @@ func merge(answers map[string]*Status) *Status {
 	}
 	slices.SortStableFunc(merged.Servers, func(a, b ServerStatus) int { return cmp.Compare(a.ID, b.ID) })
 	for _, name := range slices.Sorted(maps.Keys(clusters)) {
-		merged.Clusters = append(merged.Clusters, mergeCluster(clusters[name], said))
+		merged.Clusters = append(merged.Clusters, mergeCurrent(clusters[name], said))
 	}
 	slices.SortStableFunc(merged.Clusters, func(a, b ClusterStatus) int { return cmp.Compare(a.ID, b.ID) })
 	return merged
+}
+
+// mergeCurrent is mergeCluster without the servers that have missed a promotion: their logs have another history.
+func mergeCurrent(views []*ClusterStatus, said map[*ClusterStatus]*Status) ClusterStatus {
+	newest := slices.MaxFunc(views, func(a, b *ClusterStatus) int { return cmp.Compare(said[a].Promotion, said[b].Promotion) })
+	outdated := func(v *ClusterStatus) bool { return newest.Sites != nil && said[v].Promotion < said[newest].Promotion }
+	c := mergeCluster(slices.DeleteFunc(slices.Clone(views), outdated), said)
+	for i := range c.Services {
+		svc := &c.Services[i]
+		if slices.ContainsFunc(views, func(v *ClusterStatus) bool { return outdated(v) && said[v].Server == svc.Server }) {
+			svc.State, svc.Detail, svc.LagEntries = "outdated", "its server has missed the newest promotion", 0
+		}
+	}
+	return c
 }
 
 // mergeCluster merges the descriptions of one cluster by several servers. The
@@ -547,7 +565,7 @@ func statusOf(r *perdurepb.StatusResponse) *Status {
 }
 
 func oldStateOf(f *perdurepb.OldState, server string) OldState {
-	return OldState{Server: server, File: f.File, Bytes: f.Bytes, Messages: f.Messages, SetAside: f.SetAside}
+	return OldState{Server: server, File: f.File, Bytes: f.Bytes, Messages: f.Messages, SetAside: f.SetAside, Lossless: f.Lossless}
 }
 
 func clusterOf(p *perdurepb.ClusterStatus, server string) ClusterStatus {

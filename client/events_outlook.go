@@ -108,7 +108,7 @@ func (e *endpointOutlook) answered(r *perdurepb.ResolveResponse, state *perdurep
 		e.epoch = state.Epoch
 	}
 	switch {
-	case state.Epoch > e.epoch:
+	case state.Epoch > e.epoch+state.LosslessEpochs:
 		add(EventAvailable, ReasonAvailableAfterDataLoss, "store %q is available, but its cluster was formed again: messages may be lost", r.Store)
 	case e.unavailable:
 		add(EventAvailable, ReasonAvailable, "store %q is available again", r.Store)

@@ -52,6 +52,18 @@ func TestOutlook(t *testing.T) {
 	}
 }
 
+func TestLosslessPromotionIsNoDataLoss(t *testing.T) {
+	for before, want := range map[uint32]bool{1: false, 0: true} { // epoch 1 has begun with a loss
+		e, lost := endpointOutlook{cluster: "main", epoch: before}, false
+		e.answered(&perdurepb.ResolveResponse{}, &perdurepb.StoreState{Epoch: 33, LosslessEpochs: 32}, func(_, reason, _ string, _ ...any) {
+			lost = lost || reason == ReasonAvailableAfterDataLoss
+		})
+		if lost != want {
+			t.Errorf("a client of epoch %d hears of a loss: %v", before, lost)
+		}
+	}
+}
+
 func TestUnheard(t *testing.T) {
 	var u unheard
 	for i := range uint64(3 * maxUnheard) {

@@ -37,6 +37,8 @@ type Description struct {
 type Quorums struct {
 	Voters [][]uint64 `json:"voters"` // two sets while the configuration is joint
 	Gate   [][]uint64 `json:"gate,omitempty"`
+	// Releases is that of the [Gate].
+	Releases uint64 `json:"releases,omitempty,string"`
 }
 
 // TermStart is the first entry of a term, of those that a log knows.
@@ -109,7 +111,11 @@ func describe(log Log, replica uint64) (d Description, members membership, err e
 	if err != nil {
 		return d, members, err
 	}
-	if d.Commit = max(hs.GetCommit(), state.applied); d.Commit > d.Last {
+	commit := hs.GetCommit()
+	if l, ok := log.(interface{ MayHaveForgotten() error }); ok && l.MayHaveForgotten() != nil {
+		commit = min(commit, d.Last) // the caller knows that the tail may be missing
+	}
+	if d.Commit = max(commit, state.applied); d.Commit > d.Last {
 		return d, members, fmt.Errorf("%w: entry %d is committed, and the log ends at %d", ErrMayHaveForgotten, d.Commit, d.Last)
 	}
 	d.LastTerm, _ = d.termAt(d.Last)
@@ -233,7 +239,7 @@ func (s *survey) take(e *pb.Entry) error {
 }
 
 func (s *survey) quorums() (q Quorums) {
-	q.Gate = s.members.gate.Sets
+	q.Gate, q.Releases = s.members.gate.Sets, s.members.gate.Releases
 	for _, half := range [...][]uint64{s.conf.GetVoters(), s.conf.GetVotersOutgoing()} {
 		var seats []uint64
 		for _, id := range half {

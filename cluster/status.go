@@ -29,6 +29,8 @@ type Status struct {
 	Halves  [][]uint64        // of a joint one: the incoming voters, and the outgoing ones
 	Match   map[uint64]uint64 // on the leader: replica id -> last index known to be there
 	Heard   map[uint64]bool   // on the leader: replica id -> it was heard within the election timeout
+	// AppliedBytes is the size of the entries that the replica has applied since it started.
+	AppliedBytes uint64
 	// Snapshot says on the leader to which replicas a snapshot is on its way.
 	Snapshot map[uint64]bool
 	// Revision is the newest one of the definition that a leader knew when it changed the members.
@@ -60,7 +62,7 @@ func (r *Replica) Status(now Now) Status {
 		Replica: r.opts.ID, Leader: r.leader, Role: roleName(r.role), Term: r.term, Commit: b.HardState.GetCommit(),
 		Applied: r.applied, First: r.edges.first, Hash: r.machine.Hash(), Quorum: r.Quorum(now), Seats: r.Seats(), Joint: len(r.confState.GetVotersOutgoing()) > 0,
 		Revision: r.members.revision, Gate: r.members.gate, Protected: r.protected(), Held: r.reportsHeld(),
-		Rank: r.opts.Rank, ElectionTimeout: time.Duration(r.opts.electionTimeout()),
+		AppliedBytes: r.edges.total, Rank: r.opts.Rank, ElectionTimeout: time.Duration(r.opts.electionTimeout()),
 	}
 	if r.led {
 		s.Ahead = time.Duration(r.comingStamp(now) - now.Wall)

@@ -136,6 +136,12 @@ func healthOf(s *client.Status, c *client.ClusterStatus, before committed) Clust
 func siteProblem(s *client.Status, c *client.ClusterStatus) *Problem {
 	switch sites := c.Sites; {
 	case sites == nil:
+	case sites.Leader == "" && lostAlone(s, c):
+		name := usertext.ShellQuote(cmp.Or(c.PartOf, c.Name))
+		return &Problem{
+			What: "a majority of its servers in the active site " + usertext.Cell(sites.Active) + " does not answer",
+			Do:   "if they are lost, perdure site promote " + usertext.ShellQuote(sites.Standby) + " --cluster " + name + " continues without them",
+		}
 	case !slices.ContainsFunc(c.Voters(), func(svc client.ServiceStatus) bool { return !isDown(s, svc.Server) }):
 		return &Problem{
 			What: "no server of the active site " + usertext.Cell(sites.Active) + " answers",
@@ -148,6 +154,21 @@ func siteProblem(s *client.Status, c *client.ClusterStatus) *Problem {
 		}
 	}
 	return nil
+}
+
+// lostAlone reports whether a cluster lacks a majority of its voters, while the realm and a part of the active site run.
+func lostAlone(s *client.Status, c *client.ClusterStatus) bool {
+	core, up, site := 0, 0, false
+	for _, server := range s.Servers {
+		if site = site || server.Up && server.Site == c.Sites.Active; !server.Core {
+			continue
+		}
+		if core++; server.Up && server.Problem == "" {
+			up++
+		}
+	}
+	down := slices.DeleteFunc(c.Voters(), func(svc client.ServiceStatus) bool { return !isDown(s, svc.Server) })
+	return site && 2*up > core && 2*len(down) >= len(c.Voters())
 }
 
 // withoutLeader says why a cluster has no leader, and what to do. down says that a server of the
@@ -187,6 +208,10 @@ func serviceProblem(s *client.Status, svc *client.ServiceStatus, led bool) *Prob
 		return &Problem{What: "may have forgotten something, and asks for a new replica"}
 	case svc.State == "fenced":
 		return &Problem{What: "may have forgotten something, and takes no part"}
+	case svc.State == "outdated":
+		return &Problem{What: "has missed the newest promotion", Do: "repair the network between the sites"}
+	case svc.State == "rejoining" && svc.Reader && !led:
+		return &Problem{What: "has no whole copy, and no leader that could give it one", WaitsFor: returning.WaitsFor}
 	case svc.State == "rejoining" && svc.Reader:
 		return &Problem{What: "copies the data of the cluster: " + ToCome(svc.LagEntries, returning.ArrivedBytes), LagEntries: svc.LagEntries, WaitsFor: returning.WaitsFor}
 	case svc.State == "rejoining":

@@ -24,6 +24,11 @@ func voting(l Log, committed, newest []uint64) Log {
 	return l
 }
 
+func fenced(l Log) Log {
+	l.Whole, l.Fenced = false, true
+	return l
+}
+
 const era2 = 2 << 40
 
 // begun is a log that has begun era 2 after its entry 7.
@@ -45,6 +50,8 @@ func TestDecide(t *testing.T) {
 	t.Parallel()
 	two, stays := west[:2], Plan{Continues: true, Lossless: true}
 	forgetful, wiped := Log{Seat: 5, Remembers: true}, Log{Seat: 5}
+	astray := fenced(standby(5, 7, 8))
+	astray.Astray = true
 	for name, tc := range map[string]struct {
 		c    Cluster
 		logs []Log
@@ -71,7 +78,22 @@ func TestDecide(t *testing.T) {
 		"the gate of a switch":      {c: Cluster{Sync: true}, logs: []Log{standby(4, 5, 9, west, east), standby(5, 7, 8)}, err: ErrNeedsRelease},
 		"a gate with a former seat": {c: Cluster{Sync: true, Leaving: []uint64{9}}, logs: []Log{standby(4, 5, 9, []uint64{4, 5, 9}), standby(5, 7, 8)}, want: plan(4, 9, 2, true, two)},
 
-		"an active cluster":         {c: Cluster{Sync: true, Settled: true}, logs: []Log{standby(4, 5, 9), forgetful}, want: stays},
+		"a known release":        {c: Cluster{Sync: true, Releases: 1}, logs: []Log{standby(4, 5, 9, west), standby(5, 7, 8, west)}, err: ErrNeedsRelease},
+		"fenced logs":            {logs: []Log{fenced(standby(4, 5, 9)), fenced(standby(5, 7, 8))}, want: plan(5, 7, 2, false, west[1:2], 4)},
+		"a fenced log is ahead":  {logs: []Log{standby(4, 5, 9), fenced(standby(5, 7, 8))}, want: plan(5, 7, 2, false, two)},
+		"an astray log is ahead": {logs: []Log{standby(4, 5, 9), astray}, want: plan(4, 5, 2, false, west[:1], 5)},
+		"fenced logs under sync": {c: Cluster{Sync: true}, logs: []Log{standby(4, 5, 9, west), fenced(standby(5, 7, 8, west))}, err: ErrNeedsRelease},
+		"a whole majority is enough": {
+			c: Cluster{Sync: true}, logs: []Log{standby(4, 5, 8, west), standby(5, 7, 8, west), fenced(standby(6, 7, 9, west))}, want: plan(4, 8, 2, true, two, 6),
+		},
+		"the newest file": {
+			c: Cluster{Release: true}, logs: []Log{{Seat: 4, Remembers: true, Files: []File{{Applied: 3}}}, {Seat: 5, Remembers: true, Files: []File{{Applied: 6}}}},
+			want: Plan{File: File{Applied: 6}, Keeper: 5, Last: 6, Fresh: two},
+		},
+
+		"an active cluster":         {c: Cluster{Sync: true, Settled: true}, logs: []Log{standby(4, 5, 9), standby(5, 7, 8)}, want: stays},
+		"its other site is silent":  {c: Cluster{Sync: true, Settled: true, Unheard: true}, logs: []Log{standby(4, 5, 9), standby(5, 7, 8)}, want: Plan{Continues: true}},
+		"its power loss":            {c: Cluster{Settled: true}, logs: []Log{standby(4, 5, 9), forgetful}, want: plan(4, 5, 2, false, west[:1], 5)},
 		"its minority":              {c: Cluster{Settled: true}, logs: []Log{standby(4, 5, 9)}, err: ErrMinority},
 		"its lost disks":            {c: Cluster{Settled: true}, logs: []Log{standby(4, 5, 9), wiped, {Seat: 6}}, want: plan(4, 5, 2, false, west[:1], 5, 6)},
 		"all its disks":             {c: Cluster{Settled: true}, logs: []Log{{Seat: 4}, wiped, {Seat: 6}}, err: ErrNeedsRelease},
@@ -83,7 +105,10 @@ func TestDecide(t *testing.T) {
 	} {
 		tc.c.Seats = west
 		got, err := Decide(tc.c, tc.logs)
-		if !errors.Is(err, tc.err) || err == nil && !reflect.DeepEqual(got, tc.want) {
+		if err == nil && got.Lossless != (got.Doubt == "") {
+			t.Errorf("%s: lossless is %v, and the doubt %q", name, got.Lossless, got.Doubt)
+		}
+		if got.Doubt = ""; !errors.Is(err, tc.err) || err == nil && !reflect.DeepEqual(got, tc.want) {
 			t.Errorf("%s: %+v, %v; want %+v, %v", name, got, err, tc.want, tc.err)
 		}
 	}

@@ -139,7 +139,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The standby site of cluster {{ $labels.cluster }} is {{ $value | humanizeDuration }} behind."
-          description: "A promotion would lose that much. perdure site ls says whether the site answers. If it does, the network is too slow."
+          description: "A promotion would lose that much. perdure site ls says whether the site answers. If it does, it is copying, or the network is too slow."
   - name: perdure-resources
     rules:
       - alert: PerdureDiskFull

@@ -31,12 +31,15 @@ type FormAgain struct {
 	Replicas []uint64
 	// Suspended keeps the cluster suspended when it has its saved state.
 	Suspended bool
+	// Lossless says that the state has all that the cluster has confirmed. It needs [LevelLossless].
+	Lossless bool
 }
 
 // Encode returns the command for the log.
 func (c FormAgain) Encode() []byte {
 	return encode(&statepb.CatalogCommand{Command: &statepb.CatalogCommand_FormAgain{FormAgain: &statepb.CatalogFormAgain{
 		Cluster: c.Cluster, Epoch: uint32(c.Epoch), StateHash: c.StateHash, Missing: c.Missing, Replicas: c.Replicas, Suspended: c.Suspended,
+		Lossless: c.Lossless,
 	}}})
 }
 
@@ -85,6 +88,9 @@ func (m *Machine) formAgain(c *statepb.CatalogFormAgain) Result {
 	}
 	page.Epoch, page.StateHash, page.Suspended, page.Claims = c.GetEpoch(), c.GetStateHash(), c.GetSuspended(), nil
 	page.Resizing, page.Leaving, page.Switching, page.Beginning = 0, nil, false, nil
+	if page.LosslessSeats = nil; c.GetLossless() && m.level() >= LevelLossless {
+		page.LosslessSeats = c.GetReplicas()
+	}
 	defined := m.current.Cluster(page.GetName())
 	page.BornSync = defined.Standby == realm.StandbySync
 	for _, r := range page.GetReplicas() {

@@ -9,6 +9,27 @@ import (
 
 func replicas(g *group) []uint64 { return g.View().Cluster("main").Replicas() }
 
+func TestLosslessEpochNeedsItsLevel(t *testing.T) {
+	g := newGroup(t)
+	g.must(catalog.Found{RealmID: realmID, Core: []catalog.CoreServer{{Name: "s1"}, {Name: "s2"}, {Name: "s3"}}}.Encode())
+	g.define(demo)
+	form := func(lossless bool) []uint64 {
+		c := g.View().Cluster("main")
+		g.must(catalog.FormAgain{Cluster: c.ID, Epoch: c.Epoch + 1, Replicas: replicas(g), Lossless: lossless}.Encode())
+		return g.View().Cluster("main").LosslessSeats
+	}
+	if seats := form(true); len(seats) > 0 {
+		t.Errorf("below the level: %v", seats)
+	}
+	g.must(catalog.Raise{To: catalog.LevelLossless}.Encode())
+	if seats := form(true); !slices.Equal(seats, []uint64{4, 5, 6}) {
+		t.Errorf("at the level: %v", seats)
+	}
+	if seats := form(false); len(seats) > 0 {
+		t.Errorf("after a loss: %v", seats)
+	}
+}
+
 func TestFormAgain(t *testing.T) {
 	g := newGroup(t)
 	g.must(catalog.Found{RealmID: realmID, Core: []catalog.CoreServer{{Name: "s1"}, {Name: "s2"}, {Name: "s3"}}}.Encode())

@@ -11,7 +11,7 @@ import (
 type Level uint32
 
 // The levels, by what needs them. Release 0.2.0 and those before it know only level 0.
-// Release 0.3.0 has level 1, so that level is frozen. Level 2 changes no command: from there on, the stamps of entries may fall.
+// Release 0.3.0 has level 1, so that level is frozen. From level 2 on, the stamps of entries may fall.
 const (
 	// LevelRemoveServer adds the command that forgets a server.
 	LevelRemoveServer Level = 1
@@ -30,6 +30,8 @@ const (
 	LevelServices Level = 1
 	// LevelSites accepts the key sites, and so [SwitchSite] and [Release]. It also adds [RaiseTokens].
 	LevelSites Level = 1
+	// LevelLossless records FormAgain.Lossless.
+	LevelLossless Level = 2
 
 	// NewestLevel is the highest level that this version knows.
 	NewestLevel Level = 2

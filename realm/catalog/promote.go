@@ -40,9 +40,11 @@ type Promote struct {
 // are neither kept nor fresh keep their seats and claims: see ClusterView.Absent.
 type Beginning struct {
 	// Source is the seat whose log the cluster continues, up to the entry with this index and term. In a
-	// [Promote], 0 means that no service has data. The cluster then begins empty, with a new group.
+	// [Promote], 0 means that no service has a log. The cluster then begins with a new group, which loads the
+	// saved state with StateHash if that is not empty.
 	Source     uint64
 	Last, Term uint64
+	StateHash  string
 	// Kept are the replicas that continue with their copies, Source included. Some may be of services that
 	// leave the cluster. These vote too, until a resize has ended.
 	Kept []Kept
@@ -145,14 +147,21 @@ func (m *Machine) beginEra(page *statepb.CatalogCluster, c *ClusterView, p *Prom
 		page.EpochBase = min(page.GetEpochBase()+asideEpochs, math.MaxUint16)
 	}
 	page.Active, page.Promoted, page.Epoch = m.siteNumber(p.Site), p.Promotions.Number(), uint32(epoch)
-	page.Switching, page.Resizing = false, 0
+	page.Switching, page.Resizing, page.LosslessSeats = false, 0, nil
 	if p.Release {
 		m.countRelease(page)
 	}
 	defined := m.names().clusters[c.Name]
 	if b.Source == 0 {
-		page.Beginning, page.Leaving, page.StateHash, page.Suspended = nil, nil, "", false
+		page.Suspended = page.GetSuspended() && page.GetStateHash() == b.StateHash
+		page.Beginning, page.Leaving, page.StateHash = nil, nil, b.StateHash
 		m.seatAll(page, defined)
+		for _, r := range page.GetReplicas() { // the group begins without the services that have not pledged
+			absent := func(s ServiceView) bool { return s.Name == r.GetService() && !slices.Contains(b.Fresh, s.ReplicaID) }
+			if len(b.Fresh) > 0 && slices.ContainsFunc(c.In(p.Site), absent) {
+				page.Claims = append(page.Claims, &statepb.CatalogClaimed{Replica: r.GetId(), Tag: nobody})
+			}
+		}
 		return nil
 	}
 	page.Leaving = slices.DeleteFunc(page.GetLeaving(), func(l *statepb.CatalogLeaving) bool { return !b.Keeps(l.GetId()) })

@@ -162,8 +162,11 @@ func (m *Machine) viewStandby(out *ClusterView, page *statepb.CatalogCluster, c 
 	out.Standby, out.StandbyLog, out.Switching, out.Releases = c.Standby, c.StandbyLog, page.GetSwitching(), page.GetReleases()
 	b := page.GetBeginning()
 	out.BornSync, out.Era, out.InPlace, out.Absent = page.GetBornSync(), page.GetPromoted(), b != nil, b.GetAbsent()
-	if b != nil && !b.GetBegun() {
-		out.Beginning = beginningOf(b)
+	if out.LosslessSeats = slices.Clone(page.GetLosslessSeats()); b != nil {
+		out.Began = beginningOf(b)
+	}
+	if !b.GetBegun() {
+		out.Beginning = out.Began
 	}
 }
 

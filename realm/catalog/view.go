@@ -120,7 +120,10 @@ type ClusterView struct {
 	Era       uint64
 	InPlace   bool
 	Beginning *Beginning // with InPlace, until [Begun]
+	Began     *Beginning // with InPlace, also afterwards
 	Absent    []uint64   // with InPlace: the seats of the voters that took no part, so their old copies may not run
+	// LosslessSeats are the seats of the epoch before, if a lossless [FormAgain] has begun the present one.
+	LosslessSeats []uint64
 
 	replicas []uint64
 

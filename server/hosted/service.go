@@ -62,6 +62,7 @@ type Progress struct {
 	Changing  atomic.Pointer[string]       // how far a change of the durability is
 	Stall     Stall                        // of a change of services
 	Saved     atomic.Pointer[SavedStores]  // its last attempt to set stores aside
+	trail     trail                        // for the lag of its standbys
 }
 
 // NewService returns a service of a cluster that does not run yet. id is the replica that has its seat.

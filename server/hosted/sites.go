@@ -1,6 +1,7 @@
 package hosted
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"slices"
@@ -8,6 +9,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/internal/standby"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/store"
@@ -34,41 +36,80 @@ func (tb *Table) SitesOf(ctx context.Context, c *catalog.ClusterView) *perdurepb
 		if !h.Leads() && !h.Held() {
 			continue
 		}
-		led, err := h.Group.Status(ctx)
-		if err != nil || led.Match == nil {
+		s, ok := h.watchStandbys(ctx, c)
+		if !ok {
 			continue
 		}
-		out.Leader, out.Protected, out.Waiting = tb.Realm.Process.Name, led.Protected, led.Held || h.awaitsCopy(c)
-		out.Released = out.Sync && led.Gate.Open() && !c.BornSync
-		var has uint64
-		has, out.StandbysUp = standbysHave(&led, c.Standbys())
-		measureLag(out, h.Log.Command, has, led.First, led.Commit, time.Now().UnixNano())
+		out.Leader, out.StandbysUp, out.Copying = tb.Realm.Process.Name, s.up, s.copying
+		out.Protected, out.Waiting = s.Protected && s.has >= s.Commit, s.Held || h.awaitsCopy(c)
+		out.Released = out.Sync && s.Gate.Open() && !c.BornSync
+		now := time.Now()
+		measureLag(out, h.Log.Command, s.has, s.First, s.Commit, now.UnixNano())
+		boundLag(out, &s, createdAt(tb.Realm.View(), c), now)
 	}
+	standby.Judge(out)
 	return out
 }
 
-// standbysHave returns the last entry that a majority of the standbys is known to have, and how many of them answer.
-func standbysHave(led *cluster.Status, standbys []catalog.ServiceView) (entry uint64, up uint32) {
-	has := make([]uint64, len(standbys))
-	for i, svc := range standbys {
-		for _, seat := range led.Seats {
-			if seat.ID != svc.ReplicaID {
-				continue
-			}
-			if has[i] = max(led.Match[seat.Replica], led.Match[seat.Learner]); led.Heard[seat.Replica] || led.Heard[seat.Learner] {
-				up++
-			}
-		}
-	}
-	if len(has) == 0 {
-		return 0, 0
-	}
-	slices.Sort(has)
-	return has[(len(has)-1)/2], up
+// standbys is what a leader knows of a majority of its standbys.
+type standbys struct {
+	has     uint64 // the last entry that it is known to have
+	up      uint32 // how many standbys answer
+	copying bool   // the log cannot bring it up to date, or it has not got its first copy
 }
 
-// measureLag describes the entries behind has, up to commit. The log has no holes from first on. Of a standby that lacks
-// earlier entries, or that this leader has never heard, the lag is that of the whole log.
+func standbysOf(led *cluster.Status, services []catalog.ServiceView) (s standbys) {
+	if len(services) == 0 {
+		return s
+	}
+	has, follow := make([]uint64, len(services)), 0
+	for i, svc := range services {
+		at := slices.IndexFunc(led.Seats, func(seat cluster.Seat) bool { return seat.ID == svc.ReplicaID })
+		if at < 0 {
+			continue
+		}
+		seat := led.Seats[at]
+		id := cmp.Or(seat.Learner, seat.Replica) // a replica that is being replaced has lost what it acknowledged
+		if has[i] = led.Match[id]; led.Heard[id] {
+			s.up++
+		}
+		if !led.Snapshot[id] && (has[i] == 0 || has[i]+1 >= led.First && (seat.Learner == 0 || has[i] >= seat.Until)) {
+			follow++
+		}
+	}
+	slices.Sort(has)
+	s.has, s.copying = has[(len(has)-1)/2], 2*follow <= len(services)
+	return s
+}
+
+// boundLag corrects a lag that measureLag could not read completely. Without a mark, the standbys may lack all that the
+// cluster has had since it was created.
+func boundLag(out *perdurepb.ClusterSites, s *sighting, created, now time.Time) {
+	freed := s.has+1 < s.First
+	if !freed && (!out.LagEstimated || s.since == nil) {
+		return
+	}
+	if s.since != nil {
+		out.LagMessages, out.LagBytes, created = s.now.messages-s.since.messages, s.now.bytes-s.since.bytes, s.since.at
+	} else {
+		out.LagMessages, out.LagBytes = s.now.messages, max(out.LagBytes, s.now.bytes, s.held)
+	}
+	if out.LagEstimated = false; freed {
+		out.LagMs = max(out.LagMs, uint64(max(now.Sub(created), 0).Milliseconds()))
+	}
+}
+
+// createdAt returns the time of the revision that created a cluster, or of the oldest later one that the view has.
+func createdAt(v *catalog.View, c *catalog.ClusterView) time.Time {
+	for _, r := range v.History {
+		if r.Number >= c.CreatedRevision {
+			return time.Unix(0, r.Stamp)
+		}
+	}
+	return time.Now()
+}
+
+// measureLag describes the entries behind has, up to commit, as far as the log has them. It has no holes from first on.
 func measureLag(out *perdurepb.ClusterSites, read func(index uint64) ([]byte, error), has, first, commit uint64, now int64) {
 	open := func(index uint64) (stamp int64, messages, bytes uint64) {
 		data, err := read(index)
@@ -101,7 +142,7 @@ func measureLag(out *perdurepb.ClusterSites, read func(index uint64) ([]byte, er
 		_, m, b := open(from + seen*stride%all)
 		messages, bytes = messages+m, bytes+b
 	}
-	out.LagMessages, out.LagBytes = messages*all/seen, bytes*all/seen
+	out.LagMessages, out.LagBytes, out.LagEstimated = messages*all/seen, bytes*all/seen, seen < all
 }
 
 // strideOver returns a length of steps that visit each of n places once. It is near the golden section of n, so the

@@ -25,3 +25,23 @@ func TestLargeLagIsSampled(t *testing.T) {
 		t.Errorf("%d bytes, want about %d", lag.LagBytes, want)
 	}
 }
+
+// A standby stays at one entry for long, and then catches up. Its mark stays exact, and later ones are never ahead of it.
+func TestTrailIsBounded(t *testing.T) {
+	const stays, last = 7, 10 * maxMarks
+	var tr trail
+	var since *mark
+	for i := uint64(1); i <= last; i++ {
+		_, since = tr.extend(1, mark{index: i}, map[uint64]uint64{1: 3 * i}, min(i, stays))
+	}
+	if len(tr.marks) > maxMarks || since == nil || since.messages != 3*stays {
+		t.Fatalf("%d marks; the standby has %+v", len(tr.marks), since)
+	}
+	now, since := tr.extend(1, mark{index: last + 1}, map[uint64]uint64{2: 5}, last-100) // the first store is deleted
+	if since == nil || since.index > last-100 || now.messages-since.messages < 3*100+5 {
+		t.Errorf("%+v since %+v", now, since)
+	}
+	if _, since := tr.extend(2, mark{index: last + 9}, nil, last); since != nil {
+		t.Errorf("a mark of an earlier term counts: %+v", since)
+	}
+}

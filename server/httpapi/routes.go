@@ -106,7 +106,7 @@ var routes = []route{
 
 	{pattern: "GET /sites", name: "listSites", serve: typed(listSites)},
 	{pattern: "POST /sites/{site}/switch", name: "switchSite", serve: typed(switchSite), params: "cluster owner ignore_lock", long: true},
-	{pattern: "POST /sites/{site}/promote", name: "promoteSite", serve: typed(promoteSite), params: "yes_lose_data release", long: true},
+	{pattern: "POST /sites/{site}/promote", name: "promoteSite", serve: typed(promoteSite), params: "yes_lose_data release cluster", long: true},
 	{pattern: "POST /sites/{site}/release", name: "releaseSite", serve: typed(releaseSite), params: "cluster"},
 
 	{pattern: "GET /clients", name: "listClients", serve: typed(listClients), params: "offset limit"},

@@ -15,9 +15,9 @@ func switchSite(ctx context.Context, c *call) (*client.SiteSwitch, error) {
 // promoteSite only shows its plan unless the request has the name of the realm.
 func promoteSite(ctx context.Context, c *call) (*client.Promotion, error) {
 	if realm := c.Text("yes_lose_data"); realm != "" {
-		return c.admin.PromoteSite(ctx, c.name("site"), realm, c.Flag("release"))
+		return c.admin.PromoteCluster(ctx, c.name("site"), c.Text("cluster"), realm, c.Flag("release"))
 	}
-	return c.admin.PlanPromotion(ctx, c.name("site"))
+	return c.admin.PlanClusterPromotion(ctx, c.name("site"), c.Text("cluster"))
 }
 
 func releaseSite(ctx context.Context, c *call) (*client.SiteRelease, error) {

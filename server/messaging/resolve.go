@@ -45,6 +45,11 @@ func (msg *Messaging) stateOf(t *route.Target) *perdurepb.StoreState {
 	}
 	_, term := h.Group.Leader()
 	state := &perdurepb.StoreState{Term: term, Epoch: uint32(t.Cluster.Epoch), Suspended: h.Suspended.Load()}
+	if b := t.Cluster.Began; b != nil && b.Lossless {
+		state.LosslessEpochs = uint32(t.Cluster.Epoch - b.FromEpoch)
+	} else if len(t.Cluster.LosslessSeats) > 0 {
+		state.LosslessEpochs = 1
+	}
 	if r := h.FindReadOnly(t.Store.ID); r != nil {
 		state.ReadOnly, state.ReadOnlyWhy = true, r.Why
 	}

@@ -77,12 +77,13 @@ var (
 	StandbyFetched = clusters.counter("standby_fetched_bytes_total", "Bytes of entries that a standby got from its own site, and not over the WAN.", "cluster")
 	StandbyMissed  = clusters.counter("standby_missed_fetches_total", "Times that a standby gave up waiting for entries from its own site. They may then cross the WAN again.", "cluster")
 
-	StandbyMessages    = clusters.gauge("standby_lag_messages", "Messages that a majority of the standby services lacks. The leader reports this and the next five.", "cluster")
-	StandbyBytes       = clusters.gauge("standby_lag_bytes", "Size of the entries that it lacks. For a large lag, size and messages are estimates.", "cluster")
+	StandbyMessages    = clusters.gauge("standby_lag_messages", "Messages that a majority of the standby services lacks. The leader reports this and the next six.", "cluster")
+	StandbyBytes       = clusters.gauge("standby_lag_bytes", "Size of the entries that it lacks. For a large lag, the three figures are upper bounds.", "cluster")
 	StandbySeconds     = clusters.gauge("standby_lag_seconds", "Age of the oldest of these entries.", "cluster")
 	StandbyUp          = clusters.gauge("standby_services_up", "Services in the standby site that answer the leader.", "cluster")
 	StandbyWaiting     = clusters.gauge("standby_waiting", "1 if the cluster confirms nothing, because it needs its standby site.", "cluster")
 	StandbyUnprotected = clusters.gauge("standby_unprotected", "1 if the cluster has `standby: sync`, and confirms without its standby site.", "cluster")
+	StandbyCopying     = clusters.gauge("standby_copying", "1 if the standby site needs a whole new copy, or is getting one.", "cluster")
 )
 
 var stores = section("Stores", "Only the leader reports gauges. Every service reports counters, but counts only while it leads. "+

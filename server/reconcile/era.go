@@ -38,10 +38,10 @@ func keepOut(h *hosted.Service, c *catalog.ClusterView) {
 func (r *Reconciler) enterEra(h *hosted.Service, c *catalog.ClusterView, log *raftlog.Log) error {
 	ctx, cancel := context.WithTimeout(context.Background(), submit.Timeout)
 	defer cancel()
-	switch b := c.Beginning; {
+	switch {
 	case !c.InPlace:
 		return cluster.EnterEra(ctx, log, c.Era)
-	case b == nil || b.Source != h.Seat || !slices.Contains(b.Kept, catalog.Kept{Seat: h.Seat, Replica: h.Replica}):
+	case !isSource(h, c):
 		return nil
 	}
 	if err := cluster.BeginEra(ctx, log, eraOf(r.Realm.View(), c, r.Realm.ID())); err != nil {
@@ -49,6 +49,29 @@ func (r *Reconciler) enterEra(h *hosted.Service, c *catalog.ClusterView, log *ra
 	}
 	log.Sync()
 	return nil
+}
+
+// isSource reports whether the log of a service is to begin the era of its cluster.
+func isSource(h *hosted.Service, c *catalog.ClusterView) bool {
+	b := c.Beginning
+	return b != nil && b.Source == h.Seat && slices.Contains(b.Kept, catalog.Kept{Seat: h.Seat, Replica: h.Replica})
+}
+
+// beginsFenced begins the era with a source that may have forgotten something, and reports whether its fence has ended.
+// Its promises were those of earlier eras. A log that has entered this era stays fenced: it may have forgotten newer ones.
+func (r *Reconciler) beginsFenced(h *hosted.Service, c *catalog.ClusterView, log *raftlog.Log) bool {
+	hard, _, err := log.InitialState()
+	term, last, _ := r.Engines.Position(h.Durability, h.Copy)
+	if err != nil || last == 0 || !isSource(h, c) || cluster.EraOf(max(term, hard.GetTerm())) >= c.Era {
+		return false
+	}
+	if err = r.enterEra(h, c, log); err == nil {
+		err = log.Pardon()
+	}
+	if err != nil && h.Previous == nil {
+		r.Process.Logger.Warn("the promotion cannot continue the copy of a service; repeat it", "cluster", c.Name, "service", h.Name, "err", err)
+	}
+	return err == nil
 }
 
 // eraOf returns the era with which a cluster begins in place.

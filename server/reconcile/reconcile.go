@@ -77,6 +77,7 @@ func (r *Reconciler) Run(ctx context.Context) {
 				r.Peers.Meet(ctx, v)
 				list := r.startServices(ctx, v)
 				tellGates(v, list)
+				hosted.WatchStandbys(ctx, v, list)
 				r.WakeLinks.Send() // a lone service may lead before it is in the table
 				r.noteRaised(ctx, v, list)
 				r.Repair.Pass(ctx, v, list)
@@ -257,6 +258,8 @@ func (r *Reconciler) open(h *hosted.Service, c *catalog.ClusterView) error {
 	log, err := r.Engines.Open(h.Durability, h.Copy)
 	if err == nil {
 		err = r.enterEra(h, c, log)
+	} else if log != nil && log.MayHaveForgotten() != nil && r.beginsFenced(h, c, log) {
+		log, err = r.Engines.Open(h.Durability, h.Copy)
 	}
 	if err != nil {
 		return err

@@ -45,7 +45,8 @@ func doubtful(c *catalog.ClusterView, seat uint64, log *raftlog.Log, held uint64
 		return cluster.Range{}, err
 	}
 	term, err := log.Term(last)
-	if followed := hard.GetTerm() == term && hard.GetVote() != log.Copy().ReplicaID; followed && !c.Service(seat).Reader && len(c.Services) <= 3 {
+	voted := !c.Service(seat).Reader && !c.Switching // in a switch, its vote may not have come yet
+	if followed := hard.GetTerm() == term && hard.GetVote() != log.Copy().ReplicaID; followed && voted && len(c.Services) <= 3 {
 		return cluster.Range{}, err // this replica and its leader were a majority
 	}
 	return cluster.Range{Lo: max(held, hard.GetCommit()) + 1, Hi: last + 1}, err

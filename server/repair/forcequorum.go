@@ -152,10 +152,11 @@ func weighForce(c *catalog.ClusterView, members map[uint64]recovery.Member, miss
 	case recovery.Electable(members):
 		return nil, fault.ForceRefused("a majority of cluster %s has its data, and elects a leader by itself", c.Name)
 	case 2*present <= len(c.Services) && c.HasSites():
-		return nil, fault.ForceRefused("only %d of %d services of cluster %s in site %s are there, and a majority is needed: if the site is lost, run perdure site promote %s", present, len(c.Services), c.Name, c.Active, c.StandbySite)
+		return nil, fault.ForceRefused("only %d of %d services of cluster %s in site %s are there, and a majority is needed: if they are lost, run perdure site promote %s --cluster %s", present, len(c.Services), c.Name, c.Active, c.StandbySite, c.Defined())
 	case c.Standby == realm.StandbySync && 2*standbys <= len(c.Standbys()):
 		// The missing ones could still be promoted, in the belief that the cluster confirms nothing without them.
-		return nil, fault.ForceRefused("cluster %s has standby: sync, and site %s may have confirmed messages that site %s has lost: start its servers, or run perdure site promote %[2]s; to continue without it, first apply a definition with standby: async", c.Name, c.StandbySite, c.Active)
+		return nil, fault.ForceRefused("cluster %s has standby: sync, and site %s may have confirmed messages that site %s has lost: start its servers, or run perdure site promote %[2]s there; "+
+			"if it is gone for good, perdure site promote %[3]s continues with the data that is left", c.Name, c.StandbySite, c.Active)
 	case 2*present <= len(c.Services):
 		return nil, fault.ForceRefused("only %d of %d services with a vote of cluster %s are there, and a majority is needed: start empty servers under the names of the missing ones, and keep the old data directories", present, len(c.Services), c.Name)
 	case len(o.Sources) > 0:

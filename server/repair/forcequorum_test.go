@@ -160,7 +160,7 @@ func TestWeighForceWithSites(t *testing.T) {
 	if _, err := weighForce(c, map[uint64]recovery.Member{2: standby}, []string{"e"}); err == nil || !strings.Contains(err.Error(), "perdure site promote west") {
 		t.Errorf("without the active site: %v", err)
 	}
-	if _, err := weighForce(c, map[uint64]recovery.Member{1: lost}, []string{"w"}); err == nil || !strings.Contains(err.Error(), "standby: async") {
+	if _, err := weighForce(c, map[uint64]recovery.Member{1: lost}, []string{"w"}); err == nil || !strings.Contains(err.Error(), "gone for good, perdure site promote east") {
 		t.Errorf("without the standby: %v", err)
 	}
 	c.Standby = realm.StandbyAsync

@@ -8,6 +8,7 @@ import (
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/datadir"
+	"github.com/perdure/perdure/server/states"
 )
 
 // A promotion forsakes the copies of the other site, and those of its own site that it does not keep. They may
@@ -21,6 +22,18 @@ func (rp *Repairer) forsaken(c *catalog.ClusterView, d realm.Durability, copyID 
 	}
 	term, last, _ := rp.Engines.Position(d, copyID)
 	return last > 0 && cluster.EraOf(term) < c.Era
+}
+
+// fileOfForsaken returns the function that names the file of a forsaken copy. A lossless promotion has lost nothing of
+// a log of the era before it, unless that log shows a release.
+func fileOfForsaken(c *catalog.ClusterView, log cluster.Log) func(cluster, service string, promotion uint64, id string) string {
+	b := c.Began
+	d, err := cluster.Describe(log, 0)
+	released := cluster.Gate{Sets: d.Newest.Gate}.Open()
+	if err != nil || b == nil || !b.Lossless || cluster.EraOf(d.LastTerm) != cluster.EraOf(b.Term) || d.Commit > b.Last || released {
+		return states.FileOfSite
+	}
+	return states.FileOfLossless
 }
 
 // forsakenCopies returns the forsaken copies of a cluster that no service has any more.

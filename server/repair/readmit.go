@@ -56,6 +56,10 @@ func (rp *Repairer) readmitAll(ctx context.Context, v *catalog.View, list []*hos
 
 // readmit asks for a new replica for a lost service. It reports whether the next pass is due.
 func (rp *Repairer) readmit(ctx context.Context, v *catalog.View, c *catalog.ClusterView, h *hosted.Service) (again bool) {
+	if why := rp.awaitsPromotion(h); why != "" {
+		h.WaitsFor.Store(&why)
+		return false
+	}
 	logger := rp.Process.Logger.With("cluster", c.Name, "service", h.Name)
 	asking, cancel := context.WithTimeout(ctx, realmnode.ReadmitTimeout)
 	defer cancel()

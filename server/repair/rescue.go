@@ -299,7 +299,7 @@ func (rp *Repairer) discard(ctx context.Context, v *catalog.View, c *catalog.Clu
 		}
 		old := *h
 		old.Copy, old.Replica = copyID, log.Copy().ReplicaID
-		file := states.FileSetAside(c.Name, h.Name, c.Epoch)
+		file := rp.fileOfMissing(c, h.Name, copyID, log)
 		if err := rp.alone(ctx, c, &old, func(h *hosted.Service) error {
 			_, err := rp.States.SaveLast(ctx, rp.Transfer.StateTarget(c, h), file)
 			return err

@@ -129,7 +129,7 @@ func (rp *Repairer) saveIfLost(ctx context.Context, v *catalog.View, l leftover)
 	file, c := states.FileOfLost(l.cluster.Name, l.service, id), v.ClusterByID(l.cluster.ID)
 	if c != nil && rp.forsaken(c, l.durability, l.copy) && svc.Revision() > 0 {
 		// Even without messages, the file tells that those in the files of other services were consumed.
-		file = states.FileOfSite(l.cluster.Name, l.service, c.Era, id)
+		file = fileOfForsaken(c, log)(l.cluster.Name, l.service, c.Era, id)
 	} else {
 		if lost, err := rp.hasLost(ctx, v, l.cluster.ID, svc); err != nil || !lost {
 			return err

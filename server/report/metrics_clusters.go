@@ -8,6 +8,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/histogram"
+	"github.com/perdure/perdure/internal/standby"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/hosted"
 	table "github.com/perdure/perdure/server/metrics"
@@ -66,7 +67,8 @@ func reportStandby(out *table.Scrape, sites *perdurepb.ClusterSites) {
 	out.Value(table.StandbySeconds, float64(sites.LagMs)/1000, sites.Cluster)
 	out.Value(table.StandbyUp, float64(sites.StandbysUp), sites.Cluster)
 	out.Flag(table.StandbyWaiting, sites.Waiting, sites.Cluster)
-	out.Flag(table.StandbyUnprotected, sites.Released, sites.Cluster)
+	out.Flag(table.StandbyUnprotected, standby.Exposed(sites), sites.Cluster)
+	out.Flag(table.StandbyCopying, sites.Copying, sites.Cluster)
 }
 
 // standing ranks the replicas of one cluster on a server.

@@ -16,7 +16,11 @@ import (
 func (rep *Reporter) addOld(c *perdurepb.ClusterStatus, old []states.OldState) {
 	for _, f := range old {
 		c.OldStates = append(c.OldStates, rep.oldState(c.Name, f))
-		if f.SetAside {
+		if states.IsLossless(f.File) {
+			name, _, _ := strings.Cut(c.Name, "/")
+			c.Warnings = append(c.Warnings, fmt.Sprintf("server %s keeps its state from before a promotion that lost nothing confirmed, in %s of its state directory: "+
+				"perdure cluster discard %s deletes the file", rep.Process.Name, f.File, name))
+		} else if f.SetAside {
 			c.Warnings = append(c.Warnings, fmt.Sprintf("server %s keeps %d old %s that the cluster may have lost, in %s of its state directory: %s", rep.Process.Name, f.Messages, usertext.Plural(f.Messages, "message"), f.File, rep.waysBack(c.Name, f.File)))
 		}
 	}
@@ -43,7 +47,8 @@ func (rep *Reporter) addSetAside(r *perdurepb.StatusResponse, v *catalog.View, o
 }
 
 func (rep *Reporter) oldState(part string, f states.OldState) *perdurepb.OldState {
-	return &perdurepb.OldState{File: f.File, Bytes: f.Bytes, Messages: f.Messages, SetAside: f.SetAside, Cluster: part, Stores: rep.States.StoresOf(f.File)}
+	return &perdurepb.OldState{File: f.File, Bytes: f.Bytes, Messages: f.Messages, SetAside: f.SetAside, Cluster: part, Stores: rep.States.StoresOf(f.File),
+		Lossless: states.IsLossless(f.File)}
 }
 
 // waysBack says what an operator can do with a file that was set aside.

@@ -1,6 +1,7 @@
 package sites
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -10,8 +11,10 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster/promotion"
+	"github.com/perdure/perdure/internal/standby"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/hosted"
 	"github.com/perdure/perdure/server/realmnode"
 )
 
@@ -20,6 +23,8 @@ type plan struct {
 	site    *catalog.SiteView
 	view    *catalog.View // the newest one that these servers have
 	answers map[string]testimony
+	others  map[string]testimony // of the other site, without logs
+	only    string               // the cluster, if the promotion leaves the others and the realm alone
 
 	next   *catalog.View
 	pages  map[string][]byte
@@ -88,7 +93,7 @@ func (p *plan) core() (there, counted int) {
 			continue
 		}
 		logs := slices.Concat(slices.Collect(maps.Values(t.Logs))...)
-		if there++; len(logs) == 0 || slices.ContainsFunc(logs, func(l promotion.Log) bool { return l.Whole || l.Remembers }) {
+		if there++; len(logs) == 0 || slices.ContainsFunc(logs, func(l promotion.Log) bool { return l.Whole || l.Fenced || l.Remembers }) {
 			counted++
 		}
 	}
@@ -129,30 +134,15 @@ func (p *plan) decide(promotions catalog.Promotions, release bool) (err error) {
 		p.warn("site %s was promoted too; it stops, and what it has confirmed since then is set aside", other.Name)
 	}
 	for c := range withSites(p.view) {
-		in := promotion.Cluster{
-			Seats: catalog.Seats(c.In(p.site.Name)), Sync: c.Standby == realm.StandbySync, Settled: p.settled(c), Overrules: overrules,
-			Lossless: c.Active == p.site.Name && c.Beginning != nil && c.Beginning.Lossless,
-		}
-		for _, svc := range c.Leaving {
-			if svc.Site == p.site.Name && (svc.Standby || !svc.Reader) {
-				in.Leaving = append(in.Leaving, svc.ReplicaID)
-			}
-		}
-		out := &perdurepb.PromotedCluster{Cluster: c.Name, Sync: in.Sync}
-		decided, err := promotion.Decide(in, p.logs(c))
-		if errors.Is(err, promotion.ErrNeedsRelease) {
-			out.NeedsRelease, in.Release = err.Error(), true
-			decided, err = promotion.Decide(in, p.logs(c))
-		}
+		decided, err := p.decideCluster(c, overrules)
 		if err != nil {
-			return fmt.Errorf("cluster %s: %w; %s", c.Name, err, p.advice())
+			return err
 		}
-		out.Continues, out.Lossless, out.LastIndex, out.LastEntry = decided.Continues, decided.Lossless, decided.Last, decided.Time
-		if source := c.Service(decided.Source); source != nil {
-			out.Source, out.Server = source.Name, source.ServerName
-		}
-		if p.report.Clusters = append(p.report.Clusters, out); !decided.Continues {
+		if !decided.Continues {
 			command.Eras[c.ID] = beginning(decided)
+		}
+		if p.settled(c) && !decided.Continues && p.standbysAnswer(c) {
+			p.warn("cluster %s has lost data in site %s, and site %s may have more; see perdure site promote %[3]s --dry-run", c.Name, p.site.Name, other.Name)
 		}
 	}
 	p.warnOfOthers(other)
@@ -161,6 +151,67 @@ func (p *plan) decide(promotions catalog.Promotions, release bool) (err error) {
 	}
 	p.next, p.pages, err = p.view.Promote(time.Now().UnixNano(), command)
 	return err
+}
+
+// decideCluster plans one cluster, and adds it to the report.
+func (p *plan) decideCluster(c *catalog.ClusterView, overrules bool) (promotion.Plan, error) {
+	in := promotion.Cluster{
+		Seats: catalog.Seats(c.In(p.site.Name)), Sync: c.Standby == realm.StandbySync, Settled: p.settled(c), Overrules: overrules,
+		Lossless: c.Active == p.site.Name && c.Beginning != nil && c.Beginning.Lossless, Unheard: !p.otherSiteAnswers() || !p.standbysAnswer(c), Releases: c.Releases,
+	}
+	for _, t := range p.others {
+		if t.Has == p.view.Promotions {
+			in.Releases = max(in.Releases, t.Releases[c.ID])
+		}
+	}
+	for _, svc := range c.Leaving {
+		if svc.Site == p.site.Name && (svc.Standby || !svc.Reader) {
+			in.Leaving = append(in.Leaving, svc.ReplicaID)
+		}
+	}
+	out := &perdurepb.PromotedCluster{Cluster: c.Name, Sync: in.Sync}
+	decided, err := promotion.Decide(in, p.logs(c))
+	if errors.Is(err, promotion.ErrNeedsRelease) {
+		out.NeedsRelease, err = err.Error(), nil
+	}
+	if err != nil {
+		return decided, fmt.Errorf("cluster %s: %w; %s", c.Name, err, p.advice())
+	}
+	out.Continues, out.Lossless, out.Doubt = decided.Continues, decided.Lossless, decided.Doubt
+	out.LastIndex, out.LastEntry, out.File = decided.Last, decided.Time, decided.File.Name
+	if source := c.Service(cmp.Or(decided.Source, decided.Keeper)); source != nil {
+		out.Source, out.Server = source.Name, source.ServerName
+	}
+	for name, t := range p.answers {
+		if decided.Source == 0 && !decided.Continues && slices.Contains(t.SetsAside, c.ID) {
+			p.warn("server %s is still setting an older copy of cluster %s aside; the promotion can use that when perdure status lists its file", name, c.Name)
+		}
+	}
+	standby.JudgePlan(out)
+	p.report.Clusters = append(p.report.Clusters, out)
+	return decided, nil
+}
+
+// otherSiteAnswers reports whether so many core servers of the other site answer that one of them knows of each promotion there.
+func (p *plan) otherSiteAnswers() bool {
+	core := p.view.Sites[1-p.site.Index].Core
+	silent := slices.DeleteFunc(slices.Clone(core), func(name string) bool { _, ok := p.others[name]; return ok })
+	return 2*len(silent) < len(core)
+}
+
+// standbysAnswer reports whether the other site answers with the servers of a majority of a cluster's standbys.
+func (p *plan) standbysAnswer(c *catalog.ClusterView) bool {
+	_, majority := hosted.Lacking(c.Standbys(), func(svc *catalog.ServiceView) bool { _, ok := p.others[svc.ServerName]; return ok })
+	return majority
+}
+
+// stranded reports whether a cluster that is active in the site has lost so much data that only a promotion helps.
+func (p *plan) stranded(c *catalog.ClusterView) bool {
+	logs := p.logs(c)
+	_, whole := hosted.Lacking(c.Services, func(svc *catalog.ServiceView) bool {
+		return slices.ContainsFunc(logs, func(l promotion.Log) bool { return l.Seat == svc.ReplicaID && l.Whole })
+	})
+	return !whole && !p.anyone(func(t testimony) bool { return t.elected(c.ID) }) && !p.standbysAnswer(c)
 }
 
 // logs returns what the servers have said of a cluster. A server with an older view may not know its seat, which is
@@ -172,6 +223,7 @@ func (p *plan) logs(c *catalog.ClusterView) (logs []promotion.Log) {
 			if i := slices.IndexFunc(t.Logs[c.ID], func(l promotion.Log) bool { return l.Seat == svc.ReplicaID }); i >= 0 {
 				l = t.Logs[c.ID][i]
 			}
+			l.Whole = l.Whole || l.Ended && p.only != "" // no replica continues such a log
 			logs = append(logs, l)
 		}
 	}
@@ -180,6 +232,7 @@ func (p *plan) logs(c *catalog.ClusterView) (logs []promotion.Log) {
 
 func beginning(decided promotion.Plan) catalog.Beginning {
 	b := catalog.Beginning{Source: decided.Source, Last: decided.Last, Term: decided.Term, Fresh: decided.Fresh, Lossless: decided.Lossless}
+	b.StateHash = decided.File.Hash
 	for _, k := range decided.Kept {
 		b.Kept = append(b.Kept, catalog.Kept{Seat: k.ID, Replica: k.Replica})
 	}

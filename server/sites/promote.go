@@ -1,6 +1,7 @@
 package sites
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/eventlog"
@@ -15,6 +17,7 @@ import (
 	"github.com/perdure/perdure/server/datadir"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/guard"
+	"github.com/perdure/perdure/server/hosted"
 	"github.com/perdure/perdure/server/process"
 	"github.com/perdure/perdure/server/realmnode"
 )
@@ -36,21 +39,38 @@ func (s *Sites) PromoteSite(ctx context.Context, m *perdurepb.PromoteSiteRequest
 	}
 	ctx, cancel := process.BeforeDeadline(ctx)
 	defer cancel()
-	p, others, err := s.preview(ctx, v, site, m)
+	if m.GetCluster() != "" {
+		return s.promoteCluster(ctx, m)
+	}
+	p, err := s.preview(ctx, v, site, m)
 	if err != nil {
 		return nil, fault.SiteRefused("nothing was changed: %v", err)
+	}
+	if p.report.GetAlready() {
+		return s.already(ctx, p)
 	}
 	if m.GetConfirm() == "" {
 		return p.report, nil
 	}
-	if !p.report.GetAlready() {
-		// A client that gives up must not leave the site with stopped replicas.
-		if p, err = s.promote(context.WithoutCancel(ctx), p, m.GetRelease()); err != nil {
-			return nil, fault.SiteRefused("site %s is not promoted yet, and its servers may have stopped their replicas; repeat the command: %v", site.Name, err)
-		}
+	// A client that gives up must not leave the site with stopped replicas.
+	if p, err = s.promote(context.WithoutCancel(ctx), p, m.GetRelease()); err != nil {
+		return nil, fault.SiteRefused("site %s is not promoted yet, and its servers may have stopped their replicas; repeat the command: %v", site.Name, err)
 	}
-	if err := s.awaitServing(ctx, p, len(others) > 0); err != nil {
+	if err := s.awaitServing(ctx, p); err != nil {
 		return nil, fault.SiteRefused("site %s is promoted, but %v", site.Name, err)
+	}
+	return p.report, nil
+}
+
+// alreadyTimeout is how long a repeated promotion waits for its clusters. It covers an election.
+const alreadyTimeout = 10 * time.Second
+
+// already answers a request that has nothing to change. It succeeds only if the clusters serve.
+func (s *Sites) already(ctx context.Context, p *plan) (*perdurepb.PromoteSiteResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, alreadyTimeout)
+	defer cancel()
+	if err := s.awaitServing(ctx, p); err != nil {
+		return nil, fault.SiteRefused("site %s is active already, but %v", p.site.Name, err)
 	}
 	return p.report, nil
 }
@@ -62,11 +82,14 @@ func (s *Sites) ownSite(m *perdurepb.PromoteSiteRequest) (*catalog.View, *catalo
 	}
 	v := s.Realm.View()
 	site := v.SiteNamed(m.GetSite())
+	confirm := cmp.Or(m.GetConfirm(), m.GetConfirmCluster())
 	switch {
 	case site == nil:
 		return nil, nil, fault.NoSuchSite(m.GetSite(), v.SiteNames())
-	case m.GetConfirm() != "" && m.GetConfirm() != v.Realm.Name:
-		return nil, nil, fault.SiteRefused("nothing was changed: this realm is %s, not %.64q", v.Realm.Name, m.GetConfirm())
+	case m.GetCluster() != "" && m.GetConfirm() != "", m.GetCluster() == "" && m.GetConfirmCluster() != "":
+		return nil, nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "the promotion of one cluster takes confirm_cluster, and that of a site takes confirm")
+	case confirm != "" && confirm != v.Realm.Name:
+		return nil, nil, fault.SiteRefused("nothing was changed: this realm is %s, not %.64q", v.Realm.Name, confirm)
 	case slices.Contains(site.Servers, s.Process.Name):
 		return v, site, nil
 	}
@@ -80,38 +103,61 @@ func (s *Sites) ownSite(m *perdurepb.PromoteSiteRequest) (*catalog.View, *catalo
 	return nil, nil, f
 }
 
-// preview is the first step. It also returns the answers of the other site.
-func (s *Sites) preview(ctx context.Context, v *catalog.View, site *catalog.SiteView, m *perdurepb.PromoteSiteRequest) (p *plan, others map[string]testimony, err error) {
+// survey asks the running servers of both sites, and begins a plan.
+func (s *Sites) survey(ctx context.Context, v *catalog.View, site *catalog.SiteView) (*plan, error) {
 	var asking sync.WaitGroup
+	var others map[string]testimony
 	asking.Go(func() { others, _ = s.askAll(ctx, v, v.Sites[1-site.Index].Servers, survey{}) })
 	answers, _ := s.askAll(ctx, v, site.Servers, survey{Logs: true}) // the plan names the servers that take no part
 	asking.Wait()
-	if p, err = newPlan(site, answers); err != nil {
-		return nil, nil, err
+	p, err := newPlan(site, answers)
+	if err == nil {
+		p.others = others
+	}
+	return p, err
+}
+
+// preview is the first step.
+func (s *Sites) preview(ctx context.Context, v *catalog.View, site *catalog.SiteView, m *perdurepb.PromoteSiteRequest) (*plan, error) {
+	p, err := s.survey(ctx, v, site)
+	if err != nil {
+		return nil, err
 	}
 	var heard catalog.Promotions
-	for _, t := range slices.AppendSeq(slices.Collect(maps.Values(answers)), maps.Values(others)) {
+	for _, t := range slices.AppendSeq(slices.Collect(maps.Values(p.answers)), maps.Values(p.others)) {
 		heard = heard.Join(t.Heard)
 	}
 	unchanged := heard == p.view.Promotions && p.allSettled()
-	if unchanged && p.view.KeepsRealm(p.site) && p.anyone(func(t testimony) bool { return t.LeadsRealm }) {
+	stranded := slices.ContainsFunc(slices.Collect(withSites(p.view)), p.stranded)
+	if unchanged && !stranded && p.view.KeepsRealm(p.site) && p.anyone(func(t testimony) bool { return t.LeadsRealm }) {
 		p.next, p.report = p.view, &perdurepb.PromoteSiteResponse{Realm: p.view.Realm.Name, Promotion: heard.Number(), Already: true, Missing: p.missing()}
-		return p, others, nil
+		return p, nil
 	}
 	onlyWaits := unchanged && p.anyone(func(t testimony) bool { return t.Waits })
-	for _, name := range slices.Sorted(maps.Keys(others)) {
+	for _, name := range slices.Sorted(maps.Keys(p.others)) {
 		// A leader that has not heard of a pledge yet is about to stop.
-		if t := others[name]; (t.LeadsRealm || len(t.Leads) > 0) && t.Has == heard && !onlyWaits {
-			return nil, nil, fmt.Errorf("site %s is not lost: its server %s answers, and leads; perdure site switch %s moves the work without a loss", v.Sites[1-site.Index].Name, name, site.Name)
+		if t := p.others[name]; (t.LeadsRealm || len(t.Leads) > 0) && t.Has == heard && !onlyWaits {
+			return nil, fmt.Errorf("site %s is not lost: its server %s answers, and leads; %s", v.Sites[1-site.Index].Name, name, p.instead())
 		}
 	}
 	if err := p.decide(p.view.NextPromotion(heard, site.Index, p.forgetful()), m.GetRelease()); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	if m.GetConfirm() != "" && !m.GetRelease() {
 		err = p.unreleased()
 	}
-	return p, others, err
+	return p, err
+}
+
+// instead names the command that helps while a part of the other site works.
+func (p *plan) instead() string {
+	for c := range withSites(p.view) {
+		_, there := hosted.Lacking(c.Services, func(svc *catalog.ServiceView) bool { _, ok := p.others[svc.ServerName]; return ok })
+		if c.Active != p.site.Name && !there || c.Active == p.site.Name && c.Switching && !p.standbysAnswer(c) {
+			return fmt.Sprintf("if the servers of cluster %s there are lost, run perdure site promote %s --cluster %[1]s", c.Defined(), p.site.Name)
+		}
+	}
+	return "perdure site switch " + p.site.Name + " moves the work without a loss"
 }
 
 // promote takes the other steps, and returns the plan that it has carried out.
@@ -121,6 +167,7 @@ func (s *Sites) promote(ctx context.Context, preview *plan, release bool) (*plan
 	answers, refusals := s.askAll(ctx, preview.view, slices.Collect(maps.Keys(preview.answers)), survey{Logs: true, Pledge: &pledge})
 	p, err := newPlan(preview.site, answers)
 	if err == nil {
+		p.others = preview.others
 		err = p.decide(pledge.Promotions, release)
 	}
 	if err == nil && !release {
@@ -145,14 +192,13 @@ func (s *Sites) promote(ctx context.Context, preview *plan, release bool) (*plan
 	return p, nil
 }
 
-// awaitServing waits until the realm and all clusters with sites have leaders in the promoted site. met says that
-// the other site has answered.
-func (s *Sites) awaitServing(ctx context.Context, p *plan, met bool) error {
+// awaitServing waits until the realm and all clusters with sites have leaders in the promoted site.
+func (s *Sites) awaitServing(ctx context.Context, p *plan) error {
 	for {
 		if !p.next.Promotions.Covers(s.Realm.Heard()) {
 			return fmt.Errorf("server %s has heard of another promotion meanwhile; see perdure status, and repeat the command if this site is to continue", s.Process.Name)
 		}
-		why, final := s.lacks(ctx, p, met)
+		why, final := s.lacks(ctx, p)
 		if why == "" {
 			return nil
 		}
@@ -163,12 +209,12 @@ func (s *Sites) awaitServing(ctx context.Context, p *plan, met bool) error {
 }
 
 // lacks returns what does not serve yet, or "". final says that an operator must act.
-func (s *Sites) lacks(ctx context.Context, p *plan, met bool) (why string, final bool) {
+func (s *Sites) lacks(ctx context.Context, p *plan) (why string, final bool) {
 	const advice = "; see perdure status, and repeat the command if that lasts"
 	v := s.Realm.View()
 	answers, _ := s.askAll(ctx, v, slices.Collect(maps.Keys(p.answers)), survey{})
 	var serving, held []uint64
-	leader := false
+	leader := p.only != "" // it may be in the other site
 	for _, t := range answers {
 		if t.Has == p.next.Promotions {
 			leader, serving, held = leader || t.LeadsRealm, append(serving, t.Serves...), append(held, t.Held...)
@@ -179,9 +225,13 @@ func (s *Sites) lacks(ctx context.Context, p *plan, met bool) (why string, final
 	}
 	for c := range withSites(v) {
 		switch {
-		case !met && slices.Contains(held, c.ID):
-			return fmt.Sprintf("cluster %s has standby: sync, and confirms nothing without site %s; run perdure site release %[2]s", c.Name, c.StandbySite), true
-		case c.Beginning != nil || !slices.Contains(serving, c.ID):
+		case p.only != "" && c.Defined() != p.only:
+		case slices.Contains(held, c.ID):
+			why = fmt.Sprintf("cluster %s has standby: sync, and confirms nothing without site %s; run perdure site release %[2]s", c.Name, c.StandbySite)
+			if !p.standbysAnswer(c) && (p.only == "" || p.report.GetAlready()) { // the promotion of one cluster has just released it
+				return why, true
+			}
+		case c.Beginning != nil || c.StateHash != "" || !slices.Contains(serving, c.ID):
 			why = "cluster " + c.Name + " does not serve yet" + advice
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"maps"
 	"slices"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/datadir"
 	"github.com/perdure/perdure/server/peers"
+	"github.com/perdure/perdure/server/service"
 )
 
 // surveyCall is how a promoter asks the other servers.
@@ -28,6 +30,8 @@ const (
 type survey struct {
 	Logs   bool            `json:"logs,omitempty"`   // asks for the view and the logs too
 	Pledge *datadir.Pledge `json:"pledge,omitempty"` // the server pledges before it answers
+	// End has the revisions of switches, by cluster. The server ends its standbys of these before it answers.
+	End map[uint64]uint64 `json:"end,omitempty"`
 }
 
 // testimony is the answer.
@@ -40,10 +44,20 @@ type testimony struct {
 	Leads  []uint64 `json:"leads,omitempty"`
 	Serves []uint64 `json:"serves,omitempty"` // it leads them, and they have their stores
 	Held   []uint64 `json:"held,omitempty"`   // it is elected, and lacks the standbys
+	// SetsAside has those of which it keeps a copy from before a promotion that is not in a file yet.
+	SetsAside []uint64 `json:"sets_aside,omitempty"`
+	// Releases are those of its view, by cluster.
+	Releases map[uint64]uint64 `json:"releases,omitempty"`
+	Ends     bool              `json:"ends,omitempty"` // it knows survey.End
 
 	View  []byte                     `json:"view,omitempty"`
 	Epoch uint16                     `json:"epoch,omitempty"` // of the realm group
 	Logs  map[uint64][]promotion.Log `json:"logs,omitempty"`  // by cluster
+}
+
+// elected reports whether the server has won the election of a cluster.
+func (t testimony) elected(cluster uint64) bool {
+	return slices.Contains(t.Leads, cluster) || slices.Contains(t.Held, cluster)
 }
 
 // askAll asks some servers, and returns the answers by name. refusals are the errors with which servers have answered.
@@ -84,6 +98,11 @@ func (s *Sites) onSurvey(ctx context.Context, m survey) (t testimony, err error)
 	if err := errors.Join(s.Realm.Colleague(ctx), s.Realm.Forming()); err != nil {
 		return t, err
 	}
+	if len(m.End) > 0 {
+		if err := s.endStandbys(ctx, m.End); err != nil {
+			return t, err
+		}
+	}
 	if m.Pledge == nil {
 		return s.testify(ctx, m), nil
 	}
@@ -94,10 +113,14 @@ func (s *Sites) onSurvey(ctx context.Context, m survey) (t testimony, err error)
 func (s *Sites) testify(ctx context.Context, m survey) testimony {
 	v, g := s.Realm.View(), s.Realm.Group()
 	t := testimony{Heard: s.Realm.Heard(), Has: v.Promotions, Waits: s.Realm.Waits(), LeadsRealm: g != nil && g.Leads()}
+	t.Releases, t.Ends = map[uint64]uint64{}, true
 	if m.Logs {
 		t.View, t.Epoch, t.Logs = v.Encode(), s.Realm.GroupEpoch(), map[uint64][]promotion.Log{}
 	}
 	for c := range withSites(v) {
+		if t.Releases[c.ID] = c.Releases; m.Logs && s.Repair.SetsAside(v, c.Defined()) {
+			t.SetsAside = append(t.SetsAside, c.ID)
+		}
 		if h := s.Services.LeaderHere(c.ID); h != nil {
 			if t.Leads = append(t.Leads, c.ID); h.Epoch == c.Epoch && h.Defined() {
 				t.Serves = append(t.Serves, c.ID)
@@ -119,32 +142,44 @@ func (s *Sites) testify(ctx context.Context, m survey) testimony {
 func (s *Sites) describe(ctx context.Context, c *catalog.ClusterView, svc catalog.ServiceView) promotion.Log {
 	replica := s.Seats.Replica(c.ID, svc.ReplicaID)
 	l := promotion.Log{Seat: svc.ReplicaID, Remembers: replica != svc.ReplicaID || svc.Claimed && svc.Tag == s.Identity.Install}
-	d, err := s.readLog(ctx, c, svc, replica)
-	if err != nil && !errors.Is(err, cluster.ErrMayHaveForgotten) {
+	if err := s.readLog(ctx, c, svc, replica, &l); err != nil && !errors.Is(err, cluster.ErrMayHaveForgotten) {
 		s.Process.Logger.Warn("a promotion cannot use the copy of a service", "cluster", c.Name, "service", svc.Name, "err", err)
 	}
-	if err == nil && d.Admitted && d.Last > 0 {
-		l.Whole, l.Description = true, d
+	if !l.Whole && !l.Fenced {
+		files := s.States.Remains(c)
+		for _, name := range slices.Sorted(maps.Keys(files)) {
+			m := files[name]
+			l.Files = append(l.Files, promotion.File{Name: name, Hash: m.StateHash, Epoch: m.Epoch, Term: m.Term, Applied: m.Applied, Time: m.Time})
+		}
 	}
 	return l
 }
 
-// readLog returns an empty description if there is no copy.
-func (s *Sites) readLog(ctx context.Context, c *catalog.ClusterView, svc catalog.ServiceView, replica uint64) (cluster.Description, error) {
+// readLog completes l, if the service has a copy with which a cluster can continue.
+func (s *Sites) readLog(ctx context.Context, c *catalog.ClusterView, svc catalog.ServiceView, replica uint64, l *promotion.Log) error {
 	number := datadir.CopyID(c.ID, replica)
 	if there, err := s.Engines.Exists(svc.Durability, number); err != nil || !there {
-		return cluster.Description{}, err
+		return err
 	}
 	log, err := s.Engines.Open(svc.Durability, number)
+	fenced := log != nil && log.MayHaveForgotten() != nil
+	if fenced {
+		err = cluster.Replay(ctx, log, service.New()) // it may be fenced because of damage
+	}
 	if err != nil {
-		return cluster.Description{}, err
+		return err
 	}
+	d, err := cluster.Description{}, cluster.ErrStopped
 	if h := s.Services.At(c.ID, svc.ReplicaID); h != nil && h.Running() && h.Replica == replica {
-		if d, err := h.Group.Describe(ctx); !errors.Is(err, cluster.ErrStopped) {
-			return d, err
-		}
+		d, err = h.Group.Describe(ctx)
 	}
-	return cluster.Describe(log, replica)
+	if errors.Is(err, cluster.ErrStopped) {
+		d, err = cluster.Describe(log, replica)
+	}
+	if err == nil && d.Admitted && d.Last > 0 {
+		l.Description, l.Whole, l.Fenced, l.Astray, l.Ended = d, !fenced, fenced, log.Astray(), log.GaveUp()
+	}
+	return err
 }
 
 // withSites yields the clusters of a view that have sites.

@@ -166,7 +166,8 @@ func absent(c *catalog.ClusterView, answers hosted.Answers) string {
 		return fmt.Sprintf("cluster %s needs a majority of its services in site %s, and these servers do not answer: %s; start them, or mend the network", c.Name, c.StandbySite, serversOf(lacking))
 	}
 	if lacking, majority := hosted.Lacking(c.Services, answered); !majority && !c.Switching {
-		return fmt.Sprintf("a switch needs both sites, and these servers of cluster %s in site %s do not answer: %s; if the site is gone, see perdure site promote --help", c.Name, c.Active, serversOf(lacking))
+		return fmt.Sprintf("a switch needs both sites, and these servers of cluster %s in site %s do not answer: %s; if they are lost, run perdure site promote %s --cluster %s",
+			c.Name, c.Active, serversOf(lacking), c.StandbySite, c.Defined())
 	}
 	return ""
 }

@@ -66,7 +66,7 @@ func (s *States) markOlder(m loadedState) {
 	loaded := stateAge{Found: true, savedAt: m.savedAt, Hash: m.Hash}
 	list, _ := s.savedFiles(m.Cluster)
 	for _, f := range list {
-		if f.age().compare(loaded) > 0 {
+		if f.age().compare(loaded) > 0 || IsOfSite(f.name) {
 			continue
 		}
 		if _, err := s.dir.markLoaded(f.name); err != nil {

@@ -45,7 +45,8 @@ func (s *States) savedFiles(cluster string) (list []*savedFile, bad []string) {
 	}
 	want := s.wanted(cluster)
 	for _, e := range entries {
-		if !e.Type().IsRegular() || !strings.HasSuffix(e.Name(), stateSuffix) || checkName(e.Name()) != nil {
+		promoted := want != "" && IsOfSite(e.Name()) // see Remains
+		if !e.Type().IsRegular() || !strings.HasSuffix(e.Name(), stateSuffix) && !promoted || checkName(e.Name()) != nil {
 			continue
 		}
 		f, err := s.openSaved(e.Name())

@@ -1050,14 +1050,15 @@ func (x *ResolveSubjectsResponse) GetSubjects() []string {
 
 // StoreState is what the leader of a store's cluster knows of it.
 type StoreState struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Term          uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
-	Epoch         uint32                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"` // the cluster begins the next one when it is formed again
-	Suspended     bool                   `protobuf:"varint,3,opt,name=suspended,proto3" json:"suspended,omitempty"`
-	ReadOnly      bool                   `protobuf:"varint,4,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
-	ReadOnlyWhy   string                 `protobuf:"bytes,5,opt,name=read_only_why,json=readOnlyWhy,proto3" json:"read_only_why,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Term           uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
+	Epoch          uint32                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"` // the cluster begins the next one when it is formed again
+	Suspended      bool                   `protobuf:"varint,3,opt,name=suspended,proto3" json:"suspended,omitempty"`
+	ReadOnly       bool                   `protobuf:"varint,4,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
+	ReadOnlyWhy    string                 `protobuf:"bytes,5,opt,name=read_only_why,json=readOnlyWhy,proto3" json:"read_only_why,omitempty"`
+	LosslessEpochs uint32                 `protobuf:"varint,6,opt,name=lossless_epochs,json=losslessEpochs,proto3" json:"lossless_epochs,omitempty"` // a lossless promotion has raised the epoch by so many
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *StoreState) Reset() {
@@ -1123,6 +1124,13 @@ func (x *StoreState) GetReadOnlyWhy() string {
 		return x.ReadOnlyWhy
 	}
 	return ""
+}
+
+func (x *StoreState) GetLosslessEpochs() uint32 {
+	if x != nil {
+		return x.LosslessEpochs
+	}
+	return 0
 }
 
 // RepliesRequest is a client's frame of Inbox or Reply. The first frame has the endpoint. Empty
@@ -9257,11 +9265,16 @@ type ClusterSites struct {
 	Standbys   uint32                 `protobuf:"varint,13,opt,name=standbys,proto3" json:"standbys,omitempty"`                       // services in the standby site
 	StandbysUp uint32                 `protobuf:"varint,14,opt,name=standbys_up,json=standbysUp,proto3" json:"standbys_up,omitempty"` // of these: they answer the leader
 	// What a majority of the standby services lacks.
-	LagEntries    uint64 `protobuf:"varint,15,opt,name=lag_entries,json=lagEntries,proto3" json:"lag_entries,omitempty"`
-	LagMessages   uint64 `protobuf:"varint,16,opt,name=lag_messages,json=lagMessages,proto3" json:"lag_messages,omitempty"`
-	LagBytes      uint64 `protobuf:"varint,17,opt,name=lag_bytes,json=lagBytes,proto3" json:"lag_bytes,omitempty"`
-	LagMs         uint64 `protobuf:"varint,18,opt,name=lag_ms,json=lagMs,proto3" json:"lag_ms,omitempty"`             // the age of the oldest entry that it lacks
-	LastEntry     int64  `protobuf:"varint,19,opt,name=last_entry,json=lastEntry,proto3" json:"last_entry,omitempty"` // cluster time of the last entry that it has, ns since 1970; 0: not known
+	LagEntries   uint64 `protobuf:"varint,15,opt,name=lag_entries,json=lagEntries,proto3" json:"lag_entries,omitempty"`
+	LagMessages  uint64 `protobuf:"varint,16,opt,name=lag_messages,json=lagMessages,proto3" json:"lag_messages,omitempty"`
+	LagBytes     uint64 `protobuf:"varint,17,opt,name=lag_bytes,json=lagBytes,proto3" json:"lag_bytes,omitempty"`
+	LagMs        uint64 `protobuf:"varint,18,opt,name=lag_ms,json=lagMs,proto3" json:"lag_ms,omitempty"`                      // the age of the oldest entry that it lacks
+	LastEntry    int64  `protobuf:"varint,19,opt,name=last_entry,json=lastEntry,proto3" json:"last_entry,omitempty"`          // cluster time of the last entry that it has, ns since 1970; 0: not known
+	LagEstimated bool   `protobuf:"varint,20,opt,name=lag_estimated,json=lagEstimated,proto3" json:"lag_estimated,omitempty"` // lag_messages and lag_bytes are from a sample; otherwise they are upper bounds
+	Copying      bool   `protobuf:"varint,21,opt,name=copying,proto3" json:"copying,omitempty"`                               // it needs a whole new copy, or is getting one
+	// The verdict on all of the above. Release 0.3.0 sends none.
+	State         string `protobuf:"bytes,22,opt,name=state,proto3" json:"state,omitempty"` // such as "protected" or "copying"
+	Loses         string `protobuf:"bytes,23,opt,name=loses,proto3" json:"loses,omitempty"` // what a promotion would lose now, in words
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9429,6 +9442,34 @@ func (x *ClusterSites) GetLastEntry() int64 {
 	return 0
 }
 
+func (x *ClusterSites) GetLagEstimated() bool {
+	if x != nil {
+		return x.LagEstimated
+	}
+	return false
+}
+
+func (x *ClusterSites) GetCopying() bool {
+	if x != nil {
+		return x.Copying
+	}
+	return false
+}
+
+func (x *ClusterSites) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *ClusterSites) GetLoses() string {
+	if x != nil {
+		return x.Loses
+	}
+	return ""
+}
+
 type SwitchSiteRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Site          string                 `protobuf:"bytes,1,opt,name=site,proto3" json:"site,omitempty"`
@@ -9574,12 +9615,14 @@ func (x *SwitchSiteResponse) GetWarnings() []string {
 }
 
 type PromoteSiteRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Site          string                 `protobuf:"bytes,1,opt,name=site,proto3" json:"site,omitempty"`
-	Confirm       string                 `protobuf:"bytes,2,opt,name=confirm,proto3" json:"confirm,omitempty"`  // the name of the realm; empty: only report what would happen
-	Release       bool                   `protobuf:"varint,3,opt,name=release,proto3" json:"release,omitempty"` // also promote clusters with standby: sync that may lose confirmed messages
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Site           string                 `protobuf:"bytes,1,opt,name=site,proto3" json:"site,omitempty"`
+	Confirm        string                 `protobuf:"bytes,2,opt,name=confirm,proto3" json:"confirm,omitempty"`                                     // the name of the realm; empty: only report what would happen
+	Release        bool                   `protobuf:"varint,3,opt,name=release,proto3" json:"release,omitempty"`                                    // also promote clusters with standby: sync that may lose confirmed messages
+	Cluster        string                 `protobuf:"bytes,4,opt,name=cluster,proto3" json:"cluster,omitempty"`                                     // only this cluster; the realm stays where it is
+	ConfirmCluster string                 `protobuf:"bytes,5,opt,name=confirm_cluster,json=confirmCluster,proto3" json:"confirm_cluster,omitempty"` // with cluster, in place of confirm: release 0.3.0 would promote the whole site
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *PromoteSiteRequest) Reset() {
@@ -9633,6 +9676,20 @@ func (x *PromoteSiteRequest) GetRelease() bool {
 	return false
 }
 
+func (x *PromoteSiteRequest) GetCluster() string {
+	if x != nil {
+		return x.Cluster
+	}
+	return ""
+}
+
+func (x *PromoteSiteRequest) GetConfirmCluster() string {
+	if x != nil {
+		return x.ConfirmCluster
+	}
+	return ""
+}
+
 type PromoteSiteResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Realm         string                 `protobuf:"bytes,1,opt,name=realm,proto3" json:"realm,omitempty"`
@@ -9642,6 +9699,7 @@ type PromoteSiteResponse struct {
 	Clusters      []*PromotedCluster     `protobuf:"bytes,5,rep,name=clusters,proto3" json:"clusters,omitempty"`
 	Warnings      []string               `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	Missing       []string               `protobuf:"bytes,7,rep,name=missing,proto3" json:"missing,omitempty"` // servers of the site that take no part
+	Cluster       string                 `protobuf:"bytes,8,opt,name=cluster,proto3" json:"cluster,omitempty"` // as in the request
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9725,6 +9783,13 @@ func (x *PromoteSiteResponse) GetMissing() []string {
 	return nil
 }
 
+func (x *PromoteSiteResponse) GetCluster() string {
+	if x != nil {
+		return x.Cluster
+	}
+	return ""
+}
+
 // PromotedCluster says with what a cluster, or a part of it, continues after a promotion.
 type PromotedCluster struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -9737,6 +9802,9 @@ type PromotedCluster struct {
 	Lossless      bool                   `protobuf:"varint,7,opt,name=lossless,proto3" json:"lossless,omitempty"`                            // it has all that was confirmed
 	Sync          bool                   `protobuf:"varint,8,opt,name=sync,proto3" json:"sync,omitempty"`                                    // the definition has standby: sync
 	NeedsRelease  string                 `protobuf:"bytes,9,opt,name=needs_release,json=needsRelease,proto3" json:"needs_release,omitempty"` // why it needs PromoteSiteRequest.release; empty: it does not
+	File          string                 `protobuf:"bytes,10,opt,name=file,proto3" json:"file,omitempty"`                                    // source has no log, and the cluster begins with this file of its server
+	Doubt         string                 `protobuf:"bytes,11,opt,name=doubt,proto3" json:"doubt,omitempty"`                                  // why it is not lossless
+	Loses         string                 `protobuf:"bytes,12,opt,name=loses,proto3" json:"loses,omitempty"`                                  // the verdict on all of the above, in words
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9830,6 +9898,27 @@ func (x *PromotedCluster) GetSync() bool {
 func (x *PromotedCluster) GetNeedsRelease() string {
 	if x != nil {
 		return x.NeedsRelease
+	}
+	return ""
+}
+
+func (x *PromotedCluster) GetFile() string {
+	if x != nil {
+		return x.File
+	}
+	return ""
+}
+
+func (x *PromotedCluster) GetDoubt() string {
+	if x != nil {
+		return x.Doubt
+	}
+	return ""
+}
+
+func (x *PromotedCluster) GetLoses() string {
+	if x != nil {
+		return x.Loses
 	}
 	return ""
 }
@@ -13860,6 +13949,7 @@ type OldState struct {
 	SetAside      bool                   `protobuf:"varint,4,opt,name=set_aside,json=setAside,proto3" json:"set_aside,omitempty"` // it may have messages that the cluster lost; otherwise an epoch began with it
 	Cluster       string                 `protobuf:"bytes,5,opt,name=cluster,proto3" json:"cluster,omitempty"`                    // whose state it is
 	Stores        []string               `protobuf:"bytes,6,rep,name=stores,proto3" json:"stores,omitempty"`
+	Lossless      bool                   `protobuf:"varint,17,opt,name=lossless,proto3" json:"lossless,omitempty"` // with set_aside: the cluster has lost no confirmed message of it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -13934,6 +14024,13 @@ func (x *OldState) GetStores() []string {
 		return x.Stores
 	}
 	return nil
+}
+
+func (x *OldState) GetLossless() bool {
+	if x != nil {
+		return x.Lossless
+	}
+	return false
 }
 
 type ServiceStatus struct {
@@ -17091,14 +17188,15 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\bsubjects\x18\x01 \x03(\tR\bsubjects\"Q\n" +
 	"\x17ResolveSubjectsResponse\x12\x1a\n" +
 	"\bendpoint\x18\x01 \x01(\tR\bendpoint\x12\x1a\n" +
-	"\bsubjects\x18\x02 \x03(\tR\bsubjects\"\x95\x01\n" +
+	"\bsubjects\x18\x02 \x03(\tR\bsubjects\"\xbe\x01\n" +
 	"\n" +
 	"StoreState\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\rR\x05epoch\x12\x1c\n" +
 	"\tsuspended\x18\x03 \x01(\bR\tsuspended\x12\x1b\n" +
 	"\tread_only\x18\x04 \x01(\bR\breadOnly\x12\"\n" +
-	"\rread_only_why\x18\x05 \x01(\tR\vreadOnlyWhy\"\xb7\x01\n" +
+	"\rread_only_why\x18\x05 \x01(\tR\vreadOnlyWhy\x12'\n" +
+	"\x0flossless_epochs\x18\x06 \x01(\rR\x0elosslessEpochs\"\xb7\x01\n" +
 	"\x0eRepliesRequest\x12\x1a\n" +
 	"\bendpoint\x18\x01 \x01(\tR\bendpoint\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\fR\x06secret\x12\x1a\n" +
@@ -17815,7 +17913,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x04core\x18\x02 \x01(\bR\x04core\x12\x18\n" +
 	"\aanswers\x18\x03 \x01(\bR\aanswers\x12\x16\n" +
 	"\x06client\x18\x04 \x01(\tR\x06client\x12\x18\n" +
-	"\aproblem\x18\x05 \x01(\tR\aproblem\"\xa4\x04\n" +
+	"\aproblem\x18\x05 \x01(\tR\aproblem\"\x8f\x05\n" +
 	"\fClusterSites\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x17\n" +
 	"\apart_of\x18\x02 \x01(\tR\x06partOf\x12\x16\n" +
@@ -17840,7 +17938,11 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\tlag_bytes\x18\x11 \x01(\x04R\blagBytes\x12\x15\n" +
 	"\x06lag_ms\x18\x12 \x01(\x04R\x05lagMs\x12\x1d\n" +
 	"\n" +
-	"last_entry\x18\x13 \x01(\x03R\tlastEntry\"\x91\x01\n" +
+	"last_entry\x18\x13 \x01(\x03R\tlastEntry\x12#\n" +
+	"\rlag_estimated\x18\x14 \x01(\bR\flagEstimated\x12\x18\n" +
+	"\acopying\x18\x15 \x01(\bR\acopying\x12\x14\n" +
+	"\x05state\x18\x16 \x01(\tR\x05state\x12\x14\n" +
+	"\x05loses\x18\x17 \x01(\tR\x05loses\"\x91\x01\n" +
 	"\x11SwitchSiteRequest\x12\x12\n" +
 	"\x04site\x18\x01 \x01(\tR\x04site\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x17\n" +
@@ -17852,11 +17954,13 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x12\x1a\n" +
 	"\bclusters\x18\x02 \x03(\tR\bclusters\x12\x12\n" +
 	"\x04core\x18\x03 \x03(\tR\x04core\x12\x1a\n" +
-	"\bwarnings\x18\x04 \x03(\tR\bwarnings\"\\\n" +
+	"\bwarnings\x18\x04 \x03(\tR\bwarnings\"\x9f\x01\n" +
 	"\x12PromoteSiteRequest\x12\x12\n" +
 	"\x04site\x18\x01 \x01(\tR\x04site\x12\x18\n" +
 	"\aconfirm\x18\x02 \x01(\tR\aconfirm\x12\x18\n" +
-	"\arelease\x18\x03 \x01(\bR\arelease\"\xee\x01\n" +
+	"\arelease\x18\x03 \x01(\bR\arelease\x12\x18\n" +
+	"\acluster\x18\x04 \x01(\tR\acluster\x12'\n" +
+	"\x0fconfirm_cluster\x18\x05 \x01(\tR\x0econfirmCluster\"\x88\x02\n" +
 	"\x13PromoteSiteResponse\x12\x14\n" +
 	"\x05realm\x18\x01 \x01(\tR\x05realm\x12\x1c\n" +
 	"\tpromotion\x18\x02 \x01(\x04R\tpromotion\x12\x1a\n" +
@@ -17864,7 +17968,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\aalready\x18\x04 \x01(\bR\aalready\x127\n" +
 	"\bclusters\x18\x05 \x03(\v2\x1b.perdure.v1.PromotedClusterR\bclusters\x12\x1a\n" +
 	"\bwarnings\x18\x06 \x03(\tR\bwarnings\x12\x18\n" +
-	"\amissing\x18\a \x03(\tR\amissing\"\x8c\x02\n" +
+	"\amissing\x18\a \x03(\tR\amissing\x12\x18\n" +
+	"\acluster\x18\b \x01(\tR\acluster\"\xcc\x02\n" +
 	"\x0fPromotedCluster\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1c\n" +
 	"\tcontinues\x18\x02 \x01(\bR\tcontinues\x12\x16\n" +
@@ -17876,7 +17981,11 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"last_entry\x18\x06 \x01(\x03R\tlastEntry\x12\x1a\n" +
 	"\blossless\x18\a \x01(\bR\blossless\x12\x12\n" +
 	"\x04sync\x18\b \x01(\bR\x04sync\x12#\n" +
-	"\rneeds_release\x18\t \x01(\tR\fneedsRelease\"B\n" +
+	"\rneeds_release\x18\t \x01(\tR\fneedsRelease\x12\x12\n" +
+	"\x04file\x18\n" +
+	" \x01(\tR\x04file\x12\x14\n" +
+	"\x05doubt\x18\v \x01(\tR\x05doubt\x12\x14\n" +
+	"\x05loses\x18\f \x01(\tR\x05loses\"B\n" +
 	"\x12ReleaseSiteRequest\x12\x12\n" +
 	"\x04site\x18\x01 \x01(\tR\x04site\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\"M\n" +
@@ -18207,14 +18316,15 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\vlevel_waits\x18\x0f \x01(\tR\n" +
 	"levelWaits\x12\x17\n" +
 	"\apart_of\x18\x15 \x01(\tR\x06partOf\x12.\n" +
-	"\x05sites\x18\x16 \x01(\v2\x18.perdure.v1.ClusterSitesR\x05sites\"\x9f\x01\n" +
+	"\x05sites\x18\x16 \x01(\v2\x18.perdure.v1.ClusterSitesR\x05sites\"\xbb\x01\n" +
 	"\bOldState\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\tR\x04file\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12\x1a\n" +
 	"\bmessages\x18\x03 \x01(\x04R\bmessages\x12\x1b\n" +
 	"\tset_aside\x18\x04 \x01(\bR\bsetAside\x12\x18\n" +
 	"\acluster\x18\x05 \x01(\tR\acluster\x12\x16\n" +
-	"\x06stores\x18\x06 \x03(\tR\x06stores\"\xda\x03\n" +
+	"\x06stores\x18\x06 \x03(\tR\x06stores\x12\x1a\n" +
+	"\blossless\x18\x11 \x01(\bR\blossless\"\xda\x03\n" +
 	"\rServiceStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06server\x18\x02 \x01(\tR\x06server\x12\x14\n" +

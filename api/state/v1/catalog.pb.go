@@ -3199,6 +3199,7 @@ type CatalogFormAgain struct {
 	Missing       []uint64               `protobuf:"varint,4,rep,packed,name=missing,proto3" json:"missing,omitempty"`              // replicas whose servers are missing, by their present ids
 	Replicas      []uint64               `protobuf:"varint,5,rep,packed,name=replicas,proto3" json:"replicas,omitempty"`            // all present ones; with others, the command is refused
 	Suspended     bool                   `protobuf:"varint,6,opt,name=suspended,proto3" json:"suspended,omitempty"`                 // the cluster stays suspended when it has its state
+	Lossless      bool                   `protobuf:"varint,7,opt,name=lossless,proto3" json:"lossless,omitempty"`                   // that state has all that was confirmed; from level 2 on
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3271,6 +3272,13 @@ func (x *CatalogFormAgain) GetReplicas() []uint64 {
 func (x *CatalogFormAgain) GetSuspended() bool {
 	if x != nil {
 		return x.Suspended
+	}
+	return false
+}
+
+func (x *CatalogFormAgain) GetLossless() bool {
+	if x != nil {
+		return x.Lossless
 	}
 	return false
 }
@@ -4115,18 +4123,19 @@ type CatalogCluster struct {
 	Replicas      []*CatalogReplica      `protobuf:"bytes,5,rep,name=replicas,proto3" json:"replicas,omitempty"`
 	Stores        []*CatalogStore        `protobuf:"bytes,6,rep,name=stores,proto3" json:"stores,omitempty"`
 	Claims        []*CatalogClaimed      `protobuf:"bytes,7,rep,name=claims,proto3" json:"claims,omitempty"`
-	Epoch         uint32                 `protobuf:"varint,8,opt,name=epoch,proto3" json:"epoch,omitempty"`                           // how often the group was formed again
-	StateHash     string                 `protobuf:"bytes,9,opt,name=state_hash,json=stateHash,proto3" json:"state_hash,omitempty"`   // of the saved state that this epoch begins with, until the cluster has it
-	Resizing      uint64                 `protobuf:"varint,10,opt,name=resizing,proto3" json:"resizing,omitempty"`                    // revision whose services the group does not have yet; 0: it has them
-	Leaving       []*CatalogLeaving      `protobuf:"bytes,11,rep,name=leaving,proto3" json:"leaving,omitempty"`                       // until then
-	Suspended     bool                   `protobuf:"varint,12,opt,name=suspended,proto3" json:"suspended,omitempty"`                  // with state_hash: the cluster stays suspended when it has that state
-	EpochBase     uint32                 `protobuf:"varint,20,opt,name=epoch_base,json=epochBase,proto3" json:"epoch_base,omitempty"` // is added to the floors for the epochs of its stores
-	Active        uint32                 `protobuf:"varint,30,opt,name=active,proto3" json:"active,omitempty"`                        // 1 + the index of its active site; 0: it has no sites
-	Switching     bool                   `protobuf:"varint,31,opt,name=switching,proto3" json:"switching,omitempty"`                  // with resizing: the votes move to that site
-	Releases      uint64                 `protobuf:"varint,32,opt,name=releases,proto3" json:"releases,omitempty"`                    // rises with each CatalogRelease
-	Promoted      uint64                 `protobuf:"varint,33,opt,name=promoted,proto3" json:"promoted,omitempty"`                    // the number of the last promotion that gave it a new epoch
-	Beginning     *CatalogBeginning      `protobuf:"bytes,34,opt,name=beginning,proto3" json:"beginning,omitempty"`                   // if the present epoch began in place
-	BornSync      bool                   `protobuf:"varint,35,opt,name=born_sync,json=bornSync,proto3" json:"born_sync,omitempty"`    // its group began with standby: sync, and has had neither a release nor a promotion
+	Epoch         uint32                 `protobuf:"varint,8,opt,name=epoch,proto3" json:"epoch,omitempty"`                                              // how often the group was formed again
+	StateHash     string                 `protobuf:"bytes,9,opt,name=state_hash,json=stateHash,proto3" json:"state_hash,omitempty"`                      // of the saved state that this epoch begins with, until the cluster has it
+	Resizing      uint64                 `protobuf:"varint,10,opt,name=resizing,proto3" json:"resizing,omitempty"`                                       // revision whose services the group does not have yet; 0: it has them
+	Leaving       []*CatalogLeaving      `protobuf:"bytes,11,rep,name=leaving,proto3" json:"leaving,omitempty"`                                          // until then
+	Suspended     bool                   `protobuf:"varint,12,opt,name=suspended,proto3" json:"suspended,omitempty"`                                     // with state_hash: the cluster stays suspended when it has that state
+	EpochBase     uint32                 `protobuf:"varint,20,opt,name=epoch_base,json=epochBase,proto3" json:"epoch_base,omitempty"`                    // is added to the floors for the epochs of its stores
+	Active        uint32                 `protobuf:"varint,30,opt,name=active,proto3" json:"active,omitempty"`                                           // 1 + the index of its active site; 0: it has no sites
+	Switching     bool                   `protobuf:"varint,31,opt,name=switching,proto3" json:"switching,omitempty"`                                     // with resizing: the votes move to that site
+	Releases      uint64                 `protobuf:"varint,32,opt,name=releases,proto3" json:"releases,omitempty"`                                       // rises with each CatalogRelease
+	Promoted      uint64                 `protobuf:"varint,33,opt,name=promoted,proto3" json:"promoted,omitempty"`                                       // the number of the last promotion that gave it a new epoch
+	Beginning     *CatalogBeginning      `protobuf:"bytes,34,opt,name=beginning,proto3" json:"beginning,omitempty"`                                      // if the present epoch began in place
+	BornSync      bool                   `protobuf:"varint,35,opt,name=born_sync,json=bornSync,proto3" json:"born_sync,omitempty"`                       // its group began with standby: sync, and has had neither a release nor a promotion
+	LosslessSeats []uint64               `protobuf:"varint,36,rep,packed,name=lossless_seats,json=losslessSeats,proto3" json:"lossless_seats,omitempty"` // those of the epoch before, if a lossless CatalogFormAgain has ended it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4292,6 +4301,13 @@ func (x *CatalogCluster) GetBornSync() bool {
 		return x.BornSync
 	}
 	return false
+}
+
+func (x *CatalogCluster) GetLosslessSeats() []uint64 {
+	if x != nil {
+		return x.LosslessSeats
+	}
+	return nil
 }
 
 // CatalogBeginning says how a promotion continues the log of a cluster.
@@ -5248,7 +5264,7 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\acluster\x18\x01 \x01(\x04R\acluster\x12\x18\n" +
 	"\areplica\x18\x02 \x01(\x04R\areplica\x12\x16\n" +
 	"\x06server\x18\x03 \x01(\x04R\x06server\x12\x10\n" +
-	"\x03tag\x18\x04 \x01(\x04R\x03tag\"\xb5\x01\n" +
+	"\x03tag\x18\x04 \x01(\x04R\x03tag\"\xd1\x01\n" +
 	"\x10CatalogFormAgain\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\x04R\acluster\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\rR\x05epoch\x12\x1d\n" +
@@ -5256,7 +5272,8 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"state_hash\x18\x03 \x01(\tR\tstateHash\x12\x18\n" +
 	"\amissing\x18\x04 \x03(\x04R\amissing\x12\x1a\n" +
 	"\breplicas\x18\x05 \x03(\x04R\breplicas\x12\x1c\n" +
-	"\tsuspended\x18\x06 \x01(\bR\tsuspended\"Z\n" +
+	"\tsuspended\x18\x06 \x01(\bR\tsuspended\x12\x1a\n" +
+	"\blossless\x18\a \x01(\bR\blossless\"Z\n" +
 	"\x14CatalogReserveEpochs\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\x04R\acluster\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\rR\x05epoch\x12\x12\n" +
@@ -5325,7 +5342,7 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"definition\x18\x05 \x01(\v2#.perdure.state.v1.CatalogDefinitionR\n" +
 	"definition\x12\x14\n" +
 	"\x05delta\x18\x06 \x01(\fR\x05delta\x12\x14\n" +
-	"\x05moves\x18\a \x01(\bR\x05moves\"\xb8\x05\n" +
+	"\x05moves\x18\a \x01(\bR\x05moves\"\xdf\x05\n" +
 	"\x0eCatalogCluster\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -5348,7 +5365,8 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\breleases\x18  \x01(\x04R\breleases\x12\x1a\n" +
 	"\bpromoted\x18! \x01(\x04R\bpromoted\x12@\n" +
 	"\tbeginning\x18\" \x01(\v2\".perdure.state.v1.CatalogBeginningR\tbeginning\x12\x1b\n" +
-	"\tborn_sync\x18# \x01(\bR\bbornSync\"\x84\x02\n" +
+	"\tborn_sync\x18# \x01(\bR\bbornSync\x12%\n" +
+	"\x0elossless_seats\x18$ \x03(\x04R\rlosslessSeats\"\x84\x02\n" +
 	"\x10CatalogBeginning\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\x04R\x06source\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\x04R\x04last\x12\x12\n" +

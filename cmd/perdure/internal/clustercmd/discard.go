@@ -88,7 +88,9 @@ func showOldStates(p *cli.Program, cluster string, old []client.OldState) {
 	var rows [][]any
 	for _, f := range old {
 		what := "an epoch of the cluster began with it"
-		if f.SetAside {
+		if f.Lossless {
+			what = "the promotion lost nothing confirmed of it"
+		} else if f.SetAside {
 			what = "the cluster may have lost some of it"
 		}
 		rows = append(rows, []any{f.Server, f.File, cli.Grouped(f.Messages), cli.BytesText(f.Bytes), what})

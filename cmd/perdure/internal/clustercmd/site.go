@@ -90,6 +90,9 @@ func printSites(l *layout, all *client.Sites) {
 		if c.Leader == "" && !c.LastEntry.IsZero() {
 			l.say("site %s has cluster %s up to %s", cli.Cell(c.Standby), cli.Cell(c.Cluster), entryText(c.LastEntry))
 		}
+		if c.Leader != "" && !c.Protected && (c.Copying || 2*c.StandbysUp <= c.Standbys) {
+			l.say("in cluster %s, a promotion of site %s loses: %s", cli.Cell(c.Cluster), cli.Cell(c.Standby), usertext.Shown(c.Loses))
+		}
 	}
 	if all.Conflict != "" {
 		notes = append(notes, all.Conflict)
@@ -103,7 +106,7 @@ func printSites(l *layout, all *client.Sites) {
 func printStandbys(l *layout, clusters []client.ClusterSites) {
 	var rows [][]any
 	for _, c := range clusters {
-		row := []any{cli.Cell(c.Cluster), cli.Cell(c.Active), cli.Cell(c.Standby), protection(&c), "-", "-", "-", "-"}
+		row := []any{cli.Cell(c.Cluster), cli.Cell(c.Active), cli.Cell(c.Standby), c.State, "-", "-", "-", "-"}
 		if c.Leader != "" {
 			copy(row[4:], []any{fmt.Sprintf("%d of %d", c.StandbysUp, c.Standbys), cli.Grouped(c.LagMessages), cli.BytesText(c.LagBytes), fmt.Sprintf("%.1fs", c.Lag.Seconds())})
 		}
@@ -113,39 +116,18 @@ func printStandbys(l *layout, clusters []client.ClusterSites) {
 		{Title: "cluster", Elastic: true}, {Title: "active"}, {Title: "standby"}, {Title: "state"},
 		{Title: "standbys", Spare: 1}, {Title: "lag"}, {Title: "size", Spare: 2}, {Title: "behind"},
 	}, rows)
-	if slices.ContainsFunc(clusters, func(c client.ClusterSites) bool { return protection(&c) == "no leader" }) {
+	if slices.ContainsFunc(clusters, func(c client.ClusterSites) bool { return c.State == "no leader" }) {
 		l.say("perdure status says why a cluster has no leader")
 	}
 }
 
 // standbyText says the same as a row of printStandbys.
 func standbyText(c *client.ClusterSites) string {
-	text := fmt.Sprintf("active in site %s, standby in %s: %s", cli.Cell(c.Active), cli.Cell(c.Standby), protection(c))
+	text := fmt.Sprintf("active in site %s, standby in %s: %s", cli.Cell(c.Active), cli.Cell(c.Standby), c.State)
 	if c.Leader == "" {
 		return text
 	}
 	return fmt.Sprintf("%s; lag in messages %s, size %s, behind %.1fs", text, cli.Grouped(c.LagMessages), cli.BytesText(c.LagBytes), c.Lag.Seconds())
-}
-
-// protection says in a word what a cluster promises of its standby site now.
-func protection(c *client.ClusterSites) string {
-	switch {
-	case c.Waiting:
-		return "waiting"
-	case c.Beginning:
-		return "promoting"
-	case c.Switching:
-		return "switching"
-	case c.Leader == "":
-		return "no leader"
-	case !c.Sync:
-		return "async"
-	case c.Protected:
-		return "protected"
-	case c.Released:
-		return "released"
-	}
-	return "unprotected"
 }
 
 func entryText(at time.Time) string {

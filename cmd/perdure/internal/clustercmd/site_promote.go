@@ -22,21 +22,24 @@ func sitePromoteCommand(p *cli.Program) *cobra.Command {
 			"changes that this site lacks, unless it was protected by standby: sync, and not released. All locks\n" +
 			"are lost. The other site stops at its first contact, and sets its data aside for perdure site lost.\n\n" +
 			"The command first shows what each cluster continues with, and asks you to type the name of the\n" +
-			"realm. It refuses while a leader in the other site answers. Repeat it after an interruption.\n\n" +
+			"realm. It refuses while a leader in the other site answers. Repeat it after an interruption.\n" +
+			"If only the servers of one cluster are lost, and the realm has a leader, give --cluster.\n\n" +
 			"Make sure that the other site is down. If it is only cut off, it continues for its own clients\n" +
 			"with standby: async, or after perdure site release. That splits the brain.",
 		Example: "  perdure site promote west --dry-run\n" +
-			"  perdure site promote west --yes-lose-data shop",
+			"  perdure site promote west --yes-lose-data shop\n" +
+			"  perdure site promote west --cluster main",
 		Args: cli.OneArg("SITE"),
 	}
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
 	yes := cmd.Flags().String("yes-lose-data", "", "name of the realm, for scripts: do not ask")
-	release := cmd.Flags().Bool("release", false, "also promote clusters with standby: sync that may lose confirmed messages")
+	release := cmd.Flags().Bool("release", false, "also promote clusters that may lose confirmed messages in spite of standby: sync, or have no log")
+	cluster := cmd.Flags().String("cluster", "", "only this cluster; the realm and the other clusters stay where they are")
 	dryRun := cmd.Flags().Bool("dry-run", false, "only show what each cluster would continue with")
 	return conn.RunWork(func(ctx context.Context, c *client.Client, args []string) error {
 		site := args[0]
-		plan, err := c.Admin().PlanPromotion(ctx, site)
+		plan, err := c.Admin().PlanClusterPromotion(ctx, site, *cluster)
 		switch {
 		case err != nil:
 			return err
@@ -48,17 +51,27 @@ func sitePromoteCommand(p *cli.Program) *cobra.Command {
 			}
 		}
 		if i := slices.IndexFunc(plan.Clusters, func(c client.PromotedCluster) bool { return c.NeedsRelease != "" }); i >= 0 && !*release {
-			return cli.Failuref("SITE_REFUSED", "nothing was changed: cluster %s has standby: sync, but may lose confirmed messages; start the other site if you can, or add --release to accept that", cli.Cell(plan.Clusters[i].Cluster))
+			return cli.Failuref("SITE_REFUSED", "nothing was changed: cluster %s: %s; start the other site if you can, or add --release to accept that",
+				cli.Cell(plan.Clusters[i].Cluster), usertext.Shown(plan.Clusters[i].NeedsRelease))
 		}
 		if err := cli.Consent(p, cmd, "realm", plan.Realm, *yes); err != nil {
 			return err
 		}
-		done, err := c.Admin().PromoteSite(ctx, site, plan.Realm, *release)
+		if cmd.Flags().Changed("timeout") { // the servers finish the promotion all the same
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithTimeout(ctx, conn.Timeout)
+			defer cancel()
+		}
+		done, err := c.Admin().PromoteCluster(ctx, site, *cluster, plan.Realm, *release)
 		if err != nil {
 			return err
 		}
 		return p.Print(*output, done, func(w io.Writer) {
-			fmt.Fprintf(w, "site %s is active, with promotion %d; start the other site with its data when you can\n", cli.Cell(site), done.Number)
+			if done.Cluster != "" {
+				fmt.Fprintf(w, "cluster %s is active in site %s; start its other servers when you can\n", cli.Cell(done.Cluster), cli.Cell(site))
+			} else {
+				fmt.Fprintf(w, "site %s is active, with promotion %d; start the other site with its data when you can\n", cli.Cell(site), done.Number)
+			}
 			warn(p, slices.DeleteFunc(done.Warnings, func(text string) bool { return slices.Contains(plan.Warnings, text) })...)
 		})
 	})
@@ -69,25 +82,27 @@ func printPromotion(l *layout, site string, plan *client.Promotion) {
 	defer l.end()
 	var rows [][]any
 	for _, c := range plan.Clusters {
-		source, last, loses := cli.Cell(c.Source), "-", "all later changes"
+		source, last := cli.Cell(c.Source), "-"
 		if !c.LastEntry.IsZero() {
 			last = entryText(c.LastEntry)
 		}
 		switch {
 		case c.Continues:
-			source, loses = "its own data", "nothing"
+			source = "its own data"
 		case c.Source == "":
-			source, loses = "no data", "everything"
-		case c.Lossless:
-			loses = "nothing confirmed, unless released since"
+			source = "no data"
+		case c.File != "":
+			source = "a file of " + source
 		}
-		rows = append(rows, []any{cli.Cell(c.Cluster), source, last, loses})
+		rows = append(rows, []any{cli.Cell(c.Cluster), source, last, usertext.Shown(c.Loses)})
 	}
 	l.table([]cli.Column{{Title: "cluster", Elastic: true}, {Title: "continues with"}, {Title: "last change"}, {Title: "loses"}}, rows)
 	l.say("")
 	for _, c := range plan.Clusters {
 		if c.NeedsRelease != "" {
 			l.say("cluster %s needs --release: %s", cli.Cell(c.Cluster), usertext.Shown(c.NeedsRelease))
+		} else if c.Doubt != "" {
+			l.say("cluster %s: %s", cli.Cell(c.Cluster), usertext.Shown(c.Doubt))
 		}
 	}
 	if len(plan.Missing) > 0 {

@@ -17,6 +17,9 @@ const maxSkew = time.Second
 // judge checks what the servers say. version is that of this command.
 func (r *report) judge(e *examination, version string, now time.Time) {
 	var answered []client.Diagnosis
+	for _, text := range e.status.Problems { // such as a site that has missed a promotion
+		r.add("status", warning, "", "perdure status and perdure events say more", "%s", usertext.Shown(text))
+	}
 	for _, d := range e.servers {
 		if r.reach(e.status, d) {
 			answered = append(answered, d)
@@ -161,11 +164,13 @@ func rounded(d time.Duration) time.Duration {
 	return d.Round(unit)
 }
 
-// warnings adds the warnings of perdure status, except those that the checks ready and quorum report.
+// warnings adds the warnings of perdure status, except its problems and those that the checks ready and quorum report.
 func (r *report) warnings(s *client.Status) {
 	const advice = "perdure status and perdure events say more"
 	for _, text := range s.Warnings {
-		r.add("status", warning, "", advice, "%s", usertext.Shown(text))
+		if !slices.Contains(s.Problems, text) {
+			r.add("status", warning, "", advice, "%s", usertext.Shown(text))
+		}
 	}
 	for _, c := range s.Clusters {
 		for _, text := range c.Warnings {

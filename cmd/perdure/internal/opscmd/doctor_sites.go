@@ -21,10 +21,14 @@ func (r *report) sites(e *examination) {
 		switch s := c.Sites; {
 		case s == nil:
 			r.add("sites", note, "", "give it the key sites, if it must survive the loss of one", "cluster %s has no standby site", c.Name)
+		case s.Copying:
+			r.add("sites", warning, "", "start its servers, and wait until perdure site ls shows another state",
+				"site %s needs a new copy of cluster %s, so a promotion loses: %s", s.Standby, c.Name, s.Loses)
 		case !s.Sync:
 			r.add("sites", note, "", "if no confirmed message may be lost, use standby: sync", "cluster %s has standby: async: a promotion loses what site %s lacks", c.Name, s.Standby)
 		case s.Leader != "" && !s.Protected:
-			r.add("sites", warning, "", "do not promote that site before perdure site ls shows the cluster as protected", "site %s does not protect cluster %s now", s.Standby, c.Name)
+			r.add("sites", warning, "", "do not promote that site before perdure site ls shows the cluster as protected",
+				"site %s does not protect cluster %s now (%s), so a promotion loses: %s", s.Standby, c.Name, s.State, s.Loses)
 		}
 	}
 	for _, c := range e.realm.Clusters {

@@ -1,0 +1,87 @@
+package standby
+
+import (
+	"fmt"
+	"time"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/usertext"
+)
+
+// The states of a cluster with sites. docs/sites.md explains them.
+const (
+	Waiting     = "waiting"
+	Promoting   = "promoting"
+	Switching   = "switching"
+	NoLeader    = "no leader"
+	Copying     = "copying"
+	Async       = "async"
+	Protected   = "protected"
+	Released    = "released"
+	Unprotected = "unprotected"
+)
+
+const unknown = "unknown"
+
+// Judge sets State and Loses from the other fields.
+func Judge(s *perdurepb.ClusterSites) { s.State, s.Loses = stateOf(s), lossOf(s) }
+
+func stateOf(s *perdurepb.ClusterSites) string {
+	switch {
+	case s.Waiting:
+		return Waiting
+	case s.Beginning:
+		return Promoting
+	case s.Switching:
+		return Switching
+	case s.Leader == "":
+		return NoLeader
+	case s.Copying:
+		return Copying
+	case !s.Sync:
+		return Async
+	case s.Protected:
+		return Protected
+	case s.Released:
+		return Released
+	}
+	return Unprotected
+}
+
+func lossOf(s *perdurepb.ClusterSites) string {
+	switch {
+	case s.Leader == "", s.Beginning, s.Switching:
+		return unknown
+	case s.Protected:
+		return "nothing confirmed"
+	case s.LagEntries == 0:
+		return "what the cluster confirms from now on"
+	}
+	bound := "at most"
+	if s.LagEstimated {
+		bound = "about"
+	}
+	age := time.Duration(s.LagMs/1000+1) * time.Second
+	return fmt.Sprintf("the changes of the last %v, with %s %s %s", age, bound, usertext.Grouped(s.LagMessages), usertext.Plural(s.LagMessages, "message"))
+}
+
+// Exposed reports whether a judged cluster has standby: sync, and confirms messages that its standby site lacks.
+func Exposed(s *perdurepb.ClusterSites) bool {
+	return s.Sync && (s.State == Copying || s.State == Unprotected || s.Released && !s.Waiting)
+}
+
+// JudgePlan sets Loses from the other fields.
+func JudgePlan(c *perdurepb.PromotedCluster) {
+	switch {
+	case c.Continues && c.Lossless:
+		c.Loses = "nothing"
+	case c.Continues:
+		c.Loses = unknown
+	case c.Source == "":
+		c.Loses = "everything"
+	case c.Lossless:
+		c.Loses = "nothing confirmed, unless released since"
+	default:
+		c.Loses = "all later changes"
+	}
+}
