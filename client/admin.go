@@ -42,6 +42,8 @@ type Plan struct {
 	Revision uint64    `json:"revision"`
 	Changes  []Change  `json:"changes"`
 	Warnings []Problem `json:"warnings"`
+	// Unfinished has the clusters that still work with an earlier revision after ApplyRealm. The warnings say why.
+	Unfinished []string `json:"unfinished,omitempty"`
 }
 
 // GetRealm returns the given revision of the realm definition. Revision 0 means the
@@ -122,7 +124,7 @@ func (a *Admin) ApplyRealm(ctx context.Context, document []byte, file string, op
 	if err != nil {
 		return nil, err
 	}
-	return &Plan{Revision: r.Revision, Changes: changesOf(r.Changes), Warnings: problemsOf(r.Warnings)}, nil
+	return &Plan{Revision: r.Revision, Changes: changesOf(r.Changes), Warnings: problemsOf(r.Warnings), Unfinished: r.Unfinished}, nil
 }
 
 // Suspension is the result of SuspendCluster.

@@ -40,6 +40,8 @@ type Site struct {
 	Promotion uint64 `json:"promotion"`
 	// KeepsRealm says that its core servers keep the realm definition now.
 	KeepsRealm bool `json:"keeps_realm"`
+	// GetsRealm says that they are to keep it, and that the realm still needs its former core servers.
+	GetsRealm bool `json:"gets_realm,omitempty"`
 }
 
 // SiteServer is a server of a site.
@@ -97,7 +99,7 @@ func (a *Admin) Sites(ctx context.Context) (*Sites, error) {
 	}
 	all := &Sites{Realm: r.Realm, Server: r.Server, Promotion: r.Promotion, Sites: []Site{}, Clusters: []ClusterSites{}, Conflict: r.Conflict, Warnings: r.Warnings}
 	for _, p := range r.Sites {
-		site := Site{Name: p.Name, Promotion: p.Promotion, KeepsRealm: p.KeepsRealm}
+		site := Site{Name: p.Name, Promotion: p.Promotion, KeepsRealm: p.KeepsRealm, GetsRealm: p.GetsRealm}
 		for _, s := range p.Servers {
 			site.Servers = append(site.Servers, SiteServer{Name: s.Name, Core: s.Core, Answers: s.Answers, Client: s.Client, Problem: s.Problem})
 		}
@@ -146,6 +148,7 @@ type SiteSwitch struct {
 	Revision uint64   `json:"revision"`
 	Clusters []string `json:"clusters"`       // none if the site was active already
 	Core     []string `json:"core,omitempty"` // the new core servers, if they move
+	// Warnings say what the switch still lacks. It has ended if there are none.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
@@ -269,6 +272,8 @@ func (a *Admin) promote(ctx context.Context, what string, does effect, request *
 type SiteRelease struct {
 	Clusters []string `json:"clusters"`
 	Warnings []string `json:"warnings,omitempty"`
+	// Unfinished has the clusters that have not heard of the release yet.
+	Unfinished []string `json:"unfinished,omitempty"`
 }
 
 // ReleaseSite lets a cluster with standby: sync confirm messages without its standby site, until that has caught up. An
@@ -279,7 +284,7 @@ func (a *Admin) ReleaseSite(ctx context.Context, site, cluster string) (*SiteRel
 	if err != nil {
 		return nil, err
 	}
-	return &SiteRelease{Clusters: append([]string{}, r.Clusters...), Warnings: r.Warnings}, nil
+	return &SiteRelease{Clusters: append([]string{}, r.Clusters...), Warnings: r.Warnings, Unfinished: r.Unfinished}, nil
 }
 
 // LostQuery selects the messages of SiteLost.

@@ -139,6 +139,8 @@ type OldState struct {
 	SetAside bool `json:"set_aside,omitempty"`
 	// Lossless says that a promotion has set the file aside, and has lost no confirmed message of it.
 	Lossless bool `json:"lossless,omitempty"`
+	// InLog says that the server could not write the file, and keeps the data in its log. File is then only a name for DiscardState.
+	InLog bool `json:"in_log,omitempty"`
 }
 
 // SetAsideState is a state file with stores that the definition lacks.
@@ -565,7 +567,7 @@ func statusOf(r *perdurepb.StatusResponse) *Status {
 }
 
 func oldStateOf(f *perdurepb.OldState, server string) OldState {
-	return OldState{Server: server, File: f.File, Bytes: f.Bytes, Messages: f.Messages, SetAside: f.SetAside, Lossless: f.Lossless}
+	return OldState{Server: server, File: f.File, Bytes: f.Bytes, Messages: f.Messages, SetAside: f.SetAside, Lossless: f.Lossless, InLog: f.InLog}
 }
 
 func clusterOf(p *perdurepb.ClusterStatus, server string) ClusterStatus {

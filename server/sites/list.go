@@ -109,7 +109,8 @@ func (s *Sites) ListSites(ctx context.Context, _ *perdurepb.ListSitesRequest) (*
 
 // describeSite also returns a warning if no majority of the site answers.
 func (s *Sites) describeSite(v *catalog.View, site *catalog.SiteView, answers map[string]listing) (_ *perdurepb.SiteStatus, warning string) {
-	out := &perdurepb.SiteStatus{Name: site.Name, Promotion: v.Promotions[site.Index], KeepsRealm: v.KeepsRealm(site)}
+	out := &perdurepb.SiteStatus{Name: site.Name, Promotion: v.Promotions[site.Index]}
+	out.KeepsRealm, out.GetsRealm = realmIn(v, site)
 	var silent []string
 	for _, name := range site.Servers {
 		srv, _ := v.Server(name)
@@ -123,12 +124,15 @@ func (s *Sites) describeSite(v *catalog.View, site *catalog.SiteView, answers ma
 		}
 	}
 	other := v.Sites[1-site.Index].Name
+	isCore := func(name string) bool { return slices.Contains(site.Core, name) }
 	active := out.KeepsRealm || slices.ContainsFunc(v.Clusters, func(c catalog.ClusterView) bool { return c.Active == site.Name })
 	switch {
 	case len(silent) == len(site.Servers) && active:
 		warning = fmt.Sprintf("no server of site %s answers server %s; that site may be lost, or only cut off; if it is lost, run perdure site promote %s", site.Name, s.Process.Name, other)
 	case 2*len(silent) >= len(site.Servers):
 		warning = fmt.Sprintf("these servers of site %s do not answer server %s: %s; start them, or mend the network", site.Name, s.Process.Name, strings.Join(silent, ", "))
+	case out.GetsRealm && slices.ContainsFunc(silent, isCore):
+		warning = realmStays(site, slices.DeleteFunc(silent, func(name string) bool { return !isCore(name) }))
 	}
 	return out, warning
 }

@@ -51,7 +51,11 @@ func (s *Sites) ReleaseSite(ctx context.Context, m *perdurepb.ReleaseSiteRequest
 		answer.Warnings = append(answer.Warnings, fmt.Sprintf("do not promote site %s until perdure site ls shows the clusters as protected again: "+
 			"it lacks what they confirm from now on, and both sites would confirm messages", m.GetSite()))
 	}
-	answer.Warnings = append(answer.Warnings, s.awaitReleased(ctx, clusters)...)
+	for _, c := range s.awaitReleased(ctx, clusters) {
+		answer.Unfinished = append(answer.Unfinished, c.Name)
+		answer.Warnings = append(answer.Warnings,
+			fmt.Sprintf("cluster %s has not heard of it yet; it follows when it has a leader that reaches the core servers", c.Name))
+	}
 	return answer, nil
 }
 
@@ -78,8 +82,8 @@ func releasable(v *catalog.View, m *perdurepb.ReleaseSiteRequest) ([]*catalog.Cl
 	return nil, fault.SiteRefused("nothing was changed: site %s stands by for no cluster; name the site that is gone, as perdure site ls shows it", m.GetSite())
 }
 
-// awaitReleased waits until the leaders of clusters know of a release. It returns a warning for each that does not in time.
-func (s *Sites) awaitReleased(ctx context.Context, clusters []*catalog.ClusterView) (warnings []string) {
+// awaitReleased waits until the leaders of clusters know of a release. It returns those that do not in time.
+func (s *Sites) awaitReleased(ctx context.Context, clusters []*catalog.ClusterView) []*catalog.ClusterView {
 	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
 	defer cancel()
 	ctx, cancel = process.BeforeDeadline(ctx)
@@ -99,11 +103,7 @@ func (s *Sites) awaitReleased(ctx context.Context, clusters []*catalog.ClusterVi
 			return false
 		})
 		if len(clusters) == 0 || !process.Pause(ctx, realmnode.Retry) {
-			break
+			return clusters
 		}
 	}
-	for _, c := range clusters {
-		warnings = append(warnings, fmt.Sprintf("cluster %s has not heard of it yet; it follows when it has a leader that reaches the core servers", c.Name))
-	}
-	return warnings
 }

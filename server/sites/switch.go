@@ -131,9 +131,28 @@ func (s *Sites) planCore(v *catalog.View, site *catalog.SiteView, sw *plannedSwi
 		return fault.SiteRefused("nothing was changed: these core servers of site %s do not answer: %s; start them, or mend the network", site.Name, strings.Join(silent, ", "))
 	}
 	if sw.answer.Core, sw.awaitsCore = site.Core, len(silent) == 0; !sw.awaitsCore {
-		sw.answer.Warnings = append(sw.answer.Warnings, fmt.Sprintf("the realm stays on its present core servers until these run: %s; see perdure realm core", strings.Join(silent, ", ")))
+		sw.answer.Warnings = append(sw.answer.Warnings, realmStays(site, silent))
 	}
 	return nil
+}
+
+// realmStays says that the realm waits for core servers of a site, and what an operator can do.
+func realmStays(site *catalog.SiteView, silent []string) string {
+	return fmt.Sprintf("the realm needs its former core servers until these of site %s run: %s; keep the former ones running; start the others, "+
+		"or give the site other core servers in the definition and repeat perdure site switch %[1]s", site.Name, strings.Join(silent, ", "))
+}
+
+// realmIn reports whether the realm is on the core servers of a site, or on its way there. While it moves, the site that
+// it leaves still keeps it.
+func realmIn(v *catalog.View, site *catalog.SiteView) (keeps, gets bool) {
+	left := func(s *catalog.SiteView) bool {
+		return v.CoreChanging && slices.ContainsFunc(v.CoreLeaving, func(c catalog.CoreServer) bool { return slices.Contains(s.Servers, c.Name) })
+	}
+	other := &v.Sites[1-site.Index]
+	if v.KeepsRealm(site) {
+		return !left(other), left(other)
+	}
+	return v.KeepsRealm(other) && left(site), v.CoreFollows == site.Name
 }
 
 // awaitCaughtUp returns an error unless a majority of the standbys of each cluster soon has what the voters have now.

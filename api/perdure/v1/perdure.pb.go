@@ -6594,6 +6594,7 @@ type ApplyRealmResponse struct {
 	Revision      uint64                 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"`
 	Changes       []*Change              `protobuf:"bytes,2,rep,name=changes,proto3" json:"changes,omitempty"`
 	Warnings      []*Problem             `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Unfinished    []string               `protobuf:"bytes,4,rep,name=unfinished,proto3" json:"unfinished,omitempty"` // clusters that still work with an earlier revision; the warnings say why
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6645,6 +6646,13 @@ func (x *ApplyRealmResponse) GetChanges() []*Change {
 func (x *ApplyRealmResponse) GetWarnings() []*Problem {
 	if x != nil {
 		return x.Warnings
+	}
+	return nil
+}
+
+func (x *ApplyRealmResponse) GetUnfinished() []string {
+	if x != nil {
+		return x.Unfinished
 	}
 	return nil
 }
@@ -9109,6 +9117,7 @@ type SiteStatus struct {
 	Servers       []*SiteServer          `protobuf:"bytes,2,rep,name=servers,proto3" json:"servers,omitempty"`
 	Promotion     uint64                 `protobuf:"varint,3,opt,name=promotion,proto3" json:"promotion,omitempty"`                     // the newest one of this site; 0: none
 	KeepsRealm    bool                   `protobuf:"varint,4,opt,name=keeps_realm,json=keepsRealm,proto3" json:"keeps_realm,omitempty"` // its core servers are those of the realm
+	GetsRealm     bool                   `protobuf:"varint,5,opt,name=gets_realm,json=getsRealm,proto3" json:"gets_realm,omitempty"`    // they will be, and the realm still needs the former ones
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9167,6 +9176,13 @@ func (x *SiteStatus) GetPromotion() uint64 {
 func (x *SiteStatus) GetKeepsRealm() bool {
 	if x != nil {
 		return x.KeepsRealm
+	}
+	return false
+}
+
+func (x *SiteStatus) GetGetsRealm() bool {
+	if x != nil {
+		return x.GetsRealm
 	}
 	return false
 }
@@ -9551,7 +9567,7 @@ type SwitchSiteResponse struct {
 	Revision      uint64                 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"`
 	Clusters      []string               `protobuf:"bytes,2,rep,name=clusters,proto3" json:"clusters,omitempty"` // that this call has switched, or waited for; none: the site was active already
 	Core          []string               `protobuf:"bytes,3,rep,name=core,proto3" json:"core,omitempty"`         // the core servers, if they move
-	Warnings      []string               `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Warnings      []string               `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"` // what the switch still lacks
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9979,6 +9995,7 @@ type ReleaseSiteResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Clusters      []string               `protobuf:"bytes,1,rep,name=clusters,proto3" json:"clusters,omitempty"` // that are released
 	Warnings      []string               `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Unfinished    []string               `protobuf:"bytes,3,rep,name=unfinished,proto3" json:"unfinished,omitempty"` // clusters that have not heard of the release yet
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10023,6 +10040,13 @@ func (x *ReleaseSiteResponse) GetClusters() []string {
 func (x *ReleaseSiteResponse) GetWarnings() []string {
 	if x != nil {
 		return x.Warnings
+	}
+	return nil
+}
+
+func (x *ReleaseSiteResponse) GetUnfinished() []string {
+	if x != nil {
+		return x.Unfinished
 	}
 	return nil
 }
@@ -13949,7 +13973,8 @@ type OldState struct {
 	SetAside      bool                   `protobuf:"varint,4,opt,name=set_aside,json=setAside,proto3" json:"set_aside,omitempty"` // it may have messages that the cluster lost; otherwise an epoch began with it
 	Cluster       string                 `protobuf:"bytes,5,opt,name=cluster,proto3" json:"cluster,omitempty"`                    // whose state it is
 	Stores        []string               `protobuf:"bytes,6,rep,name=stores,proto3" json:"stores,omitempty"`
-	Lossless      bool                   `protobuf:"varint,17,opt,name=lossless,proto3" json:"lossless,omitempty"` // with set_aside: the cluster has lost no confirmed message of it
+	Lossless      bool                   `protobuf:"varint,17,opt,name=lossless,proto3" json:"lossless,omitempty"`       // with set_aside: the cluster has lost no confirmed message of it
+	InLog         bool                   `protobuf:"varint,7,opt,name=in_log,json=inLog,proto3" json:"in_log,omitempty"` // the server could not write the file, so it keeps the copy in its log; file is a name for DiscardState
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -14029,6 +14054,13 @@ func (x *OldState) GetStores() []string {
 func (x *OldState) GetLossless() bool {
 	if x != nil {
 		return x.Lossless
+	}
+	return false
+}
+
+func (x *OldState) GetInLog() bool {
+	if x != nil {
+		return x.InLog
 	}
 	return false
 }
@@ -17725,11 +17757,14 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\vignore_lock\x18\a \x01(\bR\n" +
 	"ignoreLock\x12\x1d\n" +
 	"\n" +
-	"allow_open\x18\b \x01(\bR\tallowOpen\"\x8f\x01\n" +
+	"allow_open\x18\b \x01(\bR\tallowOpen\"\xaf\x01\n" +
 	"\x12ApplyRealmResponse\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x12,\n" +
 	"\achanges\x18\x02 \x03(\v2\x12.perdure.v1.ChangeR\achanges\x12/\n" +
-	"\bwarnings\x18\x03 \x03(\v2\x13.perdure.v1.ProblemR\bwarnings\"C\n" +
+	"\bwarnings\x18\x03 \x03(\v2\x13.perdure.v1.ProblemR\bwarnings\x12\x1e\n" +
+	"\n" +
+	"unfinished\x18\x04 \x03(\tR\n" +
+	"unfinished\"C\n" +
 	"\x13RealmHistoryRequest\x12\x16\n" +
 	"\x06before\x18\x01 \x01(\x04R\x06before\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\rR\x05limit\"c\n" +
@@ -17899,14 +17934,16 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x05sites\x18\x04 \x03(\v2\x16.perdure.v1.SiteStatusR\x05sites\x124\n" +
 	"\bclusters\x18\x05 \x03(\v2\x18.perdure.v1.ClusterSitesR\bclusters\x12\x1a\n" +
 	"\bconflict\x18\x06 \x01(\tR\bconflict\x12\x1a\n" +
-	"\bwarnings\x18\a \x03(\tR\bwarnings\"\x91\x01\n" +
+	"\bwarnings\x18\a \x03(\tR\bwarnings\"\xb0\x01\n" +
 	"\n" +
 	"SiteStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x120\n" +
 	"\aservers\x18\x02 \x03(\v2\x16.perdure.v1.SiteServerR\aservers\x12\x1c\n" +
 	"\tpromotion\x18\x03 \x01(\x04R\tpromotion\x12\x1f\n" +
 	"\vkeeps_realm\x18\x04 \x01(\bR\n" +
-	"keepsRealm\"\x80\x01\n" +
+	"keepsRealm\x12\x1d\n" +
+	"\n" +
+	"gets_realm\x18\x05 \x01(\bR\tgetsRealm\"\x80\x01\n" +
 	"\n" +
 	"SiteServer\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
@@ -17988,10 +18025,13 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x05loses\x18\f \x01(\tR\x05loses\"B\n" +
 	"\x12ReleaseSiteRequest\x12\x12\n" +
 	"\x04site\x18\x01 \x01(\tR\x04site\x12\x18\n" +
-	"\acluster\x18\x02 \x01(\tR\acluster\"M\n" +
+	"\acluster\x18\x02 \x01(\tR\acluster\"m\n" +
 	"\x13ReleaseSiteResponse\x12\x1a\n" +
 	"\bclusters\x18\x01 \x03(\tR\bclusters\x12\x1a\n" +
-	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"_\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\x12\x1e\n" +
+	"\n" +
+	"unfinished\x18\x03 \x03(\tR\n" +
+	"unfinished\"_\n" +
 	"\x0fSiteLostRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x14\n" +
 	"\x05store\x18\x02 \x01(\tR\x05store\x12\x1c\n" +
@@ -18316,7 +18356,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\vlevel_waits\x18\x0f \x01(\tR\n" +
 	"levelWaits\x12\x17\n" +
 	"\apart_of\x18\x15 \x01(\tR\x06partOf\x12.\n" +
-	"\x05sites\x18\x16 \x01(\v2\x18.perdure.v1.ClusterSitesR\x05sites\"\xbb\x01\n" +
+	"\x05sites\x18\x16 \x01(\v2\x18.perdure.v1.ClusterSitesR\x05sites\"\xd2\x01\n" +
 	"\bOldState\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\tR\x04file\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12\x1a\n" +
@@ -18324,7 +18364,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\tset_aside\x18\x04 \x01(\bR\bsetAside\x12\x18\n" +
 	"\acluster\x18\x05 \x01(\tR\acluster\x12\x16\n" +
 	"\x06stores\x18\x06 \x03(\tR\x06stores\x12\x1a\n" +
-	"\blossless\x18\x11 \x01(\bR\blossless\"\xda\x03\n" +
+	"\blossless\x18\x11 \x01(\bR\blossless\x12\x15\n" +
+	"\x06in_log\x18\a \x01(\bR\x05inLog\"\xda\x03\n" +
 	"\rServiceStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06server\x18\x02 \x01(\tR\x06server\x12\x14\n" +

@@ -62,6 +62,15 @@ func ConnectionFlags(cmd *cobra.Command) *Connection {
 	return c
 }
 
+// Patience returns how long a command waits for work that usually takes longer than an answer. That is --timeout if the
+// command line has it. A timeout from the environment or from a context is meant for all commands, so it only extends usual.
+func (c *Connection) Patience(usual time.Duration) time.Duration {
+	if sourceOf(c.cmd.Flags().Lookup("timeout")) == byFlag {
+		return c.Timeout
+	}
+	return max(c.Timeout, usual)
+}
+
 // Brief returns a connection with the same flags, for a request without which the command can continue.
 func (c *Connection) Brief(timeout time.Duration) *Connection {
 	b := *c

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spf13/cobra"
+
 	"github.com/perdure/perdure/internal/certs"
 )
 
@@ -59,5 +61,27 @@ func TestCommandReadsItsCertificateAgain(t *testing.T) {
 		_, _ = c.Admin().Status(call) // this server has no answer
 		<-call.Done()
 		cancel()
+	}
+}
+
+func TestPatience(t *testing.T) {
+	for _, c := range []struct {
+		timeout  string
+		variable bool
+		want     time.Duration
+	}{{"", false, time.Minute}, {"3s", false, 3 * time.Second}, {"3s", true, time.Minute}, {"1h", true, time.Hour}} {
+		cmd := &cobra.Command{}
+		conn := ConnectionFlags(cmd)
+		if c.timeout != "" {
+			if err := cmd.Flags().Set("timeout", c.timeout); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if c.variable {
+			cmd.Flags().Lookup("timeout").Annotations = map[string][]string{FromVariable: {"PERDURE_TIMEOUT"}}
+		}
+		if got := conn.Patience(time.Minute); got != c.want {
+			t.Errorf("%+v: %v", c, got)
+		}
 	}
 }

@@ -1,7 +1,9 @@
 package clustercmd
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -77,6 +79,8 @@ func printSites(l *layout, all *client.Sites) {
 		realm, promotion := "-", "-"
 		if site.KeepsRealm {
 			realm = "here"
+		} else if site.GetsRealm {
+			realm = "moving"
 		}
 		if site.Promotion > 0 {
 			promotion = fmt.Sprint(site.Promotion)
@@ -140,7 +144,7 @@ func warn(p *cli.Program, warnings ...string) {
 	}
 }
 
-// switchPatience is how long site switch waits for the votes to move, unless --timeout is longer.
+// switchPatience is how long site switch waits without --timeout.
 const switchPatience = 2 * time.Minute
 
 func siteSwitchCommand(p *cli.Program) *cobra.Command {
@@ -149,7 +153,9 @@ func siteSwitchCommand(p *cli.Program) *cobra.Command {
 		Short: "Make a site the active one, without a loss",
 		Long: "Moves the votes of all clusters with sites, and then the core servers, to the site. The other site\n" +
 			"stands by afterwards. A switch needs a majority in both sites. It loses and copies nothing: clients\n" +
-			"see a change of leader. It is also the way back after a promotion. You can repeat the command.",
+			"see a change of leader. It is also the way back after a promotion. You can repeat the command.\n\n" +
+			"It waits for 2 minutes, or for --timeout. If the switch has begun and is not finished, the exit\n" +
+			"status is 3. Keep both sites running then.",
 		Example: "  perdure site switch west\n  perdure site switch west --cluster main",
 		Args:    cli.OneArg("SITE"),
 	}
@@ -158,24 +164,61 @@ func siteSwitchCommand(p *cli.Program) *cobra.Command {
 	owner := cli.EditFlags(cmd)
 	cluster := cmd.Flags().String("cluster", "", "only this cluster; the core servers stay where they are")
 	return conn.RunWork(func(ctx context.Context, c *client.Client, args []string) error {
-		ctx, cancel := context.WithTimeout(ctx, max(conn.Timeout, switchPatience))
+		waiting, cancel := context.WithTimeout(ctx, conn.Patience(switchPatience))
 		defer cancel()
-		done, err := c.Admin().SwitchSite(ctx, args[0], *cluster, owner.Options(p)...)
-		if err != nil {
-			return err
+		meter := p.Meter(cli.Step{What: "switching to site " + cli.Cell(args[0]), Note: "waiting for the votes and the core servers to move"})
+		done, err := c.Admin().SwitchSite(waiting, args[0], *cluster, owner.Options(p)...)
+		if meter.End(); err != nil {
+			return switchFailure(ctx, c, args[0], err)
 		}
-		return p.Print(*output, done, func(w io.Writer) {
+		if err := p.Print(*output, done, func(w io.Writer) {
 			for _, name := range done.Clusters {
 				fmt.Fprintf(w, "cluster %s is active in site %s\n", cli.Cell(name), cli.Cell(args[0]))
 			}
-			if len(done.Core) > 0 {
+			switch {
+			case len(done.Warnings) > 0:
+			case len(done.Core) > 0:
 				fmt.Fprintf(w, "the core servers are %s\n", cli.Cell(strings.Join(done.Core, ",")))
-			} else if len(done.Clusters) == 0 {
+			case len(done.Clusters) == 0:
 				fmt.Fprintf(w, "site %s is active already\n", cli.Cell(args[0]))
 			}
-			warn(p, done.Warnings...)
-		})
+		}); err != nil {
+			return err
+		}
+		return cli.Incomplete(switchUnfinished, done.Warnings)
 	})
+}
+
+const switchUnfinished = "the switch is not finished"
+
+// switchFailure replaces an unknown outcome by what the switch to a site still lacks, if that has begun.
+func switchFailure(ctx context.Context, c *client.Client, site string, err error) error {
+	if !errors.Is(err, client.ErrOutcomeUnknown) {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, lastLook)
+	defer cancel()
+	all, unknown := c.Admin().Sites(ctx)
+	if unknown != nil {
+		return err
+	}
+	return cmp.Or(cli.Incomplete(switchUnfinished, switchLacks(all, site)), err)
+}
+
+// switchLacks says what a switch to a site waits for. It returns nothing if none is under way.
+func switchLacks(all *client.Sites, site string) (lacks []string) {
+	for _, c := range all.Clusters {
+		if c.Switching && c.Active == site {
+			lacks = append(lacks, "cluster "+c.Cluster+" has not moved its votes yet")
+		}
+	}
+	if slices.ContainsFunc(all.Sites, func(s client.Site) bool { return s.Name == site && s.GetsRealm }) {
+		lacks = append(lacks, "the core servers have not moved yet")
+	}
+	if len(lacks) == 0 {
+		return nil
+	}
+	return append(append(lacks, all.Warnings...), "keep both sites running, and repeat the command to wait for it")
 }
 
 func siteReleaseCommand(p *cli.Program) *cobra.Command {
@@ -200,15 +243,20 @@ func siteReleaseCommand(p *cli.Program) *cobra.Command {
 		if len(done.Clusters) > 0 {
 			done.Warnings = append([]string{"this release and a promotion of site " + args[0] + " together split the brain"}, done.Warnings...)
 		}
-		return p.Print(*output, done, func(w io.Writer) {
+		if err := p.Print(*output, done, func(w io.Writer) {
 			for _, name := range done.Clusters {
-				fmt.Fprintf(w, "cluster %s continues without site %s until that has caught up\n", cli.Cell(name), cli.Cell(args[0]))
+				if !slices.Contains(done.Unfinished, name) {
+					fmt.Fprintf(w, "cluster %s continues without site %s until that has caught up\n", cli.Cell(name), cli.Cell(args[0]))
+				}
 			}
 			if len(done.Clusters) == 0 {
 				fmt.Fprintln(w, "no cluster has standby: sync, so none waits for the site")
 			}
 			warn(p, done.Warnings...)
-		})
+		}); err != nil {
+			return err
+		}
+		return cli.Incomplete("the release is recorded, but these clusters have not heard of it", done.Unfinished)
 	})
 }
 
