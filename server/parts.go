@@ -181,7 +181,7 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 	})
 	h.Admin = admin.New(admin.Options{
 		Process: pr, Peers: s.peers, Guard: s.guard, Realm: s.realm, Services: s.services, Finder: s.finder, States: saved,
-		Leaders: s.leaders, Transfer: s.transfer, Relay: s.relay,
+		Leaders: s.leaders, Transfer: s.transfer, Repair: s.repair, Relay: s.relay,
 	})
 	h.Sites = sites.New(sites.Options{
 		Process: pr, Engines: s.engines, Seats: s.seats, Identity: s.id, Peers: s.peers, Realm: s.realm, Services: s.services,

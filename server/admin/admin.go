@@ -8,6 +8,7 @@ import (
 	"github.com/perdure/perdure/server/process"
 	"github.com/perdure/perdure/server/realmnode"
 	"github.com/perdure/perdure/server/relay"
+	"github.com/perdure/perdure/server/repair"
 	"github.com/perdure/perdure/server/route"
 	"github.com/perdure/perdure/server/states"
 	"github.com/perdure/perdure/server/transfer"
@@ -24,6 +25,7 @@ type Options struct {
 	States   *states.States
 	Leaders  *leaders.Mover
 	Transfer *transfer.Transfer
+	Repair   *repair.Repairer
 	Relay    *relay.Relay
 }
 

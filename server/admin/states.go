@@ -134,8 +134,12 @@ func (adm *Admin) MarkLoaded(_ context.Context, m *perdurepb.MarkLoadedRequest) 
 }
 
 // DiscardState implements perdurepb.AdminServer.
-func (adm *Admin) DiscardState(_ context.Context, m *perdurepb.DiscardStateRequest) (*perdurepb.DiscardStateResponse, error) {
-	if err := adm.States.Discard(m.GetName()); err != nil {
+func (adm *Admin) DiscardState(ctx context.Context, m *perdurepb.DiscardStateRequest) (*perdurepb.DiscardStateResponse, error) {
+	found, err := adm.Repair.DiscardCopy(ctx, m.GetName())
+	if !found {
+		err = adm.States.Discard(m.GetName())
+	}
+	if err != nil {
 		return nil, fault.Of(err)
 	}
 	return &perdurepb.DiscardStateResponse{}, nil

@@ -43,7 +43,7 @@ type Repairer struct {
 	reportedFenced sync.Map             // the cluster and seat of services that were reported as fenced
 	tidied         bool                 // see retireLeftCopies
 	leftovers      sync.Map             // copy -> leftover; see retire
-	unretired      sync.Map             // copy -> why the leftover is still here
+	unretired      sync.Map             // copy -> keptCopy
 	retiring       atomic.Bool          // see retireAll
 	forsaking      atomic.Bool          // see retireForsaken
 	promotion      atomic.Uint64        // the newest one in the view of the last pass

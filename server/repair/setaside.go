@@ -84,8 +84,7 @@ func (rp *Repairer) retireNow(ctx context.Context, v *catalog.View, l leftover) 
 		rp.unretired.Delete(l.copy)
 		return true
 	}
-	text := fmt.Sprintf("server %s keeps a copy of cluster %s that the definition lacks, because it cannot set the copy aside: %v", rp.Process.Name, l.cluster.Name, fault.Plain(err))
-	if was, _ := rp.unretired.Swap(l.copy, text); was != text && ctx.Err() == nil {
+	if rp.keep(l, err) && ctx.Err() == nil {
 		rp.Process.Logger.Warn("a copy that the definition lacks is not set aside yet", "cluster", l.cluster.Name, "service", l.service, "err", err)
 	}
 	return false
@@ -139,7 +138,7 @@ func (rp *Repairer) saveIfLost(ctx context.Context, v *catalog.View, l leftover)
 		}
 	}
 	if err := rp.States.SaveStopped(ctx, l.cluster, file, svc.Machine, log.Command); err != nil {
-		return err
+		return &unsavedError{err, svc.Stats()}
 	}
 	rp.Process.Logger.Warn("the realm has lost the revision that a service had, or has continued in another site; its messages are set aside, see perdure status",
 		"cluster", l.cluster.Name, "service", l.service, "revision", svc.Revision(), "file", file)
@@ -241,12 +240,4 @@ func (rp *Repairer) SavesFirst(ctx context.Context, h *hosted.Service, v *catalo
 		})
 	}
 	return true
-}
-
-// KeptCopies says why this server still has copies that the definition lacks.
-func (rp *Repairer) KeptCopies() (warnings []string) {
-	for _, text := range rp.unretired.Range {
-		warnings = append(warnings, text.(string))
-	}
-	return warnings
 }

@@ -42,7 +42,7 @@ func (rep *Reporter) addSetAside(r *perdurepb.StatusResponse, v *catalog.View, o
 			}
 		}
 	}
-	r.Warnings = append(r.Warnings, rep.Repair.KeptCopies()...)
+	r.SetAside, r.Warnings = append(r.SetAside, rep.Repair.KeptStates()...), append(r.Warnings, rep.Repair.KeptCopies()...)
 	slices.Sort(r.Warnings)
 }
 

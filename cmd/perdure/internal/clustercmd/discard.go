@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -25,8 +26,10 @@ func clusterDiscardCommand(p *cli.Program) *cobra.Command {
 		Long: "When a cluster has lost its majority and is formed again, servers keep files with its old data.\n" +
 			"Files of services that were missing may have messages that the cluster lost: look at them first,\n" +
 			"with perdure state export on that server. The same holds for files with messages that the\n" +
-			"definition lacks after perdure realm force-quorum.\n\n" +
-			"The command shows the files, and asks you to type the name of the cluster.",
+			"definition lacks after perdure realm force-quorum. It also deletes old copies that a server cannot\n" +
+			"set aside, for example because its disk is too small.\n\n" +
+			"The command shows the files, and asks you to type the name of the cluster. The exit status is 3 if\n" +
+			"a server of the cluster does not answer, or if only some files were deleted.",
 		Example: "  perdure cluster discard main\n" +
 			"  perdure cluster discard main --yes-lose-data main",
 		Args: cli.OneArg("CLUSTER"),
@@ -67,17 +70,37 @@ func clusterDiscardCommand(p *cli.Program) *cobra.Command {
 			}
 			for _, f := range old {
 				if err := c.Admin().DiscardState(ctx, f.Server, f.File); err != nil {
-					return fmt.Errorf("%d of %d files were deleted: %w", len(view.Deleted), len(old), err)
+					what := fmt.Sprintf("%d of %d files were deleted", len(view.Deleted), len(old))
+					if len(view.Deleted) > 0 {
+						return cli.Incomplete(what, []string{cli.Describe(err).Message})
+					}
+					return fmt.Errorf("%s: %w", what, err)
 				}
 				view.Deleted = append(view.Deleted, f)
 			}
-			return p.Print(*output, view, func(w io.Writer) {
+			if err := p.Print(*output, view, func(w io.Writer) {
 				if len(old) > 0 {
 					fmt.Fprintf(w, "deleted %s\n", cli.CountOf(len(old), "file"))
 				}
-			})
+			}); err != nil {
+				return err
+			}
+			return cli.Incomplete("these servers do not answer, and may keep old data; start them, and repeat the command", silentServers(status, args[0]))
 		})
 	})
+}
+
+// silentServers returns the servers of a cluster that are down.
+func silentServers(status *client.Status, cluster string) (names []string) {
+	for _, s := range status.Servers {
+		hosts := func(c client.ClusterStatus) bool {
+			return (c.Name == cluster || c.PartOf == cluster) && slices.ContainsFunc(c.Services, func(v client.ServiceStatus) bool { return v.Server == s.Name })
+		}
+		if !s.Up && slices.ContainsFunc(status.Clusters, hosts) {
+			names = append(names, s.Name)
+		}
+	}
+	return names
 }
 
 func showOldStates(p *cli.Program, cluster string, old []client.OldState) {
@@ -92,6 +115,9 @@ func showOldStates(p *cli.Program, cluster string, old []client.OldState) {
 			what = "the promotion lost nothing confirmed of it"
 		} else if f.SetAside {
 			what = "the cluster may have lost some of it"
+		}
+		if f.InLog {
+			what = "not in a file yet; " + what
 		}
 		rows = append(rows, []any{f.Server, f.File, cli.Grouped(f.Messages), cli.BytesText(f.Bytes), what})
 	}
