@@ -1,7 +1,10 @@
 package server
 
 import (
+	"context"
+	"errors"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -87,4 +90,163 @@ func testClientsLeaveAnEmptyRealm(t *testing.T) {
 	east.until("the realms have met", east.realm.MayBeSecond)
 	publish()
 	r.want("w", "a", "b", "b", "b", "b")
+}
+
+// A core server of the west is down, so a switch leaves the realm in the east. All answers say so, and their advice ends it.
+func TestSwitchLeavesTheRealmBehind(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testSwitchLeavesTheRealmBehind)
+}
+
+func testSwitchLeavesTheRealmBehind(t *testing.T) {
+	r := openSites(t, 3, "sync")
+	r.protected("e")
+	e1, w1, w3 := r.nodes["e1"], r.nodes["w1"], r.nodes["w3"].process.ServerID()
+	r.stop("w3")
+	e1.until("w3 is down", func() bool { return e1.peers.Down()[w3] })
+	const advice = "until these of site west run: w3; keep the former ones running; start the others, or give the site other core servers"
+	if done := e1.switchSite(&perdurepb.SwitchSiteRequest{Site: "west"}); !strings.Contains(strings.Join(done.Warnings, ""), advice) {
+		t.Errorf("the switch: %v", done)
+	}
+	time.Sleep(5 * time.Second)
+	all := must(w1.admin.ListSites(w1.ctx(), &perdurepb.ListSitesRequest{}))
+	east, west := all.Sites[0], all.Sites[1]
+	if !east.KeepsRealm || east.GetsRealm || west.KeepsRealm || !west.GetsRealm || !strings.Contains(strings.Join(all.Warnings, ""), advice) {
+		t.Errorf("the sites: %v", all)
+	}
+
+	e1.define(replace(t, r.document, "servers: [w1, w2, w3]", "servers: [w1, w2, w3], core: [w1]"))
+	if done := e1.switchSite(&perdurepb.SwitchSiteRequest{Site: "west"}); len(done.Warnings) > 0 {
+		t.Errorf("the second switch: %v", done)
+	}
+	w1.awaitCore("w1")
+	r.stop("e1", "e2", "e3")
+	if all = must(w1.admin.ListSites(w1.ctx(), &perdurepb.ListSitesRequest{})); all.Sites[0].KeepsRealm || !all.Sites[1].KeepsRealm || all.Sites[1].GetsRealm {
+		t.Errorf("the sites: %v", all)
+	}
+	if done := must(w1.admin.ReleaseSite(w1.ctx(), &perdurepb.ReleaseSiteRequest{Site: "east"})); len(done.Unfinished) > 0 {
+		t.Errorf("the release: %v", done)
+	}
+	r.publish("w", "without the east")
+	r.stop("w2")
+	time.Sleep(5 * time.Second)
+	if done := must(w1.admin.ReleaseSite(w1.ctx(), &perdurepb.ReleaseSiteRequest{Site: "east"})); !slices.Equal(done.Unfinished, []string{"main"}) {
+		t.Errorf("the release of a cluster without a leader: %v", done)
+	}
+}
+
+// The old site returns, and cannot write the file for its copy. An operator gives the copy up.
+func TestDiscardACopyThatIsNotSetAside(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testDiscardACopyThatIsNotSetAside)
+}
+
+func testDiscardACopyThatIsNotSetAside(t *testing.T) {
+	r := openSites(t, 1, "async")
+	r.publish("e", "a", "w1")
+	r.stop("e1")
+	r.nodes["w1"].promote("west")
+	config := r.configs["e1"]
+	if err := errors.Join(os.RemoveAll(config.stateDir()), os.WriteFile(config.stateDir(), nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	r.start("e1")
+	e1 := r.nodes["e1"]
+	r.follow(2, "e1")
+	var status *perdurepb.StatusResponse
+	look := func() bool {
+		status = must(e1.admin.Status(e1.ctx(), &perdurepb.StatusRequest{}))
+		return strings.Contains(strings.Join(status.Warnings, ""), "cannot set the copy aside")
+	}
+	e1.until("it keeps the copy", look)
+	if kept := status.SetAside; len(kept) != 1 || !kept[0].InLog || kept[0].Cluster != "main" || kept[0].Messages != 1 ||
+		!strings.Contains(strings.Join(status.Warnings, ""), "perdure cluster discard main") {
+		t.Fatalf("the status lists %v, and warns %q", kept, status.Warnings)
+	}
+	must(e1.admin.DiscardState(e1.ctx(), &perdurepb.DiscardStateRequest{Name: status.SetAside[0].File}))
+	if time.Sleep(5 * time.Second); look() || len(status.SetAside) > 0 || e1.repair.SetsAside(e1.realm.View(), "main") {
+		t.Errorf("the copy stays: %v", status)
+	}
+	r.publish("w", "b", "e1")
+}
+
+// applyBriefly applies a definition, and waits for its clusters as the command line does.
+func (n *node) applyBriefly(document string) (*perdurepb.ApplyRealmResponse, error) {
+	ctx, cancel := context.WithTimeout(n.ctx(), 10*time.Second)
+	defer cancel()
+	return n.admin.ApplyRealm(ctx, &perdurepb.ApplyRealmRequest{Document: []byte(document)})
+}
+
+func TestDefinitionsWithoutTheOldSite(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testDefinitionsWithoutTheOldSite)
+}
+
+func testDefinitionsWithoutTheOldSite(t *testing.T) {
+	r := openSites(t, 1, "async")
+	r.publish("e", "a", "w1")
+	r.stop("e1")
+	w1 := r.nodes["w1"]
+	w1.promote("west")
+
+	// A new cluster would begin in the site that is gone.
+	withSide := func(sites string) string {
+		return replace(t, r.document, "endpoints:", "  - {name: side, sites: "+sites+", stores: [{name: s}]}\nendpoints:")
+	}
+	_, err := w1.applyBriefly(withSide("[east, west]"))
+	if e := wantReason(t, err, perdurepb.Reason_REASON_REALM_INVALID); !strings.Contains(e.String(), "write sites: [west, east]") {
+		t.Errorf("the refusal: %v", e)
+	}
+	document := withSide("[west, east]")
+	if done := must(w1.applyBriefly(document)); len(done.Unfinished) > 0 {
+		t.Errorf("the new cluster: %v", done)
+	}
+
+	// After a change of its class, the old part keeps a store until both sites have the new one.
+	w1.suspend()
+	document = replace(t, document, "{name: flights, durables:", "{name: stays}, {name: flights, durability: memory, durables:")
+	must(w1.applyBriefly(document))
+	w1.resume()
+	done := must(w1.applyBriefly(replace(t, document, "{name: stays}", "{name: stays, durables: [{name: late, type: standard}]}")))
+	if !slices.Equal(done.Unfinished, []string{"main"}) || !strings.Contains(done.String(), "start the servers of site east, or remove the key sites of cluster main") {
+		t.Errorf("a definition that the cluster does not take: %v", done)
+	}
+}
+
+// A store moves from a cluster without sites into one with sites when the east is lost. The other stores need not wait for it.
+func TestResumeWithoutAStoreOfTheLostSite(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testResumeWithoutAStoreOfTheLostSite)
+}
+
+func testResumeWithoutAStoreOfTheLostSite(t *testing.T) {
+	r := openSites(t, 1, "sync")
+	e1, w1 := r.nodes["e1"], r.nodes["w1"]
+	document := func(main, west string) string {
+		text := replace(t, r.document, "stores: [", "stores: ["+main)
+		return replace(t, text, "endpoints:", "  - {name: west, services: [{name: local, server: e1}], stores: [{name: q}"+west+"]}\nendpoints:")
+	}
+	e1.apply(document("", ", "+movedStore))
+	r.protected("e")
+	e1.mustPublisher("orders").stored(1, 1, bodies("moves"))
+	e1.holdCopy()
+	must(e1.applyBriefly(document(movedStore+", ", "")))
+	w1.until("it knows the move", func() bool { return len(w1.realm.View().Moving()) == 1 })
+	r.stop("e1")
+	w1.promote("west")
+
+	w1.until("the status names the way out", func() bool {
+		return strings.Contains(must(w1.admin.Status(w1.ctx(), &perdurepb.StatusRequest{})).String(), "perdure cluster resume main lets the other stores work")
+	})
+	w1.resume()
+	r.publish("w", "a")
+	if _, err := w1.finder.StreamTarget("orders", 0); err == nil {
+		t.Error("the store serves without its messages")
+	}
+	r.start("e1")
+	w1.until("the store has arrived", func() bool { _, err := w1.finder.StreamTarget("orders", 0); return err == nil })
+	if got := w1.mustBrowse(&perdurepb.BrowseRequest{Endpoint: "orders"}).bodies; !slices.Equal(got, []string{"moves"}) {
+		t.Errorf("the store has %q", got)
+	}
+	r.publish("w", "b")
 }

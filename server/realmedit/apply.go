@@ -127,17 +127,20 @@ func (ed *Editor) apply(ctx context.Context, m *perdurepb.ApplyRealmRequest, c c
 		found.warnings = append(found.warnings, open...)
 	}
 	r.Problems = append(r.Problems, found.warnings...)
+	var unfinished []string
 	if !m.GetNoWait() {
 		if why := ed.unsaved(ctx, func(v *catalog.View) bool { return v.Revision >= r.Revision }); why != "" {
 			r.Problems = append(r.Problems, realm.Problem{File: m.GetFile(), Path: "sites", Message: why, Warning: true})
 		}
-		waits, err := ed.awaitDeployed(ctx, r.Revision)
-		if err != nil {
+		var waits []realm.Problem
+		if waits, unfinished, err = ed.awaitDeployed(ctx, r.Revision); err != nil {
 			return nil, err
 		}
 		r.Problems = append(r.Problems, waits...)
 	}
-	return &perdurepb.ApplyRealmResponse{Revision: r.Revision, Changes: changesProto(realm.Adopting(r.Changes, found.made)), Warnings: translate.Problems(r.Problems)}, nil
+	return &perdurepb.ApplyRealmResponse{
+		Revision: r.Revision, Changes: changesProto(realm.Adopting(r.Changes, found.made)), Warnings: translate.Problems(r.Problems), Unfinished: unfinished,
+	}, nil
 }
 
 // viewTimeout is how long a server waits to see a revision that the client knows.

@@ -24,20 +24,21 @@ const registerTimeout = 3 * time.Second
 // gives up early on new clusters that wait for an unregistered server, and on all
 // others shortly before ctx ends. The realm has accepted the definition by then, so the
 // call must not end with an unknown outcome. It returns warnings about these clusters,
-// and about durables that a cluster does not have yet.
-func (ed *Editor) awaitDeployed(ctx context.Context, revision uint64) (warnings []realm.Problem, err error) {
+// and about durables that a cluster does not have yet. unfinished are those of the clusters that have
+// a leader, so they work with an earlier revision.
+func (ed *Editor) awaitDeployed(ctx context.Context, revision uint64) (warnings []realm.Problem, unfinished []string, err error) {
 	began := time.Now()
 	ctx, cancel := process.BeforeDeadline(ctx)
 	defer cancel()
 	done := map[uint64]hosted.ClusterState{} // final: an applied revision stays applied
-	suspended := map[uint64]bool{}           // as last heard
+	suspended := map[uint64]bool{}           // as last heard from a leader
 	pause := realmnode.Retry / 8             // a small definition arrives sooner than Retry
 	for {
 		v, changed := ed.Realm.Watch()
 		if v.Revision < revision {
 			select {
 			case <-ctx.Done():
-				return nil, fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "revision %d is applied, but server %s has not seen it yet", revision, ed.Process.Name)
+				return nil, nil, fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "revision %d is applied, but server %s has not seen it yet", revision, ed.Process.Name)
 			case <-changed:
 			}
 			continue
@@ -52,14 +53,21 @@ func (ed *Editor) awaitDeployed(ctx context.Context, revision uint64) (warnings 
 		late := time.Since(began) > registerTimeout
 		warnings, missing := judgeDeployed(v, done, func(c *catalog.ClusterView) bool { return late && unregistered(c) })
 		if missing == nil {
-			return warnings, nil
+			return warnings, nil, nil
 		}
 		if !process.Pause(ctx, pause) { // poll, because the state of another server causes no event here
 			warnings, missing = judgeDeployed(v, done, func(c *catalog.ClusterView) bool { return !suspended[c.ID] })
 			if missing == nil {
-				return warnings, nil
+				for i := range v.Clusters {
+					c := &v.Clusters[i]
+					_, led := suspended[c.ID]
+					if _, taken := done[c.ID]; led && !taken {
+						unfinished = append(unfinished, c.Name)
+					}
+				}
+				return warnings, unfinished, nil
 			}
-			return nil, fault.Newf(perdurepb.Reason_REASON_SUSPENDED, "revision %d is applied to the realm, but %s, and takes no definition that deletes something before", revision, fault.SuspendedText(missing.Name))
+			return nil, nil, fault.Newf(perdurepb.Reason_REASON_SUSPENDED, "revision %d is applied to the realm, but %s, and takes no definition that deletes something before", revision, fault.SuspendedText(missing.Name))
 		}
 		pause = min(2*pause, realmnode.Retry)
 	}
@@ -78,6 +86,8 @@ func judgeDeployed(v *catalog.View, done map[uint64]hosted.ClusterState, givenUp
 			}
 		case givenUp(c) && len(absent(c)) > 0:
 			warnings = append(warnings, warning(c, fmt.Sprintf("the definition is applied; cluster %s waits for server %s", c.Name, strings.Join(absent(c), ", "))))
+		case givenUp(c) && keepsMoved(v, c) != "":
+			warnings = append(warnings, warning(c, "the definition is applied; "+keepsMoved(v, c)))
 		case givenUp(c) && c.HasSites():
 			warnings = append(warnings, warning(c, fmt.Sprintf("the definition is applied; cluster %s has not taken it yet, and may be waiting for a site: see perdure status", c.Name)))
 		case givenUp(c):
@@ -87,6 +97,17 @@ func judgeDeployed(v *catalog.View, done map[uint64]hosted.ClusterState, givenUp
 		}
 	}
 	return warnings, missing
+}
+
+// keepsMoved says why a cluster takes no definition, if a store has left it for a cluster with sites. Otherwise it returns "".
+func keepsMoved(v *catalog.View, c *catalog.ClusterView) string {
+	for _, to := range v.Departed(c.ID) {
+		if to.Cluster.HasSites() {
+			return fmt.Sprintf("cluster %s takes it when both sites have store %s in %s; start the servers of site %s, or remove the key sites of cluster %s",
+				c.Name, to.Store.Name, to.Cluster.Name, to.Cluster.StandbySite, to.Cluster.Defined())
+		}
+	}
+	return ""
 }
 
 func warning(c *catalog.ClusterView, text string) realm.Problem {

@@ -40,7 +40,7 @@ func (ed *Editor) PlanRealm(ctx context.Context, m *perdurepb.PlanRealmRequest) 
 // clusters which durables subscribers created, and checks that the servers exist.
 func (ed *Editor) plan(ctx context.Context, v *catalog.View, r catalog.Result, next *realm.Realm) catalog.Result {
 	made, silent := ed.dynamicDurables(ctx, v, next)
-	if problems := append(ed.unknownKeys(ctx, v, next), realm.CheckMade(next, made)...); len(problems) > 0 {
+	if problems := slices.Concat(ed.unknownKeys(ctx, v, next), realm.CheckMade(next, made), ed.beginsAway(ctx, v, next)); len(problems) > 0 {
 		return catalog.Result{Code: catalog.Invalid, Revision: v.Revision, Problems: problems, Detail: "the change is not possible; see the problems"}
 	}
 	r.Changes = realm.Adopting(r.Changes, made)
@@ -117,7 +117,8 @@ func (ed *Editor) checkDefinition(ctx context.Context, v *catalog.View, next *re
 		return findings{}, f
 	}
 	made, silent := ed.dynamicDurables(ctx, v, next)
-	if problems := slices.Concat(ed.unknownKeys(ctx, v, next), ed.lockedOut(ctx, v, next), realm.CheckMade(next, made)); len(problems) > 0 {
+	problems := slices.Concat(ed.unknownKeys(ctx, v, next), ed.lockedOut(ctx, v, next), realm.CheckMade(next, made), ed.beginsAway(ctx, v, next))
+	if len(problems) > 0 {
 		return findings{}, realmnode.Fault(catalog.Result{Code: catalog.Invalid, Problems: problems})
 	}
 	return findings{resizes, made, slices.Concat(realm.CheckReach(next), realm.CheckRerouting(v.Realm, next), unheard(silent))}, nil

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/peers"
 )
@@ -86,4 +87,27 @@ func (ed *Editor) saves(ctx context.Context, v *catalog.View, servers []string) 
 		}
 	}
 	return false
+}
+
+// beginsAway returns a problem for each new cluster whose first site is away. Such a cluster could neither begin nor
+// switch, and it would keep the others from switching.
+func (ed *Editor) beginsAway(ctx context.Context, v *catalog.View, next *realm.Realm) (problems []realm.Problem) {
+	for _, c := range next.Clusters {
+		if len(c.Sites) == 0 || c.PartOf != "" || v.Cluster(c.Name) != nil || v.SiteNamed(c.Sites[0]) == nil {
+			continue
+		}
+		servers := next.SiteNamed(c.Sites[0]).Servers
+		away := func() bool {
+			down := ed.Peers.Down()
+			return !slices.ContainsFunc(servers, func(name string) bool { srv, known := v.Server(name); return !known || !down[srv.ID] })
+		}
+		if !away() {
+			continue
+		}
+		if ed.Peers.AwaitStarting(ctx, v, servers); away() {
+			problems = append(problems, realm.Problem{Path: "clusters[" + c.Name + "].sites", Message: fmt.Sprintf(
+				"a new cluster begins in its first site, and no server of site %s answers; start them, or write sites: [%s, %[1]s]", c.Sites[0], c.Sites[1])})
+		}
+	}
+	return problems
 }

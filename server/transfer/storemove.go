@@ -369,6 +369,9 @@ func (tr *Transfer) Arrivals(ctx context.Context, c *catalog.ClusterView) (warni
 				if why := tr.copyFailure(st.ID); why != "" {
 					text += "; the last attempt failed: " + why
 				}
+				if v := tr.Realm.View(); v.ClusterByID(st.MovedFrom) != nil && tr.leftBehind(v, v.ClusterByID(st.MovedFrom)) {
+					text += "; start the servers of its old cluster, or delete the store in the definition; perdure cluster resume " + c.Defined() + " lets the other stores work"
+				}
 				warnings = append(warnings, text)
 			} else if site := tr.siteWithout(ctx, c, st); site != "" {
 				warnings = append(warnings, fmt.Sprintf("store %s has moved here, and site %s does not have it yet; until then, the cluster that it has left keeps its copy, "+
@@ -421,12 +424,14 @@ func (tr *Transfer) WithDeparting(ctx context.Context, v *catalog.View, c *catal
 	return &kept, nil
 }
 
-// LateStore returns a store that is on its way into a cluster or out of it, or nil.
+// LateStore returns a store that is on its way into a cluster or out of it, or nil. It leaves out a store whose old
+// cluster a promotion has left behind: the other stores must not wait for that. takeStore copies it if that cluster returns.
 func (tr *Transfer) LateStore(ctx context.Context, name string) (late *catalog.StoreView, why string) {
 	v := tr.Realm.View()
 	name = v.WholeName(name)
 	for _, to := range v.Moving() {
-		if to.Cluster.Defined() != name && v.ClusterByID(to.Store.MovedFrom).Defined() != name {
+		from := v.ClusterByID(to.Store.MovedFrom)
+		if to.Cluster.Defined() != name && from.Defined() != name || tr.leftBehind(v, from) {
 			continue
 		}
 		if arrived, why := tr.HasArrived(ctx, to.Cluster, to.Store); !arrived {
@@ -434,6 +439,19 @@ func (tr *Transfer) LateStore(ctx context.Context, name string) (late *catalog.S
 		}
 	}
 	return nil, ""
+}
+
+// leftBehind reports whether a cluster without sites lacks its majority, because that is in a site that a promotion has replaced.
+func (tr *Transfer) leftBehind(v *catalog.View, c *catalog.ClusterView) bool {
+	if c.HasSites() || v.Promotions.Number() == 0 {
+		return false
+	}
+	down := tr.Peers.Down()
+	_, majority := hosted.Lacking(c.Services, func(svc *catalog.ServiceView) bool {
+		site := v.SiteOf(svc.ServerName)
+		return !down[svc.ServerID] || site == nil || v.Promotions[site.Index] == v.Promotions.Number()
+	})
+	return !majority
 }
 
 // SealsLost reports whether stores have left a part in a revision, and its log has sealed them all. If the

@@ -23,7 +23,7 @@ func printChanges(p *cli.Program, file, what string, o *Impact, output cli.Forma
 			fmt.Fprintln(p.Stderr, cli.ProblemLine(file, w))
 		}
 	}
-	return p.Print(output, view, func(w io.Writer) {
+	if err := p.Print(output, view, func(w io.Writer) {
 		var rows [][]any
 		for _, c := range view.Changes {
 			effect := ""
@@ -38,7 +38,10 @@ func printChanges(p *cli.Program, file, what string, o *Impact, output cli.Forma
 			cli.PrintTable(w, []string{"action", "path", "detail", "effect"}, rows)
 		}
 		fmt.Fprintf(w, "%s revision %d: %s\n", what, view.Revision, cli.CountOf(len(rows), "change"))
-	})
+	}); err != nil {
+		return err
+	}
+	return cli.Incomplete("the definition is applied, but these clusters still work with an earlier one", o.Plan.Unfinished)
 }
 
 // PlanView is the output of `realm plan -o json` and `realm apply -o json`.

@@ -201,7 +201,8 @@ func realmApplyCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "apply FILE",
 		Short: "Apply a definition to the realm",
-		Long: "Applies a definition, and waits until every cluster has adopted it.\n" +
+		Long: "Applies a definition, and waits until every cluster has adopted it. The exit status is 3 if a cluster\n" +
+			"still works with an earlier one after --timeout.\n" +
 			"With --expected-revision the command changes nothing if another definition was applied meanwhile.\n\n" +
 			"Applying deletes everything that the definition omits. Without --allow-delete the command refuses\n" +
 			"to delete stored messages. It also refuses if it cannot look up whether there are any. Without\n" +
