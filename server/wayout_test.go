@@ -208,7 +208,8 @@ func testDefinitionsWithoutTheOldSite(t *testing.T) {
 	must(w1.applyBriefly(document))
 	w1.resume()
 	done := must(w1.applyBriefly(replace(t, document, "{name: stays}", "{name: stays, durables: [{name: late, type: standard}]}")))
-	if !slices.Equal(done.Unfinished, []string{"main"}) || !strings.Contains(done.String(), "start the servers of site east, or remove the key sites of cluster main") {
+	if !slices.Equal(done.Unfinished, []string{"main"}) || !strings.Contains(done.String(), "start the servers of site east, "+
+		"or remove the key sites of cluster main") {
 		t.Errorf("a definition that the cluster does not take: %v", done)
 	}
 }

@@ -79,7 +79,8 @@ func (p *plan) add(m *Manifest, c *realm.Cluster, store *realm.Store, own *state
 	case own == nil:
 		return nil // a gap says so
 	case own.manifest.Revision < m.Revision:
-		p.notes = append(p.notes, fmt.Sprintf("no file has store %s, because cluster %s had not adopted revision %d; the store begins empty", store.Name, c.Name, m.Revision))
+		p.notes = append(p.notes, fmt.Sprintf("no file has store %s, because cluster %s had not adopted revision %v; the store begins empty",
+			store.Name, c.Name, usertext.Revision(m.Revision)))
 		return nil
 	default:
 		return errorf(NoBackup, "no file has store %s of cluster %s", store.Name, c.Name)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/usertext"
 )
 
 // lookAgain is the time between two looks at the clusters. A service that does not have
@@ -112,7 +113,8 @@ func awaitHealth(ctx context.Context, ask func(context.Context) (*client.Status,
 func requireClusters(s *client.Status, names []string) error {
 	for _, name := range names {
 		if !slices.ContainsFunc(s.Clusters, func(c client.ClusterStatus) bool { return c.Name == name || c.PartOf == name }) {
-			return &client.Error{Reason: "NO_SUCH_CLUSTER", Message: fmt.Sprintf("no cluster %q in the realm's revision %d", name, s.Revision)}
+			return &client.Error{Reason: "NO_SUCH_CLUSTER", Message: fmt.Sprintf("no cluster %q in the realm's revision %v",
+				name, usertext.Revision(s.Revision))}
 		}
 	}
 	return nil

@@ -42,6 +42,11 @@ test('message ids keep all their bits', () => {
   assert.equal(format.parseMessageID('10m'), null);
 });
 
+test('terms and revisions stay small after a promotion', () => {
+  assert.deepEqual([7, 2199023255553].map(format.term), ['7', '2:1']);
+  assert.deepEqual([0, 7, 538968065].map(format.revision), ['0', '7', '514:1']);
+});
+
 test('figures are short, and unknown ones are not zero', () => {
   assert.deepEqual([0, 0.5, 12.34, 1234.5, 337_000, 2.3e6, null].map(format.approximate), ['0', '0.5', '12.3', '1,235', '337k', '2.3M', '–']);
   assert.deepEqual([0, 1023, 1536, 2 ** 30].map(format.bytes), ['0 B', '1,023 B', '1.5 KiB', '1 GiB']);

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/hosted"
@@ -62,9 +63,11 @@ func (adm *Admin) viewAt(revision uint64) (*catalog.View, error) {
 	case revision == 0:
 		return v, nil
 	case v == nil || v.Revision < revision:
-		return nil, fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "server %s has not seen revision %d of the realm yet; ask again", adm.Process.Name, revision)
+		return nil, fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "server %s has not seen revision %v of the realm yet; ask again",
+			adm.Process.Name, usertext.Revision(revision))
 	case v.Revision > revision:
-		return nil, fault.Newf(perdurepb.Reason_REASON_REVISION_CONFLICT, "the realm has revision %d now, not %d; read the definition again", v.Revision, revision)
+		return nil, fault.Newf(perdurepb.Reason_REASON_REVISION_CONFLICT, "the realm has revision %v now, not %v; read the definition again",
+			usertext.Revision(v.Revision), usertext.Revision(revision))
 	default:
 		return v, nil
 	}

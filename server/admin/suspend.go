@@ -6,6 +6,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/eventlog"
+	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/guard"
 	"github.com/perdure/perdure/server/hosted"
@@ -134,5 +135,7 @@ func (adm *Admin) knowsParts(ctx context.Context, t *route.Target) error {
 	if err != nil || adm.Realm.View().Revision >= heard {
 		return err
 	}
-	return fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "cluster %s has heard of revision %d of the realm, and its leader, server %s, has not; check its connections to the core servers", t.Cluster.Name, heard, adm.Process.Name)
+	return fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "cluster %s has heard of revision %v of the realm, and its leader, server %s, has not; "+
+		"check its connections to the core servers",
+		t.Cluster.Name, usertext.Revision(heard), adm.Process.Name)
 }

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/access"
@@ -336,7 +337,8 @@ func (gd *Guard) unlessOutdated(ctx context.Context, v *catalog.View, err error)
 		return fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "%s; but %s", f.Text, fault.Of(why).Text)
 	}
 	if now := gd.Realm.View(); now.Revision > v.Revision {
-		return fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "server %s has just heard of revision %d of the realm; try again", gd.Process.Name, now.Revision)
+		return fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "server %s has just heard of revision %v of the realm; try again",
+			gd.Process.Name, usertext.Revision(now.Revision))
 	}
 	return err
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/access"
@@ -82,7 +83,8 @@ func (c *caller) lost(v *catalog.View, n need) *fault.Fault {
 	}
 	switch f := reached(v, n); {
 	case n.on != was && n.on.Store == "":
-		return fault.Newf(perdurepb.Reason_REASON_NO_SUCH_ENDPOINT, "no endpoint %q in realm %s revision %d any more", was.Endpoint, v.Realm.Name, v.Revision)
+		return fault.Newf(perdurepb.Reason_REASON_NO_SUCH_ENDPOINT, "no endpoint %q in realm %s revision %v any more",
+			was.Endpoint, v.Realm.Name, usertext.Revision(v.Revision))
 	case n.on != was:
 		return fault.Newf(again, "endpoint %q leads to another store now; connect again", was.Endpoint)
 	case f != nil && n.chosen:

@@ -32,7 +32,8 @@ func (tb *Table) WhyHeld(c *catalog.ClusterView) string {
 			return fmt.Sprintf("cluster %s confirms and delivers nothing until its former standby site has stored that it stands by no more; "+
 				"start the servers there, or give the cluster its sites again and run perdure site release", c.Name)
 		}
-		return fmt.Sprintf("cluster %s confirms and delivers nothing: a majority of its services in site %s does not answer, does not store, or still copies the data; "+
+		return fmt.Sprintf("cluster %s confirms and delivers nothing: a majority of its services in site %s does not answer, does not store, "+
+			"or still copies the data; "+
 			"start them and wait, or continue without them with perdure site release %s", c.Name, site, site)
 	}
 	return ""

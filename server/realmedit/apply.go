@@ -80,7 +80,8 @@ func (ed *Editor) apply(ctx context.Context, m *perdurepb.ApplyRealmRequest, c c
 		// The checks below would judge another change than the client means. The newest document may be
 		// applied again, because its answer may have been lost.
 		if newest, _ := v.At(0); !bytes.Equal(newest.Document, c.document) {
-			return nil, fault.Newf(perdurepb.Reason_REASON_REVISION_CONFLICT, "the realm is at revision %d, not %d; look at what changed and apply again", v.Revision, m.GetExpectedRevision())
+			return nil, fault.Newf(perdurepb.Reason_REASON_REVISION_CONFLICT, "the realm is at revision %v, not %v; look at what changed and apply again",
+				usertext.Revision(v.Revision), usertext.Revision(m.GetExpectedRevision()))
 		}
 	}
 	if f := wouldOpen(v, m, c.read); f != nil {
@@ -120,10 +121,12 @@ func (ed *Editor) apply(ctx context.Context, m *perdurepb.ApplyRealmRequest, c c
 	}
 	ed.Process.Logger.Info("realm definition applied", "revision", r.Revision, "changes", len(r.Changes))
 	if len(r.Changes) > 0 {
-		ed.Process.Events.Add(eventlog.RealmApplied, "", "revision %d has %s%s", r.Revision, usertext.Count(len(r.Changes), "change"), guard.By(ctx))
+		ed.Process.Events.Add(eventlog.RealmApplied, "", "revision %v has %s%s",
+			usertext.Revision(r.Revision), usertext.Count(len(r.Changes), "change"), guard.By(ctx))
 	}
 	if open := unsecuring(m.GetFile(), r.Changes); open != nil {
-		ed.Process.Events.Add(eventlog.RealmUnsecured, "", "revision %d removes all permissions: everyone who can connect may do everything%s", r.Revision, guard.By(ctx))
+		ed.Process.Events.Add(eventlog.RealmUnsecured, "", "revision %v removes all permissions: everyone who can connect may do everything%s",
+			usertext.Revision(r.Revision), guard.By(ctx))
 		found.warnings = append(found.warnings, open...)
 	}
 	r.Problems = append(r.Problems, found.warnings...)
@@ -157,8 +160,9 @@ func (ed *Editor) viewSince(ctx context.Context, revision uint64) (*catalog.View
 		case <-late:
 		case <-ctx.Done():
 		}
-		return nil, fault.Newf(perdurepb.Reason_REASON_REVISION_CONFLICT, "the realm is at revision %d, not %d, as far as server %s knows; look at what changed and apply again",
-			v.Revision, revision, ed.Process.Name)
+		return nil, fault.Newf(perdurepb.Reason_REASON_REVISION_CONFLICT, "the realm is at revision %v, not %v, as far as server %s knows; "+
+			"look at what changed and apply again",
+			usertext.Revision(v.Revision), usertext.Revision(revision), ed.Process.Name)
 	}
 	return v, nil
 }

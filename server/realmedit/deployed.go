@@ -8,6 +8,7 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
@@ -38,7 +39,8 @@ func (ed *Editor) awaitDeployed(ctx context.Context, revision uint64) (warnings 
 		if v.Revision < revision {
 			select {
 			case <-ctx.Done():
-				return nil, nil, fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "revision %d is applied, but server %s has not seen it yet", revision, ed.Process.Name)
+				return nil, nil, fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "revision %v is applied, but server %s has not seen it yet",
+					usertext.Revision(revision), ed.Process.Name)
 			case <-changed:
 			}
 			continue
@@ -67,7 +69,9 @@ func (ed *Editor) awaitDeployed(ctx context.Context, revision uint64) (warnings 
 				}
 				return warnings, unfinished, nil
 			}
-			return nil, nil, fault.Newf(perdurepb.Reason_REASON_SUSPENDED, "revision %d is applied to the realm, but %s, and takes no definition that deletes something before", revision, fault.SuspendedText(missing.Name))
+			return nil, nil, fault.Newf(perdurepb.Reason_REASON_SUSPENDED, "revision %v is applied to the realm, but %s, "+
+				"and takes no definition that deletes something before",
+				usertext.Revision(revision), fault.SuspendedText(missing.Name))
 		}
 		pause = min(2*pause, realmnode.Retry)
 	}

@@ -8,6 +8,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/eventlog"
+	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/guard"
@@ -29,7 +30,8 @@ func (ed *Editor) PauseLink(ctx context.Context, m *perdurepb.PauseLinkRequest) 
 		for i := range v.Links {
 			names[i] = v.Links[i].Name
 		}
-		return nil, fault.Newf(perdurepb.Reason_REASON_NO_SUCH_LINK, "no link %q in the realm's revision %d%s", m.GetLink(), v.Revision, fault.Suggest(m.GetLink(), names))
+		return nil, fault.Newf(perdurepb.Reason_REASON_NO_SUCH_LINK, "no link %q in the realm's revision %v%s",
+			m.GetLink(), usertext.Revision(v.Revision), fault.Suggest(m.GetLink(), names))
 	}
 	r, err := ed.Realm.Submit(ctx, catalog.PauseLink{Name: m.GetLink(), Paused: m.GetPaused()}.Encode(), true)
 	if f := realmnode.ChangeFault(ctx, r, err, "the link was not changed, or it is not known whether it was"); f != nil {

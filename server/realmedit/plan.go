@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
@@ -72,7 +73,9 @@ func undoes(v *catalog.View, next *realm.Realm) []realm.Problem {
 	if !ok || !strings.HasPrefix(rev.File, "perdure server ") || !moves(v.Realm, next) {
 		return nil
 	}
-	return []realm.Problem{{Path: "clusters", Warning: true, Message: fmt.Sprintf("revision %d was written by %q, and this definition moves services again; if it is older, begin with the output of perdure realm get", rev.Number, rev.File)}}
+	return []realm.Problem{{Path: "clusters", Warning: true, Message: fmt.Sprintf("revision %v was written by %q, "+
+		"and this definition moves services again; if it is older, begin with the output of perdure realm get",
+		usertext.Revision(rev.Number), rev.File)}}
 }
 
 // refusesNow returns a warning if the definition changes something that is read-only.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
@@ -108,7 +109,9 @@ func (ed *Editor) unready(ctx context.Context, v *catalog.View, parts []*catalog
 		case !st.Suspended:
 			return fmt.Sprintf("run %s, then apply the definition, and run %s", each("suspend"), each("resume"))
 		case st.Revision < v.Revision:
-			return fmt.Sprintf("%s has not adopted revision %d yet, because it is suspended; run perdure cluster resume %s, suspend it again, and apply the definition then", c.Name, v.Revision, c.Defined())
+			return fmt.Sprintf("%s has not adopted revision %v yet, because it is suspended; "+
+				"run perdure cluster resume %s, suspend it again, and apply the definition then",
+				c.Name, usertext.Revision(v.Revision), c.Defined())
 		}
 	}
 	for _, m := range moves { // the copy of a durable that the definition cannot adopt would not fit

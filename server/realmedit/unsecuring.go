@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
@@ -19,8 +20,9 @@ func wouldOpen(v *catalog.View, m *perdurepb.ApplyRealmRequest, next *realm.Real
 	if m.GetAllowOpen() || v.Realm == nil || v.Realm.Security == nil || next.Security != nil {
 		return nil
 	}
-	return fault.Newf(perdurepb.Reason_REASON_WOULD_OPEN, "%s lacks the section security of revision %d and would let everyone who can connect do everything, so nothing was applied; "+
-		"add the section, or say that you mean to open the realm: allow_open in the request, client.AllowOpen, or --allow-open", cmp.Or(m.GetFile(), "the definition"), v.Revision)
+	return fault.Newf(perdurepb.Reason_REASON_WOULD_OPEN, "%s lacks the section security of revision %v and would let everyone who can connect do everything, so nothing was applied; "+
+		"add the section, or say that you mean to open the realm: allow_open in the request, client.AllowOpen, or --allow-open",
+		cmp.Or(m.GetFile(), "the definition"), usertext.Revision(v.Revision))
 }
 
 // unsecuring returns a warning if the changes remove all permissions.

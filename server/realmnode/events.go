@@ -6,6 +6,7 @@ import (
 
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/internal/eventlog"
+	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/server/fault"
 )
 
@@ -60,9 +61,9 @@ func (n *Node) LeaderWatch(name string) func(server, term uint64, here bool) {
 	return func(server, term uint64, here bool) {
 		switch {
 		case here:
-			n.Process.Events.Add(eventlog.LeaderElected, name, "%s leads %s (term %d)", n.Process.Name, what, term)
+			n.Process.Events.Add(eventlog.LeaderElected, name, "%s leads %s (term %v)", n.Process.Name, what, usertext.Term(term))
 		case server == 0 && leader != 0:
-			n.Process.Events.Add(eventlog.LeaderLost, name, "lost %s as leader of %s (term %d)", n.serverName(leader), what, led)
+			n.Process.Events.Add(eventlog.LeaderLost, name, "lost %s as leader of %s (term %v)", n.serverName(leader), what, usertext.Term(led))
 		}
 		leader, led = server, term
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
@@ -31,7 +32,8 @@ func (n *Node) GetRealm(ctx context.Context, m *perdurepb.GetRealmRequest) (*per
 		if v.Revision == 0 {
 			return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "no realm definition was applied yet; apply one with perdure realm apply FILE")
 		}
-		return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "server %s has no revision %d; the newest is %d, and core servers keep all", n.Process.Name, m.GetRevision(), v.Revision)
+		return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "server %s has no revision %v; the newest is %v, and core servers keep all",
+			n.Process.Name, usertext.Revision(m.GetRevision()), usertext.Revision(v.Revision))
 	}
 	return n.revisionProto(v, rev), nil
 }

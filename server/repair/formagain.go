@@ -9,6 +9,7 @@ import (
 
 	"github.com/perdure/perdure/internal/eventlog"
 	"github.com/perdure/perdure/internal/recovery"
+	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/hosted"
@@ -188,7 +189,8 @@ func (rp *Repairer) outOfDate(ctx context.Context, v *catalog.View) string {
 	case err != nil:
 		return fmt.Sprintf("the realm's leader does not answer: %v", err)
 	case r.Revision != v.Revision:
-		return fmt.Sprintf("this server knows revision %d of the definition, and the newest is %d", v.Revision, r.Revision)
+		return fmt.Sprintf("this server knows revision %v of the definition, and the newest is %v",
+			usertext.Revision(v.Revision), usertext.Revision(r.Revision))
 	}
 	return ""
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/internal/eventlog"
+	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/hosted"
 	"github.com/perdure/perdure/server/realmnode"
@@ -77,7 +78,7 @@ func (rp *Repairer) resize(ctx context.Context, v *catalog.View, list []*hosted.
 		if c.Switching {
 			rp.Process.Events.Add(eventlog.Resized, c.Name, "cluster %s has its votes in site %s", c.Name, c.Active)
 		} else {
-			rp.Process.Events.Add(eventlog.Resized, c.Name, "cluster %s has the services of revision %d", c.Name, c.Resizing)
+			rp.Process.Events.Add(eventlog.Resized, c.Name, "cluster %s has the services of revision %v", c.Name, usertext.Revision(c.Resizing))
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
@@ -70,7 +71,8 @@ func (fd *Finder) ResolveFor(who access.Principal, endpoint string) (*Target, er
 		if err := message.ValidName(endpoint); err != nil {
 			return nil, fmt.Errorf("endpoint: %w", err)
 		}
-		return nil, fault.Newf(perdurepb.Reason_REASON_NO_SUCH_ENDPOINT, "no endpoint %q in realm %s revision %d%s", endpoint, v.Realm.Name, v.Revision, suggestEndpoint(v, who, endpoint))
+		return nil, fault.Newf(perdurepb.Reason_REASON_NO_SUCH_ENDPOINT, "no endpoint %q in realm %s revision %v%s",
+			endpoint, v.Realm.Name, usertext.Revision(v.Revision), suggestEndpoint(v, who, endpoint))
 	}
 	c, st := v.Store(e.StoreID)
 	if st == nil {
@@ -281,7 +283,8 @@ func (fd *Finder) ClusterNamed(name string) (*catalog.ClusterView, error) {
 		for i := range v.Clusters {
 			names[i] = v.Clusters[i].Name
 		}
-		return nil, fault.Newf(perdurepb.Reason_REASON_NO_SUCH_CLUSTER, "no cluster %q in the realm's revision %d%s", name, v.Revision, fault.Suggest(name, names))
+		return nil, fault.Newf(perdurepb.Reason_REASON_NO_SUCH_CLUSTER, "no cluster %q in the realm's revision %v%s",
+			name, usertext.Revision(v.Revision), fault.Suggest(name, names))
 	}
 	return c, nil
 }
@@ -318,7 +321,8 @@ func (fd *Finder) StoreTarget(ctx context.Context, cluster, name string) (*Targe
 
 func noStore(v *catalog.View, cluster, name string) *fault.Fault {
 	if e, ok := v.Endpoints[name]; ok && cluster == "" {
-		return fault.Newf(perdurepb.Reason_REASON_NO_SUCH_STORE, "no store %q in the realm's revision %d; the endpoint %s leads to store %s", name, v.Revision, name, e.Store)
+		return fault.Newf(perdurepb.Reason_REASON_NO_SUCH_STORE, "no store %q in the realm's revision %v; the endpoint %s leads to store %s",
+			name, usertext.Revision(v.Revision), name, e.Store)
 	}
 	var names []string
 	for _, c := range v.Clusters {
@@ -332,5 +336,6 @@ func noStore(v *catalog.View, cluster, name string) *fault.Fault {
 	if cluster != "" {
 		of = "cluster " + cluster
 	}
-	return fault.Newf(perdurepb.Reason_REASON_NO_SUCH_STORE, "%s has no store %q in revision %d%s", of, name, v.Revision, fault.Suggest(name, names))
+	return fault.Newf(perdurepb.Reason_REASON_NO_SUCH_STORE, "%s has no store %q in revision %v%s",
+		of, name, usertext.Revision(v.Revision), fault.Suggest(name, names))
 }

@@ -2,6 +2,7 @@ package route
 
 import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/server/fault"
 )
 
@@ -17,7 +18,8 @@ func (fd *Finder) LinkTarget(store uint64) (*Target, error) {
 	v := fd.Realm.View()
 	c, st := v.Store(store)
 	if st == nil {
-		return nil, fault.Newf(perdurepb.Reason_REASON_NO_SUCH_STORE, "revision %d of the realm has no store with the id %d; see perdure status", v.Revision, store)
+		return nil, fault.Newf(perdurepb.Reason_REASON_NO_SUCH_STORE, "revision %v of the realm has no store with the id %d; see perdure status",
+			usertext.Revision(v.Revision), store)
 	}
 	t, err := fd.ready(&Target{Cluster: c, Store: st, finder: fd})
 	if err == nil && c.StateHash != "" {

@@ -7,6 +7,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
@@ -62,7 +63,8 @@ func (t *Target) absent(svc *service.Service) *fault.Fault {
 	case svc.Revision() < t.Store.CreatedRevision:
 		return fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "cluster %s does not have store %s yet; try again", t.Cluster.Name, t.Store.Name)
 	case svc.Revision() > t.finder.Realm.View().Revision:
-		return fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "cluster %s has revision %d of the realm, and this server has not heard of it; ask another server", t.Cluster.Name, svc.Revision())
+		return fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "cluster %s has revision %v of the realm, and this server has not heard of it; ask another server",
+			t.Cluster.Name, usertext.Revision(svc.Revision()))
 	default:
 		if _, now := t.finder.Realm.View().StoreNamed(t.Store.Name); now == nil || now.MovedFrom == 0 {
 			return nil

@@ -9,6 +9,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/eventlog"
+	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/guard"
@@ -102,7 +103,7 @@ func named(v *catalog.View, cluster string) (clusters []*catalog.ClusterView, er
 	if cluster != "" {
 		// A part never goes alone: all parts of a cluster are active in one site.
 		if clusters = v.Parts(v.WholeName(cluster)); len(clusters) == 0 {
-			return nil, fault.Newf(perdurepb.Reason_REASON_NO_SUCH_CLUSTER, "no cluster %q in the realm's revision %d", cluster, v.Revision)
+			return nil, fault.Newf(perdurepb.Reason_REASON_NO_SUCH_CLUSTER, "no cluster %q in the realm's revision %v", cluster, usertext.Revision(v.Revision))
 		}
 	}
 	for i := range v.Clusters {

@@ -255,7 +255,9 @@ func (v *saving) assume(image *service.Image) error {
 	case want == 0 || m.Revision() == want || load != 0: // check refuses a load
 		return nil
 	case m.Revision() > want:
-		return fault.Newf(perdurepb.Reason_REASON_REVISION_CONFLICT, "cluster %s has adopted revision %d, so it cannot be saved with revision %d; read the definition again", v.t.Cluster.Name, m.Revision(), want)
+		return fault.Newf(perdurepb.Reason_REASON_REVISION_CONFLICT, "cluster %s has adopted revision %v, so it cannot be saved with revision %v; "+
+			"read the definition again",
+			v.t.Cluster.Name, usertext.Revision(m.Revision()), usertext.Revision(want))
 	}
 	return m.Assume(v.t.Definition)
 }

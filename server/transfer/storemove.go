@@ -10,6 +10,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/hosted"
@@ -101,7 +102,7 @@ func (tr *Transfer) answerMove(ctx context.Context, m MoveQuestion) (a moveAnswe
 		return a
 	}
 	if v.Revision >= m.Revision && c.Store(m.Store) != nil {
-		a.Why = fmt.Sprintf("the realm has lost revision %d, which moved the store", m.Revision)
+		a.Why = fmt.Sprintf("the realm has lost revision %v, which moved the store", usertext.Revision(m.Revision))
 		return a
 	}
 	name, err := tr.sealStore(ctx, tr.Finder.TargetOf(c, h), m, &a)
@@ -370,7 +371,8 @@ func (tr *Transfer) Arrivals(ctx context.Context, c *catalog.ClusterView) (warni
 					text += "; the last attempt failed: " + why
 				}
 				if v := tr.Realm.View(); v.ClusterByID(st.MovedFrom) != nil && tr.leftBehind(v, v.ClusterByID(st.MovedFrom)) {
-					text += "; start the servers of its old cluster, or delete the store in the definition; perdure cluster resume " + c.Defined() + " lets the other stores work"
+					text += "; start the servers of its old cluster, or delete the store in the definition; " +
+						"perdure cluster resume " + c.Defined() + " lets the other stores work"
 				}
 				warnings = append(warnings, text)
 			} else if site := tr.siteWithout(ctx, c, st); site != "" {

@@ -14,6 +14,7 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/cluster/raftlog"
+	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
@@ -96,7 +97,7 @@ func (m *Mender) VerifyCluster(q *perdurepb.VerifyClusterRequest, stream grpc.Se
 		parts = append(parts, c)
 	}
 	if len(parts) == 0 {
-		return fault.Newf(perdurepb.Reason_REASON_NO_SUCH_CLUSTER, "no cluster %q in the realm's revision %d", q.GetCluster(), v.Revision)
+		return fault.Newf(perdurepb.Reason_REASON_NO_SUCH_CLUSTER, "no cluster %q in the realm's revision %v", q.GetCluster(), usertext.Revision(v.Revision))
 	}
 	ctx, cancel := context.WithCancelCause(stream.Context())
 	defer cancel(nil)

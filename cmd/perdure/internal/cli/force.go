@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/usertext"
 )
 
 // Force completes a command that forces a quorum.
@@ -71,7 +72,7 @@ func (f *Force) show(plan *client.ForcedQuorum) {
 	for _, m := range plan.Members {
 		last := "-"
 		if m.LastIndex > 0 {
-			last = fmt.Sprintf("%d of term %d", m.LastIndex, m.LastTerm)
+			last = fmt.Sprintf("%d of term %v", m.LastIndex, usertext.Term(m.LastTerm))
 		}
 		rows = append(rows, []any{m.Name, m.Server, m.State, last})
 	}

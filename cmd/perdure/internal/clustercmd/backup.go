@@ -11,6 +11,7 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/client/backup"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/internal/usertext"
 )
 
 // BackupCommand returns perdure backup.
@@ -109,7 +110,7 @@ func printBackup(p *cli.Program, what, dir string, m *backup.Manifest, left []st
 			fmt.Fprintf(w, "cluster %s: was %s and resumed before, so it is not changed\n", cli.Cell(name), what)
 		}
 		if done := len(m.Clusters) - len(left); done > 0 || len(left) == 0 {
-			fmt.Fprintf(w, "%s: realm %s, revision %d, and %s: %s\n", dir, cli.Cell(m.Realm), m.Revision, cli.CountOf(done, "cluster"), what)
+			fmt.Fprintf(w, "%s: realm %s, revision %v, and %s: %s\n", dir, cli.Cell(m.Realm), usertext.Revision(m.Revision), cli.CountOf(done, "cluster"), what)
 		} else {
 			fmt.Fprintf(w, "%s: nothing is %s\n", dir, what)
 		}

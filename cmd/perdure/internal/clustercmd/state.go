@@ -58,7 +58,8 @@ func stateInspectCommand(p *cli.Program) *cobra.Command {
 }
 
 func printManifest(w io.Writer, m *statefile.Manifest) {
-	fmt.Fprintf(w, "cluster %s, realm revision %d, entry %s of term %d, %s\n", usertext.Shown(m.Cluster), m.Revision, cli.Grouped(m.Applied), m.Term,
+	fmt.Fprintf(w, "cluster %s, realm revision %v, entry %s of term %v, %s\n",
+		usertext.Shown(m.Cluster), usertext.Revision(m.Revision), cli.Grouped(m.Applied), usertext.Term(m.Term),
 		time.Unix(0, m.Time).UTC().Format(time.RFC3339))
 	fmt.Fprintf(w, "state hash %s\n%s, the last is %d\n\n", usertext.Shown(m.StateHash), cli.CountOf(int(m.Sessions), "publisher session"), m.LastSession)
 	var stores, durables [][]any

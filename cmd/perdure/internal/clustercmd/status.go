@@ -95,7 +95,7 @@ func statusText(view StatusView, output cli.Format, width int) ([]byte, error) {
 func printStatus(w io.Writer, v StatusView, width int) {
 	l := &layout{w: w, width: width}
 	defer l.end()
-	l.say("realm %s, revision %d\n", usertext.Shown(cmp.Or(v.Realm, "(none applied)")), v.Revision)
+	l.say("realm %s, revision %v\n", usertext.Shown(cmp.Or(v.Realm, "(none applied)")), usertext.Revision(v.Revision))
 	if v.ReadOnly != nil {
 		l.say("%s\n", usertext.Shown(v.ReadOnly.Why))
 	}
@@ -178,7 +178,8 @@ func printCluster(l *layout, c ClusterStatusView, down bool) {
 	if c.Suspended {
 		suspended = ", suspended"
 	}
-	l.say("\ncluster %s, %s, %s, term %d, epoch %d%s", cli.ShortName(cli.Cell(c.Name), l.width), usertext.Shown(c.Durability), leader, c.Term, c.Epoch, suspended)
+	l.say("\ncluster %s, %s, %s, term %v, epoch %d%s",
+		cli.ShortName(cli.Cell(c.Name), l.width), usertext.Shown(c.Durability), leader, usertext.Term(c.Term), c.Epoch, suspended)
 	if c.Sites != nil {
 		l.say("%s", standbyText(c.Sites))
 	}

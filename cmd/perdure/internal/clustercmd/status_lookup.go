@@ -9,6 +9,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/internal/usertext"
 )
 
 // StatusOf returns the status of a cluster.
@@ -26,7 +27,7 @@ func StatusOf(ctx context.Context, c *client.Client, cluster string) (*client.Cl
 			return &status.Clusters[i], nil
 		}
 	}
-	return nil, cli.Failuref("NO_SUCH_CLUSTER", "no cluster %q in the realm's revision %d", cluster, status.Revision)
+	return nil, cli.Failuref("NO_SUCH_CLUSTER", "no cluster %q in the realm's revision %v", cluster, usertext.Revision(status.Revision))
 }
 
 // LeaderOf returns the server that leads a cluster. The name of the cluster may be empty if there is

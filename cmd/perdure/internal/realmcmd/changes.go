@@ -6,6 +6,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/internal/usertext"
 )
 
 // changeView is a change in JSON, with the messages that it deletes or the data that it copies.
@@ -37,7 +38,7 @@ func printChanges(p *cli.Program, file, what string, o *Impact, output cli.Forma
 		if len(rows) > 0 {
 			cli.PrintTable(w, []string{"action", "path", "detail", "effect"}, rows)
 		}
-		fmt.Fprintf(w, "%s revision %d: %s\n", what, view.Revision, cli.CountOf(len(rows), "change"))
+		fmt.Fprintf(w, "%s revision %v: %s\n", what, usertext.Revision(view.Revision), cli.CountOf(len(rows), "change"))
 	}); err != nil {
 		return err
 	}

@@ -36,7 +36,16 @@ type side struct {
 	revision uint64       // 0 for a file
 }
 
-var number = regexp.MustCompile(`^[0-9]+$`)
+var number = regexp.MustCompile(`^[0-9]+(:[0-9]+)?$`)
+
+// parseRevision reads an argument that names a revision.
+func parseRevision(arg string) (revision uint64, ok bool) {
+	if n, err := strconv.ParseUint(arg, 10, 64); err == nil { // a flag would take a leading 0 for octal
+		return n, n != 0
+	}
+	ok = number.MatchString(arg) && (*usertext.Revision)(&revision).Set(arg) == nil
+	return revision, ok && revision != 0
+}
 
 func diffCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
@@ -101,8 +110,8 @@ func sides(ctx context.Context, cmd *cobra.Command, c *client.Client, args []str
 			list[i] = &side{f.Name, f.data, f.Parsed, 0}
 			continue
 		}
-		revision, err := strconv.ParseUint(arg, 10, 64)
-		if err != nil || revision == 0 {
+		revision, ok := parseRevision(arg)
+		if !ok {
 			return nil, nil, cli.Usagef(cmd, "%s is not a revision; they count from 1", arg)
 		}
 		if list[i], err = revisionSide(c.Admin().GetRealm(ctx, revision)); err != nil {
@@ -137,7 +146,7 @@ func revisionSide(r *client.Realm, err error) (*side, error) {
 	if err != nil {
 		return nil, err
 	}
-	name := fmt.Sprintf("revision %d", r.Revision)
+	name := fmt.Sprintf("revision %v", usertext.Revision(r.Revision))
 	parsed, err := realm.Parse(name, r.Document)
 	return &side{name, r.Document, parsed, r.Revision}, err
 }

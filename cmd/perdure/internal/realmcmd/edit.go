@@ -215,7 +215,7 @@ func (e *editing) merge(ctx context.Context, mine []byte) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	name := fmt.Sprintf("revision %d", newest.Revision)
+	name := fmt.Sprintf("revision %v", usertext.Revision(newest.Revision))
 	text, conflicts := merge(e.original, mine, newest.Document, name)
 	e.base, e.original = newest.Revision, newest.Document
 	if err := e.write(text); err != nil {

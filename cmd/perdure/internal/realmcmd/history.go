@@ -13,6 +13,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/internal/usertext"
 )
 
 // HistoryView is the output of `realm history -o json`.
@@ -42,7 +43,7 @@ func historyCommand(p *cli.Program) *cobra.Command {
 		return p.Print(*output, HistoryView{append([]client.RealmRevision{}, list...)}, func(w io.Writer) {
 			rows := make([][]any, len(list))
 			for i, r := range list {
-				rows[i] = []any{r.Revision, r.AppliedAt.Local().Format(time.DateTime), r.Changes, r.File}
+				rows[i] = []any{usertext.Revision(r.Revision).String(), r.AppliedAt.Local().Format(time.DateTime), r.Changes, r.File}
 			}
 			cli.PrintTable(w, []string{"revision", "applied at", "changes", "file"}, rows)
 		})
@@ -56,7 +57,7 @@ func completeRevision(p *cli.Program) cobra.CompletionFunc {
 			list, err := c.Admin().RealmHistory(ctx, 50)
 			names := make([]string, len(list))
 			for i, r := range list {
-				names[i] = fmt.Sprintf("%d\t%s, %s", r.Revision, r.AppliedAt.Local().Format(time.DateTime), cli.Cell(r.File))
+				names[i] = fmt.Sprintf("%v\t%s, %s", usertext.Revision(r.Revision), r.AppliedAt.Local().Format(time.DateTime), cli.Cell(r.File))
 			}
 			return slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, prefix) }), err
 		}), cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveKeepOrder

@@ -215,7 +215,8 @@ func realmApplyCommand(p *cli.Program) *cobra.Command {
 	}
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
-	expected := cmd.Flags().Uint64("expected-revision", 0, "apply only if this is the newest revision")
+	expected := new(uint64)
+	cmd.Flags().Var((*usertext.Revision)(expected), "expected-revision", "apply only if this is the newest revision")
 	_ = cmd.RegisterFlagCompletionFunc("expected-revision", completeRevision(p))
 	how := applyFlags(cmd)
 	owner := cli.EditFlags(cmd)
@@ -257,7 +258,7 @@ type RealmView struct {
 
 // resolve returns a definition with all its defaults.
 func resolve(r *client.Realm) ([]byte, error) {
-	parsed, err := realm.Parse(fmt.Sprintf("revision %d", r.Revision), r.Document)
+	parsed, err := realm.Parse(fmt.Sprintf("revision %v", usertext.Revision(r.Revision)), r.Document)
 	if err != nil {
 		return nil, err
 	}
@@ -278,7 +279,8 @@ func realmGetCommand(p *cli.Program) *cobra.Command {
 	}
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
-	revision := cmd.Flags().Uint64("revision", 0, "which revision; 0 is the newest")
+	revision := new(uint64)
+	cmd.Flags().Var((*usertext.Revision)(revision), "revision", "which revision; 0 is the newest")
 	resolved := cmd.Flags().Bool("resolved", false, "write out all defaults")
 	_ = cmd.RegisterFlagCompletionFunc("revision", completeRevision(p))
 	return conn.RunCall(func(ctx context.Context, c *client.Client, _ []string) error {

@@ -4,12 +4,12 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"strconv"
 
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/internal/usertext"
 )
 
 func rollbackCommand(p *cli.Program) *cobra.Command {
@@ -30,8 +30,8 @@ func rollbackCommand(p *cli.Program) *cobra.Command {
 	how := applyFlags(cmd)
 	owner := cli.EditFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		revision, err := strconv.ParseUint(args[0], 10, 64)
-		if err != nil || revision == 0 {
+		revision, ok := parseRevision(args[0])
+		if !ok {
 			return cli.Usagef(cmd, "%q is not a revision; they count from 1, and perdure realm history lists them", args[0])
 		}
 		if err := conn.Check(cmd); err != nil {
@@ -44,7 +44,7 @@ func rollbackCommand(p *cli.Program) *cobra.Command {
 		r := review{p: p, conn: conn, output: *output, yes: *yes, how: *how}
 		var f *File
 		same := false
-		err = conn.Call(cmd.Context(), "realm rollback", func(ctx context.Context, c *client.Client) error {
+		err := conn.Call(cmd.Context(), "realm rollback", func(ctx context.Context, c *client.Client) error {
 			old, err := c.Admin().GetRealm(ctx, revision)
 			if err != nil {
 				return err
@@ -57,14 +57,14 @@ func rollbackCommand(p *cli.Program) *cobra.Command {
 				return err
 			}
 			same, r.base = bytes.Equal(newest.Document, old.Document), newest.Revision
-			f, err = parseFile(fmt.Sprintf("rollback to revision %d", revision), old.Document)
+			f, err = parseFile(fmt.Sprintf("rollback to revision %v", usertext.Revision(revision)), old.Document)
 			return err
 		})
 		switch {
 		case err != nil:
 			return err
 		case same:
-			return r.unchanged(fmt.Sprintf("revision %d has the same document as the newest one", revision))
+			return r.unchanged(fmt.Sprintf("revision %v has the same document as the newest one", usertext.Revision(revision)))
 		}
 		if err := r.plan(cmd.Context(), f); err != nil {
 			return err

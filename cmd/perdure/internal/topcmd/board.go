@@ -124,7 +124,7 @@ func (b *board) summary(width, most int, now time.Time) []string {
 	var notes []string
 	for _, c := range list[:min(len(list), most)] {
 		if c.lost.IsZero() {
-			t.Rows = append(t.Rows, []string{c.Name, c.Leader, cli.Grouped(c.Term), c.lag(width)})
+			t.Rows = append(t.Rows, []string{c.Name, c.Leader, usertext.Term(c.Term), c.lag(width)})
 		} else {
 			t.Rows = append(t.Rows, []string{c.Name, "NONE", "?", "?"})
 		}

@@ -55,18 +55,22 @@ export function dateTime(time) {
 }
 
 /** Writes a message id as the command line does: the counter in epoch 0, and "epoch:counter" later. */
-export function messageID(id) {
-  if (!id) return UNKNOWN;
-  const epoch = BigInt(id) >> 48n;
-  const counter = BigInt.asUintN(48, BigInt(id));
-  return epoch ? `${epoch}:${counter}` : String(counter);
-}
+export const messageID = id => id ? inRange(id, 48n) : UNKNOWN;
 
 /** Reads what messageID writes. It returns the whole number as text, or null. */
 export function parseMessageID(text) {
   const match = /^(?:(\d{1,5}):)?(\d{1,20})$/.exec(text.trim());
   return match && String((BigInt(match[1] ?? 0) << 48n) + BigInt(match[2]));
 }
+
+function inRange(n, bits) {
+  const [range, place] = [BigInt(n) >> bits, BigInt.asUintN(Number(bits), BigInt(n))];
+  return range ? `${range}:${place}` : String(place);
+}
+
+/** Write a term and a revision as the command line does: 7, or in two parts after a promotion. */
+export const term = n => inRange(n, 40n);
+export const revision = n => inRange(n, 20n);
 
 const list = new Intl.ListFormat('en-GB');
 

@@ -34,7 +34,7 @@ export function historyPage({parameters, live}) {
     return card({title: 'Revisions'},
       h('ul.list', pages.of(revisions).map(r => h('li', {key: r.revision},
         h('div.row.spread',
-          h('button.link', {type: 'button', 'aria-current': r.revision === to && 'true', onclick: () => choose(revisions, r.revision)}, h('b', `Revision ${r.revision}`)),
+          h('button.link', {type: 'button', 'aria-current': r.revision === to && 'true', onclick: () => choose(revisions, r.revision)}, h('b', `Revision ${format.revision(r.revision)}`)),
           h('span.muted', format.dateTime(r.applied_at))),
         h('div.row.spread',
           h('span.muted', format.count(r.changes, 'change'), r.file && ` from ${r.file}`),
@@ -43,12 +43,12 @@ export function historyPage({parameters, live}) {
   }
 
   function detail(revisions) {
-    const others = revisions.filter(r => r.revision !== to).map(r => h('option', {key: r.revision, value: r.revision}, `Compared with revision ${r.revision}`));
+    const others = revisions.filter(r => r.revision !== to).map(r => h('option', {key: r.revision, value: r.revision}, `Compared with revision ${format.revision(r.revision)}`));
     const actions = [
       h('select.control', {'aria-label': 'Compare with', value: from, onchange: event => choose(revisions, to, Number(event.target.value))}, others, h('option', {value: 0}, 'The whole text')),
       action('Open in the editor', () => openInEditor(to)),
     ];
-    return card({title: `Revision ${to}`, actions}, h('div.padded', loaded(comparison, lines => differences(lines, `Text of revision ${to}`))));
+    return card({title: `Revision ${format.revision(to)}`, actions}, h('div.padded', loaded(comparison, lines => differences(lines, `Text of revision ${format.revision(to)}`))));
   }
 
   return {
@@ -73,5 +73,5 @@ async function openInEditor(revision) {
     go('realm');
   };
   if (!draft.changed) return run();
-  ask({title: 'Replace your edits?', body: () => h('p', `The editor has changes that you have not applied. Revision ${revision} replaces them.`), confirm: 'Replace', danger: true, run});
+  ask({title: 'Replace your edits?', body: () => h('p', `The editor has changes that you have not applied. Revision ${format.revision(revision)} replaces them.`), confirm: 'Replace', danger: true, run});
 }

@@ -69,12 +69,12 @@ export function realmPage({live}) {
     };
     return [
       definition.lock && banner('info', `${definition.lock.owner} has locked the realm`, h('p', `The lock expires at ${format.dateTime(definition.lock.expires)}.`)),
-      h('div.pinned', {role: 'status'}, definition.revision > draft.base.revision && banner('warning', `Revision ${definition.revision} was applied meanwhile`,
-        h('p', `Your text began with revision ${draft.base.revision}. You must merge the two before you can apply it.`),
+      h('div.pinned', {role: 'status'}, definition.revision > draft.base.revision && banner('warning', `Revision ${format.revision(definition.revision)} was applied meanwhile`,
+        h('p', `Your text began with revision ${format.revision(draft.base.revision)}. You must merge the two before you can apply it.`),
         h('div.row', action('Review and merge', resolveConflict, {looks: 'small'})))),
       h('div.beside',
         card({
-          title: draft.base.revision ? `Revision ${draft.base.revision}` : 'The first definition',
+          title: draft.base.revision ? `Revision ${format.revision(draft.base.revision)}` : 'The first definition',
           badges: draft.changed && badge('warning', 'Edited'),
           actions: action('Discard edits', discard, {looks: 'small', impossible: !draft.changed && 'You have not edited the text.'}),
         },
@@ -138,7 +138,7 @@ function confirmApply({text, base, changes}, lock) {
   const opens = changes.some(change => change.path === 'security' && change.action === 'delete');
   const lines = changedLines(base.document, text);
   ask({
-    title: base.revision ? `Replace revision ${base.revision}?` : 'Apply the first definition?', wide: true,
+    title: base.revision ? `Replace revision ${format.revision(base.revision)}?` : 'Apply the first definition?', wide: true,
     body: () => [
       deletes && banner('bad', 'This deletes stored messages', h('p', 'A rollback does not bring them back. Stop the publishers of a store before you delete it.'),
         checkbox('Delete these messages for good', {name: 'allowDelete', required: true})),
@@ -155,7 +155,7 @@ function confirmApply({text, base, changes}, lock) {
           {document: text, file: FILE, expected_revision: base.revision, allow_delete: Boolean(allowDelete), allow_open: Boolean(allowOpen), ignore_lock: Boolean(ignoreLock)}, call);
         // The stored text differs if the server has written short forms out.
         draft.begin(await api.peek(`/realm/revisions/${revision}`).catch(() => ({revision, document: text})));
-        return `Applied revision ${revision}.`;
+        return `Applied revision ${format.revision(revision)}.`;
       } catch (error) {
         if (error.reason !== 'REVISION_CONFLICT') throw error;
         return conflictDialog(await newestDefinition());
@@ -171,17 +171,17 @@ async function resolveConflict() {
 function conflictDialog(theirs) {
   const lines = changedLines(draft.base.document, theirs.document);
   return {
-    title: `Revision ${theirs.revision} was applied meanwhile`, wide: true,
+    title: `Revision ${format.revision(theirs.revision)} was applied meanwhile`, wide: true,
     body: () => [
-      h('p', `Your text is not applied. It began with revision ${draft.base.revision}, so it would undo these changes:`),
+      h('p', `Your text is not applied. It began with revision ${format.revision(draft.base.revision)}, so it would undo these changes:`),
       differences(lines, 'Changes of the others'),
       h('p', 'Merging adds them to your text. You can then review the result, and apply it.'),
     ],
     confirm: 'Merge',
     async run() {
-      const {text, conflicts} = merge(draft.base.document, draft.text, theirs.document, `revision ${theirs.revision}`);
+      const {text, conflicts} = merge(draft.base.document, draft.text, theirs.document, `revision ${format.revision(theirs.revision)}`);
       draft.begin(theirs, draft.changed ? text : theirs.document);
-      if (conflicts.length === 0) return `Merged revision ${theirs.revision} into your text.`;
+      if (conflicts.length === 0) return `Merged revision ${format.revision(theirs.revision)} into your text.`;
       notify('Both changed the same lines. Keep one version between <<<<<<< and >>>>>>>, and delete the marks.', 'warning');
       redraw();
       setTimeout(() => moveCaret(FIELD, conflicts[0])); // after the dialog has closed
