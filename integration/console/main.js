@@ -25,7 +25,7 @@ const STEPS = [
   watching.overviewAndCharts, watching.hiddenTab, watching.logLevels,
   clusters.suspendSaveResume, clusters.backUp, clusters.moveLeader, clusters.links,
   failures.leaderIsKilled, failures.ownServerIsKilled,
-  stores.manyStores,
+  clusters.sites, stores.manyStores,
   security.loginAndPermissions,
 ];
 

@@ -98,7 +98,29 @@ export async function links(user, servers) {
   await servers.cli('pub', 'branch', 'one', 'two', 'three');
   await shows('Backlog', /^3/);
   await user.look('links');
+  await user.open('Overview');
+  await user.see('Paused', user.row('branch to sensors', user.region('Paused or stalled links')));
+  await user.look('overview-links');
+  await user.open('Links');
   await user.press('Resume up', pair);
   await user.notice('Resumed the link up.');
   await shows('Forwarded', /^3$/);
+}
+
+export async function sites(user, servers) {
+  const pair = '  - {name: pair, sites: [east, west], standby: sync, stores: [{name: ledger}]}\n';
+  await applyElsewhere(servers, text => text.replace('\nclusters:\n', `$&${pair}`) +
+    'sites:\n  - {name: east, servers: [s1]}\n  - {name: west, servers: [s3]}\n');
+  await user.open('Overview');
+  const card = user.region('Sites');
+  const shows = (column, text) => user.row('pair', card).locator(`[data-label="${column}"]`).filter({hasText: text}).waitFor();
+  await shows('Active site', 'east');
+  await shows('Protection', /^Protected.*A promotion loses: nothing/s);
+  await user.look('overview-sites');
+  await servers.kill('s3');
+  await user.see('west · 0 of 1 up', card);
+  await shows('Protection', 'Waits for its standby site');
+  servers.start('s3');
+  await shows('Protection', /^Protected/);
+  await servers.healthy();
 }

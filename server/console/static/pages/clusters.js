@@ -7,7 +7,7 @@ import {remember} from '../lib/route.js';
 import {cannotAdminister, cannotAdministerAll, cannotWriteRealm, session, status} from '../lib/state.js';
 import {action, ask, done} from '../parts/dialog.js';
 import {loaded} from '../parts/problem.js';
-import {clusterBadges, leaderOf, runs, serviceState, serviceTone} from '../parts/states.js';
+import {clusterBadges, leaderOf, runs, serviceState, serviceTone, standbyLag} from '../parts/states.js';
 import {Pages, table} from '../parts/table.js';
 import {badge, banner, card, empty, facts, field, heading, matches, searchField} from '../parts/widgets.js';
 
@@ -55,7 +55,7 @@ function clusterCard(cluster) {
   ];
   return card({title: cluster.name, badges: clusterBadges(cluster), actions},
     h('div.padded.stack',
-      facts(['Leader', leaderOf(cluster)?.server ?? 'none'], ['Durability', cluster.durability], ['Term', cluster.term], ['Epoch', cluster.epoch], ['Stores', cluster.store_count]),
+      facts(['Leader', leaderOf(cluster)?.server ?? 'none'], ['Durability', cluster.durability], ['Term', format.term(cluster.term)], ['Epoch', cluster.epoch], ['Stores', cluster.store_count]),
       cluster.sites && siteFacts(cluster.sites),
       notes.length > 0 && banner('warning', 'The servers report', h('ul', notes.map(text => h('li', format.sentence(text)))))),
     table({
@@ -72,9 +72,9 @@ function clusterCard(cluster) {
 }
 
 function siteFacts(sites) {
-  const lag = `${format.count(sites.lag_messages, 'message')}, ${format.bytes(sites.lag_bytes)}, ${format.duration(sites.lag / 1e9)}`;
   return facts(['Active site', sites.active], ['Standby site', `${sites.standby}, ${sites.sync ? 'sync' : 'async'}`],
-    ['Standbys that answer', sites.leader ? `${sites.standbys_up} of ${sites.standbys}` : format.UNKNOWN], ['Lag of the standby site', sites.leader ? lag : format.UNKNOWN]);
+    ['Standbys that answer', sites.leader ? `${sites.standbys_up} of ${sites.standbys}` : format.UNKNOWN], ['Lag of the standby site', standbyLag(sites)],
+    ['A promotion loses', sites.loses, 'long']);
 }
 
 const successors = cluster => cluster.services.filter(service => service.state === 'follower' && !service.reader && !service.no_lead);
@@ -141,7 +141,7 @@ function backupsCard(backups, pages) {
       columns: [
         {title: 'Backup', cell: b => [b.name, h('small', b.directory), missing(b).map(text => h('small.toned.bad', `Missing: ${text}`))]},
         {title: 'Made', kind: 'double nowrap', cell: b => format.dateTime(b.manifest.made)},
-        {title: 'Revision', kind: 'number', cell: b => b.manifest.realm_revision},
+        {title: 'Revision', kind: 'number', cell: b => format.revision(b.manifest.realm_revision)},
         {title: 'Clusters', kind: 'number', cell: b => b.manifest.clusters?.length ?? 0},
         {title: 'Size', kind: 'number', cell: b => format.bytes(backupBytes(b))},
       ],

@@ -7,10 +7,9 @@ import {href} from '../lib/route.js';
 import {cannotAdministerAll} from '../lib/state.js';
 import {action, ask, done} from '../parts/dialog.js';
 import {loaded} from '../parts/problem.js';
+import {linkBadge} from '../parts/states.js';
 import {Listing} from '../parts/table.js';
-import {badge, card, empty, heading} from '../parts/widgets.js';
-
-const STATES = {running: ['good', 'Running'], connecting: ['info', 'Connecting'], paused: ['warning', 'Paused'], stalled: ['bad', 'Stalled']};
+import {card, empty, heading} from '../parts/widgets.js';
 
 export function linksPage(page) {
   const pairs = new Listing(page, '/links');
@@ -34,7 +33,7 @@ const figure = cell => pair => pair.from_server ? cell(pair) : format.UNKNOWN;
 
 const COLUMNS = [
   {title: 'Link', sort: 'name', cell: p => [p.link, h('small', store(p.from), ' to ', store(p.to))]},
-  {title: 'State', kind: 'text', cell: p => [badge(...STATES[p.state] ?? ['warning', 'Unknown']), remark(p)]},
+  {title: 'State', kind: 'text', cell: p => [linkBadge(p), remark(p)]},
   {title: 'Backlog', kind: 'number', sort: '-backlog', cell: figure(p => [format.number(p.backlog), h('small', format.bytes(p.backlog_bytes))])},
   {title: 'Oldest', kind: 'number', sort: '-oldest', cell: figure(p => p.backlog > 0 ? age(p.oldest_age) : 'none')},
   {title: 'Forwarded', kind: 'number', cell: figure(p => format.number(p.forwarded))},

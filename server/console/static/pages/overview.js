@@ -1,4 +1,4 @@
-// The first page: health, the main figures, servers, and clusters with their members and leaders.
+// The first page: health, the main figures, sites, links that do not forward, servers, and clusters with their members and leaders.
 
 import * as api from '../lib/api.js';
 import {h} from '../lib/dom.js';
@@ -7,7 +7,7 @@ import {href} from '../lib/route.js';
 import {session, status, unreachable} from '../lib/state.js';
 import {loaded} from '../parts/problem.js';
 import {charts, watch} from '../parts/realm-charts.js';
-import {clusterBadges, leaderOf, serviceState, serviceTone} from '../parts/states.js';
+import {clusterBadges, leaderOf, linkBadge, serviceState, serviceTone, standbyBadge, standbyLag} from '../parts/states.js';
 import {Pages, table} from '../parts/table.js';
 import {badge, banner, card, empty, heading, meter, tiles} from '../parts/widgets.js';
 
@@ -17,7 +17,7 @@ const LASTING = 3; // answers in a row
 export function overviewPage({live}) {
   const health = live(askHealth, 2000);
   const samples = watch(live);
-  const [serverPages, clusterPages] = [new Pages(10), new Pages(10)];
+  const [serverPages, clusterPages, sitePages, linkPages] = [10, 10, 10, 5].map(size => new Pages(size));
   return {
     title: 'Overview',
     view: () => [
@@ -25,6 +25,8 @@ export function overviewPage({live}) {
       loaded(status, realm => [
         h('div', {role: 'status'}, verdict(realm, health)),
         figures(samples.newest?.values ?? {}),
+        sites(realm, sitePages),
+        haltedLinks(realm, linkPages),
         h('div.columns.three', charts(samples, ['flow', 'backlog', 'lag'])),
         servers(realm, serverPages),
         clusters(realm, clusterPages),
@@ -93,6 +95,45 @@ function figures(total) {
     ['Stored', format.bytes(total.bytes), total.messages == null ? 'in all stores' : `in ${format.count(total.messages, 'message')}`]);
 }
 
+function sites(realm, pages) {
+  const names = [...new Set(realm.servers.map(server => server.site).filter(Boolean))];
+  if (names.length === 0) return null;
+  const attendance = name => {
+    const all = realm.servers.filter(server => server.site === name);
+    const up = all.filter(server => server.up).length;
+    return badge(up === all.length ? 'plain' : up > 0 ? 'warning' : 'bad', `${name} · ${up} of ${all.length} up`);
+  };
+  const rows = realm.clusters.map(cluster => cluster.sites).filter(Boolean);
+  return card({title: 'Sites', badges: names.map(attendance)},
+    table({
+      label: 'Sites', rows: pages.of(rows), key: row => row.cluster,
+      empty: empty('No standby', 'No cluster has the key sites.'),
+      columns: [
+        {title: 'Cluster', cell: s => s.cluster},
+        {title: 'Active site', cell: s => s.active},
+        {title: 'Standby site', cell: s => [s.standby, h('small', s.sync ? 'sync' : 'async')]},
+        {title: 'Protection', kind: 'text', cell: s => [standbyBadge(s), h('small', `A promotion loses: ${s.loses}`)]},
+        {title: 'Lag', kind: 'number', cell: standbyLag},
+      ],
+    }),
+    pages.footer(rows.length));
+}
+
+function haltedLinks(realm, pages) {
+  const rows = (realm.links ?? []).filter(pair => ['paused', 'stalled'].includes(pair.state));
+  if (rows.length === 0) return null;
+  return card({title: 'Paused or stalled links'},
+    table({
+      label: 'Paused or stalled links', rows: pages.of(rows), key: pair => JSON.stringify([pair.from, pair.to]),
+      columns: [
+        {title: 'Link', cell: p => [h('a', {href: href('links', {search: p.link})}, p.link), h('small', `${p.from} to ${p.to}`)]},
+        {title: 'State', kind: 'text', cell: p => [linkBadge(p), p.state === 'stalled' && h('small', p.error)]},
+        {title: 'Backlog', kind: 'number', cell: p => format.number(p.from_server ? p.backlog : null)},
+      ],
+    }),
+    pages.footer(rows.length));
+}
+
 const usage = (used, limit) => [format.bytes(used), meter(used, limit, format.bytes)];
 
 function servers(realm, pages) {
@@ -120,7 +161,7 @@ function clusters(realm, pages) {
       label: 'Clusters', rows: pages.of(realm.clusters), key: cluster => cluster.name,
       empty: empty('No clusters', 'The realm definition lists none.'),
       columns: [
-        {title: 'Cluster', cell: c => [h('a', {href: href('clusters', {search: realm.clusters.length > 3 ? c.name : ''})}, c.name), h('small.nowrap', `${c.durability} · term ${c.term}`)]},
+        {title: 'Cluster', cell: c => [h('a', {href: href('clusters', {search: realm.clusters.length > 3 ? c.name : ''})}, c.name), h('small.nowrap', `${c.durability} · term ${format.term(c.term)}`)]},
         {title: 'State', kind: 'nowrap', cell: c => h('div.row', clusterBadges(c))},
         {title: 'Members', kind: 'double', cell: c => h('div.row', c.services.map(member))},
       ],

@@ -1,5 +1,6 @@
-// Badges for the states of clusters and services.
+// Badges for the states of clusters, services, standby sites and links.
 
+import * as format from '../lib/format.js';
 import {badge} from './widgets.js';
 
 const TONES = {leader: 'info', follower: 'plain', candidate: 'warning', rejoining: 'warning', waiting: 'warning'};
@@ -20,9 +21,24 @@ export function clusterBadges(cluster) {
     !leaderOf(cluster) ? badge('bad', 'No leader') : impaired ? badge('warning', 'Degraded') : !cluster.suspended && badge('good', 'Running'),
     cluster.suspended && badge('warning', 'Suspended'),
     cluster.read_only && badge('warning', 'Read-only'),
-    cluster.sites?.protected && badge('good', 'Protected'),
-    cluster.sites?.released && badge('warning', 'Unprotected'),
-    cluster.sites?.waiting && badge('bad', 'Waits for its standby site'),
+    cluster.sites && !['async', 'no leader'].includes(cluster.sites.state) && standbyBadge(cluster.sites),
     cluster.resizing && badge('info', 'Resizing'),
   ];
 }
+
+const STANDBYS = {
+  protected: ['good', 'Protected'], async: ['info', 'Async'], waiting: ['bad', 'Waits for its standby site'], 'no leader': ['bad', 'No leader'],
+  copying: ['warning', 'Copying to its standby site'],
+};
+
+/** The servers judge a standby site. The console only gives their word a colour. */
+export const standbyBadge = ({state}) => badge(...STANDBYS[state] ?? ['warning', state[0].toUpperCase() + state.slice(1)]);
+
+export function standbyLag(sites) {
+  if (!sites.leader) return format.UNKNOWN;
+  return `${format.count(sites.lag_messages, 'message')}, ${format.bytes(sites.lag_bytes)}, ${format.duration(sites.lag / 1e9)}`;
+}
+
+const LINKS = {running: ['good', 'Running'], connecting: ['info', 'Connecting'], paused: ['warning', 'Paused'], stalled: ['bad', 'Stalled']};
+
+export const linkBadge = pair => badge(...LINKS[pair.state] ?? ['warning', 'Unknown']);
