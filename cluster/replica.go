@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -473,11 +474,13 @@ func (r *Replica) Stored(w StorageWrite, eff *Effects) error {
 // it would return in the earlier term, and the others would elect it once more in the
 // same one. It would then write other entries with the same index and term.
 func (r *Replica) countVotes() {
-	for _, m := range r.votes {
+	r.votes = slices.DeleteFunc(r.votes, func(m *pb.Message) bool {
+		if m.GetTerm() > r.stored {
+			return false // the write of an earlier term has ended
+		}
 		_ = r.rn.Step(m) // as in Step
-	}
-	clear(r.votes)
-	r.votes = r.votes[:0]
+		return true
+	})
 }
 
 // observe records role, term and leader. When a leadership is over, it ends

@@ -173,3 +173,27 @@ func TestACandidateStoresItsTermFirst(t *testing.T) {
 		t.Errorf("%v although all have voted for it", p.role)
 	}
 }
+
+// The write of an earlier term ends first. That does not store the candidate's term.
+func TestACandidateWaitsForItsOwnTerm(t *testing.T) {
+	p := widow(t, 0, 1, 2, 3)
+	p.hears(pb.MsgAppResp, 3, 2)
+	for range 100 {
+		if p.role == raft.StateFollower {
+			p.advance(20 * time.Millisecond)
+		}
+	}
+	p.hears(pb.MsgPreVoteResp, 2, 3)
+	p.hears(pb.MsgPreVoteResp, 3, 3)
+	p.hears(pb.MsgVoteResp, 2, 3)
+	p.hears(pb.MsgVoteResp, 3, 3)
+	later := p.eff.Writes[1:]
+	p.eff.Writes = p.eff.Writes[:1:1]
+	if p.store(); p.role != raft.StateCandidate || p.stored != 2 {
+		t.Fatalf("%v with term %d on disk", p.role, p.stored)
+	}
+	p.eff.Writes = later
+	if p.store(); p.role != raft.StateLeader {
+		t.Errorf("%v although all have voted for it", p.role)
+	}
+}
