@@ -58,9 +58,9 @@ func (rep *Reporter) waysBack(part, file string) string {
 		return fmt.Sprintf("perdure site lost %s exports those that the promotion has lost, perdure cluster discard %[1]s deletes the file", name)
 	}
 	if states.IsOfBehind(file) {
-		return "they followed a damaged entry; perdure state export prints them, perdure store import stores them again, " +
+		return "they followed a damaged entry; for each store, perdure state export --store prints them and perdure store import stores them again; " +
 			"perdure cluster discard " + name + " deletes the file"
 	}
 	return fmt.Sprintf("perdure state export shows them, perdure cluster discard %s deletes them; "+
-		"perdure cluster load %[1]s --from-server %s %s loads them in place of what their stores have, which may be newer", name, rep.Process.Name, file)
+		"perdure cluster load %[1]s --from-server %s %s --replace loads them in place of what their stores have, which may be newer", name, rep.Process.Name, file)
 }

@@ -212,7 +212,7 @@ func (r *report) quorums(s *client.Status) {
 		r.cluster(&s.Clusters[i])
 	}
 	r.otherwise("quorum", "the realm and %s survive the loss of a server", cli.CountOf(len(s.Clusters), "cluster"))
-	if len(s.Clusters) > 0 {
+	if len(s.Clusters) > 0 && !slices.ContainsFunc(s.Clusters, func(c client.ClusterStatus) bool { return c.Leader == "" }) {
 		r.otherwise("durability", "every confirmed message is on the disks of a majority")
 	}
 }
