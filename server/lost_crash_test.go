@@ -102,13 +102,35 @@ func takeBehind(t *testing.T, n *node) (bodies []string) {
 	if _, _, err := statefile.Verify(bytes.NewReader(content), nil); err != nil || os.Remove(files[0]) != nil {
 		t.Fatal(err)
 	}
-	if err := statefile.Export(bytes.NewReader(content), statefile.Selection{Store: "mover"}, func(m *statefile.Message) error {
+	if err := statefile.Export(bytes.NewReader(content), statefile.Selection{}, func(m *statefile.Message) error {
 		bodies = append(bodies, string(m.Body))
 		return nil
 	}); err != nil {
 		t.Fatal(err)
 	}
 	return bodies
+}
+
+// Behind the lost entry, each server has another damaged one. No record of the journal says that they were on disk.
+func TestAllWholeMessagesBehindALostEntryAreSetAside(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		r := newLostRig(t, 3, "durability: async", "sync_interval: 10s")
+		r.publish("mover", "a", doomed, "b", "c", "d")
+		r.publish("risky", "e")
+		time.Sleep(time.Millisecond)
+		r.publish("mover", "f")
+		kill(t, r.nodes...)
+		for i, n := range r.nodes {
+			r.check(must(bitrot.Publishes(n.config.Data))[2+i].Flip(bitrot.Header + 9))
+			r.spoil(n)
+			r.reopen(i)
+		}
+		r.force()
+		for _, n := range r.nodes {
+			r.want("behind the damage", takeBehind(t, n), "b", "c", "d", "f", "e")
+		}
+	})
 }
 
 // The disk damages the newest confirmed message after a crash. The server must not drop it as a torn write, and give its id again.

@@ -25,13 +25,14 @@ import (
 	"github.com/perdure/perdure/message"
 )
 
-// lostRealm has the services of cluster main left open.
+// lostRealm has the services and more keys of cluster main left open.
 const lostRealm = `
 realm: test
 clusters:
   - name: main
     suspend_grace: 20ms
     services: [%s]
+    %s
     stores:
       - name: jobs
         retention: {time: 24h}
@@ -71,7 +72,8 @@ type lostRig struct {
 	c        *client.Client
 }
 
-func newLostRig(t *testing.T, servers int) *lostRig {
+// newLostRig starts the servers. keys are more lines for the cluster.
+func newLostRig(t *testing.T, servers int, keys ...string) *lostRig {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	t.Cleanup(cancel)
 	r := &lostRig{t: t, ctx: ctx}
@@ -87,7 +89,7 @@ func newLostRig(t *testing.T, servers int) *lostRig {
 		config.ListenPeer, config.ListenClient = addresses[i], addresses[servers+i]
 		r.nodes = append(r.nodes, openOn(t, Network{DataAPI: dataapi.Open}, config))
 	}
-	r.document = fmt.Sprintf(lostRealm, strings.Join(services, ", "))
+	r.document = fmt.Sprintf(lostRealm, strings.Join(services, ", "), strings.Join(keys, "\n    "))
 	r.nodes[0].apply(r.document)
 	r.c = must(r.nodes[0].connectTo(strings.Join(addresses[servers:], ",")))
 	t.Cleanup(func() { _ = r.c.Close(context.Background()) }) // its streams have failed

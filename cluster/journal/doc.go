@@ -32,5 +32,5 @@
 // starts no goroutine: Sync runs on the caller's. It does not lock its directory.
 //
 // Blind spot: the records behind the last one that was written after a sync. Damage to
-// them looks like a torn tail.
+// them looks like a torn tail, unless the caller knows more: see [Options].Written.
 package journal

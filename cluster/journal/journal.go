@@ -65,6 +65,9 @@ type Options struct {
 	// SkipsDamage lets Open continue behind damaged headers of records that were on disk. In place of these
 	// records, replay gets one of kind Lost. The caller must be able to tell whether it needs them.
 	SkipsDamage bool
+	// Written is a result of [Journal.Stable], or of [Journal.Next] if the machine has not stopped since. The records
+	// below it were written whole. So Open takes a bad one for damage, also if no later record says so.
+	Written uint64
 }
 
 func (o *Options) prepare() error {
@@ -89,6 +92,7 @@ type Journal struct {
 	opts    Options
 	current atomic.Uint64 // number of the segment that is written
 	stable  atomic.Uint64 // every record below this sequence is on disk
+	next    atomic.Uint64 // the system has every record below this sequence
 	known   uint64        // a record on disk says that every record below this one is on disk; syncs is held
 	syncs   sync.Mutex    // held while files are synced or closed
 
@@ -238,6 +242,7 @@ func (j *Journal) flush() error {
 		return j.fail(fmt.Errorf("journal: write %s: %w", s.name, err))
 	}
 	s.size, s.next = s.size+w.size, w.next
+	j.next.Store(w.next)
 	if !s.dirty {
 		s.dirty = true
 		w.dirty = append(w.dirty, s)
@@ -399,3 +404,9 @@ func (j *Journal) Full() []uint64 {
 // Current returns the number of the segment that is being written, 0 before the first
 // record after Open. Later records are in it or in a later segment.
 func (j *Journal) Current() uint64 { return j.current.Load() }
+
+// Stable returns the sequence below which all records are on disk.
+func (j *Journal) Stable() uint64 { return j.stable.Load() }
+
+// Next returns the sequence below which the system has all records.
+func (j *Journal) Next() uint64 { return max(j.next.Load(), j.stable.Load()) }

@@ -45,7 +45,7 @@ func (j *Journal) open(replay func(Record, Position) error) error {
 	if err != nil {
 		return err
 	}
-	proven := uint64(0) // the same, from the search behind a damaged header
+	proven := j.opts.Written // to have been written whole; the search behind a damaged header may raise it
 	for i := 0; i < len(numbers); i++ {
 		s, err := j.scan(numbers[i], proven)
 		if err != nil {

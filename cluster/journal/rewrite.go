@@ -46,7 +46,7 @@ func (j *Journal) rewrite(s *scan, known uint64) error {
 				return err
 			}
 			// The system may have dropped the data from its cache since it was read.
-			if !f.holds(b[recordHeader : recordHeader+int(f.length)]) {
+			if !f.holds(b[recordHeader:recordHeader+int(f.length)]) && !s.found.damaged(at) {
 				return s.changed(at)
 			}
 			if _, err := s.file.WriteAt(b, at); err != nil {

@@ -57,6 +57,13 @@ func (f *found) add(r foundRecord) {
 	f.count++
 }
 
+// damaged reports whether the record at an offset was found with damaged data.
+func (f *found) damaged(offset int64) bool {
+	return slices.ContainsFunc(f.pieces, func(piece []foundRecord) bool {
+		return slices.ContainsFunc(piece, func(r foundRecord) bool { return r.record.Damaged && int64(r.at.Offset) == offset })
+	})
+}
+
 // replay yields the first n records.
 func (f *found) replay(n int, yield func(Record, Position) error) error {
 	for i := range n {

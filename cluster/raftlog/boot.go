@@ -241,7 +241,7 @@ func (e *Engine) openData(data string, have bool) error {
 	if err := e.reconcile(); err != nil {
 		return err
 	}
-	if err := w.fill(); err != nil {
+	if err := w.fill(e.journal.written()); err != nil {
 		return err
 	}
 	r.Ready, r.Torn = true, false
@@ -295,7 +295,11 @@ func (e *Engine) openBytes(data string, created bool) (shelf, error) {
 	if e.opts.inPebble {
 		return s, nil
 	}
-	j, err := openJournal(s, data, rand.Uint32(), e.opts.SegmentBytes)
+	var written mark
+	if !created && !e.mu.registry.Torn { // after a power cut in mode async, the cells may be ahead of the disk
+		written, _ = e.watermark.get(ofJournal)
+	}
+	j, err := openJournal(s, data, rand.Uint32(), e.opts.SegmentBytes, written.last)
 	if err != nil {
 		return nil, errors.Join(err, s.close())
 	}

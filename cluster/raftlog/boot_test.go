@@ -374,11 +374,11 @@ func TestWatermarkSlots(t *testing.T) {
 	if err != nil || lost {
 		t.Fatal(lost, err)
 	}
-	if err := w.fill(); err != nil {
+	if err := w.fill(0); err != nil {
 		t.Fatal(err)
 	}
 	promise := func(last uint64) {
-		if err := w.promise(&change{group: 7, sync: true, mark: mark{last: last}}); err != nil {
+		if err := w.promise(0, &change{group: 7, sync: true, mark: mark{last: last}}); err != nil {
 			t.Fatal(err)
 		}
 	}

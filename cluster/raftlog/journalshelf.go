@@ -99,7 +99,7 @@ type hardPlace struct {
 }
 
 // openJournal opens the journal beside s, whose data is in dir.
-func openJournal(s *pebbleShelf, dir string, nonce uint32, segment int64) (*journalShelf, error) {
+func openJournal(s *pebbleShelf, dir string, nonce uint32, segment int64, written uint64) (*journalShelf, error) {
 	js := &journalShelf{pebbleShelf: s, syncs: s.disk.opts.Mode == Sync, segment: segment, thrift: usual, tried: map[uint64]bool{}, stuck: map[uint64]int64{}, lost: map[uint64]int64{}}
 	if s.disk.opts.eager {
 		js.thrift = eager
@@ -125,7 +125,7 @@ func openJournal(s *pebbleShelf, dir string, nonce uint32, segment int64) (*jour
 	js.old = max(last, js.floor)
 	o := journal.Options{
 		Dir: path, After: js.old, FS: s.disk, Nonce: nonce, SegmentBytes: segment, Floor: js.floor, Ahead: min(aheadBytes, segment/4),
-		Bare: []journal.Kind{journalEntry, journalMoved}, SkipsDamage: s.disk.opts.Members != nil,
+		Bare: []journal.Kind{journalEntry, journalMoved}, SkipsDamage: s.disk.opts.Members != nil, Written: written,
 	}
 	if js.journal, err = journal.Open(o, js.replay); err != nil {
 		var corrupt *journal.CorruptError
@@ -139,6 +139,17 @@ func openJournal(s *pebbleShelf, dir string, nonce uint32, segment int64) (*jour
 		return nil, errors.Join(err, js.journal.Close())
 	}
 	return js, nil
+}
+
+// written returns the sequence below which the records are as durable as the mode promises. s may be nil.
+func (s *journalShelf) written() uint64 {
+	switch {
+	case s == nil:
+		return 0
+	case s.syncs:
+		return s.journal.Stable()
+	}
+	return s.journal.Next()
 }
 
 // replay takes a record that the journal holds.

@@ -10,7 +10,7 @@ import (
 
 const (
 	recentFile = "watermark.recent"
-	// A cell is CRC32C of the rest (4), the sequence of the last slot before it (8), and an entry as in a slot.
+	// A cell is CRC32C of the rest (4), the sequence of the last slot before it (8), the mark of the journal (8), and an entry as in a slot.
 	// Its size divides that of a sector, so a power cut tears no cell.
 	cellBytes = 64
 	// firstCells get their room when the engine opens.
@@ -34,14 +34,14 @@ type recent struct {
 func readRecent(b []byte, slot uint64, marks map[uint64]mark) {
 	for ; len(b) >= cellBytes; b = b[cellBytes:] {
 		if crc32.Checksum(b[4:cellBytes], castagnoli) == binary.BigEndian.Uint32(b) && binary.BigEndian.Uint64(b[4:]) >= slot {
-			group, m := parseMark(b[12:])
-			marks[group] = m
+			group, m := parseMark(b[20:])
+			marks[group], marks[ofJournal] = m, mark{last: max(marks[ofJournal].last, binary.BigEndian.Uint64(b[12:]))}
 		}
 	}
 }
 
 // set changes the cell of a group in the image.
-func (r *recent) set(group uint64, m mark, slot uint64) {
+func (r *recent) set(group uint64, m mark, slot, written uint64) {
 	at, ok := r.cells[group]
 	if !ok {
 		if len(r.free) == 0 {
@@ -51,7 +51,7 @@ func (r *recent) set(group uint64, m mark, slot uint64) {
 		r.cells[group] = at
 	}
 	cell := r.change(at)
-	appendMark(binary.BigEndian.AppendUint64(cell[:4], slot), group, m)
+	appendMark(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(cell[:4], slot), written), group, m)
 	binary.BigEndian.PutUint32(cell, crc32.Checksum(cell[4:], castagnoli))
 }
 

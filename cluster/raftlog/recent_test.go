@@ -53,7 +53,12 @@ func TestDamageInTheLastWrite(t *testing.T) {
 			}
 			e = start(t, mode, left, "boot 1")
 			for group := uint64(1); group <= groups; group++ {
-				if err := forgotten(t, e, group); errors.Is(err, cluster.ErrMayHaveForgotten) != (damaged && group == groups) {
+				l, err := e.Open(group)
+				if err == nil {
+					_, err = l.Entries(1, 2, 1<<20)
+					err = errors.Join(err, l.MayHaveForgotten())
+				}
+				if errors.Is(err, cluster.ErrMayHaveForgotten) != (damaged && group == groups) {
 					t.Errorf("mode %v, damaged %v, group %d: %v", mode, damaged, group, err)
 				}
 			}
@@ -67,17 +72,17 @@ func TestDamageInTheLastWrite(t *testing.T) {
 // A power cut, or a run of an earlier release, leaves cells that are older than the slot.
 func TestOnlyNewWholeCellsCount(t *testing.T) {
 	r := recent{cells: map[uint64]int{}}
-	for group := range uint64(5) {
-		r.set(group, mark{last: 9}, 6+group)
+	for group := uint64(1); group <= 5; group++ {
+		r.set(group, mark{last: 9}, 5+group, 100-group)
 	}
-	r.forget(2)
-	r.image[r.cells[3]+50] ^= 1
-	marks := map[uint64]mark{0: {last: 10}, 1: {last: 8}}
+	r.forget(3)
+	r.image[r.cells[4]+50] ^= 1
+	marks := map[uint64]mark{1: {last: 10}, 2: {last: 8}}
 	readRecent(r.image, 7, marks)
-	if len(marks) != 3 || marks[0].last != 10 || marks[1].last != 9 || marks[4].last != 9 {
+	if len(marks) != 4 || marks[1].last != 10 || marks[2].last != 9 || marks[5].last != 9 || marks[ofJournal].last != 98 {
 		t.Errorf("the marks are %v", marks)
 	}
-	if r.set(8, mark{}, 7); len(r.image) != 5*cellBytes {
+	if r.set(8, mark{}, 7, 0); len(r.image) != 5*cellBytes {
 		t.Errorf("a new copy did not get the free cell: %d bytes", len(r.image))
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/perdure/perdure/cluster"
@@ -44,15 +45,18 @@ func (l *Log) Lengthen() {
 		return
 	}
 	last, _ := l.LastIndex() // it never fails
-	longer := false
+	longer, whole := false, true
 	for _, found := range l.engine.journal.foundDamaged(l.generation()) {
 		if found.Index <= last {
 			continue
 		}
-		if l.try(found, 0).failure != nil {
-			break
+		// Entries behind one without a copy are repaired too: see Behind.
+		failure := l.try(found, 0).failure
+		if failure != nil && failure.Waits != "" {
+			break // each further attempt would wait for the same server
 		}
-		longer = true
+		whole = whole && failure == nil
+		longer = longer || whole
 	}
 	e := l.engine
 	e.mu.Lock()
@@ -62,28 +66,42 @@ func (l *Log) Lengthen() {
 	}
 }
 
+func (l *Log) shortened() bool { return strings.Contains(l.forgotten(), shortened) }
+
 // Behind returns the entries that the disk has behind the end of a shortened log, from the damaged one on. The next append
 // deletes them. read returns the data of such an entry, or nil for a damaged one.
 func (l *Log) Behind() (entries cluster.Range, read func(index uint64) ([]byte, error)) {
-	s, generation := l.engine.journal, l.generation()
-	if !strings.Contains(l.forgotten(), shortened) {
+	if !l.shortened() {
 		return cluster.Range{}, nil
 	}
 	last, _ := l.LastIndex() // it never fails
 	entries = cluster.Range{Lo: last + 1, Hi: last + 1}
+	s, generation := l.engine.journal, l.generation()
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	for s.mu.hot[generation].find(entries.Hi) != nil {
 		entries.Hi++
 	}
-	return entries, func(index uint64) (data []byte, err error) {
-		err = s.scan(generation, cluster.Range{Lo: index, Hi: index + 1}, func(e *pb.Entry) bool {
-			data = e.GetData()
-			return false
-		})
+	return entries, func(index uint64) ([]byte, error) {
+		e, err := l.behind(index)
 		if errors.Is(err, ErrCorrupt) {
 			return nil, nil
 		}
-		return data, err
+		if err == nil && len(e.GetData()) == 0 {
+			return []byte{}, nil
+		}
+		return e.GetData(), err
 	}
+}
+
+// behind reads one of these entries.
+func (l *Log) behind(index uint64) (e *pb.Entry, err error) {
+	err = l.engine.journal.scan(l.generation(), cluster.Range{Lo: index, Hi: index + 1}, func(found *pb.Entry) bool {
+		e = found
+		return false
+	})
+	if err == nil && e == nil {
+		err = raft.ErrUnavailable
+	}
+	return e, err
 }

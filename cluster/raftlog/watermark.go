@@ -42,6 +42,9 @@ const (
 	watermarkEntry  = 8 + 4 + 4*8
 )
 
+// ofJournal is no group. The last of its mark is the journal's Options.Written. Earlier releases keep that mark, and ignore it.
+const ofJournal = 0
+
 func watermarkName(slot int) string { return fmt.Sprintf("watermark.%d", slot) }
 
 // watermark is the durable note of all marks of an engine, in two slots that
@@ -159,14 +162,17 @@ func (w *watermark) get(group uint64) (mark, bool) {
 	return m, ok
 }
 
-// promise records what the done functions of changes are about to confirm. It does not wait for the disk.
-func (w *watermark) promise(changes ...*change) error {
+// promise records what the done functions of changes are about to confirm. written is the mark of the journal.
+// promise does not wait for the disk.
+func (w *watermark) promise(written uint64, changes ...*change) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	written = max(written, w.mu.marks[ofJournal].last)
+	w.mu.marks[ofJournal] = mark{last: written}
 	for _, c := range changes {
 		if c.sync && w.mu.marks[c.group] != c.mark {
 			w.mu.marks[c.group] = c.mark
-			w.mu.recent.set(c.group, c.mark, w.sequence)
+			w.mu.recent.set(c.group, c.mark, w.sequence, written)
 			w.differs()
 		}
 	}
@@ -226,10 +232,11 @@ func (w *watermark) write(slot []byte) error {
 
 // fill writes both slots, so that from now on two unreadable ones mean damage
 // and not a first write that was cut short. The slots then have all marks, so the cells begin empty.
-func (w *watermark) fill() error {
+// written is the mark of a journal that has just been opened.
+func (w *watermark) fill(written uint64) error {
 	for range w.slots {
 		w.mu.Lock()
-		w.mu.dirty = true
+		w.mu.marks[ofJournal], w.mu.dirty = mark{last: written}, true
 		w.mu.Unlock()
 		if err := w.write(w.take()); err != nil {
 			return err

@@ -190,13 +190,20 @@ func (rp *Repairer) saveBehind(c *catalog.ClusterView, h *hosted.Service, log *r
 		return nil
 	}
 	file := states.FileOfBehind(c.Name, h.Name, h.Replica, entries.Lo)
-	n, err := rp.States.SaveBehind(c, file, entries, read)
+	damaged := map[uint64]bool{}
+	n, err := rp.States.SaveBehind(c, file, entries, func(index uint64) ([]byte, error) {
+		data, err := read(index)
+		if data == nil {
+			damaged[index] = true
+		}
+		return data, err
+	})
 	if err != nil {
 		return fmt.Errorf("the messages behind its damaged entry %d are not set aside: %w", entries.Lo, err)
 	}
 	if n > 0 {
-		rp.Process.Events.Add(eventlog.MessagesLost, c.Name, "cluster %s continues without its entries from %d on, because no server has a whole copy of that one; "+
-			"server %s has set the %s of the later ones aside, in %s", c.Name, entries.Lo, rp.Process.Name, usertext.Count(n, "message"), file)
+		rp.Process.Events.Add(eventlog.MessagesLost, c.Name, "cluster %s continues without its entries from %d on, of which %d had no whole copy; "+
+			"server %s has set the %s of the others aside, in %s", c.Name, entries.Lo, len(damaged), rp.Process.Name, usertext.Count(n, "message"), file)
 	}
 	return nil
 }

@@ -57,7 +57,10 @@ func (s *States) SaveBehind(c *catalog.ClusterView, file string, entries cluster
 	if err != nil {
 		return 0, err
 	}
-	about := &statefile.Manifest{Cluster: c.Name, Epoch: uint64(c.Epoch), Extended: true, Time: batches[len(batches)-1].Stamp, Summary: tally.Summary()}
+	about := &statefile.Manifest{Cluster: c.Name, Epoch: uint64(c.Epoch), Extended: true, Summary: tally.Summary()}
+	for _, b := range batches {
+		about.Time = max(about.Time, b.Stamp)
+	}
 	f, done, err := s.dir.create(file)
 	if err != nil {
 		return 0, err
@@ -84,12 +87,13 @@ func sentIn(index uint64, read func(uint64) ([]byte, error)) (stamp int64, sent 
 
 // findBehind returns the batches of some entries by the names of their stores. It leaves out those that a publisher has repeated.
 func findBehind(c *catalog.ClusterView, entries cluster.Range, read func(uint64) ([]byte, error)) (map[string][]*behind, error) {
-	stores, seen := map[string][]*behind{}, map[[4]uint64]bool{}
+	stores, seen, newest := map[string][]*behind{}, map[[4]uint64]bool{}, int64(0)
 	for index := entries.Lo; index < entries.Hi; index++ {
 		stamp, sent, err := sentIn(index, read)
 		if err != nil {
 			return nil, err
 		}
+		newest = max(newest, stamp) // the clocks may have been set back, and a file of level 0 cannot say that
 		for i, x := range sent {
 			b, err := message.ParseBatch(x.Batch)
 			if err != nil || b.Count() == 0 {
@@ -104,7 +108,7 @@ func findBehind(c *catalog.ClusterView, entries cluster.Range, read func(uint64)
 			if st := c.Store(x.Store); st != nil {
 				name = st.Name
 			}
-			stores[name] = append(stores[name], &behind{statefile.Batch{Count: uint32(b.Count()), Stamp: stamp, Len: uint32(len(x.Batch))}, index, i})
+			stores[name] = append(stores[name], &behind{statefile.Batch{Count: uint32(b.Count()), Stamp: newest, Len: uint32(len(x.Batch))}, index, i})
 		}
 	}
 	return stores, nil
