@@ -294,6 +294,25 @@ func bestDataCases() subtests {
 			}
 			r.want("w", "a", "b")
 		},
+		"only a log from the past is left": func(t *testing.T) {
+			r := sitesWith(t, 1, 1, "standby: sync")
+			restore := r.copyDisk("e1")
+			r.publish("e", "b", "w1")
+			restore()
+			r.start("e1")
+			r.nodes["e1"].fenced("main")
+			r.stop("w1", "e1")
+			r.start("e1")
+			if p := must(r.nodes["e1"].tryPromote("east", true)).Clusters[0]; p.Lossless || p.Source != "main-e1" {
+				t.Errorf("the plan is %v", p)
+			}
+			r.publish("e", "c")
+			r.start("w1")
+			r.nodes["w1"].wantLost(&perdurepb.SiteLostRequest{Cluster: "main"}, "flights:b")
+			r.stop("e1")
+			r.start("e1")
+			r.want("e", "a", "c")
+		},
 		"memory restarts while the standby is away": func(t *testing.T) {
 			r := sitesWith(t, 1, 1, "durability: memory, standby: sync")
 			r.stop("w1", "e1")
