@@ -224,15 +224,8 @@ func testProxyFallback(t *testing.T) {
 		t.Errorf("the leader was dialed %d times, want at most %d", n, most)
 	}
 	b.set()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	for i := 0; log.any(); i++ {
-		// A subscriber moves at a beat at which it is idle. In virtual time, an even pace could meet every beat.
-		pass(time.Duration(47+i%7) * time.Millisecond)
-		exchange(t, p, s, fmt.Sprint("later ", i))
-		if ctx.Err() != nil {
-			t.Fatal("the streams have not moved")
-		}
+	if pass(time.Minute); log.any() { // the subscriber has settled everything, and waits in no Receive
+		t.Fatal("the streams have not moved")
 	}
 	exchange(t, p, s, "direct")
 }

@@ -96,6 +96,9 @@ func (c *chunk) pop() (Delivery, bool) {
 	return Delivery{}, false
 }
 
+// holds reports whether the chunk may have something for the program. A settled one stays in the queue until the next Receive.
+func (c *chunk) holds() bool { return c.events != nil || c.left > 0 }
+
 // newChunk checks a frame of messages.
 func newChunk(s *Subscription, l *subscribeLink, frame *perdurepb.SubscribeResponse) (*chunk, error) {
 	batch, err := message.ParseBatch(frame.Batch)

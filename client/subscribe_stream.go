@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -273,7 +274,7 @@ func (s *Subscription) flush(l *subscribeLink, tick bool) (frames []*perdurepb.S
 	}
 	// The subscriber closes this stream, so it must hold nothing.
 	// Between the two streams, a standby would take the durable over.
-	if tick && !s.cfg.standby && s.mu.handed == 0 && len(s.mu.queue) == 0 && s.mu.ledger.idle() && l.mayMove(false) {
+	if tick && !s.cfg.standby && s.drained() && !slices.ContainsFunc(s.mu.queue, (*chunk).holds) && l.mayMove(false) {
 		l.moving.Store(true)
 	}
 	frames, messages, bytes := s.mu.ledger.flush(!s.mu.draining && !s.mu.closing && !l.prefetch.stalled)
