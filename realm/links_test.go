@@ -60,6 +60,7 @@ func TestLinksAreChecked(t *testing.T) {
 		`{name: x, from: c, to: d, message_ttl: 1h}, {name: y, from: d, to: a, message_ttl: 1h, relay: true}`: `links[1]: warning: brings the dead letters of store "a" back to it: c -> d -> a;`,
 		`{name: x, from: a, to: b}`:                        "has no limit",
 		`{name: x, from: [a, e], to: b, byte_limit: 1GiB}`: `is not below the byte_limit of store "e"`,
+		`{name: x, from: a, to: e, message_ttl: 1h}`:       `store "e" has a byte_limit of 1MiB, and its source "a" takes messages of up to 8MiB`,
 	} {
 		r, _, err := Read("", linkedText(links))
 		if err != nil {
@@ -87,6 +88,31 @@ func TestSourcesCoverScheduledBackups(t *testing.T) {
 		text := strings.NewReplacer("{name: east,", "{name: east, backup: {every: 1h},", "{name: d}", "{name: d"+tc.retention+"}").Replace(string(linkedText("{name: x, " + tc.link + "}")))
 		if _, err := Parse("", []byte(text)); (err != nil) != tc.refused || err != nil && !strings.Contains(err.Error(), "retention with a time of at least 2h") {
 			t.Errorf("%+v: %v", tc, err)
+		}
+	}
+}
+
+func TestSourcesThatCannotSendAgainGetAWarning(t *testing.T) {
+	for _, tc := range []struct{ destination, retention, want string }{
+		{"backup: {every: 1h}, services: [{name: e, server: s1}]", "{time: 2h}", ""},
+		{"backup: {every: 1h}, services: [{name: e, server: s1}]", "{time: 2h, messages: 2}", "also ends by bytes or messages"},
+		{"sites: [east, west]", "{}", "a promotion may lose messages that have crossed"},
+		{"sites: [east, west]", "{time: 1h}", ""},
+		{"sites: [east, west], standby: sync", "{}", ""},
+	} {
+		retention := strings.TrimSuffix(", retention: "+tc.retention, ", retention: {}")
+		r, _, err := Read("", []byte(`realm: r
+sites: [{name: east, servers: [s1]}, {name: west, servers: [s2]}]
+clusters:
+  - {name: office, `+tc.destination+`, stores: [{name: hq}]}
+  - {name: shop, services: [{name: a, server: s1}], stores: [{name: rio`+retention+`}]}
+links: [{name: up, from: rio, to: hq, byte_limit: 1GiB}]
+`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := fmt.Sprint(r.Warnings()); strings.Contains(got, "links[0]") != (tc.want != "") || !strings.Contains(got, tc.want) {
+			t.Errorf("%+v: warnings %s", tc, got)
 		}
 	}
 }

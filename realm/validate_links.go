@@ -34,6 +34,7 @@ func (c checker) links(r *Realm, stores map[string]*indexedStore) {
 		default:
 			c.destinations(join(path, "to"), sources, destinations)
 			c.coversBackups(join(path, "from"), sources, destinations)
+			c.coversPromotions(join(path, "from"), sources, destinations)
 		}
 	}
 	if c.errors == errors && len(r.Links) > 0 {
@@ -138,6 +139,9 @@ func (c checker) destinations(path string, sources, destinations []*indexedStore
 				s.Name, FormatSize(s.MaxMessageSize), largest.Name, FormatSize(largest.MaxMessageSize))
 		case s.someMap != "":
 			c.errorf(path, "store %q has the map %q, and a link does not forward deletions of keys; move the map to another store, or use type: last-value", s.Name, s.someMap)
+		case s.ByteLimit != 0 && s.ByteLimit < largest.MaxMessageSize:
+			c.warnf(path, "store %q has a byte_limit of %s, and its source %q takes messages of up to %s; a message that never fits stalls the pair, "+
+				"so raise that limit, or lower the source's max_message_size", s.Name, FormatSize(s.ByteLimit), largest.Name, FormatSize(largest.MaxMessageSize))
 		}
 	}
 }
@@ -156,6 +160,27 @@ func (c checker) coversBackups(path string, sources, destinations []*indexedStor
 			if !oneFile && from.Retention.Time < need {
 				c.errorf(path, "a scheduled backup of store %q lacks the messages that cross after it, and store %q could not send them again; give that source retention with a time of at least %s",
 					to.Name, from.Name, need)
+				return
+			}
+			if r := from.Retention; !oneFile && (r.Bytes != 0 || r.Messages != 0) {
+				c.warnf(path, "the retention of store %q also ends by bytes or messages, so a link may be unable to send again what a scheduled backup of store %q lacks; "+
+					"remove these limits, or make sure that they cover %s", from.Name, to.Name, need)
+				return
+			}
+		}
+	}
+}
+
+// coversPromotions warns of a source that cannot send again what a promotion of its destination loses.
+func (c checker) coversPromotions(path string, sources, destinations []*indexedStore) {
+	for _, to := range destinations {
+		if len(to.home.Sites) == 0 || to.home.Standby == StandbySync {
+			continue
+		}
+		for _, from := range sources {
+			if from.home != to.home && from.Retention == (Retention{}) {
+				c.warnf(path, "a promotion may lose messages that have crossed to store %q, and store %q could not send them again; "+
+					"give that source retention, or only perdure cluster recover brings them back", to.Name, from.Name)
 				return
 			}
 		}
