@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -355,6 +356,27 @@ func testLinkReportsAGap(t *testing.T) {
 	l.awaitEvent("link-lost")
 	l.want = l.want[:kept]
 	l.publish(3)
+	l.arrived()
+}
+
+func TestLinkStallsAtAWaitingCluster(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testLinkStallsAtAWaitingCluster)
+}
+
+func testLinkStallsAtAWaitingCluster(t *testing.T) {
+	r := openSites(t, 1, "sync")
+	document := replace(t, r.document, "stores: [", "stores: [{name: hq, endpoint: true, durables: [{name: all, type: standard}]}, ")
+	document = replace(t, document, "endpoints:\n", "  - {name: near, services: [{name: n, server: e1}], stores: [{name: shop, endpoint: true}]}\nendpoints:\n")
+	l := linkedOn(document+"links: [{name: up, from: shop, to: hq}]\n", r.nodes["e1"])
+	l.publish(1)
+	l.arrived()
+	r.cut(wan)
+	l.publish(1)
+	time.Sleep(link.StallAfter)
+	l.awaitEvent("link-stalled")
+	l.await("the error names the way out", func(s link.State) bool { return strings.Contains(s.Err, "site release") })
+	r.cut(nil)
 	l.arrived()
 }
 

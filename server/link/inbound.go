@@ -26,6 +26,9 @@ import (
 // gathering them only saves packets and turns.
 const answerEvery = 10 * time.Millisecond
 
+// heldAfter is how long commands wait for their answers before the destination looks whether it lacks its standby site.
+const heldAfter = time.Second
+
 // inbound is the stream of a pair at the leader of its destination.
 type inbound struct {
 	links  *Links
@@ -34,7 +37,9 @@ type inbound struct {
 	from   string                            // the source
 	out    *streaming.Outbox[forward.Answer] // the window of the source bounds it
 
-	answered atomic.Uint64 // commands
+	proposed atomic.Uint64 // commands
+	answered atomic.Uint64 // the same
+	watching atomic.Bool   // see watch
 	steady   bool          // the cluster has store.LevelSteady; used by the receiver
 }
 
@@ -102,13 +107,30 @@ func (in *inbound) refuses() *fault.Fault {
 		return fault.Newf(perdurepb.Reason_REASON_NO_SUCH_STORE, "server %s has revision %d of the realm, which has no link from store %s to store %s; see perdure status",
 			in.links.Process.Name, v.Revision, in.from, in.target.Store.Name)
 	}
-	return in.target.Refuses()
+	return cmp.Or(in.target.Refuses(), in.target.Held())
+}
+
+// watch ends the stream if its commands wait for the standby site. It runs while commands have no answer. The first of these
+// starts it, so an idle stream has no timer.
+func (in *inbound) watch(ctx context.Context) {
+	if in.watching.Swap(true) {
+		return
+	}
+	time.AfterFunc(heldAfter, func() {
+		if in.watching.Store(false); ctx.Err() != nil || in.answered.Load() == in.proposed.Load() {
+			return
+		}
+		if f := in.target.Held(); f != nil {
+			in.out.End(f)
+		} else {
+			in.watch(ctx)
+		}
+	})
 }
 
 // receive proposes the commands of frame and of all later frames. If too much waits in the group, Propose blocks,
 // and with it the stream.
 func (in *inbound) receive(ctx context.Context, frame *peerpb.LinkCommands) error {
-	var proposed uint64
 	for {
 		delays, err := in.delaysOf(ctx, frame)
 		if err != nil {
@@ -118,7 +140,8 @@ func (in *inbound) receive(ctx context.Context, frame *peerpb.LinkCommands) erro
 			if err := in.check(command); err != nil {
 				return err
 			}
-			p := cluster.Proposal{Command: command, Done: cluster.Then(in.done(proposed))}
+			p := cluster.Proposal{Command: command, Done: cluster.Then(in.done(in.proposed.Add(1) - 1))}
+			in.watch(ctx)
 			if len(delays) > 0 && int(delays[0].GetCommand()) == i {
 				p.Command, p.Body = store.AppendDelays(nil, store.Delays{From: delays[0].GetFrom(), Marks: delays[0].GetMarks()}), command
 				delays = delays[1:]
@@ -126,7 +149,6 @@ func (in *inbound) receive(ctx context.Context, frame *peerpb.LinkCommands) erro
 			if err := in.target.Service.Group.Propose(ctx, p); err != nil {
 				return err
 			}
-			proposed++
 		}
 		frame.Reset() // an idle stream keeps no command
 		if err := in.stream.RecvMsg(frame); err != nil {

@@ -312,7 +312,7 @@ func lastEntry(read store.Bodies) store.Bodies {
 func (p *pair) report(e *forward.Event) {
 	switch {
 	case e == nil:
-	case e.Kind == forward.DestinationLost && e.Gone != 0:
+	case e.Kind == forward.DestinationLost && (e.Gone != 0 || e.Dropped != 0):
 		p.note(eventlog.LinkLost, "has a gap: %v", e)
 	default:
 		p.note(eventlog.LinkRewound, "continues: %v", e)
