@@ -2,9 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"io"
 	"sync"
 	"time"
 
@@ -285,53 +282,4 @@ func (a *Admin) ReleaseSite(ctx context.Context, site, cluster string) (*SiteRel
 		return nil, err
 	}
 	return &SiteRelease{Clusters: append([]string{}, r.Clusters...), Warnings: r.Warnings, Unfinished: r.Unfinished}, nil
-}
-
-// LostQuery selects the messages of SiteLost.
-type LostQuery struct {
-	Cluster   string
-	Store     string // empty: all
-	Promotion uint64 // 0: all whose states are still set aside
-}
-
-// SiteLost calls each for the messages that only the old site had stored when the other one was promoted. The old site
-// must have returned with its data. The warnings say why these may not be all. An error of each ends the call. If the
-// server fails after the first message, SiteLost returns an error and does not begin again.
-func (a *Admin) SiteLost(ctx context.Context, q LostQuery, each func(Stored) error) (warnings []string, err error) {
-	request := &perdurepb.SiteLostRequest{Cluster: q.Cluster, Store: q.Store, Promotion: q.Promotion}
-	return ask(ctx, a.c.router, "lost messages", reads, func(ctx context.Context, admin perdurepb.AdminClient) (warnings []string, err error) {
-		ctx, cancel := context.WithCancel(ctx)
-		defer cancel()
-		stream, err := admin.SiteLost(ctx, request)
-		begun := false
-		for err == nil {
-			var r *perdurepb.SiteLostResponse
-			r, err = stream.Recv()
-			if warnings = append(warnings, r.GetWarnings()...); r.GetDelivery() != nil {
-				begun, err = true, eachLost(r, each)
-				if err != nil {
-					return nil, &ownSide{err}
-				}
-			}
-		}
-		switch {
-		case errors.Is(err, io.EOF):
-			return warnings, nil
-		case begun:
-			return nil, &ownSide{fromStatus("with the states", err)}
-		}
-		return nil, err
-	})
-}
-
-func eachLost(r *perdurepb.SiteLostResponse, each func(Stored) error) error {
-	f, err := newBrowseFrame(&perdurepb.BrowseOpened{Store: r.Store}, &perdurepb.BrowseResponse{Delivery: r.Delivery, Batch: r.Batch})
-	if err != nil {
-		return fmt.Errorf("%w: %w", ErrCorrupt, err)
-	}
-	f.all(func(m Stored, _ error) bool {
-		err = each(m)
-		return err == nil
-	})
-	return err
 }

@@ -65,6 +65,7 @@ type publisherConfig struct {
 	confirm       bool // for transactions, which also endpoints confirm that confirm no messages
 	impatient     bool // a batch fails at once if the store is full
 	bySubject     bool
+	lineage       uint64 // of session; see WithLineage
 }
 
 type subscribeConfig struct {

@@ -40,6 +40,7 @@ type Publisher struct {
 		unheard    unheard   // used if the program wants events
 		confirmed  confirmed // the same
 		place      storePlace
+		history    History
 		buffers    [][]byte // of confirmed batches, to be used again
 		link       *publishLink
 		maxMessage int           // bytes, as the server says
@@ -86,6 +87,7 @@ func (c *Client) Publisher(ctx context.Context, endpoint string, opts ...Publish
 	p.mu.win = newWindow(p.cfg.windowBatches, p.cfg.windowBytes)
 	if s := p.cfg.session; s != nil {
 		p.mu.win.resume(*s)
+		p.mu.place.lineage = p.cfg.lineage
 	}
 	if err := c.adopt(p); err != nil {
 		p.stop(err)

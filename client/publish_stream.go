@@ -85,7 +85,9 @@ func (p *Publisher) openLink(ctx context.Context, to *link) (*publishLink, error
 		Endpoint: p.endpoint, StoreId: p.mu.win.store,
 		Session: p.mu.win.session, Epoch: p.mu.win.epoch, Name: p.c.cfg.name, Process: p.c.process,
 		Confirm: p.cfg.confirm, Nonpersistent: p.cfg.nonpersistent, BySubject: p.cfg.bySubject,
-		Lineage: p.mu.place.lineage, CrossesForks: !p.bound(), // a loss would give its batches other numbers
+		Lineage: p.mu.place.lineage,
+		// Once a bound publisher has begun, a loss would give its batches other numbers.
+		CrossesForks: !p.bound() || p.mu.win.foreign && p.cfg.lineage != 0,
 	}
 	p.mu.Unlock()
 	l := &publishLink{link: to, asked: open.Session, wake: newWakeUp()}
@@ -188,6 +190,7 @@ func (p *Publisher) attach(l *publishLink) error {
 		return p.mu.down
 	}
 	p.reportLoss(l.opened)
+	p.mu.history = History{l.opened.Lineage, l.opened.Forks, message.ID(l.opened.ReusedId)}
 	unknown, ok := p.mu.win.opened(l.opened)
 	p.endUnknown(unknown, refusal(ErrSessionUnknown, nil, "server %s does not know the session", l.address))
 	if len(unknown) > 0 {

@@ -77,7 +77,7 @@ var ErrForeign = fmt.Errorf("%w of a member", ErrName)
 // message. Members that are absent or null are empty. If body is not a string, its JSON text is the body.
 //
 // An object with fields, headers and a body may have more members. store, durables,
-// id, version, stamp and count describe where the message was, and are ignored. typed is
+// id, version, stamp, count and lost describe where the message was, and are ignored. typed is
 // written by AppendTypes, and is read.
 //
 // Errors are those of FromJSON, or wrap ErrForeign. The message does not share the
@@ -147,7 +147,7 @@ func (d *recordReader) retype(p *scanner, at int) error {
 
 func (d *recordReader) take(p *scanner, at int, name string) (err error) {
 	switch name {
-	case "store", "durables", "id", "version", "stamp", "count":
+	case "store", "durables", "id", "version", "stamp", "count", "lost":
 		if d.place == "" {
 			d.place, d.placeAt = name, at
 		}

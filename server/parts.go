@@ -185,7 +185,7 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 	})
 	h.Sites = sites.New(sites.Options{
 		Process: pr, Engines: s.engines, Seats: s.seats, Identity: s.id, Peers: s.peers, Realm: s.realm, Services: s.services,
-		States: saved, Transfer: s.transfer, Repair: s.repair,
+		Finder: s.finder, States: saved, Transfer: s.transfer, Repair: s.repair,
 	})
 	s.report, s.rpcs = h.Reporter, rpcs{h, h}
 	return nil

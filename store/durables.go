@@ -102,7 +102,7 @@ func (m *Machine) dropDurable(d *durableState) error {
 	m.dropPages(d)
 	m.unlink(d)
 	if d.outlet() {
-		d.store.sweepOrigins()
+		m.sweepOrigins(d.store)
 	}
 	return nil
 }

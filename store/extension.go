@@ -31,8 +31,11 @@ type storeExtensions struct {
 	keys     publishKeys
 	branches branches // of a source of links
 	inlets   inlets   // of a destination
-	origins  origins  // of a source
+	origins  origins  // of a source; from LevelRecover on also of a destination
 	arrivals arrivals // of a destination
+
+	recovered crossed // the ids that recovered messages had
+	resumed   resumed // of a destination that has forked
 }
 
 func (x *storeExtensions) each(yield func(kind byte, p extension)) {
@@ -46,6 +49,8 @@ func (x *storeExtensions) each(yield func(kind byte, p extension)) {
 		yield(pageOrigins, &x.origins)
 		yield(pageArrivals, &x.arrivals)
 		yield(pageDelayed, &x.delayed)
+		yield(pageRecovered, &x.recovered)
+		yield(pageResumed, &x.resumed)
 	}
 }
 

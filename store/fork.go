@@ -278,5 +278,8 @@ func CutOff(forks []Fork, id message.ID) bool {
 	return id != 0 && forkedSince(forks, id) && (!ok || id > f.Last)
 }
 
+// FirstReused returns the first id that may also name a message from before a restore, or 0.
+func (v Store) FirstReused() message.ID { return v.s.history.reused }
+
 // Reused reports whether an id may also name a message from before a restore.
 func (v Store) Reused(id message.ID) bool { return v.s.history.reused != 0 && id >= v.s.history.reused }

@@ -47,7 +47,7 @@ func (m *Machine) create(d *durableState) {
 
 // latest finds out which messages of a batch are the newest of their keys for the keyed
 // durables of s. As match does, it puts the durables into scratch.hits.
-func (m *Machine) latest(s *storeState, b message.Batch, first message.ID) (pairs uint64) {
+func (m *Machine) latest(s *storeState, b message.Batch, first message.ID, how *posting) (pairs uint64) {
 	for _, d := range s.keyed {
 		next := d.extend().table.next[:0]
 		keys := b.Keys(d.rules.GetKey())
@@ -57,7 +57,7 @@ func (m *Machine) latest(s *storeState, b message.Batch, first message.ID) (pair
 				continue
 			}
 			m.scratch.text = keys.Key(i, m.scratch.text[:0])
-			if len(m.scratch.text) == 0 {
+			if len(m.scratch.text) == 0 || how.recovery != nil && (how.skips(d) || d.changedSince(string(m.scratch.text), message.ID(how.recovery.Ids[i]))) {
 				continue
 			}
 			at, again := m.scratch.latest[string(m.scratch.text)]
@@ -242,14 +242,14 @@ func (m *Machine) mayRemove(c *statepb.RemoveKeys) Result {
 // same: the next message of the key would reach them, too. It returns how many of the keys the
 // durable had.
 func (m *Machine) removeKeys(c *statepb.RemoveKeys) (had uint32, err error) {
-	target := m.byID[c.Durable]
+	target, lost := m.byID[c.Durable], m.lostDeletion(c)
 	for _, d := range target.store.keyed {
-		if d.rules.GetKey() != target.rules.GetKey() {
+		if d.rules.GetKey() != target.rules.GetKey() || lost != 0 && d != target {
 			continue
 		}
 		for _, key := range c.Keys {
 			e := d.extend().table.get(key)
-			if !e.present() {
+			if !e.present() || lost != 0 && e.id > lost {
 				continue
 			}
 			if d == target {

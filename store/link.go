@@ -20,6 +20,9 @@ import (
 // LevelLinks adds the links of a Define, and the commands Forward and SettleLink.
 const LevelLinks Level = 1
 
+// LevelResend gives the messages that a link sends again a reprieve from its limits.
+const LevelResend Level = 2
+
 // outletBits are set in the ids of outlets. The rest is a hash of the two stores.
 const outletBits = allBit | 1<<61
 
@@ -134,7 +137,7 @@ func (m *Machine) settleLink(c *statepb.SettleLink) (Result, error) {
 	}
 	m.trimCrossed(d)
 	_, err := m.acknowledge(d, Range{1, last})
-	d.store.sweepOrigins()
+	m.sweepOrigins(d.store)
 	return Result{Durable: d.id}, err
 }
 
@@ -184,6 +187,9 @@ func (m *Machine) rewindOutlet(d *durableState, through message.ID) Result {
 		return true
 	})
 	x.crossed.remove(through+1, ^message.ID(0))
+	if m.level >= LevelResend && d.pending.Len() > before {
+		m.grant(d, through+1, max(x.outlet.confirmed, d.reprieve().last))
+	}
 	x.outlet.touch()
 	if x.outlet.confirmed = through; x.outlet.gone > through {
 		r.First, x.outlet.gone = x.outlet.gone, through

@@ -14,7 +14,7 @@ const crossedBits = 16
 
 // crossed has the retained messages that the destination of an outlet has confirmed. They cross again if it
 // loses them. A replay by matcher could not find them, because it cannot tell which messages links have brought.
-// For each run, a page has the gap before it and its length.
+// A store keeps the ids of its recovered messages in the same form. For each run, a page has the gap before it and its length.
 type crossed struct {
 	ids   durable.Set
 	pages []*crossedPage // ascending; none is empty

@@ -116,7 +116,9 @@ func (m *Machine) arrive(s *storeState, f Forward, index uint64, offset uint32) 
 	}
 	r := m.accept(s, f.Batch, index, offset, posting{control: true, via: f.From, origin: origin}).result
 	if r.Code == OK {
-		m.timed(s)
+		if m.timed(s); m.level >= LevelRecover && origin.Series != 0 && len(s.history.forks) > 0 {
+			s.ext.resumed.add(origin, s.epoch, s.ext.arrivals.last(origin.Series))
+		}
 		s.ext.arrivals.add(origin)
 	}
 	return r

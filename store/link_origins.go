@@ -69,7 +69,8 @@ func (o *Origin) decode(d *decoder) {
 	d.failed = d.failed || (o.Series == 0) != (len(o.Numbers) == 0)
 }
 
-// origins has the origins of the messages that the outlets of a store may still send.
+// origins has the origins of the messages that the outlets of a store may still send. From [LevelRecover] on, it has those
+// of all stored messages that have one.
 type origins struct {
 	pages []*originPage // ascending; none is empty
 	track durable.Tracker
@@ -171,10 +172,11 @@ func (v Outlet) LastOrigins(after, through message.ID) (list []Origin) {
 	return list
 }
 
-// noteOrigin records the origin of the batch at an offset of the entry. first is its first id in s, which has outlets.
+// noteOrigin records the origin of the batch at an offset of the entry, if s may need it. first is its first id in s.
 func (m *Machine) noteOrigin(s *storeState, first message.ID, offset uint32, how *posting) {
+	keepsAll := m.level >= LevelRecover
 	switch {
-	case how.via == "":
+	case how.via == "" && how.origin.Series == 0 && len(s.outlets) > 0:
 		own, doubted := m.original.ownOrigin(offset)
 		if !doubted {
 			own = stretch{series: max(1, s.ext.branches.of(first)^m.term*spread), number: first}
@@ -182,21 +184,24 @@ func (m *Machine) noteOrigin(s *storeState, first message.ID, offset uint32, how
 		if m.owned != nil {
 			m.owned[offset] = own
 		}
-		s.addStretch(stretch{first, own.series, own.number})
-	case !slices.ContainsFunc(s.outlets, func(d *durableState) bool { return d.relays(how.via) }):
-	case how.origin.Series == 0:
-		s.addStretch(stretch{id: first})
-	default:
+		m.addStretch(s, stretch{first, own.series, own.number})
+	case !keepsAll && !slices.ContainsFunc(s.outlets, func(d *durableState) bool { return d.relays(how.via) }):
+	case how.origin.Series != 0:
+		m.timed(s)
 		for _, r := range how.origin.Numbers {
-			s.addStretch(stretch{first, how.origin.Series, r.First})
+			m.addStretch(s, stretch{first, how.origin.Series, r.First})
 			first += r.Last - r.First + 1
 		}
+	case !keepsAll:
+		m.addStretch(s, stretch{id: first})
+	case len(s.extensions().origins.pages) > 0: // the last stretch must end
+		m.addStretch(s, stretch{id: first, number: first})
 	}
 }
 
 // addStretch appends a stretch, unless the last one says the same. The next page begins only with the next batch.
 // So no page is swept before the outlets have its messages.
-func (s *storeState) addStretch(next stretch) {
+func (m *Machine) addStretch(s *storeState, next stretch) {
 	x := &s.ext.origins
 	for n := len(x.pages); n > 0 && x.pages[n-1].last().id >= next.id; n-- { // only a damaged file has such pages
 		x.drop(n-1, n)
@@ -209,7 +214,7 @@ func (s *storeState) addStretch(next stretch) {
 		}
 	}
 	if p == nil || len(p.stretches) >= pageStretches && p.last().id <= s.last() {
-		s.sweepOrigins()
+		m.sweepOrigins(s)
 		p = new(originPage)
 		x.pages = append(x.pages, p)
 	}
@@ -217,12 +222,15 @@ func (s *storeState) addStretch(next stretch) {
 	x.track.Touch(&p.mark, p.number())
 }
 
-// sweepOrigins deletes pages that no outlet needs: the first ones, and two others that the last id chooses. These
+// sweepOrigins deletes pages that s does not need: the first ones, and two others that the last id chooses. These
 // are for an outlet that keeps its oldest messages, and discards the new ones. The last page stays.
-func (s *storeState) sweepOrigins() {
+func (m *Machine) sweepOrigins(s *storeState) {
 	x := &s.extensions().origins
 	needed := func(page int) bool {
 		first, last := message.ID(x.pages[page].number()), x.end(page)
+		if m.level >= LevelRecover {
+			return s.index.has(Range{first, last})
+		}
 		return slices.ContainsFunc(s.outlets, func(d *durableState) bool {
 			return d.pending.Overlaps(first, last) || d.extensions().crossed.ids.Overlaps(first, last)
 		})
@@ -310,6 +318,14 @@ func (x *arrivals) index(series uint64) int {
 		}
 	}
 	return -1
+}
+
+// last returns the last number of a series, or 0.
+func (x *arrivals) last(series uint64) message.ID {
+	if at := x.index(series); at >= 0 {
+		return x.list[at].last
+	}
+	return 0
 }
 
 // knows reports whether the first message of a batch has arrived before, and whether all have.

@@ -34,6 +34,8 @@ const (
 	pageOrigins     = 22
 	pageArrivals    = 23
 	pageDelayed     = 24 // of LevelSteady
+	pageRecovered   = 25 // of LevelRecover
+	pageResumed     = 26 // the same
 
 	// Kinds of extensions of durables; see durableExtensions.
 	pagesOfDurables = 32

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/message"
 )
 
@@ -92,7 +93,9 @@ type posting struct {
 	before  int    // how many messages the earlier batches of the command have
 	from    uint64 // the publisher's session; 0: none
 	via     string // the store from which a link has brought the batch; "": none
-	origin  Origin // of such a batch
+	origin  Origin // of such a batch, or of a recovered one
+
+	recovery *statepb.Recovery // nil unless a fork has cut the messages off
 }
 
 // accept assigns ids to the messages of a batch and stores it for the durables that
@@ -127,10 +130,13 @@ func (m *Machine) accept(s *storeState, data []byte, entry uint64, offset uint32
 		}
 	}
 	m.storeTrack.Touch(&s.mark, s.id)
+	if how.recovery != nil {
+		how.origin = m.noteRecovery(s, how.recovery)
+	}
 	if len(s.outlets) > 0 {
 		m.grow(s, b)
-		m.noteOrigin(s, first, offset, &how)
 	}
+	m.noteOrigin(s, first, offset, &how)
 	s.counter += n
 	m.tallyPublished(s, n, len(data))
 	for _, d := range s.keyed {
@@ -181,14 +187,19 @@ func (h *posting) whole(s *storeState) []*durableState {
 	if h.only != nil {
 		return []*durableState{h.only}
 	}
-	if h.from == 0 && h.via == "" || !slices.ContainsFunc(s.unmatched, h.skips) {
+	if h.skipsNone() || !slices.ContainsFunc(s.unmatched, h.skips) {
 		return s.unmatched
 	}
 	return slices.DeleteFunc(slices.Clone(s.unmatched), h.skips)
 }
 
+func (h *posting) skipsNone() bool { return h.from == 0 && h.via == "" && h.recovery == nil }
+
 // skips reports whether d does not want the batch because of its origin.
 func (h *posting) skips(d *durableState) bool {
+	if h.recovery != nil {
+		return !d.retains() && !slices.Contains(h.recovery.Durables, d.name)
+	}
 	if h.via != "" {
 		return d.link != nil && !d.relays(h.via)
 	}
@@ -198,7 +209,7 @@ func (h *posting) skips(d *durableState) bool {
 // leaveOut takes the durables out of scratch.hits that the posting skips. It returns the number of pairs
 // that are left.
 func (m *Machine) leaveOut(pairs uint64, how *posting) uint64 {
-	if how.from == 0 && how.via == "" {
+	if how.skipsNone() {
 		return pairs
 	}
 	m.scratch.hits = slices.DeleteFunc(m.scratch.hits, func(d *durableState) bool {
@@ -220,7 +231,7 @@ func (m *Machine) wants(s *storeState, b message.Batch, first message.ID, how po
 	}
 	pairs := uint64(b.Count())*uint64(len(how.whole(s))) + m.leaveOut(m.match(s, b, first), &how)
 	if len(s.keyed) > 0 {
-		pairs += m.latest(s, b, first)
+		pairs += m.latest(s, b, first, &how)
 	}
 	return pairs
 }

@@ -41,11 +41,17 @@ func (m *Machine) beginReplay(d *durableState, from message.ID) {
 		from = min(from, r.replay.next)
 	}
 	r.replay.next, r.replay.end = from, d.store.last()
-	if d.replays(0, from) {
+	m.grant(d, from, d.store.last())
+}
+
+// grant gives the messages between two ids a reprieve. It includes the rest of an earlier one.
+func (m *Machine) grant(d *durableState, from, last message.ID) {
+	r := &d.ext.record
+	if r.touch(); d.replays(0, from) {
 		from = min(from, r.reprieve.first)
 	}
 	m.timed(d.store)
-	r.reprieve = reprieve{first: from, last: d.store.last(), since: m.now(d.store)}
+	r.reprieve = reprieve{first: from, last: last, since: m.now(d.store)}
 	d.quota.forget()
 }
 

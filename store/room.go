@@ -225,11 +225,11 @@ func (m *Machine) planRoom(t *transaction) (plans []*roomPlan, why string) {
 			of[s] = &roomPlan{s: s}
 			plans = append(plans, of[s])
 		}
-		of[s].post(b.Count(), len(t.batches[i]), m.wants(s, b, s.last()+1, posting{only: m.byID[post.Durable], from: t.session}))
+		of[s].post(b.Count(), len(t.batches[i]), m.wants(s, b, s.last()+1, m.posting(t, post)))
 		m.forgetMatches()
 	}
 	for _, c := range t.Removes {
-		if d := m.byID[c.Durable]; d != nil && of[d.store] != nil {
+		if d := m.byID[c.Durable]; d != nil && of[d.store] != nil && m.lostDeletion(c) == 0 {
 			of[d.store].remove(d, c.Keys)
 		}
 	}

@@ -159,8 +159,9 @@ func (m *Machine) carryOut(t *transaction, index uint64, offset uint32) (Result,
 	}
 	r, before := Result{Posts: noPosts}, 0
 	for i, p := range t.Posts {
-		a := m.accept(m.store(p.Store), t.batches[i], index, offset+t.at[i],
-			posting{only: m.byID[p.Durable], from: t.session, decided: true, control: true, before: before, matched: t.matched, pairs: t.pairs})
+		how := m.posting(t, p)
+		how.decided, how.control, how.before, how.matched, how.pairs = true, true, before, t.matched, t.pairs
+		a := m.accept(m.store(p.Store), t.batches[i], index, offset+t.at[i], how)
 		if a.result.Code != OK {
 			return r, fmt.Errorf("%w: post %d of a transaction that was possible: %s", ErrState, i, a.result.Detail)
 		}
@@ -280,7 +281,13 @@ func (m *Machine) mayPost(t *transaction) Result {
 		if n == 0 || s.counter+n > message.MaxCounter-message.MaxBatchMessages*uint64(len(t.Posts)) {
 			return Result{Code: Corrupt, Detail: fmt.Sprintf("%d messages after id %v", n, s.last())}
 		}
-		pairs := m.wants(s, b, s.last()+1, posting{only: only, from: t.session})
+		how := m.posting(t, p)
+		if how.recovery != nil {
+			if r := s.mayRecover(how.recovery, b.Count()); r.Code != OK {
+				return r
+			}
+		}
+		pairs := m.wants(s, b, s.last()+1, how)
 		stored := min(n, pairs)
 		messages[s] += stored
 		bytes[s] += stored * share(uint64(len(t.batches[i])), n)

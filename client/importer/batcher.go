@@ -16,13 +16,14 @@ import (
 
 // batch is a group of messages that are published together.
 type batch struct {
-	number      uint64 // in the input, from 1 on
+	number      uint64 // in the input, from 1 on; 0 for lost messages
 	messages    []*message.Message
-	first, last int               // lines of the input
-	sum         string            // SHA-256 of the input up to the end of the batch, in hexadecimal
-	columns     []portable.Column // of CSV
-	warnings    []string          // about the input up to the end of the batch
-	err         error             // why there are no more batches, io.EOF at the end; only warnings is set then
+	lost        []*client.LostMessage // describes all messages, if the store has lost them
+	first, last int                   // lines of the input
+	sum         string                // SHA-256 of the input up to the end of the batch, in hexadecimal
+	columns     []portable.Column     // of CSV
+	warnings    []string              // about the input up to the end of the batch
+	err         error                 // why there are no more batches, io.EOF at the end; only warnings is set then
 }
 
 // batcher cuts an input into batches. The content of the input alone decides where a batch
@@ -30,15 +31,17 @@ type batch struct {
 // lines before it in the same batch are not published.
 type batcher struct {
 	name    string
+	store   string // of the target; "" if it is not known
 	in      *portable.Reader
 	subject *portable.SubjectTemplate // nil: none
 	builder message.Builder
 	sum     hash.Hash
 	number  uint64
 
-	held        *message.Message // was read, and did not fit into the last batch
-	raw         []byte           // of held
-	first, last int              // lines of held
+	held        *message.Message    // was read, and did not fit into the last batch
+	lost        *client.LostMessage // of held, or nil
+	raw         []byte              // of held
+	first, last int                 // lines of held
 
 	warnings []string // of the last batch that each has seen; the caller of each owns them
 }
@@ -51,7 +54,7 @@ func newBatcher(name string, input io.Reader, o Options) *batcher {
 
 // next returns the next batch, or one that has only an error.
 func (b *batcher) next() *batch {
-	out := &batch{number: b.number + 1}
+	out := &batch{}
 	b.builder.Reset()
 	for b.builder.Size() < client.DefaultBatchTarget {
 		if b.held == nil {
@@ -62,6 +65,9 @@ func (b *batcher) next() *batch {
 				return &batch{err: err}
 			}
 		}
+		if len(out.messages) > 0 && (b.lost == nil) != (out.lost == nil) {
+			break
+		}
 		if err := b.builder.Add(b.held); errors.Is(err, message.ErrFull) && len(out.messages) > 0 {
 			break
 		} else if err != nil {
@@ -71,11 +77,16 @@ func (b *batcher) next() *batch {
 			out.first = b.first
 		}
 		out.last = b.last
-		out.messages = append(out.messages, b.held)
+		if out.messages = append(out.messages, b.held); b.lost != nil {
+			out.lost = append(out.lost, b.lost)
+		}
 		b.sum.Write(b.raw)
 		b.held = nil
 	}
-	b.number++
+	if out.lost == nil {
+		b.number++
+		out.number = b.number
+	}
 	out.sum = hex.EncodeToString(b.sum.Sum(nil))
 	out.columns = b.in.Columns()
 	return out
@@ -84,6 +95,10 @@ func (b *batcher) next() *batch {
 // read reads the next message.
 func (b *batcher) read() error {
 	m, err := b.in.Next()
+	if err == nil {
+		b.first, b.last = b.in.Line()
+		b.lost, err = b.lostOf(m)
+	}
 	var wrong *portable.Error
 	switch {
 	case errors.As(err, &wrong) && wrong.Column > 0:
@@ -97,7 +112,6 @@ func (b *batcher) read() error {
 	}
 	b.held = m
 	b.raw = append(b.raw[:0], b.in.Raw()...)
-	b.first, b.last = b.in.Line()
 	if err := b.subject.Apply(m); err != nil {
 		return refusal(invalidArgument, err, "%s:%d: %v", b.name, b.first, err)
 	}

@@ -22,7 +22,7 @@ type Summary struct {
 func (i *Import) Check(ctx context.Context, to *Target) (*Summary, error) {
 	maxMessage := message.HardMaxMessageSize
 	if to != nil {
-		maxMessage = to.MaxMessageSize
+		maxMessage, i.input.store = to.MaxMessageSize, to.Store
 		if err := i.session.belongs(to, i.options); err != nil {
 			return nil, err
 		}

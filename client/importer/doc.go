@@ -17,8 +17,12 @@
 //
 // The store forgets a publisher session after an hour without use, and when its content is
 // replaced. Run returns [client.ErrSessionUnknown] then. With [Options].Again the import
-// continues behind the last batch that was confirmed. Batches that were in flight may be
-// stored twice.
+// continues behind the last confirmed batch that the store still has. Batches that were in
+// flight may be stored twice. Run returns the same error if the store has lost confirmed
+// batches, as after a promotion, and names their lines and ids.
+//
+// Lines of "perdure site lost" return to their own store through
+// [client.Admin.RecoverMessages]. That store takes each of them once, also without a session.
 //
 // The first line that is not a message ends the import. None of the messages that would
 // share a batch with it is published.

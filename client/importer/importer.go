@@ -26,8 +26,8 @@ type Options struct {
 	// Open uses the name of the input with ".import" appended, and New uses no file. Run
 	// creates the file, and removes it when all messages are published.
 	Session string
-	// Again continues an import although the servers have forgotten its publisher session.
-	// Messages that were in flight may then be stored twice.
+	// Again continues an import although the servers have forgotten its publisher session, or the store has
+	// lost lines that it had confirmed. Messages that were in flight may then be stored twice.
 	Again bool
 
 	// Timeout limits how long Run waits for the outcome of a batch. Set it to the retry

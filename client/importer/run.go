@@ -47,7 +47,8 @@ func (i *Import) Run(ctx context.Context, c *client.Client, to *Target) (report 
 	if err = i.session.open(head); err != nil {
 		return nil, err
 	}
-	r := &run{Import: i, publisher: p, stored: head.Before + p.Session().Last}
+	r := &run{Import: i, client: c, publisher: p, stored: i.session.stored}
+	i.input.store = to.Store
 	i.input.builder.SetMaxMessageSize(to.MaxMessageSize)
 	err = r.publish(ctx)
 	if err == nil || !begun && r.report.Published+r.report.Unknown == 0 {
@@ -59,27 +60,33 @@ func (i *Import) Run(ctx context.Context, c *client.Client, to *Target) (report 
 
 // openPublisher opens a publisher, with the session of the run before if there was one. It
 // returns the head for the session file.
-func (i *Import) openPublisher(ctx context.Context, c *client.Client, to *Target) (*client.Publisher, sessionHead, error) {
+func (i *Import) openPublisher(ctx context.Context, c *client.Client, to *Target) (p *client.Publisher, head sessionHead, err error) {
 	s := i.session
 	if err := s.belongs(to, i.options); err != nil {
-		return nil, sessionHead{}, err
+		return nil, head, err
 	}
-	head := headOf(to, i.options)
+	head = headOf(to, i.options)
 	if s.begun() {
 		head = s.head
 	}
-	p, err := c.Publisher(ctx, to.Endpoint, client.WithSession(s.client()))
+	p, err = c.Publisher(ctx, to.Endpoint, client.WithSession(s.client()), client.WithLineage(s.last().Lineage))
+	var gone error
 	if s.begun() && (errors.Is(err, client.ErrSessionUnknown) || errors.Is(err, client.ErrEpochChanged)) {
-		if !i.options.Again {
-			return nil, head, s.gone(err)
-		}
-		head.Before = s.confirmed
+		gone, head.Before = err, s.confirmed
 		p, err = c.Publisher(ctx, to.Endpoint, client.WithSession(client.Session{}))
 	}
 	if err != nil {
 		return nil, head, err
 	}
 	now := p.Session()
+	if now.Last == 0 { // the session does not prove that the store has the batches before it
+		head.Before = s.kept(p.History(), head.Before)
+	}
+	s.stored = head.Before + now.Last
+	if !i.options.Again && (gone != nil || s.stored < s.confirmed && now.Epoch != head.Epoch) {
+		_ = p.Close(ctx) // it has published nothing
+		return nil, head, s.gone(gone)
+	}
 	head.Session, head.Epoch, head.StoreID = now.ID, now.Epoch, now.Store
 	return p, head, nil
 }
@@ -87,9 +94,12 @@ func (i *Import) openPublisher(ctx context.Context, c *client.Client, to *Target
 // run is an import while it publishes.
 type run struct {
 	*Import
+	client    *client.Client
 	publisher *client.Publisher
-	stored    uint64 // number of the last batch that an earlier run has stored
-	last      uint64 // number of the last batch that was read
+	stored    uint64           // number of the last batch that an earlier run has stored
+	last      uint64           // number of the last batch that was read
+	recovered client.Recovered // of the lost messages in the input
+	known     int              // lost messages that the store had again
 
 	// awaitOutcomes sets these; others read them when it has returned.
 	report Report
@@ -98,8 +108,8 @@ type run struct {
 
 // sentBatch is a batch without an outcome.
 type sentBatch struct {
-	client.Future
-	number      uint64
+	outcome.Pending
+	number      uint64 // 0 for lost messages
 	first, last int
 	messages    int
 }
@@ -116,6 +126,9 @@ func (r *run) publish(ctx context.Context) error {
 	}()
 	skipped, skippedLine := 0, 0
 	stopped := r.input.each(publishing, func(b *batch) error {
+		if b.lost != nil {
+			return r.recover(publishing, b, sent)
+		}
 		r.last = b.number
 		if b.number <= max(r.stored, r.session.confirmed) {
 			if err := r.session.same(b, r.input.name); err != nil {
@@ -130,10 +143,12 @@ func (r *run) publish(ctx context.Context) error {
 	})
 	close(sent)
 	<-done
-	r.report.Skipped, r.report.SkippedLine = skipped, skippedLine
+	r.report.Skipped, r.report.SkippedLine = skipped+r.known, skippedLine
 	switch {
 	case r.failed == nil && stopped == nil && r.last < r.stored:
 		return refusal(invalidArgument, nil, "%s has changed: it is shorter than the part that was imported", r.input.name)
+	case r.failed == nil && stopped == nil:
+		return r.unwanted()
 	case r.failed == nil, errors.Is(stopped, r.failed):
 		return stopped
 	default:
@@ -143,7 +158,7 @@ func (r *run) publish(ctx context.Context) error {
 
 // send records a batch in the session file, and then publishes it.
 func (r *run) send(ctx context.Context, b *batch, sent chan<- sentBatch) error {
-	err := r.session.append(sessionLine{Sent: b.number, Lines: b.last, Messages: len(b.messages), Sum: b.sum})
+	err := r.session.append(sessionLine{Sent: b.number, Lines: b.last, Messages: len(b.messages), Sum: b.sum, Lineage: r.publisher.History().Lineage})
 	if err != nil {
 		return err
 	}
@@ -171,8 +186,12 @@ func (r *run) awaitOutcomes(ctx context.Context, sent <-chan sentBatch, stop con
 		if r.options.OnOutcome != nil {
 			r.options.OnOutcome(Outcome{First: b.first, Last: b.last, Messages: b.messages, Receipt: receipt, Err: err})
 		}
-		if err == nil && receipt.Confirmed {
-			err = r.session.append(sessionLine{Confirmed: b.number})
+		if err == nil && receipt.Confirmed && b.number > 0 {
+			line := sessionLine{Confirmed: b.number}
+			if receipt.ID != 0 { // the store may have forgotten the ids of a repeat
+				line.LastID = uint64(receipt.ID) + uint64(b.messages) - 1
+			}
+			err = r.session.append(line)
 		}
 		if errors.Is(err, client.ErrSequenceReused) {
 			// A batch of the previous run arrived late, and had other content.

@@ -3,6 +3,7 @@ package importer
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/internal/wholefile"
+	"github.com/perdure/perdure/message"
 )
 
 // A session file has a JSON object on each line. The first line is a [sessionHead], each
@@ -53,6 +55,10 @@ type sessionLine struct {
 	Messages  int    `json:"messages,omitempty"` // of the batch
 	Sum       string `json:"sha256,omitempty"`   // of the input up to the end of the batch
 	Confirmed uint64 `json:"confirmed,omitempty"`
+
+	// Release 0.3.0 and earlier ones write neither of these.
+	Lineage uint64 `json:"lineage,omitempty"` // of the store, when the batch was sent
+	LastID  uint64 `json:"last_id,omitempty"` // of the confirmed batch
 }
 
 // session is a session file and its content.
@@ -60,7 +66,9 @@ type session struct {
 	name      string // "" if there is no file
 	head      sessionHead
 	marks     []sessionLine // of batches that were sent, ascending
+	receipts  []sessionLine // of batches that were confirmed
 	confirmed uint64        // the highest
+	stored    uint64        // the last batch that the store has; confirmed, until the store has answered
 	file      *os.File      // to append to; nil until open
 	size      int64         // of the complete lines
 }
@@ -111,7 +119,10 @@ func (s *session) read(n int, text []byte) error {
 	if line.Sent > 0 {
 		s.marks = append(s.marks, line)
 	}
-	s.confirmed = max(s.confirmed, line.Confirmed)
+	if line.Confirmed > 0 {
+		s.receipts, s.confirmed = append(s.receipts, line), max(s.confirmed, line.Confirmed)
+		s.stored = s.confirmed
+	}
 	return nil
 }
 
@@ -148,18 +159,46 @@ func (s *session) same(b *batch, input string) error {
 	return refusal(invalidArgument, nil, "%s has changed: its first %d lines are imported, and differ from the present ones", input, mark.Lines)
 }
 
-// gone returns the error of a publisher session that the servers have forgotten.
+// kept returns the number of the last batch, up to a limit, that the store has confirmed and still has.
+func (s *session) kept(h client.History, limit uint64) uint64 {
+	latest := message.MakeID(uint16(s.head.Epoch), message.MaxCounter) // stands for an id that the file lacks
+	for _, r := range slices.Backward(s.receipts) {
+		if r.Confirmed > limit {
+			continue
+		}
+		sent, _ := s.mark(r.Confirmed)
+		if lost, _ := h.Lost(sent.Lineage, cmp.Or(message.ID(r.LastID), latest)); !lost {
+			return r.Confirmed
+		}
+	}
+	return 0
+}
+
+// gone returns the error of an import that continues only with Options.Again. cause says that the servers have forgotten its
+// publisher session, or is nil.
 func (s *session) gone(cause error) error {
-	known := "nothing is known to be stored"
-	mark, _ := s.mark(s.confirmed)
-	if s.confirmed > 0 {
+	stored, known := s.stored, "nothing is known to be stored"
+	mark, _ := s.mark(stored)
+	if stored > 0 {
 		known = fmt.Sprintf("lines up to %d are stored", mark.Lines)
 	}
-	if last := s.last(); last.Lines > mark.Lines {
-		known += fmt.Sprintf(", and lines up to %d may or may not be stored", last.Lines)
+	if stored >= s.confirmed {
+		if last := s.last(); last.Lines > mark.Lines {
+			known += fmt.Sprintf(", and lines up to %d may or may not be stored", last.Lines)
+		}
+		return refusal("SESSION_UNKNOWN", cause, "the servers have forgotten the publisher session of %s "+
+			"(it was unused for an hour, or the store's content was replaced): %s", s.name, known)
 	}
-	return refusal("SESSION_UNKNOWN", cause, "the servers have forgotten the publisher session of %s "+
-		"(it was unused for an hour, or the store's content was replaced): %s", s.name, known)
+	confirmed, _ := s.mark(s.confirmed)
+	lost := fmt.Sprintf("may have lost lines %d to %d", mark.Lines+1, confirmed.Lines)
+	first := slices.IndexFunc(s.receipts, func(r sessionLine) bool { return r.Confirmed > stored })
+	if from, to := s.receipts[first], s.receipts[len(s.receipts)-1]; from.LastID != 0 && to.LastID != 0 {
+		sent, _ := s.mark(from.Confirmed)
+		lost = fmt.Sprintf("has lost lines %d to %d, ids %v to %v", mark.Lines+1, confirmed.Lines,
+			message.ID(from.LastID+1-uint64(sent.Messages)), message.ID(to.LastID))
+	}
+	return refusal("SESSION_UNKNOWN", cause, "store %s %s, which it had confirmed; after a promotion, perdure cluster recover would store them too: %s",
+		s.head.Store, lost, known)
 }
 
 // client returns the publisher session to continue.
@@ -190,7 +229,7 @@ func (s *session) open(head sessionHead) (err error) {
 	if s.name == "" || head.Session == 0 {
 		return nil // an endpoint that confirms nothing has no publisher session
 	}
-	if !s.begun() || s.head != head {
+	if !s.begun() || s.head != head || s.stored < s.confirmed {
 		if err := s.begin(head); err != nil {
 			return sessionFailed(err)
 		}
@@ -203,18 +242,20 @@ func (s *session) open(head sessionHead) (err error) {
 	return sessionFailed(err)
 }
 
-// begin writes a new file, which keeps the last batch that another publisher session confirmed.
+// begin writes a new file, which keeps the lines about the batches that the store has.
 func (s *session) begin(head sessionHead) error {
+	s.marks = slices.DeleteFunc(s.marks, func(m sessionLine) bool { return m.Sent > s.stored })
+	s.receipts = slices.DeleteFunc(s.receipts, func(r sessionLine) bool { return r.Confirmed > s.stored })
 	var text bytes.Buffer
 	lines := json.NewEncoder(&text)
 	err := lines.Encode(head)
-	if before, known := s.mark(head.Before); known {
-		err = errors.Join(err, lines.Encode(before), lines.Encode(sessionLine{Confirmed: before.Sent}))
+	for _, line := range slices.Concat(s.marks, s.receipts) {
+		err = errors.Join(err, lines.Encode(line))
 	}
 	if err != nil {
 		return err
 	}
-	s.head, s.marks, s.size = head, nil, int64(text.Len())
+	s.head, s.confirmed, s.size = head, min(s.confirmed, s.stored), int64(text.Len())
 	return wholefile.Replace(s.name, text.Bytes(), 0o600)
 }
 

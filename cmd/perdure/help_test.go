@@ -62,6 +62,7 @@ func TestJSONKeysAreDocumented(t *testing.T) {
 		client.Verification{}, client.VerifiedReplica{},
 		tablecmd.ReadyView{}, tablecmd.EventView{}, client.TableStatus{},
 		clustercmd.SuspendView{}, clustercmd.SuspendResult{}, realmcmd.PlanView{}, realmcmd.EndpointView{}, realmcmd.RealmView{}, realmcmd.HistoryView{}, realmcmd.DiffView{}, realmcmd.FormatView{}, client.RealmRevision{}, client.RealmLock{}, client.Held{}, client.Change{}, client.Problem{}, cli.DevState{}, devcmd.Result{}, devcmd.Succession{}, cli.VersionInfo{},
+		clustercmd.SiteRecovery{}, clustercmd.StoreRecovery{}, client.Recovered{},
 		statefile.Manifest{}, statefile.Summary{}, statefile.StoreSummary{}, statefile.DurableSummary{}, statefile.Difference{}, statefile.Totals{},
 		clustercmd.SavedView{}, clustercmd.SavedFile{}, clustercmd.LoadedView{}, clustercmd.LoadedStore{}, clustercmd.StateVerified{}, clustercmd.StateDiff{}, clustercmd.BackupResult{}, backup.Manifest{}, backup.Cluster{}, backup.File{}, backup.Missing{}, client.Users{}, client.User{}, messagecmd.ImportResult{}, messagecmd.ImportCheck{}, clustercmd.ShutdownView{}, clustercmd.LeadView{}, health.Report{}, health.Cluster{}, health.Problem{}, clustercmd.StoppedServer{},
 	} {

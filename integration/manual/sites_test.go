@@ -11,8 +11,9 @@ func init() {
 		"perdure dev kill west":                         {before: untilDone("perdure cluster health main --wait")},
 		"perdure site promote west --dry-run":           {prints: "all later changes"},
 		"perdure site promote west --yes-lose-data dev": {prints: "site west is active"},
-		lost:                     {before: untilDone(lost), prints: "1 message that only the old site had"},
-		"perdure browse default": {prints: "three"},
+		lost:                                 {before: untilDone(lost), prints: "1 message that only the old site had"},
+		"perdure cluster recover main --yes": {prints: "store default has recovered 1 message"},
+		"perdure browse default":             {prints: "three"},
 	}
 }
 

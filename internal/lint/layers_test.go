@@ -110,7 +110,7 @@ var layers = []layer{
 	{"server/admin", part("server/guard", "server/hosted", "server/leaders", "server/peers", "server/process", "server/realmnode", "server/relay",
 		"server/repair", "server/route", "server/states", "server/stored", "server/submit", "server/transfer", "server/translate")},
 	{"server/sites", part("cluster/promotion", "server/datadir", "server/guard", "server/hosted", "server/peers", "server/process", "server/realmnode", "server/repair", "server/states", "server/transfer", "store/statefile",
-		"internal/standby")},
+		"internal/standby", "server/route", "server/submit")},
 	{"server/ops", part("server/listeners", "server/process", "server/streaming")},
 	{"server/inproc", part("server/access", "server/guard", "server/listeners", "server/ops", "server/process", "server/realmnode", "server/relay")},
 	{"server", part(

@@ -7,7 +7,7 @@
 //
 // Each line is an object as [message.FromRecord] reads it. Its members store,
 // durables, id, version, stamp and count describe where the message was. A Reader
-// ignores them.
+// ignores them. The member lost marks a record that a promotion has lost; see [Lost].
 //
 // # CSV
 //
@@ -27,10 +27,11 @@
 //	_headers      JSON object of texts
 //	_body         text, where the body is UTF-8
 //	_body_base64  the body where it is not
+//	_lost         JSON object, see [Lost]; only if the first record has one
 //
 // An empty cell means no value. A Reader accepts the columns in any order, and
-// requires none of them. It ignores the first five, and refuses a file that has only
-// those.
+// requires none of them. It ignores the first five and the last, and refuses a file that
+// has only those.
 //
 // Every other column is a field, whose name must not begin with '_'. The field is a
 // string, unless a kind follows the name after a colon, as in delay:int64. The kinds

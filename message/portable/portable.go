@@ -49,6 +49,7 @@ type Record struct {
 	Stamp    time.Time
 	Count    uint64 // deliveries that ended without an acknowledgement
 	Message  *message.Message
+	Lost     *Lost // nil unless a promotion has lost it
 }
 
 // Error is an error in the text, with its place.
@@ -90,6 +91,7 @@ const (
 	columnID        = "_id"
 	columnStamp     = "_stamp"
 	columnCount     = "_count"
+	columnLost      = "_lost"
 	columnKey       = "_key"
 	columnTTL       = "_ttl"
 	columnDeliverAt = "_deliver_at"

@@ -17,6 +17,7 @@ type Writer struct {
 	csv     bool
 	sheet   bool // see ForSpreadsheet
 	headed  bool
+	lost    bool // the first record has a Lost, so CSV has its column
 	buf     []byte
 	cell    []byte
 	guarded []byte
@@ -35,6 +36,7 @@ func (w *Writer) ForSpreadsheet() { w.sheet = true }
 func (w *Writer) Write(r *Record) error {
 	w.buf = w.buf[:0]
 	if w.csv {
+		w.lost = w.lost || !w.headed && r.Lost != nil
 		w.head()
 		w.row(r)
 	} else {
@@ -62,6 +64,9 @@ func (w *Writer) object(r *Record) {
 	b = strconv.AppendUint(append(b, `,"id":`...), uint64(r.ID), 10)
 	b = append(r.Stamp.UTC().AppendFormat(append(b, `,"stamp":"`...), time.RFC3339Nano), '"')
 	b = strconv.AppendUint(append(b, `,"count":`...), r.Count, 10)
+	if r.Lost != nil {
+		b = r.Lost.appendTo(append(b, `,"lost":`...))
+	}
 	w.buf = append(r.Message.AppendMembers(append(b, ',')), "}\n"...)
 }
 
@@ -83,7 +88,10 @@ func (w *Writer) head() {
 		if w.sheet {
 			w.buf = append(w.buf, byteOrderMark...)
 		}
-		w.buf = append(append(w.buf, strings.Join(columns, ",")...), '\n')
+		if w.buf = append(w.buf, strings.Join(columns, ",")...); w.lost {
+			w.buf = append(w.buf, ","+columnLost...)
+		}
+		w.buf = append(w.buf, '\n')
 	}
 }
 
@@ -122,6 +130,9 @@ func (w *Writer) row(r *Record) {
 		w.put(nil)
 		w.cell = base64.StdEncoding.AppendEncode(w.cell[:0], m.Body)
 		w.put(w.cell)
+	}
+	if w.lost {
+		w.put(r.Lost.appendTo(w.cell[:0]))
 	}
 	w.buf[len(w.buf)-1] = '\n'
 }

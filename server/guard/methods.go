@@ -66,6 +66,7 @@ var (
 	ofDocument    = sizes{first: documentRequest}
 	ofKeys        = sizes{first: 5 << 20}  // streaming.MaxKeysAsked keys
 	ofIDs         = sizes{first: 11 << 20} // maxIDs ids
+	ofOneBatch    = sizes{first: streaming.MaxReceive}
 	ofSmallFrames = sizes{first: smallRequest, later: smallRequest}
 	ofBatches     = sizes{first: smallRequest, later: streaming.MaxReceive}
 	ofSettlements = sizes{first: 4 << 20, later: 18 << 20}      // streaming.MaxHeldRanges ranges, and streaming.MaxSettled nacks with reasons
@@ -146,6 +147,7 @@ var methods = map[string]method{
 
 	perdurepb.Admin_DisconnectClient_FullMethodName:   {ofNames, onAllClusters, 0},
 	perdurepb.Admin_DeadLetters_FullMethodName:        {ofIDs, onStore, unaudited},
+	perdurepb.Admin_RecoverMessages_FullMethodName:    {ofOneBatch, onStore, 0},
 	perdurepb.Admin_RedriveDeadLetters_FullMethodName: {ofIDs, onStore, 0},
 	perdurepb.Admin_PurgeDeadLetters_FullMethodName:   {ofIDs, onStore, 0},
 

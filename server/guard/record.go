@@ -117,6 +117,8 @@ func objectOf(request any) string {
 		return fmt.Sprintf("endpoint %s", m.GetName())
 	case *perdurepb.DisconnectClientRequest:
 		return fmt.Sprintf("client %s", m.GetClient())
+	case *perdurepb.RecoverMessagesRequest:
+		return fmt.Sprintf("lost messages of store %s", m.GetStore())
 	case *perdurepb.RedriveDeadLettersRequest:
 		return fmt.Sprintf("dead letters of store %s", m.GetStore())
 	case *perdurepb.PurgeDeadLettersRequest:

@@ -139,6 +139,7 @@ func (p *publishStream) open(ctx context.Context, open *perdurepb.PublishOpen) (
 			return
 		}
 		epoch, opened.Lineage, opened.Forks = st.Epoch(), t.StoreLineage(svc), forksProto(st)
+		opened.ReusedId = uint64(st.FirstReused())
 		opened.Epoch = uint64(int64(t.Cluster.Epoch)+t.Store.Epochs)<<16 | uint64(epoch) // a session outlives a move
 		if opened.Crossed = !opened.Noconfirm && !opened.Nonpersistent && open.GetSession() != 0 && open.GetEpoch() != opened.Epoch; opened.Crossed {
 			crossed = p.cross(svc, st, open, opened)

@@ -54,13 +54,27 @@ func (rep *Reporter) oldState(part string, f states.OldState) *perdurepb.OldStat
 // waysBack says what an operator can do with a file that was set aside.
 func (rep *Reporter) waysBack(part, file string) string {
 	name, _, _ := strings.Cut(part, "/")
-	if states.IsOfSite(file) {
-		return fmt.Sprintf("perdure site lost %s exports those that the promotion has lost, perdure cluster discard %[1]s deletes the file", name)
+	v, home := rep.Realm.View(), name
+	for _, store := range rep.States.StoresOf(file) {
+		if c, _ := v.StoreNamed(store); c != nil && c.Defined() != name { // the realm has lost a move
+			home = c.Defined()
+		}
+	}
+	if states.IsOfSite(file) || home != name && v.Promotions.Number() > 0 {
+		return fmt.Sprintf("perdure site lost %s exports those that the promotion has lost, perdure cluster recover %[1]s stores them, "+
+			"perdure cluster discard %s deletes the file", home, name)
 	}
 	if states.IsOfBehind(file) {
 		return "they followed a damaged entry; for each store, perdure state export --store prints them and perdure store import stores them again; " +
 			"perdure cluster discard " + name + " deletes the file"
 	}
-	return fmt.Sprintf("perdure state export shows them, perdure cluster discard %s deletes them; "+
-		"perdure cluster load %[1]s --from-server %s %s --replace loads them in place of what their stores have, which may be newer", name, rep.Process.Name, file)
+	load := func(cluster string) string {
+		return fmt.Sprintf("perdure cluster load %s --from-server %s %s --replace", cluster, rep.Process.Name, file)
+	}
+	ways := fmt.Sprintf("perdure state export shows them, perdure cluster discard %s deletes them; "+
+		"%s loads them in place of what their stores have, which may be newer", name, load(home))
+	if home != name {
+		ways += fmt.Sprintf("; if you move the stores to cluster %s again first, the command is %s", name, load(name))
+	}
+	return ways
 }

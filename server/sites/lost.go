@@ -21,8 +21,10 @@ import (
 
 // The calls with which a server finds the lost messages.
 const (
-	siteStatesCall = peers.Call[string, siteStates](peers.CallSiteStates)               // of a cluster
-	siteForksCall  = peers.Call[[]string, map[string][]store.Fork](peers.CallSiteForks) // of stores
+	siteStatesCall  = peers.Call[string, siteStates](peers.CallSiteStates)               // of a cluster
+	siteForksCall   = peers.Call[[]string, map[string][]store.Fork](peers.CallSiteForks) // of stores
+	siteLacksCall   = peers.Call[lacksQuestion, lacksAnswer](peers.CallSiteLacks)
+	siteCrossedCall = peers.Call[string, map[string]store.Positions](peers.CallSiteCrossed) // of a source
 )
 
 // siteStates is what a server has set aside of a cluster.
@@ -30,10 +32,11 @@ type siteStates struct {
 	Promotions catalog.Promotions `json:"promotions"` // of its view
 	Pending    bool               `json:"pending"`    // it has copies that are not in a file yet
 	States     []states.SiteState `json:"states"`
+	Others     []states.SiteState `json:"others"` // of other clusters, or of lost revisions; a store may have moved there
 	Bad        []string           `json:"bad"`
 }
 
-func (s *Sites) onSiteStates(_ context.Context, cluster string) (a siteStates, err error) {
+func (s *Sites) onSiteStates(ctx context.Context, cluster string) (a siteStates, err error) {
 	v := s.Realm.View()
 	if v == nil {
 		return a, nil
@@ -41,29 +44,75 @@ func (s *Sites) onSiteStates(_ context.Context, cluster string) (a siteStates, e
 	if c := v.ClusterOrPart(cluster); c != nil {
 		cluster = c.Name // the first part has two names
 	}
-	a.Promotions, a.Pending = v.Promotions, s.Repair.SetsAside(v, v.WholeName(cluster)) // before the files are listed: a copy may just become one
-	a.States, a.Bad = s.States.SiteStates(cluster)
+	a.Promotions, a.Pending = v.Promotions, s.setsAside(ctx, v, cluster) // before the files are listed: a copy may just become one
+	all, bad := s.States.SiteStates()
+	for _, state := range all {
+		if state.Promotion != 0 && state.Of(cluster) {
+			a.States = append(a.States, state)
+		} else {
+			a.Others = append(a.Others, state)
+		}
+	}
+	a.Bad = bad
 	return a, nil
 }
 
-// onSiteForks returns the forks of those stores whose clusters this server leads. A leader has applied the beginning
-// of its era.
+// setsAside reports whether this server has a copy that may have messages of a cluster's stores, and that is not in a file yet.
+func (s *Sites) setsAside(ctx context.Context, v *catalog.View, name string) bool {
+	copies := func(c catalog.ClusterView) bool { return s.Repair.SetsAside(v, c.Defined()) }
+	if s.Repair.SetsAside(v, v.WholeName(name)) || slices.ContainsFunc(v.Clusters, copies) {
+		return true
+	}
+	moved := false // a cluster without sites keeps the stores of a lost revision until they are in a file
+	for _, h := range s.Services.All() {
+		c := v.ClusterByID(h.Known.ID)
+		if c == nil || !h.Running() || h.Revision.Load() >= v.Revision || c.Defined() == v.WholeName(name) {
+			continue
+		}
+		if h.Group.Do(ctx, func(cluster.Now) {
+			for _, st := range h.Machine.Stats() {
+				moved = moved || c.Store(st.ID) == nil && hasStore(v, name, st.Name)
+			}
+		}) != nil {
+			return true
+		}
+	}
+	return moved
+}
+
+// hasStore reports whether a cluster or a part has a store now.
+func hasStore(v *catalog.View, cluster, store string) bool {
+	c, _ := v.StoreNamed(store)
+	return c != nil && (c.Defined() == cluster || c == v.ClusterOrPart(cluster))
+}
+
+// onLeader calls f in a turn of the group, if this server leads the cluster of a store. A leader has applied the beginning of its era.
+func (s *Sites) onLeader(ctx context.Context, v *catalog.View, name string, f func(store.Store)) (leads bool, err error) {
+	if v == nil {
+		return false, nil
+	}
+	c, st := v.StoreNamed(name)
+	if c == nil {
+		return false, nil
+	}
+	h := s.Services.LeaderHere(c.ID)
+	if h == nil || h.Epoch != c.Epoch || c.StateHash != "" || !s.Services.Arrived(ctx, h, st) {
+		return false, nil
+	}
+	err = h.Group.Do(ctx, func(cluster.Now) {
+		var it store.Store
+		if it, leads = h.Machine.Store(st.ID); leads {
+			f(it)
+		}
+	})
+	return err == nil && leads, err
+}
+
+// onSiteForks returns the forks of those stores whose clusters this server leads.
 func (s *Sites) onSiteForks(ctx context.Context, names []string) (map[string][]store.Fork, error) {
 	v, forks := s.Realm.View(), map[string][]store.Fork{}
-	for i := 0; v != nil && i < len(names); i++ {
-		c, st := v.StoreNamed(names[i])
-		if c == nil {
-			continue
-		}
-		h := s.Services.LeaderHere(c.ID)
-		if h == nil || h.Epoch != c.Epoch || c.StateHash != "" || !s.Services.Arrived(ctx, h, st) {
-			continue
-		}
-		if err := h.Group.Do(ctx, func(cluster.Now) {
-			if it, ok := h.Machine.Store(st.ID); ok {
-				forks[st.Name] = it.Forks()
-			}
-		}); err != nil {
+	for _, name := range names {
+		if _, err := s.onLeader(ctx, v, name, func(st store.Store) { forks[name] = st.Forks() }); err != nil {
 			return nil, err
 		}
 	}
@@ -83,7 +132,9 @@ func (s *Sites) SiteLost(m *perdurepb.SiteLostRequest, stream perdurepb.Admin_Si
 		return fault.SiteRefused("there is no promotion %d; the newest one has the number %d", m.GetPromotion(), newest)
 	}
 	err := s.States.Export(stream.Context(), func() error { return stream.Send(&perdurepb.SiteLostResponse{}) }, func(ctx context.Context, turn func(func() error) error) error {
-		return s.exportLost(ctx, v, m, func(r *perdurepb.SiteLostResponse) error { return turn(func() error { return stream.Send(r) }) })
+		x := &lostExport{Sites: s, view: v, request: m, leaders: map[string]uint64{}}
+		x.send = func(r *perdurepb.SiteLostResponse) error { return x.fail(turn(func() error { return stream.Send(r) })) }
+		return x.run(ctx)
 	})
 	if err != nil {
 		return fault.Of(err)
@@ -91,42 +142,91 @@ func (s *Sites) SiteLost(m *perdurepb.SiteLostRequest, stream perdurepb.Admin_Si
 	return nil
 }
 
-func (s *Sites) exportLost(ctx context.Context, v *catalog.View, m *perdurepb.SiteLostRequest, send func(*perdurepb.SiteLostResponse) error) error {
-	kept, warnings, err := s.findStates(ctx, v, m)
+// lostExport is a call of SiteLost.
+type lostExport struct {
+	*Sites
+	view    *catalog.View
+	request *perdurepb.SiteLostRequest
+	send    func(*perdurepb.SiteLostResponse) error
+
+	promotion uint64            // whose losses it sends
+	leaders   map[string]uint64 // the ids of servers, by the names of the stores that the realm has
+	notes     []string
+	failed    error // if the file is not the reason
+}
+
+func (x *lostExport) note(format string, args ...any) {
+	if text := fmt.Sprintf(format, args...); !slices.Contains(x.notes, text) {
+		x.notes = append(x.notes, text)
+	}
+}
+
+func (x *lostExport) fail(err error) error {
+	x.failed = cmp.Or(x.failed, err)
+	return err
+}
+
+func (x *lostExport) recoverable() bool { return uint32(x.view.Level) >= uint32(store.LevelRecover) }
+
+// selects reports whether the call is about a state. The file of a lost revision does not name its promotion.
+func (x *lostExport) selects(state *keptState) bool {
+	return state.Promotion == x.promotion || state.Promotion == 0
+}
+
+func (x *lostExport) run(ctx context.Context) error {
+	kept, warnings, err := x.findStates(ctx)
 	if err != nil {
 		return err
 	}
-	present, err := s.presentForks(ctx, v, kept, m)
+	present, err := x.presentForks(ctx, kept)
 	if err != nil {
 		return err
 	}
 	if len(warnings) > 0 {
-		if err := send(&perdurepb.SiteLostResponse{Warnings: warnings}); err != nil {
+		if err := x.send(&perdurepb.SiteLostResponse{Warnings: warnings}); err != nil {
 			return err
 		}
 	}
-	for _, source := range planLost(kept, present) {
-		if err := s.sendLost(ctx, source, send); err != nil {
-			return err
+	plan := planLost(kept, present)
+	for len(plan) > 0 && !x.selects(plan[0].keptState) {
+		plan = plan[1:]
+	}
+	remains := make([]map[string]*store.Remains, len(plan))
+	for i, source := range plan {
+		if remains[i], err = store.ReadRemains(x.Transfer.ReadState(ctx, source.id, source.File), source.cuts()); err != nil {
+			return x.unread(ctx, source, err)
 		}
 	}
-	return nil
+	for i, source := range plan {
+		if !x.selects(source.keptState) {
+			continue
+		}
+		if err := x.sendLost(ctx, source, remains[i], remains[i+1:]); err != nil {
+			return x.unread(ctx, source, err)
+		}
+	}
+	if len(plan) > 0 && !x.recoverable() {
+		x.note("perdure cluster recover needs level 2, which perdure realm upgrade brings; " +
+			"until then, each import of these messages sends them to all durables and links")
+	}
+	return x.send(&perdurepb.SiteLostResponse{Notes: x.notes})
 }
 
-// findStates asks all servers for the states that they have set aside. The warnings say why these may not be all.
-func (s *Sites) findStates(ctx context.Context, v *catalog.View, m *perdurepb.SiteLostRequest) (kept []keptState, warnings []string, err error) {
-	answers := askAll(ctx, s, v, siteStatesCall, m.GetCluster())
+// findStates asks all servers for the states that they have set aside, and chooses the promotion. The warnings say why these may not be all.
+func (x *lostExport) findStates(ctx context.Context) (kept []keptState, warnings []string, err error) {
+	v, name := x.view, x.request.GetCluster()
+	answers := askAll(ctx, x.Sites, v, siteStatesCall, name)
 	var away, busy []string
 	for _, srv := range v.Servers {
 		a := answers[srv.ID]
 		switch returned := a.Promotions.Covers(v.Promotions); {
-		case !returned && inOldSite(v, srv.Name, m.GetCluster()):
+		case !returned && mayHaveLost(v, srv.Name, name):
 			away = append(away, srv.Name)
 		case returned && a.Pending:
 			busy = append(busy, srv.Name)
 		}
-		for _, state := range a.States {
-			if m.GetPromotion() == 0 || m.GetPromotion() == state.Promotion {
+		for i, state := range append(a.States, a.Others...) {
+			if own := i < len(a.States); x.narrow(&state, own) || own {
 				kept = append(kept, keptState{srv.Name, srv.ID, state})
 			}
 		}
@@ -140,41 +240,91 @@ func (s *Sites) findStates(ctx context.Context, v *catalog.View, m *perdurepb.Si
 	if len(busy) > 0 {
 		warnings = append(warnings, "these servers have not set their data aside yet: "+strings.Join(busy, ", ")+"; see perdure status, and try again later")
 	}
-	switch {
-	case len(kept) > 0:
+	switch x.choosePromotion(kept); {
+	case slices.ContainsFunc(kept, func(k keptState) bool { return x.selects(&k) }):
 	case len(warnings) > 0:
-		return nil, nil, fault.SiteRefused("it is not known yet which messages of cluster %s are lost: %s", m.GetCluster(), strings.Join(warnings, "; "))
-	case v.ClusterOrPart(m.GetCluster()) == nil:
-		return nil, nil, fault.Newf(perdurepb.Reason_REASON_NO_SUCH_CLUSTER, "no cluster %q in the realm's revision %d, and no server has set one of that name aside", m.GetCluster(), v.Revision)
+		return nil, nil, fault.SiteRefused("it is not known yet which messages of cluster %s are lost: %s", name, strings.Join(warnings, "; "))
+	case v.ClusterOrPart(name) == nil:
+		return nil, nil, fault.Newf(perdurepb.Reason_REASON_NO_SUCH_CLUSTER, "no cluster %q in the realm's revision %d, and no server has set one of that name aside", name, v.Revision)
 	default:
-		warnings = append(warnings, "no server keeps a state of cluster "+m.GetCluster()+" from before a promotion: the old site had none, has lost its data, or the files were discarded")
+		which := "a promotion"
+		if len(kept) > 0 {
+			which = fmt.Sprint("promotion ", x.promotion)
+		}
+		warnings = append(warnings, "no server keeps a state of cluster "+name+" from before "+which+
+			": the old site had none, has lost its data, or the files were discarded")
 	}
 	return kept, warnings, nil
 }
 
-// inOldSite reports whether a server is in the site that the newest promotion has left behind, and may have had a cluster.
-func inOldSite(v *catalog.View, server, cluster string) bool {
-	site, c := v.SiteOf(server), v.ClusterOrPart(cluster)
-	if site == nil || v.Promotions[site.Index] == v.Promotions.Number() {
-		return false
-	}
-	return c == nil || slices.ContainsFunc(c.All(), func(svc catalog.ServiceView) bool { return svc.ServerName == server })
+// narrow leaves those stores in a state that belong to the cluster, and reports whether there are any. A store belongs to the cluster that
+// has it now, wherever the old site had moved it. own says that a promotion has left the state, and that it is of this cluster.
+func (x *lostExport) narrow(state *states.SiteState, own bool) bool {
+	m := state.Manifest
+	m.Stores = slices.DeleteFunc(m.Stores, func(st statefile.StoreSummary) bool {
+		switch home, _ := x.view.StoreNamed(st.Name); {
+		case home == nil:
+			return !own
+		case hasStore(x.view, x.request.GetCluster(), st.Name):
+			return state.Promotion == 0 && home.Name == m.Cluster // it has only lost a definition, and keeps its messages
+		case own && st.Messages > 0 && !state.Of(home.Defined()):
+			x.note("store %s is in cluster %s now; name that cluster for its messages", st.Name, home.Defined())
+		}
+		return true
+	})
+	return len(m.Stores) > 0
 }
 
-// presentForks returns the argument of planLost.
-func (s *Sites) presentForks(ctx context.Context, v *catalog.View, kept []keptState, m *perdurepb.SiteLostRequest) (map[string][]store.Fork, error) {
+// choosePromotion takes the one of the request, or the newest one that has left data of the cluster behind.
+func (x *lostExport) choosePromotion(kept []keptState) {
+	if x.promotion = x.request.GetPromotion(); x.promotion != 0 {
+		return
+	}
+	for _, c := range x.view.Parts(x.view.WholeName(x.request.GetCluster())) {
+		x.promotion = max(x.promotion, c.Era)
+	}
+	for _, k := range kept {
+		x.promotion = max(x.promotion, k.Promotion)
+	}
+	for _, k := range kept {
+		if !x.selects(&k) {
+			x.note("servers also keep data from before promotion %d; --promotion %[1]d selects its losses", k.Promotion)
+		}
+	}
+	x.promotion = cmp.Or(x.promotion, x.view.Promotions.Number())
+}
+
+// mayHaveLost reports whether a server is outside the site of the newest promotion, and may have had the stores of a cluster.
+// They may have moved to any other cluster.
+func mayHaveLost(v *catalog.View, server, cluster string) bool {
+	site := v.SiteOf(server)
+	if site != nil && v.Promotions[site.Index] == v.Promotions.Number() {
+		return false
+	}
+	return site != nil && v.ClusterOrPart(cluster) == nil || slices.ContainsFunc(v.Clusters, func(c catalog.ClusterView) bool {
+		return slices.ContainsFunc(c.All(), func(svc catalog.ServiceView) bool { return svc.ServerName == server })
+	})
+}
+
+// presentForks returns the argument of planLost, and finds the leaders.
+func (x *lostExport) presentForks(ctx context.Context, kept []keptState) (map[string][]store.Fork, error) {
+	v, m := x.view, x.request
 	names := slices.Sorted(maps.Keys(mostAdvanced(kept)))
 	if only := m.GetStore(); only != "" {
-		if c, _ := v.StoreNamed(only); !slices.Contains(names, only) && (c == nil || c.Defined() != v.WholeName(m.GetCluster())) {
+		switch c, _ := v.StoreNamed(only); {
+		case slices.Contains(names, only) || c != nil && c.Defined() == v.WholeName(m.GetCluster()):
+		case c != nil:
+			return nil, fault.Newf(perdurepb.Reason_REASON_NO_SUCH_STORE, "store %s is in cluster %s now; name that cluster", only, c.Defined())
+		default:
 			return nil, fault.Newf(perdurepb.Reason_REASON_NO_SUCH_STORE, "neither cluster %s nor its old site has a store %q%s", m.GetCluster(), only, fault.Suggest(only, names))
 		}
 		names = slices.DeleteFunc(names, func(name string) bool { return name != only })
 	}
 	present := map[string][]store.Fork{}
-	for _, forks := range askAll(ctx, s, v, siteForksCall, names) {
+	for server, forks := range askAll(ctx, x.Sites, v, siteForksCall, names) {
 		for name, list := range forks {
 			if presentHistory(list).last >= presentHistory(present[name]).last { // a leader of the old site may answer, too
-				present[name] = list
+				present[name], x.leaders[name] = list, server
 			}
 		}
 	}
@@ -184,6 +334,7 @@ func (s *Sites) presentForks(ctx context.Context, v *catalog.View, kept []keptSt
 			return nil, fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "no leader of cluster %s says which messages store %s has kept; see perdure status, and try again", c.Name, name)
 		} else if c == nil {
 			present[name] = nil
+			delete(x.leaders, name)
 		}
 	}
 	return present, nil
@@ -200,38 +351,56 @@ func askAll[Q, A any](ctx context.Context, s *Sites, v *catalog.View, call peers
 	return peers.Gather(slices.Values(ids), func(id uint64) (A, error) { return call.Ask(ctx, s.Peers, id, question) })
 }
 
-// sendLost reads a state from its server, piece by piece, and sends its lost messages.
-func (s *Sites) sendLost(ctx context.Context, source *lostSource, send func(*perdurepb.SiteLostResponse) error) error {
-	if err := send(&perdurepb.SiteLostResponse{Source: &perdurepb.LostSource{Server: source.server, File: source.File, Cluster: source.Manifest.Cluster}}); err != nil {
+// sendLost reads a state from its server a second time, piece by piece, and sends its lost messages and then its lost deletions.
+func (x *lostExport) sendLost(ctx context.Context, source *lostSource, remains map[string]*store.Remains, later []map[string]*store.Remains) error {
+	from := &perdurepb.LostSource{
+		Server: source.server, File: source.File, Cluster: source.Manifest.Cluster, Promotion: x.promotion, Recoverable: x.recoverable(),
+	}
+	if err := x.send(&perdurepb.SiteLostResponse{Source: from}); err != nil {
 		return err
 	}
-	var unsent error
-	err := statefile.ExportBatches(s.Transfer.ReadState(ctx, source.id, source.File), func(name string, b *statefile.Batch, wanted []int) (err error) {
+	of := &selection{lostExport: x}
+	turnTo := func(name string) error {
+		err := of.flush(ctx)
+		of = &selection{lostExport: x, name: name, remains: remains[name]}
+		for _, stores := range later {
+			if r := stores[name]; r != nil {
+				of.later = append(of.later, r)
+			}
+		}
+		return err
+	}
+	if err := statefile.ExportBatches(x.Transfer.ReadState(ctx, source.id, source.File), func(name string, b *statefile.Batch, wanted []int) error {
 		wanted = slices.DeleteFunc(wanted, func(i int) bool { return !source.lost(name, b.First+message.ID(i)) })
 		if len(wanted) == 0 {
 			return nil
 		}
-		r := &perdurepb.SiteLostResponse{Store: name, Delivery: &perdurepb.Delivery{Stamp: b.Stamp, Ids: idRanges(b.First, wanted)}}
-		if r.Batch, err = message.AppendSelection(nil, b.Bytes, wanted); err != nil {
-			return fmt.Errorf("batch %v of store %s: %w", b.First, name, err)
+		if name != of.name {
+			if err := turnTo(name); err != nil {
+				return err
+			}
 		}
-		unsent = send(r)
-		return unsent
-	})
-	if err == nil || unsent != nil || ctx.Err() != nil {
-		return cmp.Or(context.Cause(ctx), unsent)
+		return of.addBatch(ctx, b, wanted)
+	}); err != nil {
+		return err
 	}
-	return fault.Newf(perdurepb.Reason_REASON_FILE_FAILED, "the export is incomplete, because file %s of server %s cannot be read: %v; try again", source.File, source.server, fault.Plain(err))
+	for _, name := range slices.Sorted(maps.Keys(remains)) {
+		if err := turnTo(name); err != nil {
+			return err
+		}
+		for _, l := range remains[name].Deletions() {
+			if err := of.add(ctx, l); err != nil {
+				return err
+			}
+		}
+	}
+	return of.flush(ctx)
 }
 
-// idRanges returns the first and the last id of each run of positions.
-func idRanges(first message.ID, positions []int) (ids []uint64) {
-	for _, i := range positions {
-		if id, n := uint64(first)+uint64(i), len(ids); n > 0 && ids[n-1]+1 == id {
-			ids[n-1] = id
-		} else {
-			ids = append(ids, id, id)
-		}
+// unread returns the error of an export that has ended within a state.
+func (x *lostExport) unread(ctx context.Context, source *lostSource, err error) error {
+	if x.failed != nil || ctx.Err() != nil {
+		return cmp.Or(context.Cause(ctx), x.failed)
 	}
-	return ids
+	return fault.Newf(perdurepb.Reason_REASON_FILE_FAILED, "the export is incomplete, because file %s of server %s cannot be read: %v; try again", source.File, source.server, fault.Plain(err))
 }

@@ -45,6 +45,15 @@ type lostSource struct {
 	others map[string][]idHistory // for each store that is to be read: these have the messages that are not lost
 }
 
+// cuts returns the argument of store.ReadRemains.
+func (s *lostSource) cuts() map[string]func(message.ID) bool {
+	cut := map[string]func(message.ID) bool{}
+	for name := range s.others {
+		cut[name] = func(id message.ID) bool { return s.lost(name, id) }
+	}
+	return cut
+}
+
 // lost reports whether only this source has a message.
 func (s *lostSource) lost(store string, id message.ID) bool {
 	others, read := s.others[store]
@@ -71,7 +80,7 @@ func planLost(kept []keptState, present map[string][]store.Fork) (plan []*lostSo
 			return cmp.Or(cmp.Compare(b.LastID, a.LastID), cmp.Compare(b.Manifest.Time, a.Manifest.Time), cmp.Compare(a.File, b.File))
 		})
 		for _, st := range found {
-			if st.Messages > 0 && !slices.ContainsFunc(others, func(h idHistory) bool { return h.has(st.LastID) }) {
+			if !slices.ContainsFunc(others, func(h idHistory) bool { return h.has(st.LastID) }) {
 				if sources[st.keptState] == nil {
 					sources[st.keptState] = &lostSource{st.keptState, map[string][]idHistory{}}
 				}

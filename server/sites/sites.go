@@ -7,6 +7,7 @@ import (
 	"github.com/perdure/perdure/server/process"
 	"github.com/perdure/perdure/server/realmnode"
 	"github.com/perdure/perdure/server/repair"
+	"github.com/perdure/perdure/server/route"
 	"github.com/perdure/perdure/server/states"
 	"github.com/perdure/perdure/server/transfer"
 )
@@ -20,6 +21,7 @@ type Options struct {
 	Peers    *peers.Peers
 	Realm    *realmnode.Node
 	Services *hosted.Table
+	Finder   *route.Finder
 	States   *states.States
 	Transfer *transfer.Transfer
 	Repair   *repair.Repairer
@@ -35,5 +37,7 @@ func New(o Options) *Sites {
 	listCall.Serve(s.Peers, s.onList)
 	siteStatesCall.Serve(s.Peers, s.onSiteStates)
 	siteForksCall.Serve(s.Peers, s.onSiteForks)
+	siteLacksCall.Serve(s.Peers, s.onSiteLacks)
+	siteCrossedCall.Serve(s.Peers, s.onSiteCrossed)
 	return s
 }

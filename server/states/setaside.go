@@ -36,11 +36,14 @@ func FileOfSite(cluster, service string, promotion uint64, id string) string {
 	return fileAside(cluster, service, fmt.Sprintf(".site-%d-%s", promotion, id))
 }
 
-// siteFile matches the names of FileOfSite.
-var siteFile = regexp.MustCompile(`\.site-([0-9]+)-[0-9a-f]+\.state\.set-aside$`)
+// asideFile matches the names of FileOfSite and FileOfLost.
+var asideFile = regexp.MustCompile(`\.(?:site-([0-9]+)|lost)-[0-9a-f]+\.state\.set-aside$`)
 
 // IsOfSite reports whether a file has a name of FileOfSite.
-func IsOfSite(file string) bool { return siteFile.MatchString(file) }
+func IsOfSite(file string) bool {
+	match := asideFile.FindStringSubmatch(file)
+	return match != nil && match[1] != ""
+}
 
 func fileAside(cluster, service, which string) string {
 	return fileStem(cluster, service, len(which)+len(setAsideSuffix)) + which + stateSuffix + setAsideSuffix
@@ -64,31 +67,33 @@ func (s *States) SaveStopped(ctx context.Context, c *catalog.ClusterView, file s
 	return done(err)
 }
 
-// SiteState is a file of FileOfSite.
+// SiteState is a file of FileOfSite or FileOfLost.
 type SiteState struct {
 	File      string              `json:"file"`
-	Promotion uint64              `json:"promotion"`
-	Manifest  *statefile.Manifest `json:"manifest"` // without the definition and the durables
+	Promotion uint64              `json:"promotion"` // 0 for a file of FileOfLost
+	Manifest  *statefile.Manifest `json:"manifest"`  // without the definition and the durables
 }
 
-// SiteStates returns the states of a cluster and its parts that promotions have left on this server. bad
-// describes such files that cannot be read, of any cluster.
-func (s *States) SiteStates(cluster string) (list []SiteState, bad []string) {
+// Of reports whether the state is of a cluster or of one of its parts.
+func (s *SiteState) Of(cluster string) bool {
+	whole, _, _ := strings.Cut(s.Manifest.Cluster, "/")
+	return whole == cluster || s.Manifest.Cluster == cluster
+}
+
+// SiteStates returns the states that promotions and lost revisions have left on this server. bad describes such files that cannot be read.
+func (s *States) SiteStates() (list []SiteState, bad []string) {
 	entries, err := os.ReadDir(s.options.Dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, []string{s.dir.failed("read the state directory", err).Text}
 	}
 	for _, e := range entries {
-		match := siteFile.FindStringSubmatch(e.Name())
+		match := asideFile.FindStringSubmatch(e.Name())
 		if match == nil {
 			continue
 		}
 		f, err := s.openSaved(e.Name())
 		if err != nil {
 			bad = append(bad, s.badFile(e.Name(), err))
-			continue
-		}
-		if whole, _, _ := strings.Cut(f.manifest.Cluster, "/"); whole != cluster && f.manifest.Cluster != cluster {
 			continue
 		}
 		f.manifest.Definition = ""

@@ -24,6 +24,7 @@ type Event struct {
 	After, Last message.ID
 	Resent      uint64     // DestinationLost: how many the source sends again; 0 in an event before the rewind
 	Gone        message.ID // DestinationLost: the last one that it does not retain; 0 if it has all, or an event has said so
+	Dropped     uint64     // DestinationLost: how many of those that it sends again have left the backlog unconfirmed
 }
 
 // String describes the event in a sentence.
@@ -41,6 +42,9 @@ func (e *Event) String() string {
 	}
 	if e.Resent != 0 {
 		lost += fmt.Sprintf("; the source sends %d of them again", e.Resent)
+	}
+	if e.Dropped != 0 {
+		lost += fmt.Sprintf("; a limit of the link or a purge has dropped %d of those that the source sends again, so they may never arrive", e.Dropped)
 	}
 	return lost
 }

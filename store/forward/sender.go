@@ -63,6 +63,14 @@ type Sender struct {
 	rewind    *Event         // if that command is a rewind
 	told      store.Position // of the last event SourceLost
 	gap       Event          // the last event for messages that the source cannot send again
+	resend    resend
+}
+
+// resend follows the messages of a rewind until they have left the backlog.
+type resend struct {
+	after, last message.ID
+	due         uint64 // what Outlet.Forwarded will be when all have crossed; 0 without a rewind
+	before      uint64 // the same at the rewind
 }
 
 // flight is a parcel on its way.
@@ -121,10 +129,17 @@ func (s *Sender) Next(m *store.Machine) (step Step) {
 	case m.Suspended():
 		step.Stall = ErrSuspended
 	}
+	if s.load != m.LastLoad() {
+		s.resend = resend{} // it has counted another backlog
+	}
 	if step.Stall != nil || s.load != m.LastLoad() {
 		s.doubt() // an operator may restore the destination too
 	}
 	if step.Stall != nil {
+		return step
+	}
+	if step.Event = s.dropped(o); step.Event != nil {
+		step.More = true // a step has only one event
 		return step
 	}
 	if s.phase == answered && !s.proposing && s.check(m, o, st.Name(), &step) {
@@ -140,6 +155,22 @@ func (s *Sender) Next(m *store.Machine) (step Step) {
 		s.flights = append(s.flights, flight{})
 	}
 	return step
+}
+
+// dropped returns an event if messages of a rewind have left the backlog without a confirmation.
+func (s *Sender) dropped(o store.Outlet) (e *Event) {
+	r := &s.resend
+	if r.due == 0 {
+		return nil
+	}
+	waiting := o.Pending().Count(r.after+1, r.last)
+	if coming := o.Forwarded() + waiting; coming < r.due {
+		e, r.due = &Event{Kind: DestinationLost, After: r.after, Last: r.last, Dropped: r.due - coming}, coming
+	}
+	if waiting == 0 {
+		r.due = 0
+	}
+	return e
 }
 
 // check reports whether the positions are fit to be compared. A source from an older copy of its disk gives ids
@@ -188,6 +219,7 @@ func (s *Sender) compare(m *store.Machine, o store.Outlet, step *Step) {
 		return
 	}
 	s.rewind = &Event{Kind: DestinationLost, After: through, Last: o.Confirmed()}
+	s.resend = resend{after: through, last: o.Confirmed(), before: o.Forwarded()}
 	step.Command = s.settle(o, by)
 	gap := *s.rewind
 	if gap.Gone = m.Gone(o); gap.Gone > through && gap != s.gap {
@@ -290,6 +322,7 @@ func (s *Sender) Applied(r store.Result, err error) *Event {
 	if e == nil || err != nil || r.Code != store.OK {
 		return nil
 	}
+	s.resend.due = s.resend.before + r.Last
 	if r.First > s.gap.Gone || e.After != s.gap.After { // more has expired since the event for the gap
 		e.Gone = r.First
 	}

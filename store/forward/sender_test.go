@@ -167,6 +167,33 @@ func TestGapIsToldBeforeTheRewind(t *testing.T) {
 	}
 }
 
+// Below store.LevelResend, the limits of a link drop the messages that it sends again.
+func TestDroppedResendsAreTold(t *testing.T) {
+	r := newRig(t, 0)
+	r.apply(store.AppendDefine(nil, &statepb.Deploy{Revision: 2, Stores: []*statepb.Store{{Id: source, Name: "shop"}, {Id: destination, Name: "hq"}}},
+		&statepb.RuleSet{Stores: []*statepb.StoreRules{
+			{Store: source, All: &statepb.Rules{MessageLimit: 99}, Links: []*statepb.Link{{To: "hq", Limits: &statepb.Rules{MessageLimit: 2}}}},
+		}}))
+	for range 3 {
+		r.publish(1, 2, 1)
+		r.round()
+		r.round()
+		r.round()
+	}
+	r.Open(destination)
+	r.Next(r.m)
+	if err := r.Answered(Answer{}); err != nil {
+		t.Fatal(err)
+	}
+	r.Applied(r.apply(r.Next(r.m).Command), nil)
+	if e := r.Next(r.m).Event; e == nil || *e != (Event{Kind: DestinationLost, Last: 6, Dropped: 4}) {
+		t.Errorf("the event is %v", e)
+	}
+	if e := r.Next(r.m).Event; e != nil {
+		t.Errorf("a second event: %v", e)
+	}
+}
+
 func TestSourceStalls(t *testing.T) {
 	r := newRig(t, 0)
 	r.publish(1, 1, 1)

@@ -1863,13 +1863,14 @@ type PublishOpened struct {
 	Forks          []*Fork                `protobuf:"bytes,16,rep,name=forks,proto3" json:"forks,omitempty"`                                 // of the store
 	// The session that was asked for is from before a fork. The store has its batches up to last_sequence,
 	// perhaps fewer than it had confirmed. If session is another one, the store has none of them.
-	Crossed       bool `protobuf:"varint,17,opt,name=crossed,proto3" json:"crossed,omitempty"`
-	Transactions  bool `protobuf:"varint,40,opt,name=transactions,proto3" json:"transactions,omitempty"`                  // this server knows transactions
-	Nonpersistent bool `protobuf:"varint,41,opt,name=nonpersistent,proto3" json:"nonpersistent,omitempty"`                // as asked for; earlier versions would store the messages
-	AnswersTime   bool `protobuf:"varint,50,opt,name=answers_time,json=answersTime,proto3" json:"answers_time,omitempty"` // see PublishRequest
-	PublishKeys   bool `protobuf:"varint,51,opt,name=publish_keys,json=publishKeys,proto3" json:"publish_keys,omitempty"` // this server knows Transaction.publish_key
-	Closes        bool `protobuf:"varint,52,opt,name=closes,proto3" json:"closes,omitempty"`                              // this server knows PublishRequest.close
-	TwoSites      bool `protobuf:"varint,53,opt,name=two_sites,json=twoSites,proto3" json:"two_sites,omitempty"`          // each confirmation waits for a standby site
+	Crossed       bool   `protobuf:"varint,17,opt,name=crossed,proto3" json:"crossed,omitempty"`
+	Transactions  bool   `protobuf:"varint,40,opt,name=transactions,proto3" json:"transactions,omitempty"`                  // this server knows transactions
+	Nonpersistent bool   `protobuf:"varint,41,opt,name=nonpersistent,proto3" json:"nonpersistent,omitempty"`                // as asked for; earlier versions would store the messages
+	AnswersTime   bool   `protobuf:"varint,50,opt,name=answers_time,json=answersTime,proto3" json:"answers_time,omitempty"` // see PublishRequest
+	PublishKeys   bool   `protobuf:"varint,51,opt,name=publish_keys,json=publishKeys,proto3" json:"publish_keys,omitempty"` // this server knows Transaction.publish_key
+	Closes        bool   `protobuf:"varint,52,opt,name=closes,proto3" json:"closes,omitempty"`                              // this server knows PublishRequest.close
+	TwoSites      bool   `protobuf:"varint,53,opt,name=two_sites,json=twoSites,proto3" json:"two_sites,omitempty"`          // each confirmation waits for a standby site
+	ReusedId      uint64 `protobuf:"varint,54,opt,name=reused_id,json=reusedId,proto3" json:"reused_id,omitempty"`          // the first id after those of a restored file; 0 if there is none, or if a fork followed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2063,6 +2064,13 @@ func (x *PublishOpened) GetTwoSites() bool {
 		return x.TwoSites
 	}
 	return false
+}
+
+func (x *PublishOpened) GetReusedId() uint64 {
+	if x != nil {
+		return x.ReusedId
+	}
+	return 0
 }
 
 // Fork is a jump in the ids of a store: its cluster was formed again, or a load replaced it. The ids
@@ -10055,7 +10063,8 @@ type SiteLostRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Cluster       string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
 	Store         string                 `protobuf:"bytes,2,opt,name=store,proto3" json:"store,omitempty"`          // only this one
-	Promotion     uint64                 `protobuf:"varint,3,opt,name=promotion,proto3" json:"promotion,omitempty"` // whose losses; 0: those of all promotions whose states are still set aside
+	Promotion     uint64                 `protobuf:"varint,3,opt,name=promotion,proto3" json:"promotion,omitempty"` // whose losses; 0: the newest one that has left the cluster's data behind
+	Retained      bool                   `protobuf:"varint,4,opt,name=retained,proto3" json:"retained,omitempty"`   // also the acknowledged messages that retention has kept
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10111,13 +10120,23 @@ func (x *SiteLostRequest) GetPromotion() uint64 {
 	return 0
 }
 
-// SiteLostResponse: one of source, delivery, warnings. An empty frame is a heartbeat. batch is as in SubscribeResponse.
+func (x *SiteLostRequest) GetRetained() bool {
+	if x != nil {
+		return x.Retained
+	}
+	return false
+}
+
+// SiteLostResponse: one of source, delivery, deletions, warnings, notes. An empty frame is a heartbeat. batch is as in SubscribeResponse.
 type SiteLostResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Source        *LostSource            `protobuf:"bytes,1,opt,name=source,proto3" json:"source,omitempty"`     // of the deliveries that follow
-	Store         string                 `protobuf:"bytes,2,opt,name=store,proto3" json:"store,omitempty"`       // of delivery
+	Store         string                 `protobuf:"bytes,2,opt,name=store,proto3" json:"store,omitempty"`       // of delivery or deletions
 	Delivery      *Delivery              `protobuf:"bytes,3,opt,name=delivery,proto3" json:"delivery,omitempty"` // only ids and stamp
-	Warnings      []string               `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Warnings      []string               `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"` // why messages may be missing
+	Messages      []*Lost                `protobuf:"bytes,5,rep,name=messages,proto3" json:"messages,omitempty"` // one for each message of delivery
+	Deletions     []*Lost                `protobuf:"bytes,6,rep,name=deletions,proto3" json:"deletions,omitempty"`
+	Notes         []string               `protobuf:"bytes,7,rep,name=notes,proto3" json:"notes,omitempty"`  // what else the operator should know
 	Batch         []byte                 `protobuf:"bytes,15,opt,name=batch,proto3" json:"batch,omitempty"` // of delivery
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -10181,6 +10200,27 @@ func (x *SiteLostResponse) GetWarnings() []string {
 	return nil
 }
 
+func (x *SiteLostResponse) GetMessages() []*Lost {
+	if x != nil {
+		return x.Messages
+	}
+	return nil
+}
+
+func (x *SiteLostResponse) GetDeletions() []*Lost {
+	if x != nil {
+		return x.Deletions
+	}
+	return nil
+}
+
+func (x *SiteLostResponse) GetNotes() []string {
+	if x != nil {
+		return x.Notes
+	}
+	return nil
+}
+
 func (x *SiteLostResponse) GetBatch() []byte {
 	if x != nil {
 		return x.Batch
@@ -10193,7 +10233,9 @@ type LostSource struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Server        string                 `protobuf:"bytes,1,opt,name=server,proto3" json:"server,omitempty"`
 	File          string                 `protobuf:"bytes,2,opt,name=file,proto3" json:"file,omitempty"`
-	Cluster       string                 `protobuf:"bytes,3,opt,name=cluster,proto3" json:"cluster,omitempty"` // or a part of it
+	Cluster       string                 `protobuf:"bytes,3,opt,name=cluster,proto3" json:"cluster,omitempty"`          // or a part of it
+	Promotion     uint64                 `protobuf:"varint,4,opt,name=promotion,proto3" json:"promotion,omitempty"`     // that has left it behind
+	Recoverable   bool                   `protobuf:"varint,5,opt,name=recoverable,proto3" json:"recoverable,omitempty"` // the realm has the level for RecoverMessages
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10249,6 +10291,257 @@ func (x *LostSource) GetCluster() string {
 	return ""
 }
 
+func (x *LostSource) GetPromotion() uint64 {
+	if x != nil {
+		return x.Promotion
+	}
+	return 0
+}
+
+func (x *LostSource) GetRecoverable() bool {
+	if x != nil {
+		return x.Recoverable
+	}
+	return false
+}
+
+// Lost describes a message, or the deletion of a key, that only the old site had.
+type Lost struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`            // in the old site
+	Durables      []string               `protobuf:"bytes,2,rep,name=durables,proto3" json:"durables,omitempty"` // that had not acknowledged the message, or in which the key was deleted
+	Links         []string               `protobuf:"bytes,3,rep,name=links,proto3" json:"links,omitempty"`       // the destinations to which the message had not crossed
+	Series        uint64                 `protobuf:"fixed64,4,opt,name=series,proto3" json:"series,omitempty"`   // with number, the name by which links know the message; 0: none
+	Number        uint64                 `protobuf:"varint,5,opt,name=number,proto3" json:"number,omitempty"`
+	DeletedKey    string                 `protobuf:"bytes,6,opt,name=deleted_key,json=deletedKey,proto3" json:"deleted_key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Lost) Reset() {
+	*x = Lost{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[128]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Lost) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Lost) ProtoMessage() {}
+
+func (x *Lost) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[128]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Lost.ProtoReflect.Descriptor instead.
+func (*Lost) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{128}
+}
+
+func (x *Lost) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *Lost) GetDurables() []string {
+	if x != nil {
+		return x.Durables
+	}
+	return nil
+}
+
+func (x *Lost) GetLinks() []string {
+	if x != nil {
+		return x.Links
+	}
+	return nil
+}
+
+func (x *Lost) GetSeries() uint64 {
+	if x != nil {
+		return x.Series
+	}
+	return 0
+}
+
+func (x *Lost) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *Lost) GetDeletedKey() string {
+	if x != nil {
+		return x.DeletedKey
+	}
+	return ""
+}
+
+type RecoverMessagesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Store         string                 `protobuf:"bytes,1,opt,name=store,proto3" json:"store,omitempty"`
+	Messages      []*Lost                `protobuf:"bytes,2,rep,name=messages,proto3" json:"messages,omitempty"` // one for each message of batch; the ids ascend
+	Deletions     []*Lost                `protobuf:"bytes,3,rep,name=deletions,proto3" json:"deletions,omitempty"`
+	Batch         []byte                 `protobuf:"bytes,15,opt,name=batch,proto3" json:"batch,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecoverMessagesRequest) Reset() {
+	*x = RecoverMessagesRequest{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[129]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecoverMessagesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecoverMessagesRequest) ProtoMessage() {}
+
+func (x *RecoverMessagesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[129]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecoverMessagesRequest.ProtoReflect.Descriptor instead.
+func (*RecoverMessagesRequest) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{129}
+}
+
+func (x *RecoverMessagesRequest) GetStore() string {
+	if x != nil {
+		return x.Store
+	}
+	return ""
+}
+
+func (x *RecoverMessagesRequest) GetMessages() []*Lost {
+	if x != nil {
+		return x.Messages
+	}
+	return nil
+}
+
+func (x *RecoverMessagesRequest) GetDeletions() []*Lost {
+	if x != nil {
+		return x.Deletions
+	}
+	return nil
+}
+
+func (x *RecoverMessagesRequest) GetBatch() []byte {
+	if x != nil {
+		return x.Batch
+	}
+	return nil
+}
+
+type RecoverMessagesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Stored        uint64                 `protobuf:"varint,1,opt,name=stored,proto3" json:"stored,omitempty"`                  // messages
+	Deleted       uint64                 `protobuf:"varint,2,opt,name=deleted,proto3" json:"deleted,omitempty"`                // keys
+	Unwanted      uint64                 `protobuf:"varint,3,opt,name=unwanted,proto3" json:"unwanted,omitempty"`              // messages that are not stored, because the store lacks all their durables and links
+	Missing       []string               `protobuf:"bytes,4,rep,name=missing,proto3" json:"missing,omitempty"`                 // what it lacks, such as "durable audit"
+	FirstId       uint64                 `protobuf:"varint,5,opt,name=first_id,json=firstId,proto3" json:"first_id,omitempty"` // of the stored messages
+	LastId        uint64                 `protobuf:"varint,6,opt,name=last_id,json=lastId,proto3" json:"last_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecoverMessagesResponse) Reset() {
+	*x = RecoverMessagesResponse{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[130]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecoverMessagesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecoverMessagesResponse) ProtoMessage() {}
+
+func (x *RecoverMessagesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[130]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecoverMessagesResponse.ProtoReflect.Descriptor instead.
+func (*RecoverMessagesResponse) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{130}
+}
+
+func (x *RecoverMessagesResponse) GetStored() uint64 {
+	if x != nil {
+		return x.Stored
+	}
+	return 0
+}
+
+func (x *RecoverMessagesResponse) GetDeleted() uint64 {
+	if x != nil {
+		return x.Deleted
+	}
+	return 0
+}
+
+func (x *RecoverMessagesResponse) GetUnwanted() uint64 {
+	if x != nil {
+		return x.Unwanted
+	}
+	return 0
+}
+
+func (x *RecoverMessagesResponse) GetMissing() []string {
+	if x != nil {
+		return x.Missing
+	}
+	return nil
+}
+
+func (x *RecoverMessagesResponse) GetFirstId() uint64 {
+	if x != nil {
+		return x.FirstId
+	}
+	return 0
+}
+
+func (x *RecoverMessagesResponse) GetLastId() uint64 {
+	if x != nil {
+		return x.LastId
+	}
+	return 0
+}
+
 type ListStoresRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Cluster       string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
@@ -10259,7 +10552,7 @@ type ListStoresRequest struct {
 
 func (x *ListStoresRequest) Reset() {
 	*x = ListStoresRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[128]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10271,7 +10564,7 @@ func (x *ListStoresRequest) String() string {
 func (*ListStoresRequest) ProtoMessage() {}
 
 func (x *ListStoresRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[128]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10284,7 +10577,7 @@ func (x *ListStoresRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStoresRequest.ProtoReflect.Descriptor instead.
 func (*ListStoresRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{128}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *ListStoresRequest) GetCluster() string {
@@ -10311,7 +10604,7 @@ type ListStoresResponse struct {
 
 func (x *ListStoresResponse) Reset() {
 	*x = ListStoresResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[129]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10323,7 +10616,7 @@ func (x *ListStoresResponse) String() string {
 func (*ListStoresResponse) ProtoMessage() {}
 
 func (x *ListStoresResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[129]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10336,7 +10629,7 @@ func (x *ListStoresResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStoresResponse.ProtoReflect.Descriptor instead.
 func (*ListStoresResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{129}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *ListStoresResponse) GetClusters() []string {
@@ -10380,7 +10673,7 @@ type StoreInfo struct {
 
 func (x *StoreInfo) Reset() {
 	*x = StoreInfo{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[130]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10392,7 +10685,7 @@ func (x *StoreInfo) String() string {
 func (*StoreInfo) ProtoMessage() {}
 
 func (x *StoreInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[130]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10405,7 +10698,7 @@ func (x *StoreInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreInfo.ProtoReflect.Descriptor instead.
 func (*StoreInfo) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{130}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *StoreInfo) GetCluster() string {
@@ -10555,7 +10848,7 @@ type ListDurablesRequest struct {
 
 func (x *ListDurablesRequest) Reset() {
 	*x = ListDurablesRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[131]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10567,7 +10860,7 @@ func (x *ListDurablesRequest) String() string {
 func (*ListDurablesRequest) ProtoMessage() {}
 
 func (x *ListDurablesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[131]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10580,7 +10873,7 @@ func (x *ListDurablesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDurablesRequest.ProtoReflect.Descriptor instead.
 func (*ListDurablesRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{131}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *ListDurablesRequest) GetCluster() string {
@@ -10636,7 +10929,7 @@ type ListDurablesResponse struct {
 
 func (x *ListDurablesResponse) Reset() {
 	*x = ListDurablesResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[132]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10648,7 +10941,7 @@ func (x *ListDurablesResponse) String() string {
 func (*ListDurablesResponse) ProtoMessage() {}
 
 func (x *ListDurablesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[132]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10661,7 +10954,7 @@ func (x *ListDurablesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDurablesResponse.ProtoReflect.Descriptor instead.
 func (*ListDurablesResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{132}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *ListDurablesResponse) GetDurables() []*DurableInfo {
@@ -10716,7 +11009,7 @@ type DurableInfo struct {
 
 func (x *DurableInfo) Reset() {
 	*x = DurableInfo{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[133]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10728,7 +11021,7 @@ func (x *DurableInfo) String() string {
 func (*DurableInfo) ProtoMessage() {}
 
 func (x *DurableInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[133]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10741,7 +11034,7 @@ func (x *DurableInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DurableInfo.ProtoReflect.Descriptor instead.
 func (*DurableInfo) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{133}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *DurableInfo) GetCluster() string {
@@ -10913,7 +11206,7 @@ type SubscriberInfo struct {
 
 func (x *SubscriberInfo) Reset() {
 	*x = SubscriberInfo{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[134]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10925,7 +11218,7 @@ func (x *SubscriberInfo) String() string {
 func (*SubscriberInfo) ProtoMessage() {}
 
 func (x *SubscriberInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[134]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10938,7 +11231,7 @@ func (x *SubscriberInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscriberInfo.ProtoReflect.Descriptor instead.
 func (*SubscriberInfo) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{134}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *SubscriberInfo) GetProcess() uint64 {
@@ -10994,7 +11287,7 @@ type DeleteDurableRequest struct {
 
 func (x *DeleteDurableRequest) Reset() {
 	*x = DeleteDurableRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[135]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11006,7 +11299,7 @@ func (x *DeleteDurableRequest) String() string {
 func (*DeleteDurableRequest) ProtoMessage() {}
 
 func (x *DeleteDurableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[135]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11019,7 +11312,7 @@ func (x *DeleteDurableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteDurableRequest.ProtoReflect.Descriptor instead.
 func (*DeleteDurableRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{135}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *DeleteDurableRequest) GetCluster() string {
@@ -11051,7 +11344,7 @@ type DeleteDurableResponse struct {
 
 func (x *DeleteDurableResponse) Reset() {
 	*x = DeleteDurableResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[136]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11063,7 +11356,7 @@ func (x *DeleteDurableResponse) String() string {
 func (*DeleteDurableResponse) ProtoMessage() {}
 
 func (x *DeleteDurableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[136]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11076,7 +11369,7 @@ func (x *DeleteDurableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteDurableResponse.ProtoReflect.Descriptor instead.
 func (*DeleteDurableResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{136}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{139}
 }
 
 type PurgeRequest struct {
@@ -11091,7 +11384,7 @@ type PurgeRequest struct {
 
 func (x *PurgeRequest) Reset() {
 	*x = PurgeRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[137]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11103,7 +11396,7 @@ func (x *PurgeRequest) String() string {
 func (*PurgeRequest) ProtoMessage() {}
 
 func (x *PurgeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[137]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11116,7 +11409,7 @@ func (x *PurgeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeRequest.ProtoReflect.Descriptor instead.
 func (*PurgeRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{137}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *PurgeRequest) GetCluster() string {
@@ -11156,7 +11449,7 @@ type PurgeResponse struct {
 
 func (x *PurgeResponse) Reset() {
 	*x = PurgeResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11168,7 +11461,7 @@ func (x *PurgeResponse) String() string {
 func (*PurgeResponse) ProtoMessage() {}
 
 func (x *PurgeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11181,7 +11474,7 @@ func (x *PurgeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeResponse.ProtoReflect.Descriptor instead.
 func (*PurgeResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{138}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *PurgeResponse) GetMessages() uint64 {
@@ -11205,7 +11498,7 @@ type PurgeMessagesRequest struct {
 
 func (x *PurgeMessagesRequest) Reset() {
 	*x = PurgeMessagesRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11217,7 +11510,7 @@ func (x *PurgeMessagesRequest) String() string {
 func (*PurgeMessagesRequest) ProtoMessage() {}
 
 func (x *PurgeMessagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11230,7 +11523,7 @@ func (x *PurgeMessagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeMessagesRequest.ProtoReflect.Descriptor instead.
 func (*PurgeMessagesRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{139}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *PurgeMessagesRequest) GetStore() string {
@@ -11285,7 +11578,7 @@ type PurgeMessagesResponse struct {
 
 func (x *PurgeMessagesResponse) Reset() {
 	*x = PurgeMessagesResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11297,7 +11590,7 @@ func (x *PurgeMessagesResponse) String() string {
 func (*PurgeMessagesResponse) ProtoMessage() {}
 
 func (x *PurgeMessagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11310,7 +11603,7 @@ func (x *PurgeMessagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeMessagesResponse.ProtoReflect.Descriptor instead.
 func (*PurgeMessagesResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{140}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *PurgeMessagesResponse) GetMessages() uint64 {
@@ -11339,7 +11632,7 @@ type PauseDurableRequest struct {
 
 func (x *PauseDurableRequest) Reset() {
 	*x = PauseDurableRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11351,7 +11644,7 @@ func (x *PauseDurableRequest) String() string {
 func (*PauseDurableRequest) ProtoMessage() {}
 
 func (x *PauseDurableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11364,7 +11657,7 @@ func (x *PauseDurableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseDurableRequest.ProtoReflect.Descriptor instead.
 func (*PauseDurableRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{141}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *PauseDurableRequest) GetCluster() string {
@@ -11403,7 +11696,7 @@ type PauseDurableResponse struct {
 
 func (x *PauseDurableResponse) Reset() {
 	*x = PauseDurableResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11415,7 +11708,7 @@ func (x *PauseDurableResponse) String() string {
 func (*PauseDurableResponse) ProtoMessage() {}
 
 func (x *PauseDurableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11428,7 +11721,7 @@ func (x *PauseDurableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseDurableResponse.ProtoReflect.Descriptor instead.
 func (*PauseDurableResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{142}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{145}
 }
 
 type RewindDurableRequest struct {
@@ -11443,7 +11736,7 @@ type RewindDurableRequest struct {
 
 func (x *RewindDurableRequest) Reset() {
 	*x = RewindDurableRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11455,7 +11748,7 @@ func (x *RewindDurableRequest) String() string {
 func (*RewindDurableRequest) ProtoMessage() {}
 
 func (x *RewindDurableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11468,7 +11761,7 @@ func (x *RewindDurableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RewindDurableRequest.ProtoReflect.Descriptor instead.
 func (*RewindDurableRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{143}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *RewindDurableRequest) GetCluster() string {
@@ -11508,7 +11801,7 @@ type RewindDurableResponse struct {
 
 func (x *RewindDurableResponse) Reset() {
 	*x = RewindDurableResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11520,7 +11813,7 @@ func (x *RewindDurableResponse) String() string {
 func (*RewindDurableResponse) ProtoMessage() {}
 
 func (x *RewindDurableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11533,7 +11826,7 @@ func (x *RewindDurableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RewindDurableResponse.ProtoReflect.Descriptor instead.
 func (*RewindDurableResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{144}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *RewindDurableResponse) GetFromId() uint64 {
@@ -11558,7 +11851,7 @@ type UnsubscribeRequest struct {
 
 func (x *UnsubscribeRequest) Reset() {
 	*x = UnsubscribeRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11570,7 +11863,7 @@ func (x *UnsubscribeRequest) String() string {
 func (*UnsubscribeRequest) ProtoMessage() {}
 
 func (x *UnsubscribeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11583,7 +11876,7 @@ func (x *UnsubscribeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsubscribeRequest.ProtoReflect.Descriptor instead.
 func (*UnsubscribeRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{145}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *UnsubscribeRequest) GetEndpoint() string {
@@ -11643,7 +11936,7 @@ type UnsubscribeResponse struct {
 
 func (x *UnsubscribeResponse) Reset() {
 	*x = UnsubscribeResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11655,7 +11948,7 @@ func (x *UnsubscribeResponse) String() string {
 func (*UnsubscribeResponse) ProtoMessage() {}
 
 func (x *UnsubscribeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11668,7 +11961,7 @@ func (x *UnsubscribeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsubscribeResponse.ProtoReflect.Descriptor instead.
 func (*UnsubscribeResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{146}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{149}
 }
 
 type EnsureEndpointRequest struct {
@@ -11689,7 +11982,7 @@ type EnsureEndpointRequest struct {
 
 func (x *EnsureEndpointRequest) Reset() {
 	*x = EnsureEndpointRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11701,7 +11994,7 @@ func (x *EnsureEndpointRequest) String() string {
 func (*EnsureEndpointRequest) ProtoMessage() {}
 
 func (x *EnsureEndpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11714,7 +12007,7 @@ func (x *EnsureEndpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnsureEndpointRequest.ProtoReflect.Descriptor instead.
 func (*EnsureEndpointRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{147}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *EnsureEndpointRequest) GetName() string {
@@ -11799,7 +12092,7 @@ type EnsureEndpointResponse struct {
 
 func (x *EnsureEndpointResponse) Reset() {
 	*x = EnsureEndpointResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11811,7 +12104,7 @@ func (x *EnsureEndpointResponse) String() string {
 func (*EnsureEndpointResponse) ProtoMessage() {}
 
 func (x *EnsureEndpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11824,7 +12117,7 @@ func (x *EnsureEndpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnsureEndpointResponse.ProtoReflect.Descriptor instead.
 func (*EnsureEndpointResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{148}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *EnsureEndpointResponse) GetRevision() uint64 {
@@ -11863,7 +12156,7 @@ type ListClientsRequest struct {
 
 func (x *ListClientsRequest) Reset() {
 	*x = ListClientsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11875,7 +12168,7 @@ func (x *ListClientsRequest) String() string {
 func (*ListClientsRequest) ProtoMessage() {}
 
 func (x *ListClientsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11888,7 +12181,7 @@ func (x *ListClientsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListClientsRequest.ProtoReflect.Descriptor instead.
 func (*ListClientsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{149}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{152}
 }
 
 type ListClientsResponse struct {
@@ -11902,7 +12195,7 @@ type ListClientsResponse struct {
 
 func (x *ListClientsResponse) Reset() {
 	*x = ListClientsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11914,7 +12207,7 @@ func (x *ListClientsResponse) String() string {
 func (*ListClientsResponse) ProtoMessage() {}
 
 func (x *ListClientsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11927,7 +12220,7 @@ func (x *ListClientsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListClientsResponse.ProtoReflect.Descriptor instead.
 func (*ListClientsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{150}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *ListClientsResponse) GetServer() string {
@@ -11965,7 +12258,7 @@ type ClientInfo struct {
 
 func (x *ClientInfo) Reset() {
 	*x = ClientInfo{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11977,7 +12270,7 @@ func (x *ClientInfo) String() string {
 func (*ClientInfo) ProtoMessage() {}
 
 func (x *ClientInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11990,7 +12283,7 @@ func (x *ClientInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientInfo.ProtoReflect.Descriptor instead.
 func (*ClientInfo) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{151}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *ClientInfo) GetProcess() uint64 {
@@ -12049,7 +12342,7 @@ type ClientStream struct {
 
 func (x *ClientStream) Reset() {
 	*x = ClientStream{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12061,7 +12354,7 @@ func (x *ClientStream) String() string {
 func (*ClientStream) ProtoMessage() {}
 
 func (x *ClientStream) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12074,7 +12367,7 @@ func (x *ClientStream) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientStream.ProtoReflect.Descriptor instead.
 func (*ClientStream) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{152}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *ClientStream) GetWhat() string {
@@ -12129,7 +12422,7 @@ type DisconnectClientRequest struct {
 
 func (x *DisconnectClientRequest) Reset() {
 	*x = DisconnectClientRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12141,7 +12434,7 @@ func (x *DisconnectClientRequest) String() string {
 func (*DisconnectClientRequest) ProtoMessage() {}
 
 func (x *DisconnectClientRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12154,7 +12447,7 @@ func (x *DisconnectClientRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectClientRequest.ProtoReflect.Descriptor instead.
 func (*DisconnectClientRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{153}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *DisconnectClientRequest) GetClient() string {
@@ -12180,7 +12473,7 @@ type DisconnectClientResponse struct {
 
 func (x *DisconnectClientResponse) Reset() {
 	*x = DisconnectClientResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12192,7 +12485,7 @@ func (x *DisconnectClientResponse) String() string {
 func (*DisconnectClientResponse) ProtoMessage() {}
 
 func (x *DisconnectClientResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12205,7 +12498,7 @@ func (x *DisconnectClientResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectClientResponse.ProtoReflect.Descriptor instead.
 func (*DisconnectClientResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{154}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *DisconnectClientResponse) GetStreams() uint64 {
@@ -12223,7 +12516,7 @@ type CoreServersRequest struct {
 
 func (x *CoreServersRequest) Reset() {
 	*x = CoreServersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12235,7 +12528,7 @@ func (x *CoreServersRequest) String() string {
 func (*CoreServersRequest) ProtoMessage() {}
 
 func (x *CoreServersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12248,7 +12541,7 @@ func (x *CoreServersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoreServersRequest.ProtoReflect.Descriptor instead.
 func (*CoreServersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{155}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{158}
 }
 
 type CoreServersResponse struct {
@@ -12262,7 +12555,7 @@ type CoreServersResponse struct {
 
 func (x *CoreServersResponse) Reset() {
 	*x = CoreServersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12274,7 +12567,7 @@ func (x *CoreServersResponse) String() string {
 func (*CoreServersResponse) ProtoMessage() {}
 
 func (x *CoreServersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12287,7 +12580,7 @@ func (x *CoreServersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoreServersResponse.ProtoReflect.Descriptor instead.
 func (*CoreServersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{156}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *CoreServersResponse) GetRevision() uint64 {
@@ -12323,7 +12616,7 @@ type CoreServer struct {
 
 func (x *CoreServer) Reset() {
 	*x = CoreServer{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12335,7 +12628,7 @@ func (x *CoreServer) String() string {
 func (*CoreServer) ProtoMessage() {}
 
 func (x *CoreServer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12348,7 +12641,7 @@ func (x *CoreServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoreServer.ProtoReflect.Descriptor instead.
 func (*CoreServer) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{157}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *CoreServer) GetName() string {
@@ -12390,7 +12683,7 @@ type ChangeCoreServersRequest struct {
 
 func (x *ChangeCoreServersRequest) Reset() {
 	*x = ChangeCoreServersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12402,7 +12695,7 @@ func (x *ChangeCoreServersRequest) String() string {
 func (*ChangeCoreServersRequest) ProtoMessage() {}
 
 func (x *ChangeCoreServersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12415,7 +12708,7 @@ func (x *ChangeCoreServersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeCoreServersRequest.ProtoReflect.Descriptor instead.
 func (*ChangeCoreServersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{158}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *ChangeCoreServersRequest) GetServers() []string {
@@ -12448,7 +12741,7 @@ type ChangeCoreServersResponse struct {
 
 func (x *ChangeCoreServersResponse) Reset() {
 	*x = ChangeCoreServersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[159]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12460,7 +12753,7 @@ func (x *ChangeCoreServersResponse) String() string {
 func (*ChangeCoreServersResponse) ProtoMessage() {}
 
 func (x *ChangeCoreServersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[159]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12473,7 +12766,7 @@ func (x *ChangeCoreServersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeCoreServersResponse.ProtoReflect.Descriptor instead.
 func (*ChangeCoreServersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{159}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *ChangeCoreServersResponse) GetRevision() uint64 {
@@ -12494,7 +12787,7 @@ type RemoveServerRequest struct {
 
 func (x *RemoveServerRequest) Reset() {
 	*x = RemoveServerRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[160]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12506,7 +12799,7 @@ func (x *RemoveServerRequest) String() string {
 func (*RemoveServerRequest) ProtoMessage() {}
 
 func (x *RemoveServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[160]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12519,7 +12812,7 @@ func (x *RemoveServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServerRequest.ProtoReflect.Descriptor instead.
 func (*RemoveServerRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{160}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *RemoveServerRequest) GetServer() string {
@@ -12552,7 +12845,7 @@ type RemoveServerResponse struct {
 
 func (x *RemoveServerResponse) Reset() {
 	*x = RemoveServerResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[161]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12564,7 +12857,7 @@ func (x *RemoveServerResponse) String() string {
 func (*RemoveServerResponse) ProtoMessage() {}
 
 func (x *RemoveServerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[161]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12577,7 +12870,7 @@ func (x *RemoveServerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServerResponse.ProtoReflect.Descriptor instead.
 func (*RemoveServerResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{161}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *RemoveServerResponse) GetRemoved() bool {
@@ -12596,7 +12889,7 @@ type RaiseLevelRequest struct {
 
 func (x *RaiseLevelRequest) Reset() {
 	*x = RaiseLevelRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[162]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12608,7 +12901,7 @@ func (x *RaiseLevelRequest) String() string {
 func (*RaiseLevelRequest) ProtoMessage() {}
 
 func (x *RaiseLevelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[162]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12621,7 +12914,7 @@ func (x *RaiseLevelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseLevelRequest.ProtoReflect.Descriptor instead.
 func (*RaiseLevelRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{162}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *RaiseLevelRequest) GetCluster() string {
@@ -12641,7 +12934,7 @@ type RaiseLevelResponse struct {
 
 func (x *RaiseLevelResponse) Reset() {
 	*x = RaiseLevelResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[163]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12653,7 +12946,7 @@ func (x *RaiseLevelResponse) String() string {
 func (*RaiseLevelResponse) ProtoMessage() {}
 
 func (x *RaiseLevelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[163]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12666,7 +12959,7 @@ func (x *RaiseLevelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseLevelResponse.ProtoReflect.Descriptor instead.
 func (*RaiseLevelResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{163}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *RaiseLevelResponse) GetBefore() uint32 {
@@ -12695,7 +12988,7 @@ type PutUserRequest struct {
 
 func (x *PutUserRequest) Reset() {
 	*x = PutUserRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12707,7 +13000,7 @@ func (x *PutUserRequest) String() string {
 func (*PutUserRequest) ProtoMessage() {}
 
 func (x *PutUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12720,7 +13013,7 @@ func (x *PutUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutUserRequest.ProtoReflect.Descriptor instead.
 func (*PutUserRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{164}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *PutUserRequest) GetName() string {
@@ -12760,7 +13053,7 @@ type PutUserResponse struct {
 
 func (x *PutUserResponse) Reset() {
 	*x = PutUserResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12772,7 +13065,7 @@ func (x *PutUserResponse) String() string {
 func (*PutUserResponse) ProtoMessage() {}
 
 func (x *PutUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12785,7 +13078,7 @@ func (x *PutUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutUserResponse.ProtoReflect.Descriptor instead.
 func (*PutUserResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{165}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *PutUserResponse) GetDefined() bool {
@@ -12804,7 +13097,7 @@ type RemoveUserRequest struct {
 
 func (x *RemoveUserRequest) Reset() {
 	*x = RemoveUserRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12816,7 +13109,7 @@ func (x *RemoveUserRequest) String() string {
 func (*RemoveUserRequest) ProtoMessage() {}
 
 func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12829,7 +13122,7 @@ func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserRequest.ProtoReflect.Descriptor instead.
 func (*RemoveUserRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{166}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *RemoveUserRequest) GetName() string {
@@ -12847,7 +13140,7 @@ type RemoveUserResponse struct {
 
 func (x *RemoveUserResponse) Reset() {
 	*x = RemoveUserResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12859,7 +13152,7 @@ func (x *RemoveUserResponse) String() string {
 func (*RemoveUserResponse) ProtoMessage() {}
 
 func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12872,7 +13165,7 @@ func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserResponse.ProtoReflect.Descriptor instead.
 func (*RemoveUserResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{167}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{170}
 }
 
 type ListUsersRequest struct {
@@ -12883,7 +13176,7 @@ type ListUsersRequest struct {
 
 func (x *ListUsersRequest) Reset() {
 	*x = ListUsersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12895,7 +13188,7 @@ func (x *ListUsersRequest) String() string {
 func (*ListUsersRequest) ProtoMessage() {}
 
 func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12908,7 +13201,7 @@ func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersRequest.ProtoReflect.Descriptor instead.
 func (*ListUsersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{168}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{171}
 }
 
 type ListUsersResponse struct {
@@ -12921,7 +13214,7 @@ type ListUsersResponse struct {
 
 func (x *ListUsersResponse) Reset() {
 	*x = ListUsersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12933,7 +13226,7 @@ func (x *ListUsersResponse) String() string {
 func (*ListUsersResponse) ProtoMessage() {}
 
 func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12946,7 +13239,7 @@ func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersResponse.ProtoReflect.Descriptor instead.
 func (*ListUsersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{169}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *ListUsersResponse) GetUsers() []*User {
@@ -12974,7 +13267,7 @@ type User struct {
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12986,7 +13279,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12999,7 +13292,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{170}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *User) GetName() string {
@@ -13031,7 +13324,7 @@ type ExportUsersRequest struct {
 
 func (x *ExportUsersRequest) Reset() {
 	*x = ExportUsersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13043,7 +13336,7 @@ func (x *ExportUsersRequest) String() string {
 func (*ExportUsersRequest) ProtoMessage() {}
 
 func (x *ExportUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13056,7 +13349,7 @@ func (x *ExportUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportUsersRequest.ProtoReflect.Descriptor instead.
 func (*ExportUsersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{171}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{174}
 }
 
 type ExportUsersResponse struct {
@@ -13068,7 +13361,7 @@ type ExportUsersResponse struct {
 
 func (x *ExportUsersResponse) Reset() {
 	*x = ExportUsersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13080,7 +13373,7 @@ func (x *ExportUsersResponse) String() string {
 func (*ExportUsersResponse) ProtoMessage() {}
 
 func (x *ExportUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13093,7 +13386,7 @@ func (x *ExportUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportUsersResponse.ProtoReflect.Descriptor instead.
 func (*ExportUsersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{172}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *ExportUsersResponse) GetUsers() []*UserHash {
@@ -13113,7 +13406,7 @@ type UserHash struct {
 
 func (x *UserHash) Reset() {
 	*x = UserHash{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13125,7 +13418,7 @@ func (x *UserHash) String() string {
 func (*UserHash) ProtoMessage() {}
 
 func (x *UserHash) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13138,7 +13431,7 @@ func (x *UserHash) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserHash.ProtoReflect.Descriptor instead.
 func (*UserHash) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{173}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *UserHash) GetName() string {
@@ -13164,7 +13457,7 @@ type StopServerRequest struct {
 
 func (x *StopServerRequest) Reset() {
 	*x = StopServerRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13176,7 +13469,7 @@ func (x *StopServerRequest) String() string {
 func (*StopServerRequest) ProtoMessage() {}
 
 func (x *StopServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13189,7 +13482,7 @@ func (x *StopServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopServerRequest.ProtoReflect.Descriptor instead.
 func (*StopServerRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{174}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *StopServerRequest) GetServer() string {
@@ -13207,7 +13500,7 @@ type StopServerResponse struct {
 
 func (x *StopServerResponse) Reset() {
 	*x = StopServerResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13219,7 +13512,7 @@ func (x *StopServerResponse) String() string {
 func (*StopServerResponse) ProtoMessage() {}
 
 func (x *StopServerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13232,7 +13525,7 @@ func (x *StopServerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopServerResponse.ProtoReflect.Descriptor instead.
 func (*StopServerResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{175}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{178}
 }
 
 type StatusRequest struct {
@@ -13247,7 +13540,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13259,7 +13552,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13272,7 +13565,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{176}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *StatusRequest) GetProcessOnly() bool {
@@ -13330,7 +13623,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13342,7 +13635,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13355,7 +13648,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{177}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *StatusResponse) GetRealm() string {
@@ -13502,7 +13795,7 @@ type ReadOnly struct {
 
 func (x *ReadOnly) Reset() {
 	*x = ReadOnly{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13514,7 +13807,7 @@ func (x *ReadOnly) String() string {
 func (*ReadOnly) ProtoMessage() {}
 
 func (x *ReadOnly) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13527,7 +13820,7 @@ func (x *ReadOnly) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOnly.ProtoReflect.Descriptor instead.
 func (*ReadOnly) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{178}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *ReadOnly) GetUntil() string {
@@ -13564,7 +13857,7 @@ type ProcessStatus struct {
 
 func (x *ProcessStatus) Reset() {
 	*x = ProcessStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13576,7 +13869,7 @@ func (x *ProcessStatus) String() string {
 func (*ProcessStatus) ProtoMessage() {}
 
 func (x *ProcessStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13589,7 +13882,7 @@ func (x *ProcessStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessStatus.ProtoReflect.Descriptor instead.
 func (*ProcessStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{179}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *ProcessStatus) GetIncarnation() uint64 {
@@ -13687,7 +13980,7 @@ type ServerStatus struct {
 
 func (x *ServerStatus) Reset() {
 	*x = ServerStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13699,7 +13992,7 @@ func (x *ServerStatus) String() string {
 func (*ServerStatus) ProtoMessage() {}
 
 func (x *ServerStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13712,7 +14005,7 @@ func (x *ServerStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServerStatus.ProtoReflect.Descriptor instead.
 func (*ServerStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{180}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *ServerStatus) GetId() uint64 {
@@ -13811,7 +14104,7 @@ type ClusterStatus struct {
 
 func (x *ClusterStatus) Reset() {
 	*x = ClusterStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13823,7 +14116,7 @@ func (x *ClusterStatus) String() string {
 func (*ClusterStatus) ProtoMessage() {}
 
 func (x *ClusterStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13836,7 +14129,7 @@ func (x *ClusterStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatus.ProtoReflect.Descriptor instead.
 func (*ClusterStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{181}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *ClusterStatus) GetId() uint64 {
@@ -13981,7 +14274,7 @@ type OldState struct {
 
 func (x *OldState) Reset() {
 	*x = OldState{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13993,7 +14286,7 @@ func (x *OldState) String() string {
 func (*OldState) ProtoMessage() {}
 
 func (x *OldState) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14006,7 +14299,7 @@ func (x *OldState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OldState.ProtoReflect.Descriptor instead.
 func (*OldState) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{182}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *OldState) GetFile() string {
@@ -14090,7 +14383,7 @@ type ServiceStatus struct {
 
 func (x *ServiceStatus) Reset() {
 	*x = ServiceStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14102,7 +14395,7 @@ func (x *ServiceStatus) String() string {
 func (*ServiceStatus) ProtoMessage() {}
 
 func (x *ServiceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14115,7 +14408,7 @@ func (x *ServiceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceStatus.ProtoReflect.Descriptor instead.
 func (*ServiceStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{183}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *ServiceStatus) GetName() string {
@@ -14255,7 +14548,7 @@ type StoreStatus struct {
 
 func (x *StoreStatus) Reset() {
 	*x = StoreStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14267,7 +14560,7 @@ func (x *StoreStatus) String() string {
 func (*StoreStatus) ProtoMessage() {}
 
 func (x *StoreStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14280,7 +14573,7 @@ func (x *StoreStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreStatus.ProtoReflect.Descriptor instead.
 func (*StoreStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{184}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *StoreStatus) GetName() string {
@@ -14377,7 +14670,7 @@ type LinkStatus struct {
 
 func (x *LinkStatus) Reset() {
 	*x = LinkStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14389,7 +14682,7 @@ func (x *LinkStatus) String() string {
 func (*LinkStatus) ProtoMessage() {}
 
 func (x *LinkStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14402,7 +14695,7 @@ func (x *LinkStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkStatus.ProtoReflect.Descriptor instead.
 func (*LinkStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{185}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *LinkStatus) GetLink() string {
@@ -14521,7 +14814,7 @@ type StatsRequest struct {
 
 func (x *StatsRequest) Reset() {
 	*x = StatsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14533,7 +14826,7 @@ func (x *StatsRequest) String() string {
 func (*StatsRequest) ProtoMessage() {}
 
 func (x *StatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14546,7 +14839,7 @@ func (x *StatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsRequest.ProtoReflect.Descriptor instead.
 func (*StatsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{186}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *StatsRequest) GetDurables() uint32 {
@@ -14581,7 +14874,7 @@ type StatsResponse struct {
 
 func (x *StatsResponse) Reset() {
 	*x = StatsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14593,7 +14886,7 @@ func (x *StatsResponse) String() string {
 func (*StatsResponse) ProtoMessage() {}
 
 func (x *StatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14606,7 +14899,7 @@ func (x *StatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse.ProtoReflect.Descriptor instead.
 func (*StatsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{187}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *StatsResponse) GetServer() string {
@@ -14646,7 +14939,7 @@ type ClusterStats struct {
 
 func (x *ClusterStats) Reset() {
 	*x = ClusterStats{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14658,7 +14951,7 @@ func (x *ClusterStats) String() string {
 func (*ClusterStats) ProtoMessage() {}
 
 func (x *ClusterStats) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14671,7 +14964,7 @@ func (x *ClusterStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStats.ProtoReflect.Descriptor instead.
 func (*ClusterStats) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{188}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *ClusterStats) GetName() string {
@@ -14743,7 +15036,7 @@ type ServiceLag struct {
 
 func (x *ServiceLag) Reset() {
 	*x = ServiceLag{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[189]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14755,7 +15048,7 @@ func (x *ServiceLag) String() string {
 func (*ServiceLag) ProtoMessage() {}
 
 func (x *ServiceLag) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[189]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14768,7 +15061,7 @@ func (x *ServiceLag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceLag.ProtoReflect.Descriptor instead.
 func (*ServiceLag) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{189}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *ServiceLag) GetName() string {
@@ -14815,7 +15108,7 @@ type StoreStats struct {
 
 func (x *StoreStats) Reset() {
 	*x = StoreStats{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[190]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14827,7 +15120,7 @@ func (x *StoreStats) String() string {
 func (*StoreStats) ProtoMessage() {}
 
 func (x *StoreStats) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[190]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14840,7 +15133,7 @@ func (x *StoreStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreStats.ProtoReflect.Descriptor instead.
 func (*StoreStats) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{190}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *StoreStats) GetName() string {
@@ -14910,7 +15203,7 @@ type DurableStats struct {
 
 func (x *DurableStats) Reset() {
 	*x = DurableStats{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[191]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14922,7 +15215,7 @@ func (x *DurableStats) String() string {
 func (*DurableStats) ProtoMessage() {}
 
 func (x *DurableStats) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[191]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14935,7 +15228,7 @@ func (x *DurableStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DurableStats.ProtoReflect.Descriptor instead.
 func (*DurableStats) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{191}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *DurableStats) GetName() string {
@@ -14979,7 +15272,7 @@ type Flow struct {
 
 func (x *Flow) Reset() {
 	*x = Flow{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[192]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14991,7 +15284,7 @@ func (x *Flow) String() string {
 func (*Flow) ProtoMessage() {}
 
 func (x *Flow) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[192]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15004,7 +15297,7 @@ func (x *Flow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flow.ProtoReflect.Descriptor instead.
 func (*Flow) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{192}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *Flow) GetPending() uint64 {
@@ -15099,7 +15392,7 @@ type LetterFilter struct {
 
 func (x *LetterFilter) Reset() {
 	*x = LetterFilter{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[193]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15111,7 +15404,7 @@ func (x *LetterFilter) String() string {
 func (*LetterFilter) ProtoMessage() {}
 
 func (x *LetterFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[193]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15124,7 +15417,7 @@ func (x *LetterFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LetterFilter.ProtoReflect.Descriptor instead.
 func (*LetterFilter) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{193}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *LetterFilter) GetStore() string {
@@ -15181,7 +15474,7 @@ type DeadLettersRequest struct {
 
 func (x *DeadLettersRequest) Reset() {
 	*x = DeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[194]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15193,7 +15486,7 @@ func (x *DeadLettersRequest) String() string {
 func (*DeadLettersRequest) ProtoMessage() {}
 
 func (x *DeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[194]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15206,7 +15499,7 @@ func (x *DeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*DeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{194}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *DeadLettersRequest) GetStore() string {
@@ -15249,7 +15542,7 @@ type DeadLettersResponse struct {
 
 func (x *DeadLettersResponse) Reset() {
 	*x = DeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[195]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15261,7 +15554,7 @@ func (x *DeadLettersResponse) String() string {
 func (*DeadLettersResponse) ProtoMessage() {}
 
 func (x *DeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[195]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15274,7 +15567,7 @@ func (x *DeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*DeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{195}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *DeadLettersResponse) GetLetters() []*DeadLetter {
@@ -15324,7 +15617,7 @@ type DeadLetter struct {
 
 func (x *DeadLetter) Reset() {
 	*x = DeadLetter{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[196]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15336,7 +15629,7 @@ func (x *DeadLetter) String() string {
 func (*DeadLetter) ProtoMessage() {}
 
 func (x *DeadLetter) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[196]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15349,7 +15642,7 @@ func (x *DeadLetter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetter.ProtoReflect.Descriptor instead.
 func (*DeadLetter) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{196}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *DeadLetter) GetId() uint64 {
@@ -15440,7 +15733,7 @@ type RedriveDeadLettersRequest struct {
 
 func (x *RedriveDeadLettersRequest) Reset() {
 	*x = RedriveDeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[197]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15452,7 +15745,7 @@ func (x *RedriveDeadLettersRequest) String() string {
 func (*RedriveDeadLettersRequest) ProtoMessage() {}
 
 func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[197]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15465,7 +15758,7 @@ func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{197}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *RedriveDeadLettersRequest) GetStore() string {
@@ -15501,7 +15794,7 @@ type RedriveDeadLettersResponse struct {
 
 func (x *RedriveDeadLettersResponse) Reset() {
 	*x = RedriveDeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[198]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15513,7 +15806,7 @@ func (x *RedriveDeadLettersResponse) String() string {
 func (*RedriveDeadLettersResponse) ProtoMessage() {}
 
 func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[198]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15526,7 +15819,7 @@ func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{198}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *RedriveDeadLettersResponse) GetLetters() uint64 {
@@ -15570,7 +15863,7 @@ type LostOrigin struct {
 
 func (x *LostOrigin) Reset() {
 	*x = LostOrigin{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[199]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15582,7 +15875,7 @@ func (x *LostOrigin) String() string {
 func (*LostOrigin) ProtoMessage() {}
 
 func (x *LostOrigin) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[199]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15595,7 +15888,7 @@ func (x *LostOrigin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostOrigin.ProtoReflect.Descriptor instead.
 func (*LostOrigin) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{199}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *LostOrigin) GetStore() string {
@@ -15636,7 +15929,7 @@ type PurgeDeadLettersRequest struct {
 
 func (x *PurgeDeadLettersRequest) Reset() {
 	*x = PurgeDeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[200]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15648,7 +15941,7 @@ func (x *PurgeDeadLettersRequest) String() string {
 func (*PurgeDeadLettersRequest) ProtoMessage() {}
 
 func (x *PurgeDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[200]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15661,7 +15954,7 @@ func (x *PurgeDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*PurgeDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{200}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *PurgeDeadLettersRequest) GetStore() string {
@@ -15689,7 +15982,7 @@ type PurgeDeadLettersResponse struct {
 
 func (x *PurgeDeadLettersResponse) Reset() {
 	*x = PurgeDeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[201]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15701,7 +15994,7 @@ func (x *PurgeDeadLettersResponse) String() string {
 func (*PurgeDeadLettersResponse) ProtoMessage() {}
 
 func (x *PurgeDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[201]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15714,7 +16007,7 @@ func (x *PurgeDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*PurgeDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{201}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *PurgeDeadLettersResponse) GetLetters() uint64 {
@@ -15762,7 +16055,7 @@ type DurableStatus struct {
 
 func (x *DurableStatus) Reset() {
 	*x = DurableStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[202]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15774,7 +16067,7 @@ func (x *DurableStatus) String() string {
 func (*DurableStatus) ProtoMessage() {}
 
 func (x *DurableStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[202]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15787,7 +16080,7 @@ func (x *DurableStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DurableStatus.ProtoReflect.Descriptor instead.
 func (*DurableStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{202}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *DurableStatus) GetName() string {
@@ -15917,7 +16210,7 @@ type StuckKeys struct {
 
 func (x *StuckKeys) Reset() {
 	*x = StuckKeys{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[203]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15929,7 +16222,7 @@ func (x *StuckKeys) String() string {
 func (*StuckKeys) ProtoMessage() {}
 
 func (x *StuckKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[203]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15942,7 +16235,7 @@ func (x *StuckKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StuckKeys.ProtoReflect.Descriptor instead.
 func (*StuckKeys) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{203}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *StuckKeys) GetCount() uint64 {
@@ -15999,7 +16292,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[204]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16011,7 +16304,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[204]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16024,7 +16317,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{204}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *EventsRequest) GetIncarnation() uint64 {
@@ -16069,7 +16362,7 @@ type EventsResponse struct {
 
 func (x *EventsResponse) Reset() {
 	*x = EventsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[205]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16081,7 +16374,7 @@ func (x *EventsResponse) String() string {
 func (*EventsResponse) ProtoMessage() {}
 
 func (x *EventsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[205]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16094,7 +16387,7 @@ func (x *EventsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsResponse.ProtoReflect.Descriptor instead.
 func (*EventsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{205}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *EventsResponse) GetServer() string {
@@ -16154,7 +16447,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[206]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16166,7 +16459,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[206]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16179,7 +16472,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{206}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *Event) GetSequence() uint64 {
@@ -16239,7 +16532,7 @@ type LogLevelsRequest struct {
 
 func (x *LogLevelsRequest) Reset() {
 	*x = LogLevelsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[207]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16251,7 +16544,7 @@ func (x *LogLevelsRequest) String() string {
 func (*LogLevelsRequest) ProtoMessage() {}
 
 func (x *LogLevelsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[207]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16264,7 +16557,7 @@ func (x *LogLevelsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevelsRequest.ProtoReflect.Descriptor instead.
 func (*LogLevelsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{207}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{210}
 }
 
 type SetLogLevelsRequest struct {
@@ -16278,7 +16571,7 @@ type SetLogLevelsRequest struct {
 
 func (x *SetLogLevelsRequest) Reset() {
 	*x = SetLogLevelsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[208]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16290,7 +16583,7 @@ func (x *SetLogLevelsRequest) String() string {
 func (*SetLogLevelsRequest) ProtoMessage() {}
 
 func (x *SetLogLevelsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[208]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16303,7 +16596,7 @@ func (x *SetLogLevelsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLogLevelsRequest.ProtoReflect.Descriptor instead.
 func (*SetLogLevelsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{208}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *SetLogLevelsRequest) GetLevels() string {
@@ -16337,7 +16630,7 @@ type LogLevelsResponse struct {
 
 func (x *LogLevelsResponse) Reset() {
 	*x = LogLevelsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[209]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16349,7 +16642,7 @@ func (x *LogLevelsResponse) String() string {
 func (*LogLevelsResponse) ProtoMessage() {}
 
 func (x *LogLevelsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[209]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16362,7 +16655,7 @@ func (x *LogLevelsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevelsResponse.ProtoReflect.Descriptor instead.
 func (*LogLevelsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{209}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *LogLevelsResponse) GetServer() string {
@@ -16391,7 +16684,7 @@ type LogLevel struct {
 
 func (x *LogLevel) Reset() {
 	*x = LogLevel{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[210]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16403,7 +16696,7 @@ func (x *LogLevel) String() string {
 func (*LogLevel) ProtoMessage() {}
 
 func (x *LogLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[210]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16416,7 +16709,7 @@ func (x *LogLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevel.ProtoReflect.Descriptor instead.
 func (*LogLevel) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{210}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *LogLevel) GetComponent() string {
@@ -16455,7 +16748,7 @@ type DiagnoseRequest struct {
 
 func (x *DiagnoseRequest) Reset() {
 	*x = DiagnoseRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[211]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16467,7 +16760,7 @@ func (x *DiagnoseRequest) String() string {
 func (*DiagnoseRequest) ProtoMessage() {}
 
 func (x *DiagnoseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[211]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16480,7 +16773,7 @@ func (x *DiagnoseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnoseRequest.ProtoReflect.Descriptor instead.
 func (*DiagnoseRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{211}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{214}
 }
 
 type DiagnoseResponse struct {
@@ -16508,7 +16801,7 @@ type DiagnoseResponse struct {
 
 func (x *DiagnoseResponse) Reset() {
 	*x = DiagnoseResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[212]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16520,7 +16813,7 @@ func (x *DiagnoseResponse) String() string {
 func (*DiagnoseResponse) ProtoMessage() {}
 
 func (x *DiagnoseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[212]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16533,7 +16826,7 @@ func (x *DiagnoseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnoseResponse.ProtoReflect.Descriptor instead.
 func (*DiagnoseResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{212}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *DiagnoseResponse) GetServer() string {
@@ -16667,7 +16960,7 @@ type DiagnosedListener struct {
 
 func (x *DiagnosedListener) Reset() {
 	*x = DiagnosedListener{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[213]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16679,7 +16972,7 @@ func (x *DiagnosedListener) String() string {
 func (*DiagnosedListener) ProtoMessage() {}
 
 func (x *DiagnosedListener) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[213]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16692,7 +16985,7 @@ func (x *DiagnosedListener) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnosedListener.ProtoReflect.Descriptor instead.
 func (*DiagnosedListener) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{213}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *DiagnosedListener) GetName() string {
@@ -16733,7 +17026,7 @@ type DiagnosedCertificate struct {
 
 func (x *DiagnosedCertificate) Reset() {
 	*x = DiagnosedCertificate{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[214]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16745,7 +17038,7 @@ func (x *DiagnosedCertificate) String() string {
 func (*DiagnosedCertificate) ProtoMessage() {}
 
 func (x *DiagnosedCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[214]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16758,7 +17051,7 @@ func (x *DiagnosedCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnosedCertificate.ProtoReflect.Descriptor instead.
 func (*DiagnosedCertificate) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{214}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *DiagnosedCertificate) GetFile() string {
@@ -16789,7 +17082,7 @@ type DiagnosedPeer struct {
 
 func (x *DiagnosedPeer) Reset() {
 	*x = DiagnosedPeer{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[215]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16801,7 +17094,7 @@ func (x *DiagnosedPeer) String() string {
 func (*DiagnosedPeer) ProtoMessage() {}
 
 func (x *DiagnosedPeer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[215]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16814,7 +17107,7 @@ func (x *DiagnosedPeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnosedPeer.ProtoReflect.Descriptor instead.
 func (*DiagnosedPeer) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{215}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *DiagnosedPeer) GetName() string {
@@ -16872,7 +17165,7 @@ type Transaction_Post struct {
 
 func (x *Transaction_Post) Reset() {
 	*x = Transaction_Post{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[216]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16884,7 +17177,7 @@ func (x *Transaction_Post) String() string {
 func (*Transaction_Post) ProtoMessage() {}
 
 func (x *Transaction_Post) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[216]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16944,7 +17237,7 @@ type Transaction_Acked struct {
 
 func (x *Transaction_Acked) Reset() {
 	*x = Transaction_Acked{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[217]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16956,7 +17249,7 @@ func (x *Transaction_Acked) String() string {
 func (*Transaction_Acked) ProtoMessage() {}
 
 func (x *Transaction_Acked) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[217]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17026,7 +17319,7 @@ type Transaction_Keys struct {
 
 func (x *Transaction_Keys) Reset() {
 	*x = Transaction_Keys{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[218]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17038,7 +17331,7 @@ func (x *Transaction_Keys) String() string {
 func (*Transaction_Keys) ProtoMessage() {}
 
 func (x *Transaction_Keys) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[218]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17092,7 +17385,7 @@ type Transaction_Condition struct {
 
 func (x *Transaction_Condition) Reset() {
 	*x = Transaction_Condition{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[219]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17104,7 +17397,7 @@ func (x *Transaction_Condition) String() string {
 func (*Transaction_Condition) ProtoMessage() {}
 
 func (x *Transaction_Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[219]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17322,7 +17615,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x04done\x18\x04 \x01(\x04R\x04done\x12\x12\n" +
 	"\x04time\x18\x05 \x01(\x03R\x04time\x12\x1d\n" +
 	"\n" +
-	"asked_time\x182 \x01(\x03R\taskedTime\"\xdd\x05\n" +
+	"asked_time\x182 \x01(\x03R\taskedTime\"\xfa\x05\n" +
 	"\rPublishOpened\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x19\n" +
 	"\bstore_id\x18\x02 \x01(\x04R\astoreId\x12\x14\n" +
@@ -17350,7 +17643,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\fanswers_time\x182 \x01(\bR\vanswersTime\x12!\n" +
 	"\fpublish_keys\x183 \x01(\bR\vpublishKeys\x12\x16\n" +
 	"\x06closes\x184 \x01(\bR\x06closes\x12\x1b\n" +
-	"\ttwo_sites\x185 \x01(\bR\btwoSites\"5\n" +
+	"\ttwo_sites\x185 \x01(\bR\btwoSites\x12\x1b\n" +
+	"\treused_id\x186 \x01(\x04R\breusedId\"5\n" +
 	"\x04Fork\x12\x17\n" +
 	"\alast_id\x18\x01 \x01(\x04R\x06lastId\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\rR\x05epoch\"\xa4\x02\n" +
@@ -18031,22 +18325,48 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\x12\x1e\n" +
 	"\n" +
 	"unfinished\x18\x03 \x03(\tR\n" +
-	"unfinished\"_\n" +
+	"unfinished\"{\n" +
 	"\x0fSiteLostRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x14\n" +
 	"\x05store\x18\x02 \x01(\tR\x05store\x12\x1c\n" +
-	"\tpromotion\x18\x03 \x01(\x04R\tpromotion\"\xbc\x01\n" +
+	"\tpromotion\x18\x03 \x01(\x04R\tpromotion\x12\x1a\n" +
+	"\bretained\x18\x04 \x01(\bR\bretained\"\xb0\x02\n" +
 	"\x10SiteLostResponse\x12.\n" +
 	"\x06source\x18\x01 \x01(\v2\x16.perdure.v1.LostSourceR\x06source\x12\x14\n" +
 	"\x05store\x18\x02 \x01(\tR\x05store\x120\n" +
 	"\bdelivery\x18\x03 \x01(\v2\x14.perdure.v1.DeliveryR\bdelivery\x12\x1a\n" +
-	"\bwarnings\x18\x04 \x03(\tR\bwarnings\x12\x14\n" +
-	"\x05batch\x18\x0f \x01(\fR\x05batch\"R\n" +
+	"\bwarnings\x18\x04 \x03(\tR\bwarnings\x12,\n" +
+	"\bmessages\x18\x05 \x03(\v2\x10.perdure.v1.LostR\bmessages\x12.\n" +
+	"\tdeletions\x18\x06 \x03(\v2\x10.perdure.v1.LostR\tdeletions\x12\x14\n" +
+	"\x05notes\x18\a \x03(\tR\x05notes\x12\x14\n" +
+	"\x05batch\x18\x0f \x01(\fR\x05batch\"\x92\x01\n" +
 	"\n" +
 	"LostSource\x12\x16\n" +
 	"\x06server\x18\x01 \x01(\tR\x06server\x12\x12\n" +
 	"\x04file\x18\x02 \x01(\tR\x04file\x12\x18\n" +
-	"\acluster\x18\x03 \x01(\tR\acluster\"C\n" +
+	"\acluster\x18\x03 \x01(\tR\acluster\x12\x1c\n" +
+	"\tpromotion\x18\x04 \x01(\x04R\tpromotion\x12 \n" +
+	"\vrecoverable\x18\x05 \x01(\bR\vrecoverable\"\x99\x01\n" +
+	"\x04Lost\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1a\n" +
+	"\bdurables\x18\x02 \x03(\tR\bdurables\x12\x14\n" +
+	"\x05links\x18\x03 \x03(\tR\x05links\x12\x16\n" +
+	"\x06series\x18\x04 \x01(\x06R\x06series\x12\x16\n" +
+	"\x06number\x18\x05 \x01(\x04R\x06number\x12\x1f\n" +
+	"\vdeleted_key\x18\x06 \x01(\tR\n" +
+	"deletedKey\"\xa2\x01\n" +
+	"\x16RecoverMessagesRequest\x12\x14\n" +
+	"\x05store\x18\x01 \x01(\tR\x05store\x12,\n" +
+	"\bmessages\x18\x02 \x03(\v2\x10.perdure.v1.LostR\bmessages\x12.\n" +
+	"\tdeletions\x18\x03 \x03(\v2\x10.perdure.v1.LostR\tdeletions\x12\x14\n" +
+	"\x05batch\x18\x0f \x01(\fR\x05batch\"\xb5\x01\n" +
+	"\x17RecoverMessagesResponse\x12\x16\n" +
+	"\x06stored\x18\x01 \x01(\x04R\x06stored\x12\x18\n" +
+	"\adeleted\x18\x02 \x01(\x04R\adeleted\x12\x1a\n" +
+	"\bunwanted\x18\x03 \x01(\x04R\bunwanted\x12\x18\n" +
+	"\amissing\x18\x04 \x03(\tR\amissing\x12\x19\n" +
+	"\bfirst_id\x18\x05 \x01(\x04R\afirstId\x12\x17\n" +
+	"\alast_id\x18\x06 \x01(\x04R\x06lastId\"C\n" +
 	"\x11ListStoresRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x14\n" +
 	"\x05store\x18\x02 \x01(\tR\x05store\"_\n" +
@@ -18726,7 +19046,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x05Reply\x12\x1a.perdure.v1.RepliesRequest\x1a\x1b.perdure.v1.RepliesResponse(\x010\x01\x12A\n" +
 	"\x06Browse\x12\x19.perdure.v1.BrowseRequest\x1a\x1a.perdure.v1.BrowseResponse0\x01\x12B\n" +
 	"\aGetKeys\x12\x1a.perdure.v1.GetKeysRequest\x1a\x1b.perdure.v1.GetKeysResponse\x12J\n" +
-	"\tWatchKeys\x12\x1c.perdure.v1.WatchKeysRequest\x1a\x1d.perdure.v1.WatchKeysResponse0\x012\xef\"\n" +
+	"\tWatchKeys\x12\x1c.perdure.v1.WatchKeysRequest\x1a\x1d.perdure.v1.WatchKeysResponse0\x012\xcb#\n" +
 	"\x05Admin\x12E\n" +
 	"\bGetRealm\x12\x1b.perdure.v1.GetRealmRequest\x1a\x1c.perdure.v1.GetRealmResponse\x12H\n" +
 	"\tPlanRealm\x12\x1c.perdure.v1.PlanRealmRequest\x1a\x1d.perdure.v1.PlanRealmResponse\x12K\n" +
@@ -18759,7 +19079,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"SwitchSite\x12\x1d.perdure.v1.SwitchSiteRequest\x1a\x1e.perdure.v1.SwitchSiteResponse\x12N\n" +
 	"\vPromoteSite\x12\x1e.perdure.v1.PromoteSiteRequest\x1a\x1f.perdure.v1.PromoteSiteResponse\x12N\n" +
 	"\vReleaseSite\x12\x1e.perdure.v1.ReleaseSiteRequest\x1a\x1f.perdure.v1.ReleaseSiteResponse\x12G\n" +
-	"\bSiteLost\x12\x1b.perdure.v1.SiteLostRequest\x1a\x1c.perdure.v1.SiteLostResponse0\x01\x12K\n" +
+	"\bSiteLost\x12\x1b.perdure.v1.SiteLostRequest\x1a\x1c.perdure.v1.SiteLostResponse0\x01\x12Z\n" +
+	"\x0fRecoverMessages\x12\".perdure.v1.RecoverMessagesRequest\x1a#.perdure.v1.RecoverMessagesResponse\x12K\n" +
 	"\n" +
 	"ListStores\x12\x1d.perdure.v1.ListStoresRequest\x1a\x1e.perdure.v1.ListStoresResponse\x12Q\n" +
 	"\fListDurables\x12\x1f.perdure.v1.ListDurablesRequest\x1a .perdure.v1.ListDurablesResponse\x12G\n" +
@@ -18805,7 +19126,7 @@ func file_api_perdure_v1_perdure_proto_rawDescGZIP() []byte {
 }
 
 var file_api_perdure_v1_perdure_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_api_perdure_v1_perdure_proto_msgTypes = make([]protoimpl.MessageInfo, 224)
+var file_api_perdure_v1_perdure_proto_msgTypes = make([]protoimpl.MessageInfo, 227)
 var file_api_perdure_v1_perdure_proto_goTypes = []any{
 	(Reason)(0),                        // 0: perdure.v1.Reason
 	(Durability)(0),                    // 1: perdure.v1.Durability
@@ -18940,102 +19261,105 @@ var file_api_perdure_v1_perdure_proto_goTypes = []any{
 	(*SiteLostRequest)(nil),            // 130: perdure.v1.SiteLostRequest
 	(*SiteLostResponse)(nil),           // 131: perdure.v1.SiteLostResponse
 	(*LostSource)(nil),                 // 132: perdure.v1.LostSource
-	(*ListStoresRequest)(nil),          // 133: perdure.v1.ListStoresRequest
-	(*ListStoresResponse)(nil),         // 134: perdure.v1.ListStoresResponse
-	(*StoreInfo)(nil),                  // 135: perdure.v1.StoreInfo
-	(*ListDurablesRequest)(nil),        // 136: perdure.v1.ListDurablesRequest
-	(*ListDurablesResponse)(nil),       // 137: perdure.v1.ListDurablesResponse
-	(*DurableInfo)(nil),                // 138: perdure.v1.DurableInfo
-	(*SubscriberInfo)(nil),             // 139: perdure.v1.SubscriberInfo
-	(*DeleteDurableRequest)(nil),       // 140: perdure.v1.DeleteDurableRequest
-	(*DeleteDurableResponse)(nil),      // 141: perdure.v1.DeleteDurableResponse
-	(*PurgeRequest)(nil),               // 142: perdure.v1.PurgeRequest
-	(*PurgeResponse)(nil),              // 143: perdure.v1.PurgeResponse
-	(*PurgeMessagesRequest)(nil),       // 144: perdure.v1.PurgeMessagesRequest
-	(*PurgeMessagesResponse)(nil),      // 145: perdure.v1.PurgeMessagesResponse
-	(*PauseDurableRequest)(nil),        // 146: perdure.v1.PauseDurableRequest
-	(*PauseDurableResponse)(nil),       // 147: perdure.v1.PauseDurableResponse
-	(*RewindDurableRequest)(nil),       // 148: perdure.v1.RewindDurableRequest
-	(*RewindDurableResponse)(nil),      // 149: perdure.v1.RewindDurableResponse
-	(*UnsubscribeRequest)(nil),         // 150: perdure.v1.UnsubscribeRequest
-	(*UnsubscribeResponse)(nil),        // 151: perdure.v1.UnsubscribeResponse
-	(*EnsureEndpointRequest)(nil),      // 152: perdure.v1.EnsureEndpointRequest
-	(*EnsureEndpointResponse)(nil),     // 153: perdure.v1.EnsureEndpointResponse
-	(*ListClientsRequest)(nil),         // 154: perdure.v1.ListClientsRequest
-	(*ListClientsResponse)(nil),        // 155: perdure.v1.ListClientsResponse
-	(*ClientInfo)(nil),                 // 156: perdure.v1.ClientInfo
-	(*ClientStream)(nil),               // 157: perdure.v1.ClientStream
-	(*DisconnectClientRequest)(nil),    // 158: perdure.v1.DisconnectClientRequest
-	(*DisconnectClientResponse)(nil),   // 159: perdure.v1.DisconnectClientResponse
-	(*CoreServersRequest)(nil),         // 160: perdure.v1.CoreServersRequest
-	(*CoreServersResponse)(nil),        // 161: perdure.v1.CoreServersResponse
-	(*CoreServer)(nil),                 // 162: perdure.v1.CoreServer
-	(*ChangeCoreServersRequest)(nil),   // 163: perdure.v1.ChangeCoreServersRequest
-	(*ChangeCoreServersResponse)(nil),  // 164: perdure.v1.ChangeCoreServersResponse
-	(*RemoveServerRequest)(nil),        // 165: perdure.v1.RemoveServerRequest
-	(*RemoveServerResponse)(nil),       // 166: perdure.v1.RemoveServerResponse
-	(*RaiseLevelRequest)(nil),          // 167: perdure.v1.RaiseLevelRequest
-	(*RaiseLevelResponse)(nil),         // 168: perdure.v1.RaiseLevelResponse
-	(*PutUserRequest)(nil),             // 169: perdure.v1.PutUserRequest
-	(*PutUserResponse)(nil),            // 170: perdure.v1.PutUserResponse
-	(*RemoveUserRequest)(nil),          // 171: perdure.v1.RemoveUserRequest
-	(*RemoveUserResponse)(nil),         // 172: perdure.v1.RemoveUserResponse
-	(*ListUsersRequest)(nil),           // 173: perdure.v1.ListUsersRequest
-	(*ListUsersResponse)(nil),          // 174: perdure.v1.ListUsersResponse
-	(*User)(nil),                       // 175: perdure.v1.User
-	(*ExportUsersRequest)(nil),         // 176: perdure.v1.ExportUsersRequest
-	(*ExportUsersResponse)(nil),        // 177: perdure.v1.ExportUsersResponse
-	(*UserHash)(nil),                   // 178: perdure.v1.UserHash
-	(*StopServerRequest)(nil),          // 179: perdure.v1.StopServerRequest
-	(*StopServerResponse)(nil),         // 180: perdure.v1.StopServerResponse
-	(*StatusRequest)(nil),              // 181: perdure.v1.StatusRequest
-	(*StatusResponse)(nil),             // 182: perdure.v1.StatusResponse
-	(*ReadOnly)(nil),                   // 183: perdure.v1.ReadOnly
-	(*ProcessStatus)(nil),              // 184: perdure.v1.ProcessStatus
-	(*ServerStatus)(nil),               // 185: perdure.v1.ServerStatus
-	(*ClusterStatus)(nil),              // 186: perdure.v1.ClusterStatus
-	(*OldState)(nil),                   // 187: perdure.v1.OldState
-	(*ServiceStatus)(nil),              // 188: perdure.v1.ServiceStatus
-	(*StoreStatus)(nil),                // 189: perdure.v1.StoreStatus
-	(*LinkStatus)(nil),                 // 190: perdure.v1.LinkStatus
-	(*StatsRequest)(nil),               // 191: perdure.v1.StatsRequest
-	(*StatsResponse)(nil),              // 192: perdure.v1.StatsResponse
-	(*ClusterStats)(nil),               // 193: perdure.v1.ClusterStats
-	(*ServiceLag)(nil),                 // 194: perdure.v1.ServiceLag
-	(*StoreStats)(nil),                 // 195: perdure.v1.StoreStats
-	(*DurableStats)(nil),               // 196: perdure.v1.DurableStats
-	(*Flow)(nil),                       // 197: perdure.v1.Flow
-	(*LetterFilter)(nil),               // 198: perdure.v1.LetterFilter
-	(*DeadLettersRequest)(nil),         // 199: perdure.v1.DeadLettersRequest
-	(*DeadLettersResponse)(nil),        // 200: perdure.v1.DeadLettersResponse
-	(*DeadLetter)(nil),                 // 201: perdure.v1.DeadLetter
-	(*RedriveDeadLettersRequest)(nil),  // 202: perdure.v1.RedriveDeadLettersRequest
-	(*RedriveDeadLettersResponse)(nil), // 203: perdure.v1.RedriveDeadLettersResponse
-	(*LostOrigin)(nil),                 // 204: perdure.v1.LostOrigin
-	(*PurgeDeadLettersRequest)(nil),    // 205: perdure.v1.PurgeDeadLettersRequest
-	(*PurgeDeadLettersResponse)(nil),   // 206: perdure.v1.PurgeDeadLettersResponse
-	(*DurableStatus)(nil),              // 207: perdure.v1.DurableStatus
-	(*StuckKeys)(nil),                  // 208: perdure.v1.StuckKeys
-	(*EventsRequest)(nil),              // 209: perdure.v1.EventsRequest
-	(*EventsResponse)(nil),             // 210: perdure.v1.EventsResponse
-	(*Event)(nil),                      // 211: perdure.v1.Event
-	(*LogLevelsRequest)(nil),           // 212: perdure.v1.LogLevelsRequest
-	(*SetLogLevelsRequest)(nil),        // 213: perdure.v1.SetLogLevelsRequest
-	(*LogLevelsResponse)(nil),          // 214: perdure.v1.LogLevelsResponse
-	(*LogLevel)(nil),                   // 215: perdure.v1.LogLevel
-	(*DiagnoseRequest)(nil),            // 216: perdure.v1.DiagnoseRequest
-	(*DiagnoseResponse)(nil),           // 217: perdure.v1.DiagnoseResponse
-	(*DiagnosedListener)(nil),          // 218: perdure.v1.DiagnosedListener
-	(*DiagnosedCertificate)(nil),       // 219: perdure.v1.DiagnosedCertificate
-	(*DiagnosedPeer)(nil),              // 220: perdure.v1.DiagnosedPeer
-	(*Transaction_Post)(nil),           // 221: perdure.v1.Transaction.Post
-	(*Transaction_Acked)(nil),          // 222: perdure.v1.Transaction.Acked
-	(*Transaction_Keys)(nil),           // 223: perdure.v1.Transaction.Keys
-	(*Transaction_Condition)(nil),      // 224: perdure.v1.Transaction.Condition
-	nil,                                // 225: perdure.v1.LoadOpen.RenameEntry
-	nil,                                // 226: perdure.v1.DurableInfo.DroppedEntry
-	nil,                                // 227: perdure.v1.LinkStatus.DroppedEntry
-	nil,                                // 228: perdure.v1.DurableStatus.DroppedEntry
+	(*Lost)(nil),                       // 133: perdure.v1.Lost
+	(*RecoverMessagesRequest)(nil),     // 134: perdure.v1.RecoverMessagesRequest
+	(*RecoverMessagesResponse)(nil),    // 135: perdure.v1.RecoverMessagesResponse
+	(*ListStoresRequest)(nil),          // 136: perdure.v1.ListStoresRequest
+	(*ListStoresResponse)(nil),         // 137: perdure.v1.ListStoresResponse
+	(*StoreInfo)(nil),                  // 138: perdure.v1.StoreInfo
+	(*ListDurablesRequest)(nil),        // 139: perdure.v1.ListDurablesRequest
+	(*ListDurablesResponse)(nil),       // 140: perdure.v1.ListDurablesResponse
+	(*DurableInfo)(nil),                // 141: perdure.v1.DurableInfo
+	(*SubscriberInfo)(nil),             // 142: perdure.v1.SubscriberInfo
+	(*DeleteDurableRequest)(nil),       // 143: perdure.v1.DeleteDurableRequest
+	(*DeleteDurableResponse)(nil),      // 144: perdure.v1.DeleteDurableResponse
+	(*PurgeRequest)(nil),               // 145: perdure.v1.PurgeRequest
+	(*PurgeResponse)(nil),              // 146: perdure.v1.PurgeResponse
+	(*PurgeMessagesRequest)(nil),       // 147: perdure.v1.PurgeMessagesRequest
+	(*PurgeMessagesResponse)(nil),      // 148: perdure.v1.PurgeMessagesResponse
+	(*PauseDurableRequest)(nil),        // 149: perdure.v1.PauseDurableRequest
+	(*PauseDurableResponse)(nil),       // 150: perdure.v1.PauseDurableResponse
+	(*RewindDurableRequest)(nil),       // 151: perdure.v1.RewindDurableRequest
+	(*RewindDurableResponse)(nil),      // 152: perdure.v1.RewindDurableResponse
+	(*UnsubscribeRequest)(nil),         // 153: perdure.v1.UnsubscribeRequest
+	(*UnsubscribeResponse)(nil),        // 154: perdure.v1.UnsubscribeResponse
+	(*EnsureEndpointRequest)(nil),      // 155: perdure.v1.EnsureEndpointRequest
+	(*EnsureEndpointResponse)(nil),     // 156: perdure.v1.EnsureEndpointResponse
+	(*ListClientsRequest)(nil),         // 157: perdure.v1.ListClientsRequest
+	(*ListClientsResponse)(nil),        // 158: perdure.v1.ListClientsResponse
+	(*ClientInfo)(nil),                 // 159: perdure.v1.ClientInfo
+	(*ClientStream)(nil),               // 160: perdure.v1.ClientStream
+	(*DisconnectClientRequest)(nil),    // 161: perdure.v1.DisconnectClientRequest
+	(*DisconnectClientResponse)(nil),   // 162: perdure.v1.DisconnectClientResponse
+	(*CoreServersRequest)(nil),         // 163: perdure.v1.CoreServersRequest
+	(*CoreServersResponse)(nil),        // 164: perdure.v1.CoreServersResponse
+	(*CoreServer)(nil),                 // 165: perdure.v1.CoreServer
+	(*ChangeCoreServersRequest)(nil),   // 166: perdure.v1.ChangeCoreServersRequest
+	(*ChangeCoreServersResponse)(nil),  // 167: perdure.v1.ChangeCoreServersResponse
+	(*RemoveServerRequest)(nil),        // 168: perdure.v1.RemoveServerRequest
+	(*RemoveServerResponse)(nil),       // 169: perdure.v1.RemoveServerResponse
+	(*RaiseLevelRequest)(nil),          // 170: perdure.v1.RaiseLevelRequest
+	(*RaiseLevelResponse)(nil),         // 171: perdure.v1.RaiseLevelResponse
+	(*PutUserRequest)(nil),             // 172: perdure.v1.PutUserRequest
+	(*PutUserResponse)(nil),            // 173: perdure.v1.PutUserResponse
+	(*RemoveUserRequest)(nil),          // 174: perdure.v1.RemoveUserRequest
+	(*RemoveUserResponse)(nil),         // 175: perdure.v1.RemoveUserResponse
+	(*ListUsersRequest)(nil),           // 176: perdure.v1.ListUsersRequest
+	(*ListUsersResponse)(nil),          // 177: perdure.v1.ListUsersResponse
+	(*User)(nil),                       // 178: perdure.v1.User
+	(*ExportUsersRequest)(nil),         // 179: perdure.v1.ExportUsersRequest
+	(*ExportUsersResponse)(nil),        // 180: perdure.v1.ExportUsersResponse
+	(*UserHash)(nil),                   // 181: perdure.v1.UserHash
+	(*StopServerRequest)(nil),          // 182: perdure.v1.StopServerRequest
+	(*StopServerResponse)(nil),         // 183: perdure.v1.StopServerResponse
+	(*StatusRequest)(nil),              // 184: perdure.v1.StatusRequest
+	(*StatusResponse)(nil),             // 185: perdure.v1.StatusResponse
+	(*ReadOnly)(nil),                   // 186: perdure.v1.ReadOnly
+	(*ProcessStatus)(nil),              // 187: perdure.v1.ProcessStatus
+	(*ServerStatus)(nil),               // 188: perdure.v1.ServerStatus
+	(*ClusterStatus)(nil),              // 189: perdure.v1.ClusterStatus
+	(*OldState)(nil),                   // 190: perdure.v1.OldState
+	(*ServiceStatus)(nil),              // 191: perdure.v1.ServiceStatus
+	(*StoreStatus)(nil),                // 192: perdure.v1.StoreStatus
+	(*LinkStatus)(nil),                 // 193: perdure.v1.LinkStatus
+	(*StatsRequest)(nil),               // 194: perdure.v1.StatsRequest
+	(*StatsResponse)(nil),              // 195: perdure.v1.StatsResponse
+	(*ClusterStats)(nil),               // 196: perdure.v1.ClusterStats
+	(*ServiceLag)(nil),                 // 197: perdure.v1.ServiceLag
+	(*StoreStats)(nil),                 // 198: perdure.v1.StoreStats
+	(*DurableStats)(nil),               // 199: perdure.v1.DurableStats
+	(*Flow)(nil),                       // 200: perdure.v1.Flow
+	(*LetterFilter)(nil),               // 201: perdure.v1.LetterFilter
+	(*DeadLettersRequest)(nil),         // 202: perdure.v1.DeadLettersRequest
+	(*DeadLettersResponse)(nil),        // 203: perdure.v1.DeadLettersResponse
+	(*DeadLetter)(nil),                 // 204: perdure.v1.DeadLetter
+	(*RedriveDeadLettersRequest)(nil),  // 205: perdure.v1.RedriveDeadLettersRequest
+	(*RedriveDeadLettersResponse)(nil), // 206: perdure.v1.RedriveDeadLettersResponse
+	(*LostOrigin)(nil),                 // 207: perdure.v1.LostOrigin
+	(*PurgeDeadLettersRequest)(nil),    // 208: perdure.v1.PurgeDeadLettersRequest
+	(*PurgeDeadLettersResponse)(nil),   // 209: perdure.v1.PurgeDeadLettersResponse
+	(*DurableStatus)(nil),              // 210: perdure.v1.DurableStatus
+	(*StuckKeys)(nil),                  // 211: perdure.v1.StuckKeys
+	(*EventsRequest)(nil),              // 212: perdure.v1.EventsRequest
+	(*EventsResponse)(nil),             // 213: perdure.v1.EventsResponse
+	(*Event)(nil),                      // 214: perdure.v1.Event
+	(*LogLevelsRequest)(nil),           // 215: perdure.v1.LogLevelsRequest
+	(*SetLogLevelsRequest)(nil),        // 216: perdure.v1.SetLogLevelsRequest
+	(*LogLevelsResponse)(nil),          // 217: perdure.v1.LogLevelsResponse
+	(*LogLevel)(nil),                   // 218: perdure.v1.LogLevel
+	(*DiagnoseRequest)(nil),            // 219: perdure.v1.DiagnoseRequest
+	(*DiagnoseResponse)(nil),           // 220: perdure.v1.DiagnoseResponse
+	(*DiagnosedListener)(nil),          // 221: perdure.v1.DiagnosedListener
+	(*DiagnosedCertificate)(nil),       // 222: perdure.v1.DiagnosedCertificate
+	(*DiagnosedPeer)(nil),              // 223: perdure.v1.DiagnosedPeer
+	(*Transaction_Post)(nil),           // 224: perdure.v1.Transaction.Post
+	(*Transaction_Acked)(nil),          // 225: perdure.v1.Transaction.Acked
+	(*Transaction_Keys)(nil),           // 226: perdure.v1.Transaction.Keys
+	(*Transaction_Condition)(nil),      // 227: perdure.v1.Transaction.Condition
+	nil,                                // 228: perdure.v1.LoadOpen.RenameEntry
+	nil,                                // 229: perdure.v1.DurableInfo.DroppedEntry
+	nil,                                // 230: perdure.v1.LinkStatus.DroppedEntry
+	nil,                                // 231: perdure.v1.DurableStatus.DroppedEntry
 }
 var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	0,   // 0: perdure.v1.Error.reason:type_name -> perdure.v1.Reason
@@ -19051,10 +19375,10 @@ var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	16,  // 10: perdure.v1.RepliesResponse.outcomes:type_name -> perdure.v1.ReplyOutcome
 	5,   // 11: perdure.v1.ReplyOutcome.error:type_name -> perdure.v1.Error
 	19,  // 12: perdure.v1.PublishRequest.open:type_name -> perdure.v1.PublishOpen
-	221, // 13: perdure.v1.Transaction.posts:type_name -> perdure.v1.Transaction.Post
-	222, // 14: perdure.v1.Transaction.acked:type_name -> perdure.v1.Transaction.Acked
-	224, // 15: perdure.v1.Transaction.conditions:type_name -> perdure.v1.Transaction.Condition
-	223, // 16: perdure.v1.Transaction.deletes:type_name -> perdure.v1.Transaction.Keys
+	224, // 13: perdure.v1.Transaction.posts:type_name -> perdure.v1.Transaction.Post
+	225, // 14: perdure.v1.Transaction.acked:type_name -> perdure.v1.Transaction.Acked
+	227, // 15: perdure.v1.Transaction.conditions:type_name -> perdure.v1.Transaction.Condition
+	226, // 16: perdure.v1.Transaction.deletes:type_name -> perdure.v1.Transaction.Keys
 	40,  // 17: perdure.v1.Transaction.fences:type_name -> perdure.v1.Fence
 	21,  // 18: perdure.v1.PublishResponse.opened:type_name -> perdure.v1.PublishOpened
 	23,  // 19: perdure.v1.PublishResponse.outcomes:type_name -> perdure.v1.PublishOutcome
@@ -19118,7 +19442,7 @@ var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	101, // 77: perdure.v1.SaveClusterResponse.progress:type_name -> perdure.v1.StateProgress
 	102, // 78: perdure.v1.SaveClusterResponse.saved:type_name -> perdure.v1.StateSaved
 	104, // 79: perdure.v1.LoadClusterRequest.open:type_name -> perdure.v1.LoadOpen
-	225, // 80: perdure.v1.LoadOpen.rename:type_name -> perdure.v1.LoadOpen.RenameEntry
+	228, // 80: perdure.v1.LoadOpen.rename:type_name -> perdure.v1.LoadOpen.RenameEntry
 	101, // 81: perdure.v1.LoadClusterResponse.progress:type_name -> perdure.v1.StateProgress
 	106, // 82: perdure.v1.LoadClusterResponse.verified:type_name -> perdure.v1.LoadVerified
 	107, // 83: perdure.v1.LoadClusterResponse.loaded:type_name -> perdure.v1.StateLoaded
@@ -19130,196 +19454,202 @@ var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	127, // 89: perdure.v1.PromoteSiteResponse.clusters:type_name -> perdure.v1.PromotedCluster
 	132, // 90: perdure.v1.SiteLostResponse.source:type_name -> perdure.v1.LostSource
 	55,  // 91: perdure.v1.SiteLostResponse.delivery:type_name -> perdure.v1.Delivery
-	135, // 92: perdure.v1.ListStoresResponse.stores:type_name -> perdure.v1.StoreInfo
-	183, // 93: perdure.v1.StoreInfo.read_only:type_name -> perdure.v1.ReadOnly
-	138, // 94: perdure.v1.ListDurablesResponse.durables:type_name -> perdure.v1.DurableInfo
-	2,   // 95: perdure.v1.DurableInfo.kind:type_name -> perdure.v1.Kind
-	226, // 96: perdure.v1.DurableInfo.dropped:type_name -> perdure.v1.DurableInfo.DroppedEntry
-	139, // 97: perdure.v1.DurableInfo.subscribed:type_name -> perdure.v1.SubscriberInfo
-	208, // 98: perdure.v1.DurableInfo.stuck_keys:type_name -> perdure.v1.StuckKeys
-	47,  // 99: perdure.v1.RewindDurableRequest.from:type_name -> perdure.v1.From
-	6,   // 100: perdure.v1.EnsureEndpointResponse.warnings:type_name -> perdure.v1.Problem
-	156, // 101: perdure.v1.ListClientsResponse.clients:type_name -> perdure.v1.ClientInfo
-	157, // 102: perdure.v1.ClientInfo.streams:type_name -> perdure.v1.ClientStream
-	162, // 103: perdure.v1.CoreServersResponse.servers:type_name -> perdure.v1.CoreServer
-	175, // 104: perdure.v1.ListUsersResponse.users:type_name -> perdure.v1.User
-	178, // 105: perdure.v1.ExportUsersResponse.users:type_name -> perdure.v1.UserHash
-	185, // 106: perdure.v1.StatusResponse.servers:type_name -> perdure.v1.ServerStatus
-	186, // 107: perdure.v1.StatusResponse.clusters:type_name -> perdure.v1.ClusterStatus
-	184, // 108: perdure.v1.StatusResponse.process:type_name -> perdure.v1.ProcessStatus
-	187, // 109: perdure.v1.StatusResponse.set_aside:type_name -> perdure.v1.OldState
-	190, // 110: perdure.v1.StatusResponse.links:type_name -> perdure.v1.LinkStatus
-	183, // 111: perdure.v1.StatusResponse.read_only:type_name -> perdure.v1.ReadOnly
-	1,   // 112: perdure.v1.ClusterStatus.durability:type_name -> perdure.v1.Durability
-	188, // 113: perdure.v1.ClusterStatus.services:type_name -> perdure.v1.ServiceStatus
-	189, // 114: perdure.v1.ClusterStatus.stores:type_name -> perdure.v1.StoreStatus
-	187, // 115: perdure.v1.ClusterStatus.old_states:type_name -> perdure.v1.OldState
-	183, // 116: perdure.v1.ClusterStatus.read_only:type_name -> perdure.v1.ReadOnly
-	122, // 117: perdure.v1.ClusterStatus.sites:type_name -> perdure.v1.ClusterSites
-	207, // 118: perdure.v1.StoreStatus.durables:type_name -> perdure.v1.DurableStatus
-	183, // 119: perdure.v1.StoreStatus.read_only:type_name -> perdure.v1.ReadOnly
-	227, // 120: perdure.v1.LinkStatus.dropped:type_name -> perdure.v1.LinkStatus.DroppedEntry
-	193, // 121: perdure.v1.StatsResponse.clusters:type_name -> perdure.v1.ClusterStats
-	185, // 122: perdure.v1.StatsResponse.servers:type_name -> perdure.v1.ServerStatus
-	194, // 123: perdure.v1.ClusterStats.services:type_name -> perdure.v1.ServiceLag
-	195, // 124: perdure.v1.ClusterStats.stores:type_name -> perdure.v1.StoreStats
-	197, // 125: perdure.v1.StoreStats.flow:type_name -> perdure.v1.Flow
-	196, // 126: perdure.v1.StoreStats.durables:type_name -> perdure.v1.DurableStats
-	197, // 127: perdure.v1.DurableStats.flow:type_name -> perdure.v1.Flow
-	198, // 128: perdure.v1.DeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	201, // 129: perdure.v1.DeadLettersResponse.letters:type_name -> perdure.v1.DeadLetter
-	198, // 130: perdure.v1.RedriveDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	204, // 131: perdure.v1.RedriveDeadLettersResponse.lost:type_name -> perdure.v1.LostOrigin
-	198, // 132: perdure.v1.PurgeDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	228, // 133: perdure.v1.DurableStatus.dropped:type_name -> perdure.v1.DurableStatus.DroppedEntry
-	208, // 134: perdure.v1.DurableStatus.stuck_keys:type_name -> perdure.v1.StuckKeys
-	211, // 135: perdure.v1.EventsResponse.events:type_name -> perdure.v1.Event
-	185, // 136: perdure.v1.EventsResponse.servers:type_name -> perdure.v1.ServerStatus
-	215, // 137: perdure.v1.LogLevelsResponse.components:type_name -> perdure.v1.LogLevel
-	218, // 138: perdure.v1.DiagnoseResponse.listeners:type_name -> perdure.v1.DiagnosedListener
-	219, // 139: perdure.v1.DiagnoseResponse.certificates:type_name -> perdure.v1.DiagnosedCertificate
-	220, // 140: perdure.v1.DiagnoseResponse.peers:type_name -> perdure.v1.DiagnosedPeer
-	8,   // 141: perdure.v1.Messages.Resolve:input_type -> perdure.v1.ResolveRequest
-	10,  // 142: perdure.v1.Messages.ResolveSubjects:input_type -> perdure.v1.ResolveSubjectsRequest
-	17,  // 143: perdure.v1.Messages.Publish:input_type -> perdure.v1.PublishRequest
-	24,  // 144: perdure.v1.Messages.Subscribe:input_type -> perdure.v1.SubscribeRequest
-	24,  // 145: perdure.v1.Messages.SubscribeInTurn:input_type -> perdure.v1.SubscribeRequest
-	58,  // 146: perdure.v1.Messages.Take:input_type -> perdure.v1.TakeRequest
-	36,  // 147: perdure.v1.Messages.Join:input_type -> perdure.v1.JoinRequest
-	13,  // 148: perdure.v1.Messages.Inbox:input_type -> perdure.v1.RepliesRequest
-	13,  // 149: perdure.v1.Messages.Reply:input_type -> perdure.v1.RepliesRequest
-	66,  // 150: perdure.v1.Messages.Browse:input_type -> perdure.v1.BrowseRequest
-	28,  // 151: perdure.v1.Messages.GetKeys:input_type -> perdure.v1.GetKeysRequest
-	30,  // 152: perdure.v1.Messages.WatchKeys:input_type -> perdure.v1.WatchKeysRequest
-	69,  // 153: perdure.v1.Admin.GetRealm:input_type -> perdure.v1.GetRealmRequest
-	71,  // 154: perdure.v1.Admin.PlanRealm:input_type -> perdure.v1.PlanRealmRequest
-	76,  // 155: perdure.v1.Admin.ApplyRealm:input_type -> perdure.v1.ApplyRealmRequest
-	76,  // 156: perdure.v1.Admin.ApplyRealmKeeping:input_type -> perdure.v1.ApplyRealmRequest
-	41,  // 157: perdure.v1.Admin.ListRosters:input_type -> perdure.v1.ListRostersRequest
-	45,  // 158: perdure.v1.Admin.ReleaseGroup:input_type -> perdure.v1.ReleaseGroupRequest
-	78,  // 159: perdure.v1.Admin.RealmHistory:input_type -> perdure.v1.RealmHistoryRequest
-	81,  // 160: perdure.v1.Admin.LockRealm:input_type -> perdure.v1.LockRealmRequest
-	84,  // 161: perdure.v1.Admin.UnlockRealm:input_type -> perdure.v1.UnlockRealmRequest
-	86,  // 162: perdure.v1.Admin.SuspendCluster:input_type -> perdure.v1.SuspendClusterRequest
-	88,  // 163: perdure.v1.Admin.ResumeCluster:input_type -> perdure.v1.ResumeClusterRequest
-	90,  // 164: perdure.v1.Admin.SetReadOnly:input_type -> perdure.v1.SetReadOnlyRequest
-	92,  // 165: perdure.v1.Admin.PauseLink:input_type -> perdure.v1.PauseLinkRequest
-	94,  // 166: perdure.v1.Admin.LeadCluster:input_type -> perdure.v1.LeadClusterRequest
-	96,  // 167: perdure.v1.Admin.VerifyCluster:input_type -> perdure.v1.VerifyClusterRequest
-	199, // 168: perdure.v1.Admin.DeadLetters:input_type -> perdure.v1.DeadLettersRequest
-	202, // 169: perdure.v1.Admin.RedriveDeadLetters:input_type -> perdure.v1.RedriveDeadLettersRequest
-	205, // 170: perdure.v1.Admin.PurgeDeadLetters:input_type -> perdure.v1.PurgeDeadLettersRequest
-	99,  // 171: perdure.v1.Admin.SaveCluster:input_type -> perdure.v1.SaveClusterRequest
-	103, // 172: perdure.v1.Admin.LoadCluster:input_type -> perdure.v1.LoadClusterRequest
-	109, // 173: perdure.v1.Admin.ReadState:input_type -> perdure.v1.ReadStateRequest
-	111, // 174: perdure.v1.Admin.MarkLoaded:input_type -> perdure.v1.MarkLoadedRequest
-	113, // 175: perdure.v1.Admin.DiscardState:input_type -> perdure.v1.DiscardStateRequest
-	115, // 176: perdure.v1.Admin.ForceQuorum:input_type -> perdure.v1.ForceQuorumRequest
-	118, // 177: perdure.v1.Admin.ListSites:input_type -> perdure.v1.ListSitesRequest
-	123, // 178: perdure.v1.Admin.SwitchSite:input_type -> perdure.v1.SwitchSiteRequest
-	125, // 179: perdure.v1.Admin.PromoteSite:input_type -> perdure.v1.PromoteSiteRequest
-	128, // 180: perdure.v1.Admin.ReleaseSite:input_type -> perdure.v1.ReleaseSiteRequest
-	130, // 181: perdure.v1.Admin.SiteLost:input_type -> perdure.v1.SiteLostRequest
-	133, // 182: perdure.v1.Admin.ListStores:input_type -> perdure.v1.ListStoresRequest
-	136, // 183: perdure.v1.Admin.ListDurables:input_type -> perdure.v1.ListDurablesRequest
-	32,  // 184: perdure.v1.Admin.EnsureDurable:input_type -> perdure.v1.SubscribeOpen
-	140, // 185: perdure.v1.Admin.DeleteDurable:input_type -> perdure.v1.DeleteDurableRequest
-	142, // 186: perdure.v1.Admin.Purge:input_type -> perdure.v1.PurgeRequest
-	144, // 187: perdure.v1.Admin.PurgeMessages:input_type -> perdure.v1.PurgeMessagesRequest
-	146, // 188: perdure.v1.Admin.PauseDurable:input_type -> perdure.v1.PauseDurableRequest
-	148, // 189: perdure.v1.Admin.RewindDurable:input_type -> perdure.v1.RewindDurableRequest
-	150, // 190: perdure.v1.Admin.Unsubscribe:input_type -> perdure.v1.UnsubscribeRequest
-	152, // 191: perdure.v1.Admin.EnsureEndpoint:input_type -> perdure.v1.EnsureEndpointRequest
-	154, // 192: perdure.v1.Admin.ListClients:input_type -> perdure.v1.ListClientsRequest
-	158, // 193: perdure.v1.Admin.DisconnectClient:input_type -> perdure.v1.DisconnectClientRequest
-	160, // 194: perdure.v1.Admin.CoreServers:input_type -> perdure.v1.CoreServersRequest
-	163, // 195: perdure.v1.Admin.ChangeCoreServers:input_type -> perdure.v1.ChangeCoreServersRequest
-	165, // 196: perdure.v1.Admin.RemoveServer:input_type -> perdure.v1.RemoveServerRequest
-	167, // 197: perdure.v1.Admin.RaiseLevel:input_type -> perdure.v1.RaiseLevelRequest
-	169, // 198: perdure.v1.Admin.PutUser:input_type -> perdure.v1.PutUserRequest
-	171, // 199: perdure.v1.Admin.RemoveUser:input_type -> perdure.v1.RemoveUserRequest
-	173, // 200: perdure.v1.Admin.ListUsers:input_type -> perdure.v1.ListUsersRequest
-	176, // 201: perdure.v1.Admin.ExportUsers:input_type -> perdure.v1.ExportUsersRequest
-	179, // 202: perdure.v1.Admin.StopServer:input_type -> perdure.v1.StopServerRequest
-	181, // 203: perdure.v1.Admin.Status:input_type -> perdure.v1.StatusRequest
-	191, // 204: perdure.v1.Admin.Stats:input_type -> perdure.v1.StatsRequest
-	209, // 205: perdure.v1.Admin.Events:input_type -> perdure.v1.EventsRequest
-	212, // 206: perdure.v1.Admin.LogLevels:input_type -> perdure.v1.LogLevelsRequest
-	213, // 207: perdure.v1.Admin.SetLogLevels:input_type -> perdure.v1.SetLogLevelsRequest
-	216, // 208: perdure.v1.Admin.Diagnose:input_type -> perdure.v1.DiagnoseRequest
-	9,   // 209: perdure.v1.Messages.Resolve:output_type -> perdure.v1.ResolveResponse
-	11,  // 210: perdure.v1.Messages.ResolveSubjects:output_type -> perdure.v1.ResolveSubjectsResponse
-	20,  // 211: perdure.v1.Messages.Publish:output_type -> perdure.v1.PublishResponse
-	53,  // 212: perdure.v1.Messages.Subscribe:output_type -> perdure.v1.SubscribeResponse
-	53,  // 213: perdure.v1.Messages.SubscribeInTurn:output_type -> perdure.v1.SubscribeResponse
-	61,  // 214: perdure.v1.Messages.Take:output_type -> perdure.v1.TakeResponse
-	37,  // 215: perdure.v1.Messages.Join:output_type -> perdure.v1.JoinResponse
-	14,  // 216: perdure.v1.Messages.Inbox:output_type -> perdure.v1.RepliesResponse
-	14,  // 217: perdure.v1.Messages.Reply:output_type -> perdure.v1.RepliesResponse
-	67,  // 218: perdure.v1.Messages.Browse:output_type -> perdure.v1.BrowseResponse
-	29,  // 219: perdure.v1.Messages.GetKeys:output_type -> perdure.v1.GetKeysResponse
-	31,  // 220: perdure.v1.Messages.WatchKeys:output_type -> perdure.v1.WatchKeysResponse
-	70,  // 221: perdure.v1.Admin.GetRealm:output_type -> perdure.v1.GetRealmResponse
-	72,  // 222: perdure.v1.Admin.PlanRealm:output_type -> perdure.v1.PlanRealmResponse
-	77,  // 223: perdure.v1.Admin.ApplyRealm:output_type -> perdure.v1.ApplyRealmResponse
-	77,  // 224: perdure.v1.Admin.ApplyRealmKeeping:output_type -> perdure.v1.ApplyRealmResponse
-	42,  // 225: perdure.v1.Admin.ListRosters:output_type -> perdure.v1.ListRostersResponse
-	46,  // 226: perdure.v1.Admin.ReleaseGroup:output_type -> perdure.v1.ReleaseGroupResponse
-	79,  // 227: perdure.v1.Admin.RealmHistory:output_type -> perdure.v1.RealmHistoryResponse
-	82,  // 228: perdure.v1.Admin.LockRealm:output_type -> perdure.v1.LockRealmResponse
-	85,  // 229: perdure.v1.Admin.UnlockRealm:output_type -> perdure.v1.UnlockRealmResponse
-	87,  // 230: perdure.v1.Admin.SuspendCluster:output_type -> perdure.v1.SuspendClusterResponse
-	89,  // 231: perdure.v1.Admin.ResumeCluster:output_type -> perdure.v1.ResumeClusterResponse
-	91,  // 232: perdure.v1.Admin.SetReadOnly:output_type -> perdure.v1.SetReadOnlyResponse
-	93,  // 233: perdure.v1.Admin.PauseLink:output_type -> perdure.v1.PauseLinkResponse
-	95,  // 234: perdure.v1.Admin.LeadCluster:output_type -> perdure.v1.LeadClusterResponse
-	97,  // 235: perdure.v1.Admin.VerifyCluster:output_type -> perdure.v1.VerifyClusterResponse
-	200, // 236: perdure.v1.Admin.DeadLetters:output_type -> perdure.v1.DeadLettersResponse
-	203, // 237: perdure.v1.Admin.RedriveDeadLetters:output_type -> perdure.v1.RedriveDeadLettersResponse
-	206, // 238: perdure.v1.Admin.PurgeDeadLetters:output_type -> perdure.v1.PurgeDeadLettersResponse
-	100, // 239: perdure.v1.Admin.SaveCluster:output_type -> perdure.v1.SaveClusterResponse
-	105, // 240: perdure.v1.Admin.LoadCluster:output_type -> perdure.v1.LoadClusterResponse
-	110, // 241: perdure.v1.Admin.ReadState:output_type -> perdure.v1.ReadStateResponse
-	112, // 242: perdure.v1.Admin.MarkLoaded:output_type -> perdure.v1.MarkLoadedResponse
-	114, // 243: perdure.v1.Admin.DiscardState:output_type -> perdure.v1.DiscardStateResponse
-	116, // 244: perdure.v1.Admin.ForceQuorum:output_type -> perdure.v1.ForceQuorumResponse
-	119, // 245: perdure.v1.Admin.ListSites:output_type -> perdure.v1.ListSitesResponse
-	124, // 246: perdure.v1.Admin.SwitchSite:output_type -> perdure.v1.SwitchSiteResponse
-	126, // 247: perdure.v1.Admin.PromoteSite:output_type -> perdure.v1.PromoteSiteResponse
-	129, // 248: perdure.v1.Admin.ReleaseSite:output_type -> perdure.v1.ReleaseSiteResponse
-	131, // 249: perdure.v1.Admin.SiteLost:output_type -> perdure.v1.SiteLostResponse
-	134, // 250: perdure.v1.Admin.ListStores:output_type -> perdure.v1.ListStoresResponse
-	137, // 251: perdure.v1.Admin.ListDurables:output_type -> perdure.v1.ListDurablesResponse
-	54,  // 252: perdure.v1.Admin.EnsureDurable:output_type -> perdure.v1.SubscribeOpened
-	141, // 253: perdure.v1.Admin.DeleteDurable:output_type -> perdure.v1.DeleteDurableResponse
-	143, // 254: perdure.v1.Admin.Purge:output_type -> perdure.v1.PurgeResponse
-	145, // 255: perdure.v1.Admin.PurgeMessages:output_type -> perdure.v1.PurgeMessagesResponse
-	147, // 256: perdure.v1.Admin.PauseDurable:output_type -> perdure.v1.PauseDurableResponse
-	149, // 257: perdure.v1.Admin.RewindDurable:output_type -> perdure.v1.RewindDurableResponse
-	151, // 258: perdure.v1.Admin.Unsubscribe:output_type -> perdure.v1.UnsubscribeResponse
-	153, // 259: perdure.v1.Admin.EnsureEndpoint:output_type -> perdure.v1.EnsureEndpointResponse
-	155, // 260: perdure.v1.Admin.ListClients:output_type -> perdure.v1.ListClientsResponse
-	159, // 261: perdure.v1.Admin.DisconnectClient:output_type -> perdure.v1.DisconnectClientResponse
-	161, // 262: perdure.v1.Admin.CoreServers:output_type -> perdure.v1.CoreServersResponse
-	164, // 263: perdure.v1.Admin.ChangeCoreServers:output_type -> perdure.v1.ChangeCoreServersResponse
-	166, // 264: perdure.v1.Admin.RemoveServer:output_type -> perdure.v1.RemoveServerResponse
-	168, // 265: perdure.v1.Admin.RaiseLevel:output_type -> perdure.v1.RaiseLevelResponse
-	170, // 266: perdure.v1.Admin.PutUser:output_type -> perdure.v1.PutUserResponse
-	172, // 267: perdure.v1.Admin.RemoveUser:output_type -> perdure.v1.RemoveUserResponse
-	174, // 268: perdure.v1.Admin.ListUsers:output_type -> perdure.v1.ListUsersResponse
-	177, // 269: perdure.v1.Admin.ExportUsers:output_type -> perdure.v1.ExportUsersResponse
-	180, // 270: perdure.v1.Admin.StopServer:output_type -> perdure.v1.StopServerResponse
-	182, // 271: perdure.v1.Admin.Status:output_type -> perdure.v1.StatusResponse
-	192, // 272: perdure.v1.Admin.Stats:output_type -> perdure.v1.StatsResponse
-	210, // 273: perdure.v1.Admin.Events:output_type -> perdure.v1.EventsResponse
-	214, // 274: perdure.v1.Admin.LogLevels:output_type -> perdure.v1.LogLevelsResponse
-	214, // 275: perdure.v1.Admin.SetLogLevels:output_type -> perdure.v1.LogLevelsResponse
-	217, // 276: perdure.v1.Admin.Diagnose:output_type -> perdure.v1.DiagnoseResponse
-	209, // [209:277] is the sub-list for method output_type
-	141, // [141:209] is the sub-list for method input_type
-	141, // [141:141] is the sub-list for extension type_name
-	141, // [141:141] is the sub-list for extension extendee
-	0,   // [0:141] is the sub-list for field type_name
+	133, // 92: perdure.v1.SiteLostResponse.messages:type_name -> perdure.v1.Lost
+	133, // 93: perdure.v1.SiteLostResponse.deletions:type_name -> perdure.v1.Lost
+	133, // 94: perdure.v1.RecoverMessagesRequest.messages:type_name -> perdure.v1.Lost
+	133, // 95: perdure.v1.RecoverMessagesRequest.deletions:type_name -> perdure.v1.Lost
+	138, // 96: perdure.v1.ListStoresResponse.stores:type_name -> perdure.v1.StoreInfo
+	186, // 97: perdure.v1.StoreInfo.read_only:type_name -> perdure.v1.ReadOnly
+	141, // 98: perdure.v1.ListDurablesResponse.durables:type_name -> perdure.v1.DurableInfo
+	2,   // 99: perdure.v1.DurableInfo.kind:type_name -> perdure.v1.Kind
+	229, // 100: perdure.v1.DurableInfo.dropped:type_name -> perdure.v1.DurableInfo.DroppedEntry
+	142, // 101: perdure.v1.DurableInfo.subscribed:type_name -> perdure.v1.SubscriberInfo
+	211, // 102: perdure.v1.DurableInfo.stuck_keys:type_name -> perdure.v1.StuckKeys
+	47,  // 103: perdure.v1.RewindDurableRequest.from:type_name -> perdure.v1.From
+	6,   // 104: perdure.v1.EnsureEndpointResponse.warnings:type_name -> perdure.v1.Problem
+	159, // 105: perdure.v1.ListClientsResponse.clients:type_name -> perdure.v1.ClientInfo
+	160, // 106: perdure.v1.ClientInfo.streams:type_name -> perdure.v1.ClientStream
+	165, // 107: perdure.v1.CoreServersResponse.servers:type_name -> perdure.v1.CoreServer
+	178, // 108: perdure.v1.ListUsersResponse.users:type_name -> perdure.v1.User
+	181, // 109: perdure.v1.ExportUsersResponse.users:type_name -> perdure.v1.UserHash
+	188, // 110: perdure.v1.StatusResponse.servers:type_name -> perdure.v1.ServerStatus
+	189, // 111: perdure.v1.StatusResponse.clusters:type_name -> perdure.v1.ClusterStatus
+	187, // 112: perdure.v1.StatusResponse.process:type_name -> perdure.v1.ProcessStatus
+	190, // 113: perdure.v1.StatusResponse.set_aside:type_name -> perdure.v1.OldState
+	193, // 114: perdure.v1.StatusResponse.links:type_name -> perdure.v1.LinkStatus
+	186, // 115: perdure.v1.StatusResponse.read_only:type_name -> perdure.v1.ReadOnly
+	1,   // 116: perdure.v1.ClusterStatus.durability:type_name -> perdure.v1.Durability
+	191, // 117: perdure.v1.ClusterStatus.services:type_name -> perdure.v1.ServiceStatus
+	192, // 118: perdure.v1.ClusterStatus.stores:type_name -> perdure.v1.StoreStatus
+	190, // 119: perdure.v1.ClusterStatus.old_states:type_name -> perdure.v1.OldState
+	186, // 120: perdure.v1.ClusterStatus.read_only:type_name -> perdure.v1.ReadOnly
+	122, // 121: perdure.v1.ClusterStatus.sites:type_name -> perdure.v1.ClusterSites
+	210, // 122: perdure.v1.StoreStatus.durables:type_name -> perdure.v1.DurableStatus
+	186, // 123: perdure.v1.StoreStatus.read_only:type_name -> perdure.v1.ReadOnly
+	230, // 124: perdure.v1.LinkStatus.dropped:type_name -> perdure.v1.LinkStatus.DroppedEntry
+	196, // 125: perdure.v1.StatsResponse.clusters:type_name -> perdure.v1.ClusterStats
+	188, // 126: perdure.v1.StatsResponse.servers:type_name -> perdure.v1.ServerStatus
+	197, // 127: perdure.v1.ClusterStats.services:type_name -> perdure.v1.ServiceLag
+	198, // 128: perdure.v1.ClusterStats.stores:type_name -> perdure.v1.StoreStats
+	200, // 129: perdure.v1.StoreStats.flow:type_name -> perdure.v1.Flow
+	199, // 130: perdure.v1.StoreStats.durables:type_name -> perdure.v1.DurableStats
+	200, // 131: perdure.v1.DurableStats.flow:type_name -> perdure.v1.Flow
+	201, // 132: perdure.v1.DeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	204, // 133: perdure.v1.DeadLettersResponse.letters:type_name -> perdure.v1.DeadLetter
+	201, // 134: perdure.v1.RedriveDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	207, // 135: perdure.v1.RedriveDeadLettersResponse.lost:type_name -> perdure.v1.LostOrigin
+	201, // 136: perdure.v1.PurgeDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	231, // 137: perdure.v1.DurableStatus.dropped:type_name -> perdure.v1.DurableStatus.DroppedEntry
+	211, // 138: perdure.v1.DurableStatus.stuck_keys:type_name -> perdure.v1.StuckKeys
+	214, // 139: perdure.v1.EventsResponse.events:type_name -> perdure.v1.Event
+	188, // 140: perdure.v1.EventsResponse.servers:type_name -> perdure.v1.ServerStatus
+	218, // 141: perdure.v1.LogLevelsResponse.components:type_name -> perdure.v1.LogLevel
+	221, // 142: perdure.v1.DiagnoseResponse.listeners:type_name -> perdure.v1.DiagnosedListener
+	222, // 143: perdure.v1.DiagnoseResponse.certificates:type_name -> perdure.v1.DiagnosedCertificate
+	223, // 144: perdure.v1.DiagnoseResponse.peers:type_name -> perdure.v1.DiagnosedPeer
+	8,   // 145: perdure.v1.Messages.Resolve:input_type -> perdure.v1.ResolveRequest
+	10,  // 146: perdure.v1.Messages.ResolveSubjects:input_type -> perdure.v1.ResolveSubjectsRequest
+	17,  // 147: perdure.v1.Messages.Publish:input_type -> perdure.v1.PublishRequest
+	24,  // 148: perdure.v1.Messages.Subscribe:input_type -> perdure.v1.SubscribeRequest
+	24,  // 149: perdure.v1.Messages.SubscribeInTurn:input_type -> perdure.v1.SubscribeRequest
+	58,  // 150: perdure.v1.Messages.Take:input_type -> perdure.v1.TakeRequest
+	36,  // 151: perdure.v1.Messages.Join:input_type -> perdure.v1.JoinRequest
+	13,  // 152: perdure.v1.Messages.Inbox:input_type -> perdure.v1.RepliesRequest
+	13,  // 153: perdure.v1.Messages.Reply:input_type -> perdure.v1.RepliesRequest
+	66,  // 154: perdure.v1.Messages.Browse:input_type -> perdure.v1.BrowseRequest
+	28,  // 155: perdure.v1.Messages.GetKeys:input_type -> perdure.v1.GetKeysRequest
+	30,  // 156: perdure.v1.Messages.WatchKeys:input_type -> perdure.v1.WatchKeysRequest
+	69,  // 157: perdure.v1.Admin.GetRealm:input_type -> perdure.v1.GetRealmRequest
+	71,  // 158: perdure.v1.Admin.PlanRealm:input_type -> perdure.v1.PlanRealmRequest
+	76,  // 159: perdure.v1.Admin.ApplyRealm:input_type -> perdure.v1.ApplyRealmRequest
+	76,  // 160: perdure.v1.Admin.ApplyRealmKeeping:input_type -> perdure.v1.ApplyRealmRequest
+	41,  // 161: perdure.v1.Admin.ListRosters:input_type -> perdure.v1.ListRostersRequest
+	45,  // 162: perdure.v1.Admin.ReleaseGroup:input_type -> perdure.v1.ReleaseGroupRequest
+	78,  // 163: perdure.v1.Admin.RealmHistory:input_type -> perdure.v1.RealmHistoryRequest
+	81,  // 164: perdure.v1.Admin.LockRealm:input_type -> perdure.v1.LockRealmRequest
+	84,  // 165: perdure.v1.Admin.UnlockRealm:input_type -> perdure.v1.UnlockRealmRequest
+	86,  // 166: perdure.v1.Admin.SuspendCluster:input_type -> perdure.v1.SuspendClusterRequest
+	88,  // 167: perdure.v1.Admin.ResumeCluster:input_type -> perdure.v1.ResumeClusterRequest
+	90,  // 168: perdure.v1.Admin.SetReadOnly:input_type -> perdure.v1.SetReadOnlyRequest
+	92,  // 169: perdure.v1.Admin.PauseLink:input_type -> perdure.v1.PauseLinkRequest
+	94,  // 170: perdure.v1.Admin.LeadCluster:input_type -> perdure.v1.LeadClusterRequest
+	96,  // 171: perdure.v1.Admin.VerifyCluster:input_type -> perdure.v1.VerifyClusterRequest
+	202, // 172: perdure.v1.Admin.DeadLetters:input_type -> perdure.v1.DeadLettersRequest
+	205, // 173: perdure.v1.Admin.RedriveDeadLetters:input_type -> perdure.v1.RedriveDeadLettersRequest
+	208, // 174: perdure.v1.Admin.PurgeDeadLetters:input_type -> perdure.v1.PurgeDeadLettersRequest
+	99,  // 175: perdure.v1.Admin.SaveCluster:input_type -> perdure.v1.SaveClusterRequest
+	103, // 176: perdure.v1.Admin.LoadCluster:input_type -> perdure.v1.LoadClusterRequest
+	109, // 177: perdure.v1.Admin.ReadState:input_type -> perdure.v1.ReadStateRequest
+	111, // 178: perdure.v1.Admin.MarkLoaded:input_type -> perdure.v1.MarkLoadedRequest
+	113, // 179: perdure.v1.Admin.DiscardState:input_type -> perdure.v1.DiscardStateRequest
+	115, // 180: perdure.v1.Admin.ForceQuorum:input_type -> perdure.v1.ForceQuorumRequest
+	118, // 181: perdure.v1.Admin.ListSites:input_type -> perdure.v1.ListSitesRequest
+	123, // 182: perdure.v1.Admin.SwitchSite:input_type -> perdure.v1.SwitchSiteRequest
+	125, // 183: perdure.v1.Admin.PromoteSite:input_type -> perdure.v1.PromoteSiteRequest
+	128, // 184: perdure.v1.Admin.ReleaseSite:input_type -> perdure.v1.ReleaseSiteRequest
+	130, // 185: perdure.v1.Admin.SiteLost:input_type -> perdure.v1.SiteLostRequest
+	134, // 186: perdure.v1.Admin.RecoverMessages:input_type -> perdure.v1.RecoverMessagesRequest
+	136, // 187: perdure.v1.Admin.ListStores:input_type -> perdure.v1.ListStoresRequest
+	139, // 188: perdure.v1.Admin.ListDurables:input_type -> perdure.v1.ListDurablesRequest
+	32,  // 189: perdure.v1.Admin.EnsureDurable:input_type -> perdure.v1.SubscribeOpen
+	143, // 190: perdure.v1.Admin.DeleteDurable:input_type -> perdure.v1.DeleteDurableRequest
+	145, // 191: perdure.v1.Admin.Purge:input_type -> perdure.v1.PurgeRequest
+	147, // 192: perdure.v1.Admin.PurgeMessages:input_type -> perdure.v1.PurgeMessagesRequest
+	149, // 193: perdure.v1.Admin.PauseDurable:input_type -> perdure.v1.PauseDurableRequest
+	151, // 194: perdure.v1.Admin.RewindDurable:input_type -> perdure.v1.RewindDurableRequest
+	153, // 195: perdure.v1.Admin.Unsubscribe:input_type -> perdure.v1.UnsubscribeRequest
+	155, // 196: perdure.v1.Admin.EnsureEndpoint:input_type -> perdure.v1.EnsureEndpointRequest
+	157, // 197: perdure.v1.Admin.ListClients:input_type -> perdure.v1.ListClientsRequest
+	161, // 198: perdure.v1.Admin.DisconnectClient:input_type -> perdure.v1.DisconnectClientRequest
+	163, // 199: perdure.v1.Admin.CoreServers:input_type -> perdure.v1.CoreServersRequest
+	166, // 200: perdure.v1.Admin.ChangeCoreServers:input_type -> perdure.v1.ChangeCoreServersRequest
+	168, // 201: perdure.v1.Admin.RemoveServer:input_type -> perdure.v1.RemoveServerRequest
+	170, // 202: perdure.v1.Admin.RaiseLevel:input_type -> perdure.v1.RaiseLevelRequest
+	172, // 203: perdure.v1.Admin.PutUser:input_type -> perdure.v1.PutUserRequest
+	174, // 204: perdure.v1.Admin.RemoveUser:input_type -> perdure.v1.RemoveUserRequest
+	176, // 205: perdure.v1.Admin.ListUsers:input_type -> perdure.v1.ListUsersRequest
+	179, // 206: perdure.v1.Admin.ExportUsers:input_type -> perdure.v1.ExportUsersRequest
+	182, // 207: perdure.v1.Admin.StopServer:input_type -> perdure.v1.StopServerRequest
+	184, // 208: perdure.v1.Admin.Status:input_type -> perdure.v1.StatusRequest
+	194, // 209: perdure.v1.Admin.Stats:input_type -> perdure.v1.StatsRequest
+	212, // 210: perdure.v1.Admin.Events:input_type -> perdure.v1.EventsRequest
+	215, // 211: perdure.v1.Admin.LogLevels:input_type -> perdure.v1.LogLevelsRequest
+	216, // 212: perdure.v1.Admin.SetLogLevels:input_type -> perdure.v1.SetLogLevelsRequest
+	219, // 213: perdure.v1.Admin.Diagnose:input_type -> perdure.v1.DiagnoseRequest
+	9,   // 214: perdure.v1.Messages.Resolve:output_type -> perdure.v1.ResolveResponse
+	11,  // 215: perdure.v1.Messages.ResolveSubjects:output_type -> perdure.v1.ResolveSubjectsResponse
+	20,  // 216: perdure.v1.Messages.Publish:output_type -> perdure.v1.PublishResponse
+	53,  // 217: perdure.v1.Messages.Subscribe:output_type -> perdure.v1.SubscribeResponse
+	53,  // 218: perdure.v1.Messages.SubscribeInTurn:output_type -> perdure.v1.SubscribeResponse
+	61,  // 219: perdure.v1.Messages.Take:output_type -> perdure.v1.TakeResponse
+	37,  // 220: perdure.v1.Messages.Join:output_type -> perdure.v1.JoinResponse
+	14,  // 221: perdure.v1.Messages.Inbox:output_type -> perdure.v1.RepliesResponse
+	14,  // 222: perdure.v1.Messages.Reply:output_type -> perdure.v1.RepliesResponse
+	67,  // 223: perdure.v1.Messages.Browse:output_type -> perdure.v1.BrowseResponse
+	29,  // 224: perdure.v1.Messages.GetKeys:output_type -> perdure.v1.GetKeysResponse
+	31,  // 225: perdure.v1.Messages.WatchKeys:output_type -> perdure.v1.WatchKeysResponse
+	70,  // 226: perdure.v1.Admin.GetRealm:output_type -> perdure.v1.GetRealmResponse
+	72,  // 227: perdure.v1.Admin.PlanRealm:output_type -> perdure.v1.PlanRealmResponse
+	77,  // 228: perdure.v1.Admin.ApplyRealm:output_type -> perdure.v1.ApplyRealmResponse
+	77,  // 229: perdure.v1.Admin.ApplyRealmKeeping:output_type -> perdure.v1.ApplyRealmResponse
+	42,  // 230: perdure.v1.Admin.ListRosters:output_type -> perdure.v1.ListRostersResponse
+	46,  // 231: perdure.v1.Admin.ReleaseGroup:output_type -> perdure.v1.ReleaseGroupResponse
+	79,  // 232: perdure.v1.Admin.RealmHistory:output_type -> perdure.v1.RealmHistoryResponse
+	82,  // 233: perdure.v1.Admin.LockRealm:output_type -> perdure.v1.LockRealmResponse
+	85,  // 234: perdure.v1.Admin.UnlockRealm:output_type -> perdure.v1.UnlockRealmResponse
+	87,  // 235: perdure.v1.Admin.SuspendCluster:output_type -> perdure.v1.SuspendClusterResponse
+	89,  // 236: perdure.v1.Admin.ResumeCluster:output_type -> perdure.v1.ResumeClusterResponse
+	91,  // 237: perdure.v1.Admin.SetReadOnly:output_type -> perdure.v1.SetReadOnlyResponse
+	93,  // 238: perdure.v1.Admin.PauseLink:output_type -> perdure.v1.PauseLinkResponse
+	95,  // 239: perdure.v1.Admin.LeadCluster:output_type -> perdure.v1.LeadClusterResponse
+	97,  // 240: perdure.v1.Admin.VerifyCluster:output_type -> perdure.v1.VerifyClusterResponse
+	203, // 241: perdure.v1.Admin.DeadLetters:output_type -> perdure.v1.DeadLettersResponse
+	206, // 242: perdure.v1.Admin.RedriveDeadLetters:output_type -> perdure.v1.RedriveDeadLettersResponse
+	209, // 243: perdure.v1.Admin.PurgeDeadLetters:output_type -> perdure.v1.PurgeDeadLettersResponse
+	100, // 244: perdure.v1.Admin.SaveCluster:output_type -> perdure.v1.SaveClusterResponse
+	105, // 245: perdure.v1.Admin.LoadCluster:output_type -> perdure.v1.LoadClusterResponse
+	110, // 246: perdure.v1.Admin.ReadState:output_type -> perdure.v1.ReadStateResponse
+	112, // 247: perdure.v1.Admin.MarkLoaded:output_type -> perdure.v1.MarkLoadedResponse
+	114, // 248: perdure.v1.Admin.DiscardState:output_type -> perdure.v1.DiscardStateResponse
+	116, // 249: perdure.v1.Admin.ForceQuorum:output_type -> perdure.v1.ForceQuorumResponse
+	119, // 250: perdure.v1.Admin.ListSites:output_type -> perdure.v1.ListSitesResponse
+	124, // 251: perdure.v1.Admin.SwitchSite:output_type -> perdure.v1.SwitchSiteResponse
+	126, // 252: perdure.v1.Admin.PromoteSite:output_type -> perdure.v1.PromoteSiteResponse
+	129, // 253: perdure.v1.Admin.ReleaseSite:output_type -> perdure.v1.ReleaseSiteResponse
+	131, // 254: perdure.v1.Admin.SiteLost:output_type -> perdure.v1.SiteLostResponse
+	135, // 255: perdure.v1.Admin.RecoverMessages:output_type -> perdure.v1.RecoverMessagesResponse
+	137, // 256: perdure.v1.Admin.ListStores:output_type -> perdure.v1.ListStoresResponse
+	140, // 257: perdure.v1.Admin.ListDurables:output_type -> perdure.v1.ListDurablesResponse
+	54,  // 258: perdure.v1.Admin.EnsureDurable:output_type -> perdure.v1.SubscribeOpened
+	144, // 259: perdure.v1.Admin.DeleteDurable:output_type -> perdure.v1.DeleteDurableResponse
+	146, // 260: perdure.v1.Admin.Purge:output_type -> perdure.v1.PurgeResponse
+	148, // 261: perdure.v1.Admin.PurgeMessages:output_type -> perdure.v1.PurgeMessagesResponse
+	150, // 262: perdure.v1.Admin.PauseDurable:output_type -> perdure.v1.PauseDurableResponse
+	152, // 263: perdure.v1.Admin.RewindDurable:output_type -> perdure.v1.RewindDurableResponse
+	154, // 264: perdure.v1.Admin.Unsubscribe:output_type -> perdure.v1.UnsubscribeResponse
+	156, // 265: perdure.v1.Admin.EnsureEndpoint:output_type -> perdure.v1.EnsureEndpointResponse
+	158, // 266: perdure.v1.Admin.ListClients:output_type -> perdure.v1.ListClientsResponse
+	162, // 267: perdure.v1.Admin.DisconnectClient:output_type -> perdure.v1.DisconnectClientResponse
+	164, // 268: perdure.v1.Admin.CoreServers:output_type -> perdure.v1.CoreServersResponse
+	167, // 269: perdure.v1.Admin.ChangeCoreServers:output_type -> perdure.v1.ChangeCoreServersResponse
+	169, // 270: perdure.v1.Admin.RemoveServer:output_type -> perdure.v1.RemoveServerResponse
+	171, // 271: perdure.v1.Admin.RaiseLevel:output_type -> perdure.v1.RaiseLevelResponse
+	173, // 272: perdure.v1.Admin.PutUser:output_type -> perdure.v1.PutUserResponse
+	175, // 273: perdure.v1.Admin.RemoveUser:output_type -> perdure.v1.RemoveUserResponse
+	177, // 274: perdure.v1.Admin.ListUsers:output_type -> perdure.v1.ListUsersResponse
+	180, // 275: perdure.v1.Admin.ExportUsers:output_type -> perdure.v1.ExportUsersResponse
+	183, // 276: perdure.v1.Admin.StopServer:output_type -> perdure.v1.StopServerResponse
+	185, // 277: perdure.v1.Admin.Status:output_type -> perdure.v1.StatusResponse
+	195, // 278: perdure.v1.Admin.Stats:output_type -> perdure.v1.StatsResponse
+	213, // 279: perdure.v1.Admin.Events:output_type -> perdure.v1.EventsResponse
+	217, // 280: perdure.v1.Admin.LogLevels:output_type -> perdure.v1.LogLevelsResponse
+	217, // 281: perdure.v1.Admin.SetLogLevels:output_type -> perdure.v1.LogLevelsResponse
+	220, // 282: perdure.v1.Admin.Diagnose:output_type -> perdure.v1.DiagnoseResponse
+	214, // [214:283] is the sub-list for method output_type
+	145, // [145:214] is the sub-list for method input_type
+	145, // [145:145] is the sub-list for extension type_name
+	145, // [145:145] is the sub-list for extension extendee
+	0,   // [0:145] is the sub-list for field type_name
 }
 
 func init() { file_api_perdure_v1_perdure_proto_init() }
@@ -19333,7 +19663,7 @@ func file_api_perdure_v1_perdure_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_perdure_v1_perdure_proto_rawDesc), len(file_api_perdure_v1_perdure_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   224,
+			NumMessages:   227,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -590,6 +590,7 @@ const (
 	Admin_PromoteSite_FullMethodName        = "/perdure.v1.Admin/PromoteSite"
 	Admin_ReleaseSite_FullMethodName        = "/perdure.v1.Admin/ReleaseSite"
 	Admin_SiteLost_FullMethodName           = "/perdure.v1.Admin/SiteLost"
+	Admin_RecoverMessages_FullMethodName    = "/perdure.v1.Admin/RecoverMessages"
 	Admin_ListStores_FullMethodName         = "/perdure.v1.Admin/ListStores"
 	Admin_ListDurables_FullMethodName       = "/perdure.v1.Admin/ListDurables"
 	Admin_EnsureDurable_FullMethodName      = "/perdure.v1.Admin/EnsureDurable"
@@ -705,6 +706,9 @@ type AdminClient interface {
 	// SiteLost sends the stored messages that a promotion has lost, from the states that the old site
 	// has set aside.
 	SiteLost(ctx context.Context, in *SiteLostRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[SiteLostResponse], error)
+	// RecoverMessages stores messages of SiteLost, unless the store has them again. It needs the leader of the
+	// store's cluster, and level 2. It may be repeated.
+	RecoverMessages(ctx context.Context, in *RecoverMessagesRequest, opts ...grpc.CallOption) (*RecoverMessagesResponse, error)
 	// ListStores describes the stores of a cluster, and needs its leader. Without a cluster or
 	// store, it only lists the clusters that the client may manage.
 	ListStores(ctx context.Context, in *ListStoresRequest, opts ...grpc.CallOption) (*ListStoresResponse, error)
@@ -1110,6 +1114,16 @@ func (c *adminClient) SiteLost(ctx context.Context, in *SiteLostRequest, opts ..
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Admin_SiteLostClient = grpc.ServerStreamingClient[SiteLostResponse]
 
+func (c *adminClient) RecoverMessages(ctx context.Context, in *RecoverMessagesRequest, opts ...grpc.CallOption) (*RecoverMessagesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RecoverMessagesResponse)
+	err := c.cc.Invoke(ctx, Admin_RecoverMessages_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *adminClient) ListStores(ctx context.Context, in *ListStoresRequest, opts ...grpc.CallOption) (*ListStoresResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ListStoresResponse)
@@ -1466,6 +1480,9 @@ type AdminServer interface {
 	// SiteLost sends the stored messages that a promotion has lost, from the states that the old site
 	// has set aside.
 	SiteLost(*SiteLostRequest, grpc.ServerStreamingServer[SiteLostResponse]) error
+	// RecoverMessages stores messages of SiteLost, unless the store has them again. It needs the leader of the
+	// store's cluster, and level 2. It may be repeated.
+	RecoverMessages(context.Context, *RecoverMessagesRequest) (*RecoverMessagesResponse, error)
 	// ListStores describes the stores of a cluster, and needs its leader. Without a cluster or
 	// store, it only lists the clusters that the client may manage.
 	ListStores(context.Context, *ListStoresRequest) (*ListStoresResponse, error)
@@ -1628,6 +1645,9 @@ func (UnimplementedAdminServer) ReleaseSite(context.Context, *ReleaseSiteRequest
 }
 func (UnimplementedAdminServer) SiteLost(*SiteLostRequest, grpc.ServerStreamingServer[SiteLostResponse]) error {
 	return status.Error(codes.Unimplemented, "method SiteLost not implemented")
+}
+func (UnimplementedAdminServer) RecoverMessages(context.Context, *RecoverMessagesRequest) (*RecoverMessagesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RecoverMessages not implemented")
 }
 func (UnimplementedAdminServer) ListStores(context.Context, *ListStoresRequest) (*ListStoresResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListStores not implemented")
@@ -2213,6 +2233,24 @@ func _Admin_SiteLost_Handler(srv interface{}, stream grpc.ServerStream) error {
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Admin_SiteLostServer = grpc.ServerStreamingServer[SiteLostResponse]
+
+func _Admin_RecoverMessages_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RecoverMessagesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).RecoverMessages(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_RecoverMessages_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).RecoverMessages(ctx, req.(*RecoverMessagesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
 
 func _Admin_ListStores_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ListStoresRequest)
@@ -2802,6 +2840,10 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ReleaseSite",
 			Handler:    _Admin_ReleaseSite_Handler,
+		},
+		{
+			MethodName: "RecoverMessages",
+			Handler:    _Admin_RecoverMessages_Handler,
 		},
 		{
 			MethodName: "ListStores",

@@ -2065,8 +2065,9 @@ func (x *PublishKey) GetOnlyRepeat() bool {
 type Post struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Store         uint64                 `protobuf:"varint,1,opt,name=store,proto3" json:"store,omitempty"`
-	Bytes         uint32                 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`     // of the batch
-	Durable       uint64                 `protobuf:"varint,3,opt,name=durable,proto3" json:"durable,omitempty"` // only this durable gets the messages, whatever its matcher says; 0: all that want them
+	Bytes         uint32                 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`      // of the batch
+	Durable       uint64                 `protobuf:"varint,3,opt,name=durable,proto3" json:"durable,omitempty"`  // only this durable gets the messages, whatever its matcher says; 0: all that want them
+	Recovery      *Recovery              `protobuf:"bytes,4,opt,name=recovery,proto3" json:"recovery,omitempty"` // has an effect from level 2 on
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2122,6 +2123,82 @@ func (x *Post) GetDurable() uint64 {
 	return 0
 }
 
+func (x *Post) GetRecovery() *Recovery {
+	if x != nil {
+		return x.Recovery
+	}
+	return nil
+}
+
+// Recovery says that a fork has cut the messages of a batch off; see store/recover.go.
+type Recovery struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Ids           []uint64               `protobuf:"varint,1,rep,packed,name=ids,proto3" json:"ids,omitempty"`         // that the messages had, ascending
+	Durables      []string               `protobuf:"bytes,2,rep,name=durables,proto3" json:"durables,omitempty"`       // only these durables and outlets get them, and retention
+	Series        uint64                 `protobuf:"fixed64,3,opt,name=series,proto3" json:"series,omitempty"`         // of their origin; 0: none
+	Numbers       []uint64               `protobuf:"varint,4,rep,packed,name=numbers,proto3" json:"numbers,omitempty"` // of their origin, ascending
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Recovery) Reset() {
+	*x = Recovery{}
+	mi := &file_api_state_v1_state_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Recovery) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Recovery) ProtoMessage() {}
+
+func (x *Recovery) ProtoReflect() protoreflect.Message {
+	mi := &file_api_state_v1_state_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Recovery.ProtoReflect.Descriptor instead.
+func (*Recovery) Descriptor() ([]byte, []int) {
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *Recovery) GetIds() []uint64 {
+	if x != nil {
+		return x.Ids
+	}
+	return nil
+}
+
+func (x *Recovery) GetDurables() []string {
+	if x != nil {
+		return x.Durables
+	}
+	return nil
+}
+
+func (x *Recovery) GetSeries() uint64 {
+	if x != nil {
+		return x.Series
+	}
+	return 0
+}
+
+func (x *Recovery) GetNumbers() []uint64 {
+	if x != nil {
+		return x.Numbers
+	}
+	return nil
+}
+
 // SettleIn removes messages from a durable.
 type SettleIn struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2136,7 +2213,7 @@ type SettleIn struct {
 
 func (x *SettleIn) Reset() {
 	*x = SettleIn{}
-	mi := &file_api_state_v1_state_proto_msgTypes[32]
+	mi := &file_api_state_v1_state_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2148,7 +2225,7 @@ func (x *SettleIn) String() string {
 func (*SettleIn) ProtoMessage() {}
 
 func (x *SettleIn) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[32]
+	mi := &file_api_state_v1_state_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2161,7 +2238,7 @@ func (x *SettleIn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleIn.ProtoReflect.Descriptor instead.
 func (*SettleIn) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{32}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *SettleIn) GetDurable() uint64 {
@@ -2212,7 +2289,7 @@ type NoLocal struct {
 
 func (x *NoLocal) Reset() {
 	*x = NoLocal{}
-	mi := &file_api_state_v1_state_proto_msgTypes[33]
+	mi := &file_api_state_v1_state_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2224,7 +2301,7 @@ func (x *NoLocal) String() string {
 func (*NoLocal) ProtoMessage() {}
 
 func (x *NoLocal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[33]
+	mi := &file_api_state_v1_state_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2237,7 +2314,7 @@ func (x *NoLocal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoLocal.ProtoReflect.Descriptor instead.
 func (*NoLocal) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{33}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *NoLocal) GetDurable() uint64 {
@@ -2275,7 +2352,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_api_state_v1_state_proto_msgTypes[34]
+	mi := &file_api_state_v1_state_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2287,7 +2364,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[34]
+	mi := &file_api_state_v1_state_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2300,7 +2377,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{34}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Condition) GetStore() uint64 {
@@ -2343,13 +2420,14 @@ type RemoveKeys struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Durable       uint64                 `protobuf:"varint,1,opt,name=durable,proto3" json:"durable,omitempty"`
 	Keys          []string               `protobuf:"bytes,2,rep,name=keys,proto3" json:"keys,omitempty"`
+	Lost          uint64                 `protobuf:"varint,3,opt,name=lost,proto3" json:"lost,omitempty"` // from level 2 on: the id of a deletion that a fork has cut off. Newer values stay, and so do other durables
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RemoveKeys) Reset() {
 	*x = RemoveKeys{}
-	mi := &file_api_state_v1_state_proto_msgTypes[35]
+	mi := &file_api_state_v1_state_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2361,7 +2439,7 @@ func (x *RemoveKeys) String() string {
 func (*RemoveKeys) ProtoMessage() {}
 
 func (x *RemoveKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[35]
+	mi := &file_api_state_v1_state_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2374,7 +2452,7 @@ func (x *RemoveKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveKeys.ProtoReflect.Descriptor instead.
 func (*RemoveKeys) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{35}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *RemoveKeys) GetDurable() uint64 {
@@ -2391,6 +2469,13 @@ func (x *RemoveKeys) GetKeys() []string {
 	return nil
 }
 
+func (x *RemoveKeys) GetLost() uint64 {
+	if x != nil {
+		return x.Lost
+	}
+	return 0
+}
+
 // Rewind makes a durable want retained messages again, from a position on. Backfill commands
 // then name them, in the order of their ids.
 type Rewind struct {
@@ -2403,7 +2488,7 @@ type Rewind struct {
 
 func (x *Rewind) Reset() {
 	*x = Rewind{}
-	mi := &file_api_state_v1_state_proto_msgTypes[36]
+	mi := &file_api_state_v1_state_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2415,7 +2500,7 @@ func (x *Rewind) String() string {
 func (*Rewind) ProtoMessage() {}
 
 func (x *Rewind) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[36]
+	mi := &file_api_state_v1_state_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2428,7 +2513,7 @@ func (x *Rewind) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rewind.ProtoReflect.Descriptor instead.
 func (*Rewind) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{36}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Rewind) GetDurable() uint64 {
@@ -2456,7 +2541,7 @@ type Start struct {
 
 func (x *Start) Reset() {
 	*x = Start{}
-	mi := &file_api_state_v1_state_proto_msgTypes[37]
+	mi := &file_api_state_v1_state_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2468,7 +2553,7 @@ func (x *Start) String() string {
 func (*Start) ProtoMessage() {}
 
 func (x *Start) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[37]
+	mi := &file_api_state_v1_state_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2481,7 +2566,7 @@ func (x *Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Start.ProtoReflect.Descriptor instead.
 func (*Start) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{37}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Start) GetId() uint64 {
@@ -2509,7 +2594,7 @@ type CreateDurableFrom struct {
 
 func (x *CreateDurableFrom) Reset() {
 	*x = CreateDurableFrom{}
-	mi := &file_api_state_v1_state_proto_msgTypes[38]
+	mi := &file_api_state_v1_state_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2521,7 +2606,7 @@ func (x *CreateDurableFrom) String() string {
 func (*CreateDurableFrom) ProtoMessage() {}
 
 func (x *CreateDurableFrom) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[38]
+	mi := &file_api_state_v1_state_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2534,7 +2619,7 @@ func (x *CreateDurableFrom) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateDurableFrom.ProtoReflect.Descriptor instead.
 func (*CreateDurableFrom) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{38}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *CreateDurableFrom) GetCreate() *CreateDurable {
@@ -2566,7 +2651,7 @@ type Backfill struct {
 
 func (x *Backfill) Reset() {
 	*x = Backfill{}
-	mi := &file_api_state_v1_state_proto_msgTypes[39]
+	mi := &file_api_state_v1_state_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2578,7 +2663,7 @@ func (x *Backfill) String() string {
 func (*Backfill) ProtoMessage() {}
 
 func (x *Backfill) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[39]
+	mi := &file_api_state_v1_state_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2591,7 +2676,7 @@ func (x *Backfill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backfill.ProtoReflect.Descriptor instead.
 func (*Backfill) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{39}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Backfill) GetDurable() uint64 {
@@ -2651,7 +2736,7 @@ type Join struct {
 
 func (x *Join) Reset() {
 	*x = Join{}
-	mi := &file_api_state_v1_state_proto_msgTypes[40]
+	mi := &file_api_state_v1_state_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2663,7 +2748,7 @@ func (x *Join) String() string {
 func (*Join) ProtoMessage() {}
 
 func (x *Join) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[40]
+	mi := &file_api_state_v1_state_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2676,7 +2761,7 @@ func (x *Join) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Join.ProtoReflect.Descriptor instead.
 func (*Join) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{40}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Join) GetLock() bool {
@@ -2783,7 +2868,7 @@ type Leave struct {
 
 func (x *Leave) Reset() {
 	*x = Leave{}
-	mi := &file_api_state_v1_state_proto_msgTypes[41]
+	mi := &file_api_state_v1_state_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2795,7 +2880,7 @@ func (x *Leave) String() string {
 func (*Leave) ProtoMessage() {}
 
 func (x *Leave) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[41]
+	mi := &file_api_state_v1_state_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2808,7 +2893,7 @@ func (x *Leave) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leave.ProtoReflect.Descriptor instead.
 func (*Leave) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{41}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Leave) GetLock() bool {
@@ -2851,7 +2936,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_api_state_v1_state_proto_msgTypes[42]
+	mi := &file_api_state_v1_state_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2863,7 +2948,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[42]
+	mi := &file_api_state_v1_state_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2876,7 +2961,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{42}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Fence) GetLock() bool {
@@ -2912,7 +2997,7 @@ type Assign struct {
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_api_state_v1_state_proto_msgTypes[43]
+	mi := &file_api_state_v1_state_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2924,7 +3009,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[43]
+	mi := &file_api_state_v1_state_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2937,7 +3022,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{43}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Assign) GetDurable() uint64 {
@@ -2973,7 +3058,7 @@ type Seal struct {
 
 func (x *Seal) Reset() {
 	*x = Seal{}
-	mi := &file_api_state_v1_state_proto_msgTypes[44]
+	mi := &file_api_state_v1_state_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2985,7 +3070,7 @@ func (x *Seal) String() string {
 func (*Seal) ProtoMessage() {}
 
 func (x *Seal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[44]
+	mi := &file_api_state_v1_state_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2998,7 +3083,7 @@ func (x *Seal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Seal.ProtoReflect.Descriptor instead.
 func (*Seal) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{44}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Seal) GetStore() uint64 {
@@ -3035,7 +3120,7 @@ type Fork struct {
 
 func (x *Fork) Reset() {
 	*x = Fork{}
-	mi := &file_api_state_v1_state_proto_msgTypes[45]
+	mi := &file_api_state_v1_state_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3047,7 +3132,7 @@ func (x *Fork) String() string {
 func (*Fork) ProtoMessage() {}
 
 func (x *Fork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[45]
+	mi := &file_api_state_v1_state_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3060,7 +3145,7 @@ func (x *Fork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fork.ProtoReflect.Descriptor instead.
 func (*Fork) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{45}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Fork) GetDefinition() []byte {
@@ -3104,7 +3189,7 @@ type ForkInPlace struct {
 
 func (x *ForkInPlace) Reset() {
 	*x = ForkInPlace{}
-	mi := &file_api_state_v1_state_proto_msgTypes[46]
+	mi := &file_api_state_v1_state_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3116,7 +3201,7 @@ func (x *ForkInPlace) String() string {
 func (*ForkInPlace) ProtoMessage() {}
 
 func (x *ForkInPlace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[46]
+	mi := &file_api_state_v1_state_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3129,7 +3214,7 @@ func (x *ForkInPlace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkInPlace.ProtoReflect.Descriptor instead.
 func (*ForkInPlace) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{46}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ForkInPlace) GetRealm() []byte {
@@ -3171,7 +3256,7 @@ type EpochFloor struct {
 
 func (x *EpochFloor) Reset() {
 	*x = EpochFloor{}
-	mi := &file_api_state_v1_state_proto_msgTypes[47]
+	mi := &file_api_state_v1_state_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3183,7 +3268,7 @@ func (x *EpochFloor) String() string {
 func (*EpochFloor) ProtoMessage() {}
 
 func (x *EpochFloor) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[47]
+	mi := &file_api_state_v1_state_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3196,7 +3281,7 @@ func (x *EpochFloor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EpochFloor.ProtoReflect.Descriptor instead.
 func (*EpochFloor) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{47}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *EpochFloor) GetStore() uint64 {
@@ -3227,7 +3312,7 @@ type Link struct {
 
 func (x *Link) Reset() {
 	*x = Link{}
-	mi := &file_api_state_v1_state_proto_msgTypes[48]
+	mi := &file_api_state_v1_state_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3239,7 +3324,7 @@ func (x *Link) String() string {
 func (*Link) ProtoMessage() {}
 
 func (x *Link) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[48]
+	mi := &file_api_state_v1_state_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3252,7 +3337,7 @@ func (x *Link) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Link.ProtoReflect.Descriptor instead.
 func (*Link) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{48}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Link) GetName() string {
@@ -3304,7 +3389,7 @@ type SettleLink struct {
 
 func (x *SettleLink) Reset() {
 	*x = SettleLink{}
-	mi := &file_api_state_v1_state_proto_msgTypes[49]
+	mi := &file_api_state_v1_state_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3316,7 +3401,7 @@ func (x *SettleLink) String() string {
 func (*SettleLink) ProtoMessage() {}
 
 func (x *SettleLink) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[49]
+	mi := &file_api_state_v1_state_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3329,7 +3414,7 @@ func (x *SettleLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleLink.ProtoReflect.Descriptor instead.
 func (*SettleLink) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{49}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SettleLink) GetDurable() uint64 {
@@ -3532,11 +3617,17 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\x06digest\x18\x02 \x01(\fR\x06digest\x12\x1a\n" +
 	"\bchecksum\x18\x03 \x01(\x06R\bchecksum\x12\x1f\n" +
 	"\vonly_repeat\x18\x04 \x01(\bR\n" +
-	"onlyRepeat\"L\n" +
+	"onlyRepeat\"\x84\x01\n" +
 	"\x04Post\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\x04R\x05store\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\rR\x05bytes\x12\x18\n" +
-	"\adurable\x18\x03 \x01(\x04R\adurable\"\x91\x01\n" +
+	"\adurable\x18\x03 \x01(\x04R\adurable\x126\n" +
+	"\brecovery\x18\x04 \x01(\v2\x1a.perdure.state.v1.RecoveryR\brecovery\"j\n" +
+	"\bRecovery\x12\x10\n" +
+	"\x03ids\x18\x01 \x03(\x04R\x03ids\x12\x1a\n" +
+	"\bdurables\x18\x02 \x03(\tR\bdurables\x12\x16\n" +
+	"\x06series\x18\x03 \x01(\x06R\x06series\x12\x18\n" +
+	"\anumbers\x18\x04 \x03(\x04R\anumbers\"\x91\x01\n" +
 	"\bSettleIn\x12\x18\n" +
 	"\adurable\x18\x01 \x01(\x04R\adurable\x12\x16\n" +
 	"\x06ranges\x18\x02 \x03(\x04R\x06ranges\x12\x10\n" +
@@ -3555,11 +3646,12 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\adurable\x18\n" +
 	" \x01(\x04R\adurable\x12\x10\n" +
 	"\x03key\x18\v \x01(\tR\x03key\x12\x1a\n" +
-	"\brevision\x18\f \x01(\x04R\brevision\":\n" +
+	"\brevision\x18\f \x01(\x04R\brevision\"N\n" +
 	"\n" +
 	"RemoveKeys\x12\x18\n" +
 	"\adurable\x18\x01 \x01(\x04R\adurable\x12\x12\n" +
-	"\x04keys\x18\x02 \x03(\tR\x04keys\"Q\n" +
+	"\x04keys\x18\x02 \x03(\tR\x04keys\x12\x12\n" +
+	"\x04lost\x18\x03 \x01(\x04R\x04lost\"Q\n" +
 	"\x06Rewind\x12\x18\n" +
 	"\adurable\x18\x01 \x01(\x04R\adurable\x12-\n" +
 	"\x05start\x18\x02 \x01(\v2\x17.perdure.state.v1.StartR\x05start\"+\n" +
@@ -3650,7 +3742,7 @@ func file_api_state_v1_state_proto_rawDescGZIP() []byte {
 	return file_api_state_v1_state_proto_rawDescData
 }
 
-var file_api_state_v1_state_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
+var file_api_state_v1_state_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
 var file_api_state_v1_state_proto_goTypes = []any{
 	(*OpenSession)(nil),       // 0: perdure.state.v1.OpenSession
 	(*CloseSession)(nil),      // 1: perdure.state.v1.CloseSession
@@ -3684,24 +3776,25 @@ var file_api_state_v1_state_proto_goTypes = []any{
 	(*Transact)(nil),          // 29: perdure.state.v1.Transact
 	(*PublishKey)(nil),        // 30: perdure.state.v1.PublishKey
 	(*Post)(nil),              // 31: perdure.state.v1.Post
-	(*SettleIn)(nil),          // 32: perdure.state.v1.SettleIn
-	(*NoLocal)(nil),           // 33: perdure.state.v1.NoLocal
-	(*Condition)(nil),         // 34: perdure.state.v1.Condition
-	(*RemoveKeys)(nil),        // 35: perdure.state.v1.RemoveKeys
-	(*Rewind)(nil),            // 36: perdure.state.v1.Rewind
-	(*Start)(nil),             // 37: perdure.state.v1.Start
-	(*CreateDurableFrom)(nil), // 38: perdure.state.v1.CreateDurableFrom
-	(*Backfill)(nil),          // 39: perdure.state.v1.Backfill
-	(*Join)(nil),              // 40: perdure.state.v1.Join
-	(*Leave)(nil),             // 41: perdure.state.v1.Leave
-	(*Fence)(nil),             // 42: perdure.state.v1.Fence
-	(*Assign)(nil),            // 43: perdure.state.v1.Assign
-	(*Seal)(nil),              // 44: perdure.state.v1.Seal
-	(*Fork)(nil),              // 45: perdure.state.v1.Fork
-	(*ForkInPlace)(nil),       // 46: perdure.state.v1.ForkInPlace
-	(*EpochFloor)(nil),        // 47: perdure.state.v1.EpochFloor
-	(*Link)(nil),              // 48: perdure.state.v1.Link
-	(*SettleLink)(nil),        // 49: perdure.state.v1.SettleLink
+	(*Recovery)(nil),          // 32: perdure.state.v1.Recovery
+	(*SettleIn)(nil),          // 33: perdure.state.v1.SettleIn
+	(*NoLocal)(nil),           // 34: perdure.state.v1.NoLocal
+	(*Condition)(nil),         // 35: perdure.state.v1.Condition
+	(*RemoveKeys)(nil),        // 36: perdure.state.v1.RemoveKeys
+	(*Rewind)(nil),            // 37: perdure.state.v1.Rewind
+	(*Start)(nil),             // 38: perdure.state.v1.Start
+	(*CreateDurableFrom)(nil), // 39: perdure.state.v1.CreateDurableFrom
+	(*Backfill)(nil),          // 40: perdure.state.v1.Backfill
+	(*Join)(nil),              // 41: perdure.state.v1.Join
+	(*Leave)(nil),             // 42: perdure.state.v1.Leave
+	(*Fence)(nil),             // 43: perdure.state.v1.Fence
+	(*Assign)(nil),            // 44: perdure.state.v1.Assign
+	(*Seal)(nil),              // 45: perdure.state.v1.Seal
+	(*Fork)(nil),              // 46: perdure.state.v1.Fork
+	(*ForkInPlace)(nil),       // 47: perdure.state.v1.ForkInPlace
+	(*EpochFloor)(nil),        // 48: perdure.state.v1.EpochFloor
+	(*Link)(nil),              // 49: perdure.state.v1.Link
+	(*SettleLink)(nil),        // 50: perdure.state.v1.SettleLink
 }
 var file_api_state_v1_state_proto_depIdxs = []int32{
 	7,  // 0: perdure.state.v1.Deploy.stores:type_name -> perdure.state.v1.Store
@@ -3716,24 +3809,25 @@ var file_api_state_v1_state_proto_depIdxs = []int32{
 	25, // 9: perdure.state.v1.StoreRules.all:type_name -> perdure.state.v1.Rules
 	25, // 10: perdure.state.v1.StoreRules.durables:type_name -> perdure.state.v1.Rules
 	25, // 11: perdure.state.v1.StoreRules.templates:type_name -> perdure.state.v1.Rules
-	48, // 12: perdure.state.v1.StoreRules.links:type_name -> perdure.state.v1.Link
+	49, // 12: perdure.state.v1.StoreRules.links:type_name -> perdure.state.v1.Link
 	31, // 13: perdure.state.v1.Transact.posts:type_name -> perdure.state.v1.Post
-	32, // 14: perdure.state.v1.Transact.settles:type_name -> perdure.state.v1.SettleIn
-	34, // 15: perdure.state.v1.Transact.conditions:type_name -> perdure.state.v1.Condition
-	35, // 16: perdure.state.v1.Transact.removes:type_name -> perdure.state.v1.RemoveKeys
-	42, // 17: perdure.state.v1.Transact.fences:type_name -> perdure.state.v1.Fence
+	33, // 14: perdure.state.v1.Transact.settles:type_name -> perdure.state.v1.SettleIn
+	35, // 15: perdure.state.v1.Transact.conditions:type_name -> perdure.state.v1.Condition
+	36, // 16: perdure.state.v1.Transact.removes:type_name -> perdure.state.v1.RemoveKeys
+	43, // 17: perdure.state.v1.Transact.fences:type_name -> perdure.state.v1.Fence
 	30, // 18: perdure.state.v1.Transact.key:type_name -> perdure.state.v1.PublishKey
-	37, // 19: perdure.state.v1.Rewind.start:type_name -> perdure.state.v1.Start
-	2,  // 20: perdure.state.v1.CreateDurableFrom.create:type_name -> perdure.state.v1.CreateDurable
-	37, // 21: perdure.state.v1.CreateDurableFrom.start:type_name -> perdure.state.v1.Start
-	47, // 22: perdure.state.v1.Fork.floors:type_name -> perdure.state.v1.EpochFloor
-	46, // 23: perdure.state.v1.Fork.in_place:type_name -> perdure.state.v1.ForkInPlace
-	25, // 24: perdure.state.v1.Link.limits:type_name -> perdure.state.v1.Rules
-	25, // [25:25] is the sub-list for method output_type
-	25, // [25:25] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	32, // 19: perdure.state.v1.Post.recovery:type_name -> perdure.state.v1.Recovery
+	38, // 20: perdure.state.v1.Rewind.start:type_name -> perdure.state.v1.Start
+	2,  // 21: perdure.state.v1.CreateDurableFrom.create:type_name -> perdure.state.v1.CreateDurable
+	38, // 22: perdure.state.v1.CreateDurableFrom.start:type_name -> perdure.state.v1.Start
+	48, // 23: perdure.state.v1.Fork.floors:type_name -> perdure.state.v1.EpochFloor
+	47, // 24: perdure.state.v1.Fork.in_place:type_name -> perdure.state.v1.ForkInPlace
+	25, // 25: perdure.state.v1.Link.limits:type_name -> perdure.state.v1.Rules
+	26, // [26:26] is the sub-list for method output_type
+	26, // [26:26] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_api_state_v1_state_proto_init() }
@@ -3742,14 +3836,14 @@ func file_api_state_v1_state_proto_init() {
 		return
 	}
 	file_api_state_v1_state_proto_msgTypes[29].OneofWrappers = []any{}
-	file_api_state_v1_state_proto_msgTypes[32].OneofWrappers = []any{}
+	file_api_state_v1_state_proto_msgTypes[33].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_state_v1_state_proto_rawDesc), len(file_api_state_v1_state_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   50,
+			NumMessages:   51,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

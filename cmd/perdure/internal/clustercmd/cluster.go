@@ -38,7 +38,7 @@ func Command(p *cli.Program) *cobra.Command {
 		}, resumeCluster),
 		clusterReadOnlyCommand(p, true), clusterReadOnlyCommand(p, false),
 		clusterListCommand(p), clusterHealthCommand(p), clusterLeadCommand(p), clusterSaveCommand(p), clusterBackupCommand(p), clusterLoadCommand(p), clusterRestoreCommand(p),
-		clusterForceQuorumCommand(p), clusterDiscardCommand(p), clusterVerifyCommand(p),
+		clusterForceQuorumCommand(p), clusterRecoverCommand(p), clusterDiscardCommand(p), clusterVerifyCommand(p),
 	)
 	return cmd
 }

@@ -15,7 +15,6 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/usertext"
-	"github.com/perdure/perdure/message/portable"
 )
 
 // SiteCommand returns perdure site.
@@ -257,49 +256,5 @@ func siteReleaseCommand(p *cli.Program) *cobra.Command {
 			return err
 		}
 		return cli.Incomplete("the release is recorded, but these clusters have not heard of it", done.Unfinished)
-	})
-}
-
-func siteLostCommand(p *cli.Program) *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "lost CLUSTER",
-		Short: "Export the messages that only the old site had before a promotion",
-		Long: "When the old site returns, its servers set their data aside. This command prints the messages in\n" +
-			"that data which the promoted site never got, as store export does. It changes nothing. It leaves\n" +
-			"out the messages that subscribers in the old site have acknowledged.\n\n" +
-			"store import publishes a whole file into one store, so export each store with --store. Publishers\n" +
-			"may have repeated some of these messages. The exit status is 3 if the export may be incomplete.",
-		Example: "  perdure site lost main\n" +
-			"  perdure site lost main --store orders > lost.jsonl",
-		Args: cli.OneArg("CLUSTER"),
-	}
-	var q client.LostQuery
-	conn := cli.ConnectionFlags(cmd)
-	format := ExportFlag(cmd)
-	cmd.Flags().StringVar(&q.Store, "store", "", "only the messages of this store")
-	cmd.Flags().Uint64Var(&q.Promotion, "promotion", 0, "only the losses of the promotion with this number")
-	return conn.RunWork(func(ctx context.Context, c *client.Client, args []string) error {
-		q.Cluster = args[0]
-		var warnings []string
-		count, stores := 0, map[string]bool{}
-		err := format.print(p, func(w *portable.Writer) (err error) {
-			warnings, err = c.Admin().SiteLost(ctx, q, func(s client.Stored) error {
-				m, err := s.Message()
-				if err != nil {
-					return fmt.Errorf("message %v: %w", s.ID(), err)
-				}
-				count, stores[s.Store()] = count+1, true
-				return w.Write(&portable.Record{Store: s.Store(), ID: s.ID(), Stamp: s.Stamp(), Message: &m})
-			})
-			return err
-		})
-		if err != nil {
-			return err
-		}
-		fmt.Fprintf(p.Stderr, "perdure: %s that only the old site had\n", cli.CountOf(count, "message"))
-		if len(stores) > 1 {
-			warn(p, fmt.Sprintf("they are of %d stores; for store import, export each with --store", len(stores)))
-		}
-		return cli.Incomplete("the export may lack messages", warnings)
 	})
 }

@@ -91,7 +91,7 @@ func (r *importing) warn(in *importer.Import, failure error) {
 
 // progress returns how far a failed run came, including the lines of earlier runs.
 func (r *importing) progress(t *tally, report *importer.Report) *cli.Progress {
-	if report.Skipped > 0 {
+	if report.SkippedLine > 0 {
 		earlier := cli.LineRange{First: 1, Last: report.SkippedLine}
 		lines := t.lines[confirmed]
 		if len(lines) > 0 && lines[0].First == earlier.Last+1 {

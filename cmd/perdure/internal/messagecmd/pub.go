@@ -58,6 +58,8 @@ func PubCommand(p *cli.Program) *cobra.Command {
 			"second run does not know what the first one stored, unless both have the same --publish-key.\n" +
 			"The whole input is then one batch of at most 1 MiB, which is stored once, however often the\n" +
 			"command is repeated within 10 minutes. Other messages under the same key are refused.\n\n" +
+			"If a store did not answer, the command to continue has --after. It then fails if that store has\n" +
+			"lost confirmed lines meanwhile, as by a promotion.\n\n" +
 			"With --ttl nobody gets a message that was not delivered in time. With --at or --delay a\n" +
 			"message waits in the store, and later messages overtake it.\n\n" +
 			"--timeout also limits how long a message is retried while no leader accepts it.",
@@ -79,10 +81,15 @@ func PubCommand(p *cli.Program) *cobra.Command {
 	publishKey := cmd.Flags().String("publish-key", "", "idempotency key: a repeat of the command within 10 minutes stores nothing")
 	subject := cmd.Flags().String("subject", "", subjectUsage)
 	endpoint := cmd.Flags().String("endpoint", "", "with --subject: publish to this endpoint, whatever subjects it has")
+	after := cmd.Flags().StringArray("after", nil, "fail if the store has lost this message of an earlier run, which prints the value; may be repeated")
+	cli.Choices(cmd, "after") // only an earlier run knows the value
 	timing := timingFlags(cmd)
 	return conn.Run(func(cmd *cobra.Command, args []string) error {
 		to, bodies, err := pubArguments(p, cmd, args, *endpoint)
 		if err != nil {
+			return err
+		}
+		if to.after, err = parseMarks(cmd, *after); err != nil {
 			return err
 		}
 		template, err := subjectTemplate(cmd, *subject)
@@ -169,6 +176,9 @@ func pub(ctx context.Context, p *cli.Program, conn *cli.Connection, to *pubTarge
 	if err := to.open(ctx, c, in.subject); err != nil {
 		return err
 	}
+	if err := to.checkMarks(ctx); err != nil {
+		return err
+	}
 	var t *tally
 	if in.publishKey != "" {
 		t, err = pubOnce(ctx, to, in, conn.Timeout)
@@ -213,7 +223,7 @@ func pubEach(ctx context.Context, p *cli.Program, to *pubTarget, in *pubInput, t
 		if err := f.Refused(); err != nil {
 			return err
 		}
-		way <- sent{f, line}
+		way <- sent{f, line, pub}
 		return nil
 	})
 	close(way)
@@ -226,6 +236,7 @@ func pubEach(ctx context.Context, p *cli.Program, to *pubTarget, in *pubInput, t
 		err = errors.Join(err, stopped)
 	}
 	if err != nil {
+		in.flags += to.afterFlags(ctx, t, err)
 		g := in.progress(to.argument, t)
 		g.LastID = to.result(t).LastID
 		return nil, &cli.PartialError{Err: err, Progress: g}

@@ -45,7 +45,7 @@ func (l *losses) explain(err error) error {
 	if l.mu.messages == 0 {
 		return err
 	}
-	text := fmt.Sprintf("this run has lost %s: %s; publish those again, or see perdure site lost after a promotion",
+	text := fmt.Sprintf("this run has lost %s: %s; publish those again, or see perdure cluster recover after a promotion",
 		cli.CountOf(l.mu.messages, "confirmed message"), strings.Join(l.mu.texts, "; "))
 	if err != nil {
 		return fmt.Errorf("%w; %s", err, text)

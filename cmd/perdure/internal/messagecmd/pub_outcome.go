@@ -29,6 +29,7 @@ func closeAtOnceAfter(ctx context.Context, c *client.Client) {
 type sent struct {
 	client.Future
 	line int
+	by   *client.Publisher
 }
 
 // verdict is the kind of a message's outcome.
@@ -52,6 +53,7 @@ type tally struct {
 	store       string
 	duplicates  int
 	first, high message.ID
+	confirmedBy map[*client.Publisher]message.ID // the last id of each
 	interested  bool
 	err         error // the first error
 }
@@ -59,9 +61,12 @@ type tally struct {
 // awaitOutcomes waits for outcomes in order. At the first error it stops the publishing. It receives
 // from way until that is closed.
 func awaitOutcomes(ctx context.Context, way <-chan sent, timeout time.Duration, stop context.CancelCauseFunc, meter *cli.Meter) *tally {
-	t := &tally{}
+	t := &tally{confirmedBy: map[*client.Publisher]message.ID{}}
 	outcome.Each(ctx, way, timeout, func(one sent, receipt client.Receipt, err error) {
 		t.count(cli.LineRange{First: one.line, Last: one.line}, 1, receipt, err)
+		if err == nil && receipt.ID != 0 {
+			t.confirmedBy[one.by] = receipt.ID
+		}
 		meter.Update(func(s *cli.Step) { s.Done = uint64(one.line) })
 		if err != nil && t.err == nil {
 			t.err = err

@@ -33,6 +33,7 @@ type pubTarget struct {
 	argument string // ENDPOINT; empty with --subject
 	endpoint string // of all messages; empty: that of each subject
 	doubtful string // the first BODY, if the user may have meant it as ENDPOINT
+	after    []pubMark
 
 	c          *client.Client
 	publishers map[string]*client.Publisher

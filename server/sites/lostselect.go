@@ -1,0 +1,247 @@
+package sites
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/peers"
+	"github.com/perdure/perdure/store"
+	"github.com/perdure/perdure/store/statefile"
+)
+
+// A message that a promotion has cut off is lost unless subscribers had acknowledged it, or the present store has it again.
+// The saved state tells the first. The leader of the present store tells the second, as it does in RecoverMessages.
+
+const (
+	// askBytes bounds the descriptions of messages in a question to the leader, and in a frame.
+	askBytes = 256 << 10
+	// heldBytes bounds the batches that wait for the answer.
+	heldBytes = 4 << 20
+)
+
+// lacksQuestion asks the leader of a store which messages it lacks.
+type lacksQuestion struct {
+	Store string              `json:"store"`
+	Lost  []store.LostMessage `json:"lost"`
+}
+
+// lacksAnswer has the messages that the store lacks, in their order, and those of their durables that it does not have.
+type lacksAnswer struct {
+	Lost    []store.LostMessage `json:"lost"`
+	Missing []string            `json:"missing"`
+}
+
+func (s *Sites) onSiteLacks(ctx context.Context, q lacksQuestion) (a lacksAnswer, err error) {
+	missing := map[string]bool{}
+	leads, err := s.onLeader(ctx, s.Realm.View(), q.Store, func(st store.Store) {
+		for _, l := range q.Lost {
+			var lacks bool
+			if l.Durables, lacks = st.Lacks(l); lacks {
+				a.Lost = append(a.Lost, l)
+				noteMissing(missing, st, l.Durables)
+			}
+		}
+	})
+	if err == nil && !leads {
+		err = fmt.Errorf("server %s does not lead it any more", s.Process.Name)
+	}
+	a.Missing = slices.Sorted(maps.Keys(missing))
+	return a, err
+}
+
+// noteMissing adds the durables and outlets that a store does not have to a set, in words. It reports whether the store has any.
+func noteMissing(set map[string]bool, st store.Store, durables []string) bool {
+	missing, takes := st.Missing(durables)
+	for _, name := range missing {
+		if to, ok := strings.CutPrefix(name, statefile.OutletPrefix); ok {
+			set["a link to "+to] = true
+		} else if name == statefile.RetainedName {
+			set["retention"] = true
+		} else {
+			set["durable "+name] = true
+		}
+	}
+	return takes
+}
+
+// onSiteCrossed returns the positions of a source at the destinations whose clusters this server leads.
+func (s *Sites) onSiteCrossed(ctx context.Context, from string) (map[string]store.Positions, error) {
+	v, all := s.Realm.View(), map[string]store.Positions{}
+	for i := 0; v != nil && i < len(v.Clusters); i++ {
+		for _, to := range v.Clusters[i].Stores {
+			if v.Pair(from, to.Name) == nil {
+				continue
+			}
+			if _, err := s.onLeader(ctx, v, to.Name, func(st store.Store) { all[to.Name] = st.PositionsOf(from) }); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return all, nil
+}
+
+// selection sends the lost messages of one store in one state.
+type selection struct {
+	*lostExport
+	name    string
+	remains *store.Remains
+	later   []*store.Remains           // of the same store in later states, which may have recovered messages and lost them again
+	crossed map[string]store.Positions // by outlet; nil until a message needs it
+
+	// These wait for the next question to the leader.
+	lost        []store.LostMessage
+	batches     []statefile.Batch // of those that are messages
+	asked, held int               // bytes
+}
+
+// addBatch takes the messages of a batch that are cut off.
+func (x *selection) addBatch(ctx context.Context, b *statefile.Batch, positions []int) error {
+	batch, err := message.ParseBatch(b.Bytes)
+	if err != nil {
+		return fmt.Errorf("batch %v of store %s: %w", b.First, x.name, err)
+	}
+	for _, i := range positions {
+		id := b.First + message.ID(i)
+		l, acknowledged := x.remains.Message(batch, i, id)
+		l.Durables = slices.DeleteFunc(l.Durables, func(name string) bool { return statefile.IsOutlet(name) && x.hasCrossed(ctx, name, id) })
+		unwanted := len(l.Durables) == 0 && (!x.remains.Retains(id) || acknowledged && !x.request.GetRetained())
+		if unwanted || slices.ContainsFunc(x.later, func(r *store.Remains) bool { return r.Recovered(id) }) {
+			continue
+		}
+		if n := len(x.batches); n == 0 || x.batches[n-1].First != b.First {
+			kept := *b
+			kept.Bytes = slices.Clone(b.Bytes)
+			x.batches, x.held = append(x.batches, kept), x.held+len(b.Bytes)
+		}
+		if err := x.add(ctx, l); err != nil {
+			return err
+		}
+	}
+	if x.held >= heldBytes {
+		return x.flush(ctx)
+	}
+	return nil
+}
+
+// hasCrossed reports whether the destination of an outlet has a message whose confirmation the old site had not stored.
+// A destination that does not answer will know the message by its origin.
+func (x *selection) hasCrossed(ctx context.Context, outlet string, id message.ID) bool {
+	if x.crossed == nil {
+		x.crossed = map[string]store.Positions{}
+		for _, answer := range askAll(ctx, x.Sites, x.view, siteCrossedCall, x.name) {
+			for to, positions := range answer {
+				x.crossed[statefile.OutletPrefix+to] = positions
+			}
+		}
+	}
+	return x.remains.Crossed(id, x.crossed[outlet])
+}
+
+func (x *selection) add(ctx context.Context, l store.LostMessage) error {
+	x.lost, x.asked = append(x.lost, l), x.asked+100
+	for _, name := range l.Durables {
+		x.asked += 2*len(name) + len(l.Keys[name]) + 10
+	}
+	if x.asked >= askBytes {
+		return x.flush(ctx)
+	}
+	return nil
+}
+
+// flush sends those of the waiting messages or deletions that the present store lacks.
+func (x *selection) flush(ctx context.Context) error {
+	lost, err := x.lacking(ctx)
+	batches := x.batches
+	x.lost, x.batches, x.asked, x.held = nil, nil, 0, 0
+	if err != nil || len(lost) == 0 {
+		return err
+	}
+	if lost[0].Deleted {
+		return x.send(&perdurepb.SiteLostResponse{Store: x.name, Deletions: lostProtos(lost)})
+	}
+	if x.remains.HidesOrigins() {
+		x.note("the old site ran below level 2, and did not record which messages of store %s came by a link; the link may have sent them again", x.name)
+	}
+	for _, b := range batches {
+		var positions []int
+		for n := 0; n < len(lost) && lost[n].ID < b.First+message.ID(b.Count); n++ {
+			positions = append(positions, int(lost[n].ID-b.First))
+		}
+		if len(positions) == 0 {
+			continue
+		}
+		r := &perdurepb.SiteLostResponse{Store: x.name, Delivery: &perdurepb.Delivery{Stamp: b.Stamp, Ids: idRanges(b.First, positions)}}
+		r.Messages, lost = lostProtos(lost[:len(positions)]), lost[len(positions):]
+		if r.Batch, err = message.AppendSelection(nil, b.Bytes, positions); err != nil {
+			return fmt.Errorf("batch %v of store %s: %w", b.First, x.name, err)
+		}
+		if err := x.send(r); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// lacking asks the leader of the present store about the waiting messages.
+func (x *selection) lacking(ctx context.Context) ([]store.LostMessage, error) {
+	leader, exists := x.leaders[x.name]
+	if len(x.lost) == 0 || !exists && x.lost[0].Deleted {
+		return nil, nil
+	}
+	if !exists {
+		x.note("the realm has no store %s; apply a definition with it before you recover its messages", x.name)
+		return x.lost, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, 10*peers.AskTimeout)
+	defer cancel()
+	a, err := siteLacksCall.Ask(ctx, x.Peers, leader, lacksQuestion{x.name, x.lost})
+	switch {
+	case peers.IsRefusal(err) && !x.recoverable() && x.lost[0].Deleted:
+		return nil, nil
+	case peers.IsRefusal(err) && !x.recoverable(): // the leader runs release 0.3.0
+		return x.lost, nil
+	case err != nil:
+		return nil, x.fail(fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "the export is incomplete, because the leader of store %s does not answer: %v; try again",
+			x.name, fault.Plain(err)))
+	}
+	for _, what := range a.Missing {
+		x.note("store %s lacks %s, for which the old site had kept messages; add that before you recover them", x.name, what)
+	}
+	return a.Lost, nil
+}
+
+func lostProtos(list []store.LostMessage) (out []*perdurepb.Lost) {
+	for _, l := range list {
+		p := &perdurepb.Lost{Id: uint64(l.ID), Series: l.Series, Number: uint64(l.Number)}
+		for _, name := range l.Durables {
+			if to, ok := strings.CutPrefix(name, statefile.OutletPrefix); ok {
+				p.Links = append(p.Links, to)
+			} else {
+				p.Durables = append(p.Durables, name)
+			}
+		}
+		if l.Deleted {
+			p.DeletedKey = l.Keys[l.Durables[0]]
+		}
+		out = append(out, p)
+	}
+	return out
+}
+
+// idRanges returns the first and the last id of each run of positions.
+func idRanges(first message.ID, positions []int) (ids []uint64) {
+	for _, i := range positions {
+		if id, n := uint64(first)+uint64(i), len(ids); n > 0 && ids[n-1]+1 == id {
+			ids[n-1] = id
+		} else {
+			ids = append(ids, id, id)
+		}
+	}
+	return ids
+}

@@ -1,0 +1,235 @@
+package store
+
+import (
+	"fmt"
+	"math"
+	"slices"
+
+	statepb "github.com/perdure/perdure/api/state/v1"
+	"github.com/perdure/perdure/durable"
+	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/store/statefile"
+)
+
+// A promotion cuts messages off, which only a saved state of the old site has. A transaction recovers them: it stores them
+// under new ids, for the durables and outlets that still wanted them there. The store remembers their old ids, so it
+// recovers none twice. They keep their origins, so a link neither brings nor delivers them a second time.
+// remains.go reads the saved state.
+
+// LevelRecover lets a transaction recover messages and deletions. For that, a store keeps the origins of all messages
+// that links have brought, and records what links bring after a fork.
+const LevelRecover Level = 2
+
+// Lost describes a message that a fork has cut off, or the deletion of a key.
+type LostMessage struct {
+	ID       message.ID        `json:"id"`
+	Durables []string          `json:"durables,omitempty"` // with outlets; none if only retention has kept the message
+	Series   uint64            `json:"series,omitempty"`   // of its origin; 0 if it has none
+	Number   message.ID        `json:"number,omitempty"`
+	Keys     map[string]string `json:"keys,omitempty"` // its key in each keyed one of Durables
+	Deleted  bool              `json:"deleted,omitempty"`
+}
+
+// Lacks returns those of l.Durables that lack the message or the deletion. It keeps the names that the store does not have.
+// ok is false if the store has the message again, or if only keys that have changed since would get it.
+func (v Store) Lacks(l LostMessage) (durables []string, ok bool) {
+	if v.s.hasAgain(l.ID, l.Series, l.Number) {
+		return nil, false
+	}
+	for _, name := range l.Durables {
+		d, key := v.s.names[name], l.Keys[name]
+		switch {
+		case d == nil || !d.keyed():
+			if l.Deleted {
+				continue
+			}
+		case d.changedSince(key, l.ID), l.Deleted && !(Durable{d}).table().get(key).present():
+			continue
+		}
+		durables = append(durables, name)
+	}
+	return durables, len(durables) > 0 || len(l.Durables) == 0
+}
+
+// Missing returns those of some durables and outlets that the store does not have. Without names, it looks for retention.
+// takes reports whether the store has one of them.
+func (v Store) Missing(durables []string) (missing []string, takes bool) {
+	if len(durables) == 0 {
+		durables = []string{statefile.RetainedName}
+	}
+	for _, name := range durables {
+		if v.s.names[name] == nil {
+			missing = append(missing, name)
+		}
+	}
+	return missing, len(missing) < len(durables)
+}
+
+// KeysOf returns the keys that a message of a batch has in the keyed ones of some durables.
+func (v Store) KeysOf(b message.Batch, i int, durables []string) (keys map[string]string) {
+	for _, name := range durables {
+		if d := v.s.names[name]; d != nil && d.keyed() {
+			if keys == nil {
+				keys = map[string]string{}
+			}
+			all := b.Keys(d.rules.GetKey())
+			keys[name] = string(all.Key(i, nil))
+		}
+	}
+	return keys
+}
+
+// PositionsOf returns a copy of the positions that the store has of a source.
+func (v Store) PositionsOf(from string) Positions {
+	return slices.Clone(v.s.extensions().inlets.of(from))
+}
+
+// hasAgain reports whether s has recovered a message, or has got it from a link after the fork.
+func (s *storeState) hasAgain(id message.ID, series uint64, number message.ID) bool {
+	x := s.extensions()
+	return x.recovered.ids.Contains(id) || series != 0 && x.resumed.covers(series, number)
+}
+
+// changedSince reports whether a key may have been set or deleted after an id. Ids rise across forks. A table that remembers
+// no deletion has forgotten none: its floor then comes from its creation.
+func (d *durableState) changedSince(key string, id message.ID) bool {
+	t := Durable{d}.table()
+	if e := t.get(key); e.id != 0 {
+		return e.id > id
+	}
+	return t.floor > id && treeOf(&t.deleted).Len() > 0
+}
+
+// posting returns how a transaction stores one of its batches.
+func (m *Machine) posting(t *transaction, p *statepb.Post) posting {
+	how := posting{only: m.byID[p.Durable], from: t.session}
+	if m.level >= LevelRecover {
+		how.recovery = p.Recovery
+	}
+	return how
+}
+
+// lostDeletion returns the id of the deletion that c recovers, or 0.
+func (m *Machine) lostDeletion(c *statepb.RemoveKeys) message.ID {
+	if m.level < LevelRecover {
+		return 0
+	}
+	return message.ID(c.Lost)
+}
+
+// mayRecover returns why s does not recover the n messages of a batch, or a result that is OK.
+func (s *storeState) mayRecover(c *statepb.Recovery, n int) Result {
+	if !ascending(c.Ids, n) || c.Series != 0 && !ascending(c.Numbers, n) {
+		return invalid(fmt.Sprintf("a recovery of %d messages needs their ids and origins, ascending", n))
+	}
+	for i, id := range c.Ids {
+		var number uint64
+		if c.Series != 0 {
+			number = c.Numbers[i]
+		}
+		if s.hasAgain(message.ID(id), c.Series, message.ID(number)) {
+			return Result{Code: Conflict, Detail: fmt.Sprintf("store %q has message %v again", s.spec.name, message.ID(id))}
+		}
+	}
+	return Result{}
+}
+
+// Recoverable reports whether a recovery may have an id or a number. The pages of [crossed] have no room for the highest ones.
+func Recoverable(id uint64) bool { return id != 0 && id>>crossedBits != math.MaxUint64>>crossedBits }
+
+// ascending reports whether a list has n recoverable ids in ascending order.
+func ascending(ids []uint64, n int) bool {
+	var last uint64
+	for _, id := range ids {
+		if id <= last || !Recoverable(id) {
+			return false
+		}
+		last = id
+	}
+	return len(ids) == n
+}
+
+// noteRecovery records that s is about to store recovered messages, and returns the origin that they keep. A series must cross
+// in order. So they get a new origin if later messages of theirs have been here.
+func (m *Machine) noteRecovery(s *storeState, c *statepb.Recovery) (o Origin) {
+	m.timed(s)
+	for _, r := range runsOf(c.Ids) {
+		s.ext.recovered.add(r.First, r.Last)
+	}
+	if c.Series == 0 {
+		return o
+	}
+	o = Origin{c.Series, runsOf(c.Numbers)}
+	if overtaken, _ := s.ext.arrivals.knows(o); overtaken {
+		return Origin{}
+	}
+	s.ext.arrivals.add(o)
+	return o
+}
+
+// runsOf returns the runs of ascending ids.
+func runsOf(ids []uint64) (runs []Range) {
+	for _, id := range ids {
+		if n := len(runs); n > 0 && uint64(runs[n-1].Last)+1 == id {
+			runs[n-1].Last++
+		} else {
+			runs = append(runs, Range{message.ID(id), message.ID(id)})
+		}
+	}
+	return runs
+}
+
+// resumed has the numbers that links have brought to a store since it first forked. The last number of a series does not tell
+// that: after a fork, a source sends again only what it retains, and then continues behind the gap.
+type resumed struct {
+	singlePage
+	list []span // the one that has been silent longest first; at most maxSeries
+}
+
+// span has the numbers of a series that have arrived without a gap, within one epoch of the store.
+type span struct {
+	series uint64
+	epoch  uint16
+	Range
+}
+
+func (x *resumed) covers(series uint64, number message.ID) bool {
+	return slices.ContainsFunc(x.list, func(s span) bool { return s.series == series && s.First <= number && number <= s.Last })
+}
+
+// add records a batch. before is the last number that the store had of its series.
+func (x *resumed) add(o Origin, epoch uint16, before message.ID) {
+	x.touch()
+	next := span{o.Series, epoch, Range{o.Numbers[0].First, o.Numbers[len(o.Numbers)-1].Last}}
+	for i, s := range slices.Backward(x.list) {
+		if s.series == o.Series && s.epoch == epoch && s.Last == before {
+			next.First, x.list = s.First, slices.Delete(x.list, i, i+1)
+			break
+		}
+	}
+	if len(x.list) == maxSeries {
+		x.list = slices.Delete(x.list, 0, 1)
+	}
+	x.list = append(x.list, next)
+}
+
+// AppendPage implements [extension].
+func (x *resumed) AppendPage(dst []byte, page uint64) ([]byte, *durable.Mark) {
+	dst = putInts(dst, uint64(len(x.list)))
+	for _, s := range x.list {
+		dst = putInts(dst, s.series, uint64(s.epoch), uint64(s.First), uint64(s.Last))
+	}
+	return dst, x.has(page)
+}
+
+// LoadPage implements [extension].
+func (x *resumed) LoadPage(page uint64, value []byte) error {
+	if err := x.loaded(page); err != nil {
+		return err
+	}
+	d := decoder{b: value}
+	for range d.int(maxSeries) {
+		x.list = append(x.list, span{d.uint64(), uint16(d.int(math.MaxUint16)), Range{message.ID(d.uint64()), message.ID(d.uint64())}})
+	}
+	return d.end()
+}
