@@ -1,6 +1,6 @@
 # Few verbs. What each check does stands in .ci/run.
 
-.PHONY: check ci cross lint test long short race watermill chaos members moves decay decay-cost fuzz sim storm soak long-soak poison fencing takeover urgent links sites greedy flights polls bench proto fmt demo release deploy-check deploy-all
+.PHONY: check ci cross lint test long short race watermill chaos disasters members moves decay decay-cost fuzz sim storm soak long-soak poison fencing takeover urgent links sites greedy flights polls bench proto fmt demo release deploy-check deploy-all
 
 SEED ?= 1
 SEEDS ?= 1
@@ -40,6 +40,9 @@ watermill: ## Watermill's own tests in all modes; those that restart servers run
 
 chaos: ## all workloads under all faults, on real servers; TIME= for each seed, SEED= SEEDS= MODE=memory|async|sync ARGS=
 	go test ./integration/chaos -run 'TestChaos$$' -count 1 -timeout 0 -v -time $(TIME) -seed $(SEED) -seeds $(SEEDS) -mode '$(MODE)' $(ARGS)
+
+disasters: ## a site is lost in a bad moment, twice, and the tools must tell the truth; SEED= SEEDS= ARGS=
+	go test ./integration/chaos -run TestDisasters -count 1 -timeout 0 -v -seed $(SEED) -drills $(SEEDS) $(ARGS)
 
 members: ## server replace and a new read replica end in 30 of 30 rounds, with three storage classes
 	go test -tags long ./cmd/perdure -run TestChangesOfMembersEnd -count 1 -v -timeout 0 -member-rounds 30

@@ -93,11 +93,7 @@ func (s *storm) open(dir string) bool {
 	}
 	var core []string
 	for _, name := range s.servers() {
-		host := s.net.Host(name)
-		n := &node{token: newToken(), network: server.Network{Listen: host.Listen, Dial: host.Dial, Now: s.wallClock}, config: server.Config{
-			Name: name, Data: filepath.Join(dir, name), ListenClient: s.net.FreeAddress(), ListenPeer: s.net.FreeAddress(), ListenOps: s.net.FreeAddress(),
-		}}
-		s.nodes, core = append(s.nodes, n), append(core, name+"="+n.config.ListenPeer)
+		core = append(core, name+"="+s.add(name, filepath.Join(dir, name)).config.ListenPeer)
 	}
 	for _, n := range s.nodes {
 		n.config.Core = strings.Join(core[:3], ",")
@@ -110,6 +106,16 @@ func (s *storm) open(dir string) bool {
 	return s.await("the definition is applied", func(ctx context.Context) error {
 		return failure(s.admin.ApplyRealm(ctx, s.definition(), "storm.yaml"))
 	}) && s.heals() != nil
+}
+
+// add prepares a server.
+func (s *storm) add(name, data string) *node {
+	host := s.net.Host(name)
+	n := &node{token: newToken(), network: server.Network{Listen: host.Listen, Dial: host.Dial, Now: s.wallClock}, config: server.Config{
+		Name: name, Data: data, ListenClient: s.net.FreeAddress(), ListenPeer: s.net.FreeAddress(), ListenOps: s.net.FreeAddress(),
+	}}
+	s.nodes = append(s.nodes, n)
+	return n
 }
 
 func (s *storm) close() {

@@ -1,0 +1,116 @@
+package chaos
+
+import (
+	"bytes"
+	"context"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/integration/disaster"
+	"github.com/perdure/perdure/integration/harness"
+)
+
+var drillsFlag = flag.Uint64("drills", 0, "how many seeds of TestDisasters run; without it, that test does nothing")
+
+// TestDisasters runs one drill for each seed. Half of the seeds take the way back with site lost and store import, as all do with -program.
+func TestDisasters(t *testing.T) {
+	if *drillsFlag == 0 {
+		//lint:ignore house the run is too long for go test ./...
+		t.Skip("needs -drills; see make disasters")
+	}
+	states := disaster.States
+	if *programFlag != "" { // its disks cannot be full
+		states = states[:len(states)-1]
+	}
+	command := commandProgram(t)
+	for seed := *seedFlag; seed < *seedFlag+*drillsFlag; seed++ {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			l, states := disaster.Draw(seed, states)
+			m := &machines{command: command, dir: t.TempDir(), imports: (seed/8+seed)%2 == 1 || *programFlag != ""}
+			m.fleet, _ = harness.NewDisturbed(t, l.Founders())
+			m.fleet.Tolerate("may have forgotten", "no space left on device")
+			for _, name := range l.Servers()[l.Founders():] {
+				m.fleet.Add(name)
+			}
+			for _, n := range m.fleet.Nodes {
+				n.Program = *programFlag
+			}
+			disaster.Run(t, m, l, seed, states)
+		})
+	}
+}
+
+// machines are the processes of a drill.
+type machines struct {
+	fleet        *harness.Fleet
+	command, dir string
+	imports      bool
+}
+
+func (m *machines) Start(server string)           { m.fleet.Node(server).Start() }
+func (m *machines) Data(server string) string     { return m.fleet.Node(server).Data }
+func (m *machines) Fill(server string, full bool) { m.fleet.Node(server).FillDisk(full) }
+
+func (m *machines) Kill(servers ...string) {
+	for _, name := range servers {
+		m.fleet.Node(name).Pause()
+	}
+	for _, name := range servers {
+		m.fleet.Node(name).Kill()
+	}
+}
+
+func (m *machines) Connect(ctx context.Context, servers []string) (*client.Client, error) {
+	var addresses []string
+	for _, name := range servers {
+		addresses = append(addresses, m.fleet.Node(name).Client)
+	}
+	return client.Connect(ctx, strings.Join(addresses, ","))
+}
+
+func (m *machines) WayBack(ctx context.Context, _ *client.Admin, cluster string, stores []string) error {
+	if !m.imports {
+		return failure(m.perdure(ctx, "cluster", "recover", cluster, "--yes"))
+	}
+	for _, store := range stores {
+		lines, err := m.perdure(ctx, "site", "lost", cluster, "--store", store)
+		if err != nil {
+			return err
+		}
+		if len(lines) == 0 {
+			continue
+		}
+		file, err := os.MkdirTemp(m.dir, "")
+		if err != nil {
+			return err
+		}
+		file = filepath.Join(file, "lost.jsonl")
+		if err := os.WriteFile(file, lines, 0o600); err != nil {
+			return err
+		}
+		if _, err := m.perdure(ctx, "store", "import", store, file); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// perdure runs a command, and returns its standard output.
+func (m *machines) perdure(ctx context.Context, args ...string) ([]byte, error) {
+	var problems bytes.Buffer
+	cmd := exec.CommandContext(ctx, m.command, args...)
+	cmd.Env = slices.DeleteFunc(os.Environ(), func(kv string) bool { return strings.HasPrefix(kv, "PERDURE_") })
+	cmd.Env, cmd.Stderr = append(cmd.Env, "PERDURE_CONNECT="+m.fleet.Connect(), "PERDURE_CONTEXT=none", "XDG_CONFIG_HOME="+m.dir), &problems
+	out, err := cmd.Output()
+	if err != nil {
+		err = fmt.Errorf("perdure %s: %w\n%s", strings.Join(args, " "), err, &problems)
+	}
+	return out, err
+}
