@@ -13,8 +13,8 @@ import (
 	"testing"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/integration/disaster"
 	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/integration/internal/disaster"
 )
 
 var drillsFlag = flag.Uint64("drills", 0, "how many seeds of TestDisasters run; without it, that test does nothing")

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/integration/disaster"
+	"github.com/perdure/perdure/integration/internal/disaster"
 	"github.com/perdure/perdure/internal/testnet"
 )
 
