@@ -65,7 +65,10 @@ func (r *Reconciler) beginsFenced(h *hosted.Service, c *catalog.ClusterView, log
 	if err != nil || last == 0 || !isSource(h, c) || cluster.EraOf(max(term, hard.GetTerm())) >= c.Era {
 		return false
 	}
-	if err = r.enterEra(h, c, log); err == nil {
+	if err = r.Repair.SaveBehind(c, h.Name, log, 0); err == nil {
+		err = r.enterEra(h, c, log)
+	}
+	if err == nil {
 		err = log.Pardon()
 	}
 	if err != nil && h.Previous == nil {

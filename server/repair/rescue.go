@@ -34,6 +34,8 @@ type rescue struct {
 	Seat    uint64 `json:"seat,string"`
 	// End only ends the replica.
 	End bool `json:"end,omitempty"`
+	// Behind goes with End. The next epoch has the entries up to Held, so the server sets the messages of later ones aside.
+	Behind bool `json:"behind,omitempty"`
 	// Doubt says that a later leader may have replaced the entries after Held: see doubt.go.
 	Doubt bool   `json:"doubt,omitempty"`
 	Held  uint64 `json:"held,omitempty,string"`
@@ -73,6 +75,14 @@ func (rp *Repairer) endReplicas(ctx context.Context, c *catalog.ClusterView, mis
 
 // askForState has the state of a service saved into the state directory of its server.
 func (rp *Repairer) askForState(ctx context.Context, c *catalog.ClusterView, members map[uint64]recovery.Member, source recovery.Member) (rescued, error) {
+	for _, svc := range c.All() { // any log may be longer than the source's, behind a damaged entry
+		if _, there := members[svc.ReplicaID]; there {
+			behind := rescue{Cluster: c.ID, Epoch: c.Epoch, Seat: svc.ReplicaID, End: true, Behind: true, Held: source.Last}
+			if _, err := rescueCall.Ask(ctx, rp.Peers, svc.ServerID, behind); err != nil {
+				return rescued{}, fmt.Errorf("service %s: %w", svc.Name, err)
+			}
+		}
+	}
 	m := rescue{Cluster: c.ID, Epoch: c.Epoch, Seat: source.Seat}
 	m.Held, m.Doubt = heldByMajority(c, members, source)
 	return rescueCall.Ask(ctx, rp.Peers, c.Service(m.Seat).ServerID, m)
@@ -89,11 +99,10 @@ func (rp *Repairer) onRescue(ctx context.Context, m rescue) (rescued, error) {
 		return rescued{}, err
 	}
 	if m.End {
-		if log, err := rp.Engines.Log(h.Durability, h.Copy); err == nil {
+		if log, err := rp.Engines.Log(h.Durability, h.Copy); err == nil && m.Behind {
+			return rescued{}, rp.SaveBehind(c, h.Name, log, m.Held)
+		} else if err == nil {
 			log.Lengthen() // a server with a whole copy may have returned since the replica was fenced
-		}
-		if log, err := rp.Engines.Log(h.Durability, h.Copy); err == nil {
-			return rescued{}, rp.saveBehind(c, h, log) // also if another service becomes the source: this log may be longer
 		}
 		return rescued{}, nil
 	}
@@ -146,7 +155,7 @@ func (rp *Repairer) aloneFor(ctx context.Context, c *catalog.ClusterView, h *hos
 	if err != nil {
 		return err
 	}
-	if err := rp.saveBehind(c, h, log); err != nil {
+	if err := rp.SaveBehind(c, h.Name, log, 0); err != nil {
 		return err
 	}
 	svc := service.New()
@@ -183,13 +192,14 @@ func (rp *Repairer) aloneFor(ctx context.Context, c *catalog.ClusterView, h *hos
 	return f(&alone)
 }
 
-// saveBehind sets the messages aside that a log has behind an entry without a whole copy.
-func (rp *Repairer) saveBehind(c *catalog.ClusterView, h *hosted.Service, log *raftlog.Log) error {
+// SaveBehind sets the messages aside that a log has behind an entry without a whole copy. It leaves out the entries up to kept.
+// Call it before the log gets another entry, or is deleted.
+func (rp *Repairer) SaveBehind(c *catalog.ClusterView, service string, log *raftlog.Log, kept uint64) error {
 	entries, read := log.Behind()
-	if entries.Lo == entries.Hi {
+	if entries.Lo = max(entries.Lo, kept+1); entries.Lo >= entries.Hi {
 		return nil
 	}
-	file := states.FileOfBehind(c.Name, h.Name, h.Replica, entries.Lo)
+	file := states.FileOfBehind(c.Name, service, log.Copy().ReplicaID, entries.Lo)
 	damaged := map[uint64]bool{}
 	n, err := rp.States.SaveBehind(c, file, entries, func(index uint64) ([]byte, error) {
 		data, err := read(index)

@@ -137,6 +137,9 @@ func (rp *Repairer) saveIfLost(ctx context.Context, v *catalog.View, l leftover)
 			file = states.FileOfSite(l.cluster.Name, l.service, v.Promotions.Number(), id)
 		}
 	}
+	if err := rp.SaveBehind(l.cluster, l.service, log, 0); err != nil {
+		return &unsavedError{err, svc.Stats()}
+	}
 	if err := rp.States.SaveStopped(ctx, l.cluster, file, svc.Machine, log.Command); err != nil {
 		return &unsavedError{err, svc.Stats()}
 	}

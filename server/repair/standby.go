@@ -72,7 +72,7 @@ func (rp *Repairer) FormInSite(ctx context.Context, c *catalog.ClusterView, plan
 	if err := rp.Realm.Confirm(ctx); err != nil {
 		return err
 	}
-	if now := rp.Realm.View().ClusterByID(c.ID); now == nil || now.Resizing != c.Resizing {
+	if now := rp.Realm.View().ClusterByID(c.ID); now == nil || now.Resizing != c.Resizing || now.Releases != c.Releases {
 		return errors.New("another command has changed the cluster meanwhile")
 	}
 	result, err := rp.Realm.Submit(ctx, next.Encode(), true)

@@ -60,13 +60,13 @@ func (rep *Reporter) waysBack(part, file string) string {
 			home = c.Defined()
 		}
 	}
-	if states.IsOfSite(file) || home != name && v.Promotions.Number() > 0 {
-		return fmt.Sprintf("perdure site lost %s exports those that the promotion has lost, perdure cluster recover %[1]s stores them, "+
-			"perdure cluster discard %s deletes the file", home, name)
-	}
 	if states.IsOfBehind(file) {
 		return "they followed a damaged entry; for each store, perdure state export --store prints them and perdure store import stores them again; " +
 			"perdure cluster discard " + name + " deletes the file"
+	}
+	if states.IsOfSite(file) || home != name && v.Promotions.Number() > 0 {
+		return fmt.Sprintf("perdure site lost %s exports those that the promotion has lost, perdure cluster recover %[1]s stores them, "+
+			"perdure cluster discard %s deletes the file", home, name)
 	}
 	load := func(cluster string) string {
 		return fmt.Sprintf("perdure cluster load %s --from-server %s %s --replace", cluster, rep.Process.Name, file)
