@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -57,11 +58,8 @@ func sitePromoteCommand(p *cli.Program) *cobra.Command {
 		if err := cli.Consent(p, cmd, "realm", plan.Realm, *yes); err != nil {
 			return err
 		}
-		if cmd.Flags().Changed("timeout") { // the servers finish the promotion all the same
-			var cancel context.CancelFunc
-			ctx, cancel = context.WithTimeout(ctx, conn.Timeout)
-			defer cancel()
-		}
+		ctx, cancel := context.WithTimeout(ctx, conn.Patience(time.Hour)) // the servers finish the promotion all the same
+		defer cancel()
 		done, err := c.Admin().PromoteCluster(ctx, site, *cluster, plan.Realm, *release)
 		if err != nil {
 			return err
