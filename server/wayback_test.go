@@ -186,7 +186,7 @@ func testWayBackKnowsDurablesRetentionAndMaps(t *testing.T) {
 	w.has("work", "half open done")
 	w.has("work", "half open", client.OfDurable("b"))
 
-	stray := []*client.LostMessage{{Store: "work", ID: 99, Durables: []string{"c"}, Message: &message.Message{}}}
+	stray := []*client.LostMessage{{Store: "work", ID: 99, Durables: []string{"a", "c"}, Message: &message.Message{}}}
 	if done := w.recovers(stray); done.Stored != 0 || done.Unwanted != 1 || !slices.Equal(done.Missing, []string{"durable c"}) {
 		t.Errorf("a message for a missing durable: %+v", done)
 	}
@@ -267,6 +267,86 @@ func testWayBackKnowsEarlierDisasters(t *testing.T) {
 	w.has("work", "safe twice second left")
 }
 
+// Two promotions lose changes of the same keys. The operator recovers the earlier one first.
+func TestWayBackKeepsTheNewerLostValue(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		w := openWayBack(t, "{name: seats, endpoint: true, durables: [{name: m, type: map}]}", "", "")
+		w.part()
+		for _, key := range []string{"both", "early"} {
+			must(must(w.c.Map(w.ctx(), "seats", "m")).Put(w.ctx(), key, []byte("old-"+key)))
+		}
+		earlier := client.LostQuery{Cluster: "main", Promotion: w.lose("west")}
+		w.cut(nil)
+		w.lists(ofMain, "seats:both[m] seats:early[m]")
+		time.Sleep(10 * time.Second)
+		w.part()
+		must(must(w.c.Map(w.ctx(), "seats", "m")).Put(w.ctx(), "both", []byte("new-both")))
+		w.lose("east")
+		report := must(w.c.Admin().LostMessages(w.ctx(), earlier, func(l *client.LostMessage) error {
+			return fmt.Errorf("key %s is offered while the newer losses are unknown", l.Message.Key)
+		}))
+		if len(report.Warnings) == 0 {
+			t.Error("no warning names the missing site")
+		}
+		w.cut(nil)
+		lost, _ := w.lists(earlier, "seats:early[m]")
+		w.recovers(lost)
+		lost, _ = w.lists(ofMain, "seats:both[m]")
+		w.recovers(lost)
+		w.has("seats", "old-early new-both")
+	})
+}
+
+// The map has forgotten whether the key of a lost value was deleted since.
+func TestWayBackNamesValuesThatItLeavesOut(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		w := openWayBack(t, "{name: seats}", "", "  - {name: seats, store: seats, templates: [ftl.map.template]}\n")
+		seats := func() *client.Map { return must(w.c.Map(w.ctx(), "seats", "m")) }
+		w.part()
+		must(seats().Put(w.ctx(), "lost", []byte("x")))
+		w.lose("west")
+		w.cut(nil)
+		w.lists(ofMain, "seats:lost[m]")
+		w.pub("seats", "later") // the new map knows nothing up to this id
+		must(seats().Put(w.ctx(), "other", []byte("x")))
+		w.check(seats().Delete(w.ctx(), "other"))
+		var offered []string
+		report := must(w.c.Admin().LostMessages(w.ctx(), ofMain, func(l *client.LostMessage) error {
+			offered = append(offered, l.Message.Key)
+			return nil
+		}))
+		if !strings.Contains(fmt.Sprint(report.Warnings), "the keys of 1 lost value were deleted") {
+			t.Errorf("it offers %q, and reports %+v", offered, *report)
+		}
+	})
+}
+
+// The only standby has a damaged entry that it must apply again. The messages behind it are nowhere else.
+func TestPromotionSetsAsideWhatFollowsDamage(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		w := openWayBack(t, "{name: work, endpoint: true, durables: [{name: d, type: standard}]}", "", "")
+		time.Sleep(5 * time.Second)
+		w.pub("work", "a", doomed, "b")
+		time.Sleep(200 * time.Millisecond)
+		standby := w.nodes["w1"]
+		restore := copyDisk(t, standby.config)
+		w.twoSites.stop("w1")
+		w.twoSites.stop("e1")
+		restore()
+		(&lostRig{t: t}).spoil(standby)
+		w.start("w1")
+		time.Sleep(time.Minute)
+		w.lose("west")
+		w.has("work", "a")
+		if got := takeBehind(t, standby); !slices.Equal(got, []string{"b"}) {
+			t.Errorf("the file has %q", got)
+		}
+	})
+}
+
 func TestWayBackFindsMovedStores(t *testing.T) {
 	t.Parallel()
 	testnet.Bubble(t, testWayBackFindsMovedStores)
@@ -306,15 +386,15 @@ func testWayBackFindsMovedStores(t *testing.T) {
 
 // An import and the log of a table have got further than the promoted site.
 func TestProgressIsCheckedAfterAPromotion(t *testing.T) {
-	for name, pause := range map[string]time.Duration{"session": 0, "ids": 61 * time.Minute} {
-		t.Run(name, func(t *testing.T) {
-			if pause > 0 {
-				testtier.Long(t)
-			}
-			t.Parallel()
-			testnet.Bubble(t, func(t *testing.T) { testProgressIsCheckedAfterAPromotion(t, pause) })
-		})
-	}
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) { testProgressIsCheckedAfterAPromotion(t, 0) })
+}
+
+// After an hour the store has forgotten the session, so only the ids tell.
+func TestOldProgressIsCheckedAfterAPromotion(t *testing.T) {
+	testtier.Long(t)
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) { testProgressIsCheckedAfterAPromotion(t, 61*time.Minute) })
 }
 
 func testProgressIsCheckedAfterAPromotion(t *testing.T, pause time.Duration) {

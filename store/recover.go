@@ -20,7 +20,7 @@ import (
 // that links have brought, and records what links bring after a fork.
 const LevelRecover Level = 2
 
-// Lost describes a message that a fork has cut off, or the deletion of a key.
+// LostMessage describes a message that a fork has cut off, or the deletion of a key.
 type LostMessage struct {
 	ID       message.ID        `json:"id"`
 	Durables []string          `json:"durables,omitempty"` // with outlets; none if only retention has kept the message
@@ -51,9 +51,16 @@ func (v Store) Lacks(l LostMessage) (durables []string, ok bool) {
 	return durables, len(durables) > 0 || len(l.Durables) == 0
 }
 
+// Unsure reports whether Lacks leaves a value out only because its table has forgotten deletions.
+func (v Store) Unsure(l LostMessage) bool {
+	return !l.Deleted && !v.s.hasAgain(l.ID, l.Series, l.Number) && slices.ContainsFunc(l.Durables, func(name string) bool {
+		d := v.s.names[name]
+		return d != nil && d.keyed() && Durable{d}.table().get(l.Keys[name]).id == 0 && d.changedSince(l.Keys[name], l.ID)
+	})
+}
+
 // Missing returns those of some durables and outlets that the store does not have. Without names, it looks for retention.
-// takes reports whether the store has one of them.
-func (v Store) Missing(durables []string) (missing []string, takes bool) {
+func (v Store) Missing(durables []string) (missing []string) {
 	if len(durables) == 0 {
 		durables = []string{statefile.RetainedName}
 	}
@@ -62,7 +69,7 @@ func (v Store) Missing(durables []string) (missing []string, takes bool) {
 			missing = append(missing, name)
 		}
 	}
-	return missing, len(missing) < len(durables)
+	return missing
 }
 
 // KeysOf returns the keys that a message of a batch has in the keyed ones of some durables.

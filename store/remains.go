@@ -26,6 +26,7 @@ type remainingDurable struct {
 	pending durable.Pending
 	keys    map[message.ID]string // of the messages that are cut off
 	deleted []LostMessage
+	changed map[string]bool // the keys of both
 }
 
 // ReadRemains reads a whole state. cut has a function for each store that the caller asks for. It reports whether an id is cut off.
@@ -45,7 +46,7 @@ func ReadRemains(in io.Reader, cut map[string]func(message.ID) bool) (map[string
 				all[r.Name] = s
 			}
 		case *statefile.Durable:
-			d := &remainingDurable{Remains: stores[r.Store], name: r.Name, keys: map[message.ID]string{}}
+			d := &remainingDurable{Remains: stores[r.Store], name: r.Name, keys: map[message.ID]string{}, changed: map[string]bool{}}
 			if durables, d.durables = append(durables, d), append(d.durables, d); r.Matcher != "" {
 				d.matcher, err = message.ParseMatcher(r.Matcher)
 			}
@@ -72,11 +73,13 @@ func (d *remainingDurable) loadKeys(p *statefile.Page) error {
 	}
 	in := decoder{b: p.Value}
 	for len(in.b) > 0 && !in.failed {
-		switch key, e := in.text(), (entry{message.ID(in.uint64()), in.uint64(), in.int(1) == 1}); {
-		case !d.cut(e.id):
-		case e.deleted:
+		key, e := in.text(), entry{message.ID(in.uint64()), in.uint64(), in.int(1) == 1}
+		if !d.cut(e.id) {
+			continue
+		}
+		if d.changed[key] = true; e.deleted {
 			d.deleted = append(d.deleted, LostMessage{ID: e.id, Durables: []string{d.name}, Keys: map[string]string{d.name: key}, Deleted: true})
-		default:
+		} else {
 			d.keys[e.id] = key
 		}
 	}
@@ -120,6 +123,11 @@ func (r *Remains) Deletions() (list []LostMessage) {
 	}
 	slices.SortFunc(list, func(a, b LostMessage) int { return cmp.Compare(a.ID, b.ID) })
 	return list
+}
+
+// Changed reports whether a value or a deletion of a key is cut off.
+func (r *Remains) Changed(durable, key string) bool {
+	return slices.ContainsFunc(r.durables, func(d *remainingDurable) bool { return d.name == durable && d.changed[key] })
 }
 
 // Retains reports whether retention has kept a message.

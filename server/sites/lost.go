@@ -10,6 +10,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
@@ -36,6 +37,9 @@ type siteStates struct {
 	Bad        []string           `json:"bad"`
 }
 
+// onlyExported is the way to the messages that a cluster has lost without the promotion of a whole site.
+const onlyExported = "after site promote --cluster or force-quorum, perdure status names the files of the old servers, and perdure state export prints them"
+
 func (s *Sites) onSiteStates(ctx context.Context, cluster string) (a siteStates, err error) {
 	v := s.Realm.View()
 	if v == nil {
@@ -54,6 +58,11 @@ func (s *Sites) onSiteStates(ctx context.Context, cluster string) (a siteStates,
 		}
 	}
 	a.Bad = bad
+	for _, f := range s.States.Old()[cluster] {
+		if states.IsOfMissing(f.File) && !states.IsLossless(f.File) {
+			a.Bad = append(a.Bad, f.File+" is not from the promotion of a whole site; "+onlyExported)
+		}
+	}
 	return a, nil
 }
 
@@ -127,7 +136,8 @@ func (s *Sites) SiteLost(m *perdurepb.SiteLostRequest, stream perdurepb.Admin_Si
 	v := s.Realm.View()
 	switch newest := v.Promotions.Number(); {
 	case newest == 0:
-		return fault.SiteRefused("no site of the realm was promoted, as far as server %s knows, so no site has lost messages", s.Process.Name)
+		return fault.SiteRefused("no site of the realm was promoted, as far as server %s knows, so no site has lost messages; %s",
+			s.Process.Name, onlyExported)
 	case m.GetPromotion() > newest:
 		return fault.SiteRefused("there is no promotion %d; the newest one has the number %d", m.GetPromotion(), newest)
 	}
@@ -152,6 +162,8 @@ type lostExport struct {
 	promotion uint64            // whose losses it sends
 	leaders   map[string]uint64 // the ids of servers, by the names of the stores that the realm has
 	notes     []string
+	blind     bool  // a later promotion may have lost changes of keys, and its states are not there yet
+	unsure    int   // values that are left out, because their map has forgotten deletions
 	failed    error // if the file is not the reason
 }
 
@@ -187,6 +199,7 @@ func (x *lostExport) run(ctx context.Context) error {
 			return err
 		}
 	}
+	x.blind = len(warnings) > 0 && x.promotion < x.view.Promotions.Number()
 	plan := planLost(kept, present)
 	for len(plan) > 0 && !x.selects(plan[0].keptState) {
 		plan = plan[1:]
@@ -209,7 +222,12 @@ func (x *lostExport) run(ctx context.Context) error {
 		x.note("perdure cluster recover needs level 2, which perdure realm upgrade brings; " +
 			"until then, each import of these messages sends them to all durables and links")
 	}
-	return x.send(&perdurepb.SiteLostResponse{Notes: x.notes})
+	last := &perdurepb.SiteLostResponse{Notes: x.notes}
+	if x.unsure > 0 {
+		last.Warnings = []string{fmt.Sprintf("the maps do not remember whether the keys of %s were deleted since the promotion, so these are left out; "+
+			"perdure state export prints them from the files that perdure status names", usertext.Count(uint64(x.unsure), "lost value"))}
+	}
+	return x.send(last)
 }
 
 // findStates asks all servers for the states that they have set aside, and chooses the promotion. The warnings say why these may not be all.

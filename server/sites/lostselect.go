@@ -35,12 +35,16 @@ type lacksQuestion struct {
 type lacksAnswer struct {
 	Lost    []store.LostMessage `json:"lost"`
 	Missing []string            `json:"missing"`
+	Unsure  int                 `json:"unsure"` // see store.Store.Unsure
 }
 
 func (s *Sites) onSiteLacks(ctx context.Context, q lacksQuestion) (a lacksAnswer, err error) {
 	missing := map[string]bool{}
 	leads, err := s.onLeader(ctx, s.Realm.View(), q.Store, func(st store.Store) {
 		for _, l := range q.Lost {
+			if st.Unsure(l) {
+				a.Unsure++
+			}
 			var lacks bool
 			if l.Durables, lacks = st.Lacks(l); lacks {
 				a.Lost = append(a.Lost, l)
@@ -55,9 +59,9 @@ func (s *Sites) onSiteLacks(ctx context.Context, q lacksQuestion) (a lacksAnswer
 	return a, err
 }
 
-// noteMissing adds the durables and outlets that a store does not have to a set, in words. It reports whether the store has any.
+// noteMissing adds the durables and outlets that a store does not have to a set, in words. It reports whether the store has all.
 func noteMissing(set map[string]bool, st store.Store, durables []string) bool {
-	missing, takes := st.Missing(durables)
+	missing := st.Missing(durables)
 	for _, name := range missing {
 		if to, ok := strings.CutPrefix(name, statefile.OutletPrefix); ok {
 			set["a link to "+to] = true
@@ -67,7 +71,7 @@ func noteMissing(set map[string]bool, st store.Store, durables []string) bool {
 			set["durable "+name] = true
 		}
 	}
-	return takes
+	return len(missing) == 0
 }
 
 // onSiteCrossed returns the positions of a source at the destinations whose clusters this server leads.
@@ -144,6 +148,14 @@ func (x *selection) hasCrossed(ctx context.Context, outlet string, id message.ID
 }
 
 func (x *selection) add(ctx context.Context, l store.LostMessage) error {
+	if len(l.Keys) > 0 { // a recovery would give this change a newer id than one that a later promotion has lost
+		l.Durables = slices.DeleteFunc(l.Durables, func(name string) bool {
+			return slices.ContainsFunc(x.later, func(r *store.Remains) bool { return r.Changed(name, l.Keys[name]) })
+		})
+		if x.blind || len(l.Durables) == 0 {
+			return nil
+		}
+	}
 	x.lost, x.asked = append(x.lost, l), x.asked+100
 	for _, name := range l.Durables {
 		x.asked += 2*len(name) + len(l.Keys[name]) + 10
@@ -210,6 +222,7 @@ func (x *selection) lacking(ctx context.Context) ([]store.LostMessage, error) {
 		return nil, x.fail(fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "the export is incomplete, because the leader of store %s does not answer: %v; try again",
 			x.name, fault.Plain(err)))
 	}
+	x.unsure += a.Unsure
 	for _, what := range a.Missing {
 		x.note("store %s lacks %s, for which the old site had kept messages; add that before you recover them", x.name, what)
 	}

@@ -150,7 +150,8 @@ func (r *recovery) store(ctx context.Context, from int) (next int, err error) {
 	return next, nil
 }
 
-// sort groups the messages between two positions that the store lacks. unwanted has those that nothing in the store would keep.
+// sort groups the messages between two positions that the store lacks. unwanted has those for a durable or a link
+// that it does not have. They wait as a whole, because the store recovers each message only once.
 func (r *recovery) sort(st store.Store, from, to int) (posts []*recoveredPost, unwanted []int) {
 	var p *recoveredPost
 	for i := from; i < to; i++ {

@@ -45,6 +45,11 @@ func IsOfSite(file string) bool {
 	return match != nil && match[1] != ""
 }
 
+var missingFile = regexp.MustCompile(`\.before-epoch-[0-9]+\.state\.set-aside$`)
+
+// IsOfMissing reports whether a file has a name of FileSetAside.
+func IsOfMissing(file string) bool { return missingFile.MatchString(file) }
+
 func fileAside(cluster, service, which string) string {
 	return fileStem(cluster, service, len(which)+len(setAsideSuffix)) + which + stateSuffix + setAsideSuffix
 }
