@@ -384,6 +384,36 @@ func testWayBackFindsMovedStores(t *testing.T) {
 	}
 }
 
+// The promotion undoes the move of a store out of a cluster without sites, which still has the earlier messages.
+func TestWayBackLeavesOutAStoreWithoutAFork(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		const b = "{name: b, endpoint: true, durables: [{name: d, type: standard}]}, "
+		w := openWayBack(t, "{name: p}", "  - {name: local, services: [{name: l, server: e1}], stores: ["+b+"{name: r}]}\n", "")
+		w.pub("b", "b1")
+		w.part()
+		for _, c := range []string{"main", "local"} {
+			must(w.c.Admin().SuspendCluster(w.ctx(), c))
+		}
+		must(w.c.Admin().ApplyRealm(w.ctx(), []byte(strings.NewReplacer(b, "", "{name: p}", b+"{name: p}").Replace(w.document)), ""))
+		w.until("main is resumed", func() bool { return w.c.Admin().ResumeCluster(w.ctx(), "main") == nil })
+		w.pub("b", "b2")
+		w.lose("west")
+		w.cut(nil)
+		time.Sleep(30 * time.Second)
+		report, err := w.c.Admin().LostMessages(w.ctx(), client.LostQuery{Cluster: "local"}, func(l *client.LostMessage) error {
+			return fmt.Errorf("it offers %s", l.Message.Key)
+		})
+		if w.check(err); !strings.Contains(fmt.Sprint(report.Warnings), "store b is left out") {
+			t.Errorf("the report is %+v", *report)
+		}
+		status := must(w.nodes["e1"].admin.Status(w.ctx(), &perdurepb.StatusRequest{})).String()
+		if !strings.Contains(status, "recover local stores them, perdure site lost main") {
+			t.Errorf("the status does not name both clusters before the discard: %s", status)
+		}
+	})
+}
+
 // An import and the log of a table have got further than the promoted site.
 func TestProgressIsCheckedAfterAPromotion(t *testing.T) {
 	t.Parallel()

@@ -54,10 +54,12 @@ func (rep *Reporter) oldState(part string, f states.OldState) *perdurepb.OldStat
 // waysBack says what an operator can do with a file that was set aside.
 func (rep *Reporter) waysBack(part, file string) string {
 	name, _, _ := strings.Cut(part, "/")
-	v, home := rep.Realm.View(), name
+	v, home, homes := rep.Realm.View(), name, map[string]bool{}
 	for _, store := range rep.States.StoresOf(file) {
-		if c, _ := v.StoreNamed(store); c != nil && c.Defined() != name { // the realm has lost a move
-			home = c.Defined()
+		if c, _ := v.StoreNamed(store); c == nil || c.Defined() == name {
+			homes[name] = true
+		} else { // the store has moved, or the realm has lost its move
+			home, homes[c.Defined()] = c.Defined(), true
 		}
 	}
 	if states.IsOfBehind(file) {
@@ -65,8 +67,15 @@ func (rep *Reporter) waysBack(part, file string) string {
 			"perdure cluster discard " + name + " deletes the file"
 	}
 	if states.IsOfSite(file) || home != name && v.Promotions.Number() > 0 {
-		return fmt.Sprintf("perdure site lost %s exports those that the promotion has lost, perdure cluster recover %[1]s stores them, "+
-			"perdure cluster discard %s deletes the file", home, name)
+		homes[home] = true
+		ways, which := "", ""
+		if n := states.PromotionOf(file); n != 0 && n < v.Promotions.Number() {
+			which = fmt.Sprint(" --promotion ", n)
+		}
+		for _, cluster := range slices.Sorted(maps.Keys(homes)) { // each command reads only the stores that its cluster has now
+			ways += fmt.Sprintf("perdure site lost %s exports those that the promotion has lost, perdure cluster recover %[1]s stores them, ", cluster+which)
+		}
+		return ways + "perdure cluster discard " + name + " deletes the file"
 	}
 	load := func(cluster string) string {
 		return fmt.Sprintf("perdure cluster load %s --from-server %s %s --replace", cluster, rep.Process.Name, file)

@@ -194,12 +194,12 @@ func (x *lostExport) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if len(warnings) > 0 {
+	x.blind = len(warnings) > 0 && x.promotion < x.view.Promotions.Number()
+	if warnings = append(warnings, x.dropUnforked(kept, present)...); len(warnings) > 0 {
 		if err := x.send(&perdurepb.SiteLostResponse{Warnings: warnings}); err != nil {
 			return err
 		}
 	}
-	x.blind = len(warnings) > 0 && x.promotion < x.view.Promotions.Number()
 	plan := planLost(kept, present)
 	for len(plan) > 0 && !x.selects(plan[0].keptState) {
 		plan = plan[1:]
@@ -356,6 +356,24 @@ func (x *lostExport) presentForks(ctx context.Context, kept []keptState) (map[st
 		}
 	}
 	return present, nil
+}
+
+// dropUnforked removes the stores from present that no promotion has forked since their states, and returns a warning for each.
+// Such a store was moving from or to a cluster without sites. Its ids do not tell what it shares with a state, or which value is newer.
+func (x *lostExport) dropUnforked(kept []keptState, present map[string][]store.Fork) (warnings []string) {
+	found := mostAdvanced(kept)
+	for _, name := range slices.Sorted(maps.Keys(present)) {
+		c, _ := x.view.StoreNamed(name)
+		i := slices.IndexFunc(found[name], func(st storeIn) bool {
+			return x.selects(st.keptState) && st.Messages > 0 && st.LastID > presentHistory(present[name]).last
+		})
+		if c != nil && !c.HasSites() && i >= 0 {
+			delete(present, name)
+			warnings = append(warnings, fmt.Sprintf("store %s is left out: its cluster %s has no sites, so ids do not tell which messages it lacks; "+
+				"compare it with perdure state export --store %[1]s of the file %[3]s on server %s", name, c.Name, found[name][i].File, found[name][i].server))
+		}
+	}
+	return warnings
 }
 
 // askAll returns the answers of the realm's servers, by their ids.

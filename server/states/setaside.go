@@ -45,6 +45,14 @@ func IsOfSite(file string) bool {
 	return match != nil && match[1] != ""
 }
 
+// PromotionOf returns the promotion in a name of FileOfSite, or 0.
+func PromotionOf(file string) (promotion uint64) {
+	if match := asideFile.FindStringSubmatch(file); match != nil {
+		promotion, _ = strconv.ParseUint(match[1], 10, 64) // a name with too many digits gets the greatest number
+	}
+	return promotion
+}
+
 var missingFile = regexp.MustCompile(`\.before-epoch-[0-9]+\.state\.set-aside$`)
 
 // IsOfMissing reports whether a file has a name of FileSetAside.
@@ -92,8 +100,7 @@ func (s *States) SiteStates() (list []SiteState, bad []string) {
 		return nil, []string{s.dir.failed("read the state directory", err).Text}
 	}
 	for _, e := range entries {
-		match := asideFile.FindStringSubmatch(e.Name())
-		if match == nil {
+		if !asideFile.MatchString(e.Name()) {
 			continue
 		}
 		f, err := s.openSaved(e.Name())
@@ -105,8 +112,7 @@ func (s *States) SiteStates() (list []SiteState, bad []string) {
 		for i := range f.manifest.Stores {
 			f.manifest.Stores[i].Durables = nil
 		}
-		promotion, _ := strconv.ParseUint(match[1], 10, 64) // a name with too many digits gets the greatest number
-		list = append(list, SiteState{f.name, promotion, f.manifest})
+		list = append(list, SiteState{f.name, PromotionOf(f.name), f.manifest})
 	}
 	return list, bad
 }
