@@ -66,6 +66,9 @@ func (j *Journal) open(replay func(Record, Position) error) error {
 			if n := len(whole); n > 0 {
 				s.next = whole[n-1].next
 			}
+			if n := len(whole); j.opts.Written > s.next && (s.number == 1 || n > 0 && whole[n-1].number+1 == s.number) {
+				return s.bad // it had records
+			}
 		}
 		// Only the last segment has no end, unless the machine lost power.
 		behind, err := j.judge(s, numbers[i+1:])

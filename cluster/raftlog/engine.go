@@ -193,6 +193,9 @@ func (e *Engine) openGone(known *registryCopy) (*Log, error) {
 
 // judge says why a recovered copy must have forgotten something, or "".
 func (e *Engine) judge(group uint64, v view) string {
+	if v.hole != 0 {
+		return fmt.Sprintf("the disk has lost the header of a record near entry %d", v.hole)
+	}
 	if v.applied > v.last {
 		return fmt.Sprintf("its state is of entry %d, and its log ends with entry %d", v.applied, v.last)
 	}

@@ -15,7 +15,7 @@ import (
 //   - The watermark notices a missing vote, and missing entries at the end.
 //   - A lost entry may have replaced one that is still there: see doubt.
 //
-// Any other copy has a hole, and does not open.
+// Any other copy has a hole, and is fenced. Its log ends before a hole that it has not applied: see shorten.go.
 
 // gap is a run of lost records.
 type gap struct {
@@ -78,7 +78,8 @@ func (s *journalShelf) lose(at journal.Position, records uint64) {
 		if n := uint64(len(h.entries)); n > 0 && h.base+n > last {
 			last, d.term = h.base+n-1, h.entries[n-1].term
 		}
-		if last > d.commit {
+		// Only an entry of a later term replaces one. It needs a hard state before it, so that takes two records.
+		if last > d.commit && (records > 1 || d.term == 0 || s.mu.hard[generation].term != d.term) {
 			h.doubts = append(h.doubts, d)
 		}
 	}

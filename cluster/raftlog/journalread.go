@@ -159,9 +159,7 @@ func (s *journalShelf) recover(generation uint32) (view, error) {
 		v.last++
 		v.terms.add(v.last, p.term)
 	}
-	if h.hole != 0 {
-		return v, &CorruptError{Index: v.last + 1, What: fmt.Sprintf("the log goes on with entry %d", h.hole)}
-	}
+	v.hole = h.hole
 	return v, nil
 }
 

@@ -18,6 +18,8 @@ import (
 
 // view is what is known of a copy without reading it.
 type view struct {
+	hole uint64 // an entry of which the opening knows too little, or 0
+
 	generation uint32
 	hard       hardState
 	conf       *pb.ConfState // of applied; never changed in place

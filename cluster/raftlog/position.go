@@ -1,6 +1,7 @@
 package raftlog
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -18,6 +19,7 @@ type placed struct {
 	term    uint64
 	kind    pb.EntryType
 	damaged bool
+	vague   bool // nothing proves its term, or that it was not replaced; the copy is fenced
 }
 
 // size returns about how many bytes an entry takes.
@@ -31,7 +33,7 @@ type hotEnd struct {
 	// During replay: entries that do not adjoin those in entries, up to index highest.
 	loose   map[uint64]placed
 	highest uint64
-	hole    uint64 // index of an entry that exists although one before it is missing
+	hole    uint64 // index of the first vague entry, or 0
 	doubts  []doubt
 }
 
@@ -139,30 +141,59 @@ func (h *hotEnd) end(index uint64) {
 // join completes the replay of a copy whose edge is known. It drops entries below the
 // first index. It also drops entries that had been overwritten by an entry which is
 // gone: their term is below that of an entry before them. If any other entry is
-// missing, and no gap explains that, there is a hole.
+// missing, and no gap explains that, there is a hole. It gets vague entries, so the entries around it stay.
 func (h *hotEnd) join(e edge, lost gaps) {
 	for i, p := range h.entries {
 		h.loosen(h.base+uint64(i), p)
 	}
 	h.base, h.entries = e.first, make([]placed, 0, len(h.loose))
 	term := e.termBefore
+	alone := len(e.conf.GetVoters()) == 1 && len(e.conf.GetLearners())+len(e.conf.GetVotersOutgoing()) == 0 // nobody replaces its entries
 	for {
-		p, ok := h.loose[h.base+uint64(len(h.entries))]
+		index := h.base + uint64(len(h.entries))
+		p, ok := h.loose[index]
 		if !ok || p.term < term {
 			p, ok = h.standIn(term, lost)
 		}
-		if !ok || h.mayBeReplaced(p) {
-			break
+		if !ok {
+			if !h.bridge(term) {
+				break
+			}
+			continue
 		}
-		h.entries, term = append(h.entries, p), p.term
-	}
-	last := h.base + uint64(len(h.entries))
-	for i, p := range h.loose {
-		if i >= last && p.term >= term && (h.hole == 0 || i < h.hole) {
-			h.hole = i
+		if !alone && h.mayBeReplaced(p) {
+			was := &h.entries[len(h.entries)-1]
+			was.damaged, was.vague, h.hole = true, true, cmp.Or(h.hole, index-1)
 		}
+		h.entries, term, alone = append(h.entries, p), p.term, alone && p.kind == pb.EntryNormal
 	}
 	h.loose, h.doubts = nil, nil
+}
+
+// widestBridge bounds the vague entries in a row. Behind a wider hole, the entries are given up.
+const widestBridge = 1 << 16
+
+// bridge adds vague entries up to the next loose one of at least a term. It reports false if there is none within reach.
+func (h *hotEnd) bridge(term uint64) bool {
+	index, next := h.base+uint64(len(h.entries)), uint64(0)
+	for i, p := range h.loose {
+		if i > index && p.term >= term && (next == 0 || i < next) {
+			next = i
+		}
+	}
+	if next == 0 {
+		return false
+	}
+	h.hole = cmp.Or(h.hole, index)
+	reaches, at := next-index <= widestBridge, h.loose[next].at
+	if !reaches {
+		next = index + 1
+	}
+	at.Length = 0 // no read finds an entry there
+	for range next - index {
+		h.entries = append(h.entries, placed{at: at, term: term, damaged: true, vague: true})
+	}
+	return reaches
 }
 
 // forget removes entries from the account.

@@ -445,7 +445,54 @@ func TestLostHeadersThatNothingExplainsFenceTheCopy(t *testing.T) {
 			if !errors.Is(openingOf(p.engine, 7), cluster.ErrMayHaveForgotten) || openingOf(p.engine, 8) != nil {
 				t.Errorf("the damaged copy: %v; the other one: %v", openingOf(p.engine, 7), openingOf(p.engine, 8))
 			}
+			l, err := p.engine.Open(7)
+			if err != nil {
+				t.Fatal(err)
+			}
+			behind, read := l.Behind()
+			if name == "the last entry" {
+				return
+			}
+			if data, err := read(last + 2); l.mu.last != last || behind.Hi != last+3 || err != nil || !bytes.Equal(data, pairEntry(last+2, 2).Data) {
+				t.Errorf("the log ends with %d, and has %v behind it: %q, %v", l.mu.last, behind, data, err)
+			}
 		})
+	}
+}
+
+// One lost record cannot have replaced an entry of a copy whose next term begins after it.
+func TestOneLostRecordFencesNoNeighbour(t *testing.T) {
+	p := newPair(t, Sync, Sync)
+	neighbour, err := p.engine.Create(8, Copy{ReplicaID: 1, Voters: []uint64{1, 2, 3}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for term := uint64(1); term <= 2; term++ {
+		neighbour.Append(cluster.Write{HardState: &pb.HardState{Term: &term}, Entries: []*pb.Entry{pairEntry(term, term)}}, nil)
+		neighbour.drain()
+		p.both(1, pairEntries, pairEntry(pairEntries+term, 1))
+	}
+	spoil(p.engineSubject, pairEntries+1, 0, 1)
+	p.Reopen()
+	if err := openingOf(p.engine, 8); err != nil {
+		t.Error(err)
+	}
+}
+
+// The newest segment has confirmed entries, and loses its first sector. An opening must not take it for one that was never written.
+func TestSegmentWithoutItsHeadStays(t *testing.T) {
+	p := newPair(t, Sync, Sync)
+	p.Reopen()
+	for i := range uint64(3) {
+		p.both(1, pairEntries, pairEntry(pairEntries+1+i, 1))
+	}
+	name := fmt.Sprintf("log/%s/%s/%016x.seg", dataDir, journalDir, placeOf(p.engineSubject, pairEntries+1).Segment)
+	if err := p.engine.Close(); err != nil {
+		t.Fatal(err)
+	}
+	rewrite(t, p.opts.FS, name, func(b []byte) []byte { clear(b[:512]); return b })
+	if _, err := Open(p.opts); !errors.Is(err, ErrCorrupt) {
+		t.Errorf("the opening: %v", err)
 	}
 }
 

@@ -88,7 +88,7 @@ func (l *Log) committed(index uint64) bool {
 func (l *Log) wanted(found *CorruptError) Wanted {
 	w := Wanted{Index: found.Index, Committed: l.committed(found.Index)}
 	r := found.record
-	if r == nil {
+	if r == nil || r.vague {
 		return w
 	}
 	if w.Term = r.term; r.at.Length != 0 { // see hotEnd.standIn
