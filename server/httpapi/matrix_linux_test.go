@@ -367,7 +367,11 @@ func (m *matrix) methods(ctx context.Context, idle *sync.WaitGroup, s sender) {
 				}
 			}
 			// The bodies of these never arrive, so an answer shows that the server has not waited for them.
-			check("oversized", cmp.Or(door, fmt.Sprintf("INVALID_ARGUMENT: .* the limit is %d;", r.first)), unended(ctx, announced(r.first+1)))
+			tooLarge := "INVALID_ARGUMENT"
+			if r.Name() == "RecoverMessages" { // its only request is a batch
+				tooLarge = "BATCH_TOO_LARGE"
+			}
+			check("oversized", cmp.Or(door, fmt.Sprintf("%s: .* the limit is %d;", tooLarge, r.first)), unended(ctx, announced(r.first+1)))
 			compressed := framed(bomb())
 			compressed[0] = 1
 			check("compressed", "^12 .*gzip", unended(ctx, compressed), "Grpc-Encoding", "gzip")
