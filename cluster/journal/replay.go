@@ -76,8 +76,15 @@ func (j *Journal) open(replay func(Record, Position) error) error {
 			return err
 		}
 		if known = max(known, behind); behind > s.next {
-			if !j.opts.SkipsDamage || behind <= proven {
+			if !j.opts.SkipsDamage {
 				return s.bad
+			}
+			if behind <= proven {
+				if err := j.skipEnd(s, numbers[i+1:], proven); err != nil {
+					return err
+				}
+				whole = append(whole, s)
+				continue
 			}
 			proven, i = behind, i-1 // read it again
 			continue
@@ -103,6 +110,26 @@ func (j *Journal) open(replay func(Record, Position) error) error {
 		}
 	}
 	return j.settle(whole, torn, numbers, known)
+}
+
+// skipEnd gives up the rest of a segment in which no further record is readable, not even its end. The next segment says how many
+// records that are. All below the sequence proven were on disk. skipEnd returns the damage if it cannot do that.
+func (j *Journal) skipEnd(s *scan, behind []uint64, proven uint64) error {
+	if !s.begun || s.doubt || len(behind) == 0 || behind[0] != s.number+1 {
+		return s.bad
+	}
+	next, err := j.scan(behind[0], 0)
+	if err != nil {
+		return err
+	}
+	if !next.begun || next.head.first <= s.next || next.head.first > proven {
+		return s.bad
+	}
+	s.found.cut(s.records)
+	s.found.add(foundRecord{Record{Kind: Lost, Index: next.head.first - s.next, Damaged: true}, Position{Segment: s.number, Offset: uint32(s.end)}})
+	s.records, s.next, s.chain, s.bad = s.records+1, next.head.first, next.head.chain^next.head.nonce, nil
+	s.resumed = &link{s.end, s.next, s.chain}
+	return nil
 }
 
 // goOn returns how a segment continues behind a record with damaged data, if the next

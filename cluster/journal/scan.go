@@ -57,6 +57,14 @@ func (f *found) add(r foundRecord) {
 	f.count++
 }
 
+// cut keeps the first n records.
+func (f *found) cut(n int) {
+	f.pieces, f.count = f.pieces[:(n+foundPiece-1)/foundPiece], n
+	if rest := n % foundPiece; rest != 0 {
+		f.pieces[len(f.pieces)-1] = f.pieces[len(f.pieces)-1][:rest]
+	}
+}
+
 // damaged reports whether the record at an offset was found with damaged data.
 func (f *found) damaged(offset int64) bool {
 	return slices.ContainsFunc(f.pieces, func(piece []foundRecord) bool {

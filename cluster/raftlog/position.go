@@ -167,6 +167,10 @@ func (h *hotEnd) join(e edge, lost gaps) {
 		}
 		h.entries, term, alone = append(h.entries, p), p.term, alone && p.kind == pb.EntryNormal
 	}
+	for len(lost) > 0 && h.base+uint64(len(h.entries)) <= e.applied { // the state has their effects
+		h.hole = cmp.Or(h.hole, h.base+uint64(len(h.entries)))
+		h.entries = append(h.entries, placed{at: lost[len(lost)-1].at, term: term, damaged: true, vague: true})
+	}
 	h.loose, h.doubts = nil, nil
 }
 

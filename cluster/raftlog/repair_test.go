@@ -479,6 +479,44 @@ func TestOneLostRecordFencesNoNeighbour(t *testing.T) {
 	}
 }
 
+// A whole hard state follows the lost last entry, and has committed it. The cluster must be able to continue from the rest.
+func TestLogWithoutItsLastEntryStaysUsable(t *testing.T) {
+	for _, applied := range []uint64{20, pairEntries} {
+		p := newPair(t, Sync, Sync)
+		p.checkpoint(applied, 1)
+		spoil(p.engineSubject, pairEntries, 0, 1)
+		if err := p.engine.Close(); err != nil {
+			t.Fatal(err)
+		}
+		p.open()
+		l, err := p.engine.Open(7)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if v := l.mu.view; l.MayHaveForgotten() == nil || v.last != max(applied, pairEntries-1) || v.hard.commit > v.last {
+			t.Errorf("with %d applied, the log is %+v", applied, v)
+		}
+	}
+}
+
+// Nobody needs the end mark of a segment.
+func TestDamagedEndMarkIsSkipped(t *testing.T) {
+	p := newPair(t, Sync, Sync)
+	index := uint64(1)
+	for placeOf(p.engineSubject, index+1).Segment == placeOf(p.engineSubject, 1).Segment {
+		index++
+	}
+	const header = 56
+	spoil(p.engineSubject, index, (header+int(placeOf(p.engineSubject, index).Length)+7)&^7, 1)
+	for range 2 {
+		p.Reopen()
+		if err := openingOf(p.engine, 7); err != nil || len(p.engine.journal.gaps) != 1 {
+			t.Fatal(err, p.engine.journal.gaps)
+		}
+	}
+	p.wantWholeAlone()
+}
+
 // The newest segment has confirmed entries, and loses its first sector. An opening must not take it for one that was never written.
 func TestSegmentWithoutItsHeadStays(t *testing.T) {
 	p := newPair(t, Sync, Sync)

@@ -32,7 +32,7 @@ func (e *Engine) shorten(known *registryCopy, v *view, damaged []*CorruptError) 
 		v.terms.cut(d.Index)
 		break
 	}
-	if was { // also after an append, because Pebble may have kept the higher commit index
+	if was || v.applied <= v.last { // the last entries may be lost; after an append, Pebble may have kept the higher commit index
 		v.hard.commit = min(v.hard.commit, v.last)
 	}
 	return err
