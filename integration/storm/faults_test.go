@@ -283,6 +283,7 @@ func move(u *turn) bool {
 	u.say("from %s to %s", from, to)
 	for _, name := range shuffled(u.rng, clusters) {
 		u.await("cluster "+name+" is resumed", func(ctx context.Context) error { return u.admin.ResumeCluster(ctx, name) })
+		u.resumed.Add(1)
 	}
 	has := func(cluster string) bool {
 		c := u.look(cluster)

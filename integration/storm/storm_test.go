@@ -89,6 +89,7 @@ type storm struct {
 	ledger   *ledger
 	tokens   [resources]token
 	ahead    atomic.Int64 // of the servers' wall clocks
+	resumed  atomic.Int32 // counts the ends of suspensions, which may be too short for a client to see
 	restored atomic.Bool  // a server has returned from an older copy of its directory
 	calm     token        // while a fault holds it, no other one begins
 	active   atomic.Int32 // the faults under way

@@ -63,17 +63,17 @@ func (s *storm) watchTimer(c *client.Client, p *client.Publisher, delay, ttl tim
 	began := time.Now()
 	r, err := p.Publish(s.ctx, (&message.Message{DeliverAfter: delay, TTL: ttl}).SetBool("timer", true))
 	var served time.Duration // at least so long, the cluster has had a leader and was not suspended
-	for confirmed := time.Now(); err == nil; {
+	for confirmed, resumed := time.Now(), s.resumed.Load(); err == nil; {
 		s.sleep(probeEvery)
 		if _, err = p.Publish(s.ctx, &message.Message{}); err != nil {
 			break
 		}
-		if gap := time.Since(confirmed); gap < probeEvery+probeEvery/2 {
+		if gap := time.Since(confirmed); gap < probeEvery+probeEvery/2 && s.resumed.Load() == resumed {
 			served += gap
 		} else {
 			served -= perOutage
 		}
-		confirmed = time.Now()
+		confirmed, resumed = time.Now(), s.resumed.Load()
 		d, err := c.Admin().Durable(s.ctx, timers, "waits")
 		passed, risky := time.Since(began), false
 		s.ledger.with(timers, func(b *book) {
