@@ -177,7 +177,8 @@ func (h *hotEnd) join(e edge, lost gaps) {
 // widestBridge bounds the vague entries in a row. Behind a wider hole, the entries are given up.
 const widestBridge = 1 << 16
 
-// bridge adds vague entries up to the next loose one of at least a term. It reports false if there is none within reach.
+// bridge fills a hole with vague entries. The hole ends at the next loose entry whose term is not below term.
+// bridge returns false if no such entry follows, or if the hole is too wide.
 func (h *hotEnd) bridge(term uint64) bool {
 	index, next := h.base+uint64(len(h.entries)), uint64(0)
 	for i, p := range h.loose {
