@@ -18,6 +18,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/perdure/perdure/internal/fleet"
 )
 
 // Node is one server of a fleet: its addresses, its directory and, while it
@@ -169,6 +171,7 @@ func (n *Node) signal(s syscall.Signal, meant bool) <-chan struct{} {
 	switch s {
 	case sigStop:
 		n.mu.paused = true
+		fleet.AwaitPause(n.mu.cmd.Process.Pid)
 	case sigCont:
 		n.mu.paused = false
 	}

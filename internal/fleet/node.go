@@ -137,6 +137,7 @@ func (n *Node) signal(s os.Signal, meant bool) (<-chan struct{}, error) {
 	switch s {
 	case pause:
 		n.mu.paused = true
+		AwaitPause(n.mu.cmd.Process.Pid)
 	case resume:
 		n.mu.paused = false
 	}

@@ -13,3 +13,6 @@ var pause, resume, terminate os.Signal = os.Interrupt, os.Interrupt, os.Kill
 
 // childAttributes returns the default attributes.
 func childAttributes() *syscall.SysProcAttr { return nil }
+
+// AwaitPause does nothing on this system.
+func AwaitPause(int) {}
