@@ -41,6 +41,7 @@ type Service struct {
 	Err      error         // why it does not run
 	Previous error         // why the previous attempt to start it failed
 	Waiting  string        // the condition for its start
+	Mending  bool          // that condition is the repair of an entry, and nothing else keeps its log out
 
 	*Progress
 }

@@ -117,7 +117,7 @@ func (r *Reconciler) wanted(v *catalog.View) (list, fresh []*hosted.Service) {
 			h.Reader.Store(s.Reader)
 			if h.Group == nil {
 				again := *h
-				again.Waiting, again.Err, again.Previous = "", nil, h.Err
+				again.Waiting, again.Mending, again.Err, again.Previous = "", false, nil, h.Err
 				again.Replica = r.Seats.Replica(h.Cluster, h.Seat)
 				again.Copy = datadir.CopyID(h.Cluster, again.Replica)
 				if again.Waiting = r.Realm.Held(v, c); again.Waiting != "" {
@@ -240,7 +240,7 @@ func (r *Reconciler) start(h *hosted.Service, c *catalog.ClusterView) {
 	if h.Err == nil && h.Waiting == "" {
 		h.Err = r.open(h, c)
 	}
-	if errors.Is(h.Err, raftlog.ErrRepairWaits) {
+	if h.Mending = errors.Is(h.Err, raftlog.ErrRepairWaits); h.Mending {
 		h.Waiting, h.Err = h.Err.Error(), nil
 	}
 	if h.Err != nil && !errors.Is(h.Err, repair.ErrLate) && (h.Previous == nil || h.Previous.Error() != h.Err.Error()) {

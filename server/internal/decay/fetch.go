@@ -172,7 +172,7 @@ func (m *Mender) find(q plea) (l loan) {
 		for _, id := range m.Engines.Of(d, q.Cluster) {
 			at := slices.IndexFunc(here, func(h *hosted.Service) bool { return q.Member && h.Copy == id && h.Epoch == q.Epoch })
 			runs := at >= 0 && here[at].Running()
-			kin := runs || at >= 0 && m.keptHistory(here[at])
+			kin := runs || at >= 0 && (here[at].Mending || m.keptHistory(here[at])) // all members may wait for each other
 			log, err := m.Engines.Log(d, id)
 			if err == nil {
 				l.Whole, err = log.Lend(q.Wanted, kin)
