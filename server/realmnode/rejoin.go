@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/internal/eventlog"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/datadir"
@@ -56,7 +57,7 @@ func (n *Node) rejoin(ctx context.Context, why error) error {
 			if _, replica, err := n.heldReplica(); replica == 0 && err == nil {
 				wait = time.Hour // until the view changes
 			}
-		case len(n.others()) == 0 && n.Engines.Astray(datadir.RealmMode, n.copyNumber(n.replica())):
+		case len(n.others()) == 0 && (errors.Is(why, cluster.ErrMayHaveForgotten) || n.Engines.Astray(datadir.RealmMode, n.copyNumber(n.replica()))):
 			return n.cannotReturn(ctx, why)
 		case len(n.others()) == 0:
 			return why
