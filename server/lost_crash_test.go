@@ -226,21 +226,65 @@ func TestNewEpochKeepsMessagesThatAFencedReplicaHas(t *testing.T) {
 }
 
 func TestUnappliedEntriesAreRepairedAfterACrash(t *testing.T) {
-	t.Parallel()
-	testnet.Bubble(t, func(t *testing.T) {
-		r := newLostRig(t, 3)
-		r.fillAndKill()
-		for i, n := range r.nodes {
-			r.check(must(bitrot.Publishes(n.config.Data))[1+i].Flip([]int{9, bitrot.Header + 9, bitrot.Header + 9}[i]))
-			r.reopen(i)
-		}
-		r.want("after the start", must(r.receive("mover", client.Durable("d"))), "a", "b", doomed, "d", "e", "f", "g")
-		for _, n := range r.nodes {
-			if h := n.services.All()[0]; h.Replica != h.Seat || h.Epoch != 0 {
-				t.Errorf("server %s has a new replica", n.config.Name)
-			}
-		}
-	})
+	flip := func(at ...int) func(int, []bitrot.Record) error {
+		return func(server int, records []bitrot.Record) error { return records[1+server].Flip(at[server]) }
+	}
+	for name, damage := range map[string]func(server int, records []bitrot.Record) error{
+		"one header":                          flip(9, bitrot.Header+9, bitrot.Header+9),
+		"all servers wait for another header": flip(9, 9, 9),
+		"the headers of all segments":         func(_ int, records []bitrot.Record) error { return bitrot.Record{File: records[0].File}.Flip(28) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			testnet.Bubble(t, func(t *testing.T) {
+				r := newLostRig(t, 3)
+				r.fillAndKill()
+				for i, n := range r.nodes {
+					r.check(damage(i, must(bitrot.Publishes(n.config.Data))))
+					r.reopen(i)
+				}
+				r.want("after the start", must(r.receive("mover", client.Durable("d"))), "a", "b", doomed, "d", "e", "f", "g")
+				time.Sleep(time.Minute)
+				for _, n := range r.nodes {
+					if h := n.services.All()[0]; !h.Running() || h.Replica != h.Seat || h.Epoch != 0 {
+						t.Errorf("server %s has a new replica", n.config.Name)
+					}
+				}
+			})
+		})
+	}
+}
+
+// The entry that has loaded the state of an epoch has no whole copy. The file of that state is still there.
+func TestForceQuorumLoadsALostBeginningAgain(t *testing.T) {
+	for _, servers := range []int{1, 3} {
+		t.Run(fmt.Sprint(servers), func(t *testing.T) {
+			t.Parallel()
+			testnet.Bubble(t, func(t *testing.T) {
+				r := newLostRig(t, servers)
+				r.publish("mover", "a", doomed, "b", "c")
+				kill(t, r.nodes...)
+				for i, n := range r.nodes {
+					r.check(must(bitrot.Publishes(n.config.Data))[3].Flip(bitrot.Header + 9))
+					r.reopen(i)
+				}
+				r.force()
+				r.nodes[0].until("the realm knows that the epoch has its state", func() bool { return r.nodes[0].realm.View().Cluster("main").StateHash == "" })
+				first := must(r.c.Publish(r.ctx, "mover", &message.Message{Body: []byte("d")})).ID
+				kill(t, r.nodes...)
+				for i, n := range r.nodes {
+					r.spoil(n)
+					r.reopen(i)
+				}
+				r.force()
+				if id := must(r.c.Publish(r.ctx, "mover", &message.Message{Body: []byte("new")})).ID; id <= first {
+					t.Errorf("a new message has the id %v, and an earlier one %v", id, first)
+				}
+				r.want("after the command", must(r.receive("mover", client.Durable("d"))), "a", doomed, "b", "new")
+				r.want("behind the damage", takeBehind(t, r.nodes[0]), "d")
+			})
+		})
+	}
 }
 
 func TestDamagedPagesAreReported(t *testing.T) {
@@ -279,5 +323,21 @@ func TestDamagedPagesAreReported(t *testing.T) {
 		d.awaitProblem("")
 		d.lead(2)
 		d.wantDelivery()
+	})
+}
+
+// The only server cannot know what it had promised before its crash. The status names the way out.
+func TestStatusNamesTheWayOutOfAFencedRealm(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		r := newLostRig(t, 1)
+		r.fillAndKill()
+		r.check(bitrot.Record{File: filepath.Join(r.nodes[0].config.Data, "sync", "watermark.recent")}.Flip(9))
+		r.reopen(0)
+		r.nodes[0].until("the status advises force-quorum", func() bool {
+			time.Sleep(time.Second)
+			e, err := health.Examine(r.ctx, r.c)
+			return err == nil && strings.Contains(fmt.Sprintf("%+v", e), "run perdure realm force-quorum")
+		})
 	})
 }

@@ -66,12 +66,13 @@ func (l *Log) Lengthen() {
 	}
 }
 
-func (l *Log) shortened() bool { return strings.Contains(l.forgotten(), shortened) }
+// Shortened reports whether the log of a fenced copy has ended before a damaged entry.
+func (l *Log) Shortened() bool { return strings.Contains(l.forgotten(), shortened) }
 
 // Behind returns the entries that the disk has behind the end of a shortened log, from the damaged one on. The next append
 // deletes them. read returns the data of such an entry, or nil for a damaged one.
 func (l *Log) Behind() (entries cluster.Range, read func(index uint64) ([]byte, error)) {
-	if !l.shortened() {
+	if !l.Shortened() {
 		return cluster.Range{}, nil
 	}
 	last, _ := l.LastIndex() // it never fails

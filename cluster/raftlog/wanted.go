@@ -59,7 +59,7 @@ func (w Wanted) Accepts(c *Whole) bool {
 func (l *Log) Lend(w Wanted, kin bool) (*Whole, error) {
 	committed := l.committed(w.Index) // before the read: an entry that is not committed may be replaced
 	e, err := l.entry(w.Index)
-	if errors.Is(err, raft.ErrUnavailable) && l.shortened() {
+	if errors.Is(err, raft.ErrUnavailable) && l.Shortened() {
 		e, err = l.behind(w.Index)
 	}
 	if found := l.repairable(err); found != nil {

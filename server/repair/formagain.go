@@ -144,9 +144,18 @@ func (rp *Repairer) beginEpoch(ctx context.Context, v *catalog.View, c *catalog.
 			logger.Warn("the data of a service is damaged; the next one is tried", "service", from.Name, "err", saved.Damaged)
 			continue
 		}
+		if saved.Unloaded {
+			holder, first, err := rp.askForBeginning(ctx, c, members)
+			if err != nil {
+				return fmt.Sprintf("server %s has not offered the state with which epoch %d began: %v", holder.ServerName, c.Epoch, err)
+			}
+			if holder != nil {
+				from, saved = holder, first
+			}
+		}
 		next.StateHash, next.Suspended, saves = saved.StateHash, saved.Suspended, true
 		copying, cancel := withReserve(ctx)
-		err = rp.copyState(copying, c, m.Seat, saved, missing)
+		err = rp.copyState(copying, c, from.ReplicaID, saved, missing)
 		cancel()
 		if err != nil && !slices.ContainsFunc(c.Services, func(svc catalog.ServiceView) bool { return svc.ServerID == from.ServerID }) {
 			return fmt.Sprintf("no server of the next epoch has the state of service %s yet: %v", from.Name, err)

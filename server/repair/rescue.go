@@ -36,6 +36,8 @@ type rescue struct {
 	End bool `json:"end,omitempty"`
 	// Behind goes with End. The next epoch has the entries up to Held, so the server sets the messages of later ones aside.
 	Behind bool `json:"behind,omitempty"`
+	// Beginning goes with End. It asks for the state with which the present epoch began, if the server has its file.
+	Beginning bool `json:"beginning,omitempty"`
 	// Doubt says that a later leader may have replaced the entries after Held: see doubt.go.
 	Doubt bool   `json:"doubt,omitempty"`
 	Held  uint64 `json:"held,omitempty,string"`
@@ -48,6 +50,8 @@ type rescued struct {
 	// saved for an earlier epoch.
 	File      string `json:"file,omitempty"`
 	Suspended bool   `json:"suspended,omitempty"` // the cluster was
+	// Unloaded says that damage ends the log before any load. So the saved state lacks the messages with which the epoch began.
+	Unloaded bool `json:"unloaded,omitempty"`
 	// Damaged says why the state can never be saved. After any other error it may be saved
 	// later.
 	Damaged string `json:"damaged,omitempty"`
@@ -88,6 +92,21 @@ func (rp *Repairer) askForState(ctx context.Context, c *catalog.ClusterView, mem
 	return rescueCall.Ask(ctx, rp.Peers, c.Service(m.Seat).ServerID, m)
 }
 
+// askForBeginning finds the state with which the present epoch of a cluster began, and the service whose server has it.
+// It returns nil if no server has it.
+func (rp *Repairer) askForBeginning(ctx context.Context, c *catalog.ClusterView, members map[uint64]recovery.Member) (*catalog.ServiceView, rescued, error) {
+	for _, svc := range c.Present() {
+		if _, there := members[svc.ReplicaID]; !there {
+			continue
+		}
+		saved, err := rescueCall.Ask(ctx, rp.Peers, svc.ServerID, rescue{Cluster: c.ID, Epoch: c.Epoch, Seat: svc.ReplicaID, End: true, Beginning: true})
+		if err != nil || saved.File != "" {
+			return &svc, saved, err
+		}
+	}
+	return nil, rescued{}, nil
+}
+
 // onRescue answers a server that has a cluster formed again.
 func (rp *Repairer) onRescue(ctx context.Context, m rescue) (rescued, error) {
 	c := rp.Realm.View().ClusterByID(m.Cluster)
@@ -97,6 +116,10 @@ func (rp *Repairer) onRescue(ctx context.Context, m rescue) (rescued, error) {
 	h, err := rp.retireReplica(ctx, c, m.Seat)
 	if err != nil {
 		return rescued{}, err
+	}
+	if m.End && m.Beginning {
+		file, hash, err := rp.States.Unload(c.Name, c.Epoch)
+		return rescued{File: file, StateHash: hash}, err
 	}
 	if m.End {
 		if log, err := rp.Engines.Log(h.Durability, h.Copy); err == nil && m.Behind {
@@ -125,6 +148,7 @@ func (rp *Repairer) onRescue(ctx context.Context, m rescue) (rescued, error) {
 		stores := 0
 		if err := h.Group.Do(ctx, func(cluster.Now) {
 			stores, saved.Suspended = len(h.Machine.Stats()), h.Machine.Suspended()
+			saved.Unloaded = c.Epoch > 0 && h.Machine.LastLoad() == 0 && h.Log.Shortened()
 		}); err != nil || stores == 0 { // without stores there is nothing to save
 			return err
 		}
@@ -188,7 +212,7 @@ func (rp *Repairer) aloneFor(ctx context.Context, c *catalog.ClusterView, h *hos
 		return err
 	}
 	alone := *h
-	alone.Group, alone.Machine, alone.Progress = g, svc, new(hosted.Progress)
+	alone.Group, alone.Machine, alone.Log, alone.Progress = g, svc, log, new(hosted.Progress)
 	return f(&alone)
 }
 
