@@ -343,6 +343,7 @@ func (j *Journal) drop(gone *segment) error {
 	if err := s.file.Close(); err != nil {
 		return fmt.Errorf("journal: close %s: %w", s.name, err)
 	}
+	j.dropHead(number)
 	return j.recycle(s.name)
 }
 

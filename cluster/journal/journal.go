@@ -64,6 +64,7 @@ type Options struct {
 	Bare []Kind
 	// SkipsDamage lets Open continue behind damaged headers of records that were on disk. In place of these
 	// records, replay gets one of kind Lost. The caller must be able to tell whether it needs them.
+	// Open also repairs the header of a segment then.
 	SkipsDamage bool
 	// Written is a result of [Journal.Stable], or of [Journal.Next] if the machine has not stopped since. The records
 	// below it were written whole. So Open takes a bad one for damage, also if no later record says so.
@@ -95,6 +96,7 @@ type Journal struct {
 	next    atomic.Uint64 // the system has every record below this sequence
 	known   uint64        // a record on disk says that every record below this one is on disk; syncs is held
 	syncs   sync.Mutex    // held while files are synced or closed
+	mended  []uint64      // see Mended
 
 	write struct {
 		sync.Mutex
@@ -125,6 +127,7 @@ type Journal struct {
 type segment struct {
 	number uint64
 	nonce  uint32 // of the opening that made it
+	head   head   // as Open has found it; zero if it is damaged, or if the segment is newer
 	name   string
 	file   vfs.File
 	size   int64  // up to its last record
@@ -333,6 +336,7 @@ func (j *Journal) roll() error {
 	w.chain ^= j.opts.Nonce
 	s.nonce = j.opts.Nonce
 	h := head{number: s.number, first: w.next, chain: w.chain, nonce: j.opts.Nonce, stable: j.stable.Load()}
+	j.keepHead(h)
 	w.cur, w.buf = s, h.append(w.buf)
 	w.size += segmentHeader
 	j.current.Store(s.number)

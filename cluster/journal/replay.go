@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -15,7 +16,7 @@ import (
 // a new segment.
 //
 // A record with damaged data is passed without its data. Any other damage is a
-// CorruptError, unless Options.SkipsDamage covers it. Then Open has changed nothing.
+// CorruptError, unless Options.SkipsDamage covers it. Then Open has removed nothing.
 func Open(opts Options, replay func(Record, Position) error) (*Journal, error) {
 	if err := opts.prepare(); err != nil {
 		return nil, err
@@ -33,7 +34,7 @@ func Open(opts Options, replay func(Record, Position) error) (*Journal, error) {
 }
 
 func (j *Journal) open(replay func(Record, Position) error) error {
-	numbers, err := j.list()
+	numbers, heads, err := j.list()
 	if err != nil {
 		return err
 	}
@@ -109,7 +110,11 @@ func (j *Journal) open(replay func(Record, Position) error) error {
 			return err
 		}
 	}
-	return j.settle(whole, torn, numbers, known)
+	if err := j.settle(whole, torn, numbers, known); err != nil {
+		return err
+	}
+	j.tidyHeads(heads)
+	return nil
 }
 
 // skipEnd gives up the rest of a segment in which no further record is readable, not even its end. The next segment says how many
@@ -159,14 +164,11 @@ func (j *Journal) floor(numbers []uint64) (some bool, rest []uint64, err error) 
 			return false, nil, fmt.Errorf("journal: open %s: %w", s.name, err)
 		}
 		s.size = info.Size()
-		b := make([]byte, segmentHeader)
-		if err := readUpTo(s.name, s.file, b, 0); err != nil {
+		// Without a header, reads from the segment fail their checks.
+		if s.head, err = j.readHead(s, math.MaxUint64); err != nil {
 			return false, nil, err
 		}
-		// If the header is damaged, h is zero, and reads from the segment fail their
-		// checks.
-		h, _ := parseHead(b)
-		s.nonce = h.nonce
+		s.nonce = s.head.nonce
 	}
 	return n > 0, numbers[n:], nil
 }
@@ -185,22 +187,23 @@ func (j *Journal) openSegment(number uint64) (*segment, error) {
 	return s, nil
 }
 
-// list returns the numbers of the segments, ascending, and notes the spares.
-func (j *Journal) list() ([]uint64, error) {
+// list returns the numbers of the segments, ascending, and those of the copies of headers. It notes the spares.
+func (j *Journal) list() (numbers, heads []uint64, err error) {
 	names, err := j.opts.FS.List(j.opts.Dir)
 	if err != nil {
-		return nil, fmt.Errorf("journal: list %s: %w", j.opts.Dir, err)
+		return nil, nil, fmt.Errorf("journal: list %s: %w", j.opts.Dir, err)
 	}
-	var numbers []uint64
 	f := &j.files
 	for _, name := range names {
 		if n, ok := numberOf(name, segmentSuffix); ok {
 			numbers = append(numbers, n)
 			f.last = max(f.last, n)
+		} else if n, ok := numberOf(name, headSuffix); ok {
+			heads, f.last = append(heads, n), max(f.last, n) // no new segment may meet the copy of another one
 		} else if n, ok := numberOf(name, spareSuffix); ok {
 			was, err := j.was(name)
 			if err != nil {
-				return nil, err
+				return nil, nil, err
 			}
 			// It may hold a segment whose release a crash undid. No other segment may
 			// get its number, or another crash could bring that one back.
@@ -210,7 +213,7 @@ func (j *Journal) list() ([]uint64, error) {
 		}
 	}
 	slices.Sort(numbers)
-	return numbers, nil
+	return numbers, heads, nil
 }
 
 // was returns the number of the segment that a spare file holds, 0 if none.

@@ -14,7 +14,6 @@ import (
 // scan describes the readable part of a segment.
 type scan struct {
 	*segment
-	head    head
 	begun   bool   // its header is good
 	ended   bool   // its end is there
 	end     int64  // behind the last good record
@@ -87,6 +86,9 @@ func (f *found) replay(n int, yield func(Record, Position) error) error {
 func (j *Journal) scan(number, known uint64) (*scan, error) {
 	seg, err := j.openSegment(number)
 	if err != nil {
+		return nil, err
+	}
+	if _, err := j.readHead(seg, max(known, j.opts.Written)); err != nil {
 		return nil, err
 	}
 	s := &scan{segment: seg, found: &found{}}

@@ -139,7 +139,7 @@ func (e *Engine) boot() error {
 		return fmt.Errorf("raftlog: %s holds mode %s, and mode %s was asked for: give each mode a directory of its own", e.opts.Dir, r.Mode, e.opts.Mode)
 	}
 	e.mu.registry = r
-	e.identify(r)
+	crashed := e.identify(r)
 	for _, c := range r.Copies {
 		e.mu.existed[c.Group] = true
 	}
@@ -152,7 +152,7 @@ func (e *Engine) boot() error {
 		e.shelf = newMemoryShelf(r.Next)
 		return nil
 	}
-	if err := e.openData(data, have); err != nil {
+	if err := e.openData(data, have, crashed); err != nil {
 		return err
 	}
 	e.opts.Logger.Info("log engine open", slog.String("mode", r.Mode), slog.String("dir", e.opts.Dir), slog.Int("copies", len(r.Copies)))
@@ -170,7 +170,8 @@ const (
 
 // identify records the machine's boot id and the device in r. It marks the copies
 // whose last writes a former boot, or a former process, may not have put on disk.
-func (e *Engine) identify(r *registry) {
+// crashed says that the last process had no clean stop, and that the machine has run since.
+func (e *Engine) identify(r *registry) (crashed bool) {
 	boot, err := e.opts.BootID()
 	if err != nil {
 		e.opts.Logger.Warn("log engine: boot id unknown, so only a clean stop is trusted", slog.Any("err", err))
@@ -196,7 +197,9 @@ func (e *Engine) identify(r *registry) {
 		e.suspect(why)
 		r.Torn = e.opts.Mode == Async
 	}
+	crashed = !r.Clean && boot != "" && boot == r.Boot && device == r.Device
 	r.Boot, r.Device, r.Clean = boot, device, false
+	return crashed
 }
 
 // suspect marks all copies that are not marked yet.
@@ -210,9 +213,9 @@ func (e *Engine) suspect(why string) {
 }
 
 // openData opens Pebble and the watermark.
-func (e *Engine) openData(data string, have bool) error {
+func (e *Engine) openData(data string, have, crashed bool) error {
 	r := e.mu.registry
-	w, lost, err := openWatermark(e.disk, e.opts.Dir)
+	w, lost, err := openWatermark(e.disk, e.opts.Dir, crashed)
 	if err != nil {
 		return err
 	}

@@ -370,7 +370,7 @@ func TestMark(t *testing.T) {
 
 func TestWatermarkSlots(t *testing.T) {
 	fs := vfs.NewMem()
-	w, lost, err := openWatermark(fs, "")
+	w, lost, err := openWatermark(fs, "", false)
 	if err != nil || lost {
 		t.Fatal(lost, err)
 	}
@@ -398,7 +398,7 @@ func TestWatermarkSlots(t *testing.T) {
 	rewrite(t, fs, recentFile, func([]byte) []byte { return nil }) // as after a power cut
 	want := uint64(5)
 	for range 2 {
-		w, lost, err = openWatermark(fs, "")
+		w, lost, err = openWatermark(fs, "", false)
 		if m, _ := w.get(7); err != nil || lost || m.last != want {
 			t.Fatal(m, lost, err)
 		}
@@ -409,7 +409,7 @@ func TestWatermarkSlots(t *testing.T) {
 		rewrite(t, fs, watermarkName(int(w.sequence%2)), func(b []byte) []byte { b[len(b)-1] ^= 1; return b })
 		want--
 	}
-	if _, lost, err = openWatermark(fs, ""); err != nil || !lost {
+	if _, lost, err = openWatermark(fs, "", false); err != nil || !lost {
 		t.Error("both slots are damaged:", lost, err)
 	}
 }

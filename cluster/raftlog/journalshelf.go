@@ -134,6 +134,10 @@ func openJournal(s *pebbleShelf, dir string, nonce uint32, segment int64, writte
 		}
 		return nil, err
 	}
+	for _, number := range js.journal.Mended() {
+		js.damaged.Add(1)
+		s.disk.opts.Logger.Warn("log engine: the damaged header of a segment is repaired", slog.Uint64("segment", number))
+	}
 	s.disk.journal.Store(js.journal)
 	if err := js.count(); err != nil {
 		return nil, errors.Join(err, js.journal.Close())

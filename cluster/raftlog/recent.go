@@ -11,7 +11,7 @@ import (
 const (
 	recentFile = "watermark.recent"
 	// A cell is CRC32C of the rest (4), the sequence of the last slot before it (8), the mark of the journal (8), and an entry as in a slot.
-	// Its size divides that of a sector, so a power cut tears no cell.
+	// A free cell has the sequence 0 and a checksum too, so zeros are damage. Its size divides that of a sector, so a power cut tears no cell.
 	cellBytes = 64
 	// firstCells get their room when the engine opens.
 	firstCells = 64
@@ -30,14 +30,17 @@ type recent struct {
 	lo, hi int            // the part of image that the file lacks
 }
 
-// readRecent adds the cells of a file to the marks of a slot, unless the slot is newer.
-func readRecent(b []byte, slot uint64, marks map[uint64]mark) {
+// readRecent adds the cells of a file to the marks of a slot, unless the slot is newer. It reports whether a cell is damaged.
+func readRecent(b []byte, slot uint64, marks map[uint64]mark) (damaged bool) {
 	for ; len(b) >= cellBytes; b = b[cellBytes:] {
-		if crc32.Checksum(b[4:cellBytes], castagnoli) == binary.BigEndian.Uint32(b) && binary.BigEndian.Uint64(b[4:]) >= slot {
+		if crc32.Checksum(b[4:cellBytes], castagnoli) != binary.BigEndian.Uint32(b) {
+			damaged = true
+		} else if binary.BigEndian.Uint64(b[4:]) >= max(slot, 1) {
 			group, m := parseMark(b[20:])
 			marks[group], marks[ofJournal] = m, mark{last: max(marks[ofJournal].last, binary.BigEndian.Uint64(b[12:]))}
 		}
 	}
+	return damaged
 }
 
 // set changes the cell of a group in the image.
@@ -52,13 +55,17 @@ func (r *recent) set(group uint64, m mark, slot, written uint64) {
 	}
 	cell := r.change(at)
 	appendMark(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(cell[:4], slot), written), group, m)
-	binary.BigEndian.PutUint32(cell, crc32.Checksum(cell[4:], castagnoli))
+	sealCell(cell)
 }
+
+func sealCell(cell []byte) { binary.BigEndian.PutUint32(cell, crc32.Checksum(cell[4:], castagnoli)) }
 
 // forget frees the cell of a group.
 func (r *recent) forget(group uint64) {
 	if at, ok := r.cells[group]; ok {
-		clear(r.change(at))
+		cell := r.change(at)
+		clear(cell)
+		sealCell(cell)
 		delete(r.cells, group)
 		r.free = append(r.free, at)
 	}
@@ -69,7 +76,7 @@ func (r *recent) grow(cells int) {
 	for range cells {
 		at := len(r.image)
 		r.image, r.free = append(r.image, make([]byte, cellBytes)...), append(r.free, at)
-		r.change(at)
+		sealCell(r.change(at))
 	}
 }
 

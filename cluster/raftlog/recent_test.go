@@ -18,7 +18,8 @@ import (
 func TestDamageInTheLastWrite(t *testing.T) {
 	const groups = firstCells + 2
 	for _, mode := range []Mode{Async, Sync} {
-		for _, damaged := range []bool{false, true} {
+		for _, also := range []string{"nothing is damaged", "", "a cell", "all cells"} {
+			damaged := also != "nothing is damaged"
 			fs := vfs.NewCrashableMem()
 			e := start(t, mode, fs, "boot 1")
 			for group := uint64(1); group <= groups; group++ {
@@ -47,6 +48,15 @@ func TestDamageInTheLastWrite(t *testing.T) {
 					rewrite(t, left, path.Join(dir, name), func(b []byte) []byte { return bytes.Replace(b, []byte("last"), []byte("lost"), 1) })
 				}
 			}
+			rewrite(t, left, path.Join("log", recentFile), func(b []byte) []byte {
+				switch also {
+				case "a cell":
+					b[len(b)-9] ^= 1
+				case "all cells":
+					clear(b)
+				}
+				return b
+			})
 			// The first start opens no copy. It must keep the proof for the second one.
 			if err := start(t, mode, left, "boot 1").Close(); err != nil {
 				t.Fatal(err)
@@ -58,8 +68,8 @@ func TestDamageInTheLastWrite(t *testing.T) {
 					_, err = l.Entries(1, 2, 1<<20)
 					err = errors.Join(err, l.MayHaveForgotten())
 				}
-				if errors.Is(err, cluster.ErrMayHaveForgotten) != (damaged && group == groups) {
-					t.Errorf("mode %v, damaged %v, group %d: %v", mode, damaged, group, err)
+				if errors.Is(err, cluster.ErrMayHaveForgotten) != (damaged && (group == groups || also != "")) {
+					t.Errorf("mode %v, %s, group %d: %v", mode, also, group, err)
 				}
 			}
 			if err := e.Close(); err != nil {

@@ -529,8 +529,20 @@ func TestSegmentWithoutItsHeadStays(t *testing.T) {
 		t.Fatal(err)
 	}
 	rewrite(t, p.opts.FS, name, func(b []byte) []byte { clear(b[:512]); return b })
+	head, away := strings.TrimSuffix(name, ".seg")+".head", "log/away"
+	if err := p.opts.FS.Rename(head, away); err != nil {
+		t.Fatal(err)
+	}
 	if _, err := Open(p.opts); !errors.Is(err, ErrCorrupt) {
-		t.Errorf("the opening: %v", err)
+		t.Fatalf("the opening without the copy of the header: %v", err)
+	}
+	if err := p.opts.FS.Rename(away, head); err != nil {
+		t.Fatal(err)
+	}
+	p.Reopen()
+	for i := uint64(1); i <= pairEntries+3; i++ {
+		got, err := p.log.Command(i)
+		p.wantEntry(i, got, err)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"path"
+	"slices"
 	"strings"
 	"testing"
 
@@ -72,7 +73,7 @@ func tornTail(t *testing.T, journal bool) {
 	newest := newestLog(t, after)
 	if journal {
 		segments := list(t, after, "log/"+dataDir+"/"+journalDir)
-		newest = segments[len(segments)-1]
+		newest = slices.Max(slices.DeleteFunc(segments, func(name string) bool { return path.Ext(name) != ".seg" }))
 	}
 	rewrite(t, after, newest, func(b []byte) []byte {
 		if len(b) < 128<<10 {

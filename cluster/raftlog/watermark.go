@@ -66,9 +66,9 @@ type watermark struct {
 	sequence uint64 // of the last slot; its one writer changes it under mu
 }
 
-// openWatermark reads the slots. lost says that both exist and neither is readable,
-// so nothing is known about earlier promises.
-func openWatermark(fs vfs.FS, dir string) (w *watermark, lost bool, err error) {
+// openWatermark reads the slots and the cells. lost says that promises are unknown: both slots exist and neither is readable,
+// or a cell is damaged after a crash of the process. A clean stop needs no cell, and a power cut may leave any content in them.
+func openWatermark(fs vfs.FS, dir string, crashed bool) (w *watermark, lost bool, err error) {
 	w = &watermark{fs: fs, dir: dir, changed: make(chan struct{}, 1)}
 	w.mu.marks = map[uint64]mark{}
 	damaged := 0
@@ -90,14 +90,14 @@ func openWatermark(fs vfs.FS, dir string) (w *watermark, lost bool, err error) {
 	if err != nil {
 		return nil, false, err
 	}
-	readRecent(cells, w.sequence, w.mu.marks)
+	lost = readRecent(cells, w.sequence, w.mu.marks) && crashed || damaged == len(w.slots)
 	for slot := range w.slots {
 		path := fs.PathJoin(dir, watermarkName(slot))
 		if w.slots[slot], err = fs.OpenReadWrite(path, vfs.WriteCategoryUnspecified); err != nil {
 			return nil, false, errors.Join(fmt.Errorf("raftlog: open %s: %w", path, err), w.close())
 		}
 	}
-	return w, damaged == len(w.slots), nil
+	return w, lost, nil
 }
 
 func parseWatermark(b []byte) (uint64, map[uint64]mark, error) {

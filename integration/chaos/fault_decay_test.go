@@ -10,8 +10,8 @@ import (
 	"github.com/perdure/perdure/internal/bitrot"
 )
 
-// decay changes bytes of old entries on a server, while it runs or while it is down. The server counts as lost
-// until its replicas are whole again.
+// decay changes bytes of old entries on a server, while it runs or while it is down. Then it also strikes the newest entry and
+// the header of a segment. The server counts as lost until its replicas are whole again.
 var decay = fault{name: "decay", kind: crash, notOld: true, do: func(u *turn) error {
 	n := u.victim(0)
 	if n == nil {
@@ -23,7 +23,9 @@ var decay = fault{name: "decay", kind: crash, notOld: true, do: func(u *turn) er
 	} else {
 		u.cycle(func(*harness.Node) {
 			pick(u.rng, []func(){n.Stop, n.Kill})()
-			struck, err = bitrot.Strike(n.Data, u.rng, 200, true)
+			if struck, err = bitrot.Strike(n.Data, u.rng, 200, true); err == nil {
+				err = bitrot.StrikeEnds(n.Data, u.rng)
+			}
 		}, n)
 	}
 	if err != nil {

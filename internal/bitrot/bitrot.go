@@ -84,7 +84,7 @@ func (r Record) Flip(at int) error {
 	return errors.Join(err, f.Sync(), f.Close())
 }
 
-// young is how many of the newest records Strike spares. Damage at the end of a journal looks like a torn write.
+// young is how many of the newest records Strike spares. After a power cut, damage at the end of a journal looks like a torn write.
 const young = 8
 
 // Strike changes one byte in each of up to n old entries with messages, and returns how many it has changed. With headers,
@@ -112,4 +112,14 @@ func Strike(data string, rng *rand.Rand, n int, headers bool) (struck int, err e
 		}
 	}
 	return struck, nil
+}
+
+// StrikeEnds changes one byte of the newest entry with messages, and one of the header of some segment. The server must be down.
+func StrikeEnds(data string, rng *rand.Rand) error {
+	list, err := Publishes(data)
+	if err != nil || len(list) == 0 {
+		return err
+	}
+	newest, segment := list[len(list)-1], Record{File: list[rng.IntN(len(list))].File}
+	return errors.Join(newest.Flip(rng.IntN(Header+newest.Length)), segment.Flip(rng.IntN(segmentHeader)))
 }
