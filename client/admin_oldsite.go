@@ -10,6 +10,7 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/standby"
 )
 
 // Behind a cut between the sites, no server sees both of them. The machine of an operator may.
@@ -87,4 +88,18 @@ func stillLeading(answers map[string]*Status, site string, plan *Promotion) (war
 		}
 	}
 	return warnings
+}
+
+// doubtAcross corrects the plan of a cluster if its leader in the other site says that it confirms without the promoted one.
+func doubtAcross(answers map[string]*Status, site, realm string, plan *perdurepb.PromotedCluster) {
+	for _, s := range answers {
+		exposed := func(c ClusterStatus) bool {
+			return c.Name == plan.Cluster && c.Sites != nil && c.Sites.Leader == s.Server && c.Sites.Released
+		}
+		if s.Realm == realm && s.site() != site && !plan.Continues && plan.NeedsRelease == "" && slices.ContainsFunc(s.Clusters, exposed) {
+			plan.Lossless, plan.UnlessReleasedAfter = false, 0
+			plan.Doubt = fmt.Sprintf("site %s has released this site, and confirms messages without it", s.site())
+			standby.JudgePlan(plan)
+		}
+	}
 }

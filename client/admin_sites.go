@@ -189,8 +189,11 @@ type PromotedCluster struct {
 	Server    string    `json:"server,omitempty"`
 	LastIndex uint64    `json:"last_index,omitempty"`
 	LastEntry time.Time `json:"last_entry,omitzero"`
-	Lossless  bool      `json:"lossless"` // it has all that was confirmed
-	Sync      bool      `json:"sync"`
+	// Lossless says that it has all that was confirmed. If UnlessReleasedAfter is set, that holds only if nobody has
+	// released the site after that time: the site has not heard the other one since.
+	Lossless            bool      `json:"lossless"`
+	UnlessReleasedAfter time.Time `json:"unless_released_after,omitzero"`
+	Sync                bool      `json:"sync"`
 	// File is set if Source has no log. The cluster then begins with this older state from the state directory of Server.
 	File string `json:"file,omitempty"`
 	// Loses says in words what the cluster loses, and Doubt why it is not lossless.
@@ -208,15 +211,7 @@ func (a *Admin) PlanPromotion(ctx context.Context, site string) (*Promotion, err
 
 // PlanClusterPromotion is PlanPromotion for PromoteCluster. An empty cluster stands for the whole site.
 func (a *Admin) PlanClusterPromotion(ctx context.Context, site, cluster string) (*Promotion, error) {
-	var answers map[string]*Status
-	var looking sync.WaitGroup
-	looking.Go(func() { answers = a.lookAcross(ctx, a.c.router.known()) })
-	plan, err := a.promote(ctx, "plan promotion", reads, &perdurepb.PromoteSiteRequest{Site: site, Cluster: cluster})
-	if looking.Wait(); err != nil {
-		return nil, err
-	}
-	plan.Warnings = append(stillLeading(answers, site, plan), plan.Warnings...)
-	return plan, nil
+	return a.promote(ctx, "plan promotion", reads, &perdurepb.PromoteSiteRequest{Site: site, Cluster: cluster})
 }
 
 // PromoteCluster is PromoteSite for one cluster whose servers in the active site are lost, while the realm has a leader.
@@ -240,9 +235,12 @@ func (a *Admin) PromoteSite(ctx context.Context, site, realm string, release boo
 }
 
 func (a *Admin) promote(ctx context.Context, what string, does effect, request *perdurepb.PromoteSiteRequest) (*Promotion, error) {
+	var across map[string]*Status
+	var looking sync.WaitGroup
+	looking.Go(func() { across = a.lookAcross(ctx, a.c.router.known()) })
 	a.c.router.preferAnswering(ctx)
 	r, err := ask(ctx, a.c.router, what, does, rpc(perdurepb.AdminClient.PromoteSite, request).within(promoteTimeout))
-	if err != nil {
+	if looking.Wait(); err != nil {
 		return nil, err
 	}
 	if request.Cluster != "" && r.Cluster == "" {
@@ -251,14 +249,20 @@ func (a *Admin) promote(ctx context.Context, what string, does effect, request *
 	p := &Promotion{Realm: r.Realm, Number: r.Promotion, Promoted: r.Promoted, Already: r.Already, Clusters: []PromotedCluster{}, Missing: r.Missing, Warnings: r.Warnings}
 	p.Cluster = r.Cluster
 	for _, c := range r.Clusters {
-		if c.Loses == "" {
+		if c.Loses == "" { // release 0.3.0 knows only the log
+			if c.Lossless && !c.Continues {
+				standby.UnlessReleased(c, c.LastEntry)
+			}
 			standby.JudgePlan(c)
 		}
+		doubtAcross(across, request.Site, r.Realm, c)
 		p.Clusters = append(p.Clusters, PromotedCluster{
 			Cluster: c.Cluster, Continues: c.Continues, Source: c.Source, Server: c.Server, LastIndex: c.LastIndex, LastEntry: entryTime(c.LastEntry),
 			Lossless: c.Lossless, Sync: c.Sync, NeedsRelease: c.NeedsRelease, File: c.File, Loses: c.Loses, Doubt: c.Doubt,
+			UnlessReleasedAfter: entryTime(c.UnlessReleasedAfter),
 		})
 	}
+	p.Warnings = append(stillLeading(across, request.Site, p), p.Warnings...)
 	if p.Promoted {
 		a.c.router.survey(ctx) // so that the next call avoids the old site
 	}

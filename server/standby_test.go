@@ -134,6 +134,59 @@ func promiseCases() subtests {
 				t.Errorf("the plan is %v", p)
 			}
 		},
+		"a release while the standby is down": func(t *testing.T) {
+			r := sitesWith(t, 1, 1, "standby: sync")
+			r.stop("w1")
+			e1 := r.nodes["e1"]
+			must(e1.admin.ReleaseSite(e1.ctx(), &perdurepb.ReleaseSiteRequest{Site: "west"}))
+			r.publish("e", "b")
+			r.stop("e1")
+			r.start("w1")
+			w1 := r.nodes["w1"]
+			if p := w1.promote("west").Clusters[0]; p.Lossless || p.Loses != "at most all later changes" || !strings.Contains(p.Doubt, "missed a release") {
+				t.Errorf("the plan is %v", p)
+			}
+			if state := must(w1.messages.Resolve(w1.ctx(), &perdurepb.ResolveRequest{Endpoint: "flights"})).GetState(); state.GetLosslessEpochs() != 0 {
+				t.Errorf("clients hear of no loss: %v", state)
+			}
+			r.start("e1")
+			r.nodes["e1"].warns("perdure cluster recover main")
+			w1.wantLost(&perdurepb.SiteLostRequest{Cluster: "main"}, "flights:b")
+		},
+		"a restart without a release": func(t *testing.T) {
+			r := sitesWith(t, 1, 1, "standby: sync")
+			r.stop("w1", "e1")
+			r.start("w1")
+			if p := r.nodes["w1"].promote("west").Clusters[0]; p.Lossless {
+				t.Errorf("the plan is %v", p)
+			}
+			r.start("e1") // its log has the proof
+			if status := r.nodes["e1"].warns(".site-2-"); strings.Contains(status, "may have lost") {
+				t.Error(status)
+			}
+		},
+		"the standby has heard the realm since its restart": func(t *testing.T) {
+			r := sitesWith(t, 1, 1, "standby: sync")
+			r.stop("w1")
+			r.start("w1")
+			time.Sleep(time.Minute)
+			r.stop("e1")
+			if p := r.nodes["w1"].plan("west", ""); !p.Lossless || time.Since(time.Unix(0, p.UnlessReleasedAfter)) > 10*time.Second {
+				t.Errorf("the plan is %v", p)
+			}
+		},
+		"the operator reaches the site that has released": func(t *testing.T) {
+			r := sitesWith(t, 1, 1, "standby: sync")
+			e1, admin := r.nodes["e1"], r.operator("w1", "e1")
+			r.cut(wan)
+			must(e1.admin.ReleaseSite(e1.ctx(), &perdurepb.ReleaseSiteRequest{Site: "west"}))
+			r.publish("e", "b")
+			for _, p := range []*client.Promotion{must(admin.PlanPromotion(e1.ctx(), "west")), must(admin.PromoteSite(e1.ctx(), "west", "shop", false))} {
+				if c := p.Clusters[0]; c.Lossless || !strings.Contains(c.Doubt, "site east has released") {
+					t.Errorf("the plan is %+v", p)
+				}
+			}
+		},
 		"the other site may have been promoted": func(t *testing.T) {
 			r := sitesWith(t, 1, 1, "standby: async")
 			r.stop("e1")
@@ -172,14 +225,18 @@ func promiseCases() subtests {
 		"a release behind a cut": func(t *testing.T) {
 			r := sitesWith(t, 1, 1, "standby: sync")
 			r.cut(wan)
-			e1 := r.nodes["e1"]
+			e1, released := r.nodes["e1"], time.Now().UnixNano()
 			must(e1.admin.ReleaseSite(e1.ctx(), &perdurepb.ReleaseSiteRequest{Site: "west"}))
 			r.publish("e", "b")
-			r.nodes["w1"].promote("west")
+			p := r.nodes["w1"].promote("west").Clusters[0]
+			if p.UnlessReleasedAfter == 0 || p.UnlessReleasedAfter > released || !strings.Contains(p.Loses, "unless released after 2") {
+				t.Errorf("the plan is %v", p)
+			}
 			r.cut(nil)
-			if status := e1.warns(".site-2-"); strings.Contains(status, "lossless") {
+			if status := e1.warns(".site-2-"); strings.Contains(status, "lossless") || !strings.Contains(status, "perdure cluster recover main") {
 				t.Error(status)
 			}
+			r.nodes["w1"].wantLost(&perdurepb.SiteLostRequest{Cluster: "main"}, "flights:b")
 		},
 	}
 }
@@ -443,6 +500,25 @@ func oneClusterCases() subtests {
 			r.want("w", "a", "c")
 			r.start("e2")
 			r.nodes["e2"].warns("main.main-e2.before-epoch-1")
+		},
+		"an ended standby has asked for a new replica": func(t *testing.T) {
+			r := sitesWith(t, 2, 1, "standby: sync")
+			w1 := r.nodes["w1"]
+			c := w1.realm.View().Cluster("main")
+			publisher := r.nodes["e2"].mustPublisher("flights")
+			if err := w1.repair.EndStandby(w1.ctx(), c, c.Standbys()[0].ReplicaID); err != nil {
+				t.Fatal(err)
+			}
+			publisher.send(1, 1, bodies("b"))
+			time.Sleep(100 * time.Millisecond)
+			networkOf(t).Set(testnet.Between("e2", "w1"), testnet.Link{Silent: true})
+			e2 := r.nodes["e2"]
+			e2.until("the leader has excused the standby, which gets no answer", func() bool { return e2.standby().LagMessages == 2 })
+			r.stop("e2")
+			_, err := w1.promoteMain(false)
+			wantRefusal(t, err, siteRefused, "--release")
+			must(w1.promoteMain(true))
+			r.want("w", "a")
 		},
 		"the old leader returns in between": func(t *testing.T) {
 			r := sitesWith(t, 2, 1, "standby: sync")

@@ -43,7 +43,7 @@ type Log struct {
 	Fenced bool `json:"fenced,omitempty"`
 	// Astray means that the fenced log has other entries in place of confirmed ones.
 	Astray bool `json:"astray,omitempty"`
-	// Ended means that its server has fenced the log while it was whole. Decide does not read that.
+	// Ended means that its server has fenced the log while it was whole, and has not asked for a new replica since. Decide does not read that.
 	Ended bool `json:"ended,omitempty"`
 	cluster.Description
 	// Files are saved states of the cluster on that server. They count only if no seat has a log.
@@ -69,6 +69,7 @@ type Plan struct {
 	// Continues means that the promotion leaves the cluster as it is. Only Lossless and Doubt are set then.
 	Continues bool
 	// Lossless means that the cluster has all confirmed messages, and that the other site can confirm no more.
+	// That holds only if Cluster.Releases counts all releases.
 	Lossless bool
 	// Doubt says why the plan is not lossless.
 	Doubt string

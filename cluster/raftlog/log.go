@@ -88,7 +88,7 @@ func (l *Log) Copy() Copy { return l.copy }
 // reports: the process ended in mode memory, or the machine did in mode async.
 func (l *Log) LossAllowed() bool {
 	switch l.forgotten() {
-	case memoryEnded, bootUnknown, machineRestarted, gaveUp:
+	case memoryEnded, bootUnknown, machineRestarted, gaveUp, superseded:
 		return true
 	}
 	return false
@@ -121,7 +121,10 @@ func (l *Log) FenceAsPast(e *cluster.PastError) error {
 // Astray reports whether the copy was fenced with [cluster.PastError.Astray].
 func (l *Log) Astray() bool { return strings.HasPrefix(l.forgotten(), astray) }
 
-func (l *Log) fence(why string) error {
+func (l *Log) fence(why string) error { return l.refence("", why) }
+
+// refence replaces the reason of the fence, if it is was.
+func (l *Log) refence(was, why string) error {
 	e := l.engine
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -129,10 +132,10 @@ func (l *Log) fence(why string) error {
 	if known == nil || e.mu.closed {
 		return ErrClosed
 	}
-	if known.Forgot == "" {
+	if known.Forgot == was {
 		known.Forgot = why
 		if err := e.mu.registry.save(e.disk, e.opts.Dir); err != nil {
-			known.Forgot = ""
+			known.Forgot = was
 			return err
 		}
 	}
@@ -143,7 +146,17 @@ func (l *Log) fence(why string) error {
 }
 
 // GaveUp reports whether GiveUp was called for a copy that had its data.
-func (l *Log) GaveUp() bool { return l.forgotten() == gaveUp }
+func (l *Log) GaveUp() bool { return l.Ended() || l.forgotten() == superseded }
+
+// superseded is the reason that Supersede records.
+const superseded = "its server gave it up, and has asked for a new replica"
+
+// Supersede records, durably, that the server of a copy that has Ended asks for a new replica. From then on the group
+// may confirm entries in the name of this copy.
+func (l *Log) Supersede() error { return l.refence(gaveUp, superseded) }
+
+// Ended reports whether the copy was given up, and has all that its group has confirmed in its name.
+func (l *Log) Ended() bool { return l.forgotten() == gaveUp }
 
 // MayHaveForgotten returns an error that wraps cluster.ErrMayHaveForgotten and
 // says why, if the copy may lack something that was promised. It must then not

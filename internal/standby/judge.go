@@ -70,6 +70,16 @@ func Exposed(s *perdurepb.ClusterSites) bool {
 	return s.Sync && (s.State == Copying || s.State == Unprotected || s.Released && !s.Waiting)
 }
 
+// UnlessReleased qualifies a plan that is lossless by the logs. The promoted site knows all releases up to a time, or
+// cannot tell if that is 0. No site can tell a dead site from one that has released it behind a cut network.
+func UnlessReleased(c *perdurepb.PromotedCluster, informed int64) {
+	if c.UnlessReleasedAfter = informed; informed == 0 {
+		c.Lossless = false
+		c.Doubt = "this site has not heard the other one since its servers started, so it may have missed a release; " +
+			"without one, it loses nothing confirmed"
+	}
+}
+
 // JudgePlan sets Loses from the other fields.
 func JudgePlan(c *perdurepb.PromotedCluster) {
 	switch {
@@ -79,8 +89,12 @@ func JudgePlan(c *perdurepb.PromotedCluster) {
 		c.Loses = unknown
 	case c.Source == "":
 		c.Loses = "everything"
+	case c.Lossless && c.UnlessReleasedAfter != 0:
+		c.Loses = "nothing confirmed, unless released after " + time.Unix(0, c.UnlessReleasedAfter).UTC().Format(time.DateTime) + " UTC"
 	case c.Lossless:
-		c.Loses = "nothing confirmed, unless released since"
+		c.Loses = "nothing confirmed"
+	case c.Sync && c.NeedsRelease == "":
+		c.Loses = "at most all later changes"
 	default:
 		c.Loses = "all later changes"
 	}

@@ -50,8 +50,10 @@ type Beginning struct {
 	Kept []Kept
 	// Fresh are the seats that begin empty. A [Promote] names their old seats, and they get new ones.
 	Fresh []uint64
-	// Lossless means that the source has all that the cluster has confirmed.
+	// Lossless means that the source has all that the cluster has confirmed, unless the site has missed a release.
+	// The site knew all releases up to the time Informed, in ns since 1970. That is 0 if the site could not tell.
 	Lossless bool
+	Informed int64
 	// FromEpoch is the last epoch in which the cluster served. View.Promote sets it.
 	FromEpoch uint16
 }
@@ -168,7 +170,7 @@ func (m *Machine) beginEra(page *statepb.CatalogCluster, c *ClusterView, p *Prom
 	if len(page.GetLeaving()) > 0 {
 		page.Resizing = m.meta.GetRevision()
 	}
-	page.Beginning = &statepb.CatalogBeginning{Source: b.Source, Last: b.Last, Term: b.Term, Lossless: b.Lossless, FromEpoch: uint32(c.Epoch)}
+	page.Beginning = &statepb.CatalogBeginning{Source: b.Source, Last: b.Last, Term: b.Term, Lossless: b.Lossless, Informed: b.Informed, FromEpoch: uint32(c.Epoch)}
 	if c.Beginning != nil {
 		page.Beginning.FromEpoch = uint32(c.Beginning.FromEpoch)
 	}
@@ -219,7 +221,7 @@ func (b *Beginning) check(c *ClusterView, site string) error {
 
 func beginningOf(p *statepb.CatalogBeginning) *Beginning {
 	b := &Beginning{
-		Source: p.GetSource(), Last: p.GetLast(), Term: p.GetTerm(), Lossless: p.GetLossless(),
+		Source: p.GetSource(), Last: p.GetLast(), Term: p.GetTerm(), Lossless: p.GetLossless(), Informed: p.GetInformed(),
 		Fresh: p.GetFresh(), FromEpoch: uint16(p.GetFromEpoch()),
 	}
 	for _, k := range p.GetKept() {

@@ -45,7 +45,7 @@ func (msg *Messaging) stateOf(t *route.Target) *perdurepb.StoreState {
 	}
 	_, term := h.Group.Leader()
 	state := &perdurepb.StoreState{Term: term, Epoch: uint32(t.Cluster.Epoch), Suspended: h.Suspended.Load()}
-	if b := t.Cluster.Began; b != nil && b.Lossless {
+	if b := t.Cluster.Began; b != nil && b.Lossless && b.Informed != 0 {
 		state.LosslessEpochs = uint32(t.Cluster.Epoch - b.FromEpoch)
 	} else if len(t.Cluster.LosslessSeats) > 0 {
 		state.LosslessEpochs = 1

@@ -2,8 +2,11 @@ package realmnode
 
 import (
 	"context"
+	"slices"
+	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/peers"
@@ -15,7 +18,9 @@ import (
 func (n *Node) Confirm(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, submit.ConfirmTimeout)
 	defer cancel()
+	began := &confirmation{time.Now().UnixNano(), promotionsOf(n.View())}
 	if g := n.Group(); g != nil && g.Leads() && g.ConfirmTogether(ctx) == nil {
+		n.confirmed.Store(began)
 		return nil
 	}
 	// The link to the leader may be the broken one, so all core servers are asked.
@@ -29,6 +34,7 @@ func (n *Node) Confirm(ctx context.Context) error {
 	for range len(places) + 1 {
 		err := <-answers
 		if err == nil {
+			n.confirmed.Store(began)
 			return nil
 		}
 		earlier = earlier || peers.IsRefusal(err)
@@ -37,6 +43,39 @@ func (n *Node) Confirm(ctx context.Context) error {
 		return nil
 	}
 	return fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "server %s reaches no majority of the core servers, so it cannot tell whether it knows the newest definition; see perdure status", n.Process.Name)
+}
+
+// confirmation is the beginning of a Confirm that has succeeded.
+type confirmation struct {
+	at         int64
+	promotions catalog.Promotions // of the view
+}
+
+// Informed returns a time, in ns since 1970, up to which the view has all changes of the realm. It returns 0 if the
+// realm has not confirmed the view since this server started, or since the last promotion.
+func (n *Node) Informed() int64 {
+	if c := n.confirmed.Load(); c != nil && c.promotions == promotionsOf(n.View()) {
+		return c.at
+	}
+	return 0
+}
+
+// stayInformed keeps Informed recent while a cluster has standby: sync. A promotion must know of each release.
+func (n *Node) stayInformed(ctx context.Context) {
+	for ctx.Err() == nil {
+		v, changed := n.Watch()
+		var again <-chan time.Time
+		if v != nil && v.SiteOf(n.Process.Name) != nil &&
+			slices.ContainsFunc(v.Clusters, func(c catalog.ClusterView) bool { return c.Standby == realm.StandbySync }) {
+			_ = n.Confirm(ctx) // after a failure, Informed keeps its earlier time
+			again = time.After(lookEvery)
+		}
+		select {
+		case <-ctx.Done():
+		case <-changed:
+		case <-again:
+		}
+	}
 }
 
 // confirmHere is confirm by this server's own replica of the realm group.

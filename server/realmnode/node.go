@@ -53,6 +53,7 @@ type Node struct {
 
 	cores     atomic.Pointer[coreServers]
 	moved     atomic.Pointer[map[string]string] // addresses of core servers that are not where --core says
+	confirmed atomic.Pointer[confirmation]      // see Informed
 	formation *formation
 	logger    *slog.Logger
 
@@ -129,7 +130,7 @@ func (n *Node) Start() {
 	if n.Process.ServerID() != 0 {
 		n.setCorePeers(n.known().all())
 	}
-	n.Process.Run(n.takePart, n.cache, n.register, n.exchange)
+	n.Process.Run(n.takePart, n.cache, n.register, n.exchange, n.stayInformed)
 }
 
 // Group returns this server's replica of the realm group, or nil if none runs.

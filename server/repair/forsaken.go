@@ -29,7 +29,7 @@ func (rp *Repairer) forsaken(c *catalog.ClusterView, d realm.Durability, copyID 
 func fileOfForsaken(c *catalog.ClusterView, log cluster.Log) func(cluster, service string, promotion uint64, id string) string {
 	b := c.Began
 	d, err := cluster.Describe(log, 0)
-	released := cluster.Gate{Sets: d.Newest.Gate}.Open()
+	released := cluster.Gate{Sets: d.Newest.Gate}.Open() || slices.ContainsFunc(d.Newest.Gate, func(set []uint64) bool { return len(set) == 0 })
 	if err != nil || b == nil || !b.Lossless || cluster.EraOf(d.LastTerm) != cluster.EraOf(b.Term) || d.Commit > b.Last || released {
 		return states.FileOfSite
 	}

@@ -56,7 +56,7 @@ func (rp *Repairer) readmitAll(ctx context.Context, v *catalog.View, list []*hos
 
 // readmit asks for a new replica for a lost service. It reports whether the next pass is due.
 func (rp *Repairer) readmit(ctx context.Context, v *catalog.View, c *catalog.ClusterView, h *hosted.Service) (again bool) {
-	if why := rp.awaitsPromotion(h); why != "" {
+	if why := rp.supersede(h); why != "" {
 		h.WaitsFor.Store(&why)
 		return false
 	}

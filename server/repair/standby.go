@@ -23,6 +23,20 @@ func (rp *Repairer) EndStandby(ctx context.Context, c *catalog.ClusterView, seat
 	return err
 }
 
+// supersede prepares the request of a lost service for a new replica, or says why it must wait. A leader excuses a standby
+// that asks, so its ended log does not count as whole any more.
+func (rp *Repairer) supersede(h *hosted.Service) string {
+	if why := rp.awaitsPromotion(h); why != "" {
+		return why
+	}
+	if log, err := rp.Engines.Log(h.Durability, h.Copy); err == nil && log.Ended() {
+		if err := log.Supersede(); err != nil {
+			return err.Error()
+		}
+	}
+	return rp.awaitsPromotion(h) // a promotion may have read the log meanwhile
+}
+
 // awaitsPromotion says why a service that EndStandby has ended may not get a new replica, or returns "".
 func (rp *Repairer) awaitsPromotion(h *hosted.Service) string {
 	c := rp.Realm.View().ClusterByID(h.Cluster)

@@ -139,7 +139,7 @@ func (p *plan) decide(promotions catalog.Promotions, release bool) (err error) {
 			return err
 		}
 		if !decided.Continues {
-			command.Eras[c.ID] = beginning(decided)
+			command.Eras[c.ID] = beginning(decided, p.informed(c))
 		}
 		if p.settled(c) && !decided.Continues && p.standbysAnswer(c) {
 			p.warn("cluster %s has lost data in site %s, and site %s may have more; see perdure site promote %[3]s --dry-run", c.Name, p.site.Name, other.Name)
@@ -159,10 +159,8 @@ func (p *plan) decideCluster(c *catalog.ClusterView, overrules bool) (promotion.
 		Seats: catalog.Seats(c.In(p.site.Name)), Sync: c.Standby == realm.StandbySync, Settled: p.settled(c), Overrules: overrules,
 		Lossless: c.Active == p.site.Name && c.Beginning != nil && c.Beginning.Lossless, Unheard: !p.otherSiteAnswers() || !p.standbysAnswer(c), Releases: c.Releases,
 	}
-	for _, t := range p.others {
-		if t.Has == p.view.Promotions {
-			in.Releases = max(in.Releases, t.Releases[c.ID])
-		}
+	for _, t := range p.witnesses() {
+		in.Releases = max(in.Releases, t.Releases[c.ID])
 	}
 	for _, svc := range c.Leaving {
 		if svc.Site == p.site.Name && (svc.Standby || !svc.Reader) {
@@ -178,6 +176,9 @@ func (p *plan) decideCluster(c *catalog.ClusterView, overrules bool) (promotion.
 		return decided, fmt.Errorf("cluster %s: %w; %s", c.Name, err, p.advice())
 	}
 	out.Continues, out.Lossless, out.Doubt = decided.Continues, decided.Lossless, decided.Doubt
+	if decided.Lossless && !decided.Continues && p.only == "" { // for one cluster, the realm has just confirmed the view
+		standby.UnlessReleased(out, p.informed(c))
+	}
 	out.LastIndex, out.LastEntry, out.File = decided.Last, decided.Time, decided.File.Name
 	if source := c.Service(cmp.Or(decided.Source, decided.Keeper)); source != nil {
 		out.Source, out.Server = source.Name, source.ServerName
@@ -190,6 +191,23 @@ func (p *plan) decideCluster(c *catalog.ClusterView, overrules bool) (promotion.
 	standby.JudgePlan(out)
 	p.report.Clusters = append(p.report.Clusters, out)
 	return decided, nil
+}
+
+// witnesses returns the answers from both sites whose views have the promotions of the plan's view.
+func (p *plan) witnesses() []testimony {
+	all := slices.AppendSeq(slices.Collect(maps.Values(p.answers)), maps.Values(p.others))
+	return slices.DeleteFunc(all, func(t testimony) bool { return t.Has != p.view.Promotions })
+}
+
+// informed returns the time up to which the plan knows all releases of a cluster, or 0.
+func (p *plan) informed(c *catalog.ClusterView) (at int64) {
+	if c.Active == p.site.Name && c.Beginning != nil { // the realm of an unfinished promotion knows nothing new of the other site
+		return c.Beginning.Informed
+	}
+	for _, t := range p.witnesses() {
+		at = max(at, t.Informed)
+	}
+	return at
 }
 
 // otherSiteAnswers reports whether so many core servers of the other site answer that one of them knows of each promotion there.
@@ -230,9 +248,9 @@ func (p *plan) logs(c *catalog.ClusterView) (logs []promotion.Log) {
 	return logs
 }
 
-func beginning(decided promotion.Plan) catalog.Beginning {
+func beginning(decided promotion.Plan, informed int64) catalog.Beginning {
 	b := catalog.Beginning{Source: decided.Source, Last: decided.Last, Term: decided.Term, Fresh: decided.Fresh, Lossless: decided.Lossless}
-	b.StateHash = decided.File.Hash
+	b.StateHash, b.Informed = decided.File.Hash, informed
 	for _, k := range decided.Kept {
 		b.Kept = append(b.Kept, catalog.Kept{Seat: k.ID, Replica: k.Replica})
 	}

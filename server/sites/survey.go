@@ -48,7 +48,8 @@ type testimony struct {
 	SetsAside []uint64 `json:"sets_aside,omitempty"`
 	// Releases are those of its view, by cluster.
 	Releases map[uint64]uint64 `json:"releases,omitempty"`
-	Ends     bool              `json:"ends,omitempty"` // it knows survey.End
+	Informed int64             `json:"informed,omitempty,string"` // it knows all releases up to this time; see realmnode.Node.Informed
+	Ends     bool              `json:"ends,omitempty"`            // it knows survey.End
 
 	View  []byte                     `json:"view,omitempty"`
 	Epoch uint16                     `json:"epoch,omitempty"` // of the realm group
@@ -111,9 +112,10 @@ func (s *Sites) onSurvey(ctx context.Context, m survey) (t testimony, err error)
 }
 
 func (s *Sites) testify(ctx context.Context, m survey) testimony {
+	informed := s.Realm.Informed() // first, so that the view is not older
 	v, g := s.Realm.View(), s.Realm.Group()
 	t := testimony{Heard: s.Realm.Heard(), Has: v.Promotions, Waits: s.Realm.Waits(), LeadsRealm: g != nil && g.Leads()}
-	t.Releases, t.Ends = map[uint64]uint64{}, true
+	t.Releases, t.Informed, t.Ends = map[uint64]uint64{}, informed, true
 	if m.Logs {
 		t.View, t.Epoch, t.Logs = v.Encode(), s.Realm.GroupEpoch(), map[uint64][]promotion.Log{}
 	}
@@ -177,7 +179,7 @@ func (s *Sites) readLog(ctx context.Context, c *catalog.ClusterView, svc catalog
 		d, err = cluster.Describe(log, replica)
 	}
 	if err == nil && d.Admitted && d.Last > 0 {
-		l.Description, l.Whole, l.Fenced, l.Astray, l.Ended = d, !fenced, fenced, log.Astray(), log.GaveUp()
+		l.Description, l.Whole, l.Fenced, l.Astray, l.Ended = d, !fenced, fenced, log.Astray(), log.Ended()
 	}
 	return err
 }

@@ -9294,7 +9294,7 @@ type ClusterSites struct {
 	LagBytes     uint64 `protobuf:"varint,17,opt,name=lag_bytes,json=lagBytes,proto3" json:"lag_bytes,omitempty"`
 	LagMs        uint64 `protobuf:"varint,18,opt,name=lag_ms,json=lagMs,proto3" json:"lag_ms,omitempty"`                      // the age of the oldest entry that it lacks
 	LastEntry    int64  `protobuf:"varint,19,opt,name=last_entry,json=lastEntry,proto3" json:"last_entry,omitempty"`          // cluster time of the last entry that it has, ns since 1970; 0: not known
-	LagEstimated bool   `protobuf:"varint,20,opt,name=lag_estimated,json=lagEstimated,proto3" json:"lag_estimated,omitempty"` // lag_messages and lag_bytes are from a sample; otherwise they are upper bounds
+	LagEstimated bool   `protobuf:"varint,20,opt,name=lag_estimated,json=lagEstimated,proto3" json:"lag_estimated,omitempty"` // lag_messages and lag_bytes are no upper bounds; clients set it for answers of release 0.3.0
 	Copying      bool   `protobuf:"varint,21,opt,name=copying,proto3" json:"copying,omitempty"`                               // it needs a whole new copy, or is getting one
 	// The verdict on all of the above. Release 0.3.0 sends none.
 	State         string `protobuf:"bytes,22,opt,name=state,proto3" json:"state,omitempty"` // such as "protected" or "copying"
@@ -9816,21 +9816,23 @@ func (x *PromoteSiteResponse) GetCluster() string {
 
 // PromotedCluster says with what a cluster, or a part of it, continues after a promotion.
 type PromotedCluster struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Cluster       string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
-	Continues     bool                   `protobuf:"varint,2,opt,name=continues,proto3" json:"continues,omitempty"`                          // it is active in the site, and stays as it is
-	Source        string                 `protobuf:"bytes,3,opt,name=source,proto3" json:"source,omitempty"`                                 // otherwise the service whose log it continues; empty: none has data
-	Server        string                 `protobuf:"bytes,4,opt,name=server,proto3" json:"server,omitempty"`                                 // of that service
-	LastIndex     uint64                 `protobuf:"varint,5,opt,name=last_index,json=lastIndex,proto3" json:"last_index,omitempty"`         // the last entry that stays
-	LastEntry     int64                  `protobuf:"varint,6,opt,name=last_entry,json=lastEntry,proto3" json:"last_entry,omitempty"`         // its cluster time, ns since 1970
-	Lossless      bool                   `protobuf:"varint,7,opt,name=lossless,proto3" json:"lossless,omitempty"`                            // it has all that was confirmed
-	Sync          bool                   `protobuf:"varint,8,opt,name=sync,proto3" json:"sync,omitempty"`                                    // the definition has standby: sync
-	NeedsRelease  string                 `protobuf:"bytes,9,opt,name=needs_release,json=needsRelease,proto3" json:"needs_release,omitempty"` // why it needs PromoteSiteRequest.release; empty: it does not
-	File          string                 `protobuf:"bytes,10,opt,name=file,proto3" json:"file,omitempty"`                                    // source has no log, and the cluster begins with this file of its server
-	Doubt         string                 `protobuf:"bytes,11,opt,name=doubt,proto3" json:"doubt,omitempty"`                                  // why it is not lossless
-	Loses         string                 `protobuf:"bytes,12,opt,name=loses,proto3" json:"loses,omitempty"`                                  // the verdict on all of the above, in words
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Cluster      string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	Continues    bool                   `protobuf:"varint,2,opt,name=continues,proto3" json:"continues,omitempty"`                          // it is active in the site, and stays as it is
+	Source       string                 `protobuf:"bytes,3,opt,name=source,proto3" json:"source,omitempty"`                                 // otherwise the service whose log it continues; empty: none has data
+	Server       string                 `protobuf:"bytes,4,opt,name=server,proto3" json:"server,omitempty"`                                 // of that service
+	LastIndex    uint64                 `protobuf:"varint,5,opt,name=last_index,json=lastIndex,proto3" json:"last_index,omitempty"`         // the last entry that stays
+	LastEntry    int64                  `protobuf:"varint,6,opt,name=last_entry,json=lastEntry,proto3" json:"last_entry,omitempty"`         // its cluster time, ns since 1970
+	Lossless     bool                   `protobuf:"varint,7,opt,name=lossless,proto3" json:"lossless,omitempty"`                            // it has all that was confirmed; see unless_released_after
+	Sync         bool                   `protobuf:"varint,8,opt,name=sync,proto3" json:"sync,omitempty"`                                    // the definition has standby: sync
+	NeedsRelease string                 `protobuf:"bytes,9,opt,name=needs_release,json=needsRelease,proto3" json:"needs_release,omitempty"` // why it needs PromoteSiteRequest.release; empty: it does not
+	File         string                 `protobuf:"bytes,10,opt,name=file,proto3" json:"file,omitempty"`                                    // source has no log, and the cluster begins with this file of its server
+	Doubt        string                 `protobuf:"bytes,11,opt,name=doubt,proto3" json:"doubt,omitempty"`                                  // why it is not lossless
+	Loses        string                 `protobuf:"bytes,12,opt,name=loses,proto3" json:"loses,omitempty"`                                  // the verdict on the other fields, in words
+	// With lossless: the site would not know of a release after this time, in ns since 1970. 0: lossless has no condition.
+	UnlessReleasedAfter int64 `protobuf:"varint,13,opt,name=unless_released_after,json=unlessReleasedAfter,proto3" json:"unless_released_after,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *PromotedCluster) Reset() {
@@ -9945,6 +9947,13 @@ func (x *PromotedCluster) GetLoses() string {
 		return x.Loses
 	}
 	return ""
+}
+
+func (x *PromotedCluster) GetUnlessReleasedAfter() int64 {
+	if x != nil {
+		return x.UnlessReleasedAfter
+	}
+	return 0
 }
 
 type ReleaseSiteRequest struct {
@@ -18300,7 +18309,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\bclusters\x18\x05 \x03(\v2\x1b.perdure.v1.PromotedClusterR\bclusters\x12\x1a\n" +
 	"\bwarnings\x18\x06 \x03(\tR\bwarnings\x12\x18\n" +
 	"\amissing\x18\a \x03(\tR\amissing\x12\x18\n" +
-	"\acluster\x18\b \x01(\tR\acluster\"\xcc\x02\n" +
+	"\acluster\x18\b \x01(\tR\acluster\"\x80\x03\n" +
 	"\x0fPromotedCluster\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1c\n" +
 	"\tcontinues\x18\x02 \x01(\bR\tcontinues\x12\x16\n" +
@@ -18316,7 +18325,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x04file\x18\n" +
 	" \x01(\tR\x04file\x12\x14\n" +
 	"\x05doubt\x18\v \x01(\tR\x05doubt\x12\x14\n" +
-	"\x05loses\x18\f \x01(\tR\x05loses\"B\n" +
+	"\x05loses\x18\f \x01(\tR\x05loses\x122\n" +
+	"\x15unless_released_after\x18\r \x01(\x03R\x13unlessReleasedAfter\"B\n" +
 	"\x12ReleaseSiteRequest\x12\x12\n" +
 	"\x04site\x18\x01 \x01(\tR\x04site\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\"m\n" +

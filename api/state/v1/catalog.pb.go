@@ -4322,6 +4322,7 @@ type CatalogBeginning struct {
 	FromEpoch     uint32                 `protobuf:"varint,7,opt,name=from_epoch,json=fromEpoch,proto3" json:"from_epoch,omitempty"` // the last one in which the cluster served
 	Lossless      bool                   `protobuf:"varint,8,opt,name=lossless,proto3" json:"lossless,omitempty"`                    // the source has all that was confirmed
 	Begun         bool                   `protobuf:"varint,9,opt,name=begun,proto3" json:"begun,omitempty"`                          // see CatalogBegun
+	Informed      int64                  `protobuf:"varint,10,opt,name=informed,proto3" json:"informed,omitempty"`                   // lossless is proven for the releases up to this time, in ns since 1970; 0: for none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4417,6 +4418,13 @@ func (x *CatalogBeginning) GetBegun() bool {
 		return x.Begun
 	}
 	return false
+}
+
+func (x *CatalogBeginning) GetInformed() int64 {
+	if x != nil {
+		return x.Informed
+	}
+	return 0
 }
 
 // CatalogKept is a replica that continues with its copy.
@@ -5366,7 +5374,7 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\bpromoted\x18! \x01(\x04R\bpromoted\x12@\n" +
 	"\tbeginning\x18\" \x01(\v2\".perdure.state.v1.CatalogBeginningR\tbeginning\x12\x1b\n" +
 	"\tborn_sync\x18# \x01(\bR\bbornSync\x12%\n" +
-	"\x0elossless_seats\x18$ \x03(\x04R\rlosslessSeats\"\x84\x02\n" +
+	"\x0elossless_seats\x18$ \x03(\x04R\rlosslessSeats\"\xa0\x02\n" +
 	"\x10CatalogBeginning\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\x04R\x06source\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\x04R\x04last\x12\x12\n" +
@@ -5377,7 +5385,9 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\n" +
 	"from_epoch\x18\a \x01(\rR\tfromEpoch\x12\x1a\n" +
 	"\blossless\x18\b \x01(\bR\blossless\x12\x14\n" +
-	"\x05begun\x18\t \x01(\bR\x05begun\";\n" +
+	"\x05begun\x18\t \x01(\bR\x05begun\x12\x1a\n" +
+	"\binformed\x18\n" +
+	" \x01(\x03R\binformed\";\n" +
 	"\vCatalogKept\x12\x12\n" +
 	"\x04seat\x18\x01 \x01(\x04R\x04seat\x12\x18\n" +
 	"\areplica\x18\x02 \x01(\x04R\areplica\"\x9e\x01\n" +

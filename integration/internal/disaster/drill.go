@@ -28,7 +28,7 @@ type drill struct {
 
 	// Of the present disaster.
 	seen    []client.ClusterSites // what the active site said last; nothing was confirmed afterwards
-	unheard bool                  // the standby site was down from before a release until the disaster
+	unheard bool                  // the standby site was down from before a release until the disaster, so its plan cannot ask for --release
 }
 
 // Run starts the servers, and loses the active site in each of the states.
@@ -179,7 +179,7 @@ func (d *drill) compare(plan *client.Promotion, lossless bool) {
 		i := slices.IndexFunc(d.seen, func(s client.ClusterSites) bool { return s.Cluster == c.Cluster })
 		d.t.Logf("cluster %s has lost %d messages; the plan is %+v", c.Cluster, lost, c)
 		switch {
-		case lost > 0 && c.Lossless && !d.unheard:
+		case lost > 0 && c.Lossless:
 			d.t.Errorf("the plan is lossless, and cluster %s has lost %d confirmed messages", c.Cluster, lost)
 		case lost > 0 && c.Sync && c.NeedsRelease == "" && !d.unheard:
 			d.t.Errorf("the plan needs no release, and cluster %s has lost %d confirmed messages", c.Cluster, lost)
@@ -212,7 +212,7 @@ func (d *drill) wayBack(plan *client.Promotion) {
 		d.drained()
 		d.audit()
 	}
-	if d.unheard || !plan.Promoted || slices.ContainsFunc(plan.Clusters, func(c client.PromotedCluster) bool { return !c.Lossless }) {
+	if !plan.Promoted || slices.ContainsFunc(plan.Clusters, func(c client.PromotedCluster) bool { return !c.Lossless }) {
 		return
 	}
 	d.await("the status is read", d.running(), func(ctx context.Context, c *client.Client) error {

@@ -109,8 +109,8 @@ func printPromotion(l *layout, site string, plan *client.Promotion) {
 	for _, warning := range plan.Warnings {
 		l.say("warning: %s", usertext.Shown(warning))
 	}
-	if slices.ContainsFunc(plan.Clusters, func(c client.PromotedCluster) bool { return c.Lossless && !c.Continues }) {
-		l.say("warning: a site that is away does not learn of perdure site release; after one, all later changes are lost")
+	if slices.ContainsFunc(plan.Clusters, func(c client.PromotedCluster) bool { return !c.UnlessReleasedAfter.IsZero() }) {
+		l.say("warning: a site that is cut off does not learn of perdure site release; after one, all later changes are lost")
 	}
 	l.say("warning: if the other site still runs, with standby: async or after perdure site release, this splits the brain")
 }
