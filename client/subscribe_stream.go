@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/usertext"
 )
 
 // staleTerm is how long a server with a lower term than the last leader counts as a
@@ -150,7 +151,8 @@ func (s *Subscription) checkTerm(l *subscribeLink) error {
 	defer s.mu.Unlock()
 	same := s.mu.opened != nil && s.mu.opened.Lineage == l.opened.Lineage
 	if same && l.opened.Term < s.mu.term && l.opened.DurableId == s.mu.durable && time.Since(s.mu.termSeen) < staleTerm {
-		return &Error{Reason: "NOT_LEADER", Retryable: true, Message: fmt.Sprintf("server %s leads in term %d, the last leader in %d", l.address, l.opened.Term, s.mu.term)}
+		return &Error{Reason: "NOT_LEADER", Retryable: true, Message: fmt.Sprintf("server %s leads in term %v, the last leader in %v",
+			l.address, usertext.Term(l.opened.Term), usertext.Term(s.mu.term))}
 	}
 	return nil
 }

@@ -9,6 +9,8 @@ import (
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/perdure/perdure/internal/usertext"
 )
 
 // A log from an older copy of a disk is whole in itself. Only the other members know that it has forgotten.
@@ -215,7 +217,7 @@ func (r *Replica) examineHeartbeat(m *pb.Message) {
 	term, err := r.log.Term(commit)
 	switch {
 	case point{m.GetTerm(), commit}.after(w.own), err == nil && m.GetRejectHint() != 0 && term != m.GetRejectHint():
-		r.prove(false, "it has acknowledged entry %d in term %d, and does not have it", commit, m.GetTerm())
+		r.prove(false, "it has acknowledged entry %d in term %v, and does not have it", commit, usertext.Term(m.GetTerm()))
 	case m.GetTerm() == w.last.term:
 		w.wary, w.leaps = false, false
 	}
@@ -294,7 +296,7 @@ func (r *Replica) checkElection() {
 		}
 	}
 	if lacked.index != 0 {
-		r.prove(true, "it was elected without entry %d of term %d, which another replica has for good", lacked.index, lacked.term)
+		r.prove(true, "it was elected without entry %d of term %v, which another replica has for good", lacked.index, usertext.Term(lacked.term))
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 
 	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/durable"
+	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/message"
 )
 
@@ -17,7 +18,8 @@ func (m *Machine) adoptDurable(c *statepb.AdoptDurable) Result {
 	case w.GetId() == 0 || w.GetId()&dynamicBit != 0:
 		return invalid(fmt.Sprintf("a definition gives no durable the id %d", w.GetId()))
 	case c.Revision != m.revision:
-		return Result{Code: Stale, Last: m.revision, Detail: fmt.Sprintf("revision %d is deployed, not %d", m.revision, c.Revision)}
+		return Result{Code: Stale, Last: m.revision, Detail: fmt.Sprintf("revision %v is deployed, not %v",
+			usertext.Revision(m.revision), usertext.Revision(c.Revision))}
 	case s == nil:
 		return noStore(c.Store)
 	case m.byID[w.Id] != nil:

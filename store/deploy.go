@@ -8,6 +8,7 @@ import (
 
 	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/durable"
+	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/message"
 )
 
@@ -34,7 +35,8 @@ func (m *Machine) deployWithoutRules(c *statepb.Deploy) (Result, error) { return
 // rules belong to a Define, and are nil for a Deploy.
 func (m *Machine) deploy(c *statepb.Deploy, rules *statepb.RuleSet) (Result, error) {
 	if c.Revision <= m.revision {
-		return Result{Code: Stale, Last: m.revision, Detail: fmt.Sprintf("revision %d is not above %d", c.Revision, m.revision)}, nil
+		return Result{Code: Stale, Last: m.revision, Detail: fmt.Sprintf("revision %v is not above %v",
+			usertext.Revision(c.Revision), usertext.Revision(m.revision))}, nil
 	}
 	plan, err := m.plan(c, rules)
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 
 	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/durable"
+	"github.com/perdure/perdure/internal/usertext"
 )
 
 // maxWhy bounds the text about a read-only store, in bytes.
@@ -76,7 +77,8 @@ func (m *Machine) setAccess(c *statepb.Access) Result {
 		list = append(list, ReadOnlyStore{Store: s.Store, Until: s.Until, Why: s.Why})
 	}
 	if cmp.Or(cmp.Compare(c.Revision, a.revision), cmp.Compare(c.Changes, a.changes)) < 0 {
-		return Result{Code: Stale, Last: a.revision, Detail: fmt.Sprintf("a later state of the realm, of revision %d, says which stores are read-only", a.revision)}
+		return Result{Code: Stale, Last: a.revision, Detail: fmt.Sprintf("a later state of the realm, of revision %v, says which stores are read-only",
+			usertext.Revision(a.revision))}
 	}
 	a.track.Touch(&a.mark, 0)
 	a.revision, a.changes, a.time, a.readOnly, a.entry = c.Revision, c.Changes, c.Time, list, m.applied

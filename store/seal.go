@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	statepb "github.com/perdure/perdure/api/state/v1"
+	"github.com/perdure/perdure/internal/usertext"
 )
 
 // A store that moves to another group is sealed before it is copied. From that entry on, the log
@@ -69,7 +70,7 @@ func (v Store) Sealed() uint64 { return v.s.sealed }
 
 // isSealed returns the result for a command that concerns a sealed store.
 func isSealed(s *storeState) Result {
-	return Result{Code: Sealed, Detail: fmt.Sprintf("store %q has moved in revision %d of the realm", s.spec.name, s.sealed)}
+	return Result{Code: Sealed, Detail: fmt.Sprintf("store %q has moved in revision %v of the realm", s.spec.name, usertext.Revision(s.sealed))}
 }
 
 // sealedFor returns a sealed store that a command concerns, or nil. It finds the stores and durables

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
 )
 
@@ -89,7 +90,7 @@ type Missing struct {
 func (m *Manifest) Gaps() []string {
 	var gaps []string
 	if m.Doubt != "" {
-		gaps = append(gaps, fmt.Sprintf("the clusters and stores of revisions after %d may be missing: %s", m.Revision, m.Doubt))
+		gaps = append(gaps, fmt.Sprintf("the clusters and stores of revisions after %v may be missing: %s", usertext.Revision(m.Revision), m.Doubt))
 	}
 	for _, c := range m.Clusters {
 		if c.Service != "" {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	statepb "github.com/perdure/perdure/api/state/v1"
+	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
 )
 
@@ -17,8 +18,8 @@ func (m *Machine) define(c *statepb.CatalogApply, stamp int64, resize bool) Resu
 		return m.result(OK, "")
 	}
 	if c.GetCheck() && c.GetExpectedRevision() != m.meta.GetRevision() {
-		return m.result(Conflict, fmt.Sprintf("the realm is at revision %d, not %d; look at what changed and apply again",
-			m.meta.GetRevision(), c.GetExpectedRevision()))
+		return m.result(Conflict, fmt.Sprintf("the realm is at revision %v, not %v; look at what changed and apply again",
+			usertext.Revision(m.meta.GetRevision()), usertext.Revision(c.GetExpectedRevision())))
 	}
 	next := definition(c.GetDefinition())
 	if err := next.Validate(); err != nil {

@@ -222,6 +222,9 @@ func TestCompareAndSet(t *testing.T) {
 	if r := g.do(apply(t, other, 0, true)); r.Code != catalog.Conflict || r.Revision != 1 {
 		t.Errorf("a stale apply: %s", r)
 	}
+	if r := g.do(apply(t, other, 514<<20+1, true)); !strings.Contains(r.Detail, "at revision 1, not 514:1;") {
+		t.Errorf("an apply for a revision after a promotion: %s", r)
+	}
 	if r := g.do(apply(t, demo, 0, true)); r.Code != catalog.OK || r.Revision != 1 || len(r.Changes) != 0 {
 		t.Errorf("the same apply again, its answer was lost: %s", r)
 	}

@@ -3,6 +3,7 @@ package catalog
 import (
 	"fmt"
 
+	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
 )
 
@@ -42,7 +43,7 @@ type Result struct {
 }
 
 func (r Result) String() string {
-	s := fmt.Sprintf("%s at revision %d", r.Code, r.Revision)
+	s := fmt.Sprintf("%s at revision %v", r.Code, usertext.Revision(r.Revision))
 	if r.Detail != "" {
 		s += ": " + r.Detail
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	statepb "github.com/perdure/perdure/api/state/v1"
+	"github.com/perdure/perdure/internal/usertext"
 )
 
 // SwitchSite makes a site the active one of some clusters, in a new revision of the same document. Their services
@@ -61,7 +62,8 @@ func (m *Machine) switchSite(c *statepb.CatalogSwitchSite, stamp int64) Result {
 		return m.result(OK, "")
 	}
 	if c.GetRevision() != v.Revision {
-		return m.result(Conflict, fmt.Sprintf("the realm is at revision %d, not %d; look at what changed and repeat the command", v.Revision, c.GetRevision()))
+		return m.result(Conflict, fmt.Sprintf("the realm is at revision %v, not %v; look at what changed and repeat the command",
+			usertext.Revision(v.Revision), usertext.Revision(c.GetRevision())))
 	}
 	for _, cluster := range moving {
 		if why := cluster.Unswitchable(); why != "" {

@@ -12,6 +12,7 @@ import (
 	peerpb "github.com/perdure/perdure/api/peer/v1"
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/process"
@@ -104,8 +105,8 @@ func (in *inbound) open(ctx context.Context, keeping *service.Publisher) error {
 // position, so that the source sends no messages in vain.
 func (in *inbound) refuses() *fault.Fault {
 	if v := in.links.Realm.View(); v.Pair(in.from, in.target.Store.Name) == nil {
-		return fault.Newf(perdurepb.Reason_REASON_NO_SUCH_STORE, "server %s has revision %d of the realm, which has no link from store %s to store %s; see perdure status",
-			in.links.Process.Name, v.Revision, in.from, in.target.Store.Name)
+		return fault.Newf(perdurepb.Reason_REASON_NO_SUCH_STORE, "server %s has revision %v of the realm, which has no link from store %s to store %s; see perdure status",
+			in.links.Process.Name, usertext.Revision(v.Revision), in.from, in.target.Store.Name)
 	}
 	return cmp.Or(in.target.Refuses(), in.target.Held())
 }

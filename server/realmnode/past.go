@@ -8,6 +8,7 @@ import (
 
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/cluster/raftlog"
+	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/datadir"
 	"github.com/perdure/perdure/server/peers"
@@ -53,7 +54,7 @@ func (n *Node) compareViews(ctx context.Context) {
 	if err != nil || !n.lacks(log, id, newest) {
 		return // start reports the error
 	}
-	proof := fmt.Sprintf("another server has revision %d of the realm, from entry %d", newest.Revision, newest.Position.Index)
+	proof := fmt.Sprintf("another server has revision %v of the realm, from entry %d", usertext.Revision(newest.Revision), newest.Position.Index)
 	n.Fence(log)(&cluster.PastError{Proof: proof, Astray: true})
 	n.stop()
 	n.advance(newest)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/datadir"
 	"github.com/perdure/perdure/server/process"
@@ -232,7 +233,7 @@ func (n *Node) fetch(ctx context.Context, c CoreServer) (newer bool, err error) 
 		return false, err
 	}
 	if !n.advance(v) {
-		return false, fmt.Errorf("server %s has an older view of the realm, revision %d", c.Name, v.Revision)
+		return false, fmt.Errorf("server %s has an older view of the realm, revision %v", c.Name, usertext.Revision(v.Revision))
 	}
 	return true, nil
 }

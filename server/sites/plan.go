@@ -12,6 +12,7 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster/promotion"
 	"github.com/perdure/perdure/internal/standby"
+	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/hosted"
@@ -47,7 +48,7 @@ func newPlan(site *catalog.SiteView, answers map[string]testimony) (*plan, error
 		return nil, fmt.Errorf("no server of site %s takes part", site.Name)
 	}
 	if p.site = p.view.SiteNamed(site.Name); p.site == nil || p.site.Index != site.Index {
-		return nil, fmt.Errorf("revision %d of the definition has no site %s", p.view.Revision, site.Name)
+		return nil, fmt.Errorf("revision %v of the definition has no site %s", usertext.Revision(p.view.Revision), site.Name)
 	}
 	return p, nil
 }
