@@ -121,7 +121,8 @@ func clusterSitesOf(p *perdurepb.ClusterSites) *ClusterSites {
 	if p == nil {
 		return nil
 	}
-	if p.State == "" {
+	if p.State == "" { // release 0.3.0 samples a large lag, and leaves out what its log has freed
+		p.LagEstimated = p.LagEntries > 0
 		standby.Judge(p)
 	}
 	return &ClusterSites{

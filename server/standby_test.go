@@ -277,6 +277,33 @@ func testLagOutlastsTheLog(t *testing.T) {
 	e1.until("the standby has caught up", func() bool { s := e1.standby(); return s.State == "async" && s.LagEntries+s.LagMessages+s.LagMs == 0 })
 }
 
+// A new leader has more entries for its standby than a status reads, and they are uneven. The lag is not too small.
+func TestLagOfANewLeader(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testLagOfANewLeader)
+}
+
+func testLagOfANewLeader(t *testing.T) {
+	const large, small = 40, 1000
+	r := sitesWith(t, 2, 1, "standby: async")
+	r.stop("w1")
+	p := r.nodes["e2"].mustPublisher("flights")
+	for i := range uint64(large) {
+		p.stored(i+1, 1, bodies(strings.Repeat("x", 512<<10)))
+	}
+	p.stored(large+1, 1, bodies(make([]string, small)...))
+	r.stop("e2")
+	r.start("e2")
+	r.leader("e")
+	networkOf(t).Set(testnet.Between("e2", "w1"), testnet.Link{Rate: 1 << 20})
+	r.start("w1")
+	var s *perdurepb.ClusterSites
+	r.nodes["e1"].until("the leader knows where the standby is", func() bool { s = r.nodes["e1"].standby(); return s.LastEntry != 0 })
+	if s.LagMessages <= small || !strings.Contains(s.Loses, "at most") {
+		t.Errorf("the standby lacks more than %d messages, and is %v", small, s)
+	}
+}
+
 // The operator's machine reaches both sites, and these do not reach each other.
 func TestOperatorSeesBothBrains(t *testing.T) {
 	t.Parallel()

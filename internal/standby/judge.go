@@ -57,12 +57,11 @@ func lossOf(s *perdurepb.ClusterSites) string {
 	case s.LagEntries == 0:
 		return "what the cluster confirms from now on"
 	}
-	bound := "at most"
+	age, messages := time.Duration(s.LagMs/1000+1)*time.Second, usertext.Grouped(s.LagMessages)+" "+usertext.Plural(s.LagMessages, "message")
 	if s.LagEstimated {
-		bound = "about"
+		return fmt.Sprintf("the changes of about the last %v, with about %s; it may be more", age, messages)
 	}
-	age := time.Duration(s.LagMs/1000+1) * time.Second
-	return fmt.Sprintf("the changes of the last %v, with %s %s %s", age, bound, usertext.Grouped(s.LagMessages), usertext.Plural(s.LagMessages, "message"))
+	return fmt.Sprintf("the changes of the last %v, with at most %s", age, messages)
 }
 
 // Exposed reports whether a judged cluster has standby: sync, and confirms messages that its standby site lacks.

@@ -3,7 +3,6 @@ package hosted
 import (
 	"cmp"
 	"context"
-	"math"
 	"slices"
 	"time"
 
@@ -16,7 +15,7 @@ import (
 )
 
 const (
-	// lagEntries and lagBytes bound what a status reads of a standby's lag. Of a larger lag it reads a sample.
+	// lagEntries and lagBytes bound what a status reads of a standby's lag. The trail bounds a larger lag.
 	lagEntries, lagBytes = 2048, 4 << 20
 	// nearEntries bounds the search for an entry with a time. Changes of members have none.
 	nearEntries = 16
@@ -44,8 +43,9 @@ func (tb *Table) SitesOf(ctx context.Context, c *catalog.ClusterView) *perdurepb
 		out.Protected, out.Waiting = s.Protected && s.has >= s.Commit, s.Held || h.awaitsCopy(c)
 		out.Released = out.Sync && s.Gate.Open() && !c.BornSync
 		now := time.Now()
-		measureLag(out, h.Log.Command, s.has, s.First, s.Commit, now.UnixNano())
-		boundLag(out, &s, createdAt(tb.Realm.View(), c), now)
+		if !measureLag(out, h.Log.Command, s.has, s.First, s.Commit, now.UnixNano()) {
+			boundLag(out, &s, createdAt(tb.Realm.View(), c), now)
+		}
 	}
 	standby.Judge(out)
 	return out
@@ -85,16 +85,12 @@ func standbysOf(led *cluster.Status, services []catalog.ServiceView) (s standbys
 // boundLag corrects a lag that measureLag could not read completely. Without a mark, the standbys may lack all that the
 // cluster has had since it was created.
 func boundLag(out *perdurepb.ClusterSites, s *sighting, created, now time.Time) {
-	freed := s.has+1 < s.First
-	if !freed && (!out.LagEstimated || s.since == nil) {
-		return
-	}
 	if s.since != nil {
 		out.LagMessages, out.LagBytes, created = s.now.messages-s.since.messages, s.now.bytes-s.since.bytes, s.since.at
 	} else {
-		out.LagMessages, out.LagBytes = s.now.messages, max(out.LagBytes, s.now.bytes, s.held)
+		out.LagMessages, out.LagBytes = max(out.LagMessages, s.now.messages), max(out.LagBytes, s.now.bytes, s.held)
 	}
-	if out.LagEstimated = false; freed {
+	if s.has+1 < s.First {
 		out.LagMs = max(out.LagMs, uint64(max(now.Sub(created), 0).Milliseconds()))
 	}
 }
@@ -110,51 +106,47 @@ func createdAt(v *catalog.View, c *catalog.ClusterView) time.Time {
 }
 
 // measureLag describes the entries behind has, up to commit, as far as the log has them. It has no holes from first on.
-func measureLag(out *perdurepb.ClusterSites, read func(index uint64) ([]byte, error), has, first, commit uint64, now int64) {
-	open := func(index uint64) (stamp int64, messages, bytes uint64) {
-		data, err := read(index)
-		stamp, commands, ok := cluster.ReadEntry(data)
-		if err != nil || !ok {
-			return 0, 0, 0
-		}
-		for _, c := range commands {
-			messages += uint64(store.MessagesIn(c))
-		}
-		return stamp, messages, uint64(len(data))
-	}
+// It reports whether it has read all of them.
+func measureLag(out *perdurepb.ClusterSites, read func(index uint64) ([]byte, error), has, first, commit uint64, now int64) (whole bool) {
 	for i := has; i > 0 && has-i < nearEntries && out.LastEntry == 0; i-- {
-		out.LastEntry, _, _ = open(i)
+		e, _ := openEntry(read, i) // the log may have freed it
+		out.LastEntry = e.stamp
 	}
 	from := max(has+1, first)
 	if out.LagEntries = commit - min(has, commit); from > commit {
-		return
+		return has+1 >= first
 	}
 	for i := from; i <= commit && i-from < nearEntries; i++ {
-		if stamp, _, _ := open(i); stamp != 0 {
-			out.LagMs = uint64(max(now-stamp, 0) / int64(time.Millisecond))
+		if e, _ := openEntry(read, i); e.stamp != 0 {
+			out.LagMs = uint64(max(now-e.stamp, 0) / int64(time.Millisecond))
 			break
 		}
 	}
-	all := commit - from + 1
-	stride := strideOver(all)
-	var seen, messages, bytes uint64
-	for ; seen < min(all, lagEntries) && bytes < lagBytes; seen++ {
-		_, m, b := open(from + seen*stride%all)
-		messages, bytes = messages+m, bytes+b
+	for i := from; i <= commit; i++ {
+		e, err := openEntry(read, i)
+		if err != nil || i-from == lagEntries || out.LagBytes >= lagBytes {
+			return false
+		}
+		out.LagMessages, out.LagBytes = out.LagMessages+e.messages, out.LagBytes+e.bytes
 	}
-	out.LagMessages, out.LagBytes, out.LagEstimated = messages*all/seen, bytes*all/seen, seen < all
+	return has+1 >= first
 }
 
-// strideOver returns a length of steps that visit each of n places once. It is near the golden section of n, so the
-// first steps are spread over all places.
-func strideOver(n uint64) uint64 {
-	for stride := uint64(float64(n) / math.Phi); ; stride++ {
-		a, b := n, stride
-		for b != 0 {
-			a, b = b, a%b
-		}
-		if a == 1 {
-			return stride
-		}
+// entry has the time of an entry, and how much it brings. It is zero for a change of members.
+type entry struct {
+	stamp           int64
+	messages, bytes uint64
+}
+
+func openEntry(read func(index uint64) ([]byte, error), index uint64) (entry, error) {
+	data, err := read(index)
+	stamp, commands, ok := cluster.ReadEntry(data)
+	if err != nil || !ok {
+		return entry{}, err
 	}
+	e := entry{stamp: stamp, bytes: uint64(len(data))}
+	for _, c := range commands {
+		e.messages += uint64(store.MessagesIn(c))
+	}
+	return e, nil
 }

@@ -8,21 +8,30 @@ import (
 	"github.com/perdure/perdure/cluster"
 )
 
-// Entry i has the time i seconds. Those of the second half are larger, so only a spread sample finds the size.
+// Entry i has the time i seconds. A status reads only a sample, and does not take it for the whole. The passes of a new
+// leader read the rest.
 func TestLargeLagIsSampled(t *testing.T) {
-	const last = 1_000_000
+	const has, last = 10, 1_000_000
 	reads := 0
 	read := func(index uint64) ([]byte, error) {
 		reads++
-		return cluster.SealEntry(1, int64(index)*int64(time.Second), make([]byte, 72+200*(index/(last/2+1)))), nil
+		return cluster.SealEntry(1, int64(index)*int64(time.Second), make([]byte, 72)), nil
 	}
 	var lag perdurepb.ClusterSites
-	measureLag(&lag, read, 10, 1, last, last*int64(time.Second))
-	if lag.LagEntries != last-10 || lag.LagMs != (last-11)*1000 || lag.LastEntry != 10*int64(time.Second) || reads > lagEntries+2*nearEntries {
+	whole := measureLag(&lag, read, has, 1, last, last*int64(time.Second))
+	if whole || lag.LagEntries != last-has || lag.LagMs != (last-has-1)*1000 || lag.LastEntry != has*int64(time.Second) || reads > lagEntries+2*nearEntries {
 		t.Errorf("%v after %d reads", &lag, reads)
 	}
-	if want := uint64(200 * last); lag.LagBytes < want*9/10 || lag.LagBytes > want*11/10 {
-		t.Errorf("%d bytes, want about %d", lag.LagBytes, want)
+	var tr trail
+	now, since := tr.extend(1, mark{index: last}, nil, has)
+	for ; since == nil; now, since = tr.extend(1, mark{index: last}, nil, has) {
+		reads = 0
+		if tr.reachBack(read, has); reads == 0 || reads > lagEntries || len(tr.marks) > maxMarks {
+			t.Fatalf("a pass has read %d entries, and leaves %d marks", reads, len(tr.marks))
+		}
+	}
+	if e, _ := openEntry(read, 1); now.bytes-since.bytes != (last-has)*e.bytes {
+		t.Errorf("%+v since %+v", now, since)
 	}
 }
 

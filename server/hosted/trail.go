@@ -13,6 +13,7 @@ import (
 
 // A leader frees the entries that a standby lacks when they exceed standby_log. So it notes about once in a second how
 // much it has applied. The lag is at most the difference between now and the last mark that the standby has.
+// A new leader has no such mark. It reads its log backwards, a part in each pass, until it has one.
 
 // maxMarks bounds a trail. A full one drops every second mark, so the bound of a standby that is catching up gets coarser.
 const maxMarks = 256
@@ -36,7 +37,9 @@ type trail struct {
 func WatchStandbys(ctx context.Context, v *catalog.View, list []*Service) {
 	for _, h := range list {
 		if c := v.ClusterByID(h.Cluster); c.HasSites() && h.Leads() {
-			_, _ = h.watchStandbys(ctx, c) // a leader that stops needs no trail
+			if s, ok := h.watchStandbys(ctx, c); ok && s.since == nil && s.has > 0 && s.has+1 >= s.First {
+				h.trail.reachBack(h.Log.Command, s.has)
+			}
 		}
 	}
 }
@@ -94,16 +97,10 @@ func (t *trail) extend(term uint64, now mark, ids map[uint64]uint64, has uint64)
 		t.messages += n
 	}
 	t.ids, now.messages = ids, t.messages
-	switch n := len(t.marks); {
-	case n > 0 && t.marks[n-1].index == now.index:
+	if n := len(t.marks); n > 0 && t.marks[n-1].index == now.index {
 		t.marks[n-1] = now
-	case n == maxMarks:
-		for i := range n / 2 {
-			t.marks[i] = t.marks[2*i]
-		}
-		t.marks = append(t.marks[:n/2], now)
-	default:
-		t.marks = append(t.marks, now)
+	} else {
+		t.marks = append(thinned(t.marks), now)
 	}
 	for len(t.marks) > 1 && t.marks[1].index <= has {
 		t.marks = slices.Delete(t.marks, 0, 1)
@@ -112,4 +109,37 @@ func (t *trail) extend(term uint64, now mark, ids map[uint64]uint64, has uint64)
 		return now, nil
 	}
 	return now, new(t.marks[0])
+}
+
+// thinned makes room for a mark. It keeps the first one.
+func thinned(marks []mark) []mark {
+	if len(marks) < maxMarks {
+		return marks
+	}
+	for i := range maxMarks / 2 {
+		marks[i] = marks[2*i]
+	}
+	return marks[:maxMarks/2]
+}
+
+// reachBack adds a mark before the first one, at most at the entry has. Its totals may wrap around; only differences count.
+func (t *trail) reachBack(read func(index uint64) ([]byte, error), has uint64) {
+	t.mu.Lock()
+	first, term := t.marks[0], t.term
+	t.mu.Unlock()
+	m := first
+	for ; m.index > has && first.index-m.index < lagEntries && first.bytes-m.bytes < lagBytes; m.index-- {
+		e, err := openEntry(read, m.index)
+		if err != nil {
+			break
+		}
+		if m.messages, m.bytes = m.messages-e.messages, m.bytes-e.bytes; e.stamp != 0 {
+			m.at = time.Unix(0, e.stamp)
+		}
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.term == term && t.marks[0].index == first.index && m.index < first.index {
+		t.marks = slices.Insert(thinned(t.marks), 0, m)
+	}
 }
