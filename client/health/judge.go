@@ -215,7 +215,10 @@ func serviceProblem(s *client.Status, svc *client.ServiceStatus, led bool) *Prob
 	case svc.State == "rejoining" && svc.Reader:
 		return &Problem{What: "copies the data of the cluster: " + ToCome(svc.LagEntries, returning.ArrivedBytes), LagEntries: svc.LagEntries, WaitsFor: returning.WaitsFor}
 	case svc.State == "rejoining":
-		p := &Problem{What: "gets a new replica, and has no vote yet: " + ToCome(svc.LagEntries, returning.ArrivedBytes), LagEntries: svc.LagEntries, WaitsFor: returning.WaitsFor}
+		p := &Problem{What: "gets a new replica, and has no vote yet: no leader knows what it lacks", LagEntries: svc.LagEntries, WaitsFor: returning.WaitsFor}
+		if led || svc.LagEntries > 0 {
+			p.What = "gets a new replica, and has no vote yet: " + ToCome(svc.LagEntries, returning.ArrivedBytes)
+		}
 		if missing != "" {
 			p.Do = "it waits for these servers: " + missing
 		}
@@ -234,6 +237,7 @@ func serviceProblem(s *client.Status, svc *client.ServiceStatus, led bool) *Prob
 
 // ToCome says how much a rejoining service still has to get. lacks counts entries, and arrived the bytes
 // of a snapshot. A snapshot brings all entries at once, so only its bytes show that it proceeds.
+// Without a leader, a lack of 0 proves nothing.
 func ToCome(lacks, arrived uint64) string {
 	switch {
 	case lacks == 0:

@@ -200,13 +200,13 @@ func printCluster(l *layout, c ClusterStatusView, down bool) {
 			l.say("unavailable: %s", usertext.Shown(why))
 		}
 	}
-	printServices(l, c.Services)
+	printServices(l, c.Services, c.Leader != "")
 	if len(c.Stores) > 0 {
 		printStores(l, c.Stores)
 	}
 }
 
-func printServices(l *layout, services []ServiceStatusView) {
+func printServices(l *layout, services []ServiceStatusView, led bool) {
 	var rows [][]any
 	for _, s := range services {
 		applied, lag := cli.Grouped(s.Applied), cli.Grouped(s.LagEntries)
@@ -216,7 +216,7 @@ func printServices(l *layout, services []ServiceStatusView) {
 				lag = "-" // and the leader does not know it
 			}
 		}
-		rows = append(rows, []any{cli.Cell(s.Name), cli.Cell(s.Server), cli.Cell(s.State), applied, lag, cli.Cell(s.StateHash), cli.Cell(s.detail())})
+		rows = append(rows, []any{cli.Cell(s.Name), cli.Cell(s.Server), cli.Cell(s.State), applied, lag, cli.Cell(s.StateHash), cli.Cell(s.detail(led))})
 	}
 	columns := []cli.Column{
 		{Title: "service", Elastic: true}, {Title: "server", Elastic: true}, {Title: "state"},
@@ -230,7 +230,7 @@ func printServices(l *layout, services []ServiceStatusView) {
 	// Details are sentences, for which a column of a terminal is too narrow.
 	l.table(columns[:len(columns)-1], rows)
 	for _, s := range services {
-		if detail := s.detail(); detail != "" {
+		if detail := s.detail(led); detail != "" {
 			l.say("service %s: %s", cli.Cell(s.Name), cli.Cell(detail))
 		}
 	}

@@ -25,6 +25,17 @@ func TestStatusCells(t *testing.T) {
 	}
 }
 
+func TestEmptyServiceWithoutALeader(t *testing.T) {
+	s := &client.Status{Servers: []client.ServerStatus{{Name: "e"}, {Name: "w", Up: true}}, Clusters: []client.ClusterStatus{{Name: "main", Services: []client.ServiceStatus{
+		{Name: "one", Server: "e", State: "unknown"},
+		{Name: "two", Server: "w", State: "rejoining"},
+	}}}}
+	var text strings.Builder
+	if printStatus(&text, viewOf(s), 0); strings.Contains(text.String(), "all entries") {
+		t.Error(text.String())
+	}
+}
+
 // The regions of servers are shown if there are any. Read replicas are marked, and do not count
 // for a majority.
 func TestStatusOfReadReplicas(t *testing.T) {

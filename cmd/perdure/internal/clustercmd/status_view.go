@@ -106,7 +106,7 @@ type ServiceStatusView struct {
 }
 
 // detail returns the detail of a service for the table.
-func (s *ServiceStatusView) detail() string {
+func (s *ServiceStatusView) detail(led bool) string {
 	list := []string{}
 	switch {
 	case s.Standby:
@@ -118,7 +118,7 @@ func (s *ServiceStatusView) detail() string {
 	case s.NoLead:
 		list = append(list, "weight 0, does not lead")
 	}
-	if s.State == "rejoining" {
+	if s.State == "rejoining" && (led || s.LagEntries > 0) {
 		list = append(list, health.ToCome(s.LagEntries, s.ArrivedBytes))
 	}
 	if len(s.WaitsFor) > 0 {
