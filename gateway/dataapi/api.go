@@ -98,15 +98,18 @@ func (a *api) checkOrigin(answer http.Header, r *http.Request) error {
 const promotionHeader = "Perdure-Promotion"
 
 // checkPromotion tells a client the promotion number, and refuses its request if the client knows a greater one. That
-// affects no other request: a client's word stops no server.
+// affects no other request: a client's word stops no server. A client that sends a number also has other addresses, so a
+// server that may have founded a second realm refuses it, too.
 func (a *api) checkPromotion(answer http.Header, r *http.Request) error {
 	own, sited := a.host.Promotion()
-	if !sited {
-		return nil
+	if sited {
+		answer.Set(promotionHeader, strconv.FormatUint(own, 10))
 	}
-	answer.Set(promotionHeader, strconv.FormatUint(own, 10))
 	text := r.Header.Get(promotionHeader)
-	if text == "" {
+	if text != "" && a.host.MayBeSecond() {
+		return fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "this server may have founded a second realm; ask a server of the other site")
+	}
+	if text == "" || !sited {
 		return nil
 	}
 	seen, err := strconv.ParseUint(text, 10, 64)

@@ -29,6 +29,8 @@ type Realm interface {
 	Watch() (*catalog.View, <-chan struct{})
 	Forming() error
 	Confirm(context.Context) error
+	// MayBeSecond reports whether another realm claims this server.
+	MayBeSecond() bool
 }
 
 // Options are what a Guard needs.
@@ -332,6 +334,9 @@ func (gd *Guard) unlessOutdated(ctx context.Context, v *catalog.View, err error)
 	case perdurepb.Reason_REASON_NO_SUCH_ENDPOINT, perdurepb.Reason_REASON_NO_SUCH_STORE, perdurepb.Reason_REASON_NO_SUCH_CLUSTER:
 	default:
 		return err
+	}
+	if gd.Realm.MayBeSecond() {
+		return fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "%s; but this server may have founded a second realm; ask another one", f.Text)
 	}
 	if why := gd.Realm.Confirm(ctx); why != nil {
 		return fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "%s; but %s", f.Text, fault.Of(why).Text)

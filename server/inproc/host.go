@@ -76,6 +76,9 @@ func (h *Host) Promotion() (number uint64, sited bool) {
 	return h.realm.View().Promotions.Number(), true
 }
 
+// MayBeSecond reports whether another realm claims the name and the address of the server.
+func (h *Host) MayBeSecond() bool { return h.realm.MayBeSecond() }
+
 // Stopping returns an error if the server takes no more calls.
 func (h *Host) Stopping() error {
 	if h.process.Stopping() {

@@ -338,7 +338,7 @@ class Scenarios(unittest.TestCase):
         client = self.connect([east, east, east, west], timeout=300)
         client.publish(ORDERS, "a")
         client.publish(ORDERS, "b")
-        self.assertEqual((in_east, in_west), ([None], ["2", "2"]))
+        self.assertEqual((in_east, in_west), (["0"], ["2", "2"]))
 
     def test_logins(self):
         tls = ssl.create_default_context(cafile=rig.ca)

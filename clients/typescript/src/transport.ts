@@ -209,7 +209,8 @@ export class Transport {
     const headers = new Headers({ ...call.headers, ...(await this.#authorization()) });
     const body = call.body && JSON.stringify(call.body);
     if (body) headers.set("Content-Type", "application/json");
-    if (this.#sites.highest > 0) headers.set(promotionHeader, String(this.#sites.highest));
+    // Even 0 lets the server of a second realm refuse.
+    if (this.#sites.highest > 0 || this.#urls.length > 1) headers.set(promotionHeader, String(this.#sites.highest));
     if (call.signal?.aborted) throw interrupted(call.signal);
     const limit = new Limit(call.signal);
     limit.ended = this.#sites.watch(server, limit);

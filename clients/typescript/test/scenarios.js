@@ -329,7 +329,7 @@ test("a promotion is followed", async () => {
   const client = new Client("http://east:1,http://east:2,http://east:3,http://west", { fetch, timeout: 300_000 });
   await client.publish(orders, "a");
   await client.publish(orders, "b");
-  same(got, ["east null", "west 2", "west 2"]);
+  same(got, ["east 0", "west 2", "west 2"]);
 });
 
 scenario("a signal ends calls", async ({ work, stop, signal }) => {

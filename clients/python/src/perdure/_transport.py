@@ -176,7 +176,7 @@ class Transport:
         if request.body is not None:
             body = json.dumps(request.body, separators=(",", ":"), ensure_ascii=False, allow_nan=False).encode()
             headers["Content-Type"] = "application/json"
-        if self._sites.highest:
+        if self._sites.highest or len(self._urls) > 1:  # even 0 lets the server of a second realm refuse
             headers[HEADER] = str(self._sites.highest)
         server = self._urls.index(url)
         self._sites.use()
