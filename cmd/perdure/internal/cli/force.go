@@ -59,8 +59,11 @@ func (f *Force) Run(cmd *cobra.Command, cluster, name string) error {
 		if err := Consent(f.p, cmd, f.what, name, f.yes); err != nil {
 			return err
 		}
-		done, err := c.Admin().ForceQuorum(ctx, cluster, f.missing, true)
-		if err != nil {
+		var done *client.ForcedQuorum
+		if err := f.conn.Await(ctx, Wait{For: "the " + f.what + " to be formed again"}, func(ctx context.Context, _ *Meter) (err error) {
+			done, err = c.Admin().ForceQuorum(ctx, cluster, f.missing, true)
+			return err
+		}); err != nil {
 			return err
 		}
 		return f.p.Printf(*f.output, done, "%s %s is formed again; perdure status shows when it is ready\n", f.what, Cell(name))

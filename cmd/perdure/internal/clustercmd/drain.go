@@ -41,7 +41,8 @@ func DrainCommand(p *cli.Program) *cobra.Command {
 		Short: "Move all services off a server",
 		Long: "Moves each service of the server to a server that has no other service of the same cluster, while\n" +
 			"clients work. The command writes a new revision of the realm definition, prints the changed lines,\n" +
-			"and waits until the server can be stopped. If no server is free, it changes nothing.",
+			"and waits until the server can be stopped. If no server is free, it changes nothing. If --timeout\n" +
+			"ends the wait, the services continue to move, and the exit status is 3.",
 		Example: "  perdure server drain s1\n" +
 			"  perdure server drain s1 --to s4",
 		Args: cli.OneArg("SERVER"),
@@ -82,9 +83,15 @@ func moveCommand(p *cli.Program, cmd *cobra.Command, names func(args []string) (
 		if *output == cli.FormatTable {
 			fmt.Fprint(p.Stdout, lines)
 		}
-		meter := p.Meter(cli.Step{What: "moving " + cli.CountOf(len(view.Moved), "service")})
-		defer meter.End()
-		if err := awaitMoved(ctx, c, view, meter); err != nil {
+		lacks := []string{"keep server " + cli.Cell(from) + " running; perdure server drain " + cli.Cell(from) + " waits again"}
+		wait := cli.Wait{For: "the services to leave server " + cli.Cell(from), Unfinished: "the services are still moving"}
+		wait.Lacks = func(ctx context.Context) []string {
+			if s, err := c.Admin().Status(ctx); err == nil && copying(s) != "" {
+				return append([]string{copying(s)}, lacks...)
+			}
+			return lacks
+		}
+		if err := conn.Await(ctx, wait, func(ctx context.Context, meter *cli.Meter) error { return awaitMoved(ctx, c, view, meter) }); err != nil {
 			return err
 		}
 		return p.Printf(*output, view, "%v\n", view)
@@ -261,7 +268,7 @@ func hasMoved(s *client.Status, c *client.ClusterStatus) bool {
 func copying(s *client.Status) string {
 	for _, c := range s.Clusters {
 		for _, svc := range c.Services {
-			if svc.State == "rejoining" {
+			if svc.State == "rejoining" && c.Leader != "" {
 				return svc.Name + ": " + health.ToCome(svc.LagEntries, cmp.Or(svc.Returning, &client.Returning{}).ArrivedBytes)
 			}
 		}

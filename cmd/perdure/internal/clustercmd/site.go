@@ -1,9 +1,7 @@
 package clustercmd
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -163,12 +161,20 @@ func siteSwitchCommand(p *cli.Program) *cobra.Command {
 	owner := cli.EditFlags(cmd)
 	cluster := cmd.Flags().String("cluster", "", "only this cluster; the core servers stay where they are")
 	return conn.RunWork(func(ctx context.Context, c *client.Client, args []string) error {
-		waiting, cancel := context.WithTimeout(ctx, conn.Patience(switchPatience))
-		defer cancel()
-		meter := p.Meter(cli.Step{What: "switching to site " + cli.Cell(args[0]), Note: "waiting for the votes and the core servers to move"})
-		done, err := c.Admin().SwitchSite(waiting, args[0], *cluster, owner.Options(p)...)
-		if meter.End(); err != nil {
-			return switchFailure(ctx, c, args[0], err)
+		wait := cli.Wait{For: "the votes and the core servers to move to site " + cli.Cell(args[0]), Usual: switchPatience, Unfinished: switchUnfinished}
+		wait.Lacks = func(ctx context.Context) []string {
+			all, err := c.Admin().Sites(ctx)
+			if err != nil {
+				return nil
+			}
+			return switchLacks(all, args[0])
+		}
+		var done *client.SiteSwitch
+		if err := conn.Await(ctx, wait, func(ctx context.Context, _ *cli.Meter) (err error) {
+			done, err = c.Admin().SwitchSite(ctx, args[0], *cluster, owner.Options(p)...)
+			return err
+		}); err != nil {
+			return err
 		}
 		if err := p.Print(*output, done, func(w io.Writer) {
 			for _, name := range done.Clusters {
@@ -189,20 +195,6 @@ func siteSwitchCommand(p *cli.Program) *cobra.Command {
 }
 
 const switchUnfinished = "the switch is not finished"
-
-// switchFailure replaces an unknown outcome by what the switch to a site still lacks, if that has begun.
-func switchFailure(ctx context.Context, c *client.Client, site string, err error) error {
-	if !errors.Is(err, client.ErrOutcomeUnknown) {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, lastLook)
-	defer cancel()
-	all, unknown := c.Admin().Sites(ctx)
-	if unknown != nil {
-		return err
-	}
-	return cmp.Or(cli.Incomplete(switchUnfinished, switchLacks(all, site)), err)
-}
 
 // switchLacks says what a switch to a site waits for. It returns nothing if none is under way.
 func switchLacks(all *client.Sites, site string) (lacks []string) {

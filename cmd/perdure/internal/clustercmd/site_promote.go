@@ -58,10 +58,12 @@ func sitePromoteCommand(p *cli.Program) *cobra.Command {
 		if err := cli.Consent(p, cmd, "realm", plan.Realm, *yes); err != nil {
 			return err
 		}
-		ctx, cancel := context.WithTimeout(ctx, conn.Patience(time.Hour)) // the servers finish the promotion all the same
-		defer cancel()
-		done, err := c.Admin().PromoteCluster(ctx, site, *cluster, plan.Realm, *release)
-		if err != nil {
+		var done *client.Promotion
+		wait := cli.Wait{For: "the clusters to serve in site " + cli.Cell(site), Usual: time.Hour}
+		if err := conn.Await(ctx, wait, func(ctx context.Context, _ *cli.Meter) (err error) {
+			done, err = c.Admin().PromoteCluster(ctx, site, *cluster, plan.Realm, *release)
+			return err
+		}); err != nil {
 			return err
 		}
 		return p.Print(*output, done, func(w io.Writer) {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"sync"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -45,13 +44,10 @@ func Suspend(ctx context.Context, c *client.Client, name string) (SuspendResult,
 	return SuspendResult{Name: name, Suspended: true, Recalled: s.Recalled}, nil
 }
 
-// lastLook limits how long the command looks for the cause of a timeout.
-const lastLook = 2 * time.Second
-
 // suspending returns a better error than err if the cluster is suspended already and only the wait
 // for acknowledgements took too long. Otherwise it returns err.
 func suspending(ctx context.Context, c *client.Client, name string, err error) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastLook)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cli.LastLook)
 	defer cancel()
 	status, failed := StatusOf(ctx, c, name)
 	if failed != nil || !status.Suspended {

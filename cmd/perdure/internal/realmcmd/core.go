@@ -48,7 +48,12 @@ func realmCoreCommand(p *cli.Program) *cobra.Command {
 		return call(cmd.Context(), "realm core", func(ctx context.Context, c *client.Client) error {
 			core, err := c.Admin().CoreServers(ctx)
 			if len(names) > 0 && err == nil {
-				core, err = c.Admin().ChangeCoreServers(ctx, names, owner.Options(p)...)
+				wait := cli.Wait{For: "the new core servers to get their copies", Unfinished: "the core servers are still changing"}
+				wait.Lacks = func(ctx context.Context) []string { return coreLacks(ctx, c) }
+				err = conn.Await(ctx, wait, func(ctx context.Context, _ *cli.Meter) (err error) {
+					core, err = c.Admin().ChangeCoreServers(ctx, names, owner.Options(p)...)
+					return err
+				})
 			}
 			if err != nil {
 				return err
@@ -56,6 +61,19 @@ func realmCoreCommand(p *cli.Program) *cobra.Command {
 			return p.Print(*output, core, func(w io.Writer) { printCore(w, core) })
 		})
 	})
+}
+
+// coreLacks describes a change of the core servers. It returns nothing if none is known to be under way.
+func coreLacks(ctx context.Context, c *client.Client) []string {
+	core, err := c.Admin().CoreServers(ctx)
+	if err != nil || !core.Changing {
+		return nil
+	}
+	var states []string
+	for _, s := range core.Servers {
+		states = append(states, cli.Cell(s.Name+": "+s.State))
+	}
+	return []string{strings.Join(states, ", "), "keep these servers running, and repeat the command to wait for them"}
 }
 
 // printCore prints the core servers, and the value of --core with which servers find them.
