@@ -170,7 +170,9 @@ func (m *Machine) beginEra(page *statepb.CatalogCluster, c *ClusterView, p *Prom
 	if len(page.GetLeaving()) > 0 {
 		page.Resizing = m.meta.GetRevision()
 	}
-	page.Beginning = &statepb.CatalogBeginning{Source: b.Source, Last: b.Last, Term: b.Term, Lossless: b.Lossless, Informed: b.Informed, FromEpoch: uint32(c.Epoch)}
+	page.Beginning = &statepb.CatalogBeginning{
+		Source: b.Source, Last: b.Last, Term: b.Term, Lossless: b.Lossless, Informed: b.Informed, FromEpoch: uint32(c.Epoch),
+	}
 	if c.Beginning != nil {
 		page.Beginning.FromEpoch = uint32(c.Beginning.FromEpoch)
 	}
