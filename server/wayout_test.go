@@ -4,12 +4,15 @@ import (
 	"context"
 	"errors"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/backup"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 )
@@ -250,4 +253,61 @@ func testResumeWithoutAStoreOfTheLostSite(t *testing.T) {
 		t.Errorf("the store has %q", got)
 	}
 	r.publish("w", "b")
+}
+
+// A restore into one site of two stops at a cluster with standby: sync. Its error names the release, after which a repeat ends it.
+func TestRestoreWithoutTheStandbySite(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testRestoreWithoutTheStandbySite)
+}
+
+func testRestoreWithoutTheStandbySite(t *testing.T) {
+	r, dir := sitesWith(t, 1, 1, "standby: sync"), filepath.Join(t.TempDir(), "backup")
+	e1 := r.nodes["e1"]
+	from := must(e1.connectTo(e1.ClientAddr()))
+	must(backup.Create(e1.ctx(), from, dir))
+	_ = from.Close(e1.ctx()) // it has published nothing
+	r.wipe("e1", "w1")
+	r.start("e1")
+	r.ready("e1")
+	e1 = r.nodes["e1"]
+	to := must(e1.connectTo(e1.ClientAddr()))
+	defer to.Close(e1.ctx())
+	if _, err := must(backup.Read(dir)).Restore(e1.ctx(), to); err == nil || !strings.Contains(err.Error(), "perdure site release west") {
+		t.Fatalf("the restore: %v", err)
+	}
+	must(to.Admin().ReleaseSite(e1.ctx(), "west", ""))
+	must(must(backup.Read(dir)).Restore(e1.ctx(), to))
+	r.want("e", "a")
+}
+
+// The source of a link is promoted while a publisher lacks a confirmation. Its message has crossed, and crosses again, as docs/links.md says.
+func TestUnconfirmedMessageCrossesAgain(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testUnconfirmedMessageCrossesAgain)
+}
+
+func testUnconfirmedMessageCrossesAgain(t *testing.T) {
+	w := openWayBack(t, "{name: out, endpoint: true}", `  - name: shop
+    services: [{name: shop-1, server: e1}]
+    stores: [{name: far, endpoint: true, durables: [{name: d, type: standard}]}]
+`, "links: [{name: down, from: out, to: far}]\n")
+	c := must(w.connectTo(w.ClientAddr()+","+w.nodes["w1"].ClientAddr(), client.WithRetry(time.Minute)))
+	defer c.Close(w.ctx())
+	p := must(c.Publisher(w.ctx(), "out"))
+	must(p.Publish(w.ctx(), &message.Message{Body: []byte("confirmed")}))
+	w.part()
+	networkOf(t).Set(func(from, to string) bool { return from == "e1" && to == "client" }, testnet.Link{Silent: true})
+	published := make(chan error)
+	go func() {
+		_, err := p.Publish(w.ctx(), &message.Message{Body: []byte("twice")})
+		published <- err
+	}()
+	time.Sleep(time.Second)
+	w.nodes["w1"].promote("west")
+	w.check(<-published)
+	w.cut(nil)
+	time.Sleep(10 * time.Second)
+	w.use("e1")
+	w.has("far", "confirmed twice twice")
 }
