@@ -76,22 +76,19 @@ func moveCommand(p *cli.Program, cmd *cobra.Command, names func(args []string) (
 	owner := cli.EditFlags(cmd)
 	return conn.RunWork(func(ctx context.Context, c *client.Client, args []string) error {
 		from, to := names(args)
-		view, lines, err := move(ctx, c, "perdure server "+cmd.Name()+" "+strings.Join(args, " "), from, to, owner.ApplyOptions(p))
-		if err != nil {
-			return err
-		}
-		if *output == cli.FormatTable {
-			fmt.Fprint(p.Stdout, lines)
-		}
-		lacks := []string{"keep server " + cli.Cell(from) + " running; perdure server drain " + cli.Cell(from) + " waits again"}
+		var view *MovedView
 		wait := cli.Wait{For: "the services to leave server " + cli.Cell(from), Unfinished: "the services are still moving"}
-		wait.Lacks = func(ctx context.Context) []string {
-			if s, err := c.Admin().Status(ctx); err == nil && copying(s) != "" {
-				return append([]string{copying(s)}, lacks...)
+		wait.Lacks = func(ctx context.Context) []string { return moveLacks(ctx, c, from) }
+		if err := conn.Await(ctx, wait, func(ctx context.Context, meter *cli.Meter) (err error) {
+			var lines string // applying the definition waits for the clusters, too
+			if view, lines, err = move(ctx, c, "perdure server "+cmd.Name()+" "+strings.Join(args, " "), from, to, owner.ApplyOptions(p)); err != nil {
+				return err
 			}
-			return lacks
-		}
-		if err := conn.Await(ctx, wait, func(ctx context.Context, meter *cli.Meter) error { return awaitMoved(ctx, c, view, meter) }); err != nil {
+			if *output == cli.FormatTable {
+				fmt.Fprint(p.Stdout, lines)
+			}
+			return awaitMoved(ctx, c, view, meter)
+		}); err != nil {
 			return err
 		}
 		return p.Printf(*output, view, "%v\n", view)
@@ -274,6 +271,22 @@ func copying(s *client.Status) string {
 		}
 	}
 	return ""
+}
+
+// moveLacks says what the services that leave a server still need. It returns nothing if none is known to move.
+func moveLacks(ctx context.Context, c *client.Client, from string) []string {
+	s, err := c.Admin().Status(ctx)
+	if err != nil {
+		return nil
+	}
+	i := slices.IndexFunc(s.Clusters, func(c client.ClusterStatus) bool { return c.Resizing })
+	if i < 0 {
+		return nil
+	}
+	return []string{
+		cmp.Or(copying(s), "cluster "+cli.Cell(s.Clusters[i].Name)+" does not have its new services yet; see perdure status"),
+		fmt.Sprintf("keep the data of server %s; perdure server drain %[1]s waits again", cli.Cell(from)),
+	}
 }
 
 // awaitMoved waits until the clusters have their new services.
