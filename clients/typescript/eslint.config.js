@@ -2,7 +2,7 @@ import js from "@eslint/js";
 import { defineConfig } from "eslint/config";
 import ts from "typescript-eslint";
 
-const globals = ["AbortController", "URL", "console", "fetch", "process"];
+const globals = ["AbortController", "AbortSignal", "Headers", "URL", "console", "fetch", "performance", "process", "setImmediate", "setTimeout"];
 
 export default defineConfig(
   { ignores: ["dist"] },

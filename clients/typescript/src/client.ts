@@ -1,25 +1,10 @@
 import { type CreateOptions, type Delivery, describe, Durable, receiptOf } from "./durable.js";
 import { KeyValueMap } from "./map.js";
-import { duration, encode, type MessageJson, Received, type Sendable } from "./message.js";
-import { type Abortable, checkOptions, type ClientOptions, path, route, Transport } from "./transport.js";
+import { duration, encode, type MessageJson, Received, type Sendable, withJson } from "./message.js";
+import { type Published, type PublishedJson, Publisher, type PublishOptions } from "./publish.js";
+import { type Bounded, checkOptions, type ClientOptions, path, route, Transport } from "./transport.js";
 
-export interface PublishOptions extends Abortable {
-  /** Give a key that your program finds again after a restart, such as the number of an order. */
-  idempotencyKey?: string;
-  delay?: number;
-  /** The newest message of the store must have this id. */
-  ifLast?: bigint;
-}
-
-export interface Published {
-  ids: bigint[];
-  /** A durable wants the messages. Otherwise the store has dropped them. */
-  interested: boolean;
-  /** An earlier request with the same idempotency key has stored them. */
-  duplicate: boolean;
-}
-
-export interface Transaction extends Abortable {
+export interface Transaction extends Bounded {
   /** Messages by endpoint. */
   publish?: Readonly<Record<string, Sendable | readonly Sendable[]>>;
   ack?: readonly (Delivery | string)[];
@@ -34,19 +19,15 @@ export interface Transacted {
   duplicate: boolean;
 }
 
-interface PublishedJson {
-  ids: string[];
-  interested: boolean;
-  duplicate: boolean;
-}
-
 /** Talks to the servers of one realm. All durations are in milliseconds. */
 export class Client {
   readonly #transport: Transport;
+  readonly #publisher: Publisher;
 
   /** Takes URLs of servers or load balancers: a list, or a text with commas between. It uses one until it fails. */
   constructor(addresses: string | readonly string[], options: ClientOptions = {}) {
     this.#transport = new Transport(addresses, options);
+    this.#publisher = new Publisher(this.#transport);
   }
 
   /** Returns a handle, without asking a server. */
@@ -59,62 +40,59 @@ export class Client {
     return new KeyValueMap(this.#transport, endpoint, name);
   }
 
-  /** Stores up to 1,000 messages, all or none. */
+  /** Stores up to 1,000 messages, all or none. Concurrent calls may share a request: see `ClientOptions.join`. */
   async publish(endpoint: string, messages: Sendable | readonly Sendable[], options: PublishOptions = {}): Promise<Published> {
-    checkOptions(options, "idempotencyKey", "delay", "ifLast", "signal");
-    return this.#publish(path(endpoint, "messages"), messages, options);
+    checkOptions(options, "idempotencyKey", "delay", "ifLast", "signal", "timeout");
+    return this.#publisher.publish(path(endpoint, "messages"), messages, options);
   }
 
   /** Is `publish` to the endpoint that has a subject, such as "orders.eu.new". Each message gets that subject. */
   async publishTo(subject: string, messages: Sendable | readonly Sendable[], options: Omit<PublishOptions, "ifLast"> = {}): Promise<Published> {
-    checkOptions(options, "idempotencyKey", "delay", "signal");
-    return this.#publish(route("subjects", subject, "messages"), messages, options);
+    checkOptions(options, "idempotencyKey", "delay", "signal", "timeout");
+    return this.#publisher.publish(route("subjects", subject, "messages"), messages, options);
   }
 
   /** Is `Durable.create` at the endpoint that has all subjects of these patterns, such as "orders.*.new". */
   async subscribeTo(subjects: string | readonly string[], name: string, options: Omit<CreateOptions, "subjects"> = {}): Promise<Durable> {
-    checkOptions(options, "kind", "matcher", "from", "signal");
-    const call = { method: "PUT", path: route("durables", name), body: describe({ ...options, subjects }), signal: options.signal };
+    checkOptions(options, "kind", "matcher", "from", "signal", "timeout");
+    const { signal, timeout } = options;
+    const call = { method: "PUT", path: route("durables", name), body: describe({ ...options, subjects }), expects: "endpoint", signal, timeout };
     return this.durable((await this.#transport.call<{ endpoint: string }>(call)).endpoint, name);
-  }
-
-  async #publish(to: string, messages: Sendable | readonly Sendable[], options: PublishOptions): Promise<Published> {
-    const body = { messages: [messages].flat().map(encode), delay: duration(options.delay), if_last: options.ifLast?.toString() };
-    const call = { method: "POST", path: to, body, signal: options.signal };
-    const { ids, interested, duplicate } = await this.#transport.change<PublishedJson>(call, options.idempotencyKey);
-    return { ids: ids.map(BigInt), interested, duplicate };
   }
 
   /** Publishes to endpoints and acknowledges deliveries in one step. After CONFLICT, nothing was done. */
   async transact(transaction: Transaction): Promise<Transacted> {
-    checkOptions(transaction, "publish", "ack", "expectLast", "idempotencyKey", "signal");
-    const { publish = {}, ack = [], expectLast = {}, idempotencyKey, signal } = transaction;
+    checkOptions(transaction, "publish", "ack", "expectLast", "idempotencyKey", "signal", "timeout");
+    const { publish = {}, ack = [], expectLast = {}, idempotencyKey, signal, timeout } = transaction;
     const some = <T>(list: T[]) => (list.length > 0 ? list : undefined);
-    const batches = Object.entries(publish).map(([endpoint, messages]) => ({ endpoint, messages: [messages].flat().map(encode) }));
+    const batches = Object.entries(publish).map(([endpoint, messages]) => ({ endpoint, messages: [messages].flat().map((m) => encode(m, idempotencyKey)) }));
     const body = {
       publish: some(batches.filter((batch) => batch.messages.length > 0)),
       ack: some(ack.map(receiptOf)),
       expect_last: some(Object.entries(expectLast).map(([endpoint, id]) => ({ endpoint, id: id.toString() }))),
     };
-    const call = { method: "POST", path: "/v1/transactions", body, signal };
+    const call = { method: "POST", path: "/v1/transactions", body, expects: "ids", signal, timeout };
     const { ids, duplicate } = await this.#transport.change<PublishedJson>(call, idempotencyKey);
     for (const delivery of ack) if (typeof delivery !== "string") delivery.settled = true;
-    return { ids: Object.fromEntries(batches.map((b) => [b.endpoint, ids.splice(0, b.messages.length).map(BigInt)])), duplicate };
+    return withJson({ ids: Object.fromEntries(batches.map((b) => [b.endpoint, ids.splice(0, b.messages.length).map(BigInt)])), duplicate });
   }
 
   /** Publishes a message, and waits for the first `Delivery.reply`. Without one, the outcome is unknown. */
-  async request(endpoint: string, message: Sendable, options: Abortable & { wait?: number } = {}): Promise<Received> {
-    checkOptions(options, "wait", "signal");
-    const { wait = 30_000, signal } = options;
+  async request(endpoint: string, message: Sendable, options: Bounded & { wait?: number } = {}): Promise<Received> {
+    checkOptions(options, "wait", "signal", "timeout");
+    const { timeout, wait = Math.min(timeout ?? Infinity, 30_000), signal } = options;
     const answer = await this.#transport.call<{ message: MessageJson }>({
       method: "POST",
       path: path(endpoint, "requests"),
       body: { message: encode(message), fields: "text" },
       query: { timeout: duration(wait) },
       repeat: "unsafe",
+      places: "requests",
+      expects: "message",
       wait,
       signal,
+      timeout,
     });
-    return new Received(answer.message);
+    return new Received(answer.message, this.#transport.options.numbers);
   }
 }

@@ -1,20 +1,44 @@
-import type { Delivery } from "./durable.js";
-import { NotDoneError, PerdureError } from "./errors.js";
+// Runs handlers for the messages of a durable, keeps their leases, and settles them.
+
+import type { Action, Delivery, SettleOptions } from "./durable.js";
+import { isRefusal, NotDoneError, OutcomeUnknownError, PerdureError, report } from "./errors.js";
+import { nextTurn, onNode } from "./host.js";
+import { maxItems } from "./join.js";
 import { sleep } from "./transport.js";
 
-/** One request receives or extends at most so many messages. */
-const maxWorkers = 1000;
+/** The shortest lease that a request may ask for. A durable's ack_timeout can be shorter. */
+export const minLease = 1000;
 /** A dead letter keeps no more of a reason. */
 const maxReason = 1024;
+/** An acknowledgement waits at most so long for a receive that carries it. */
+const ackLinger = 20;
+/** Handlers that never wait get the event loop for so long. Then timers and answers get a turn. */
+const timeSlice = 20;
+/** A prefetched message goes back once it has waited for this part of the durable's ack_timeout. */
+const waitShare = 0.1;
+/** A lease lasts so much longer than the time of its handler. So consume fails the delivery itself: the server takes silence for a crash. */
+const nackRoom = 1000;
+/** The pause after a failure. */
+const pause = 200;
 
-/** `lost` aborts if consume could not extend the lease. A handler that blocks the event loop also blocks the extension. */
+/**
+ * `lost` aborts if the lease is lost, or the handler's time is over. A handler that uses this signal may give up by returning, so
+ * consume then releases the message. If such a handler finishes its work anyway, it calls `delivery.ack()`.
+ */
 export type Handler = (delivery: Delivery, lost: AbortSignal) => unknown;
 
+/** Is a `Handler` for several messages. `lost` aborts if one of them is lost. */
+export type BatchHandler = (deliveries: Delivery[], lost: AbortSignal) => unknown;
+
 export interface ConsumeOptions {
-  /** How many handlers run at once: 1 by default. */
+  /** How many handlers run at once: 1 by default. On a standard durable, they run one after the other. */
   workers?: number;
+  /** How many messages wait beyond those of the workers: 0 by default, at most 1,000. */
+  prefetch?: number;
   /** By default the durable's ack_timeout, or else 30,000. */
   lease?: number;
+  /** After this time of a handler, consume aborts its signal and fails the delivery. By default only the durable's ack_timeout does that. */
+  maxTime?: number;
   /** How long each receive waits: 2,000 by default. A stop lets the last one end, so that it loses no message. */
   wait?: number;
   /** Stops consuming. */
@@ -23,18 +47,109 @@ export interface ConsumeOptions {
   onError?: (error: unknown, delivery?: Delivery) => void;
 }
 
-/** The calls of a durable that consume needs. */
-interface Source {
-  receive(max: number): Promise<Delivery[]>;
-  extend(deliveries: Delivery[], timeout: number): Promise<string[]>;
-  release(deliveries: Delivery[]): Promise<unknown>;
+export interface BatchOptions extends ConsumeOptions {
+  /** The most messages of a batch: 100 by default, at most 1,000. A handler never waits for a full batch. */
+  size?: number;
 }
 
-/** The message of a busy worker. */
+/** The answer to a receive. */
+export interface Taken {
+  deliveries: Delivery[];
+  /** A result for each acknowledgement of the request. */
+  acked: string[];
+  ordered: boolean;
+  ackTimeout: number;
+  /** When the attempt began that got this answer. */
+  sent: number;
+}
+
+/** The calls of a durable that consume needs. */
+export interface Source {
+  receive(max: number, wait: number, ack: Delivery[]): Promise<Taken>;
+  /** Returns "OK" or an error reason. */
+  settle(action: Action, receipt: string, options?: SettleOptions, retryFor?: number): Promise<string>;
+}
+
+interface Settlement {
+  action: Action;
+  options?: SettleOptions;
+}
+
+/** A message from its receive until its settlement. Times are those of performance.now. */
 interface Job {
   delivery: Delivery;
-  lost: AbortController;
+  received: number;
+  /** The end of the lease, as far as consume knows. */
   expires: number;
+  renewAt: number;
+  /** When the time of the handler is over, unless it has asked for more. */
+  limit: number;
+  /** The end that the handler has asked for. */
+  asked: number;
+  extending: boolean;
+  /** Consume no longer keeps the lease. */
+  dropped: boolean;
+  /** It has reported that the message is lost. */
+  told: boolean;
+  /** The time of its handler is over. */
+  overdue?: boolean;
+  /** Consume has failed the delivery for that reason. */
+  failed?: boolean;
+  state: "waiting" | "running" | "finished";
+  run?: Run;
+  /** How the handler has tried to settle the message. */
+  intent?: Settlement;
+}
+
+const jobOf = new WeakMap<Delivery, Job>();
+
+/** Notes that the program begins to settle a message. If that fails, consume repeats it, and does not acknowledge instead. */
+export function noteIntent(delivery: Delivery, action: Action, { delay, reason }: SettleOptions): void {
+  const job = jobOf.get(delivery);
+  if (job && action !== "extend") job.intent = { action, options: { delay, reason } };
+}
+
+/** Notes that the program has extended a lease until this time. */
+export function noteExtension(delivery: Delivery, until: number): void {
+  const job = jobOf.get(delivery);
+  if (job) job.asked = until;
+}
+
+const usedSignals = new WeakSet<AbortSignal>();
+let watchedPrototype: object | undefined;
+
+/** Returns a prototype for signals that notes their use. */
+function watched(): object {
+  const base = AbortSignal.prototype;
+  const noted = (name: keyof AbortSignal): PropertyDescriptor => ({
+    get(this: AbortSignal): unknown {
+      usedSignals.add(this);
+      return Reflect.get(base, name, this);
+    },
+    set(this: AbortSignal, value: unknown) {
+      usedSignals.add(this);
+      Reflect.set(base, name, value, this);
+    },
+  });
+  const names = ["aborted", "reason", "throwIfAborted", "addEventListener", "onabort"] as const;
+  return Object.create(base, Object.fromEntries(names.map((name) => [name, noted(name)]))) as object;
+}
+
+/** One call of a handler. */
+class Run {
+  readonly #controller = new AbortController();
+  readonly signal = Object.setPrototypeOf(this.#controller.signal, (watchedPrototype ??= watched())) as AbortSignal;
+  #lost = false;
+
+  lose(why: PerdureError): void {
+    this.#lost = true;
+    this.#controller.abort(why);
+  }
+
+  /** Reports whether a handler that has returned may have left its work undone. A browser's own functions use a signal unseen. */
+  mayHaveGivenUp(takesSignal: boolean): boolean {
+    return this.#lost && (usedSignals.has(this.signal) || (takesSignal && !onNode));
+  }
 }
 
 function reasonOf(error: unknown): string | undefined {
@@ -45,93 +160,369 @@ function reasonOf(error: unknown): string | undefined {
   }
 }
 
-export async function consume(handler: Handler, options: ConsumeOptions & { wait: number }, source: Source): Promise<void> {
-  const { workers = 1, wait, signal } = options;
-  if (!(Number.isInteger(workers) && workers >= 1 && workers <= maxWorkers && wait > 0)) {
-    throw new RangeError(`give 1 to ${maxWorkers} workers, and a wait above 0`);
-  }
-  const jobs = new Set<Job>();
-  const done = new AbortController();
-  let granted = 0; // the lease of the last message
-  let keeper: Promise<void> | undefined;
-  let freed: (() => void) | undefined;
-  const oneFree = () => new Promise<void>((resolve) => (freed = resolve));
-  const stopped = () => signal?.aborted;
+function nack({ delivery }: Job, reason: string | undefined): Settlement {
+  return { action: "nack", options: { delay: Math.min(100 * 2 ** delivery.failedDeliveries, 30_000), reason } };
+}
 
-  function report(error: unknown, delivery?: Delivery): void {
-    try {
-      if (options.onError) options.onError(error, delivery);
-      else console.error(delivery ? `perdure: message ${delivery.id}:` : "perdure:", error);
-    } catch (failure) {
-      console.error("perdure: onError has failed:", failure);
-    }
-  }
+function checkCount(name: string, value: number, least: number): void {
+  if (!(Number.isInteger(value) && value >= least && value <= maxItems)) throw new RangeError(`give ${least} to ${maxItems} as ${name}`);
+}
 
-  async function work(job: Job): Promise<void> {
-    const { delivery } = job;
-    // A handler that has seen the loss may have left its work unfinished.
-    let settle = () => (job.lost.signal.aborted ? delivery.release() : delivery.ack());
-    try {
-      await handler(delivery, job.lost.signal);
-    } catch (error) {
-      report(error, delivery);
-      settle = () => delivery.nack(Math.min(100 * 2 ** delivery.failedDeliveries, 30_000), reasonOf(error));
-    }
-    try {
-      if (!delivery.settled) await settle();
-    } catch (error) {
-      report(error, delivery);
-    }
-    jobs.delete(job);
-    freed?.();
-  }
+/** Every event only changes the state and calls #wake. #step makes the decisions. */
+export class Consumer {
+  readonly #handler: BatchHandler;
+  readonly #takesSignal: boolean;
+  readonly #source: Source;
+  readonly #options: Required<Omit<BatchOptions, "lease" | "signal" | "onError">> & ConsumeOptions;
 
-  async function receive(): Promise<void> {
-    const deliveries = await source.receive(workers - jobs.size);
-    if (stopped()) {
-      await source.release(deliveries);
-      return;
-    }
-    for (const delivery of deliveries) {
-      granted = delivery.lease;
-      const job = { delivery, lost: new AbortController(), expires: performance.now() + granted };
-      jobs.add(job);
-      keeper ??= keepLeases();
-      void work(job);
-    }
+  readonly #jobs = new Set<Job>();
+  #waiting: Job[] = [];
+  #running = 0; // handlers
+  readonly #overdue = new Set<Run>(); // those of them whose time is over
+  readonly #acks: Job[] = []; // they wait for the next receive
+  #acksSince = 0;
+  #settling = 0; // messages in settle requests
+  #failing = 0; // those whose handlers still run
+
+  #receiving: "no" | "briefly" | "waiting" = "no";
+  #receiveAt = 0;
+  #ordered = false;
+  #ackTimeout = Infinity;
+  #handlerTime: number | undefined; // a moving average
+  #refusal: PerdureError | undefined; // of the last receive
+  #extendError: unknown; // joined extensions share it, and it is reported once
+  #failure: { error: unknown } | undefined; // it ends the call
+
+  #woken = false;
+  #turn = 0; // when the event loop has last had one
+  #timer: ReturnType<typeof setTimeout> | undefined;
+  #finish: (() => void) | undefined;
+
+  constructor(handler: BatchHandler, takesSignal: boolean, options: BatchOptions, source: Source) {
+    const { workers = 1, prefetch = 0, size = 1, wait = 2000, maxTime = Infinity } = options;
+    checkCount("workers", workers, 1);
+    checkCount("prefetch", prefetch, 0);
+    checkCount("size", size, 1);
+    if (!(wait > 0 && maxTime > 0)) throw new RangeError("give a wait and a maxTime above 0");
+    this.#handler = handler;
+    this.#takesSignal = takesSignal;
+    this.#source = source;
+    this.#options = { ...options, workers, prefetch, size, wait, maxTime };
   }
 
-  async function keepLeases(): Promise<void> {
-    for (;;) {
-      await sleep(granted / 3, done.signal);
-      if (done.signal.aborted) return;
-      const held = [...jobs].filter((job) => !job.delivery.settled);
-      const began = performance.now();
-      // The short timeout leaves time to ask another server before the leases end.
-      const results = await source.extend(held.map((job) => job.delivery), Math.max((granted * 2) / 3, 3000)).catch(report);
-      held.forEach((job, i) => {
-        const result = results?.[i];
-        if (result === "OK") {
-          job.expires = began + job.delivery.lease;
-        } else if (!job.delivery.settled && (result || performance.now() >= job.expires)) {
-          job.lost.abort(new NotDoneError(result ?? "TIMEOUT", `the lease of message ${job.delivery.id} has ended; stop working on it`));
-        }
-      });
-    }
+  async run(): Promise<void> {
+    const { signal } = this.#options;
+    signal?.addEventListener("abort", this.#wake);
+    await new Promise<void>((resolve) => {
+      this.#finish = resolve;
+      this.#step();
+    });
+    signal?.removeEventListener("abort", this.#wake);
+    if (this.#failure) throw this.#failure.error;
   }
 
-  try {
-    while (!stopped()) {
-      try {
-        await (jobs.size < workers ? receive() : oneFree());
-      } catch (error) {
-        if (!(error instanceof PerdureError && error.retryable)) throw error;
-        report(error);
+  get #stopped(): boolean {
+    return this.#failure !== undefined || this.#options.signal?.aborted === true;
+  }
+
+  get #workers(): number {
+    return this.#ordered ? 1 : this.#options.workers;
+  }
+
+  readonly #wake = (): void => {
+    if (this.#woken) return;
+    this.#woken = true;
+    nextTurn(() => {
+      this.#woken = false;
+      this.#step();
+    });
+  };
+
+  #step(): void {
+    clearTimeout(this.#timer);
+    this.#turn = performance.now();
+    this.#giveBack(this.#turn);
+    this.#beginHandlers();
+    const now = performance.now();
+    let due = Math.min(this.#giveBack(now), this.#keepLeases(now));
+    if (this.#receiving === "no" && !this.#stopped) {
+      const room = this.#room();
+      if (now < this.#receiveAt) due = Math.min(due, this.#receiveAt);
+      else if (room > 0) void this.#receive(room);
+    }
+    if (this.#acks.length > 0) {
+      if (this.#stopped || this.#receiving === "waiting" || now >= this.#acksSince + ackLinger) {
+        for (const job of this.#acks.splice(0)) void this.#settle(job, { action: "ack" });
+      } else {
+        due = Math.min(due, this.#acksSince + ackLinger);
       }
     }
-  } finally {
-    while (jobs.size > 0) await oneFree();
-    done.abort();
-    await keeper;
+    if (this.#stopped && this.#jobs.size + this.#failing === 0 && this.#receiving === "no") this.#finish?.();
+    else if (due < Infinity) this.#timer = setTimeout(this.#wake, Math.min(Math.ceil(due - now), 60_000));
   }
+
+  #report(error: unknown, delivery?: Delivery): void {
+    report(this.#options.onError, error, delivery);
+  }
+
+  // Receiving
+
+  /** Returns how many messages the next receive asks for, or 0 if it is not yet worth a request. */
+  #room(): number {
+    const { size } = this.#options;
+    // A standard durable delivers nothing while one of its messages is leased.
+    if (this.#ordered && this.#running + this.#waiting.length + this.#settling > 0) return 0;
+    const workers = this.#workers - this.#overdue.size;
+    let prefetch = workers > 0 ? this.#options.prefetch : 0;
+    if (this.#ackTimeout < Infinity) {
+      const rounds = (this.#ackTimeout * waitShare) / 2 / Math.max(this.#handlerTime ?? Infinity, 0.001);
+      prefetch = Math.min(prefetch, Math.floor(rounds * workers) * size);
+    }
+    const room = (this.#workers - this.#running) * size + prefetch - this.#waiting.length - this.#settling;
+    return room >= prefetch / 2 || this.#waiting.length === 0 ? Math.min(room, maxItems) : 0;
+  }
+
+  async #receive(max: number): Promise<void> {
+    const acks = this.#acks.splice(0, maxItems);
+    // The results of acknowledgements come only with the answer, so such a receive does not wait.
+    const wait = acks.length > 0 || this.#refusal ? 0 : this.#options.wait;
+    this.#receiving = wait > 0 ? "waiting" : "briefly";
+    try {
+      const taken = await this.#source.receive(max, wait, acks.map((job) => job.delivery));
+      this.#refusal = undefined;
+      acks.forEach((job, i) => {
+        this.#settled(job, "ack", taken.acked[i] ?? "OUTCOME_UNKNOWN");
+      });
+      this.#accept(taken, wait);
+    } catch (error) {
+      for (const job of acks) void this.#settle(job, { action: "ack" });
+      this.#receiveFailed(error);
+    }
+    this.#receiving = "no";
+    this.#wake();
+  }
+
+  #receiveFailed(error: unknown): void {
+    const earlier = this.#refusal;
+    this.#refusal = isRefusal(error) ? error : undefined;
+    this.#receiveAt = performance.now() + (this.#refusal ? 0 : pause * (1 + 4 * Math.random()));
+    // A waiting request is refused when its token expires. Only a new request shows whether a refusal lasts.
+    if (!(error instanceof PerdureError) || (this.#refusal && earlier)) this.#failure ??= { error };
+    else if (!this.#refusal) this.#report(error);
+  }
+
+  #accept({ deliveries, ordered, ackTimeout, sent }: Taken, wait: number): void {
+    if (deliveries.length === 0) return;
+    this.#ordered = ordered;
+    this.#ackTimeout = ackTimeout;
+    const received = performance.now();
+    for (const delivery of deliveries) {
+      // The answer may have lain unread while a handler blocked the event loop. Then only an extension shows that the lease lasts.
+      const lease = received - sent - wait > Math.max(delivery.lease, minLease) ? 0 : delivery.lease;
+      const job: Job = {
+        delivery,
+        received,
+        expires: received + lease,
+        renewAt: received + lease / 3,
+        limit: received + ackTimeout,
+        asked: 0,
+        extending: false,
+        dropped: false,
+        told: false,
+        state: "waiting",
+      };
+      jobOf.set(delivery, job);
+      this.#jobs.add(job);
+      this.#waiting.push(job);
+    }
+  }
+
+  /** Releases the waiting messages that no handler will begin in time. Returns when it must look again. */
+  #giveBack(now: number): number {
+    const patience = this.#stopped || this.#overdue.size >= this.#workers ? 0 : Math.max(this.#ackTimeout * waitShare, timeSlice);
+    for (let job; (job = this.#waiting[0]); this.#waiting.shift()) {
+      if (now < job.received + patience) return job.received + patience;
+      void this.#settle(job, { action: "release" });
+    }
+    return Infinity;
+  }
+
+  // Handlers
+
+  #beginHandlers(): void {
+    for (let batch; this.#running < this.#workers && (batch = this.#nextBatch()); ) void this.#work(batch);
+  }
+
+  #nextBatch(): Job[] | undefined {
+    if (this.#stopped) return undefined;
+    const now = performance.now();
+    if (this.#waiting.length > 0 && now - this.#turn > timeSlice) {
+      this.#wake();
+      return undefined;
+    }
+    let count = 0;
+    for (const job of this.#waiting) {
+      if (count === this.#options.size || now >= job.expires) break; // #keepLeases finds out whether the lease lasts
+      // A message that has failed before runs alone, so that it takes no others to the dead letters.
+      const alone = job.delivery.failedDeliveries > 0;
+      if (!alone || count === 0) count++;
+      if (alone) break;
+    }
+    return count > 0 ? this.#waiting.splice(0, count) : undefined;
+  }
+
+  /** Is one worker, for as long as messages wait. */
+  async #work(first: Job[]): Promise<void> {
+    this.#running++;
+    for (let batch: Job[] | undefined = first; batch; batch = this.#running <= this.#workers ? this.#nextBatch() : undefined) {
+      const [run, began] = [new Run(), performance.now()];
+      for (const job of batch) {
+        job.state = "running";
+        job.run = run;
+        job.limit = Math.min(job.limit, began + this.#options.maxTime);
+      }
+      this.#wake(); // for the new limits, and the room
+      let failure: { reason: string | undefined } | undefined;
+      try {
+        await this.#handler(batch.map((job) => job.delivery), run.signal);
+      } catch (error) {
+        this.#report(error, batch[0]?.delivery);
+        failure = { reason: reasonOf(error) };
+      }
+      const now = performance.now();
+      this.#handlerTime = 0.75 * (this.#handlerTime ?? now - began) + 0.25 * (now - began);
+      this.#overdue.delete(run);
+      const gaveUp = run.mayHaveGivenUp(this.#takesSignal);
+      for (const job of batch) {
+        job.state = "finished";
+        if (job.delivery.settled || (job.failed && !job.intent && (failure || gaveUp))) this.#jobs.delete(job);
+        else if (job.intent) void this.#settle(job, job.intent);
+        else if (failure) void this.#settle(job, nack(job, failure.reason));
+        else if (gaveUp) void this.#settle(job, { action: "release" });
+        else if (this.#acks.push(job) === 1) this.#acksSince = now;
+      }
+      this.#wake();
+    }
+    this.#running--;
+  }
+
+  // Settling
+
+  /** Outlasts a passing failure of any length, until consume stops. */
+  async #settle(job: Job, { action, options }: Settlement): Promise<void> {
+    job.state = "finished";
+    job.dropped ||= action !== "ack"; // only finished work is worth a longer lease
+    this.#settling++;
+    for (let refused = false; ; ) {
+      try {
+        this.#settled(job, action, await this.#source.settle(action, job.delivery.receipt, options));
+        break;
+      } catch (error) {
+        this.#report(error, job.delivery);
+        if (this.#stopped || !(error instanceof PerdureError) || (refused && isRefusal(error))) break;
+        refused = isRefusal(error);
+        await sleep(pause, this.#options.signal);
+      }
+    }
+    this.#jobs.delete(job);
+    this.#settling--;
+    this.#wake();
+  }
+
+  #settled(job: Job, action: Action, result: string): void {
+    this.#jobs.delete(job);
+    job.delivery.settled ||= result === "OK";
+    // A release has nothing to give back if another delivery has the message.
+    if (result !== "OK" && action !== "release") this.#report(settleError(action, job.delivery, result), job.delivery);
+  }
+
+  // Leases
+
+  /** Extends the leases that are due, and tells the handlers whose time is over. Returns when it must look again. */
+  #keepLeases(now: number): number {
+    let due = Infinity;
+    for (const job of this.#jobs) {
+      const limit = Math.max(job.limit, job.asked);
+      if (job.state === "running" && !job.overdue) {
+        if (now >= limit) void this.#timeOut(job);
+        due = Math.min(due, Math.max(limit, now)); // also for the messages that wait behind it
+      }
+      if (job.dropped || job.delivery.settled) continue;
+      if (job.extending || job.expires >= limit + nackRoom || now >= limit) continue;
+      if (now >= job.renewAt) void this.#extend(job, now, limit + nackRoom);
+      else due = Math.min(due, job.renewAt);
+    }
+    return due;
+  }
+
+  /** Fails a delivery whose handler still runs. If that finishes after all, its acknowledgement may still be in time. */
+  async #timeOut(job: Job): Promise<void> {
+    const held = !(job.dropped || job.intent || job.delivery.settled);
+    job.dropped = job.overdue = true;
+    if (job.run) this.#overdue.add(job.run);
+    if (!held) return;
+    const { action, options } = nack(job, "the handler has taken too long");
+    job.failed = true;
+    this.#tell(job, "TIMEOUT", `the handler of message ${job.delivery.id} has taken too long; stop working on it`);
+    this.#failing++;
+    try {
+      await this.#source.settle(action, job.delivery.receipt, options);
+    } catch (error) {
+      this.#report(error, job.delivery); // the lease ends by itself
+    }
+    this.#failing--;
+    this.#wake();
+  }
+
+  async #extend(job: Job, now: number, limit: number): Promise<void> {
+    const { delivery } = job;
+    const lease = Math.ceil(Math.max(Math.min(delivery.lease, limit - now), job.asked - now, minLease));
+    job.extending = true;
+    try {
+      // The short time leaves some to ask another server before the lease ends.
+      const result = await this.#source.settle("extend", delivery.receipt, { lease }, Math.max((delivery.lease * 2) / 3, 3000));
+      if (result === "OK") {
+        // Counted from the answer, a slow extension still lets a waiting message begin.
+        job.expires = (job.state === "waiting" ? performance.now() : now) + lease;
+        job.renewAt = now + delivery.lease / 3;
+      } else {
+        job.dropped = true;
+        this.#tell(job, result, `the lease of message ${delivery.id} has ended; stop working on it`);
+        if (job.state === "waiting") {
+          this.#waiting = this.#waiting.filter((other) => other !== job);
+          this.#jobs.delete(job);
+        }
+      }
+    } catch (error) {
+      if (error !== this.#extendError) this.#report((this.#extendError = error));
+      const failed = performance.now();
+      job.renewAt = failed + Math.min(delivery.lease / 3, 1000);
+      // During a suspension, leases stand still.
+      if (job.state === "running" && failed >= Math.max(job.expires, job.asked) && !isSuspension(error)) {
+        // Only the server knows. The extensions go on, and the message is still acknowledged if its handler finishes.
+        this.#tell(job, "TIMEOUT", `the lease of message ${delivery.id} may have ended; stop working on it`);
+      }
+    }
+    job.extending = false;
+    this.#wake();
+  }
+
+  /** Tells the handler and the program that a message is lost. The result of a settlement says that by itself. */
+  #tell(job: Job, reason: string, text: string): void {
+    if (job.told || job.state === "finished" || job.intent || job.delivery.settled) return;
+    job.told = true;
+    const error = new NotDoneError(reason, text);
+    job.run?.lose(error);
+    this.#report(error, job.delivery);
+  }
+}
+
+function isSuspension(error: unknown): boolean {
+  return error instanceof PerdureError && (error.reason === "SUSPENDED" || isSuspension(error.cause));
+}
+
+/** Returns the error for a result other than "OK". */
+export function settleError(action: Action, { id }: Delivery, result: string): PerdureError {
+  if (result === "OUTCOME_UNKNOWN") return new OutcomeUnknownError(`${action} of message ${id} may have failed; expect it again`, false);
+  return new NotDoneError(result, `${action} of message ${id} was refused; stop working on it`);
 }

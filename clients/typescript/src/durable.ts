@@ -1,14 +1,22 @@
-import { consume, type ConsumeOptions, type Handler } from "./consume.js";
-import { NotDoneError, OutcomeUnknownError } from "./errors.js";
+import {
+  type BatchHandler,
+  type BatchOptions,
+  type ConsumeOptions,
+  Consumer,
+  type Handler,
+  minLease,
+  noteExtension,
+  noteIntent,
+  settleError,
+  type Taken,
+} from "./consume.js";
+import { Joiner, type Part, signalKey } from "./join.js";
 import { duration, encode, encodeField, type Fields, type MessageJson, Received, type Sendable } from "./message.js";
-import { type Abortable, type Call, checkOptions, path, type Transport } from "./transport.js";
-
-/** The shortest lease that a request may ask for. A durable's ack_timeout can be shorter. */
-const minLease = 1000;
+import { type Bounded, type Call, checkOptions, path, type Transport } from "./transport.js";
 
 export type Action = "ack" | "nack" | "release" | "extend" | "reject";
 
-export interface CreateOptions extends Abortable {
+export interface CreateOptions extends Bounded {
   /** Several workers need a shared durable. The default is standard. */
   kind?: "standard" | "shared";
   matcher?: string | Fields;
@@ -27,7 +35,7 @@ export function describe({ kind, matcher, subjects, from }: CreateOptions) {
   };
 }
 
-export interface ReceiveOptions extends Abortable {
+export interface ReceiveOptions extends Bounded {
   /** 1 by default, at most 1,000. */
   max?: number;
   /** 20,000 by default. */
@@ -36,7 +44,7 @@ export interface ReceiveOptions extends Abortable {
   lease?: number;
 }
 
-export interface SettleOptions extends Abortable {
+export interface SettleOptions extends Bounded {
   /** Of nack. */
   delay?: number;
   /** Of extend. */
@@ -54,6 +62,45 @@ interface DeliveryJson extends MessageJson {
   request?: boolean;
 }
 
+interface ReceivedJson {
+  messages: DeliveryJson[];
+  lease_ms: number;
+  ack?: string[];
+  ordered?: boolean;
+  ack_timeout_ms?: number;
+}
+
+/** Joins the settlements of one client, whichever handles of a durable they use. */
+const joiners = new WeakMap<Transport, Joiner<string, string>>();
+
+/** Settles one message in a request that it shares with others. Returns "OK" or an error reason. */
+function settleJoined(transport: Transport, to: string, action: Action, receipt: string, options: SettleOptions, retryFor?: number): Promise<string> {
+  const joiner = joiners.get(transport) ?? new Joiner();
+  joiners.set(transport, joiner);
+  const { delay, lease, reason, signal, timeout } = options;
+  const key = JSON.stringify([to, action, duration(delay), duration(lease), reason, timeout, retryFor, signalKey(signal)]);
+  const send = async (parts: Part<string, string>[]) => {
+    const receipts = [...new Set(parts.map((part) => part.input))]; // the server refuses a request that has one twice
+    const results = await settleReceipts(transport, to, action, receipts, options, retryFor);
+    const byReceipt = new Map(receipts.map((receipt, i) => [receipt, results[i]]));
+    for (const part of parts) part.resolve(byReceipt.get(part.input) ?? "OUTCOME_UNKNOWN");
+  };
+  return joiner.add(key, receipt, 1, receipt.length, send);
+}
+
+async function settleReceipts(transport: Transport, to: string, action: Action, receipts: string[], options: SettleOptions, retryFor?: number) {
+  const { delay, lease, reason, signal, timeout } = options;
+  const body = { [action]: receipts, delay: duration(delay), lease: duration(lease), reason };
+  const call: Call = { method: "POST", path: `${to}/settle`, body, places: "settling", expects: action, retryFor, signal, timeout };
+  const results = (await transport.call<Record<Action, string[]>>(call))[action];
+  return action === "extend" ? results : judge(call, results);
+}
+
+/** If an attempt without an answer has settled a message, the server refuses the repeat. */
+function judge(call: Call, results: string[]): string[] {
+  return results.map((result) => (call.doubtful && result !== "OK" ? "OUTCOME_UNKNOWN" : result));
+}
+
 /** A message under a lease. Settle it before the lease ends, or the durable delivers it again. */
 export class Delivery extends Received {
   readonly id: bigint;
@@ -68,14 +115,16 @@ export class Delivery extends Received {
   settled = false;
   readonly #transport: Transport;
   readonly #durable: Durable;
+  readonly #path: string;
 
   constructor(
     transport: Transport,
     durable: Durable,
+    durablePath: string,
     json: DeliveryJson,
     readonly lease: number,
   ) {
-    super(json);
+    super(json, transport.options.numbers);
     this.id = BigInt(json.id);
     this.stamp = new Date(json.stamp);
     this.receipt = json.receipt;
@@ -84,42 +133,49 @@ export class Delivery extends Received {
     this.isRequest = json.request ?? false;
     this.#transport = transport;
     this.#durable = durable;
+    this.#path = durablePath;
   }
 
-  ack(): Promise<void> {
-    return this.#settle("ack");
+  ack(options?: Bounded): Promise<void> {
+    return this.#settle("ack", {}, options);
   }
 
   /** Gives the message back as a failed delivery. If it becomes a dead letter, that has the reason. */
-  nack(delay?: number, reason?: string): Promise<void> {
-    return this.#settle("nack", { delay, reason });
+  nack(delay?: number, reason?: string, options?: Bounded): Promise<void> {
+    return this.#settle("nack", { delay, reason }, options);
   }
 
   /** Gives the message back without a failure. */
-  release(): Promise<void> {
-    return this.#settle("release");
+  release(options?: Bounded): Promise<void> {
+    return this.#settle("release", {}, options);
   }
 
   /** Gives the message up as a dead letter. A durable without the rule dead_letter deletes it. */
-  reject(reason?: string): Promise<void> {
-    return this.#settle("reject", { reason });
+  reject(reason?: string, options?: Bounded): Promise<void> {
+    return this.#settle("reject", { reason }, options);
   }
 
-  /** Begins the lease again. */
-  extend(lease = Math.max(this.lease, minLease)): Promise<void> {
-    return this.#settle("extend", { lease });
+  /** Begins the lease again. Within `consume`, it also gives the handler that time. */
+  extend(lease = Math.max(this.lease, minLease), options?: Bounded): Promise<void> {
+    return this.#settle("extend", { lease }, options);
   }
 
   /** Answers a request. Acknowledge it afterwards. */
-  async reply(message: Sendable): Promise<void> {
+  async reply(message: Sendable, options?: Bounded): Promise<void> {
     const body = { receipt: this.receipt, message: encode(message) };
-    await this.#transport.call({ method: "POST", path: path(this.#durable.endpoint, "replies"), body });
+    const call: Call = { method: "POST", path: path(this.#durable.endpoint, "replies"), body, signal: options?.signal, timeout: options?.timeout };
+    await this.#transport.call(call);
   }
 
-  async #settle(action: Action, options?: SettleOptions): Promise<void> {
-    const [result = "OUTCOME_UNKNOWN"] = await this.#durable.settle(action, [this], options);
-    if (result === "OUTCOME_UNKNOWN") throw new OutcomeUnknownError(`${action} of message ${this.id} may have failed; expect it again`, false);
-    if (result !== "OK") throw new NotDoneError(result, `${action} of message ${this.id} was refused; stop working on it`);
+  // The bounds are not checked: `work().then(delivery.ack.bind(delivery))` passes anything.
+  async #settle(action: Action, how: SettleOptions, bounds?: Bounded): Promise<void> {
+    const began = performance.now();
+    duration(how.delay); // refuses a wrong one before consume notes it
+    noteIntent(this, action, how);
+    const result = await settleJoined(this.#transport, this.#path, action, this.receipt, { ...how, signal: bounds?.signal, timeout: bounds?.timeout });
+    if (result !== "OK") throw settleError(action, this, result);
+    if (how.lease === undefined) this.settled = true;
+    else noteExtension(this, began + how.lease);
   }
 }
 
@@ -143,62 +199,88 @@ export class Durable {
 
   /** Creates the durable unless it exists. */
   async create(options: CreateOptions = {}): Promise<this> {
-    checkOptions(options, "kind", "matcher", "subjects", "from", "signal");
-    await this.#transport.call({ method: "PUT", path: this.#path, body: describe(options), signal: options.signal });
+    checkOptions(options, "kind", "matcher", "subjects", "from", "signal", "timeout");
+    await this.#transport.call({ method: "PUT", path: this.#path, body: describe(options), signal: options.signal, timeout: options.timeout });
     return this;
   }
 
   /** Deletes the durable with its messages. */
-  async delete({ signal }: Abortable = {}): Promise<void> {
-    await this.#transport.call({ method: "DELETE", path: this.#path, signal });
+  async delete({ signal, timeout }: Bounded = {}): Promise<void> {
+    await this.#transport.call({ method: "DELETE", path: this.#path, signal, timeout });
   }
 
   /** Waits for a message, and returns up to `max` of them. The list is empty if none has come. */
   async receive(options: ReceiveOptions = {}): Promise<Delivery[]> {
-    checkOptions(options, "max", "wait", "lease", "signal");
-    return this.#receive(options);
+    checkOptions(options, "max", "wait", "lease", "signal", "timeout");
+    return (await this.#receive(options)).deliveries;
   }
 
   /** Settles up to 1,000 deliveries or receipts. Returns "OK" or an error reason for each. */
   async settle(action: Action, deliveries: readonly (Delivery | string)[], options: SettleOptions = {}): Promise<string[]> {
-    checkOptions(options, "delay", "lease", "reason", "signal");
-    return this.#settle(action, deliveries, options);
+    checkOptions(options, "delay", "lease", "reason", "signal", "timeout");
+    if (deliveries.length === 0) return [];
+    const began = performance.now();
+    duration(options.delay); // refuses a wrong one before consume notes it
+    for (const delivery of deliveries) if (typeof delivery !== "string") noteIntent(delivery, action, options);
+    const results = await settleReceipts(this.#transport, this.#path, action, deliveries.map(receiptOf), options);
+    deliveries.forEach((delivery, i) => {
+      if (typeof delivery === "string" || results[i] !== "OK") return;
+      if (action !== "extend") delivery.settled = true;
+      else if (options.lease !== undefined) noteExtension(delivery, began + options.lease);
+    });
+    return results;
   }
 
   /**
    * Calls the handler for each message until the signal aborts, and extends the lease meanwhile. Unless the handler has
-   * settled the message, it acknowledges it after a return, and gives it back after an exception or a lost lease.
+   * settled the message, it acknowledges it after a return, and gives it back after an exception.
    *
-   * Only a permanent error, such as NO_SUCH_DURABLE, rejects the promise. Either way, the handlers finish first.
+   * Only a lasting refusal by Perdure, such as NO_SUCH_DURABLE, rejects the promise. Either way, the handlers finish first.
    */
   async consume(handler: Handler, options: ConsumeOptions = {}): Promise<void> {
-    checkOptions(options, "workers", "lease", "wait", "signal", "onError");
-    const { lease, wait = 2000, signal } = options;
-    return consume(handler, { ...options, wait }, {
-      receive: (max) => this.#receive({ max, wait, lease }, signal),
-      extend: (deliveries, timeout) => this.#settle("extend", deliveries, { lease }, timeout),
-      release: (deliveries) => this.settle("release", deliveries),
-    });
+    checkOptions(options, ...consumeOptions);
+    checkHandler(handler);
+    return this.#consume(([delivery], lost) => delivery && handler(delivery, lost), handler.length > 1, options);
   }
 
-  async #receive({ max, wait = 20_000, lease, signal }: ReceiveOptions, stop?: AbortSignal): Promise<Delivery[]> {
-    const body = { max, wait: duration(wait), lease: duration(lease), fields: "text" };
-    const call: Call = { method: "POST", path: `${this.#path}/receive`, body, repeat: "reads", wait, signal, stop };
-    const answer = await this.#transport.call<{ messages: DeliveryJson[]; lease_ms: number }>(call);
-    return answer.messages.map((json) => new Delivery(this.#transport, this, json, answer.lease_ms));
+  /** Is `consume` with a handler for several messages. Its return or exception counts for each message that it has not settled. */
+  async consumeBatches(handler: BatchHandler, options: BatchOptions = {}): Promise<void> {
+    checkOptions(options, ...consumeOptions, "size");
+    checkHandler(handler);
+    return this.#consume(handler, handler.length > 1, { ...options, size: options.size ?? 100 });
   }
 
-  async #settle(action: Action, deliveries: readonly (Delivery | string)[], options: SettleOptions, timeout?: number): Promise<string[]> {
-    if (deliveries.length === 0) return [];
-    const { delay, lease, reason, signal } = options;
-    const body = { [action]: deliveries.map(receiptOf), delay: duration(delay), lease: duration(lease), reason };
-    const call: Call = { method: "POST", path: `${this.#path}/settle`, body, timeout, signal };
-    const results = (await this.#transport.call<Record<Action, string[]>>(call))[action];
-    if (action === "extend") return results;
-    deliveries.forEach((delivery, i) => {
-      if (typeof delivery !== "string" && results[i] === "OK") delivery.settled = true;
-    });
-    // If an attempt without an answer has settled a message, the server refuses the repeat.
-    return results.map((result) => (call.doubtful && result !== "OK" ? "OUTCOME_UNKNOWN" : result));
+  #consume(handler: BatchHandler, takesSignal: boolean, options: BatchOptions): Promise<void> {
+    const { lease, signal } = options;
+    return new Consumer(handler, takesSignal, options, {
+      receive: (max, wait, ack) => this.#receive({ max, wait, lease }, ack, signal),
+      settle: (action, receipt, how = {}, retryFor) => settleJoined(this.#transport, this.#path, action, receipt, how, retryFor),
+    }).run();
+  }
+
+  async #receive(options: ReceiveOptions, ack: Delivery[] = [], stop?: AbortSignal): Promise<Taken> {
+    const { max, lease, signal, timeout } = options;
+    // Half of the caller's time is left for the answer, whose loss would fail its deliveries.
+    const wait = Math.min(options.wait ?? 20_000, (timeout ?? Infinity) / 2);
+    const body = { max, wait: duration(wait), lease: duration(lease), ack: ack.length > 0 ? ack.map(receiptOf) : undefined, fields: "text" };
+    const call: Call = { method: "POST", path: `${this.#path}/receive`, body, repeat: "reads", expects: "messages", wait, signal, timeout, stop };
+    call.places = wait > 0 ? "none" : "settling";
+    const answer = await this.#transport.call<ReceivedJson>(call);
+    return {
+      deliveries: answer.messages.map((json) => new Delivery(this.#transport, this, this.#path, json, answer.lease_ms)),
+      acked: judge(call, answer.ack ?? []),
+      ordered: answer.ordered ?? false,
+      ackTimeout: answer.ack_timeout_ms || Infinity,
+      sent: call.sent ?? 0,
+    };
+  }
+}
+
+const consumeOptions = ["workers", "prefetch", "lease", "maxTime", "wait", "signal", "onError"] as const;
+
+/** A generator returns at once, without running its body. So consume would acknowledge messages that nobody has handled. */
+function checkHandler(handler: unknown): void {
+  if (Object.prototype.toString.call(handler).endsWith("GeneratorFunction]")) {
+    throw new TypeError("a handler with yield never runs; give a plain or an async function");
   }
 }

@@ -35,3 +35,35 @@ export function fromJson({ error }: ErrorJson): PerdureError {
     ? new NotDoneError(error.reason, error.message, error.retryable)
     : new OutcomeUnknownError(error.message, error.retryable);
 }
+
+const foreign = new WeakMap<PerdureError, number>();
+
+/** Marks an error as the answer of another program than Perdure, such as a proxy. */
+export function markForeign(error: PerdureError, status: number): PerdureError {
+  foreign.set(error, status);
+  return error;
+}
+
+export function foreignStatus(error: PerdureError): number | undefined {
+  return foreign.get(error);
+}
+
+/** Reports whether Perdure itself has refused a request for good. A proxy or a certificate can be mended while a loop waits. */
+export function isRefusal(error: unknown): error is PerdureError {
+  if (!(error instanceof PerdureError) || error.retryable) return false;
+  if (error instanceof OutcomeUnknownError && error.cause instanceof PerdureError) return isRefusal(error.cause);
+  return error.reason !== "UNAVAILABLE" && error.reason !== "TLS";
+}
+
+/** Gives a failure that does not end a loop to the program. */
+export function report<T extends { id: bigint }>(onError: ((error: unknown, about?: T) => unknown) | undefined, error: unknown, about?: T): void {
+  const failed = (failure: unknown) => {
+    console.error("perdure: onError has failed:", failure);
+  };
+  try {
+    if (onError) Promise.resolve(onError(error, about)).catch(failed);
+    else console.error(about ? `perdure: message ${about.id}:` : "perdure:", error);
+  } catch (failure) {
+    failed(failure);
+  }
+}

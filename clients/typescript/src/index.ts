@@ -1,9 +1,10 @@
 /** Client of the HTTP data API of Perdure, a replicated message store. Begin with Client. */
 
-export { Client, type PublishOptions, type Published, type Transacted, type Transaction } from "./client.js";
-export type { ConsumeOptions, Handler } from "./consume.js";
+export { Client, type Transacted, type Transaction } from "./client.js";
+export type { BatchHandler, BatchOptions, ConsumeOptions, Handler } from "./consume.js";
 export type { Action, CreateOptions, Delivery, Durable, ReceiveOptions, SettleOptions } from "./durable.js";
 export { NotDoneError, OutcomeUnknownError, PerdureError } from "./errors.js";
-export type { Change, Entry, KeyValueMap, PutOptions } from "./map.js";
+export type { Change, Entry, KeyValueMap, PutOptions, WatchOptions } from "./map.js";
 export type { Field, Fields, Message, Received, Sendable } from "./message.js";
-export type { Abortable, ClientOptions } from "./transport.js";
+export type { Published, PublishOptions } from "./publish.js";
+export type { Abortable, Bounded, ClientOptions } from "./transport.js";

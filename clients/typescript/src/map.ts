@@ -1,6 +1,6 @@
-import { type ErrorJson, fromJson, NotDoneError } from "./errors.js";
+import { type ErrorJson, fromJson, isRefusal, NotDoneError, PerdureError, report } from "./errors.js";
 import { encode, type MessageJson, Received } from "./message.js";
-import { type Abortable, type Call, checkOptions, path, sleep, type Transport } from "./transport.js";
+import { type Abortable, type Bounded, type Call, checkOptions, path, sleep, type Transport } from "./transport.js";
 
 interface EntryJson extends MessageJson {
   key: string;
@@ -16,8 +16,8 @@ export class Entry extends Received {
   readonly revision: bigint;
   readonly stamp: Date;
 
-  constructor(json: EntryJson) {
-    super(json);
+  constructor(json: EntryJson, numbers?: boolean) {
+    super(json, numbers);
     this.version = json.version;
     this.revision = BigInt(json.revision);
     this.stamp = new Date(json.stamp);
@@ -34,10 +34,17 @@ export type Change = { position?: string } & (
   | { kind: "delete"; key: string }
 );
 
-export interface PutOptions extends Abortable {
+export interface PutOptions extends Bounded {
   ifVersion?: string;
   ifAbsent?: boolean;
   ttl?: number;
+}
+
+export interface WatchOptions extends Abortable {
+  prefix?: string;
+  position?: string;
+  /** Gets the failures that do not end the watch. The default is console.error. */
+  onError?: (error: unknown) => void;
 }
 
 /** A map. You can also read and watch a last-value durable through it. */
@@ -53,14 +60,14 @@ export class KeyValueMap {
   }
 
   /** Creates the map unless it exists. The first put does that, too; reads fail until then. */
-  async create({ signal }: Abortable = {}): Promise<this> {
-    await this.#transport.call({ method: "PUT", path: path(this.endpoint, "durables", this.name), body: { kind: "map" }, signal });
+  async create({ signal, timeout }: Bounded = {}): Promise<this> {
+    await this.#transport.call({ method: "PUT", path: path(this.endpoint, "durables", this.name), body: { kind: "map" }, signal, timeout });
     return this;
   }
 
-  async get(key: string, { signal }: Abortable = {}): Promise<Entry | undefined> {
+  async get(key: string, options: Bounded = {}): Promise<Entry | undefined> {
     try {
-      return new Entry(await this.#transport.call(this.#read(["keys", key], {}, signal)));
+      return this.#entry(await this.#transport.call({ ...this.#read(["keys", key], {}, options), expects: "version" }));
     } catch (error) {
       if (error instanceof NotDoneError && error.reason === "NOT_FOUND") return undefined;
       throw error;
@@ -69,60 +76,85 @@ export class KeyValueMap {
 
   /** Sets a key, and returns its new version. A condition that does not hold gives CONFLICT. */
   async put(key: string, value: string | Uint8Array, options: PutOptions = {}): Promise<string> {
-    checkOptions(options, "ifVersion", "ifAbsent", "ttl", "signal");
-    const call = { ...this.#write("PUT", key, options), body: encode({ body: value, ttl: options.ttl }) };
+    checkOptions(options, "ifVersion", "ifAbsent", "ttl", "signal", "timeout");
+    const call = { ...this.#write("PUT", key, options), body: encode({ body: value, ttl: options.ttl }), expects: "version" };
     return (await this.#transport.change<{ version: string }>(call)).version;
   }
 
   /** Deletes a key if it exists. */
-  async delete(key: string, options: Pick<PutOptions, "ifVersion" | "signal"> = {}): Promise<void> {
-    checkOptions(options, "ifVersion", "signal");
+  async delete(key: string, options: Pick<PutOptions, "ifVersion" | "signal" | "timeout"> = {}): Promise<void> {
+    checkOptions(options, "ifVersion", "signal", "timeout");
     await this.#transport.change(this.#write("DELETE", key, options));
   }
 
-  /** Yields the entries in the order of their keys. It reads pages, and each page shows its own moment. */
-  async *entries(options: Abortable & { prefix?: string } = {}): AsyncGenerator<Entry, void> {
-    checkOptions(options, "prefix", "signal");
-    const { prefix, signal } = options;
+  /** Yields the entries in the order of their keys. It reads pages, and each page shows its own moment and has its own timeout. */
+  async *entries(options: Bounded & { prefix?: string } = {}): AsyncGenerator<Entry, void> {
+    checkOptions(options, "prefix", "signal", "timeout");
+    const { prefix } = options;
     let from: string | undefined;
     do {
-      const page = await this.#transport.call<{ entries: EntryJson[]; next?: string }>(this.#read(["keys"], { prefix, from }, signal));
-      yield* page.entries.map((json) => new Entry(json));
+      const call = { ...this.#read(["keys"], { prefix, from }, options), expects: "entries" };
+      const page = await this.#transport.call<{ entries: EntryJson[]; next?: string }>(call);
+      yield* page.entries.map((json) => this.#entry(json));
       from = page.next;
     } while (from !== undefined);
   }
 
-  /** Yields the present values, and then the changes, until the signal aborts. If a server fails, it continues at another one. */
-  async *watch(options: Abortable & { prefix?: string; position?: string } = {}): AsyncGenerator<Change, void> {
-    checkOptions(options, "prefix", "position", "signal");
-    const { prefix, signal } = options;
+  /** Yields the present values, and then the changes, until the signal aborts. Only a lasting refusal by Perdure ends it earlier. */
+  async *watch(options: WatchOptions = {}): AsyncGenerator<Change, void> {
+    checkOptions(options, "prefix", "position", "signal", "onError");
+    const { prefix, signal, onError } = options;
     let { position } = options;
-    try {
-      for (;;) {
-        for await (const { event: kind, id, data } of events(this.#transport.lines(this.#read(["watch"], { prefix, after: position }, signal)))) {
+    let refusal: PerdureError | undefined;
+    while (!signal?.aborted) {
+      const call: Call = { ...this.#read(["watch"], { prefix, after: position }, { signal }), places: "none" };
+      try {
+        for await (const { event: kind, id, data } of events(this.#transport.lines(call))) {
+          const json = parseEvent(data);
           if (id !== undefined) position = id || undefined; // that of a reset is empty
-          const json = JSON.parse(data ?? "") as EntryJson & ErrorJson;
-          if (kind === "error" && !json.error.retryable) throw fromJson(json);
+          if (kind === "error") {
+            if (json.error.retryable) break;
+            throw fromJson(json);
+          }
+          refusal = undefined;
           if (kind === "reset" || kind === "ready") yield { kind, position };
-          if (kind === "put") yield { kind, key: json.key, entry: new Entry(json), position };
+          if (kind === "put") yield { kind, key: json.key, entry: this.#entry(json), position };
           if (kind === "delete") yield { kind, key: json.key, position };
         }
-        await sleep(200, signal);
+      } catch (error) {
+        if (signal?.aborted) return;
+        if (!(error instanceof PerdureError)) throw error;
+        // A stream is refused when its token expires. Only a new request shows whether a refusal lasts.
+        if (!isRefusal(error)) report(onError, error);
+        else if (refusal && !(call.answered && error.reason === "UNAUTHENTICATED")) throw refusal;
+        else refusal = error;
       }
-    } catch (error) {
-      if (!signal?.aborted) throw error;
+      await sleep(200, signal);
     }
   }
 
-  #read(names: string[], query: Call["query"], signal?: AbortSignal): Call {
-    return { method: "GET", path: path(this.endpoint, "maps", this.name, ...names), query: { ...query, fields: "text" }, repeat: "reads", signal };
+  #entry(json: EntryJson): Entry {
+    return new Entry(json, this.#transport.options.numbers);
   }
 
-  #write(method: string, key: string, { ifVersion, ifAbsent, signal }: PutOptions): Call {
+  #read(names: string[], query: Call["query"], { signal, timeout }: Bounded): Call {
+    const to = path(this.endpoint, "maps", this.name, ...names);
+    return { method: "GET", path: to, query: { ...query, fields: "text" }, repeat: "reads", signal, timeout };
+  }
+
+  #write(method: string, key: string, { ifVersion, ifAbsent, signal, timeout }: PutOptions): Call {
     const headers: Record<string, string> = {};
     if (ifVersion !== undefined) headers["If-Match"] = `"${ifVersion}"`;
     if (ifAbsent) headers["If-None-Match"] = "*";
-    return { method, path: path(this.endpoint, "maps", this.name, "keys", key), headers, signal };
+    return { method, path: path(this.endpoint, "maps", this.name, "keys", key), headers, signal, timeout };
+  }
+}
+
+function parseEvent(data = ""): EntryJson & ErrorJson {
+  try {
+    return JSON.parse(data) as EntryJson & ErrorJson;
+  } catch (error) {
+    throw new NotDoneError("UNAVAILABLE", "a watch has got an event that is not Perdure's; check address and proxy", true, error);
   }
 }
 

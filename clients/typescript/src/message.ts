@@ -1,4 +1,4 @@
-/** A bigint or a safe integer becomes an int64, any other number a float64. An int64 always arrives as a bigint. */
+/** A bigint or a safe integer becomes an int64, any other number a float64. An int64 arrives as a bigint, unless the client has the option numbers. */
 export type Field = string | number | bigint | boolean | Uint8Array | Date | readonly Field[] | Fields;
 
 export interface Fields {
@@ -24,12 +24,36 @@ export interface MessageJson {
   headers: Record<string, string>;
   body: string | null;
   body_base64?: string;
+  ttl?: string;
+  stamp?: string;
+}
+
+/** A message in a request. */
+interface Encoded {
+  body?: string;
+  body_base64?: string;
+  key?: string;
+  fields?: string;
+  headers?: Readonly<Record<string, string>>;
+  ttl?: string;
+  deliver_at?: string;
+}
+
+/** The Buffer of Node.js converts Base64 many times as fast as atob and btoa. */
+const NodeBuffer = (globalThis as { Buffer?: BufferClass }).Buffer;
+
+interface BufferClass {
+  from(text: string, encoding: "base64"): Uint8Array;
+  from(buffer: ArrayBufferLike, offset: number, length: number): { toString(encoding: "base64"): string };
 }
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
-/** A message that a server has sent. */
+/** Corrects the encoding of a received message. */
+let passOn: (message: Received, encoded: Encoded, keyed: boolean) => Encoded;
+
+/** A message that a server has sent. If you publish it, it keeps the types of its fields and the end of its life. */
 export class Received {
   readonly body: Uint8Array;
   /** Empty if the message has none. */
@@ -37,11 +61,39 @@ export class Received {
   readonly fields: Fields;
   readonly headers: Record<string, string>;
 
-  constructor(json: MessageJson) {
+  readonly #fieldsJson: string;
+  readonly #numbers: boolean;
+  readonly #life: { ttl: string; stamp: string | undefined; passed?: string } | undefined;
+
+  constructor(json: MessageJson, numbers = false) {
     this.body = json.body === null ? fromBase64(json.body_base64 ?? "") : encoder.encode(json.body);
     this.key = json.key ?? "";
-    this.fields = decodeFields(json.fields);
+    this.fields = decodeFields(json.fields, numbers);
     this.headers = json.headers;
+    this.#fieldsJson = json.fields;
+    this.#numbers = numbers;
+    this.#life = json.ttl === undefined ? undefined : { ttl: json.ttl, stamp: json.stamp };
+  }
+
+  static {
+    passOn = (message, encoded, keyed) => {
+      // JavaScript cannot tell 10.0 from 10, and has no nanoseconds. So the received JSON goes on, unless the program has changed the fields.
+      const unchanged = encoded.fields === encodeField(decodeFields(message.#fieldsJson, message.#numbers));
+      // Without its header, a packed dead letter would pass for the message inside it. With it, the server refuses.
+      const headers = Object.entries(encoded.headers ?? {}).filter(([name]) => !name.startsWith("_perdure") || name === "_perdure-packed");
+      const life = message.#life;
+      // A repeat under a key must have the same content, so the clock cannot count there.
+      if (life?.stamp !== undefined && !keyed) {
+        const ttl = parseDuration(life.ttl);
+        life.passed = duration(Math.max(Math.min(Date.parse(life.stamp) + ttl - Date.now(), ttl), 1));
+      }
+      return {
+        ...encoded,
+        fields: unchanged ? message.#fieldsJson : encoded.fields,
+        headers: Object.fromEntries(headers),
+        ttl: encoded.ttl ?? life?.passed ?? life?.ttl,
+      };
+    };
   }
 
   /** The field subject. It is empty if the message has none. */
@@ -54,6 +106,51 @@ export class Received {
   get text(): string {
     return decoder.decode(this.body);
   }
+
+  /** The body, parsed as JSON. */
+  json(): unknown {
+    return JSON.parse(this.text);
+  }
+
+  /** Lets JSON.stringify log the message. Ids become texts, and so do integer fields that a number cannot hold. */
+  toJSON(): Record<string, unknown> {
+    const { body, fields, ...rest } = this as Pick<Received, "body" | "fields">;
+    const json = { ...(jsonOf(rest, false) as object), fields: jsonOf(fields, true) };
+    try {
+      return { ...json, body: decoder.decode(body) };
+    } catch {
+      return { ...json, bodyBase64: toBase64(body) };
+    }
+  }
+}
+
+/** Returns a value that JSON.stringify accepts. */
+function jsonOf(value: unknown, numbers: boolean): unknown {
+  if (typeof value === "bigint") return numbers && Number.isSafeInteger(Number(value)) ? Number(value) : value.toString();
+  if (value instanceof Uint8Array) return toBase64(value);
+  if (Array.isArray(value)) return value.map((element) => jsonOf(element, numbers));
+  if (!isPlain(value)) return value;
+  return Object.fromEntries(Object.entries(value as object).map(([name, member]) => [name, jsonOf(member, numbers)]));
+}
+
+const toJson = {
+  value(this: object): unknown {
+    return jsonOf(this, false);
+  },
+  writable: true,
+  configurable: true,
+};
+
+/** Lets JSON.stringify write the ids of a result as texts. The result stays equal to a plain object. */
+export function withJson<T extends object>(result: T): T {
+  return Object.defineProperty(result, "toJSON", toJson);
+}
+
+const units: Record<string, number> = { h: 3_600_000, m: 60_000, s: 1000, ms: 1, µs: 1e-3, ns: 1e-6 };
+
+/** Returns the milliseconds of a text such as 1h30m0s. */
+function parseDuration(text: string): number {
+  return [...text.matchAll(/([\d.]+)([^\d.]+)/g)].reduce((sum, [, count, unit = ""]) => sum + Number(count) * (units[unit] ?? 0), 0);
 }
 
 export function duration(ms: number | undefined): string | undefined {
@@ -64,12 +161,14 @@ export function duration(ms: number | undefined): string | undefined {
 
 export function toBase64(data: string | Uint8Array): string {
   const bytes = typeof data === "string" ? encoder.encode(data) : data;
+  if (NodeBuffer) return NodeBuffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("base64");
   let text = "";
   for (let i = 0; i < bytes.length; i += 8192) text += String.fromCharCode(...bytes.subarray(i, i + 8192));
   return btoa(text);
 }
 
 function fromBase64(base64: string): Uint8Array {
+  if (NodeBuffer) return new Uint8Array(NodeBuffer.from(base64, "base64"));
   const text = atob(base64);
   return new Uint8Array(text.length).map((_, i) => text.charCodeAt(i));
 }
@@ -81,7 +180,7 @@ export function isPlain(value: unknown): boolean {
   return Object.prototype.toString.call(value) === "[object Object]";
 }
 
-export function encode(message: Sendable): object {
+export function encode(message: Sendable, idempotencyKey?: string): Encoded {
   const m: Message = typeof message === "string" || message instanceof Uint8Array ? { body: message } : message;
   // Otherwise publish("orders", order) would store an empty message.
   if (!(message instanceof Received || (isPlain(m) && Object.keys(m).every((name) => members.includes(name))))) {
@@ -91,7 +190,7 @@ export function encode(message: Sendable): object {
   if (!(m.body === undefined || typeof m.body === "string" || (m.body as unknown) instanceof Uint8Array)) {
     throw new TypeError("a body is a string or a Uint8Array; use JSON.stringify, or fields");
   }
-  return {
+  const encoded = {
     ...(m.body instanceof Uint8Array ? { body_base64: toBase64(m.body) } : { body: m.body }),
     key: m.key,
     fields: m.fields && encodeField(m.fields),
@@ -99,6 +198,7 @@ export function encode(message: Sendable): object {
     ttl: duration(m.ttl),
     deliver_at: m.deliverAt?.toISOString(),
   };
+  return message instanceof Received ? passOn(message, encoded, idempotencyKey !== undefined) : encoded;
 }
 
 /** Returns the JSON of a field. JSON.stringify refuses a bigint, and writes a large float like an integer. */
@@ -120,7 +220,8 @@ export function encodeField(value: Field | null): string {
   return `{${pairs.join(",")}}`;
 }
 
-function decodeFields(text: string): Fields {
+function decodeFields(text: string, numbers: boolean): Fields {
+  if (text === "{}") return {};
   let quoted = false;
   const tagged = text.replace(/\\.|"|-?\d[\d.eE+-]*/g, (token) => {
     if (token === '"') quoted = !quoted;
@@ -129,7 +230,7 @@ function decodeFields(text: string): Fields {
   return JSON.parse(tagged, (_, value: unknown) => {
     if (typeof value !== "object" || value === null) return value;
     const { _int64, _bytes, _time, _float64, _empty } = value as Record<string, unknown>;
-    if (typeof _int64 === "string") return BigInt(_int64);
+    if (typeof _int64 === "string") return numbers && Number.isSafeInteger(Number(_int64)) ? Number(_int64) : BigInt(_int64);
     if (typeof _bytes === "string") return fromBase64(_bytes);
     if (typeof _time === "string") return new Date(_time); // a time beyond the year 9999 is a list, and keeps that form
     if (typeof _float64 === "string") return _float64 === "+Inf" ? Infinity : _float64 === "-Inf" ? -Infinity : NaN;

@@ -1,15 +1,23 @@
 // Sends requests to the first server that answers, and decides which of them may be repeated.
 
-import { type ErrorJson, fromJson, NotDoneError, OutcomeUnknownError, PerdureError } from "./errors.js";
+import { type ErrorJson, foreignStatus, fromJson, markForeign, NotDoneError, OutcomeUnknownError, PerdureError } from "./errors.js";
+import { instance, onNode } from "./host.js";
 import { duration, isPlain, toBase64 } from "./message.js";
+import { Places } from "./places.js";
 import { promotionHeader, Sites } from "./sites.js";
 
 /** A store remembers an idempotency key for 10 minutes. An attempt takes a third of the timeout, so the last one ends in time. */
 const maxTimeout = 300_000;
 /** The server sends a comment on a stream every 15 s. */
 const maxSilence = 45_000;
+/** The server's shortest timeout is 1 s. It gives up first, because it knows whether it has made the change. */
+const minPatience = 1250;
+/** A timer that is so late shows that the program has blocked the event loop. */
+const blocked = 250;
 
 export interface ClientOptions {
+  /** Operators see the client under this name. */
+  name?: string;
   user?: string;
   password?: string;
   /** The client calls a function for each request. */
@@ -18,6 +26,13 @@ export interface ClientOptions {
   timeout?: number;
   /** Gives each change an idempotency key, so that the client can repeat it if the answer is lost. The default is true. */
   autoKeys?: boolean;
+  /**
+   * Which concurrent publishes share a request. By default those whose messages have the same fields, so that `interested` is exact.
+   * With "all", `interested` is true if a durable wants any message of the request. A call with its own key or `ifLast` never shares one.
+   */
+  join?: boolean | "all";
+  /** Integer fields arrive as numbers if these hold them exactly, and otherwise as bigints. Ids remain bigints. */
+  numbers?: boolean;
   /** Replaces the global fetch, for example to show a client certificate. */
   fetch?: (url: string, init: RequestInit) => Promise<Response>;
 }
@@ -27,10 +42,20 @@ export interface Abortable {
   signal?: AbortSignal;
 }
 
-export interface Call extends Abortable {
+export interface Bounded extends Abortable {
+  /** The call ends after this time, with all its waiting and retries. It replaces the client's timeout. */
+  timeout?: number;
+}
+
+export interface Call extends Bounded {
   method: string;
   path: string;
-  body?: object;
+  /** A value, or its JSON. */
+  body?: object | string;
+  /** A member that the answer has if it is Perdure's. */
+  expects?: string;
+  /** Settling has places of its own, so that it never waits behind publishes. A receive or a watch that waits needs none. */
+  places?: "settling" | "requests" | "none";
   query?: Record<string, string | undefined>;
   headers?: Record<string, string>;
   /** What a repeat does after a lost answer: it only reads, or may make the change twice. By default it is safe. */
@@ -38,11 +63,19 @@ export interface Call extends Abortable {
   /** How long the server may hold the request on purpose. */
   wait?: number;
   /** Applies if the client's timeout is longer. */
-  timeout?: number;
+  retryFor?: number;
+  /** When the caller began to wait, if that was earlier. */
+  began?: number;
+  /** Ends the retries at an error, unless an attempt was doubtful. */
+  givesUpAt?: (error: PerdureError) => boolean;
   /** Ends the retries, but not the present attempt. */
   stop?: AbortSignal;
   /** An attempt may have made the change without saying so. */
   doubtful?: boolean;
+  /** When the last attempt began. */
+  sent?: number;
+  /** The last attempt has got the status 200. */
+  answered?: boolean;
 }
 
 /** Returns a path below an endpoint. */
@@ -61,63 +94,103 @@ export function checkOptions<T extends object>(options: T, ...names: (keyof T & 
   if (wrong !== undefined) throw new TypeError(`give the options as an object with ${names.join(", ")}; got ${wrong}`);
 }
 
+export function newKey(): string {
+  return toBase64(crypto.getRandomValues(new Uint8Array(18)));
+}
+
+function checkTimeout(timeout: number): void {
+  if (!(timeout > 0 && timeout <= maxTimeout)) {
+    throw new RangeError(`give a timeout of at most ${maxTimeout} ms, because stores forget idempotency keys`);
+  }
+}
+
+interface Follower {
+  abort(reason: unknown): void;
+}
+
+/** Has all that wait for each caller's signal. One listener serves them, so Node.js sees no leak in a burst. */
+const followers = new WeakMap<AbortSignal, Set<Follower>>();
+
+function followersOf(signal: AbortSignal): Set<Follower> {
+  const known = followers.get(signal);
+  if (known) return known;
+  const all = new Set<Follower>();
+  followers.set(signal, all);
+  signal.addEventListener("abort", () => {
+    for (const follower of all) follower.abort(signal.reason);
+  });
+  return all;
+}
+
 /** Resolves after a time, or as soon as the signal aborts. */
 export function sleep(ms: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
-    const wake = () => {
+    const all = signal && followersOf(signal);
+    const abort = () => {
       clearTimeout(timer);
-      signal?.removeEventListener("abort", wake);
+      all?.delete(follower);
       resolve();
     };
-    const timer = setTimeout(wake, signal?.aborted ? 0 : ms);
-    signal?.addEventListener("abort", wake);
+    const [follower, timer] = [{ abort }, setTimeout(abort, signal?.aborted ? 0 : ms)];
+    all?.add(follower);
   });
 }
 
 /** Aborts one attempt when its time is over, or when the caller's signal aborts. */
 class Limit extends AbortController {
   #timer: ReturnType<typeof setTimeout> | undefined;
-  readonly #follow = () => {
-    this.abort(this.caller?.reason);
-  };
 
   /** Runs when the attempt has ended. */
   ended?: () => void;
 
   constructor(private readonly caller?: AbortSignal) {
     super();
-    caller?.addEventListener("abort", this.#follow);
-    if (caller?.aborted) this.#follow();
+    if (caller?.aborted) this.abort(caller.reason);
+    else if (caller) followersOf(caller).add(this);
   }
 
   /** Begins the time again; without an argument, it only stops the clock. */
-  allow(ms?: number): void {
+  allow(ms?: number, grace = true): void {
     clearTimeout(this.#timer);
     if (ms === undefined) return;
+    const due = performance.now() + ms;
     this.#timer = setTimeout(() => {
-      this.abort(new Error("the time is over"));
+      // After a block, timers run before the event loop reads the answer that has come meanwhile.
+      if (grace && performance.now() - due > blocked) this.allow(minPatience, false);
+      else this.abort(new Error("the time is over"));
     }, ms);
   }
 
   end(): void {
     this.allow();
     this.ended?.();
-    this.caller?.removeEventListener("abort", this.#follow);
+    if (this.caller) followers.get(this.caller)?.delete(this);
   }
+}
+
+interface Attempt {
+  /** The time for the server, apart from a wait on purpose. */
+  patience: number;
+  /** The whole time. */
+  allowed: number;
+  /** An earlier attempt has failed. */
+  again: boolean;
 }
 
 export class Transport {
   readonly #urls: string[];
-  readonly #options: ClientOptions;
-  readonly #timeout: number;
+  readonly options: ClientOptions;
+  readonly timeout: number;
   readonly #sites: Sites;
+  readonly #identity: string | undefined;
+  readonly #places = { calls: new Places(128), settling: new Places(64), requests: new Places(512) };
   #current = 0; // the server to ask first
 
   constructor(addresses: string | readonly string[], options: ClientOptions) {
-    checkOptions(options, "user", "password", "token", "timeout", "autoKeys", "fetch");
+    checkOptions(options, "name", "user", "password", "token", "timeout", "autoKeys", "join", "numbers", "fetch");
     const listed = typeof addresses === "string" ? addresses.split(",") : [addresses].flat();
     const urls = listed.every((address) => URL.canParse(address)) ? listed.map((address) => new URL(address)) : [];
-    const { user, token, timeout = 30_000 } = options;
+    const { name, user, token, timeout = 30_000, join = true } = options;
     if (urls.length === 0 || urls.some((u) => !/^https?:$/.test(u.protocol) || u.username)) {
       throw new TypeError("give addresses such as http://127.0.0.1:7403, without a user");
     }
@@ -125,28 +198,63 @@ export class Transport {
     if ((user ?? token) && urls.some((u) => u.protocol === "http:" && !/^(localhost|127\.[\d.]+|\[::1])$/.test(u.hostname))) {
       throw new TypeError("passwords and tokens leave this machine only over TLS; give https addresses");
     }
-    if (!(timeout > 0 && timeout <= maxTimeout)) {
-      throw new RangeError(`give a timeout of at most ${maxTimeout} ms, because stores forget idempotency keys`);
-    }
+    checkTimeout(timeout);
+    if (![true, false, "all"].includes(join)) throw new TypeError('give true, false or "all" as join');
+    // A browser may send only the headers that the server lists, and servers of 0.3.0 do not list this one.
+    if (onNode || name !== undefined) this.#identity = encodeURIComponent(name ?? "");
     this.#urls = urls.map((u) => u.origin + u.pathname.replace(/\/$/, ""));
-    this.#options = options;
-    this.#timeout = timeout;
+    this.options = options;
+    this.timeout = timeout;
     this.#sites = new Sites(urls.length, (server, signal) =>
       (options.fetch ?? fetch)(`${this.#urls[server] ?? ""}/v1/openapi.json`, { method: "HEAD", redirect: "manual", signal }),
     );
   }
 
-  call<T>(call: Call): Promise<T> {
-    return this.#retry(call, async (response, limit) => {
-      const answer = (await response.json()) as T;
-      limit.end();
+  async call<T>(call: Call): Promise<T> {
+    if (call.timeout !== undefined) checkTimeout(call.timeout);
+    call.began ??= performance.now();
+    const places = call.places === "none" ? undefined : this.#places[call.places ?? "calls"];
+    if (places && !places.tryTake(call.path)) call.began = await this.#queue(call, call.began, places);
+    try {
+      const answer = await this.#retry(call, async (response, limit) => {
+        const json = JSON.parse(await response.text()) as T;
+        if (!isPlain(json) || (call.expects !== undefined && !(call.expects in (json as object)))) throw new Error("the answer is not Perdure's");
+        limit.end();
+        return json;
+      });
+      if (places) places.moved = performance.now();
       return answer;
-    });
+    } finally {
+      places?.give(call.path);
+    }
+  }
+
+  /** Waits for a place, and returns from when the time of the call counts. The client's timeout does not run out in a queue that moves. */
+  async #queue(call: Call, began: number, places: Places): Promise<number> {
+    const limit = new Limit(call.signal);
+    const start = () => (call.timeout === undefined ? Math.max(began, places.moved) : began);
+    let timer: ReturnType<typeof setTimeout> | undefined;
+    const check = () => {
+      const left = start() + this.#timeoutOf(call) - performance.now();
+      if (left > 0) timer = setTimeout(check, left);
+      else limit.abort();
+    };
+    check();
+    const taken = await places.take(call.path, limit.signal);
+    clearTimeout(timer);
+    limit.end();
+    if (taken) return start();
+    const late = new NotDoneError("TIMEOUT", "the call has waited behind others of this client until its time was over", true);
+    throw verdict(call, call.signal?.aborted ? interrupted(call.signal) : late);
+  }
+
+  #timeoutOf(call: Call): number {
+    return Math.min(call.timeout ?? this.timeout, call.retryFor ?? Infinity);
   }
 
   /** Sends a request under an idempotency key. Without one, it does not repeat a doubtful attempt. */
   async change<T>(call: Call, key?: string): Promise<T> {
-    if (this.#options.autoKeys ?? true) key ??= toBase64(crypto.getRandomValues(new Uint8Array(18)));
+    if (this.options.autoKeys ?? true) key ??= newKey();
     if (key === undefined) return this.call({ ...call, repeat: "unsafe" });
     if (!/^[!-~]([ -~]*[!-~])?$/.test(key)) {
       throw new NotDoneError("INVALID_ARGUMENT", "give an idempotency key of printable ASCII, without outer spaces");
@@ -176,50 +284,70 @@ export class Transport {
   }
 
   async #retry<T>(call: Call, read: (response: Response, limit: Limit) => Promise<T>): Promise<T> {
-    const timeout = Math.min(this.#timeout, call.timeout ?? Infinity);
-    const [steady, wall, servers] = [performance.now(), Date.now(), this.#urls.length];
+    const [timeout, servers] = [this.#timeoutOf(call), this.#urls.length];
+    const steady = call.began ?? performance.now();
+    const wall = Date.now() - (performance.now() - steady);
+    // The steady clock stands while the machine sleeps, and the wall clock can be set back.
+    const left = () => timeout - Math.max(performance.now() - steady, Date.now() - wall);
     const stop = call.stop ?? call.signal;
     for (let failures = 1; ; failures++) {
       const server = this.#sites.choose(this.#current);
+      const patience = Math.max(timeout / 3, minPatience);
+      const allowed = Math.min(patience + (call.wait ?? 0), call.timeout === undefined ? Infinity : left());
+      const began = performance.now();
+      if (allowed <= 0) throw verdict(call, new NotDoneError("TIMEOUT", "the time of the call is over", true));
       try {
-        return await this.#attempt(server, call, timeout / 3, read);
+        return await this.#attempt(server, call, { patience: Math.min(patience, allowed), allowed, again: failures > 1 }, read);
       } catch (error) {
         if (!(error instanceof PerdureError)) throw error;
         const doubtful = error instanceof OutcomeUnknownError;
         call.doubtful ||= doubtful;
         if (call.signal?.aborted) throw verdict(call, interrupted(call.signal));
-        if (error.retryable || error.reason === "TLS") this.#current = (server + 1) % servers;
-        const again = error.retryable || (error.reason === "TLS" && failures < servers);
+        if (!call.doubtful && call.givesUpAt?.(error)) throw error;
+        // A wrong certificate, or a proxy's own answer, concerns one address.
+        const local = error.reason === "TLS" || foreignStatus(error) !== undefined;
+        if (error.retryable || local) this.#current = (server + 1) % servers;
+        const again = error.retryable || (local && failures < servers);
         if (!again || (doubtful && call.repeat === "unsafe")) throw verdict(call, error);
-        if (failures % servers === 0) await sleep((Math.min(25 * 2 ** (failures / servers), 1000) * (1 + Math.random())) / 2, stop);
-        // The steady clock stands while the machine sleeps, and the wall clock can be set back.
-        if (call.stop?.aborted || Math.max(performance.now() - steady, Date.now() - wall) >= timeout) throw verdict(call, error);
+        // Under a call's own timeout, an attempt without enough time could only turn a refusal into an unknown outcome.
+        const needed = call.timeout === undefined ? 0 : Math.max(Math.min(timeout / 10, minPatience), doubtful ? 0 : performance.now() - began);
+        const pause = (Math.min(25 * 2 ** (failures / servers), 1000) * (1 + Math.random())) / 2;
+        if (failures % servers === 0 && left() > needed) await sleep(Math.min(pause, left()), stop);
+        if (call.stop?.aborted || left() <= needed) throw verdict(call, error);
       }
     }
   }
 
   /** Sends a request, and gives `read` an answer that has the status 200. If `read` succeeds, it owns the limit. */
-  async #attempt<T>(server: number, call: Call, patience: number, read: (response: Response, limit: Limit) => Promise<T>): Promise<T> {
+  async #attempt<T>(server: number, call: Call, attempt: Attempt, read: (response: Response, limit: Limit) => Promise<T>): Promise<T> {
     const url = this.#urls[server] ?? "";
+    call.answered = false;
     const query = new URLSearchParams();
-    // The server gives up first, because it knows whether it has made the change.
-    for (const [name, value] of Object.entries({ timeout: duration(patience * 0.8), ...call.query })) {
+    for (const [name, value] of Object.entries({ timeout: duration(attempt.patience * 0.8), ...call.query })) {
       if (value) query.set(name, value);
     }
-    const headers = new Headers({ ...call.headers, ...(await this.#authorization()) });
-    const body = call.body && JSON.stringify(call.body);
+    const headers = new Headers(call.headers);
+    const body = typeof call.body === "object" ? JSON.stringify(call.body) : call.body;
     if (body) headers.set("Content-Type", "application/json");
     // Even 0 lets the server of a second realm refuse.
     if (this.#sites.highest > 0 || this.#urls.length > 1) headers.set(promotionHeader, String(this.#sites.highest));
+    if (this.#identity !== undefined) headers.set("Perdure-Client", `${instance()} ${this.#identity}`);
+    // A balancer keeps a connection at its server. So a retry uses up its connection, and the next one can get another server.
+    if (attempt.again && onNode) headers.set("Connection", "close");
     if (call.signal?.aborted) throw interrupted(call.signal);
     const limit = new Limit(call.signal);
-    limit.ended = this.#sites.watch(server, limit);
-    limit.allow(patience + (call.wait ?? 0));
+    limit.allow(attempt.allowed);
     try {
+      const authorization = await this.#authorization(limit.signal);
+      if (authorization !== undefined) headers.set("Authorization", authorization);
+      if (call.signal?.aborted) throw interrupted(call.signal);
+      limit.ended = this.#sites.watch(server, limit);
+      call.sent = performance.now();
       const init: RequestInit = { method: call.method, headers, body, redirect: "manual", signal: limit.signal };
-      const response = await (this.#options.fetch ?? fetch)(`${url}${call.path}?${query.toString()}`, init);
+      const response = await (this.options.fetch ?? fetch)(`${url}${call.path}?${query.toString()}`, init);
       this.#sites.note(server, response);
       if (response.status !== 200) throw refusal(url, response.status, await response.text());
+      call.answered = true;
       return await read(response, limit);
     } catch (error) {
       limit.end();
@@ -227,16 +355,27 @@ export class Transport {
     }
   }
 
-  async #authorization(): Promise<Record<string, string>> {
-    const { user, password = "", token } = this.#options;
-    if (user !== undefined) return { Authorization: `Basic ${toBase64(`${user}:${password}`)}` };
-    if (token === undefined) return {};
+  async #authorization(over: AbortSignal): Promise<string | undefined> {
+    const { user, password = "", token } = this.options;
+    if (user !== undefined) return `Basic ${toBase64(`${user}:${password}`)}`;
+    if (token === undefined) return undefined;
+    if (typeof token === "string") return bearer(token);
     try {
-      return { Authorization: `Bearer ${(typeof token === "string" ? token : await token()).trim()}` };
+      const late = new Promise<never>((_, reject) => {
+        over.addEventListener("abort", () => {
+          reject(new Error("it has not returned in time"));
+        });
+      });
+      return bearer(await Promise.race([late, (async () => token())()]));
     } catch (error) {
       throw new NotDoneError("UNAUTHENTICATED", `the function that gives tokens has failed: ${String(error)}`, true, error);
     }
   }
+}
+
+function bearer(token: string): string {
+  if (/[^ -~]/.test(token.trim())) throw new NotDoneError("UNAUTHENTICATED", "give a token of printable ASCII");
+  return `Bearer ${token.trim()}`;
 }
 
 function interrupted(signal: AbortSignal): PerdureError {
@@ -263,7 +402,7 @@ function refusal(url: string, status: number, body: string): PerdureError {
   }
   const text = `${url} has answered with the status ${status}, but not as Perdure does; check address and proxy`;
   if (status >= 500) return new OutcomeUnknownError(text); // a proxy may have passed the request on
-  return new NotDoneError("UNAVAILABLE", text, status === 408 || status === 429);
+  return markForeign(new NotDoneError("UNAVAILABLE", text, status === 408 || status === 429), status);
 }
 
 /** Judges a failure of fetch. Node.js says if it could not connect. Browsers do not, so their outcomes are unknown. */

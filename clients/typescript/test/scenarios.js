@@ -1,14 +1,16 @@
 // Tests the installed package against real servers. TestScenarios in integration/clients starts them and this file.
 //
-// clients/python/test/scenarios.py has the same scenarios, but for the last one.
+// clients/python/test/scenarios.py has most of these scenarios, too. virtual.js has those that need exact times.
 
 import { deepEqual as same, ok, rejects, throws } from "node:assert/strict";
 import { EventEmitter, once } from "node:events";
 import { readFileSync } from "node:fs";
+import { createServer } from "node:http";
+import { connect } from "node:net";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Client, NotDoneError } from "perdure";
-import { Agent } from "undici";
+import { Agent, ProxyAgent } from "undici";
 
 const rig = JSON.parse(process.env.RIG);
 const [orders, bills, seatStore] = ["typescript-orders", "typescript-bills", "typescript-seats"];
@@ -178,6 +180,73 @@ scenario("delivery can be published", async ({ work }) => {
   same([copy.text, copy.key, copy.fields, copy.headers], ["a", "k", { n: 7n }, { h: "v" }]);
 });
 
+scenario("a message that is passed on keeps its types", async ({ work }) => {
+  const exact = '{"price":10.0,"none":{"_empty":"int64"},"at":{"_time":"2001-01-02T03:04:05.123456789Z"}}';
+  const api = `${rig.servers[0]}/v1/endpoints/${orders}`;
+  const post = async (route, body) => (await fetch(`${api}/${route}`, { method: "POST", body: JSON.stringify(body), headers: json })).json();
+  const json = { "Content-Type": "application/json" };
+  await client.publish(orders, "first"); // outlasts an election, unlike a bare request
+  await drain(work);
+  await post("messages", { messages: [{ fields: exact, ttl: "1h" }] });
+  const [d] = await work.receive();
+  await client.transact({ publish: { [orders]: d }, ack: [d] });
+  const [copy] = (await post(`durables/${encodeURIComponent(work.name)}/receive`, { fields: "text" })).messages;
+  same([copy.fields, "ttl" in copy], [exact, true]);
+});
+
+scenario("joined publishes stay apart", async ({ work }) => {
+  const bodies = ["a", new Uint8Array(100_000), "b", { headers: { _perdure: "no" } }, "c"];
+  const results = await Promise.allSettled(bodies.map((body) => client.publish(orders, body)));
+  same(results.map((r) => r.reason?.reason), [undefined, "MESSAGE_TOO_LARGE", undefined, "INVALID_ARGUMENT", undefined]);
+  const lossy = behind(["lose", "denied"]);
+  const errors = await Promise.all(["d", "e"].map((body) => lossy.publish(orders, body).catch((error) => error)));
+  const { ids, duplicate } = await client.publish(orders, "e", { idempotencyKey: errors[1].idempotencyKey });
+  const stored = await work.receive({ max: 10 });
+  same([stored.map((d) => d.text).sort(), duplicate, ids], [[..."abcde"], true, [stored.at(-1).id]]);
+});
+
+scenario("batches with a prefetch", async ({ work, stop, signal }) => {
+  const bodies = Array.from({ length: 300 }, (_, i) => `${i}`);
+  await Promise.all(bodies.map((body) => client.publish(orders, body)));
+  const seen = [];
+  const handle = (batch) => seen.push(...batch.map((d) => d.text)) === bodies.length && stop.abort();
+  await work.consumeBatches(handle, { size: 20, prefetch: 50, lease: hour, wait: 100, signal });
+  same([seen, await drain(work)], [bodies, []]);
+});
+
+/** Starts a server for one test, and returns its URL. */
+async function listen(t, server) {
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  t.after(() => (server.close(), server.closeAllConnections()));
+  return `http://127.0.0.1:${server.address().port}`;
+}
+
+test("a retry leaves the connection to a bad server", async (t) => {
+  // As behind a balancer, the first two connections lead to a server that is cut off.
+  const sockets = [];
+  const stopping = '{"error":{"reason":"STOPPING","outcome":"not_done","retryable":true}}';
+  const balancer = createServer(({ socket }, response) => {
+    if (!sockets.includes(socket)) sockets.push(socket);
+    if (sockets.indexOf(socket) < 2) response.writeHead(503).end(stopping);
+    else response.end('{"ids":["1"]}');
+  });
+  same((await new Client(await listen(t, balancer)).publish(orders, "a")).ids, [1n]);
+});
+
+scenario("a proxy for outgoing requests", async ({ t, work }) => {
+  const { hostname, port } = new URL(rig.servers[0]);
+  let tunnels = 0;
+  const proxy = createServer().on("connect", (_, socket) => {
+    tunnels++;
+    const server = connect(port, hostname, () => socket.write("HTTP/1.1 200 OK\r\n\r\n"));
+    for (const [from, to] of [[socket, server], [server, socket]]) from.on("error", () => to.destroy()).pipe(to);
+  });
+  const dispatcher = new ProxyAgent(await listen(t, proxy));
+  t.after(() => dispatcher.destroy());
+  await new Client(rig.servers[0], { fetch: (url, init) => fetch(url, { ...init, dispatcher }) }).publish(orders, "a");
+  same([tunnels > 0, await drain(work)], [true, ["a"]]);
+});
+
 scenario("map", async () => {
   const seats = await client.map(seatStore, "seats").create();
   for (const key of ["a/b c?%#+ü", "..", "_.", "_x"]) {
@@ -255,6 +324,9 @@ scenario("dead letter has the error of the handler", async ({ stop, signal }) =>
   await client.durable("typescript-jobs", "once").consume(handle, { signal, onError: () => undefined });
   const [letter] = await client.durable("typescript-failed", "letters").receive({ wait: 60_000 });
   ok(letter.headers["_perdure-error"].startsWith("Error: no cheese"));
+  await client.transact({ publish: { "typescript-jobs": letter }, ack: [letter] });
+  const [again] = await client.durable("typescript-jobs", "once").receive({ wait: 60_000 });
+  same([again.text, again.headers], ["a", {}]);
 });
 
 scenario("consume extends the lease", async ({ work, stop, signal }) => {

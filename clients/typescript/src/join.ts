@@ -1,0 +1,82 @@
+// Joins concurrent calls into one request.
+
+/** The most messages or receipts of a request. */
+export const maxItems = 1000;
+/** Characters of JSON. Even at three bytes each, they are below the 1 MiB of a batch, and the usual limit of a proxy. */
+const maxSize = 256 << 10;
+/** A call waits at most so long for the request before it, so a slow server adds no further delay. */
+const linger = 10;
+
+/** One call. */
+export interface Part<Input, Result> {
+  input: Input;
+  resolve: (result: Result | Promise<Result>) => void;
+  reject: (error: unknown) => void;
+}
+
+/** Sends a request for the parts, and resolves each. If it fails instead, all of them get its error. */
+export type Send<Input, Result> = (parts: Part<Input, Result>[]) => Promise<void>;
+
+interface Lane<Input, Result> {
+  send: Send<Input, Result>;
+  parts: Part<Input, Result>[];
+  items: number;
+  size: number;
+  flying: number;
+  timer?: ReturnType<typeof setTimeout>;
+}
+
+/** Joins the calls of one moment, and those that come while a request is on its way. A lone call does not wait. */
+export class Joiner<Input, Result> {
+  readonly #lanes = new Map<string, Lane<Input, Result>>();
+
+  /** Calls with the same key can share a request, so any of their functions can send it. */
+  add(key: string, input: Input, items: number, size: number, send: Send<Input, Result>): Promise<Result> {
+    const lane = this.#lanes.get(key) ?? { send, parts: [], items: 0, size: 0, flying: 0 };
+    this.#lanes.set(key, lane);
+    if (lane.items + items > maxItems || lane.size + size > maxSize) this.#flush(key, lane);
+    if (lane.parts.length === 0) {
+      const flush = () => {
+        this.#flush(key, lane);
+      };
+      if (lane.flying > 0) lane.timer = setTimeout(flush, linger);
+      else void Promise.resolve().then(flush);
+    }
+    lane.items += items;
+    lane.size += size;
+    return new Promise((resolve, reject) => lane.parts.push({ input, resolve, reject }));
+  }
+
+  #flush(key: string, lane: Lane<Input, Result>): void {
+    const { parts } = lane;
+    if (parts.length === 0) return;
+    clearTimeout(lane.timer);
+    lane.parts = [];
+    lane.items = lane.size = 0;
+    lane.flying++;
+    void sendAll(lane.send, parts).then(() => {
+      lane.flying--;
+      this.#flush(key, lane);
+      if (lane.flying === 0) this.#lanes.delete(key);
+    });
+  }
+}
+
+/** Never fails: the parts get the error. */
+export async function sendAll<Input, Result>(send: Send<Input, Result>, parts: Part<Input, Result>[]): Promise<void> {
+  try {
+    await send(parts);
+  } catch (error) {
+    for (const part of parts) part.reject(error);
+  }
+}
+
+const signalIds = new WeakMap<AbortSignal, number>();
+let signalCount = 0;
+
+/** Returns a part of a key. Only calls with the same signal share a request, so that no abort ends another's call. */
+export function signalKey(signal?: AbortSignal): number {
+  if (!signal) return 0;
+  if (!signalIds.has(signal)) signalIds.set(signal, ++signalCount);
+  return signalIds.get(signal) ?? 0;
+}

@@ -1,0 +1,463 @@
+// Tests the installed package against the model of model.js: blocked handlers, outages, bursts and other faults that need exact times.
+
+import { deepEqual as same, match, ok, rejects } from "node:assert/strict";
+import { getEventListeners } from "node:events";
+import { answer, block, forever, modelled, refusal, sleep, unreachable } from "./model.js";
+
+const now = () => performance.now();
+const numbers = (count) => Array.from({ length: count }, (_, i) => `${i}`);
+const aborted = (signal) => new Promise((resolve) => signal.addEventListener("abort", resolve));
+const outcomes = async (calls) => (await Promise.allSettled(calls)).map((r) => r.reason?.reason ?? "stored");
+const during = (from, to, fault) => (request, serve) => (now() >= from && now() < to ? fault(request, serve) : serve());
+
+async function lose(_, serve) {
+  await serve();
+  throw new Error("reset");
+}
+
+// Finished work
+
+modelled("a handler that blocks beyond its lease runs once", async ({ server, work, stopAt, errors, options }) => {
+  server.add("a");
+  let runs = 0;
+  stopAt(60_000);
+  await work.consume(async () => (runs++, block(3000), sleep(3000)), { ...options, lease: 2000 });
+  same([runs, server.bodies("acked"), errors], [1, ["a"], ["NOT_OWNER"]]);
+});
+
+for (const [name, givesUp] of Object.entries({
+  "reads the signal": async (_, lost) => {
+    while (!lost.aborted) await sleep(100);
+  },
+  "listens to the signal": (...args) => aborted(args[1]),
+  "combines the signal": (_, lost) => aborted(AbortSignal.any([lost])),
+})) {
+  modelled(`a handler that ${name} can give up by returning`, async ({ server, work, stop, options }) => {
+    server.add("a");
+    await work.consume((d, lost) => ((server.messages[0].until = now()), stop.abort(), givesUp(d, lost)), { ...options, lease: 2000 });
+    same(server.bodies(), ["a"]);
+  });
+}
+
+modelled("a suspension loses no lease", async ({ server, work, stop, options }) => {
+  server.add("a");
+  server.fault = during(100, 20_000, () => ((server.messages[0].until = 22_000), refusal("SUSPENDED", true)));
+  let told;
+  await work.consume(async (_, lost) => (await sleep(25_000), (told = lost.aborted), stop.abort()), { ...options, lease: 2000 });
+  same([told, server.bodies("acked")], [false, ["a"]]);
+});
+
+modelled("an acknowledgement outlasts a long outage", async ({ server, work, stopAt, options }) => {
+  server.add("a");
+  server.fault = during(100, 200_000, unreachable);
+  let runs = 0;
+  stopAt(300_000);
+  await work.consume(() => (runs++, sleep(200)), options);
+  same([runs, server.bodies("acked")], [1, ["a"]]);
+});
+
+modelled("a handler hears of an outage beyond its lease", async ({ server, work, stop, errors, options }) => {
+  server.add("a");
+  server.fault = during(100, 20_000, unreachable);
+  await work.consume((_, lost) => (stop.abort(), aborted(lost)), { ...options, lease: 2000 });
+  ok(errors.includes("TIMEOUT"));
+  same(server.bodies(), ["a"]);
+});
+
+modelled("consume does not shorten the extension of a handler", async ({ server, work, stop, options }) => {
+  server.add("a");
+  await work.consume(async (d) => (await d.extend(60_000), await sleep(5000), block(30_000), stop.abort()), { ...options, lease: 2000 });
+  same([server.messages[0].failed, server.bodies("acked")], [0, ["a"]]);
+});
+
+modelled("a failed nack of a handler does not become an acknowledgement", async ({ server, work, stop, options }) => {
+  server.add("a");
+  server.fault = during(100, 40_000, unreachable);
+  await work.consume(async (d) => (await sleep(200), await d.nack().catch(() => sleep(20_000)), stop.abort()), { ...options, lease: 600_000 });
+  same(server.bodies(), ["a"]);
+});
+
+modelled("a failed acknowledgement of a handler is repeated", async ({ server, work, stop, options }) => {
+  server.add("a");
+  server.fault = during(100, 40_000, unreachable);
+  await work.consume(async (d) => (stop.abort(), await sleep(200), d.ack()), options);
+  same(server.bodies("acked"), ["a"]);
+});
+
+modelled("no handler begins after its lease", async ({ server, work, stopAt, options }) => {
+  server.add("a", "b");
+  const begun = [];
+  stopAt(20_000);
+  await work.consume((d) => (begun.push(`${d.text}${d.deliveryCount}`), d.text === "a" && block(5000)), { ...options, workers: 2, lease: 2000 });
+  same([begun, server.bodies()], [["a0", "b1"], []]);
+});
+
+modelled("a block does not discard an answer that has arrived", async ({ server, connect }) => {
+  server.fault = async (_, serve) => (block(20_000), await sleep(1), serve());
+  await connect({ autoKeys: false }).publish("jobs", "a");
+  same(server.bodies(), ["a"]);
+});
+
+modelled("a handler with yield is refused", async ({ server, work, stopAt, options }) => {
+  server.add("a");
+  stopAt(1000);
+  await rejects(work.consume(async function* () { yield; }, options), TypeError);
+  same(server.bodies(), ["a"]);
+});
+
+// Time limits and order
+
+for (const [name, rules, limit] of [["ack_timeout", { ack_timeout_ms: 5000 }, {}], ["maxTime", {}, { maxTime: 5000, lease: 2000 }]]) {
+  modelled(`${name} fails the delivery of a handler that hangs`, async ({ server, work, errors, options }) => {
+    server.add("a");
+    server.rules = rules;
+    let told;
+    void work.consume((_, lost) => (aborted(lost).then(() => (told = now())), forever()), { ...options, ...limit });
+    await sleep(5100);
+    const [{ until, failed, lapsed, reason }] = server.messages;
+    same([Math.round(told / 100), errors, until, failed, lapsed, reason], [50, ["TIMEOUT"], undefined, 1, undefined, "the handler has taken too long"]);
+  });
+}
+
+modelled("work that ends after ack_timeout is acknowledged", async ({ server, work, stop, options }) => {
+  server.add("a");
+  server.rules = { ack_timeout_ms: 2000 };
+  await work.consume(() => (stop.abort(), sleep(10_000)), options);
+  same([server.messages[0].failed, server.bodies("acked")], [1, ["a"]]);
+});
+
+modelled("a handler can extend beyond ack_timeout", async ({ server, work, stop, errors, options }) => {
+  server.add("a");
+  server.rules = { ack_timeout_ms: 2000 };
+  await work.consume(async (d) => (stop.abort(), await d.extend(20_000), sleep(19_000)), options);
+  same([errors, server.messages[0].failed, server.bodies("acked")], [[], 0, ["a"]]);
+});
+
+modelled("a prefetch does not use up ack_timeout", async ({ server, work, stopAt, errors, options }) => {
+  server.add(...numbers(10));
+  server.rules = { ack_timeout_ms: 2000 };
+  stopAt(30_000);
+  await work.consume(() => sleep(1500), { ...options, prefetch: 100 });
+  same([errors, server.bodies(), server.messages.filter((m) => m.failed > 0 || m.count > 2)], [[], [], []]);
+});
+
+modelled("a standard durable keeps its order with many workers", async ({ server, work, stopAt, options }) => {
+  server.add(...numbers(20));
+  server.rules = { ordered: true };
+  const done = [];
+  stopAt(10_000);
+  await work.consume(async (d) => (await sleep(100 - 4 * d.text), done.push(d.text)), { ...options, workers: 8 });
+  same(done, numbers(20));
+});
+
+// Passing failures
+
+for (const [name, fault] of Object.entries({
+  "a proxy's 404": () => answer(404, "<html>"),
+  "a proxy's redirect": () => answer(302, ""),
+  "a proxy's empty object": () => answer(200, "{}"),
+  "an expired certificate": () => Promise.reject(new Error("fetch failed", { cause: { code: "CERT_HAS_EXPIRED" } })),
+  "an outage": unreachable,
+})) {
+  modelled(`consume outlasts ${name}`, async ({ server, work, stop, errors, options }) => {
+    server.fault = during(0, 100_000, fault);
+    server.add("a");
+    await work.consume(() => stop.abort(), options);
+    same([server.bodies("acked"), errors.length > 0], [["a"], true]);
+  });
+
+  modelled(`watch outlasts ${name}`, async ({ server, client }) => {
+    const { error } = console;
+    server.watch = () => answer(200, "event: ready\ndata: {}\n\n");
+    server.fault = during(0, 100_000, fault);
+    console.error = () => undefined;
+    const first = await client.map("jobs", "m").watch().next().finally(() => (console.error = error));
+    same(first.value.kind, "ready");
+  });
+}
+
+modelled("consume outlasts tokens that expire while it waits", async ({ server, connect, stop, options }) => {
+  let tokens = 0;
+  server.fault = (request, serve) => (parseInt(request.body.wait) > 0 && tokens < 6 ? refusal("UNAUTHENTICATED") : serve());
+  setTimeout(() => server.add("a"), 1000);
+  await connect({ token: () => `${tokens++}` }).durable("jobs", "work").consume(() => stop.abort(), options);
+  same(server.bodies("acked"), ["a"]);
+});
+
+modelled("watch outlasts tokens that expire, but no refusal", async ({ server, client }) => {
+  const expired = 'event: error\ndata: {"error":{"reason":"UNAUTHENTICATED","outcome":"not_done","retryable":false}}\n\n';
+  const answers = [answer(200, expired), answer(200, expired), answer(200, "event: ready\ndata: {}\n\n")];
+  server.watch = () => answers.shift() ?? refusal("PERMISSION_DENIED");
+  const changes = client.map("jobs", "m").watch();
+  same((await changes.next()).value.kind, "ready");
+  await rejects(changes.next(), { reason: "PERMISSION_DENIED" });
+});
+
+modelled("a lasting refusal ends consume after its handlers", async ({ server, work, options }) => {
+  server.add("a");
+  server.fault = (request, serve) => (request.route === "receive" && now() > 1 ? refusal("PERMISSION_DENIED") : serve());
+  await rejects(work.consume(() => sleep(5000), { ...options, workers: 2 }), { reason: "PERMISSION_DENIED" });
+  same(server.bodies("acked"), ["a"]);
+});
+
+modelled("a proxy's 404 sends a call to the next address", async ({ server, connect }) => {
+  server.fault = (request, serve) => (request.host === "127.0.0.1:1" ? answer(404, "") : serve());
+  await connect({}, "http://127.0.0.1:1,http://127.0.0.1:2").publish("jobs", "a");
+  same(server.bodies(), ["a"]);
+});
+
+// Hosts
+
+modelled("a burst uses few connections, and outlasts the timeout while it moves", async ({ server, connect }) => {
+  server.fault = async (_, serve) => (await sleep(1000), serve());
+  const client = connect({ timeout: 5000 });
+  await Promise.all(numbers(600).map((n) => client.publish("jobs", n, { idempotencyKey: n })));
+  same([server.bodies(), server.mostInFlight], [numbers(600), 64]);
+});
+
+modelled("a burst under one signal adds one listener to it", async ({ server, client, stop }) => {
+  server.fault = unreachable;
+  const calls = outcomes(numbers(100).map((n) => client.publish("jobs", n, { idempotencyKey: n, signal: stop.signal })));
+  await sleep(500);
+  same(getEventListeners(stop.signal, "abort").length, 1);
+  stop.abort();
+  same(new Set(await calls), new Set(["INTERRUPTED"]));
+});
+
+modelled("a stuck store delays neither settling nor other stores", async ({ server, client, work }) => {
+  server.add("a");
+  const [d] = await work.receive();
+  server.fault = (request, serve) => (request.path.includes("stuck") ? forever() : serve());
+  const stuck = (store) => outcomes(numbers(100).map((n) => client.publish(store, n, { idempotencyKey: n })));
+  const first = stuck("stuck1");
+  await client.publish("jobs", "b");
+  void stuck("stuck2");
+  await d.ack();
+  ok(now() < 100);
+  same(new Set(await first), new Set(["OUTCOME_UNKNOWN", "TIMEOUT"]));
+});
+
+modelled("a call that leaves the queue is not done, and frees its place", async ({ server, client, stop }) => {
+  server.fault = async (_, serve) => (await sleep(1000), serve());
+  const publish = (n, options) => client.publish("jobs", n, { idempotencyKey: n, ...options });
+  const first = numbers(64).map((n) => publish(n));
+  const left = outcomes([publish("x", { timeout: 100 }), publish("y", { signal: stop.signal })]);
+  stop.abort();
+  same(await left, ["TIMEOUT", "INTERRUPTED"]);
+  await Promise.all(first);
+  server.mostInFlight = 0;
+  await Promise.all(numbers(100).map((n) => publish(`again ${n}`)));
+  same([server.messages.length, server.mostInFlight], [164, 64]);
+});
+
+modelled("each call ends at its own timeout", async ({ server, connect, client, work }) => {
+  server.add("a");
+  const [d] = await work.receive();
+  server.fault = forever;
+  const [o, map] = [{ timeout: 700 }, client.map("jobs", "m")];
+  const calls = [
+    ...[client.publish("jobs", "a", o), client.publishTo("a.b", "a", o), client.subscribeTo("a.b", "n", o), client.transact({ ack: [d], ...o })],
+    ...[client.request("jobs", "a", o), work.create(o), work.delete(o), work.receive(o), work.settle("ack", [d], o)],
+    ...[d.ack(o), d.nack(0, "", o), d.release(o), d.reject("", o), d.extend(1000, o), d.reply("a", o)],
+    ...[map.create(o), map.get("k", o), map.put("k", "v", o), map.delete("k", o), map.entries(o).next()],
+    connect({ token: forever }).publish("jobs", "a", o),
+  ];
+  const began = now();
+  same(await Promise.all(calls.map((call) => call.catch((error) => error.reason && now() - began))), calls.map(() => 700));
+});
+
+modelled("a short timeout leaves the server its second", async ({ server, connect, client }) => {
+  server.fault = async () => (await sleep(1000), refusal("NO_LEADER", true));
+  await rejects(connect({ timeout: 2000 }).publish("jobs", "a"), { name: "NotDoneError", reason: "NO_LEADER" });
+  await rejects(client.publish("jobs", "a", { timeout: 3000 }), { name: "NotDoneError", reason: "NO_LEADER" });
+});
+
+modelled("requests name the process and the client", async ({ server, connect, client }) => {
+  await client.publish("jobs", "a");
+  await connect({ name: "bill ü" }).publish("jobs", "a");
+  const [plain, named] = server.requests.map((request) => request.headers.get("Perdure-Client"));
+  match(plain, /^[0-9a-f]{16}$/);
+  same(named, `${plain} bill%20%C3%BC`);
+});
+
+// Values
+
+modelled("a message that is passed on keeps the end of its life", async ({ server, client, work }) => {
+  server.add("a");
+  server.messages[0].ttl = "1h0m0.5s";
+  const [[d], [again]] = [await work.receive({ lease: 1000 }), await work.receive()];
+  await sleep(600_000 - now());
+  await client.publish("jobs", d);
+  same(server.messages[1].ttl, "3000500ms");
+  await client.publish("jobs", again, { idempotencyKey: "k" });
+  await sleep(1000);
+  ok((await client.publish("jobs", again, { idempotencyKey: "k" })).duplicate);
+});
+
+modelled("a message that is passed on keeps the changes of the program", async ({ server, client, work }) => {
+  await client.publish("jobs", { body: "a", fields: { n: 1 } });
+  const [d] = await work.receive();
+  d.fields.n++;
+  await client.publish("jobs", Object.assign(d, { body: "b", headers: undefined, ttl: 5 }));
+  const { body, fields, ttl } = server.messages[1];
+  same([body, fields, ttl], ["b", '{"n":2}', "5ms"]);
+});
+
+modelled("results can be logged", async ({ client, work }) => {
+  same(JSON.stringify(await client.publish("jobs", { body: "a", fields: { n: 2, big: [2n ** 60n] } })), '{"ids":["1"],"interested":true,"duplicate":false}');
+  const { id, body, fields } = JSON.parse(JSON.stringify((await work.receive())[0]));
+  same([id, body, fields], ["1", "a", { n: 2, big: ["1152921504606846976"] }]);
+});
+
+modelled("the option numbers rounds nothing", async ({ connect }) => {
+  const client = connect({ numbers: true });
+  await client.publish("jobs", { body: '{"a":1}', fields: { price: 10, big: 2n ** 53n } });
+  const [d] = await client.durable("jobs", "work").receive();
+  same([d.id, d.fields, d.json()], [1n, { price: 10, big: 2n ** 53n }, { a: 1 }]);
+});
+
+// Joined calls
+
+modelled("concurrent publishes share requests, and keep their ids", async ({ server, client }) => {
+  const results = await Promise.all(numbers(1500).map((n) => client.publish("jobs", n === "7" ? [n, n] : n)));
+  same(results.map(({ ids }) => ids.map((id) => server.messages[id - 1n].body).join()), numbers(1500).with(7, "7,7"));
+  same([server.requests.map((request) => request.body.messages.length), server.messages.length], [[1000, 501], 1501]);
+});
+
+modelled("a bad message fails only its own call", async ({ server, client }) => {
+  const bodies = numbers(32).with(9, "bad");
+  same(await outcomes(bodies.map((body) => client.publish("jobs", body))), bodies.map((body) => (body === "bad" ? "INVALID_ARGUMENT" : "stored")));
+  same([server.bodies().sort(), server.requests.length], [bodies.toSpliced(9, 1).sort(), 11]);
+});
+
+modelled("a store with little room takes what fits", async ({ server, client }) => {
+  server.room = 3;
+  same(await outcomes(numbers(5).map((n) => client.publish("jobs", n))), ["stored", "stored", "stored", "STORE_FULL", "STORE_FULL"]);
+});
+
+modelled("a proxy's limit splits a joined request", async ({ server, client }) => {
+  server.fault = (request, serve) => (request.body.messages.length > 2 ? answer(413, "") : serve());
+  await Promise.all(numbers(8).map((n) => client.publish("jobs", n)));
+  same(server.bodies(), numbers(8));
+});
+
+modelled("joined publishes keep interest, delay and signal apart", async ({ server, client, connect, stop }) => {
+  const both = (client) => Promise.all([{ body: "a" }, { fields: { unwanted: true } }].map(async (m) => (await client.publish("jobs", m)).interested));
+  same([await both(client), await both(connect({ join: "all" }))], [[true, false], [true, true]]);
+  server.requests = [];
+  const calls = [client.publish("jobs", "a"), client.publish("jobs", "b", { delay: 5 }), client.publish("jobs", "c", { signal: stop.signal })];
+  stop.abort();
+  same([await outcomes(calls), server.requests.map((request) => request.body.delay)], [["stored", "stored", "INTERRUPTED"], [undefined, "5ms"]]);
+});
+
+modelled("a refusal after a lost answer splits nothing", async ({ server, client }) => {
+  const faults = [lose, () => refusal("INVALID_ARGUMENT")];
+  server.fault = (request, serve) => (faults.shift() ?? serve)(request, serve);
+  same(await outcomes(numbers(2).map((n) => client.publish("jobs", n))), ["OUTCOME_UNKNOWN", "OUTCOME_UNKNOWN"]);
+  same(server.bodies(), numbers(2));
+});
+
+for (const [name, fault] of [["stored", lose], ["not stored", forever]]) {
+  modelled(`each caller can repeat a joined publish that was ${name}`, async ({ server, client, connect }) => {
+    server.fault = during(0, 60_000, fault);
+    const keys = await Promise.all(numbers(3).map((n) => client.publish("jobs", n).catch((error) => error.idempotencyKey)));
+    await sleep(60_000);
+    const repeat = (n, body = `${n}`) => connect().publish("jobs", body, { idempotencyKey: keys[n] });
+    same([(await repeat(2)).ids, (await repeat(0)).ids], [[3n], [1n]]);
+    await rejects(repeat(1, "other"), { reason: "CONFLICT" });
+    await sleep(600_000);
+    await rejects(repeat(1), { name: "OutcomeUnknownError", retryable: false });
+    same(server.bodies(), numbers(3));
+  });
+}
+
+modelled("concurrent settlements share a request, and keep their results", async ({ server, work }) => {
+  server.add(...numbers(3));
+  const all = await work.receive({ max: 3 });
+  server.messages[1].count++; // a later delivery has it
+  same(await outcomes([...all, all[0]].map((d) => d.ack())), ["stored", "NOT_OWNER", "stored", "stored"]);
+  same([server.requests.length, all.map((d) => d.settled)], [2, [true, false, true]]);
+});
+
+modelled("acknowledgements go with the next receive", async ({ server, work, stopAt, options }) => {
+  server.add(...numbers(5));
+  stopAt(1000);
+  await work.consume(() => undefined, options);
+  same([server.bodies(), server.requests.filter((request) => request.route === "settle")], [[], []]);
+});
+
+modelled("a prefetch is bounded, keeps its leases, and goes back at a stop", async ({ server, work, stopAt, options }) => {
+  server.add(...numbers(20));
+  stopAt(9000);
+  await work.consume(() => sleep(10_000), { ...options, workers: 2, prefetch: 5, lease: 2000 });
+  same([server.bodies("acked"), server.messages.filter((m) => m.count > 0).length], [["0", "1"], 7]);
+  same(server.messages.filter((m) => m.until || m.failed), []);
+});
+
+modelled("a prefetch needs few requests", async ({ server, work, stopAt, options }) => {
+  server.add(...numbers(1010));
+  stopAt(1000);
+  await work.consume(() => undefined, { ...options, prefetch: 100 });
+  same([server.bodies(), server.requests.length], [[], 12]);
+});
+
+modelled("finished work does not wait for a slow neighbour", async ({ server, work, options }) => {
+  server.add(...numbers(10));
+  void work.consume((d) => d.text === "1" && forever(), { ...options, prefetch: 100, maxTime: 1000 });
+  await sleep(100);
+  same(server.bodies("acked"), ["0"]);
+  await sleep(1000);
+  same(server.messages.filter((m) => m.until), []); // other workers can have the rest
+});
+
+modelled("a handler that hangs after its own settlement holds up no prefetch", async ({ server, work, errors, options }) => {
+  server.add("a", "b");
+  void work.consume((d) => d.ack().then(forever), { ...options, prefetch: 100, maxTime: 1000 });
+  await sleep(1100);
+  same([errors, server.messages.filter((m) => m.until || m.failed)], [[], []]);
+});
+
+modelled("a failed batch comes again one by one", async ({ server, work, stopAt, options }) => {
+  server.add("a", "b", "c", "d");
+  const batches = [];
+  const handle = async (batch) => {
+    if (batches.push(batch.map((d) => d.text).join("")) > 1) return;
+    await batch[0].reject();
+    throw new Error("no cheese");
+  };
+  stopAt(5000);
+  await work.consumeBatches(handle, { ...options, size: 3 });
+  same([batches.sort(), server.bodies("acked")], [["abc", "b", "c", "d"], ["b", "c", "d"]]);
+});
+
+// Seeded storms
+
+for (let seed = 1; seed <= 12; seed++) {
+  modelled(`storm ${seed} loses nothing, and stores nothing twice`, async ({ server, client, work, stop, options }) => {
+    let state = seed * 7919;
+    const pick = (...choices) => choices[Math.floor(((state = (state * 48271) % 2147483647) / 2147483647) * choices.length)];
+    const faults = [lose, unreachable, forever, () => refusal("NO_LEADER", true), () => answer(502, ""), () => answer(404, "")];
+    server.fault = during(0, 60_000, (request, serve) => pick(serve, serve, () => pick(...faults)(request, serve))());
+    server.rules = pick({}, { ordered: true }, { ack_timeout_ms: 3000 });
+    const [done, workers] = [new Set(), pick(1, 4)];
+    let running = 0;
+    let most = 0;
+    const handle = async (batch, lost) => {
+      most = Math.max(most, ++running);
+      await sleep(pick(0, 0, 50, 700));
+      if (now() < 60_000) block(pick(0, 0, 0, 0, 0, 4000));
+      running--;
+      if (pick(true, false) && lost.aborted) return;
+      if (pick(false, false, false, true)) throw new Error("no cheese");
+      for (const d of batch) done.add(d.text);
+    };
+    const consumed = work.consumeBatches(handle, { ...options, workers, size: pick(1, 5), prefetch: pick(0, 20), lease: 2000 });
+    const publish = (n, idempotencyKey) => client.publish("jobs", n, { idempotencyKey }).catch((error) => publish(n, error.idempotencyKey ?? idempotencyKey));
+    await Promise.all(numbers(80).map((n) => sleep(Math.floor(n / 8) * 3000).then(() => publish(n))));
+    while (server.bodies().length > 0) await sleep(1000);
+    stop.abort();
+    await consumed;
+    same([server.bodies("acked").sort(), done.size], [numbers(80).sort(), 80]);
+    ok(most <= (server.rules.ordered ? 1 : workers));
+  });
+}
