@@ -1,6 +1,6 @@
 # Few verbs. What each check does stands in .ci/run.
 
-.PHONY: check ci cross lint test long short race watermill chaos disasters members moves decay decay-cost fuzz sim storm soak long-soak poison fencing takeover urgent links sites greedy flights polls bench proto fmt demo release deploy-check deploy-all
+.PHONY: check ci cross lint test long short race watermill chaos disasters members moves decay decay-cost fuzz sim storm soak long-soak poison fencing takeover urgent links sites ways greedy flights polls bench proto fmt demo release deploy-check deploy-all
 
 SEED ?= 1
 SEEDS ?= 1
@@ -97,6 +97,9 @@ links: ## a mesh of three sites, 40 ms apart: times, bytes, the drain of a backl
 
 sites: ## a standby site, 40 ms away: times, bytes, switches, promotions and outages; needs root. PART= names one part; ARGS=
 	go test ./integration -run '^$$' -bench 'Sites/$(PART)' -benchtime 1x -timeout 0 -v $(ARGS)
+
+ways: ## a deeper search for states of two sites from which status names no way out; DEEPER= adds events
+	go test -tags long ./integration/sitemodel -run TestStatusNamesAWayOut -timeout 0 -v -deeper $(or $(DEEPER),1)
 
 greedy: ## what one greedy client with 10,000 connections costs the others, and the memory of the servers
 	go build -o $(GREEDY) ./cmd/perdure

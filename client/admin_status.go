@@ -67,6 +67,13 @@ type ServerStatus struct {
 	// realm definition. Only the server itself knows it.
 	Problem string `json:"problem,omitempty"`
 
+	// SiteCore says that the server keeps the realm while its site is the active one.
+	SiteCore bool `json:"site_core,omitempty"`
+	// NoRealmLeader says that a core server of a realm with sites knows no leader of the realm. Only the server itself knows it.
+	NoRealmLeader bool `json:"no_realm_leader,omitempty"`
+	// AwaitsPromotion is the site whose unfinished promotion has stopped the server. Only the server itself knows it.
+	AwaitsPromotion string `json:"awaits_promotion,omitempty"`
+
 	// Version, BuildRevision and NewestLevel are as in Status. They are empty if the server itself
 	// did not answer. Servers of the first two releases cannot be told apart: their Version is
 	// "0.1.0 or 0.2.0".
@@ -125,6 +132,8 @@ type ClusterStatus struct {
 	LevelWaits string `json:"level_waits,omitempty"`
 	// Sites is nil if the cluster has no standby site.
 	Sites *ClusterSites `json:"sites,omitempty"`
+	// Forming says that a cluster with sites has a new group, which has not begun yet. Until then it cannot switch.
+	Forming bool `json:"forming,omitempty"`
 }
 
 // OldState is a state file that a server keeps from an earlier epoch of a cluster. Only
@@ -171,6 +180,8 @@ type ServiceStatus struct {
 	InMemory bool `json:"in_memory,omitempty"`
 	// NoLead says that it has weight 0: it votes, and hands the leadership on.
 	NoLead bool `json:"no_lead,omitempty"`
+	// HasCopy says that a service of a cluster with sites runs no replica, and that its server has a copy of the data.
+	HasCopy bool `json:"has_copy,omitempty"`
 	// Switched is the entry at which stores of the cluster became read-only or read-write
 	// last. It is 0 if that never happened, and the same for all services that have applied it.
 	Switched uint64 `json:"switched,omitempty"`
@@ -544,6 +555,7 @@ func statusOf(r *perdurepb.StatusResponse) *Status {
 	for _, p := range r.Servers {
 		server := ServerStatus{
 			ID: p.Id, Name: p.Name, Client: p.Client, Peer: p.Peer, Ops: p.Ops, Up: p.Up, Core: p.Core, Region: p.Region, Site: p.Site, Problem: p.Problem,
+			SiteCore: p.SiteCore, NoRealmLeader: p.NoRealmLeader, AwaitsPromotion: p.AwaitsPromotion,
 		}
 		if p.Name == r.Server {
 			server.Version, server.BuildRevision, server.NewestLevel = r.Version, r.BuildRevision, r.NewestLevel
@@ -575,7 +587,7 @@ func clusterOf(p *perdurepb.ClusterStatus, server string) ClusterStatus {
 		ID: p.Id, Name: p.Name, PartOf: p.PartOf, Durability: durabilityOf(p.Durability).String(), Leader: p.Leader,
 		Epoch: p.Epoch, Term: p.Term, Services: []ServiceStatus{}, Stores: []StoreStatus{}, Warnings: p.Warnings,
 		Suspended: p.Suspended, Resizing: p.Resizing, Problems: p.Problems, ReadOnly: readOnlyOf(p.ReadOnly),
-		Level: p.Level, LevelWaits: p.LevelWaits, Sites: clusterSitesOf(p.Sites),
+		Level: p.Level, LevelWaits: p.LevelWaits, Sites: clusterSitesOf(p.Sites), Forming: p.Forming,
 	}
 	for _, f := range p.OldStates {
 		c.OldStates = append(c.OldStates, oldStateOf(f, server))
@@ -588,7 +600,7 @@ func clusterOf(p *perdurepb.ClusterStatus, server string) ClusterStatus {
 		c.Services = append(c.Services, ServiceStatus{
 			Name: v.Name, Server: v.Server, State: strings.ToLower(v.State), Applied: v.Applied, LagEntries: v.LagEntries,
 			StateHash: v.StateHash, Detail: v.Detail, LastIndex: v.LastIndex, Commit: v.Commit, Matched: v.Matched,
-			Reader: v.Reader, Standby: v.Standby, InMemory: v.InMemory, NoLead: v.NoLead, Returning: returning, Switched: v.Switched,
+			Reader: v.Reader, Standby: v.Standby, InMemory: v.InMemory, NoLead: v.NoLead, Returning: returning, Switched: v.Switched, HasCopy: v.HasCopy,
 		})
 	}
 	for _, v := range p.Stores {

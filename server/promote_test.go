@@ -91,7 +91,9 @@ func (r *twoSites) cut(apart testnet.Links) {
 func (r *twoSites) stop(names ...string) {
 	var wg sync.WaitGroup
 	for _, name := range names {
-		wg.Go(r.nodes[name].stop)
+		if n := r.nodes[name]; n != nil {
+			wg.Go(n.stop)
+		}
 		delete(r.nodes, name)
 	}
 	wg.Wait()

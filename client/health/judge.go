@@ -115,11 +115,13 @@ func healthOf(s *client.Status, c *client.ClusterStatus, before committed) Clust
 		}
 	}
 	h.Missing = max(0, h.Services/2+1-h.Voting)
-	if h.Leader == "" {
+	if p := wayOut(s, c); p != nil {
+		h.Problems = slices.Insert(h.Problems, 0, *p)
+	} else if h.Leader == "" {
 		down := slices.ContainsFunc(c.Services, func(svc client.ServiceStatus) bool { return isDown(s, svc.Server) })
 		h.Problems = slices.Insert(h.Problems, 0, withoutLeader(&h, fenced, down))
 	}
-	if p := siteProblem(s, c); p != nil {
+	if p := standbyProblem(c.Sites); p != nil {
 		h.Problems = append(h.Problems, *p)
 	}
 	if c.Suspended {
@@ -130,45 +132,6 @@ func healthOf(s *client.Status, c *client.ClusterStatus, before committed) Clust
 	}
 	h.Healthy = len(h.Problems) == 0
 	return h
-}
-
-// siteProblem says that a cluster lacks one of its sites, or returns nil. With standby: sync, the leader says more itself.
-func siteProblem(s *client.Status, c *client.ClusterStatus) *Problem {
-	switch sites := c.Sites; {
-	case sites == nil:
-	case sites.Leader == "" && lostAlone(s, c):
-		name := usertext.ShellQuote(cmp.Or(c.PartOf, c.Name))
-		return &Problem{
-			What: "a majority of its servers in the active site " + usertext.Cell(sites.Active) + " does not answer",
-			Do:   "if they are lost, perdure site promote " + usertext.ShellQuote(sites.Standby) + " --cluster " + name + " continues without them",
-		}
-	case !slices.ContainsFunc(c.Voters(), func(svc client.ServiceStatus) bool { return !isDown(s, svc.Server) }):
-		return &Problem{
-			What: "no server of the active site " + usertext.Cell(sites.Active) + " answers",
-			Do:   "if that site is lost, perdure site promote " + usertext.ShellQuote(sites.Standby) + " continues without it",
-		}
-	case sites.Leader != "" && !sites.Sync && 2*sites.StandbysUp <= sites.Standbys:
-		return &Problem{
-			What: fmt.Sprintf("the leader reaches %d of %s in the standby site %s", sites.StandbysUp, usertext.Count(sites.Standbys, "service"), usertext.Cell(sites.Standby)),
-			Do:   "start them, or repair the network; perdure site ls shows what a promotion would lose",
-		}
-	}
-	return nil
-}
-
-// lostAlone reports whether a cluster lacks a majority of its voters, while the realm and a part of the active site run.
-func lostAlone(s *client.Status, c *client.ClusterStatus) bool {
-	core, up, site := 0, 0, false
-	for _, server := range s.Servers {
-		if site = site || server.Up && server.Site == c.Sites.Active; !server.Core {
-			continue
-		}
-		if core++; server.Up && server.Problem == "" {
-			up++
-		}
-	}
-	down := slices.DeleteFunc(c.Voters(), func(svc client.ServiceStatus) bool { return !isDown(s, svc.Server) })
-	return site && 2*up > core && 2*len(down) >= len(c.Voters())
 }
 
 // withoutLeader says why a cluster has no leader, and what to do. down says that a server of the

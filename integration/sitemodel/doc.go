@@ -1,5 +1,5 @@
 // Package sitemodel checks the protocol of a standby site by exhaustive search. It has only
-// tests, and shares no code with the product.
+// tests. Two models check the protocol, and share no code with the product.
 //
 // One model has two sites of one server each, with switch, gate, release, promotion, restart and
 // return. The other has an abstract active site and three or five standbys, with interrupted
@@ -9,4 +9,8 @@
 // The models abstract from elections within a site. A majority pledges in one step, and a
 // follower takes its leader's log in one step. A message's id stands for tokens too: both are
 // a position above the floor that the last Fork has set.
+//
+// A third model checks that the advice of status leads to a working cluster. It models only what servers do by
+// themselves. The product judges the status, decides what the commands accept, and makes the views of the realm.
+// docs/internals/sites.md says what this search covers.
 package sitemodel

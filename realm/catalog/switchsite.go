@@ -26,6 +26,11 @@ func (c SwitchSite) Encode() []byte {
 	}}})
 }
 
+// Forming reports whether a voter of the cluster has never run, or its group has not loaded its saved state yet.
+func (c *ClusterView) Forming() bool {
+	return c.StateHash != "" || slices.ContainsFunc(c.Services, func(s ServiceView) bool { return !s.Claimed })
+}
+
 // Unswitchable returns why a cluster cannot switch to its standby site now, or "" if its state allows that.
 func (c *ClusterView) Unswitchable() string {
 	switch {
@@ -33,7 +38,7 @@ func (c *ClusterView) Unswitchable() string {
 		return fmt.Sprintf("cluster %s has no sites", c.Name)
 	case c.Beginning != nil:
 		return fmt.Sprintf("cluster %s has not finished its promotion; repeat perdure site promote %s", c.Name, c.Active)
-	case c.StateHash != "" || slices.ContainsFunc(c.Services, func(s ServiceView) bool { return !s.Claimed }):
+	case c.Forming():
 		return fmt.Sprintf("cluster %s has not begun yet; see perdure status", c.Name)
 	case c.Resizing != 0 && !c.Switching:
 		return fmt.Sprintf("cluster %s is getting other services; wait until perdure status shows that it has them", c.Name)

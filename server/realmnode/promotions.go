@@ -138,6 +138,24 @@ func (n *Node) halted() bool {
 	return promotionsOf(n.mu.view) != n.mu.promised.Heard
 }
 
+// AwaitsPromotion returns the site whose promotion has halted this server. It returns "" if there is none, or if both sites were promoted.
+func (n *Node) AwaitsPromotion() string {
+	if p := n.promised(); n.halted() && !p.Conflict {
+		return promotedSite(n.View(), p.Heard)
+	}
+	return ""
+}
+
+// KnowsLeader reports whether this server has a replica of the realm group that knows a leader.
+func (n *Node) KnowsLeader() bool {
+	g := n.Group()
+	if g == nil || g.Err() != nil {
+		return false
+	}
+	leader, _ := g.Leader()
+	return leader != 0
+}
+
 // Waits reports whether this server has started, and does not know yet whether the other site was promoted.
 func (n *Node) Waits() bool {
 	n.mu.Lock()

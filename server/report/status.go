@@ -49,7 +49,10 @@ func (rep *Reporter) Status(ctx context.Context, m *perdurepb.StatusRequest) (*p
 			Id: srv.ID, Name: srv.Name, Client: srv.Client, Peer: srv.Peer, Ops: srv.Ops, Up: up[srv.ID], Core: srv.Core, Region: srv.Region,
 		}
 		if site := v.SiteOf(srv.Name); site != nil {
-			st.Site = site.Name
+			st.Site, st.SiteCore = site.Name, slices.Contains(site.Core, srv.Name)
+		}
+		if len(v.Sites) > 0 && srv.Name == rep.Process.Name {
+			st.NoRealmLeader, st.AwaitsPromotion = srv.Core && !rep.Realm.KnowsLeader(), rep.Realm.AwaitsPromotion()
 		}
 		if err := rep.Realm.Failure(); err != nil && srv.Name == rep.Process.Name {
 			st.Problem = err.Error()
@@ -102,7 +105,7 @@ func (rep *Reporter) clusterStatus(ctx context.Context, m *perdurepb.StatusReque
 	if led != nil {
 		addMatched(out, c, led)
 	}
-	out.Sites = rep.Services.SitesOf(ctx, c)
+	out.Sites, out.Forming = rep.Services.SitesOf(ctx, c), c.HasSites() && c.Forming()
 	out.Problems = slices.Clone(rep.unplaced(ctx, v, c, m.GetLedOnly()))
 	for _, h := range rep.Services.Of(c.ID) {
 		if h.Leads() {
@@ -148,6 +151,9 @@ func (rep *Reporter) serviceStatus(ctx context.Context, m *perdurepb.StatusReque
 	st := &perdurepb.ServiceStatus{Name: svc.Name, Server: svc.ServerName, State: "unknown", Reader: svc.Reader, Standby: svc.Standby, NoLead: svc.NoLead}
 	st.InMemory = svc.Reader && svc.Durability == realm.Memory
 	h := rep.Services.Find(c.ID, svc.ReplicaID)
+	if h != nil && !h.Running() && c.HasSites() {
+		st.HasCopy, _ = rep.Engines.Exists(h.Durability, h.Copy) // a copy that cannot be found is of no use
+	}
 	switch {
 	case h == nil:
 		if svc.ServerName == rep.Process.Name {

@@ -123,6 +123,11 @@ func (s *Sites) preview(ctx context.Context, v *catalog.View, site *catalog.Site
 	if err != nil {
 		return nil, err
 	}
+	return p.preview(v, site, m)
+}
+
+// preview completes the plan of the first step, or refuses. It asks no server.
+func (p *plan) preview(v *catalog.View, site *catalog.SiteView, m *perdurepb.PromoteSiteRequest) (_ *plan, err error) {
 	var heard catalog.Promotions
 	for _, t := range slices.AppendSeq(slices.Collect(maps.Values(p.answers)), maps.Values(p.others)) {
 		heard = heard.Join(t.Heard)
@@ -155,6 +160,9 @@ func (p *plan) instead() string {
 		_, there := hosted.Lacking(c.Services, func(svc *catalog.ServiceView) bool { _, ok := p.others[svc.ServerName]; return ok })
 		if c.Active != p.site.Name && !there || c.Active == p.site.Name && c.Switching && !p.standbysAnswer(c) {
 			return fmt.Sprintf("if the servers of cluster %s there are lost, run perdure site promote %s --cluster %[1]s", c.Defined(), p.site.Name)
+		}
+		if p.settled(c) && p.stranded(c) {
+			return fmt.Sprintf("start the servers of cluster %s there, empty if their disks are lost, and run perdure cluster force-quorum %[1]s", c.Defined())
 		}
 	}
 	return "perdure site switch " + p.site.Name + " moves the work without a loss"

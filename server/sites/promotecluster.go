@@ -41,11 +41,7 @@ func (s *Sites) promoteCluster(ctx context.Context, m *perdurepb.PromoteSiteRequ
 	}
 	p, err := s.survey(ctx, v, v.SiteNamed(m.GetSite()))
 	if err == nil {
-		p.view, p.next, p.only = v, v, v.WholeName(m.GetCluster())
-		err = p.checkLost(parts)
-	}
-	if err == nil {
-		_, err = p.decideParts(parts, m.GetConfirmCluster() == "" || m.GetRelease())
+		err = p.previewParts(v, m)
 	}
 	if err != nil {
 		return nil, fault.SiteRefused("nothing was changed: %v", err)
@@ -64,6 +60,17 @@ func (s *Sites) promoteCluster(ctx context.Context, m *perdurepb.PromoteSiteRequ
 		return nil, fault.SiteRefused("cluster %s is promoted, but %v", p.only, err)
 	}
 	return p.report, nil
+}
+
+// previewParts completes the plan of the first step, or refuses. It asks no server.
+func (p *plan) previewParts(v *catalog.View, m *perdurepb.PromoteSiteRequest) error {
+	p.view, p.next, p.only = v, v, v.WholeName(m.GetCluster())
+	parts := v.Parts(p.only)
+	if err := p.checkLost(parts); err != nil {
+		return err
+	}
+	_, err := p.decideParts(parts, m.GetConfirmCluster() == "" || m.GetRelease())
+	return err
 }
 
 // realmLives reports whether a leader of the realm soon confirms the view. This server may have just started.

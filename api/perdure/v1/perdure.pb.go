@@ -13972,19 +13972,22 @@ func (x *ProcessStatus) GetDiskFreeBytes() uint64 {
 }
 
 type ServerStatus struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	Client        string                 `protobuf:"bytes,3,opt,name=client,proto3" json:"client,omitempty"`
-	Peer          string                 `protobuf:"bytes,4,opt,name=peer,proto3" json:"peer,omitempty"`
-	Ops           string                 `protobuf:"bytes,5,opt,name=ops,proto3" json:"ops,omitempty"`
-	Up            bool                   `protobuf:"varint,6,opt,name=up,proto3" json:"up,omitempty"` // as seen by who answers
-	Core          bool                   `protobuf:"varint,7,opt,name=core,proto3" json:"core,omitempty"`
-	Region        string                 `protobuf:"bytes,8,opt,name=region,proto3" json:"region,omitempty"`
-	Problem       string                 `protobuf:"bytes,9,opt,name=problem,proto3" json:"problem,omitempty"` // of who answers: why it takes no part in the realm group
-	Site          string                 `protobuf:"bytes,10,opt,name=site,proto3" json:"site,omitempty"`      // empty: it is in none
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Id              uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	Name            string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Client          string                 `protobuf:"bytes,3,opt,name=client,proto3" json:"client,omitempty"`
+	Peer            string                 `protobuf:"bytes,4,opt,name=peer,proto3" json:"peer,omitempty"`
+	Ops             string                 `protobuf:"bytes,5,opt,name=ops,proto3" json:"ops,omitempty"`
+	Up              bool                   `protobuf:"varint,6,opt,name=up,proto3" json:"up,omitempty"` // as seen by who answers
+	Core            bool                   `protobuf:"varint,7,opt,name=core,proto3" json:"core,omitempty"`
+	Region          string                 `protobuf:"bytes,8,opt,name=region,proto3" json:"region,omitempty"`
+	Problem         string                 `protobuf:"bytes,9,opt,name=problem,proto3" json:"problem,omitempty"`                                         // of who answers: why it takes no part in the realm group
+	Site            string                 `protobuf:"bytes,10,opt,name=site,proto3" json:"site,omitempty"`                                              // empty: it is in none
+	SiteCore        bool                   `protobuf:"varint,11,opt,name=site_core,json=siteCore,proto3" json:"site_core,omitempty"`                     // it keeps the realm while its site is the active one
+	NoRealmLeader   bool                   `protobuf:"varint,12,opt,name=no_realm_leader,json=noRealmLeader,proto3" json:"no_realm_leader,omitempty"`    // of who answers, if it is a core server in a realm with sites: it knows no leader of the realm
+	AwaitsPromotion string                 `protobuf:"bytes,13,opt,name=awaits_promotion,json=awaitsPromotion,proto3" json:"awaits_promotion,omitempty"` // of who answers: the site whose unfinished promotion has stopped it
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ServerStatus) Reset() {
@@ -14087,6 +14090,27 @@ func (x *ServerStatus) GetSite() string {
 	return ""
 }
 
+func (x *ServerStatus) GetSiteCore() bool {
+	if x != nil {
+		return x.SiteCore
+	}
+	return false
+}
+
+func (x *ServerStatus) GetNoRealmLeader() bool {
+	if x != nil {
+		return x.NoRealmLeader
+	}
+	return false
+}
+
+func (x *ServerStatus) GetAwaitsPromotion() string {
+	if x != nil {
+		return x.AwaitsPromotion
+	}
+	return ""
+}
+
 type ClusterStatus struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -14107,6 +14131,7 @@ type ClusterStatus struct {
 	LevelWaits    string                 `protobuf:"bytes,15,opt,name=level_waits,json=levelWaits,proto3" json:"level_waits,omitempty"` // what needs a higher level, and for which servers or step that waits; from the leader
 	PartOf        string                 `protobuf:"bytes,21,opt,name=part_of,json=partOf,proto3" json:"part_of,omitempty"`             // the cluster whose stores of another storage class these are
 	Sites         *ClusterSites          `protobuf:"bytes,22,opt,name=sites,proto3" json:"sites,omitempty"`                             // set if the cluster has sites
+	Forming       bool                   `protobuf:"varint,23,opt,name=forming,proto3" json:"forming,omitempty"`                        // it has sites, and its group is new: a voter has never run, or a saved state is not loaded
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -14267,6 +14292,13 @@ func (x *ClusterStatus) GetSites() *ClusterSites {
 	return nil
 }
 
+func (x *ClusterStatus) GetForming() bool {
+	if x != nil {
+		return x.Forming
+	}
+	return false
+}
+
 type OldState struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	File          string                 `protobuf:"bytes,1,opt,name=file,proto3" json:"file,omitempty"`
@@ -14386,6 +14418,7 @@ type ServiceStatus struct {
 	Standby       bool                   `protobuf:"varint,16,opt,name=standby,proto3" json:"standby,omitempty"`                               // with reader: it gets a vote when its site becomes the active one
 	InMemory      bool                   `protobuf:"varint,14,opt,name=in_memory,json=inMemory,proto3" json:"in_memory,omitempty"`             // it is a read replica that keeps nothing on disk
 	NoLead        bool                   `protobuf:"varint,15,opt,name=no_lead,json=noLead,proto3" json:"no_lead,omitempty"`                   // it has weight: 0
+	HasCopy       bool                   `protobuf:"varint,21,opt,name=has_copy,json=hasCopy,proto3" json:"has_copy,omitempty"`                // in a cluster with sites: it runs no replica, and its server has a copy of the data
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -14535,6 +14568,13 @@ func (x *ServiceStatus) GetInMemory() bool {
 func (x *ServiceStatus) GetNoLead() bool {
 	if x != nil {
 		return x.NoLead
+	}
+	return false
+}
+
+func (x *ServiceStatus) GetHasCopy() bool {
+	if x != nil {
+		return x.HasCopy
 	}
 	return false
 }
@@ -18650,7 +18690,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\n" +
 	"disk_bytes\x18\n" +
 	" \x01(\x04R\tdiskBytes\x12&\n" +
-	"\x0fdisk_free_bytes\x18\v \x01(\x04R\rdiskFreeBytes\"\xda\x01\n" +
+	"\x0fdisk_free_bytes\x18\v \x01(\x04R\rdiskFreeBytes\"\xca\x02\n" +
 	"\fServerStatus\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -18662,7 +18702,10 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x06region\x18\b \x01(\tR\x06region\x12\x18\n" +
 	"\aproblem\x18\t \x01(\tR\aproblem\x12\x12\n" +
 	"\x04site\x18\n" +
-	" \x01(\tR\x04site\"\xef\x04\n" +
+	" \x01(\tR\x04site\x12\x1b\n" +
+	"\tsite_core\x18\v \x01(\bR\bsiteCore\x12&\n" +
+	"\x0fno_realm_leader\x18\f \x01(\bR\rnoRealmLeader\x12)\n" +
+	"\x10awaits_promotion\x18\r \x01(\tR\x0fawaitsPromotion\"\x89\x05\n" +
 	"\rClusterStatus\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x126\n" +
@@ -18686,7 +18729,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\vlevel_waits\x18\x0f \x01(\tR\n" +
 	"levelWaits\x12\x17\n" +
 	"\apart_of\x18\x15 \x01(\tR\x06partOf\x12.\n" +
-	"\x05sites\x18\x16 \x01(\v2\x18.perdure.v1.ClusterSitesR\x05sites\"\xd2\x01\n" +
+	"\x05sites\x18\x16 \x01(\v2\x18.perdure.v1.ClusterSitesR\x05sites\x12\x18\n" +
+	"\aforming\x18\x17 \x01(\bR\aforming\"\xd2\x01\n" +
 	"\bOldState\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\tR\x04file\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12\x1a\n" +
@@ -18695,7 +18739,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\acluster\x18\x05 \x01(\tR\acluster\x12\x16\n" +
 	"\x06stores\x18\x06 \x03(\tR\x06stores\x12\x1a\n" +
 	"\blossless\x18\x11 \x01(\bR\blossless\x12\x15\n" +
-	"\x06in_log\x18\a \x01(\bR\x05inLog\"\xda\x03\n" +
+	"\x06in_log\x18\a \x01(\bR\x05inLog\"\xf5\x03\n" +
 	"\rServiceStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06server\x18\x02 \x01(\tR\x06server\x12\x14\n" +
@@ -18717,7 +18761,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x06reader\x18\r \x01(\bR\x06reader\x12\x18\n" +
 	"\astandby\x18\x10 \x01(\bR\astandby\x12\x1b\n" +
 	"\tin_memory\x18\x0e \x01(\bR\binMemory\x12\x17\n" +
-	"\ano_lead\x18\x0f \x01(\bR\x06noLead\"\xdc\x02\n" +
+	"\ano_lead\x18\x0f \x01(\bR\x06noLead\x12\x19\n" +
+	"\bhas_copy\x18\x15 \x01(\bR\ahasCopy\"\xdc\x02\n" +
 	"\vStoreStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\bmessages\x18\x02 \x01(\x04R\bmessages\x12\x14\n" +

@@ -187,6 +187,8 @@ func viewOf(s *client.Status) StatusView {
 			for _, problem := range h.Problems {
 				c.Unavailable = append(c.Unavailable, problem.String())
 			}
+		} else if x.Sites != nil && x.Sites.Waiting {
+			c.Unavailable = []string{h.Problems[0].String()} // the way out
 		}
 		for _, y := range x.Services {
 			returning := cmp.Or(y.Returning, &client.Returning{})
