@@ -1,3 +1,4 @@
+import { noteTransaction } from "./consume.js";
 import { type CreateOptions, type Delivery, describe, Durable, receiptOf } from "./durable.js";
 import { KeyValueMap } from "./map.js";
 import { duration, encode, type MessageJson, Received, type Sendable, withJson } from "./message.js";
@@ -72,8 +73,13 @@ export class Client {
       expect_last: some(Object.entries(expectLast).map(([endpoint, id]) => ({ endpoint, id: id.toString() }))),
     };
     const call = { method: "POST", path: "/v1/transactions", body, expects: "ids", signal, timeout };
-    const { ids, duplicate } = await this.#transport.change<PublishedJson>(call, idempotencyKey);
-    for (const delivery of ack) if (typeof delivery !== "string") delivery.settled = true;
+    const deliveries = ack.filter((delivery) => typeof delivery !== "string");
+    const committed = this.#transport.change<PublishedJson>(call, idempotencyKey).then((answer) => {
+      for (const delivery of deliveries) delivery.settled = true;
+      return answer;
+    });
+    for (const delivery of deliveries) noteTransaction(delivery, committed);
+    const { ids, duplicate } = await committed;
     return withJson({ ids: Object.fromEntries(batches.map((b) => [b.endpoint, ids.splice(0, b.messages.length).map(BigInt)])), duplicate });
   }
 

@@ -99,6 +99,8 @@ interface Job {
   run?: Run;
   /** How the handler has tried to settle the message. */
   intent?: Settlement;
+  /** Resolves when the last transaction has ended that acknowledges the message. */
+  transaction?: Promise<unknown>;
 }
 
 const jobOf = new WeakMap<Delivery, Job>();
@@ -113,6 +115,12 @@ export function noteIntent(delivery: Delivery, action: Action, { delay, reason }
 export function noteExtension(delivery: Delivery, until: number): void {
   const job = jobOf.get(delivery);
   if (job) job.asked = until;
+}
+
+/** Notes that a transaction acknowledges a message. Its commit ends the lease before the program hears of it. */
+export function noteTransaction(delivery: Delivery, transaction: Promise<unknown>): void {
+  const job = jobOf.get(delivery);
+  if (job) job.transaction = transaction.catch(() => undefined);
 }
 
 const usedSignals = new WeakSet<AbortSignal>();
@@ -487,6 +495,7 @@ export class Consumer {
         job.renewAt = now + delivery.lease / 3;
       } else {
         job.dropped = true;
+        await job.transaction;
         this.#tell(job, result, `the lease of message ${delivery.id} has ended; stop working on it`);
         if (job.state === "waiting") {
           this.#waiting = this.#waiting.filter((other) => other !== job);

@@ -8,6 +8,8 @@ export interface Fields {
 /** A message to publish. Matchers see its fields, but not its body or headers. */
 export interface Message {
   body?: string | Uint8Array;
+  /** Instead of a body: a value whose JSON becomes the body. */
+  json?: unknown;
   key?: string;
   fields?: Fields;
   headers?: Readonly<Record<string, string>>;
@@ -173,7 +175,7 @@ function fromBase64(base64: string): Uint8Array {
   return new Uint8Array(text.length).map((_, i) => text.charCodeAt(i));
 }
 
-const members = ["body", "key", "fields", "headers", "ttl", "deliverAt"];
+const members = ["body", "json", "key", "fields", "headers", "ttl", "deliverAt"];
 
 /** Reports whether the members of an object are its content, unlike those of a Map, a promise or an ArrayBuffer. */
 export function isPlain(value: unknown): boolean {
@@ -184,14 +186,20 @@ export function encode(message: Sendable, idempotencyKey?: string): Encoded {
   const m: Message = typeof message === "string" || message instanceof Uint8Array ? { body: message } : message;
   // Otherwise publish("orders", order) would store an empty message.
   if (!(message instanceof Received || (isPlain(m) && Object.keys(m).every((name) => members.includes(name))))) {
-    throw new TypeError(`a message has only ${members.join(", ")}; put your data into body or fields`);
+    throw new TypeError(`a message has only ${members.join(", ")}; put your data into body, json or fields`);
   }
   // JSON.stringify would turn an ArrayBuffer or a Blob into {}.
   if (!(m.body === undefined || typeof m.body === "string" || (m.body as unknown) instanceof Uint8Array)) {
-    throw new TypeError("a body is a string or a Uint8Array; use JSON.stringify, or fields");
+    throw new TypeError("a body is a string or a Uint8Array; use json, or fields");
+  }
+  let { body } = m;
+  if (m.json !== undefined && !(message instanceof Received)) {
+    const text = JSON.stringify(m.json) as string | undefined;
+    if (body !== undefined || text === undefined) throw new TypeError("give a message either a body, or as json a value that JSON can hold");
+    body = text;
   }
   const encoded = {
-    ...(m.body instanceof Uint8Array ? { body_base64: toBase64(m.body) } : { body: m.body }),
+    ...(body instanceof Uint8Array ? { body_base64: toBase64(body) } : { body }),
     key: m.key,
     fields: m.fields && encodeField(m.fields),
     headers: m.headers,

@@ -1,7 +1,7 @@
 // Sends requests to the first server that answers, and decides which of them may be repeated.
 
 import { type ErrorJson, foreignStatus, fromJson, markForeign, NotDoneError, OutcomeUnknownError, PerdureError } from "./errors.js";
-import { instance, onNode } from "./host.js";
+import { instance, onNode, programName } from "./host.js";
 import { duration, isPlain, toBase64 } from "./message.js";
 import { Places } from "./places.js";
 import { promotionHeader, Sites } from "./sites.js";
@@ -16,7 +16,7 @@ const minPatience = 1250;
 const blocked = 250;
 
 export interface ClientOptions {
-  /** Operators see the client under this name. */
+  /** Names the program in each request. The default is the name of its file. */
   name?: string;
   user?: string;
   password?: string;
@@ -201,7 +201,7 @@ export class Transport {
     checkTimeout(timeout);
     if (![true, false, "all"].includes(join)) throw new TypeError('give true, false or "all" as join');
     // A browser may send only the headers that the server lists, and servers of 0.3.0 do not list this one.
-    if (onNode || name !== undefined) this.#identity = encodeURIComponent(name ?? "");
+    if (onNode || name !== undefined) this.#identity = encodeURIComponent((name ?? programName()).replace(/\p{Surrogate}/gu, "?"));
     this.#urls = urls.map((u) => u.origin + u.pathname.replace(/\/$/, ""));
     this.options = options;
     this.timeout = timeout;

@@ -84,6 +84,13 @@ modelled("a failed acknowledgement of a handler is repeated", async ({ server, w
   same(server.bodies("acked"), ["a"]);
 });
 
+modelled("a slow transaction of a handler is no lost lease", async ({ server, client, work, stop, errors, options }) => {
+  server.add("a");
+  server.transactions = async () => ((server.messages[0].state = "acked"), await sleep(1500), answer(200, { ids: [] }));
+  await work.consume((d, lost) => (stop.abort(), client.transact({ ack: [d], signal: lost })), { ...options, lease: 2000 });
+  same(errors, []);
+});
+
 modelled("no handler begins after its lease", async ({ server, work, stopAt, options }) => {
   server.add("a", "b");
   const begun = [];
@@ -276,8 +283,8 @@ modelled("requests name the process and the client", async ({ server, connect, c
   await client.publish("jobs", "a");
   await connect({ name: "bill ü" }).publish("jobs", "a");
   const [plain, named] = server.requests.map((request) => request.headers.get("Perdure-Client"));
-  match(plain, /^[0-9a-f]{16}$/);
-  same(named, `${plain} bill%20%C3%BC`);
+  match(plain, /^[0-9a-f]{16} virtual\.js$/);
+  same(named, `${plain.slice(0, 16)} bill%20%C3%BC`);
 });
 
 // Values
@@ -309,9 +316,15 @@ modelled("results can be logged", async ({ client, work }) => {
   same([id, body, fields], ["1", "a", { n: 2, big: ["1152921504606846976"] }]);
 });
 
+modelled("a message has a body or json", async ({ server, client }) => {
+  await client.publish("jobs", [{ json: [1, "a"] }, { json: null }]);
+  for (const wrong of [{ body: "a", json: 1 }, { json: () => 1 }]) await rejects(client.publish("jobs", wrong), TypeError);
+  same(server.bodies(), ['[1,"a"]', "null"]);
+});
+
 modelled("the option numbers rounds nothing", async ({ connect }) => {
   const client = connect({ numbers: true });
-  await client.publish("jobs", { body: '{"a":1}', fields: { price: 10, big: 2n ** 53n } });
+  await client.publish("jobs", { json: { a: 1 }, fields: { price: 10, big: 2n ** 53n } });
   const [d] = await client.durable("jobs", "work").receive();
   same([d.id, d.fields, d.json()], [1n, { price: 10, big: 2n ** 53n }, { a: 1 }]);
 });
