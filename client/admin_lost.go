@@ -29,7 +29,7 @@ type LostQuery struct {
 // LostMessage is a message, or the deletion of a key, that only the old site had when the other one was promoted.
 type LostMessage struct {
 	Store     string
-	Promotion uint64
+	Promotion uint64 // 0 after the promotion of one cluster
 	// Recoverable says that the realm has the level that RecoverMessages needs.
 	Recoverable bool
 
@@ -39,6 +39,10 @@ type LostMessage struct {
 	Links    []string   // the destinations to which it had not crossed
 	// Series and Number are the name by which links know the message. They may be 0.
 	Series, Number uint64
+
+	// OfPublisher says that the program has published the message itself, and knows only the id that the store had confirmed. All durables
+	// get it then, and the links that it had not crossed.
+	OfPublisher bool
 
 	Deleted bool // the old site has deleted Message.Key from Durables
 	Message *message.Message
@@ -54,7 +58,7 @@ type LostReport struct {
 // site must have returned with its data. An error of each ends the call. If the server fails after the first message,
 // LostMessages returns an error and does not begin again.
 func (a *Admin) LostMessages(ctx context.Context, q LostQuery, each func(*LostMessage) error) (*LostReport, error) {
-	return a.lost(ctx, q, func(from *perdurepb.LostSource, r *perdurepb.SiteLostResponse) error {
+	return a.lost(ctx, q.request(), func(from *perdurepb.LostSource, r *perdurepb.SiteLostResponse) error {
 		describe := func(p *perdurepb.Lost) *LostMessage {
 			return &LostMessage{
 				Store: r.Store, Promotion: from.GetPromotion(), Recoverable: from.GetRecoverable(),
@@ -85,9 +89,22 @@ func (a *Admin) LostMessages(ctx context.Context, q LostQuery, each func(*LostMe
 	})
 }
 
+// MarkRecovered ends a recovery. It marks the files in which LostMessages finds nothing, so that the status does not warn of a loss any more.
+// It ignores q.Store.
+func (a *Admin) MarkRecovered(ctx context.Context, q LostQuery) error {
+	request := q.request()
+	request.Store, request.Mark = "", true
+	_, err := a.lost(ctx, request, func(*perdurepb.LostSource, *perdurepb.SiteLostResponse) error { return nil })
+	return err
+}
+
+func (q LostQuery) request() *perdurepb.SiteLostRequest {
+	return &perdurepb.SiteLostRequest{Cluster: q.Cluster, Store: q.Store, Promotion: q.Promotion, Retained: q.Retained}
+}
+
 // SiteLost is LostMessages without the deletions, the durables and the notes.
 func (a *Admin) SiteLost(ctx context.Context, q LostQuery, each func(Stored) error) (warnings []string, err error) {
-	report, err := a.lost(ctx, q, func(_ *perdurepb.LostSource, r *perdurepb.SiteLostResponse) error { return eachLost(r, each) })
+	report, err := a.lost(ctx, q.request(), func(_ *perdurepb.LostSource, r *perdurepb.SiteLostResponse) error { return eachLost(r, each) })
 	if err != nil {
 		return nil, err
 	}
@@ -95,8 +112,8 @@ func (a *Admin) SiteLost(ctx context.Context, q LostQuery, each func(Stored) err
 }
 
 // lost calls each for the frames with messages or deletions.
-func (a *Admin) lost(ctx context.Context, q LostQuery, each func(*perdurepb.LostSource, *perdurepb.SiteLostResponse) error) (*LostReport, error) {
-	request := &perdurepb.SiteLostRequest{Cluster: q.Cluster, Store: q.Store, Promotion: q.Promotion, Retained: q.Retained}
+func (a *Admin) lost(ctx context.Context, request *perdurepb.SiteLostRequest,
+	each func(*perdurepb.LostSource, *perdurepb.SiteLostResponse) error) (*LostReport, error) {
 	return ask(ctx, a.c.router, "lost messages", reads, func(ctx context.Context, admin perdurepb.AdminClient) (*LostReport, error) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
@@ -160,10 +177,11 @@ func (r *Recovered) Add(later *Recovered) {
 
 // RecoverMessages stores lost messages in the store that has lost them, under new ids. Only their durables and links get them, and
 // retention. The store skips the messages that it has again, and the keys that have changed since. So you can repeat the call
-// at any time. It needs level 2. After an error, the result says what was done before.
+// at any time. It needs level 2. After an error, the result says what was done before. Without messages, it only checks that the store
+// would take some from this client.
 func (a *Admin) RecoverMessages(ctx context.Context, store string, lost []*LostMessage) (*Recovered, error) {
 	all := &Recovered{}
-	for len(lost) > 0 {
+	for first := true; first || len(lost) > 0; first = false {
 		request, err := recoverRequest(store, lost)
 		if err != nil {
 			return all, err
@@ -186,9 +204,10 @@ func recoverRequest(store string, lost []*LostMessage) (*perdurepb.RecoverMessag
 	var batch message.Builder
 	batch.AllowReserved() // of dead letters
 	for i, l := range lost {
-		if size > recoverBytes || i > 0 && l.ID <= lost[i-1].ID {
+		if size > recoverBytes || i > 0 && (l.ID <= lost[i-1].ID || l.OfPublisher != r.OfPublisher) {
 			break
 		}
+		r.OfPublisher = l.OfPublisher
 		if l.Message == nil || l.Store != store {
 			return nil, refusal(ErrInvalidArgument, nil, "lost message %v has no content, or is not of store %q", l.ID, store)
 		}

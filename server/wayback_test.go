@@ -30,7 +30,11 @@ type wayBack struct {
 
 // openWayBack adds stores to the cluster main, and more clusters and links to the realm.
 func openWayBack(t *testing.T, stores, clusters, links string) *wayBack {
-	r := openSites(t, 1, "async")
+	return wayBackOf(openSites(t, 1, "async"), stores, clusters, links)
+}
+
+func wayBackOf(r *twoSites, stores, clusters, links string) *wayBack {
+	t := r.t
 	r.document = replace(t, r.document, "stores: [", "stores: ["+stores+", ")
 	r.document = replace(t, r.document, "endpoints:\n", clusters+"endpoints:\n") + links
 	r.nodes["e1"].define(r.document)
@@ -95,7 +99,7 @@ func (w *wayBack) has(endpoint, want string, opts ...client.BrowseOption) {
 	var got []string
 	for m, err := range w.c.Browse(w.ctx(), endpoint, opts...) {
 		w.check(err)
-		got = append(got, string(m.Body()))
+		got = append(got, strings.TrimSpace(string(m.Body())))
 	}
 	if strings.Join(got, " ") != want {
 		w.node.t.Errorf("%s has %q, want %q", endpoint, got, want)
@@ -138,6 +142,21 @@ func (w *wayBack) recovers(lost []*client.LostMessage) (all client.Recovered) {
 		}
 	}
 	return all
+}
+
+// recoversAll does what cluster recover does.
+func (w *wayBack) recoversAll() {
+	w.node.t.Helper()
+	var lost []*client.LostMessage
+	w.until("the old site has set everything aside", func() bool {
+		lost = nil
+		report, err := w.c.Admin().LostMessages(w.ctx(), ofMain, func(l *client.LostMessage) error {
+			lost = append(lost, l)
+			return nil
+		})
+		return err == nil && len(report.Warnings) == 0
+	})
+	w.recovers(lost)
 }
 
 var ofMain = client.LostQuery{Cluster: "main"}
@@ -384,34 +403,291 @@ func testWayBackFindsMovedStores(t *testing.T) {
 	}
 }
 
+// move suspends clusters, and applies a changed definition.
+func (w *wayBack) move(clusters string, replacements ...string) {
+	for c := range strings.FieldsSeq(clusters) {
+		must(w.c.Admin().SuspendCluster(w.ctx(), c))
+	}
+	w.document = strings.NewReplacer(replacements...).Replace(w.document)
+	must(w.c.Admin().ApplyRealm(w.ctx(), []byte(w.document), ""))
+}
+
+func (w *wayBack) resume(cluster string) {
+	w.until(cluster+" is resumed", func() bool { return w.c.Admin().ResumeCluster(w.ctx(), cluster) == nil })
+}
+
+func (w *wayBack) put(endpoint, value string, keys ...string) {
+	for _, key := range keys {
+		must(must(w.c.Map(w.ctx(), endpoint, "m")).Put(w.ctx(), key, []byte(value+"-"+key)))
+	}
+}
+
+// marks ends a recovery, and returns the status of a server.
+func (w *wayBack) marks(q client.LostQuery, server string) string {
+	w.check(w.c.Admin().MarkRecovered(w.ctx(), q))
+	return must(w.nodes[server].admin.Status(w.ctx(), &perdurepb.StatusRequest{})).String()
+}
+
+const (
+	mover      = "{name: b, endpoint: true, durables: [{name: d, type: standard}, {name: m, type: map}]}, "
+	localStart = "  - {name: local, services: [{name: l, server: e1}], stores: ["
+)
+
+var ofLocal = client.LostQuery{Cluster: "local"}
+
 // The promotion undoes the move of a store out of a cluster without sites, which still has the earlier messages.
-func TestWayBackLeavesOutAStoreWithoutAFork(t *testing.T) {
+func TestWayBackOfAMoveThatIsUndone(t *testing.T) {
 	t.Parallel()
 	testnet.Bubble(t, func(t *testing.T) {
-		const b = "{name: b, endpoint: true, durables: [{name: d, type: standard}]}, "
-		w := openWayBack(t, "{name: p}", "  - {name: local, services: [{name: l, server: e1}], stores: ["+b+"{name: r}]}\n", "")
-		w.pub("b", "b1")
+		w := openWayBack(t, "{name: p}", localStart+mover+"{name: r}]}\n", "")
+		w.put("b", "first", "k1", "k2")
 		w.part()
-		for _, c := range []string{"main", "local"} {
-			must(w.c.Admin().SuspendCluster(w.ctx(), c))
-		}
-		must(w.c.Admin().ApplyRealm(w.ctx(), []byte(strings.NewReplacer(b, "", "{name: p}", b+"{name: p}").Replace(w.document)), ""))
-		w.until("main is resumed", func() bool { return w.c.Admin().ResumeCluster(w.ctx(), "main") == nil })
-		w.pub("b", "b2")
+		w.move("main local", mover, "", "{name: p}", mover+"{name: p}")
+		w.resume("main")
+		w.put("b", "lost", "k1", "k2")
 		w.lose("west")
 		w.cut(nil)
 		time.Sleep(30 * time.Second)
-		report, err := w.c.Admin().LostMessages(w.ctx(), client.LostQuery{Cluster: "local"}, func(l *client.LostMessage) error {
+		w.resume("local")
+		w.put("b", "new", "k2")
+		lost, _ := w.lists(ofLocal, "b:k1[d m] b:k2[d]")
+		if status := w.marks(ofLocal, "e1"); !strings.Contains(status, "recover local stores them, perdure site lost main") {
+			t.Errorf("the status does not name both clusters before the discard: %s", status)
+		}
+		w.recovers(lost)
+		w.has("b", "first-k1 first-k2 new-k2 lost-k1 lost-k2", client.OfDurable("d"))
+		w.has("b", "new-k2 lost-k1", client.OfDurable("m"))
+		if status := w.marks(ofLocal, "e1"); strings.Contains(status, "may have lost") {
+			t.Errorf("after the recovery: %s", status)
+		}
+	})
+}
+
+// openKeptMove promotes a site that knows of the move of a store into a cluster without sites, and still has its copy.
+func openKeptMove(t *testing.T) *wayBack {
+	w := openWayBack(t, mover+"{name: p}", localStart+"{name: r}]}\n  - {name: third, services: [{name: t, server: w1}], stores: [{name: s}]}\n", "")
+	w.pub("b", "b1")
+	w.move("main local", mover, "", "{name: r}", mover+"{name: r}")
+	w.part()
+	w.resume("main")
+	w.resume("local")
+	w.pub("b", "b2")
+	w.lose("west")
+	w.cut(nil)
+	w.resume("main")
+	w.nodes["w1"].warns(".lost-")
+	return w
+}
+
+// After another move, the realm does not tell whether the store continues the copy.
+func TestWayBackLeavesOutAStoreWithoutAFork(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		w, third := openKeptMove(t), client.LostQuery{Cluster: "third"}
+		time.Sleep(30 * time.Second)
+		w.move("local third", mover, "", "{name: s}", mover+"{name: s}")
+		w.resume("third")
+		report, err := w.c.Admin().LostMessages(w.ctx(), third, func(l *client.LostMessage) error {
 			return fmt.Errorf("it offers %s", l.Message.Key)
 		})
 		if w.check(err); !strings.Contains(fmt.Sprint(report.Warnings), "store b is left out") {
 			t.Errorf("the report is %+v", *report)
 		}
-		status := must(w.nodes["e1"].admin.Status(w.ctx(), &perdurepb.StatusRequest{})).String()
-		if !strings.Contains(status, "recover local stores them, perdure site lost main") {
-			t.Errorf("the status does not name both clusters before the discard: %s", status)
+		if status := w.marks(third, "w1"); !strings.Contains(status, "may have lost") {
+			t.Errorf("the status is %s", status)
 		}
 	})
+}
+
+func TestWayBackOfAMoveThatStays(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		w := openKeptMove(t)
+		if status := w.nodes["e1"].warns(".site-2-"); strings.Contains(status, "0 old messages") {
+			t.Errorf("the status of the east is %s", status)
+		}
+		w.lists(ofLocal, "")
+		w.has("b", "b1 b2")
+		if status := w.marks(ofMain, "e1"); !strings.Contains(status, "nothing to recover") {
+			t.Errorf("the status of the east is %s", status)
+		}
+		if status := w.marks(ofLocal, "w1"); strings.Contains(status, "may have lost") {
+			t.Errorf("the status of the west is %s", status)
+		}
+	})
+}
+
+// The cluster alone is promoted, twice. Its old server is e2.
+func TestWayBackOfOneCluster(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		w := wayBackOf(sitesWith(t, 2, 1, "standby: async"), mover+"{name: p}", "", "")
+		disaster := func(work func()) {
+			time.Sleep(10 * time.Second)
+			w.twoSites.stop("w1")
+			work()
+			w.twoSites.stop("e2")
+			w.start("w1")
+			must(w.nodes["w1"].promoteMain(false))
+		}
+		w.pub("b", "safe")
+		disaster(func() { w.put("b", "lost", "k1", "k2", "k3") })
+		w.put("b", "new", "k2")
+		_, _, err := w.lost(&perdurepb.SiteLostRequest{Cluster: "main"})
+		wantRefusal(t, err, siteRefused, "may have lost messages that no other server has: e2")
+		w.start("e2")
+		lost, _ := w.lists(ofMain, "b:k1[d m] b:k2[d] b:k3[d m]")
+		w.recovers(lost[:2])
+		if status := w.marks(ofMain, "e2"); !strings.Contains(status, "perdure cluster recover main stores them") {
+			t.Errorf("with a message left, the status is %s", status)
+		}
+		w.nodes["w1"].switchBack()
+
+		disaster(func() { w.put("b", "later", "k3") })
+		w.start("e2")
+		lost, _ = w.lists(ofMain, "b:k3[d] b:k3[d m]")
+		w.recovers(lost)
+		w.has("b", "safe new-k2 lost-k1 lost-k2 lost-k3 later-k3", client.OfDurable("d"))
+		w.has("b", "safe new-k2 lost-k1 later-k3", client.OfDurable("m"))
+		if status := w.marks(ofMain, "e2"); strings.Contains(status, "may have lost") || !strings.Contains(status, "nothing to recover") {
+			t.Errorf("after the recovery, the status is %s", status)
+		}
+		w.lists(ofMain, "")
+	})
+}
+
+// The standby has an entry, and has not heard of its commit.
+func TestWayBackOfOneClusterKnowsTheTail(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		w := wayBackOf(sitesWith(t, 4, 1, "standby: async"), mover+"{name: p}", "", "")
+		w.pub("b", "safe")
+		time.Sleep(5 * time.Second)
+		leader := w.leader("e")
+		p := leader.mustPublisher("b")
+		w.twoSites.stop(slices.DeleteFunc([]string{"e2", "e3", "e4"}, func(name string) bool { return name == leader.process.Name })...)
+		p.send(1, 1, bodies("tail"))
+		time.Sleep(100 * time.Millisecond)
+		w.twoSites.stop(leader.process.Name)
+		must(w.nodes["w1"].promoteMain(false))
+		w.start("e2", "e3", "e4")
+		lost, _ := w.lists(ofMain, "b:[d]")
+		w.recovers(lost)
+		w.has("b", "safe tail")
+	})
+}
+
+// The second promotion begins from the file of the first. That has the message which the west has recovered.
+func TestWayBackAfterAPromotionFromAFile(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		w := wayBackOf(sitesWith(t, 1, 1, "durability: memory"), mover+"{name: p}", "", "")
+		w.part()
+		w.pub("b", "once")
+		w.lose("west")
+		w.cut(nil)
+		lost, _ := w.lists(ofMain, "b:once[d m]")
+		w.recovers(lost)
+		w.pub("b", "west")
+		w.cut(wan)
+		w.twoSites.stop("e1")
+		w.start("e1")
+		if p := must(w.nodes["e1"].tryPromote("east", true)).Clusters[0]; p.File == "" {
+			t.Fatalf("the plan is %v", p)
+		}
+		w.use("e1")
+		w.cut(nil)
+		lost, _ = w.lists(ofMain, "b:west[d m]")
+		w.recovers(lost)
+		w.has("b", "once west")
+	})
+}
+
+// A key is deleted while its value is lost: by the history that the next promotion loses, and by the present one.
+func TestWayBackKnowsDeletionsOfLostKeys(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		w := openWayBack(t, "{name: seats, endpoint: true, durables: [{name: m, type: map}]}", "", "")
+		remove := func(key string) { w.check(must(w.c.Map(w.ctx(), "seats", "m")).Delete(w.ctx(), key)) }
+		w.part()
+		w.put("seats", "lost", "k1", "k2", "k3")
+		earlier := client.LostQuery{Cluster: "main", Promotion: w.lose("west")}
+		w.cut(nil)
+		time.Sleep(10 * time.Second)
+		w.part()
+		remove("k1")
+		w.lose("east")
+		w.cut(nil)
+		remove("k2")
+		w.lists(ofMain, "")
+		lost, _ := w.lists(earlier, "seats:k3[m]")
+		w.recovers(lost)
+		w.has("seats", "lost-k3")
+	})
+}
+
+// importing imports ten lines into the store work. Two lines fill a batch, and each begins with its number.
+type importing struct {
+	*wayBack
+	session string
+}
+
+var errBrokenPipe = errors.New("the pipe is broken")
+
+// run imports the first lines. The input breaks unless these are all.
+func (w importing) run(lines int, again bool) (*importer.Report, error) {
+	var text strings.Builder
+	for i := range lines {
+		fmt.Fprintf(&text, "%d%s\n", i, strings.Repeat(" ", client.DefaultBatchTarget/2))
+	}
+	input := io.MultiReader(strings.NewReader(text.String()), iotest.ErrReader(map[bool]error{false: errBrokenPipe, true: io.EOF}[lines == 10]))
+	i := must(importer.New("input", input, importer.Options{Format: portable.Lines, Session: w.session, Again: again}))
+	defer func() { w.check(i.Close()) }()
+	return i.Run(w.ctx(), w.c, must(importer.Find(w.ctx(), w.c, "", "work")))
+}
+
+func (w importing) breaks(lines int) {
+	w.node.t.Helper()
+	if _, err := w.run(lines, false); !errors.Is(err, errBrokenPipe) {
+		w.node.t.Fatal(err)
+	}
+}
+
+func TestWayBackAndImportStoreEachLineOnce(t *testing.T) { inBubbles(t, importOrders) }
+
+// The promotion loses six lines, of which two have crossed a link.
+func importOrders() subtests {
+	cases := subtests{}
+	for _, order := range []string{"import recover", "recover import", "break recover import", "break break import recover"} {
+		cases[order] = func(t *testing.T) {
+			const kept = "endpoint: true, durables: [{name: d, type: standard}]}"
+			w := importing{openWayBack(t, "{name: work, "+kept, localStart+"{name: far, "+kept+"]}\n", "links: [{name: down, from: work, to: far}]\n"),
+				filepath.Join(t.TempDir(), "session")}
+			w.breaks(2)
+			w.part()
+			w.breaks(4)
+			w.has("far", "0 1 2 3")
+			must(w.c.Admin().PauseLink(w.ctx(), "down"))
+			time.Sleep(time.Second)
+			w.breaks(8)
+			w.lose("west")
+			w.cut(nil)
+			time.Sleep(30 * time.Second)
+			for step := range strings.FieldsSeq(order) {
+				switch step {
+				case "break":
+					w.breaks(6)
+				case "import":
+					must(w.run(10, false))
+				default:
+					w.recoversAll()
+				}
+			}
+			w.has("work", "0 1 2 3 4 5 6 7 8 9")
+			w.has("far", "0 1 2 3 4 5 6 7 8 9")
+		}
+	}
+	return cases
 }
 
 // An import and the log of a table have got further than the promoted site.
@@ -429,30 +705,17 @@ func TestOldProgressIsCheckedAfterAPromotion(t *testing.T) {
 
 func testProgressIsCheckedAfterAPromotion(t *testing.T, pause time.Duration) {
 	w := openWayBack(t, "{name: work, endpoint: true, retention: {time: 24h}}", "", "")
-	var lines []string // two fill a batch
-	for i := range 10 {
-		lines = append(lines, fmt.Sprintf("%d%s\n", i, strings.Repeat("x", client.DefaultBatchTarget/2)))
-	}
-	dir, broken := t.TempDir(), errors.New("the pipe is broken")
-	run := func(n int, end error, again bool) (*importer.Report, error) {
-		input := io.MultiReader(strings.NewReader(strings.Join(lines[:n], "")), iotest.ErrReader(end))
-		i := must(importer.New("input", input, importer.Options{Format: portable.Lines, Session: filepath.Join(dir, "session"), Again: again}))
-		defer func() { w.check(i.Close()) }()
-		return i.Run(w.ctx(), w.c, must(importer.Find(w.ctx(), w.c, "", "work")))
-	}
+	dir := t.TempDir()
+	in := importing{w, filepath.Join(dir, "session")}
 	rows := func(last message.ID) int {
 		table := must(w.c.Table(w.ctx(), "work", client.TableLog(filepath.Join(dir, "table"))))
 		w.check(table.Wait(w.ctx(), last))
 		defer func() { w.check(table.Close(w.ctx())) }()
 		return int(table.Status().Rows)
 	}
-	if _, err := run(4, broken, false); !errors.Is(err, broken) {
-		t.Fatal(err)
-	}
+	in.breaks(4)
 	w.part()
-	if report, err := run(8, broken, false); !errors.Is(err, broken) || report.Published != 4 {
-		t.Fatal(report, err)
-	}
+	in.breaks(8)
 	if n := rows(w.pub("work", "k1", "k2")); n != 2 {
 		t.Errorf("the table has %d rows", n)
 	}
@@ -460,10 +723,12 @@ func testProgressIsCheckedAfterAPromotion(t *testing.T, pause time.Duration) {
 	w.lose("west")
 	time.Sleep(pause)
 
-	if _, err := run(10, io.EOF, false); !errors.Is(err, client.ErrSessionUnknown) || !strings.Contains(err.Error(), "has lost lines 5 to 8, ids 5 to 8") {
-		t.Errorf("the import after the promotion: %v", err)
+	if pause > 0 {
+		if _, err := in.run(10, false); !errors.Is(err, client.ErrSessionUnknown) || !strings.Contains(err.Error(), "has lost lines 5 to 8, ids 5 to 8") {
+			t.Errorf("the import after the promotion: %v", err)
+		}
 	}
-	if report, err := run(10, io.EOF, true); err != nil || report.Skipped != 4 || report.Published != 6 {
+	if report, err := in.run(10, pause > 0); err != nil || report.Skipped != 4 || report.Published != 6 {
 		t.Errorf("the continued import: %+v, %v", report, err)
 	}
 	if n := rows(w.pub("work", "k3")); n != 1 {

@@ -102,7 +102,7 @@ func (m *Machine) dropDurable(d *durableState) error {
 	m.dropPages(d)
 	m.unlink(d)
 	if d.outlet() {
-		m.sweepOrigins(d.store)
+		m.sweepOrigins(d.store, &d.store.extensions().origins)
 	}
 	return nil
 }

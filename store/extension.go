@@ -35,6 +35,7 @@ type storeExtensions struct {
 	arrivals arrivals // of a destination
 
 	recovered crossed // the ids that recovered messages had
+	former    origins // the same, by their present ids. The series of a stretch is its last id
 	resumed   resumed // of a destination that has forked
 }
 
@@ -51,6 +52,7 @@ func (x *storeExtensions) each(yield func(kind byte, p extension)) {
 		yield(pageDelayed, &x.delayed)
 		yield(pageRecovered, &x.recovered)
 		yield(pageResumed, &x.resumed)
+		yield(pageFormer, &x.former)
 	}
 }
 

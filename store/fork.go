@@ -93,21 +93,7 @@ func (m *Machine) forkInPlace(c *statepb.Fork) Result {
 	for _, s := range m.stores {
 		m.storeTrack.Touch(&s.mark, s.id)
 		s.sealed = 0 // the realm may have lost the move. If it has not, the next copy seals the store again
-		epoch := int(cmp.Or(floors[s.id], p.Floor))
-		if epoch <= int(s.epoch) {
-			epoch = int(s.epoch) + EpochGap // the realm did not know of that epoch, so lost loads may have used the next ones
-		}
-		if epoch > math.MaxUint16 {
-			s.history.lineage = lineageOf("perdure store without epochs %016x %d", m.Lineage(was, s.id), m.term) // it uses ids again
-		} else {
-			s.history.lineage = m.Lineage(was, s.id)
-			s.history.jump(s.last(), uint16(epoch), m.session)
-			s.epoch, s.counter = uint16(epoch), 0
-		}
-		if s.ext != nil && s.ext.branches.open != 0 {
-			s.ext.branches.touch()
-			s.ext.branches.open = 0
-		}
+		m.forkStore(s, cmp.Or(floors[s.id], p.Floor), m.Lineage(was, s.id))
 	}
 	m.seals = 0
 	for _, r := range treeOf(&m.rosters.byName).Values() {
@@ -115,6 +101,25 @@ func (m *Machine) forkInPlace(c *statepb.Fork) Result {
 	}
 	m.raiseToken(c.TokenFloor)
 	return Result{}
+}
+
+// forkStore lets s continue at a floor or above it, in a lineage. The caller has touched s.
+func (m *Machine) forkStore(s *storeState, floor uint32, lineage uint64) {
+	epoch := uint64(floor)
+	if epoch <= uint64(s.epoch) {
+		epoch = uint64(s.epoch) + EpochGap // the realm did not know of that epoch, so lost loads may have used the next ones
+	}
+	if epoch > math.MaxUint16 {
+		s.history.lineage = lineageOf("perdure store without epochs %016x %d", lineage, m.term) // it uses ids again
+	} else {
+		s.history.lineage = lineage
+		s.history.jump(s.last(), uint16(epoch), m.session)
+		s.epoch, s.counter = uint16(epoch), 0
+	}
+	if s.ext != nil && s.ext.branches.open != 0 {
+		s.ext.branches.touch()
+		s.ext.branches.open = 0
+	}
 }
 
 // raiseToken makes all later tokens higher than floor.

@@ -249,6 +249,9 @@ func (m *Machine) removeKeys(c *statepb.RemoveKeys) (had uint32, err error) {
 		}
 		for _, key := range c.Keys {
 			e := d.extend().table.get(key)
+			if !e.present() && lost == 0 {
+				m.deleteMissing(d, key)
+			}
 			if !e.present() || lost != 0 && e.id > lost {
 				continue
 			}

@@ -273,9 +273,14 @@ func (t *keyTable) markDeleted(r keyRef, id message.ID) {
 	key, p := t.follow(r)
 	t.byID.remove(r.id)
 	t.byKey.remove(key)
+	t.bury(p, key, id)
+}
+
+// bury records the deletion of a key that has no message.
+func (t *keyTable) bury(p place, key string, id message.ID) {
 	t.write(p, key, entry{id, p.updates + 1, true})
 	t.shifts++
-	treeOf(&t.deleted).Set(id, r.hash)
+	treeOf(&t.deleted).Set(id, p.hash)
 	for treeOf(&t.deleted).Len() > maxDeletions {
 		old, hash, _ := treeOf(&t.deleted).PopMin()
 		_, p := t.follow(keyRef{old, hash})

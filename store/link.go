@@ -137,7 +137,7 @@ func (m *Machine) settleLink(c *statepb.SettleLink) (Result, error) {
 	}
 	m.trimCrossed(d)
 	_, err := m.acknowledge(d, Range{1, last})
-	m.sweepOrigins(d.store)
+	m.sweepOrigins(d.store, &d.store.extensions().origins)
 	return Result{Durable: d.id}, err
 }
 

@@ -184,25 +184,24 @@ func (m *Machine) noteOrigin(s *storeState, first message.ID, offset uint32, how
 		if m.owned != nil {
 			m.owned[offset] = own
 		}
-		m.addStretch(s, stretch{first, own.series, own.number})
+		m.addStretch(s, &s.ext.origins, stretch{first, own.series, own.number})
 	case !keepsAll && !slices.ContainsFunc(s.outlets, func(d *durableState) bool { return d.relays(how.via) }):
 	case how.origin.Series != 0:
 		m.timed(s)
 		for _, r := range how.origin.Numbers {
-			m.addStretch(s, stretch{first, how.origin.Series, r.First})
+			m.addStretch(s, &s.ext.origins, stretch{first, how.origin.Series, r.First})
 			first += r.Last - r.First + 1
 		}
 	case !keepsAll:
-		m.addStretch(s, stretch{id: first})
+		m.addStretch(s, &s.ext.origins, stretch{id: first})
 	case len(s.extensions().origins.pages) > 0: // the last stretch must end
-		m.addStretch(s, stretch{id: first, number: first})
+		m.addStretch(s, &s.ext.origins, stretch{id: first, number: first})
 	}
 }
 
 // addStretch appends a stretch, unless the last one says the same. The next page begins only with the next batch.
 // So no page is swept before the outlets have its messages.
-func (m *Machine) addStretch(s *storeState, next stretch) {
-	x := &s.ext.origins
+func (m *Machine) addStretch(s *storeState, x *origins, next stretch) {
 	for n := len(x.pages); n > 0 && x.pages[n-1].last().id >= next.id; n-- { // only a damaged file has such pages
 		x.drop(n-1, n)
 	}
@@ -214,7 +213,7 @@ func (m *Machine) addStretch(s *storeState, next stretch) {
 		}
 	}
 	if p == nil || len(p.stretches) >= pageStretches && p.last().id <= s.last() {
-		m.sweepOrigins(s)
+		m.sweepOrigins(s, x)
 		p = new(originPage)
 		x.pages = append(x.pages, p)
 	}
@@ -224,8 +223,7 @@ func (m *Machine) addStretch(s *storeState, next stretch) {
 
 // sweepOrigins deletes pages that s does not need: the first ones, and two others that the last id chooses. These
 // are for an outlet that keeps its oldest messages, and discards the new ones. The last page stays.
-func (m *Machine) sweepOrigins(s *storeState) {
-	x := &s.extensions().origins
+func (m *Machine) sweepOrigins(s *storeState, x *origins) {
 	needed := func(page int) bool {
 		first, last := message.ID(x.pages[page].number()), x.end(page)
 		if m.level >= LevelRecover {

@@ -36,6 +36,7 @@ const (
 	pageDelayed     = 24 // of LevelSteady
 	pageRecovered   = 25 // of LevelRecover
 	pageResumed     = 26 // the same
+	pageFormer      = 27 // the same
 
 	// Kinds of extensions of durables; see durableExtensions.
 	pagesOfDurables = 32

@@ -23,6 +23,7 @@ const LevelRecover Level = 2
 // LostMessage describes a message that a fork has cut off, or the deletion of a key.
 type LostMessage struct {
 	ID       message.ID        `json:"id"`
+	Former   message.ID        `json:"former,omitempty"`   // the id under which an earlier fork had cut it off; 0 if none had
 	Durables []string          `json:"durables,omitempty"` // with outlets; none if only retention has kept the message
 	Series   uint64            `json:"series,omitempty"`   // of its origin; 0 if it has none
 	Number   message.ID        `json:"number,omitempty"`
@@ -33,7 +34,7 @@ type LostMessage struct {
 // Lacks returns those of l.Durables that lack the message or the deletion. It keeps the names that the store does not have.
 // ok is false if the store has the message again, or if only keys that have changed since would get it.
 func (v Store) Lacks(l LostMessage) (durables []string, ok bool) {
-	if v.s.hasAgain(l.ID, l.Series, l.Number) {
+	if v.has(l) {
 		return nil, false
 	}
 	for _, name := range l.Durables {
@@ -51,9 +52,16 @@ func (v Store) Lacks(l LostMessage) (durables []string, ok bool) {
 	return durables, len(durables) > 0 || len(l.Durables) == 0
 }
 
+// has reports whether the store has a lost message again, or has had it under its former id. A cluster that began from a
+// file of the old site has that id in its own history.
+func (v Store) has(l LostMessage) bool {
+	return v.s.hasAgain(l.ID, l.Series, l.Number) ||
+		l.Former != 0 && (v.s.hasAgain(l.Former, 0, 0) || v.ForkedSince(l.Former) && !v.Lost(l.Former))
+}
+
 // Unsure reports whether Lacks leaves a value out only because its table has forgotten deletions.
 func (v Store) Unsure(l LostMessage) bool {
-	return !l.Deleted && !v.s.hasAgain(l.ID, l.Series, l.Number) && slices.ContainsFunc(l.Durables, func(name string) bool {
+	return !l.Deleted && !v.has(l) && slices.ContainsFunc(l.Durables, func(name string) bool {
 		d := v.s.names[name]
 		return d != nil && d.keyed() && Durable{d}.table().get(l.Keys[name]).id == 0 && d.changedSince(l.Keys[name], l.ID)
 	})
@@ -86,6 +94,30 @@ func (v Store) KeysOf(b message.Batch, i int, durables []string) (keys map[strin
 	return keys
 }
 
+// Receivers returns the durables and outlets that would get a message which a fork has cut off, if its publisher sent it again.
+// It leaves out the outlets whose destinations have had it. crossed has their positions, by outlet.
+func (v Store) Receivers(id message.ID, crossed map[string]Positions) (names []string) {
+	for _, d := range v.s.durables {
+		if !d.retains() && !v.s.hadCrossed(id, crossed[d.name]) {
+			names = append(names, d.name)
+		}
+	}
+	return names
+}
+
+// hadCrossed is Remains.Crossed without the saved state. The branch of the message has the newest position in its epoch, unless s knows
+// that this branch had ended before the fork.
+func (s *storeState) hadCrossed(id message.ID, have Positions) bool {
+	for _, p := range slices.Backward(have) {
+		if p.ID.Epoch() == id.Epoch() {
+			fork, _ := forkAfter(s.history.forks, id.Epoch())
+			through, known := s.reach(p)
+			return p.ID >= id && (!known || through >= fork.Last)
+		}
+	}
+	return false
+}
+
 // PositionsOf returns a copy of the positions that the store has of a source.
 func (v Store) PositionsOf(from string) Positions {
 	return slices.Clone(v.s.extensions().inlets.of(from))
@@ -105,6 +137,23 @@ func (d *durableState) changedSince(key string, id message.ID) bool {
 		return e.id > id
 	}
 	return t.floor > id && treeOf(&t.deleted).Len() > 0
+}
+
+// deleteMissing records the deletion of a key that d lacks, once after each fork. The fork may have cut off a value of the key,
+// and that must not return.
+func (m *Machine) deleteMissing(d *durableState, key string) {
+	s, t := d.store, &d.ext.table
+	p := t.find(key)
+	if m.level < LevelRecover || key == "" || !forkedSince(s.history.forks, p.id) || s.counter == message.MaxCounter {
+		return
+	}
+	m.storeTrack.Touch(&s.mark, s.id)
+	d.touch()
+	s.counter++
+	treeOf(&t.deleted).Delete(p.id)
+	t.bury(p, key, s.last())
+	m.hashKeys(d)
+	m.events.touch(d)
 }
 
 // posting returns how a transaction stores one of its batches.
@@ -160,8 +209,12 @@ func ascending(ids []uint64, n int) bool {
 // in order. So they get a new origin if later messages of theirs have been here.
 func (m *Machine) noteRecovery(s *storeState, c *statepb.Recovery) (o Origin) {
 	m.timed(s)
+	last := s.last()
 	for _, r := range runsOf(c.Ids) {
 		s.ext.recovered.add(r.First, r.Last)
+		first := last + 1
+		last = first + (r.Last - r.First)
+		m.addStretch(s, &s.ext.former, stretch{first, uint64(last), r.First})
 	}
 	if c.Series == 0 {
 		return o

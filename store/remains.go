@@ -58,7 +58,7 @@ func ReadRemains(in io.Reader, cut map[string]func(message.ID) bool) (map[string
 			if r.Durable {
 				return durables[r.Owner].loadKeys(r)
 			}
-			if slices.Contains([]byte{pageBranches, pageInlets, pageOrigins, pageRecovered}, r.Kind) {
+			if slices.Contains([]byte{pageBranches, pageInlets, pageOrigins, pageRecovered, pageFormer}, r.Kind) {
 				return extensionOf(stores[r.Owner].pages.each, r.Kind).LoadPage(r.Number, r.Value)
 			}
 		}
@@ -93,6 +93,9 @@ func (d *remainingDurable) loadKeys(p *statefile.Page) error {
 // that a durable wants such messages, and does not have this one.
 func (r *Remains) Message(b message.Batch, i int, id message.ID) (l LostMessage, acknowledged bool) {
 	l.ID = id
+	if s, _ := r.pages.former.at(id); uint64(id) <= s.series {
+		l.Former = s.numberOf(id)
+	}
 	backlog := false
 	for _, d := range r.durables {
 		outlet := statefile.IsOutlet(d.name)

@@ -22,8 +22,9 @@ func AppendSeal(dst []byte, store, revision uint64) []byte {
 
 // AppendLift appends a Seal that ends the seal of a lost move. revision is one of the realm that has the store in this
 // group. A store never returns under its id, so no move up to that revision counts. The seal of a later move stays.
-func AppendLift(dst []byte, store, revision uint64) []byte {
-	return appendProto(dst, kindSeal, &statepb.Seal{Store: store, Revision: revision, Lift: true})
+// The other group may have continued the ids. So from [LevelRecover] on, the store forks to its floor, and keeps its lineage.
+func AppendLift(dst []byte, store, revision uint64, floor uint16, lineage uint64) []byte {
+	return appendProto(dst, kindSeal, &statepb.Seal{Store: store, Revision: revision, Lift: true, Floor: uint32(floor), Lineage: lineage})
 }
 
 // seal applies a Seal.
@@ -35,7 +36,7 @@ func (m *Machine) seal(c *statepb.Seal) Result {
 	case s == nil:
 		return noStore(c.Store)
 	case c.Lift:
-		return m.lift(s, c.Revision)
+		return m.lift(s, c)
 	case s.sealed >= c.Revision:
 		return Result{Duplicate: true}
 	case s.sealed != 0: // for a lost move, whose lift may still come
@@ -54,13 +55,16 @@ func (m *Machine) seal(c *statepb.Seal) Result {
 	return Result{}
 }
 
-func (m *Machine) lift(s *storeState, revision uint64) Result {
-	if s.sealed == 0 || s.sealed > revision {
+func (m *Machine) lift(s *storeState, c *statepb.Seal) Result {
+	if s.sealed == 0 || s.sealed > c.Revision {
 		return Result{Duplicate: true}
 	}
 	m.storeTrack.Touch(&s.mark, s.id)
 	s.sealed = 0
 	m.seals--
+	if m.level >= LevelRecover && c.Floor != 0 {
+		m.forkStore(s, c.Floor, c.Lineage)
+	}
 	m.alarms.running = 1 // an Advance finds what is due
 	return Result{}
 }

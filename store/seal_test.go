@@ -23,15 +23,15 @@ func TestLiftEndsTheSealOfALostMove(t *testing.T) {
 	l.want(OK, AppendRaise(nil, LevelSeal))
 	publish := AppendPublish(nil, 1, 0, 0, 0, plainBatch(t, 1, 1))
 	l.want(OK, AppendSeal(nil, 1, 4))
-	l.want(OK, AppendLift(nil, 1, 3))
+	l.want(OK, AppendLift(nil, 1, 3, 0, 0))
 	l.want(Sealed, publish)
-	l.want(OK, AppendLift(nil, 1, 100))
+	l.want(OK, AppendLift(nil, 1, 100, 0, 0))
 	l.want(OK, publish)
 
 	l.want(OK, AppendSeal(nil, 1, 4))
 	l.want(OK, AppendSeal(nil, 1, 101)) // the store moves again before the lift arrives
 	l.restart()
-	l.want(OK, AppendLift(nil, 1, 100))
+	l.want(OK, AppendLift(nil, 1, 100, 0, 0))
 	l.want(Sealed, publish)
 }
 

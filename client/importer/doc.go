@@ -18,11 +18,12 @@
 // The store forgets a publisher session after an hour without use, and when its content is
 // replaced. Run returns [client.ErrSessionUnknown] then. With [Options].Again the import
 // continues behind the last confirmed batch that the store still has. Batches that were in
-// flight may be stored twice. Run returns the same error if the store has lost confirmed
-// batches, as after a promotion, and names their lines and ids.
+// flight may be stored twice.
 //
 // Lines of "perdure site lost" return to their own store through
 // [client.Admin.RecoverMessages]. That store takes each of them once, also without a session.
+// Confirmed batches that a promotion has lost return in the same way. If the store refuses that,
+// or a load has replaced it, Run returns [client.ErrSessionUnknown] and names their lines and ids.
 //
 // The first line that is not a message ends the import. None of the messages that would
 // share a batch with it is published.

@@ -2,6 +2,7 @@ package importer
 
 import (
 	"context"
+	"errors"
 	"strings"
 
 	"github.com/perdure/perdure/client"
@@ -24,6 +25,40 @@ func (b *batcher) lostOf(m *message.Message) (*client.LostMessage, error) {
 		Store: r.Store, Promotion: r.Lost.Promotion, ID: r.ID, Durables: r.Durables, Links: r.Lost.Links,
 		Series: r.Lost.Series, Number: r.Lost.Number, Deleted: r.Lost.Deleted, Message: m,
 	}, nil
+}
+
+// findLost sets s.lost if a fork has cut off confirmed batches, and the store can recover them by their ids. The old site has the same
+// ids, so the store takes each line once, from the import or from perdure cluster recover.
+func (s *session) findLost(ctx context.Context, c *client.Client, to *Target, h client.History) error {
+	found := map[uint64]message.ID{}
+	for _, r := range s.receipts {
+		if r.Confirmed <= s.stored || r.LastID == 0 {
+			continue
+		}
+		sent, _ := s.mark(r.Confirmed)
+		if lost, kept := h.Lost(0, message.ID(r.LastID)); lost && (sent.Lineage == h.Lineage || kept == 0) {
+			found[r.Confirmed] = message.ID(r.LastID + 1 - uint64(sent.Messages))
+		}
+	}
+	if len(found) == 0 || s.stored+uint64(len(found)) != s.confirmed {
+		return nil
+	}
+	var refused *client.Error
+	switch _, err := c.Admin().RecoverMessages(ctx, to.Store, nil); {
+	case err == nil:
+		s.lost = found
+	case ctx.Err() != nil || !errors.As(err, &refused) || refused.Retryable:
+		return err
+	}
+	return nil // the realm may lack the level, or the user the permission
+}
+
+// ownLost describes the messages of b as lost ones, whose ids began with first.
+func (b *batch) ownLost(store string, first message.ID) *batch {
+	for i, m := range b.messages {
+		b.lost = append(b.lost, &client.LostMessage{Store: store, ID: first + message.ID(i), OfPublisher: true, Message: m})
+	}
+	return b
 }
 
 // recover gives the store a batch of its lost messages. The store knows which of them it has, so they need no session.

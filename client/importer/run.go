@@ -83,9 +83,23 @@ func (i *Import) openPublisher(ctx context.Context, c *client.Client, to *Target
 		head.Before = s.kept(p.History(), head.Before)
 	}
 	s.stored = head.Before + now.Last
-	if !i.options.Again && (gone != nil || s.stored < s.confirmed && now.Epoch != head.Epoch) {
+	err = s.findLost(ctx, c, to, p.History())
+	if err == nil && !i.options.Again && (gone != nil || s.stored < s.confirmed && s.lost == nil && now.Epoch != head.Epoch) {
+		err = s.gone(gone)
+	}
+	if err != nil {
 		_ = p.Close(ctx) // it has published nothing
-		return nil, head, s.gone(gone)
+		return nil, head, err
+	}
+	if s.lost != nil {
+		// The lost batches return outside a session. The next one begins behind them, so its first batch proves that they are stored.
+		if head.Before, s.stored = s.confirmed, s.confirmed; now.Last > 0 {
+			_ = p.Close(ctx)
+			if p, err = c.Publisher(ctx, to.Endpoint, client.WithSession(client.Session{})); err != nil {
+				return nil, head, err
+			}
+			now = p.Session()
+		}
 	}
 	head.Session, head.Epoch, head.StoreID = now.ID, now.Epoch, now.Store
 	return p, head, nil
@@ -134,6 +148,9 @@ func (r *run) publish(ctx context.Context) error {
 			if err := r.session.same(b, r.input.name); err != nil {
 				return err
 			}
+		}
+		if first, lost := r.session.lost[b.number]; lost {
+			return r.recover(publishing, b.ownLost(r.input.store, first), sent)
 		}
 		if b.number <= r.stored {
 			skipped, skippedLine = skipped+len(b.messages), b.last

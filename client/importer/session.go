@@ -65,12 +65,13 @@ type sessionLine struct {
 type session struct {
 	name      string // "" if there is no file
 	head      sessionHead
-	marks     []sessionLine // of batches that were sent, ascending
-	receipts  []sessionLine // of batches that were confirmed
-	confirmed uint64        // the highest
-	stored    uint64        // the last batch that the store has; confirmed, until the store has answered
-	file      *os.File      // to append to; nil until open
-	size      int64         // of the complete lines
+	marks     []sessionLine         // of batches that were sent, ascending
+	receipts  []sessionLine         // of batches that were confirmed
+	confirmed uint64                // the highest
+	stored    uint64                // the last batch that the store has; confirmed, until the store has answered
+	lost      map[uint64]message.ID // the first ids of the confirmed batches that return through a recovery, by number
+	file      *os.File              // to append to; nil until open
+	size      int64                 // of the complete lines
 }
 
 // readSession reads the session file of an earlier run. Without one it returns an empty
@@ -197,8 +198,11 @@ func (s *session) gone(cause error) error {
 		lost = fmt.Sprintf("has lost lines %d to %d, ids %v to %v", mark.Lines+1, confirmed.Lines,
 			message.ID(from.LastID+1-uint64(sent.Messages)), message.ID(to.LastID))
 	}
-	return refusal("SESSION_UNKNOWN", cause, "store %s %s, which it had confirmed; after a promotion, perdure cluster recover would store them too: %s",
-		s.head.Store, lost, known)
+	recovery := "after a promotion, perdure cluster recover would store them too"
+	if s.lost != nil {
+		recovery = "this import and perdure cluster recover store them only once, but the servers have forgotten the publisher session"
+	}
+	return refusal("SESSION_UNKNOWN", cause, "store %s %s, which it had confirmed; %s: %s", s.head.Store, lost, recovery, known)
 }
 
 // client returns the publisher session to continue.

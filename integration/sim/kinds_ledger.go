@@ -19,7 +19,8 @@ import (
 // ledger is the model of the workload Kinds: the state that follows from the log, message by message.
 type ledger struct {
 	defined  bool
-	raised   bool   // to level 1
+	raised   bool // to level 1
+	level    store.Level
 	resumed  uint64 // the last entry that ended a suspension
 	messages map[place]*item
 	jobs     []message.ID          // of all messages in the store of jobs
@@ -49,6 +50,7 @@ type account struct {
 	rules    *statepb.Rules
 	pending  map[message.ID]uint32 // with the number of failed deliveries
 	newest   map[string]message.ID // by key; nil unless the durable is last-value or a map
+	deleted  map[string]message.ID // the last deletion of each key
 	paused   bool
 
 	rewinds   uint64
@@ -87,7 +89,7 @@ func (k *kinds) openLedger() {
 	for _, s := range k.w.definition.Stores {
 		for _, d := range s.Durables {
 			if a := open(s.Id, d.Id, d.Matcher); durable.Kind(d.Kind).Keyed() {
-				a.newest = map[string]message.ID{}
+				a.newest, a.deleted = map[string]message.ID{}, map[string]message.ID{}
 			}
 		}
 	}
@@ -156,7 +158,7 @@ func (k *kinds) learnCommand(c []byte) {
 	case kindDefine:
 		k.defined = true
 	case kindRaise:
-		k.raised = true
+		k.raised, k.level = true, max(k.level, store.Level(binary.LittleEndian.Uint32(c[1:])))
 	case kindFork:
 		k.defined = true
 		for _, f := range w.forkOf(c).Floors {
@@ -253,7 +255,7 @@ func (k *kinds) remove(a *account, id message.ID) {
 	delete(a.leases, id)
 	if a.newest != nil {
 		delete(a.newest, k.messages[place{a.store, id}].Key)
-		k.assign(a.store)
+		a.deleted[k.messages[place{a.store, id}].Key] = k.assign(a.store)
 	}
 }
 
@@ -362,6 +364,8 @@ func (k *kinds) carryOut(t *statepb.Transact, posts [][]*item, firsts []message.
 		for _, key := range c.Keys {
 			if a := k.durables[c.Durable]; a.newest[key] != 0 {
 				k.remove(a, a.newest[key])
+			} else if k.level >= store.LevelRecover && a.deleted[key].Epoch() < k.last[a.store].Epoch() { // once after each fork
+				a.deleted[key] = k.assign(a.store)
 			}
 		}
 	}

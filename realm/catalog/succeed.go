@@ -106,3 +106,8 @@ func (v *View) read(key string, into proto.Message) {
 		_ = proto.Unmarshal(v.pages[i].value, into) // a machine has written or loaded the page
 	}
 }
+
+// MovedAfter reports whether the last move of the store came after a revision, and before any leap of the revisions.
+func (s *StoreView) MovedAfter(revision uint64) bool {
+	return s.MovedFrom != 0 && s.CreatedRevision > revision && s.CreatedRevision-revision < skippedRevisions/2
+}

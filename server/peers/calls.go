@@ -54,6 +54,7 @@ const (
 	CallSiteForks   = 81
 	CallSiteLacks   = 82
 	CallSiteCrossed = 83
+	CallSiteMark    = 84
 	CallListSites   = 85
 	CallRecall      = 90
 	CallLend        = 95

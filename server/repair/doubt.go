@@ -52,18 +52,23 @@ func doubtful(c *catalog.ClusterView, seat uint64, log *raftlog.Log, held uint64
 	return cluster.Range{Lo: max(held, hard.GetCommit()) + 1, Hi: last + 1}, err
 }
 
-// doubting is a service that applies some entries behind a fork.
+// doubting is a service that applies some entries behind a fork, or not at all.
 type doubting struct {
 	*service.Service
 	cluster *catalog.ClusterView
 	place   store.Place
 	entries cluster.Range
+	cut     bool
 	forked  bool
 }
 
 // Apply implements cluster.Machine.
 func (d *doubting) Apply(e cluster.Entry, out []store.Result) ([]store.Result, error) {
-	if !d.forked && e.Index >= d.entries.Lo && e.Index < d.entries.Hi {
+	doubted := e.Index >= d.entries.Lo && e.Index < d.entries.Hi
+	if doubted && d.cut {
+		return append(out, make([]store.Result, len(e.Commands))...), nil
+	}
+	if doubted && !d.forked {
 		d.forked = true
 		d.Doubt(d.place, func(id uint64) int {
 			if st := d.cluster.Store(id); st != nil {

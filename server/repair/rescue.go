@@ -41,6 +41,8 @@ type rescue struct {
 	// Doubt says that a later leader may have replaced the entries after Held: see doubt.go.
 	Doubt bool   `json:"doubt,omitempty"`
 	Held  uint64 `json:"held,omitempty,string"`
+	// Cut leaves those entries out, as the plan of a promotion says. Under new ids, a recovery would not know their messages.
+	Cut bool `json:"cut,omitempty"`
 }
 
 // rescued is the answer.
@@ -183,7 +185,7 @@ func (rp *Repairer) aloneFor(ctx context.Context, c *catalog.ClusterView, h *hos
 		return err
 	}
 	svc := service.New()
-	machine := &doubting{Service: svc, cluster: c, place: rp.Finder.TargetOf(c, h).Place()}
+	machine := &doubting{Service: svc, cluster: c, cut: m.Cut, place: rp.Finder.TargetOf(c, h).Place()}
 	if m.Doubt {
 		if machine.entries, err = doubtful(c, m.Seat, log, m.Held); err != nil {
 			return err
@@ -301,6 +303,16 @@ func (rp *Repairer) removeOldCopies(ctx context.Context, v *catalog.View, list [
 			}
 		})
 	}
+}
+
+// KeepsOutdated reports whether this server has a copy of a cluster that no service has any more.
+func (rp *Repairer) KeepsOutdated(c *catalog.ClusterView) bool {
+	for d := range datadir.Modes {
+		if len(rp.outdated(d, c)) > 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // outdated returns the copies of a cluster that no service has any more. A server that has

@@ -8,6 +8,7 @@ import (
 
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/cluster/promotion"
+	"github.com/perdure/perdure/cluster/raftlog"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/hosted"
 	"github.com/perdure/perdure/server/states"
@@ -53,7 +54,10 @@ func (rp *Repairer) awaitsPromotion(h *hosted.Service) string {
 
 // fileOfMissing returns the name for the state of a copy that was missing when its cluster was formed again. The lossless
 // promotion of a cluster has lost nothing of it, unless its log shows a release.
-func (rp *Repairer) fileOfMissing(c *catalog.ClusterView, service string, copyID uint64, log cluster.Log) string {
+func (rp *Repairer) fileOfMissing(c *catalog.ClusterView, service string, copyID uint64, log *raftlog.Log) string {
+	if log.Astray() {
+		return states.FileOfAstray(c.Name, service, c.Epoch)
+	}
 	d, err := cluster.Describe(log, 0)
 	if err != nil || !slices.Contains(c.LosslessSeats, rp.seatOf(copyID)) || (cluster.Gate{Sets: d.Newest.Gate}).Open() {
 		return states.FileSetAside(c.Name, service, c.Epoch)
@@ -68,7 +72,8 @@ func (rp *Repairer) FormInSite(ctx context.Context, c *catalog.ClusterView, plan
 	next := catalog.FormAgain{Cluster: c.ID, Epoch: c.Epoch + 1, Missing: missing, Replicas: c.Replicas(), StateHash: plan.File.Hash}
 	next.Lossless = plan.Lossless && rp.Realm.View().Level >= catalog.LevelLossless
 	if from := c.Service(plan.Source); from != nil {
-		saved, err := rescueCall.Ask(ctx, rp.Peers, from.ServerID, rescue{Cluster: c.ID, Epoch: c.Epoch, Seat: plan.Source, Doubt: true, Held: plan.Last})
+		m := rescue{Cluster: c.ID, Epoch: c.Epoch, Seat: plan.Source, Doubt: true, Cut: true, Held: plan.Last}
+		saved, err := rescueCall.Ask(ctx, rp.Peers, from.ServerID, m)
 		if err == nil && saved.Damaged != "" {
 			err = errors.New(saved.Damaged)
 		}

@@ -17,13 +17,23 @@ func (rep *Reporter) addOld(c *perdurepb.ClusterStatus, old []states.OldState) {
 	for _, f := range old {
 		c.OldStates = append(c.OldStates, rep.oldState(c.Name, f))
 		if states.IsLossless(f.File) {
-			name, _, _ := strings.Cut(c.Name, "/")
-			c.Warnings = append(c.Warnings, fmt.Sprintf("server %s keeps its state from before a promotion that lost nothing confirmed, in %s of its state directory: "+
-				"perdure cluster discard %s deletes the file", rep.Process.Name, f.File, name))
+			c.Warnings = append(c.Warnings, rep.lossless(c.Name, f.File))
 		} else if f.SetAside {
-			c.Warnings = append(c.Warnings, fmt.Sprintf("server %s keeps %d old %s that the cluster may have lost, in %s of its state directory: %s", rep.Process.Name, f.Messages, usertext.Plural(f.Messages, "message"), f.File, rep.waysBack(c.Name, f.File)))
+			what := fmt.Sprintf("%d old %s that the cluster may have lost", f.Messages, usertext.Plural(f.Messages, "message"))
+			if f.Messages == 0 {
+				what = "an old state without messages, whose deletions of keys the cluster may lack"
+			}
+			c.Warnings = append(c.Warnings, fmt.Sprintf("server %s keeps %s, in %s of its state directory: %s",
+				rep.Process.Name, what, f.File, rep.waysBack(c.Name, f.File)))
 		}
 	}
+}
+
+// lossless describes a file of which the cluster has lost nothing, or has recovered all.
+func (rep *Reporter) lossless(part, file string) string {
+	name, _, _ := strings.Cut(part, "/")
+	return fmt.Sprintf("server %s keeps an old state that has nothing to recover, in %s of its state directory: perdure cluster discard %s deletes the file",
+		rep.Process.Name, file, name)
 }
 
 // addSetAside adds the files of clusters that the definition lacks to a status, and the copies that
@@ -36,7 +46,9 @@ func (rep *Reporter) addSetAside(r *perdurepb.StatusResponse, v *catalog.View, o
 		for _, f := range old[name] {
 			state := rep.oldState(name, f)
 			r.SetAside = append(r.SetAside, state)
-			if f.SetAside {
+			if state.Lossless {
+				r.Warnings = append(r.Warnings, rep.lossless(name, f.File))
+			} else if f.SetAside {
 				r.Warnings = append(r.Warnings, fmt.Sprintf("server %s keeps %d messages of cluster %s, which the definition lacks, in %s of its state directory: apply a definition with the stores %s; then %s",
 					rep.Process.Name, f.Messages, name, f.File, strings.Join(state.Stores, ", "), rep.waysBack(name, f.File)))
 			}
@@ -66,7 +78,8 @@ func (rep *Reporter) waysBack(part, file string) string {
 		return "they followed a damaged entry; for each store, perdure state export --store prints them and perdure store import stores them again; " +
 			"perdure cluster discard " + name + " deletes the file"
 	}
-	if states.IsOfSite(file) || home != name && v.Promotions.Number() > 0 {
+	c := v.Cluster(part)
+	if states.IsOfSite(file) || states.IsOfMissing(file) && c != nil && c.HasSites() || home != name && v.Promotions.Number() > 0 {
 		homes[home] = true
 		ways, which := "", ""
 		if n := states.PromotionOf(file); n != 0 && n < v.Promotions.Number() {

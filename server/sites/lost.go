@@ -25,6 +25,7 @@ const (
 	siteStatesCall  = peers.Call[string, siteStates](peers.CallSiteStates)               // of a cluster
 	siteForksCall   = peers.Call[[]string, map[string][]store.Fork](peers.CallSiteForks) // of stores
 	siteLacksCall   = peers.Call[lacksQuestion, lacksAnswer](peers.CallSiteLacks)
+	siteMarkCall    = peers.Call[string, peers.None](peers.CallSiteMark)                    // a file
 	siteCrossedCall = peers.Call[string, map[string]store.Positions](peers.CallSiteCrossed) // of a source
 )
 
@@ -32,13 +33,11 @@ const (
 type siteStates struct {
 	Promotions catalog.Promotions `json:"promotions"` // of its view
 	Pending    bool               `json:"pending"`    // it has copies that are not in a file yet
+	Epochs     map[uint64]uint16  `json:"epochs"`     // by the ids of clusters that were formed again; it has no copy from an earlier one
 	States     []states.SiteState `json:"states"`
 	Others     []states.SiteState `json:"others"` // of other clusters, or of lost revisions; a store may have moved there
 	Bad        []string           `json:"bad"`
 }
-
-// onlyExported is the way to the messages that a cluster has lost without the promotion of a whole site.
-const onlyExported = "after site promote --cluster or force-quorum, perdure status names the files of the old servers, and perdure state export prints them"
 
 func (s *Sites) onSiteStates(ctx context.Context, cluster string) (a siteStates, err error) {
 	v := s.Realm.View()
@@ -49,22 +48,26 @@ func (s *Sites) onSiteStates(ctx context.Context, cluster string) (a siteStates,
 		cluster = c.Name // the first part has two names
 	}
 	a.Promotions, a.Pending = v.Promotions, s.setsAside(ctx, v, cluster) // before the files are listed: a copy may just become one
+	a.Epochs = map[uint64]uint16{}
+	for i := range v.Clusters {
+		if c := &v.Clusters[i]; formedAgain(c) && !s.Repair.KeepsOutdated(c) {
+			a.Epochs[c.ID] = c.Epoch
+		}
+	}
 	all, bad := s.States.SiteStates()
 	for _, state := range all {
-		if state.Promotion != 0 && state.Of(cluster) {
+		if state.Cut() && state.Of(cluster) {
 			a.States = append(a.States, state)
 		} else {
 			a.Others = append(a.Others, state)
 		}
 	}
 	a.Bad = bad
-	for _, f := range s.States.Old()[cluster] {
-		if states.IsOfMissing(f.File) && !states.IsLossless(f.File) {
-			a.Bad = append(a.Bad, f.File+" is not from the promotion of a whole site; "+onlyExported)
-		}
-	}
 	return a, nil
 }
+
+// formedAgain reports whether the present epoch of a cluster began with a new group, as after the promotion of that cluster alone.
+func formedAgain(c *catalog.ClusterView) bool { return c.Epoch > 0 && !c.InPlace }
 
 // setsAside reports whether this server has a copy that may have messages of a cluster's stores, and that is not in a file yet.
 func (s *Sites) setsAside(ctx context.Context, v *catalog.View, name string) bool {
@@ -135,14 +138,14 @@ func (s *Sites) SiteLost(m *perdurepb.SiteLostRequest, stream perdurepb.Admin_Si
 	}
 	v := s.Realm.View()
 	switch newest := v.Promotions.Number(); {
-	case newest == 0:
-		return fault.SiteRefused("no site of the realm was promoted, as far as server %s knows, so no site has lost messages; %s",
-			s.Process.Name, onlyExported)
+	case newest == 0 && !slices.ContainsFunc(v.Clusters, func(c catalog.ClusterView) bool { return c.Epoch > 0 }):
+		return fault.SiteRefused("no site of the realm was promoted, and no cluster was promoted or formed again, as far as server %s knows; "+
+			"so no server keeps lost messages", s.Process.Name)
 	case m.GetPromotion() > newest:
 		return fault.SiteRefused("there is no promotion %d; the newest one has the number %d", m.GetPromotion(), newest)
 	}
 	err := s.States.Export(stream.Context(), func() error { return stream.Send(&perdurepb.SiteLostResponse{}) }, func(ctx context.Context, turn func(func() error) error) error {
-		x := &lostExport{Sites: s, view: v, request: m, leaders: map[string]uint64{}}
+		x := &lostExport{Sites: s, view: v, request: m, leaders: map[string]uint64{}, left: map[storeAt]bool{}}
 		x.send = func(r *perdurepb.SiteLostResponse) error { return x.fail(turn(func() error { return stream.Send(r) })) }
 		return x.run(ctx)
 	})
@@ -162,9 +165,10 @@ type lostExport struct {
 	promotion uint64            // whose losses it sends
 	leaders   map[string]uint64 // the ids of servers, by the names of the stores that the realm has
 	notes     []string
-	blind     bool  // a later promotion may have lost changes of keys, and its states are not there yet
-	unsure    int   // values that are left out, because their map has forgotten deletions
-	failed    error // if the file is not the reason
+	partial   bool             // some states may not be there yet
+	left      map[storeAt]bool // for a request to mark files: what is not recovered
+	unsure    int              // values that are left out, because their map has forgotten deletions
+	failed    error            // if the file is not the reason
 }
 
 func (x *lostExport) note(format string, args ...any) {
@@ -180,7 +184,7 @@ func (x *lostExport) fail(err error) error {
 
 func (x *lostExport) recoverable() bool { return uint32(x.view.Level) >= uint32(store.LevelRecover) }
 
-// selects reports whether the call is about a state. The file of a lost revision does not name its promotion.
+// selects reports whether the call is about a state. The files of a lost revision and of one cluster's promotion have no number.
 func (x *lostExport) selects(state *keptState) bool {
 	return state.Promotion == x.promotion || state.Promotion == 0
 }
@@ -194,8 +198,8 @@ func (x *lostExport) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	x.blind = len(warnings) > 0 && x.promotion < x.view.Promotions.Number()
-	if warnings = append(warnings, x.dropUnforked(kept, present)...); len(warnings) > 0 {
+	x.partial = len(warnings) > 0
+	if warnings = append(warnings, x.judgeUnforked(kept, present)...); len(warnings) > 0 {
 		if err := x.send(&perdurepb.SiteLostResponse{Warnings: warnings}); err != nil {
 			return err
 		}
@@ -218,6 +222,9 @@ func (x *lostExport) run(ctx context.Context) error {
 			return x.unread(ctx, source, err)
 		}
 	}
+	if x.request.GetMark() {
+		return x.mark(ctx, kept, len(warnings)+x.unsure == 0)
+	}
 	if len(plan) > 0 && !x.recoverable() {
 		x.note("perdure cluster recover needs level 2, which perdure realm upgrade brings; " +
 			"until then, each import of these messages sends them to all durables and links")
@@ -233,19 +240,20 @@ func (x *lostExport) run(ctx context.Context) error {
 // findStates asks all servers for the states that they have set aside, and chooses the promotion. The warnings say why these may not be all.
 func (x *lostExport) findStates(ctx context.Context) (kept []keptState, warnings []string, err error) {
 	v, name := x.view, x.request.GetCluster()
-	answers := askAll(ctx, x.Sites, v, siteStatesCall, name)
+	answers := askAll(ctx, x.Sites, v.Servers, siteStatesCall, name)
 	var away, busy []string
 	for _, srv := range v.Servers {
-		a := answers[srv.ID]
-		switch returned := a.Promotions.Covers(v.Promotions); {
-		case !returned && mayHaveLost(v, srv.Name, name):
+		a, answered := answers[srv.ID]
+		switch returned, missed := a.Promotions.Covers(v.Promotions), missedEpoch(v, srv.ID, name, a.Epochs); {
+		case !returned && mayHaveLost(v, srv.Name, name), missed && !answered:
 			away = append(away, srv.Name)
-		case returned && a.Pending:
+		case returned && a.Pending, missed:
 			busy = append(busy, srv.Name)
 		}
 		for i, state := range append(a.States, a.Others...) {
-			if own := i < len(a.States); x.narrow(&state, own) || own {
-				kept = append(kept, keptState{srv.Name, srv.ID, state})
+			own, stores := i < len(a.States), len(state.Manifest.Stores)
+			if x.narrow(&state, own) || own {
+				kept = append(kept, keptState{srv.Name, srv.ID, state, len(state.Manifest.Stores) == stores})
 			}
 		}
 		for _, why := range a.Bad {
@@ -279,12 +287,14 @@ func (x *lostExport) findStates(ctx context.Context) (kept []keptState, warnings
 // has it now, wherever the old site had moved it. own says that a promotion has left the state, and that it is of this cluster.
 func (x *lostExport) narrow(state *states.SiteState, own bool) bool {
 	m := state.Manifest
+	ours := func(st statefile.StoreSummary) bool { return hasStore(x.view, x.request.GetCluster(), st.Name) }
+	all := x.request.GetMark() && (own || slices.ContainsFunc(m.Stores, ours)) // a mark is for the whole file
 	m.Stores = slices.DeleteFunc(m.Stores, func(st statefile.StoreSummary) bool {
 		switch home, _ := x.view.StoreNamed(st.Name); {
 		case home == nil:
 			return !own
-		case hasStore(x.view, x.request.GetCluster(), st.Name):
-			return state.Promotion == 0 && home.Name == m.Cluster // it has only lost a definition, and keeps its messages
+		case all || ours(st):
+			return !state.Cut() && home.Name == m.Cluster // it has only lost a definition, and keeps its messages
 		case own && st.Messages > 0 && !state.Of(home.Defined()):
 			x.note("store %s is in cluster %s now; name that cluster for its messages", st.Name, home.Defined())
 		}
@@ -324,6 +334,15 @@ func mayHaveLost(v *catalog.View, server, cluster string) bool {
 	})
 }
 
+// missedEpoch reports whether a cluster was formed again without a server, and that may still have its old copy. The stores
+// of a cluster with sites may have moved to the named one since. has is of [siteStates].
+func missedEpoch(v *catalog.View, server uint64, cluster string, has map[uint64]uint16) bool {
+	return slices.ContainsFunc(v.Clusters, func(c catalog.ClusterView) bool {
+		return formedAgain(&c) && has[c.ID] < c.Epoch && (c.HasSites() || c.Defined() == v.WholeName(cluster)) &&
+			slices.ContainsFunc(c.All(), func(svc catalog.ServiceView) bool { return svc.ServerID == server && svc.Late })
+	})
+}
+
 // presentForks returns the argument of planLost, and finds the leaders.
 func (x *lostExport) presentForks(ctx context.Context, kept []keptState) (map[string][]store.Fork, error) {
 	v, m := x.view, x.request
@@ -339,7 +358,7 @@ func (x *lostExport) presentForks(ctx context.Context, kept []keptState) (map[st
 		names = slices.DeleteFunc(names, func(name string) bool { return name != only })
 	}
 	present := map[string][]store.Fork{}
-	for server, forks := range askAll(ctx, x.Sites, v, siteForksCall, names) {
+	for server, forks := range askAll(ctx, x.Sites, v.Servers, siteForksCall, names) {
 		for name, list := range forks {
 			if presentHistory(list).last >= presentHistory(present[name]).last { // a leader of the old site may answer, too
 				present[name], x.leaders[name] = list, server
@@ -358,30 +377,38 @@ func (x *lostExport) presentForks(ctx context.Context, kept []keptState) (map[st
 	return present, nil
 }
 
-// dropUnforked removes the stores from present that no promotion has forked since their states, and returns a warning for each.
-// Such a store was moving from or to a cluster without sites. Its ids do not tell what it shares with a state, or which value is newer.
-func (x *lostExport) dropUnforked(kept []keptState, present map[string][]store.Fork) (warnings []string) {
-	found := mostAdvanced(kept)
-	for _, name := range slices.Sorted(maps.Keys(present)) {
-		c, _ := x.view.StoreNamed(name)
-		i := slices.IndexFunc(found[name], func(st storeIn) bool {
-			return x.selects(st.keptState) && st.Messages > 0 && st.LastID > presentHistory(present[name]).last
+// judgeUnforked handles the stores whose ids have not jumped since one of their states. If a move has taken the store from that state,
+// it lacks nothing of it. If the store has always been in a cluster with sites, it was created later, because a promotion forks all stores.
+// Otherwise the ids do not tell what it lacks. So judgeUnforked removes it from present, and returns a warning.
+func (x *lostExport) judgeUnforked(kept []keptState, present map[string][]store.Fork) (warnings []string) {
+	left := map[string]string{}
+	for _, k := range kept {
+		k.Manifest.Stores = slices.DeleteFunc(k.Manifest.Stores, func(st statefile.StoreSummary) bool {
+			c, defined := x.view.StoreNamed(st.Name)
+			switch forks, asked := present[st.Name]; {
+			case c == nil || !asked || st.LastID <= presentHistory(forks).last:
+			case defined.MovedAfter(k.Manifest.Revision):
+				return true
+			case x.selects(&k) && st.Messages > 0 && (!c.HasSites() || defined.MovedFrom != 0):
+				left[st.Name] = fmt.Sprintf("store %s is left out: its ids have not jumped in cluster %s, so they do not tell which messages it lacks; "+
+					"compare it with perdure state export --store %[1]s of the file %[3]s on server %s", st.Name, c.Name, k.File, k.server)
+			}
+			return false
 		})
-		if c != nil && !c.HasSites() && i >= 0 {
-			delete(present, name)
-			warnings = append(warnings, fmt.Sprintf("store %s is left out: its cluster %s has no sites, so ids do not tell which messages it lacks; "+
-				"compare it with perdure state export --store %[1]s of the file %[3]s on server %s", name, c.Name, found[name][i].File, found[name][i].server))
-		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(left)) {
+		delete(present, name)
+		warnings = append(warnings, left[name])
 	}
 	return warnings
 }
 
-// askAll returns the answers of the realm's servers, by their ids.
-func askAll[Q, A any](ctx context.Context, s *Sites, v *catalog.View, call peers.Call[Q, A], question Q) map[uint64]A {
+// askAll returns the answers of servers, by their ids.
+func askAll[Q, A any](ctx context.Context, s *Sites, servers []catalog.Server, call peers.Call[Q, A], question Q) map[uint64]A {
 	ctx, cancel := context.WithTimeout(ctx, peers.AskTimeout)
 	defer cancel()
 	var ids []uint64
-	for _, srv := range v.Servers {
+	for _, srv := range servers {
 		ids = append(ids, srv.ID)
 	}
 	return peers.Gather(slices.Values(ids), func(id uint64) (A, error) { return call.Ask(ctx, s.Peers, id, question) })
@@ -392,13 +419,18 @@ func (x *lostExport) sendLost(ctx context.Context, source *lostSource, remains m
 	from := &perdurepb.LostSource{
 		Server: source.server, File: source.File, Cluster: source.Manifest.Cluster, Promotion: x.promotion, Recoverable: x.recoverable(),
 	}
+	if states.IsOfMissing(source.File) {
+		from.Promotion = 0
+	}
+	c := x.view.Cluster(source.Manifest.Cluster)
+	blind := x.partial && (x.promotion < x.view.Promotions.Number() || c != nil && source.Manifest.Epoch < uint64(c.Epoch))
 	if err := x.send(&perdurepb.SiteLostResponse{Source: from}); err != nil {
 		return err
 	}
 	of := &selection{lostExport: x}
 	turnTo := func(name string) error {
 		err := of.flush(ctx)
-		of = &selection{lostExport: x, name: name, remains: remains[name]}
+		of = &selection{lostExport: x, name: name, source: source, blind: blind, remains: remains[name]}
 		for _, stores := range later {
 			if r := stores[name]; r != nil {
 				of.later = append(of.later, r)

@@ -20,6 +20,7 @@ type keptState struct {
 	server string
 	id     uint64 // of the server
 	states.SiteState
+	whole bool // the call is about all of its stores
 }
 
 // idHistory says which ids a store has had.

@@ -9,6 +9,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/peers"
 	"github.com/perdure/perdure/store"
@@ -90,10 +91,24 @@ func (s *Sites) onSiteCrossed(ctx context.Context, from string) (map[string]stor
 	return all, nil
 }
 
+// crossedFrom returns the positions of a source at its destinations, by outlet. It does not wait for servers that are down.
+func (s *Sites) crossedFrom(ctx context.Context, v *catalog.View, source string) map[string]store.Positions {
+	down, crossed := s.Peers.Down(), map[string]store.Positions{}
+	up := slices.DeleteFunc(slices.Clone(v.Servers), func(srv catalog.Server) bool { return down[srv.ID] })
+	for _, answer := range askAll(ctx, s, up, siteCrossedCall, source) {
+		for to, positions := range answer {
+			crossed[statefile.OutletPrefix+to] = positions
+		}
+	}
+	return crossed
+}
+
 // selection sends the lost messages of one store in one state.
 type selection struct {
 	*lostExport
 	name    string
+	source  *lostSource
+	blind   bool // a later promotion may have lost changes of keys, and its states are not there yet
 	remains *store.Remains
 	later   []*store.Remains           // of the same store in later states, which may have recovered messages and lost them again
 	crossed map[string]store.Positions // by outlet; nil until a message needs it
@@ -137,12 +152,7 @@ func (x *selection) addBatch(ctx context.Context, b *statefile.Batch, positions 
 // A destination that does not answer will know the message by its origin.
 func (x *selection) hasCrossed(ctx context.Context, outlet string, id message.ID) bool {
 	if x.crossed == nil {
-		x.crossed = map[string]store.Positions{}
-		for _, answer := range askAll(ctx, x.Sites, x.view, siteCrossedCall, x.name) {
-			for to, positions := range answer {
-				x.crossed[statefile.OutletPrefix+to] = positions
-			}
-		}
+		x.crossed = x.crossedFrom(ctx, x.view, x.name)
 	}
 	return x.remains.Crossed(id, x.crossed[outlet])
 }
@@ -173,6 +183,10 @@ func (x *selection) flush(ctx context.Context) error {
 	x.lost, x.batches, x.asked, x.held = nil, nil, 0, 0
 	if err != nil || len(lost) == 0 {
 		return err
+	}
+	if x.request.GetMark() {
+		x.left[storeAt{x.name, x.source.Promotion}] = true
+		return nil
 	}
 	if lost[0].Deleted {
 		return x.send(&perdurepb.SiteLostResponse{Store: x.name, Deletions: lostProtos(lost)})

@@ -27,6 +27,7 @@ type recovery struct {
 	request *perdurepb.RecoverMessagesRequest
 	answer  *perdurepb.RecoverMessagesResponse
 	missing map[string]bool
+	crossed map[string]store.Positions // by outlet, for the messages of a publisher
 }
 
 // recoveredPost has messages that go to the same durables, and have one series.
@@ -49,6 +50,9 @@ func (s *Sites) RecoverMessages(ctx context.Context, m *perdurepb.RecoverMessage
 		return nil, f
 	}
 	err = t.ReachLevel(ctx, store.LevelRecover, "the recovery of lost messages")
+	if err == nil && m.GetOfPublisher() && len(t.Store.Outgoing) > 0 {
+		r.crossed = s.crossedFrom(ctx, s.Realm.View(), t.Store.Name)
+	}
 	for next := 0; err == nil && next < len(m.GetMessages()); {
 		next, err = r.store(ctx, next)
 	}
@@ -160,6 +164,15 @@ func (r *recovery) sort(st store.Store, from, to int) (posts []*recoveredPost, u
 		l.Durables = slices.Clone(given.GetDurables())
 		for _, name := range given.GetLinks() {
 			l.Durables = append(l.Durables, statefile.OutletPrefix+name)
+		}
+		if r.request.GetOfPublisher() {
+			if !st.Lost(l.ID) { // the id may name another message, now or later
+				unwanted, r.missing["a fork that has cut off their ids"] = append(unwanted, i), true
+				continue
+			}
+			if l.Durables = st.Receivers(l.ID, r.crossed); len(st.Missing(l.Durables)) > 0 {
+				continue // nothing would keep it
+			}
 		}
 		l.Keys = st.KeysOf(r.batch, i, l.Durables)
 		durables, lacks := st.Lacks(l)

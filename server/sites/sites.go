@@ -39,5 +39,6 @@ func New(o Options) *Sites {
 	siteForksCall.Serve(s.Peers, s.onSiteForks)
 	siteLacksCall.Serve(s.Peers, s.onSiteLacks)
 	siteCrossedCall.Serve(s.Peers, s.onSiteCrossed)
+	siteMarkCall.Serve(s.Peers, s.onSiteMark)
 	return s
 }

@@ -1,10 +1,12 @@
 package states
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"strings"
 
+	"github.com/perdure/perdure/internal/wholefile"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/store/statefile"
 )
@@ -22,10 +24,33 @@ func FileOfLosslessEpoch(cluster, service string, epoch uint16) string {
 	return fileAside(cluster, service, fmt.Sprintf("%sbefore-epoch-%d", losslessMark, epoch))
 }
 
-// IsLossless reports whether a file has a name of FileOfLossless or FileOfLosslessEpoch.
+// IsLossless reports whether a file has a name of FileOfLossless, FileOfLosslessEpoch or MarkLossless.
 func IsLossless(file string) bool {
 	_, rest, _ := strings.Cut(file, ".") // a service may have the name of the mark
 	return strings.HasSuffix(file, setAsideSuffix) && strings.Contains(rest, losslessMark)
+}
+
+// MarkLossless renames a file of [SiteState], because the cluster has recovered all that it had lost of it.
+func (s *States) MarkLossless(file string) error {
+	at := asideFile.FindStringIndex(file)
+	if at == nil {
+		at = missingFile.FindStringIndex(file)
+	}
+	if at == nil || checkName(file) != nil {
+		return fmt.Errorf("%.100q is not a state with lost messages", file)
+	}
+	marked := file[:at[0]] + losslessMark + file[at[0]+1:]
+	if over := len(marked) - longestName; over > 0 {
+		marked = "_" + marked[over+1:]
+	}
+	root, err := s.dir.open()
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(root.Rename(file, marked), wholefile.SyncDir(root), root.Close()); err != nil {
+		return s.dir.failed("rename "+file, err)
+	}
+	return nil
 }
 
 // Remains returns the files with which a promoted cluster may begin if no log is left, by name. That is the state

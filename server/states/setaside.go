@@ -58,6 +58,11 @@ var missingFile = regexp.MustCompile(`\.before-epoch-[0-9]+\.state\.set-aside$`)
 // IsOfMissing reports whether a file has a name of FileSetAside.
 func IsOfMissing(file string) bool { return missingFile.MatchString(file) }
 
+// FileOfAstray is FileSetAside for a service that has given used ids to other messages. Its ids do not tell what the cluster has lost.
+func FileOfAstray(cluster, service string, epoch uint16) string {
+	return fileAside(cluster, service, fmt.Sprintf(".astray-%d", epoch))
+}
+
 func fileAside(cluster, service, which string) string {
 	return fileStem(cluster, service, len(which)+len(setAsideSuffix)) + which + stateSuffix + setAsideSuffix
 }
@@ -80,10 +85,10 @@ func (s *States) SaveStopped(ctx context.Context, c *catalog.ClusterView, file s
 	return done(err)
 }
 
-// SiteState is a file of FileOfSite or FileOfLost.
+// SiteState is a file of FileOfSite, FileOfLost or FileSetAside.
 type SiteState struct {
 	File      string              `json:"file"`
-	Promotion uint64              `json:"promotion"` // 0 for a file of FileOfLost
+	Promotion uint64              `json:"promotion"` // 0 unless the file is of FileOfSite
 	Manifest  *statefile.Manifest `json:"manifest"`  // without the definition and the durables
 }
 
@@ -93,14 +98,18 @@ func (s *SiteState) Of(cluster string) bool {
 	return whole == cluster || s.Manifest.Cluster == cluster
 }
 
-// SiteStates returns the states that promotions and lost revisions have left on this server. bad describes such files that cannot be read.
+// Cut reports whether the cluster has continued without the end of the state. Otherwise the realm has only lost a revision.
+func (s *SiteState) Cut() bool { return s.Promotion != 0 || IsOfMissing(s.File) }
+
+// SiteStates returns the states that promotions, new epochs and lost revisions have left on this server. bad describes such files that
+// cannot be read.
 func (s *States) SiteStates() (list []SiteState, bad []string) {
 	entries, err := os.ReadDir(s.options.Dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, []string{s.dir.failed("read the state directory", err).Text}
 	}
 	for _, e := range entries {
-		if !asideFile.MatchString(e.Name()) {
+		if !asideFile.MatchString(e.Name()) && !IsOfMissing(e.Name()) {
 			continue
 		}
 		f, err := s.openSaved(e.Name())

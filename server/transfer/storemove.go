@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
@@ -37,7 +38,7 @@ import (
 //     both have the store. Otherwise a promotion could continue behind the deletion, and before the load.
 //  5. The realm records that. So neither part needs the other any more, also if it is formed again.
 //
-// A realm that is formed again may have lost the move. The old part then lifts its seal, and the new part sets
+// A realm that is formed again may have lost the move. The old part then lifts its seal and forks the store, and the new part sets
 // its copy aside, as it does with every store that the definition lacks.
 
 // MoveQuestion is a question about a store that moves.
@@ -327,10 +328,11 @@ func (tr *Transfer) liftSeals(ctx context.Context, h *hosted.Service, v *catalog
 	tr.Process.Go(func() {
 		defer tr.ending.End(c.ID)
 		var sealed []*catalog.StoreView
+		lineages := map[uint64]uint64{}
 		if h.Group.Do(ctx, func(cluster.Now) {
 			h.Machine.Stores(func(st store.Store) bool {
 				if st.Sealed() != 0 && st.Sealed() <= v.Revision && c.Store(st.ID()) != nil {
-					sealed = append(sealed, c.Store(st.ID()))
+					sealed, lineages[st.ID()] = append(sealed, c.Store(st.ID())), h.Machine.Lineage(tr.Finder.TargetOf(c, h).Place(), st.ID())
 				}
 				return true
 			})
@@ -338,7 +340,8 @@ func (tr *Transfer) liftSeals(ctx context.Context, h *hosted.Service, v *catalog
 			return
 		}
 		for _, st := range sealed {
-			if _, err := submit.One[store.Result](ctx, h.Group, store.AppendLift(nil, st.ID, v.Revision)); err != nil {
+			floor := uint16(min(max(1, int(c.EpochBase)+EpochsOf(c, st)), math.MaxUint16))
+			if _, err := submit.One[store.Result](ctx, h.Group, store.AppendLift(nil, st.ID, v.Revision, floor, lineages[st.ID])); err != nil {
 				return // the next pass tries again
 			}
 			tr.Process.Logger.Warn("the realm has lost the move of a store, so it stays where it was", "store", st.Name, "cluster", c.Name)

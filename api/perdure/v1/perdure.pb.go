@@ -10074,6 +10074,7 @@ type SiteLostRequest struct {
 	Store         string                 `protobuf:"bytes,2,opt,name=store,proto3" json:"store,omitempty"`          // only this one
 	Promotion     uint64                 `protobuf:"varint,3,opt,name=promotion,proto3" json:"promotion,omitempty"` // whose losses; 0: the newest one that has left the cluster's data behind
 	Retained      bool                   `protobuf:"varint,4,opt,name=retained,proto3" json:"retained,omitempty"`   // also the acknowledged messages that retention has kept
+	Mark          bool                   `protobuf:"varint,5,opt,name=mark,proto3" json:"mark,omitempty"`           // send no messages, and mark the files that have none to recover as lossless
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10132,6 +10133,13 @@ func (x *SiteLostRequest) GetPromotion() uint64 {
 func (x *SiteLostRequest) GetRetained() bool {
 	if x != nil {
 		return x.Retained
+	}
+	return false
+}
+
+func (x *SiteLostRequest) GetMark() bool {
+	if x != nil {
+		return x.Mark
 	}
 	return false
 }
@@ -10404,6 +10412,7 @@ type RecoverMessagesRequest struct {
 	Store         string                 `protobuf:"bytes,1,opt,name=store,proto3" json:"store,omitempty"`
 	Messages      []*Lost                `protobuf:"bytes,2,rep,name=messages,proto3" json:"messages,omitempty"` // one for each message of batch; the ids ascend
 	Deletions     []*Lost                `protobuf:"bytes,3,rep,name=deletions,proto3" json:"deletions,omitempty"`
+	OfPublisher   bool                   `protobuf:"varint,4,opt,name=of_publisher,json=ofPublisher,proto3" json:"of_publisher,omitempty"` // the caller knows only the ids: all durables get the messages, and the links that they have not crossed
 	Batch         []byte                 `protobuf:"bytes,15,opt,name=batch,proto3" json:"batch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -10458,6 +10467,13 @@ func (x *RecoverMessagesRequest) GetDeletions() []*Lost {
 		return x.Deletions
 	}
 	return nil
+}
+
+func (x *RecoverMessagesRequest) GetOfPublisher() bool {
+	if x != nil {
+		return x.OfPublisher
+	}
+	return false
 }
 
 func (x *RecoverMessagesRequest) GetBatch() []byte {
@@ -18375,12 +18391,13 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\x12\x1e\n" +
 	"\n" +
 	"unfinished\x18\x03 \x03(\tR\n" +
-	"unfinished\"{\n" +
+	"unfinished\"\x8f\x01\n" +
 	"\x0fSiteLostRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x14\n" +
 	"\x05store\x18\x02 \x01(\tR\x05store\x12\x1c\n" +
 	"\tpromotion\x18\x03 \x01(\x04R\tpromotion\x12\x1a\n" +
-	"\bretained\x18\x04 \x01(\bR\bretained\"\xb0\x02\n" +
+	"\bretained\x18\x04 \x01(\bR\bretained\x12\x12\n" +
+	"\x04mark\x18\x05 \x01(\bR\x04mark\"\xb0\x02\n" +
 	"\x10SiteLostResponse\x12.\n" +
 	"\x06source\x18\x01 \x01(\v2\x16.perdure.v1.LostSourceR\x06source\x12\x14\n" +
 	"\x05store\x18\x02 \x01(\tR\x05store\x120\n" +
@@ -18404,11 +18421,12 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x06series\x18\x04 \x01(\x06R\x06series\x12\x16\n" +
 	"\x06number\x18\x05 \x01(\x04R\x06number\x12\x1f\n" +
 	"\vdeleted_key\x18\x06 \x01(\tR\n" +
-	"deletedKey\"\xa2\x01\n" +
+	"deletedKey\"\xc5\x01\n" +
 	"\x16RecoverMessagesRequest\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\tR\x05store\x12,\n" +
 	"\bmessages\x18\x02 \x03(\v2\x10.perdure.v1.LostR\bmessages\x12.\n" +
-	"\tdeletions\x18\x03 \x03(\v2\x10.perdure.v1.LostR\tdeletions\x12\x14\n" +
+	"\tdeletions\x18\x03 \x03(\v2\x10.perdure.v1.LostR\tdeletions\x12!\n" +
+	"\fof_publisher\x18\x04 \x01(\bR\vofPublisher\x12\x14\n" +
 	"\x05batch\x18\x0f \x01(\fR\x05batch\"\xb5\x01\n" +
 	"\x17RecoverMessagesResponse\x12\x16\n" +
 	"\x06stored\x18\x01 \x01(\x04R\x06stored\x12\x18\n" +

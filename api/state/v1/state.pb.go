@@ -3052,6 +3052,8 @@ type Seal struct {
 	Store         uint64                 `protobuf:"varint,1,opt,name=store,proto3" json:"store,omitempty"`
 	Revision      uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"` // of the realm, which gives the store to the other group
 	Lift          bool                   `protobuf:"varint,3,opt,name=lift,proto3" json:"lift,omitempty"`         // revision has the store in this group, so a seal up to that revision ends
+	Floor         uint32                 `protobuf:"varint,4,opt,name=floor,proto3" json:"floor,omitempty"`       // with lift, from level 2 on: the store forks to this epoch or a higher one
+	Lineage       uint64                 `protobuf:"fixed64,5,opt,name=lineage,proto3" json:"lineage,omitempty"`  // that it keeps then
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3105,6 +3107,20 @@ func (x *Seal) GetLift() bool {
 		return x.Lift
 	}
 	return false
+}
+
+func (x *Seal) GetFloor() uint32 {
+	if x != nil {
+		return x.Floor
+	}
+	return 0
+}
+
+func (x *Seal) GetLineage() uint64 {
+	if x != nil {
+		return x.Lineage
+	}
+	return 0
 }
 
 // Fork makes the ids of stores jump, because their cluster has lost the end of its log. It needs level 1.
@@ -3694,11 +3710,13 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\x06Assign\x12\x18\n" +
 	"\adurable\x18\x01 \x01(\x04R\adurable\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x16\n" +
-	"\x06ranges\x18\x03 \x03(\x04R\x06ranges\"L\n" +
+	"\x06ranges\x18\x03 \x03(\x04R\x06ranges\"|\n" +
 	"\x04Seal\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\x04R\x05store\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x12\n" +
-	"\x04lift\x18\x03 \x01(\bR\x04lift\"\xb7\x01\n" +
+	"\x04lift\x18\x03 \x01(\bR\x04lift\x12\x14\n" +
+	"\x05floor\x18\x04 \x01(\rR\x05floor\x12\x18\n" +
+	"\alineage\x18\x05 \x01(\x06R\alineage\"\xb7\x01\n" +
 	"\x04Fork\x12\x1e\n" +
 	"\n" +
 	"definition\x18\x01 \x01(\fR\n" +

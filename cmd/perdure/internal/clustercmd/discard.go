@@ -112,7 +112,7 @@ func showOldStates(p *cli.Program, cluster string, old []client.OldState) {
 	for _, f := range old {
 		what := "an epoch of the cluster began with it"
 		if f.Lossless {
-			what = "the promotion lost nothing confirmed of it"
+			what = "it has nothing to recover"
 		} else if f.SetAside {
 			what = "the cluster may have lost some of it"
 		}

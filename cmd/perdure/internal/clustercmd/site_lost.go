@@ -72,7 +72,7 @@ func siteLostCommand(p *cli.Program) *cobra.Command {
 
 // SiteRecovery is the output of `cluster recover -o json`.
 type SiteRecovery struct {
-	Promotion uint64           `json:"promotion"` // 0 if nothing is lost
+	Promotion uint64           `json:"promotion"` // 0 unless the promotion of a whole site has lost something
 	DryRun    bool             `json:"dry_run"`
 	Stores    []*StoreRecovery `json:"stores"`
 	Warnings  []string         `json:"warnings,omitempty"`
@@ -100,7 +100,7 @@ func (r *SiteRecovery) store(name string) *StoreRecovery {
 
 func (r *SiteRecovery) count(l *client.LostMessage) {
 	s := r.store(l.Store)
-	if r.Promotion = l.Promotion; l.Deleted {
+	if r.Promotion = max(r.Promotion, l.Promotion); l.Deleted {
 		s.Deletions++
 	} else {
 		s.Messages++
@@ -156,12 +156,13 @@ func (r *SiteRecovery) printPlan(w io.Writer, width int) {
 	}
 	l.say("%s:", r.summary())
 	l.table([]cli.Column{{Title: "store"}, {Title: "messages"}, {Title: "deletions"}, {Title: "for durables", Elastic: true}, {Title: "cross to"}}, rows)
+	l.say("a message that a program or perdure pub has sent again is stored a second time")
 }
 
 func clusterRecoverCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "recover CLUSTER",
-		Short: "Store the messages that the promotion of a site has lost",
+		Short: "Store the messages that a promotion has lost",
 		Long: "Shows what only the old site had, asks, and stores it under new ids. A message goes to the durables\n" +
 			"that had not acknowledged it, and over the links that it had not crossed. Keys that have changed\n" +
 			"since the promotion stay as they are. site lost prints the messages.\n\n" +
@@ -201,9 +202,14 @@ func clusterRecoverCommand(p *cli.Program) *cobra.Command {
 			}
 		}
 		if stores {
-			q.Promotion = r.Promotion
+			q.Promotion = max(q.Promotion, r.Promotion)
 			if left, err = r.run(ctx, c.Admin(), *q); err != nil {
 				return fmt.Errorf("%w; repeat the command, which stores nothing twice", err)
+			}
+		}
+		if !*dryRun && len(left) == 0 {
+			if err := c.Admin().MarkRecovered(ctx, *q); err != nil {
+				left = []string{"the check at the end has failed: " + cli.Describe(err).Message}
 			}
 		}
 		r.Warnings = append(report.Notes, left...)

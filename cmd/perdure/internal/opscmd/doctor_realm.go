@@ -165,20 +165,27 @@ func rounded(d time.Duration) time.Duration {
 }
 
 // warnings adds the warnings of perdure status, except its problems and those that the checks ready and quorum report.
+// An old state that has nothing to recover is no finding.
 func (r *report) warnings(s *client.Status) {
 	const advice = "perdure status and perdure events say more"
 	for _, text := range s.Warnings {
-		if !slices.Contains(s.Problems, text) {
+		if !slices.Contains(s.Problems, text) && !slices.ContainsFunc(s.SetAside, func(f client.SetAsideState) bool { return harmless(f.OldState, text) }) {
 			r.add("status", warning, "", advice, "%s", usertext.Shown(text))
 		}
 	}
 	for _, c := range s.Clusters {
 		for _, text := range c.Warnings {
-			if !slices.Contains(c.Problems, text) && !r.sharesServer(c.Name, text) {
+			if !slices.Contains(c.Problems, text) && !r.sharesServer(c.Name, text) &&
+				!slices.ContainsFunc(c.OldStates, func(f client.OldState) bool { return harmless(f, text) }) {
 				r.add("status", warning, "", advice, "cluster %s: %s", c.Name, usertext.Shown(text))
 			}
 		}
 	}
+}
+
+// harmless reports whether a warning is about a file, and that has nothing to recover.
+func harmless(f client.OldState, text string) bool {
+	return f.Lossless && strings.Contains(text, f.File)
 }
 
 // sharesServer reports whether a warning is about two services of a cluster on one server, and the
