@@ -39,6 +39,8 @@ type LostMessage struct {
 	Links    []string   // the destinations to which it had not crossed
 	// Series and Number are the name by which links know the message. They may be 0.
 	Series, Number uint64
+	// Alias is the name by which its publisher knows the message, or 0.
+	Alias uint64
 
 	// OfPublisher says that the program has published the message itself, and knows only the id that the store had confirmed. All durables
 	// get it then, and the links that it had not crossed.
@@ -62,7 +64,7 @@ func (a *Admin) LostMessages(ctx context.Context, q LostQuery, each func(*LostMe
 		describe := func(p *perdurepb.Lost) *LostMessage {
 			return &LostMessage{
 				Store: r.Store, Promotion: from.GetPromotion(), Recoverable: from.GetRecoverable(),
-				ID: message.ID(p.GetId()), Durables: p.GetDurables(), Links: p.GetLinks(), Series: p.GetSeries(), Number: p.GetNumber(),
+				ID: message.ID(p.GetId()), Durables: p.GetDurables(), Links: p.GetLinks(), Series: p.GetSeries(), Number: p.GetNumber(), Alias: p.GetAlias(),
 			}
 		}
 		for _, p := range r.Deletions {
@@ -211,7 +213,7 @@ func recoverRequest(store string, lost []*LostMessage) (*perdurepb.RecoverMessag
 		if l.Message == nil || l.Store != store {
 			return nil, refusal(ErrInvalidArgument, nil, "lost message %v has no content, or is not of store %q", l.ID, store)
 		}
-		p := &perdurepb.Lost{Id: uint64(l.ID), Durables: l.Durables, Links: l.Links, Series: l.Series, Number: l.Number}
+		p := &perdurepb.Lost{Id: uint64(l.ID), Durables: l.Durables, Links: l.Links, Series: l.Series, Number: l.Number, Alias: l.Alias}
 		if l.Deleted {
 			p.DeletedKey, r.Deletions = l.Message.Key, append(r.Deletions, p)
 		} else if err := batch.Add(l.Message); errors.Is(err, message.ErrFull) && i > 0 {

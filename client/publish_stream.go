@@ -89,6 +89,7 @@ func (p *Publisher) openLink(ctx context.Context, to *link) (*publishLink, error
 		// Once a bound publisher has begun, a loss would give its batches other numbers.
 		CrossesForks: !p.bound() || p.mu.win.foreign && p.cfg.lineage != 0,
 	}
+	open.FirstUnconfirmed, open.Unconfirmed = p.mu.win.first, uint32(p.mu.win.sent())
 	p.mu.Unlock()
 	l := &publishLink{link: to, asked: open.Session, wake: newWakeUp()}
 	err := l.handshake(ctx, func(messages perdurepb.MessagesClient) (err error) {

@@ -64,6 +64,16 @@ func (w *window) push(b *batch) {
 // waiting reports whether some batch was not handed to the present stream.
 func (w *window) waiting() bool { return w.handed < len(w.batches) }
 
+// sent returns how many batches may be stored.
+func (w *window) sent() (n uint64) {
+	for _, b := range w.batches {
+		if b.sent {
+			n++
+		}
+	}
+	return n
+}
+
 // take returns the next batch for the present stream, and its numbers.
 func (w *window) take() (b *batch, sequence uint64, attempt uint32) {
 	b = w.batches[w.handed]
@@ -142,14 +152,8 @@ func (w *window) opened(o *perdurepb.PublishOpened) (unknown []*batch, ok bool) 
 	if resumed && w.foreign {
 		w.first = o.LastSequence + 1
 	} else if resumed {
-		sent := uint64(0)
-		for _, b := range w.batches {
-			if b.sent {
-				sent++
-			}
-		}
 		// The store has at least what it confirmed and at most what was sent.
-		if o.LastSequence+1 < w.first || o.LastSequence >= w.first+sent {
+		if o.LastSequence+1 < w.first || o.LastSequence >= w.first+w.sent() {
 			return w.abandon(), false
 		}
 	} else {

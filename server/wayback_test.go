@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -653,9 +654,45 @@ func (w importing) breaks(lines int) {
 	}
 }
 
+// forgetReceipt makes the last batch one that was in flight.
+func (w importing) forgetReceipt() {
+	text := string(must(os.ReadFile(w.session)))
+	w.check(os.WriteFile(w.session, []byte(text[:strings.LastIndex(text, `{"confirmed"`)]), 0o600))
+}
+
+// A publisher brings an unconfirmed batch to the promoted site, and another one repeats a publish key there.
+func TestWayBackKnowsWhatPublishersRepeat(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		w := openWayBack(t, "{name: work, endpoint: true, durables: [{name: d, type: standard}]}", "", "")
+		keyed := func(key string) {
+			must(must(w.c.Publisher(w.ctx(), "work")).PublishOnce(w.ctx(), key, &message.Message{Key: key, Body: []byte(key)}))
+		}
+		both := must(w.connectTo(w.ClientAddr()+","+w.nodes["w1"].ClientAddr(), client.WithRetry(time.Hour)))
+		defer func() { w.check(both.Close(w.ctx())) }()
+		p := must(both.Publisher(w.ctx(), "work"))
+		w.part()
+		keyed("repeated")
+		keyed("single")
+		must(p.Publish(w.ctx(), &message.Message{Key: "confirmed", Body: []byte("same")}))
+		networkOf(t).Set(testnet.OneWay("e1", "client"), testnet.Link{Silent: true})
+		unconfirmed := p.PublishAsync(w.ctx(), &message.Message{Key: "unconfirmed", Body: []byte("same")})
+		time.Sleep(time.Second)
+		w.twoSites.stop("e1")
+		w.lose("west")
+		must(unconfirmed.Wait(w.ctx()))
+		keyed("repeated")
+		w.cut(nil)
+		w.start("e1")
+		lost, _ := w.lists(ofMain, "work:single[d] work:confirmed[d]")
+		w.recovers(lost)
+		w.has("work", "same repeated single same")
+	})
+}
+
 func TestWayBackAndImportStoreEachLineOnce(t *testing.T) { inBubbles(t, importOrders) }
 
-// The promotion loses six lines, of which two have crossed a link.
+// The promotion loses six lines, of which two have crossed a link, and two were in flight.
 func importOrders() subtests {
 	cases := subtests{}
 	for _, order := range []string{"import recover", "recover import", "break recover import", "break break import recover"} {
@@ -670,6 +707,7 @@ func importOrders() subtests {
 			must(w.c.Admin().PauseLink(w.ctx(), "down"))
 			time.Sleep(time.Second)
 			w.breaks(8)
+			w.forgetReceipt()
 			w.lose("west")
 			w.cut(nil)
 			time.Sleep(30 * time.Second)

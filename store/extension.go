@@ -34,7 +34,7 @@ type storeExtensions struct {
 	origins  origins  // of a source; from LevelRecover on also of a destination
 	arrivals arrivals // of a destination
 
-	recovered crossed // the ids that recovered messages had
+	recovered crossed // the ids that recovered messages had, and aliases
 	former    origins // the same, by their present ids. The series of a stretch is its last id
 	resumed   resumed // of a destination that has forked
 }

@@ -244,6 +244,7 @@ func (m *Machine) carryOutOnce(t *transaction, index uint64, offset uint32) (Res
 		return r, err
 	}
 	m.timed(s)
+	m.noteKey(s, t)
 	k := &s.ext.keys
 	m.alarm(s, k.add(keyRecord{digest(t.Key.Digest), t.Key.Checksum, r.Count, r.Interested, r.Posts}, m.now(s)))
 	if k.track.Unhashed() > maxUnhashedKeyPages {

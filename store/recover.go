@@ -7,6 +7,7 @@ import (
 
 	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/durable"
+	"github.com/perdure/perdure/internal/alias"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/store/statefile"
 )
@@ -23,9 +24,11 @@ const LevelRecover Level = 2
 // LostMessage describes a message that a fork has cut off, or the deletion of a key.
 type LostMessage struct {
 	ID       message.ID        `json:"id"`
-	Former   message.ID        `json:"former,omitempty"`   // the id under which an earlier fork had cut it off; 0 if none had
-	Durables []string          `json:"durables,omitempty"` // with outlets; none if only retention has kept the message
-	Series   uint64            `json:"series,omitempty"`   // of its origin; 0 if it has none
+	Former   message.ID        `json:"former,omitempty"`    // the id under which an earlier fork had cut it off; 0 if none had
+	Alias    message.ID        `json:"alias,omitempty"`     // by its session; 0 if it has none
+	KeyAlias message.ID        `json:"key_alias,omitempty"` // by its publish key; the same
+	Durables []string          `json:"durables,omitempty"`  // with outlets; none if only retention has kept the message
+	Series   uint64            `json:"series,omitempty"`    // of its origin; 0 if it has none
 	Number   message.ID        `json:"number,omitempty"`
 	Keys     map[string]string `json:"keys,omitempty"` // its key in each keyed one of Durables
 	Deleted  bool              `json:"deleted,omitempty"`
@@ -55,8 +58,44 @@ func (v Store) Lacks(l LostMessage) (durables []string, ok bool) {
 // has reports whether the store has a lost message again, or has had it under its former id. A cluster that began from a
 // file of the old site has that id in its own history.
 func (v Store) has(l LostMessage) bool {
-	return v.s.hasAgain(l.ID, l.Series, l.Number) ||
-		l.Former != 0 && (v.s.hasAgain(l.Former, 0, 0) || v.ForkedSince(l.Former) && !v.Lost(l.Former))
+	x := v.s.extensions()
+	return x.hasRecovered(l) || v.s.hasAgain(l.ID, l.Series, l.Number) ||
+		l.Former != 0 && (x.recovered.ids.Contains(l.Former) || v.ForkedSince(l.Former) && !v.Lost(l.Former))
+}
+
+// hasRecovered reports whether the store has recovered a message, or has got it from its publisher again.
+func (x *storeExtensions) hasRecovered(l LostMessage) bool {
+	return x.recovered.ids.Contains(l.ID) || x.hasAlias(l.Alias) || x.hasAlias(l.KeyAlias)
+}
+
+func (x *storeExtensions) hasAlias(a message.ID) bool {
+	return a != 0 && (x.recovered.ids.Contains(a) || x.recovered.ids.Contains(alias.Batch(a)))
+}
+
+// noteAliases records that s has messages or batches again.
+func (m *Machine) noteAliases(s *storeState, aliases ...uint64) {
+	for _, a := range aliases {
+		if s != nil && m.level >= LevelRecover && Recoverable(a) {
+			m.timed(s)
+			s.ext.recovered.add(message.ID(a), message.ID(a))
+		}
+	}
+}
+
+// keyedRepeats is for how many ids after a fork a store takes each publish key for a repeat of a lost publish.
+const keyedRepeats = 10_000
+
+// noteKey records the aliases of a transaction with a publish key, which s keeps. The key itself expires before most recoveries.
+func (m *Machine) noteKey(s *storeState, t *transaction) {
+	forks := s.history.forks
+	for i, p := range t.Posts {
+		if len(forks) == 0 || s.counter > keyedRepeats || p.Store != s.id {
+			continue
+		}
+		if b, err := message.OpenBatch(t.batches[i]); err == nil {
+			m.noteAliases(s, uint64(alias.OfKey(forks[len(forks)-1].Last.Epoch(), t.Key.Digest, b.Sum())))
+		}
+	}
 }
 
 // Unsure reports whether Lacks leaves a value out only because its table has forgotten deletions.
@@ -178,6 +217,9 @@ func (s *storeState) mayRecover(c *statepb.Recovery, n int) Result {
 	if !ascending(c.Ids, n) || c.Series != 0 && !ascending(c.Numbers, n) {
 		return invalid(fmt.Sprintf("a recovery of %d messages needs their ids and origins, ascending", n))
 	}
+	if slices.ContainsFunc(c.Aliases, func(a uint64) bool { return s.extensions().hasAlias(message.ID(a)) }) {
+		return Result{Code: Conflict, Detail: fmt.Sprintf("store %q has one of the messages again", s.spec.name)}
+	}
 	for i, id := range c.Ids {
 		var number uint64
 		if c.Series != 0 {
@@ -209,6 +251,7 @@ func ascending(ids []uint64, n int) bool {
 // in order. So they get a new origin if later messages of theirs have been here.
 func (m *Machine) noteRecovery(s *storeState, c *statepb.Recovery) (o Origin) {
 	m.timed(s)
+	m.noteAliases(s, c.Aliases...)
 	last := s.last()
 	for _, r := range runsOf(c.Ids) {
 		s.ext.recovered.add(r.First, r.Last)

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/perdure/perdure/durable"
+	"github.com/perdure/perdure/internal/alias"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/store/statefile"
 )
@@ -17,6 +18,13 @@ type Remains struct {
 	level    Level
 	durables []*remainingDurable
 	pages    storeExtensions
+	sent     map[message.ID]sentBatch // what sessions remember of batches that are cut off, by their first ids
+	keys     map[message.ID]digest    // the publish keys of such batches
+}
+
+type sentBatch struct {
+	alias message.ID
+	sum   uint64 // that of a transaction differs, and its batch may be in another store
 }
 
 type remainingDurable struct {
@@ -41,7 +49,7 @@ func ReadRemains(in io.Reader, cut map[string]func(message.ID) bool) (map[string
 	return all, file.Each(func(r statefile.Record) (err error) {
 		switch r := r.(type) {
 		case *statefile.Store:
-			s := &Remains{cut: cut[r.Name], level: Level(file.Manifest().Level)}
+			s := &Remains{cut: cut[r.Name], level: Level(file.Manifest().Level), sent: map[message.ID]sentBatch{}, keys: map[message.ID]digest{}}
 			if stores = append(stores, s); s.cut != nil {
 				all[r.Name] = s
 			}
@@ -54,15 +62,38 @@ func ReadRemains(in io.Reader, cut map[string]func(message.ID) bool) (map[string
 			for _, run := range r.Runs {
 				durables[r.Durable].pending.AddRange(run.First, run.N)
 			}
+		case *statefile.Session:
+			stores[r.Store].loadSession(r)
 		case *statefile.Page:
 			if r.Durable {
 				return durables[r.Owner].loadKeys(r)
+			}
+			if r.Kind == pagePublishKeys {
+				stores[r.Owner].loadPublishKeys(r)
 			}
 			if slices.Contains([]byte{pageBranches, pageInlets, pageOrigins, pageRecovered, pageFormer}, r.Kind) {
 				return extensionOf(stores[r.Owner].pages.each, r.Kind).LoadPage(r.Number, r.Value)
 			}
 		}
 		return err
+	})
+}
+
+func (r *Remains) loadSession(x *statefile.Session) {
+	for i, o := range x.Outcomes {
+		if r.cut != nil && r.cut(o.First) {
+			r.sent[o.First] = sentBatch{alias.OfSequence(o.First.Epoch(), x.ID, x.Last-uint64(len(x.Outcomes)-1-i)), o.Sum}
+		}
+	}
+}
+
+func (r *Remains) loadPublishKeys(p *statefile.Page) {
+	(&publishKeyPage{data: p.Value}).each(func(k keyRecord, _ uint64) {
+		for _, first := range k.posts.IDs() {
+			if r.cut != nil && r.cut(first) {
+				r.keys[first] = k.digest
+			}
+		}
 	})
 }
 
@@ -95,6 +126,13 @@ func (r *Remains) Message(b message.Batch, i int, id message.ID) (l LostMessage,
 	l.ID = id
 	if s, _ := r.pages.former.at(id); uint64(id) <= s.series {
 		l.Former = s.numberOf(id)
+	}
+	first := id - message.ID(i)
+	if sent, ok := r.sent[first]; ok && sent.sum == b.Sum() {
+		l.Alias = sent.alias + 1 + message.ID(i)
+	}
+	if key, ok := r.keys[first]; ok {
+		l.KeyAlias = alias.OfKey(id.Epoch(), key[:], b.Sum())
 	}
 	backlog := false
 	for _, d := range r.durables {
@@ -138,8 +176,8 @@ func (r *Remains) Retains(id message.ID) bool {
 	return slices.ContainsFunc(r.durables, func(d *remainingDurable) bool { return d.name == statefile.RetainedName && d.pending.Contains(id) })
 }
 
-// Recovered reports whether the store had recovered the message with an earlier id.
-func (r *Remains) Recovered(id message.ID) bool { return r.pages.recovered.ids.Contains(id) }
+// Recovered reports whether the store had got a message of an earlier state again.
+func (r *Remains) Recovered(l LostMessage) bool { return r.pages.hasRecovered(l) }
 
 // Crossed reports whether a destination with these positions has had a message.
 func (r *Remains) Crossed(id message.ID, have Positions) bool {

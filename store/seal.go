@@ -121,6 +121,7 @@ func (m *Machine) sealedFor(c []byte) (found *storeState) {
 			is(m.store(x.store)) // the session moves with its store
 		}
 		named(t.Key)
+		named(t.Resent)
 		eachOf(t.Posts, named)
 		eachOf(t.Settles, named)
 		eachOf(t.Conditions, named)

@@ -172,6 +172,7 @@ func (m *Machine) carryOut(t *transaction, index uint64, offset uint32) (Result,
 		}
 		r.Posts, before = r.Posts.with(a.result.First), before+int(a.result.Count)
 	}
+	m.noteAliases(m.store(t.Resent.GetStore()), t.Resent.GetAliases()...)
 	for _, c := range t.Removes {
 		had, err := m.removeKeys(c)
 		if err != nil {

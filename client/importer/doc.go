@@ -22,7 +22,7 @@
 //
 // Lines of "perdure site lost" return to their own store through
 // [client.Admin.RecoverMessages]. That store takes each of them once, also without a session.
-// Confirmed batches that a promotion has lost return in the same way. If the store refuses that,
+// Batches that a promotion has lost return in the same way. If the store refuses that,
 // or a load has replaced it, Run returns [client.ErrSessionUnknown] and names their lines and ids.
 //
 // The first line that is not a message ends the import. None of the messages that would

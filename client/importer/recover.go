@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/alias"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/message"
 )
@@ -23,24 +24,32 @@ func (b *batcher) lostOf(m *message.Message) (*client.LostMessage, error) {
 	}
 	return &client.LostMessage{
 		Store: r.Store, Promotion: r.Lost.Promotion, ID: r.ID, Durables: r.Durables, Links: r.Lost.Links,
-		Series: r.Lost.Series, Number: r.Lost.Number, Deleted: r.Lost.Deleted, Message: m,
+		Series: r.Lost.Series, Number: r.Lost.Number, Alias: r.Lost.Alias, Deleted: r.Lost.Deleted, Message: m,
 	}, nil
 }
 
-// findLost sets s.lost if a fork has cut off confirmed batches, and the store can recover them by their ids. The old site has the same
-// ids, so the store takes each line once, from the import or from perdure cluster recover.
+// findLost sets s.lost if a fork has cut off batches, and the store can recover them. The old site knows them by the same ids or
+// aliases. So the store takes each line once, from the import or from perdure cluster recover.
 func (s *session) findLost(ctx context.Context, c *client.Client, to *Target, h client.History) error {
-	found := map[uint64]message.ID{}
+	cutOff := func(batch uint64, id message.ID) bool {
+		sent, _ := s.mark(batch)
+		lost, kept := h.Lost(0, id)
+		return lost && (sent.Lineage == h.Lineage || kept == 0)
+	}
+	found, through := map[uint64]sessionLine{}, s.confirmed
 	for _, r := range s.receipts {
-		if r.Confirmed <= s.stored || r.LastID == 0 {
-			continue
-		}
-		sent, _ := s.mark(r.Confirmed)
-		if lost, kept := h.Lost(0, message.ID(r.LastID)); lost && (sent.Lineage == h.Lineage || kept == 0) {
-			found[r.Confirmed] = message.ID(r.LastID + 1 - uint64(sent.Messages))
+		if r.Confirmed > s.stored && (r.Alias != 0 || r.LastID != 0 && cutOff(r.Confirmed, message.ID(r.LastID))) {
+			found[r.Confirmed] = r
 		}
 	}
-	if len(found) == 0 || s.stored+uint64(len(found)) != s.confirmed {
+	epoch := uint16(s.head.Epoch)
+	for n := max(s.stored, s.confirmed) + 1; n <= s.last().Sent; n++ { // these were in flight
+		if sent, _ := s.mark(n); sent.Sum == "" || !cutOff(n, message.MakeID(epoch, message.MaxCounter)) {
+			break
+		}
+		found[n], through = sessionLine{Confirmed: n, Alias: uint64(alias.OfSequence(epoch, s.head.Session, n-s.head.Before))}, n
+	}
+	if len(found) == 0 || s.stored+uint64(len(found)) != through {
 		return nil
 	}
 	var refused *client.Error
@@ -53,10 +62,23 @@ func (s *session) findLost(ctx context.Context, c *client.Client, to *Target, h 
 	return nil // the realm may lack the level, or the user the permission
 }
 
-// ownLost describes the messages of b as lost ones, whose ids began with first.
-func (b *batch) ownLost(store string, first message.ID) *batch {
+// passLost lets the file count the lost batches as stored, and keep their names.
+func (s *session) passLost() {
+	for n := max(s.stored, s.confirmed) + 1; s.lost[n].Alias != 0; n++ {
+		s.receipts, s.confirmed = append(s.receipts, s.lost[n]), n
+	}
+	s.stored = s.confirmed
+}
+
+// asLost describes the messages of b as lost ones, with the ids or the alias of a receipt.
+func (b *batch) asLost(store string, r sessionLine) *batch {
 	for i, m := range b.messages {
-		b.lost = append(b.lost, &client.LostMessage{Store: store, ID: first + message.ID(i), OfPublisher: true, Message: m})
+		l := &client.LostMessage{Store: store, ID: message.ID(r.LastID + 1 - uint64(len(b.messages)-i)), OfPublisher: true, Message: m}
+		if r.Alias != 0 {
+			l.Alias = r.Alias + 1 + uint64(i)
+			l.ID = message.ID(l.Alias)
+		}
+		b.lost = append(b.lost, l)
 	}
 	return b
 }

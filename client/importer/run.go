@@ -93,7 +93,8 @@ func (i *Import) openPublisher(ctx context.Context, c *client.Client, to *Target
 	}
 	if s.lost != nil {
 		// The lost batches return outside a session. The next one begins behind them, so its first batch proves that they are stored.
-		if head.Before, s.stored = s.confirmed, s.confirmed; now.Last > 0 {
+		s.passLost()
+		if head.Before = s.stored; now.Last > 0 {
 			_ = p.Close(ctx)
 			if p, err = c.Publisher(ctx, to.Endpoint, client.WithSession(client.Session{})); err != nil {
 				return nil, head, err
@@ -149,8 +150,8 @@ func (r *run) publish(ctx context.Context) error {
 				return err
 			}
 		}
-		if first, lost := r.session.lost[b.number]; lost {
-			return r.recover(publishing, b.ownLost(r.input.store, first), sent)
+		if receipt, lost := r.session.lost[b.number]; lost {
+			return r.recover(publishing, b.asLost(r.input.store, receipt), sent)
 		}
 		if b.number <= r.stored {
 			skipped, skippedLine = skipped+len(b.messages), b.last

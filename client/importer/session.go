@@ -56,22 +56,23 @@ type sessionLine struct {
 	Sum       string `json:"sha256,omitempty"`   // of the input up to the end of the batch
 	Confirmed uint64 `json:"confirmed,omitempty"`
 
-	// Release 0.3.0 and earlier ones write neither of these.
+	// Release 0.3.0 and earlier ones write none of these.
 	Lineage uint64 `json:"lineage,omitempty"` // of the store, when the batch was sent
 	LastID  uint64 `json:"last_id,omitempty"` // of the confirmed batch
+	Alias   uint64 `json:"alias,omitempty"`   // of a batch that was in flight at a fork, in place of LastID
 }
 
 // session is a session file and its content.
 type session struct {
 	name      string // "" if there is no file
 	head      sessionHead
-	marks     []sessionLine         // of batches that were sent, ascending
-	receipts  []sessionLine         // of batches that were confirmed
-	confirmed uint64                // the highest
-	stored    uint64                // the last batch that the store has; confirmed, until the store has answered
-	lost      map[uint64]message.ID // the first ids of the confirmed batches that return through a recovery, by number
-	file      *os.File              // to append to; nil until open
-	size      int64                 // of the complete lines
+	marks     []sessionLine          // of batches that were sent, ascending
+	receipts  []sessionLine          // of batches that were confirmed
+	confirmed uint64                 // the highest
+	stored    uint64                 // the last batch that the store has; confirmed, until the store has answered
+	lost      map[uint64]sessionLine // the receipts of the batches that return through a recovery, by number
+	file      *os.File               // to append to; nil until open
+	size      int64                  // of the complete lines
 }
 
 // readSession reads the session file of an earlier run. Without one it returns an empty
@@ -164,7 +165,7 @@ func (s *session) same(b *batch, input string) error {
 func (s *session) kept(h client.History, limit uint64) uint64 {
 	latest := message.MakeID(uint16(s.head.Epoch), message.MaxCounter) // stands for an id that the file lacks
 	for _, r := range slices.Backward(s.receipts) {
-		if r.Confirmed > limit {
+		if r.Confirmed > limit || r.Alias != 0 {
 			continue
 		}
 		sent, _ := s.mark(r.Confirmed)

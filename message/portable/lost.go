@@ -17,6 +17,7 @@ type Lost struct {
 	Links     []string `json:"links,omitempty"` // the destinations to which the message had not crossed
 	Series    uint64   `json:"series,string,omitempty"`
 	Number    uint64   `json:"number,string,omitempty"`
+	Alias     uint64   `json:"alias,string,omitempty"`
 	Deleted   bool     `json:"deleted,omitempty"` // the record is not a message, but the deletion of its key
 }
 

@@ -1,7 +1,11 @@
 package messaging
 
 import (
+	"context"
+
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	statepb "github.com/perdure/perdure/api/state/v1"
+	"github.com/perdure/perdure/internal/alias"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/store"
@@ -35,4 +39,26 @@ func (p *publishStream) cross(svc *service.Service, st store.Store, open *perdur
 	}
 	_, known := svc.Session(open.GetSession())
 	return crossing{lost: !known && open.GetSession() > fork.LastSession}
+}
+
+// resentBy names the unconfirmed batches that a publisher brings across a fork, or returns nil. It runs in a turn of the group.
+func resentBy(svc *service.Service, st store.Store, open *perdurepb.PublishOpen) *statepb.Resent {
+	epoch := uint16(open.GetEpoch())
+	if open.GetUnconfirmed() == 0 || epoch == st.Epoch() || svc.Level() < store.LevelRecover {
+		return nil
+	}
+	r := &statepb.Resent{Store: st.ID()}
+	for i := range uint64(min(open.GetUnconfirmed(), publishWindow)) {
+		r.Aliases = append(r.Aliases, uint64(alias.OfSequence(epoch, open.GetSession(), open.GetFirstUnconfirmed()+i)))
+	}
+	return r
+}
+
+// noteResent keeps a recovery from storing the first copies of those batches. It waits for the publisher's first batch: from
+// then on, the old site can confirm none of them. After a failure, a recovery may only store them twice.
+func (p *publishStream) noteResent(ctx context.Context) {
+	if _, err := p.target.Propose(ctx, store.AppendTransact(nil, 0, 0, 1, &statepb.Transact{Resent: p.resent})); err != nil {
+		p.messaging.Process.Logger.Warn("a recovery will not know the batches that a publisher sends again", "store", p.target.Store.Name, "err", err)
+	}
+	p.resent = nil
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"
@@ -48,6 +49,7 @@ type publishStream struct {
 	proposed   time.Duration          // when the latest batch was, since the process began; used by the receiver
 	durability perdurepb.Durability   // that the client's receipts name
 	leveled    bool                   // the cluster has the level of publish keys; used by the receiver
+	resent     *statepb.Resent        // until the first batch after a fork; used by the receiver
 	clock      clusterClock
 	trace      *publishTrace // nil while tracing is off
 
@@ -142,7 +144,7 @@ func (p *publishStream) open(ctx context.Context, open *perdurepb.PublishOpen) (
 		opened.ReusedId = uint64(st.FirstReused())
 		opened.Epoch = uint64(int64(t.Cluster.Epoch)+t.Store.Epochs)<<16 | uint64(epoch) // a session outlives a move
 		if opened.Crossed = !opened.Noconfirm && !opened.Nonpersistent && open.GetSession() != 0 && open.GetEpoch() != opened.Epoch; opened.Crossed {
-			crossed = p.cross(svc, st, open, opened)
+			crossed, p.resent = p.cross(svc, st, open, opened), resentBy(svc, st, open)
 		}
 	}); err != nil {
 		return nil, err
@@ -335,6 +337,9 @@ func (p *publishStream) propose(ctx context.Context, m *perdurepb.PublishFrame) 
 			return refused
 		}
 		return p.refuse(ctx, sequence, attempt, refused)
+	}
+	if p.resent != nil {
+		p.noteResent(ctx)
 	}
 	head := store.AppendPublishHeader(make([]byte, 0, store.PublishHeaderLen), p.target.Store.ID, p.session, attempt, sequence)
 	if hasControl(batch) {

@@ -130,7 +130,7 @@ func (x *selection) addBatch(ctx context.Context, b *statefile.Batch, positions 
 		l, acknowledged := x.remains.Message(batch, i, id)
 		l.Durables = slices.DeleteFunc(l.Durables, func(name string) bool { return statefile.IsOutlet(name) && x.hasCrossed(ctx, name, id) })
 		unwanted := len(l.Durables) == 0 && (!x.remains.Retains(id) || acknowledged && !x.request.GetRetained())
-		if unwanted || slices.ContainsFunc(x.later, func(r *store.Remains) bool { return r.Recovered(id) }) {
+		if unwanted || slices.ContainsFunc(x.later, func(r *store.Remains) bool { return r.Recovered(l) }) {
 			continue
 		}
 		if n := len(x.batches); n == 0 || x.batches[n-1].First != b.First {
@@ -245,7 +245,7 @@ func (x *selection) lacking(ctx context.Context) ([]store.LostMessage, error) {
 
 func lostProtos(list []store.LostMessage) (out []*perdurepb.Lost) {
 	for _, l := range list {
-		p := &perdurepb.Lost{Id: uint64(l.ID), Series: l.Series, Number: uint64(l.Number)}
+		p := &perdurepb.Lost{Id: uint64(l.ID), Series: l.Series, Number: uint64(l.Number), Alias: uint64(l.Alias)}
 		for _, name := range l.Durables {
 			if to, ok := strings.CutPrefix(name, statefile.OutletPrefix); ok {
 				p.Links = append(p.Links, to)

@@ -161,12 +161,12 @@ func (r *recovery) sort(st store.Store, from, to int) (posts []*recoveredPost, u
 	for i := from; i < to; i++ {
 		given := r.request.GetMessages()[i]
 		l := store.LostMessage{ID: message.ID(given.GetId()), Series: given.GetSeries(), Number: message.ID(given.GetNumber())}
-		l.Durables = slices.Clone(given.GetDurables())
+		l.Alias, l.Durables = message.ID(given.GetAlias()), slices.Clone(given.GetDurables())
 		for _, name := range given.GetLinks() {
 			l.Durables = append(l.Durables, statefile.OutletPrefix+name)
 		}
 		if r.request.GetOfPublisher() {
-			if !st.Lost(l.ID) { // the id may name another message, now or later
+			if l.ID != l.Alias && !st.Lost(l.ID) { // the id may name another message, now or later
 				unwanted, r.missing["a fork that has cut off their ids"] = append(unwanted, i), true
 				continue
 			}
@@ -189,6 +189,9 @@ func (r *recovery) sort(st store.Store, from, to int) (posts []*recoveredPost, u
 		}
 		if p.positions, p.Ids = append(p.positions, i), append(p.Ids, uint64(l.ID)); l.Series != 0 {
 			p.Numbers = append(p.Numbers, uint64(l.Number))
+		}
+		if l.Alias != 0 {
+			p.Aliases = append(p.Aliases, uint64(l.Alias))
 		}
 	}
 	return posts, unwanted

@@ -1634,20 +1634,22 @@ func (x *Transaction) GetChecksum() uint64 {
 }
 
 type PublishOpen struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Endpoint      string                 `protobuf:"bytes,1,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
-	StoreId       uint64                 `protobuf:"varint,2,opt,name=store_id,json=storeId,proto3" json:"store_id,omitempty"`                // 0: the endpoint's store
-	Session       uint64                 `protobuf:"varint,3,opt,name=session,proto3" json:"session,omitempty"`                               // 0: open a new one
-	Epoch         uint64                 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`                                   // of the session, when resumed
-	Name          string                 `protobuf:"bytes,5,opt,name=name,proto3" json:"name,omitempty"`                                      // of the client
-	Lineage       uint64                 `protobuf:"fixed64,6,opt,name=lineage,proto3" json:"lineage,omitempty"`                              // of the last PublishOpened: a store of this lineage is the same, whatever its id
-	CrossesForks  bool                   `protobuf:"varint,7,opt,name=crosses_forks,json=crossesForks,proto3" json:"crosses_forks,omitempty"` // with lineage: the session may continue after a fork; see PublishOpened.crossed
-	Process       uint64                 `protobuf:"varint,20,opt,name=process,proto3" json:"process,omitempty"`                              // random, of the client process
-	Confirm       bool                   `protobuf:"varint,40,opt,name=confirm,proto3" json:"confirm,omitempty"`                              // also if the endpoint confirms nothing: for transactions
-	Nonpersistent bool                   `protobuf:"varint,41,opt,name=nonpersistent,proto3" json:"nonpersistent,omitempty"`                  // the leader hands the messages to connected subscribers, and stores nothing
-	BySubject     bool                   `protobuf:"varint,42,opt,name=by_subject,json=bySubject,proto3" json:"by_subject,omitempty"`         // refuse a batch with WRONG_ENDPOINT unless the endpoint has the subject of each message
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Endpoint         string                 `protobuf:"bytes,1,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
+	StoreId          uint64                 `protobuf:"varint,2,opt,name=store_id,json=storeId,proto3" json:"store_id,omitempty"`                            // 0: the endpoint's store
+	Session          uint64                 `protobuf:"varint,3,opt,name=session,proto3" json:"session,omitempty"`                                           // 0: open a new one
+	Epoch            uint64                 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`                                               // of the session, when resumed
+	Name             string                 `protobuf:"bytes,5,opt,name=name,proto3" json:"name,omitempty"`                                                  // of the client
+	Lineage          uint64                 `protobuf:"fixed64,6,opt,name=lineage,proto3" json:"lineage,omitempty"`                                          // of the last PublishOpened: a store of this lineage is the same, whatever its id
+	CrossesForks     bool                   `protobuf:"varint,7,opt,name=crosses_forks,json=crossesForks,proto3" json:"crosses_forks,omitempty"`             // with lineage: the session may continue after a fork; see PublishOpened.crossed
+	FirstUnconfirmed uint64                 `protobuf:"varint,8,opt,name=first_unconfirmed,json=firstUnconfirmed,proto3" json:"first_unconfirmed,omitempty"` // the sequence of the first batch that was sent without an outcome
+	Unconfirmed      uint32                 `protobuf:"varint,9,opt,name=unconfirmed,proto3" json:"unconfirmed,omitempty"`                                   // so many batches go out again; after a fork, a recovery then leaves their first copies out
+	Process          uint64                 `protobuf:"varint,20,opt,name=process,proto3" json:"process,omitempty"`                                          // random, of the client process
+	Confirm          bool                   `protobuf:"varint,40,opt,name=confirm,proto3" json:"confirm,omitempty"`                                          // also if the endpoint confirms nothing: for transactions
+	Nonpersistent    bool                   `protobuf:"varint,41,opt,name=nonpersistent,proto3" json:"nonpersistent,omitempty"`                              // the leader hands the messages to connected subscribers, and stores nothing
+	BySubject        bool                   `protobuf:"varint,42,opt,name=by_subject,json=bySubject,proto3" json:"by_subject,omitempty"`                     // refuse a batch with WRONG_ENDPOINT unless the endpoint has the subject of each message
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *PublishOpen) Reset() {
@@ -1727,6 +1729,20 @@ func (x *PublishOpen) GetCrossesForks() bool {
 		return x.CrossesForks
 	}
 	return false
+}
+
+func (x *PublishOpen) GetFirstUnconfirmed() uint64 {
+	if x != nil {
+		return x.FirstUnconfirmed
+	}
+	return 0
+}
+
+func (x *PublishOpen) GetUnconfirmed() uint32 {
+	if x != nil {
+		return x.Unconfirmed
+	}
+	return 0
 }
 
 func (x *PublishOpen) GetProcess() uint64 {
@@ -10331,6 +10347,7 @@ type Lost struct {
 	Series        uint64                 `protobuf:"fixed64,4,opt,name=series,proto3" json:"series,omitempty"`   // with number, the name by which links know the message; 0: none
 	Number        uint64                 `protobuf:"varint,5,opt,name=number,proto3" json:"number,omitempty"`
 	DeletedKey    string                 `protobuf:"bytes,6,opt,name=deleted_key,json=deletedKey,proto3" json:"deleted_key,omitempty"`
+	Alias         uint64                 `protobuf:"fixed64,7,opt,name=alias,proto3" json:"alias,omitempty"` // the name by which its publisher knows the message; 0: none. It is also the id if that is not known
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10405,6 +10422,13 @@ func (x *Lost) GetDeletedKey() string {
 		return x.DeletedKey
 	}
 	return ""
+}
+
+func (x *Lost) GetAlias() uint64 {
+	if x != nil {
+		return x.Alias
+	}
+	return 0
 }
 
 type RecoverMessagesRequest struct {
@@ -17659,7 +17683,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	" \x01(\tR\adurable\x12\x10\n" +
 	"\x03key\x18\v \x01(\tR\x03key\x12\x18\n" +
 	"\alineage\x18\f \x01(\x06R\alineage\x12\x1a\n" +
-	"\brevision\x18\r \x01(\x04R\brevision\"\xc0\x02\n" +
+	"\brevision\x18\r \x01(\x04R\brevision\"\x8f\x03\n" +
 	"\vPublishOpen\x12\x1a\n" +
 	"\bendpoint\x18\x01 \x01(\tR\bendpoint\x12\x19\n" +
 	"\bstore_id\x18\x02 \x01(\x04R\astoreId\x12\x18\n" +
@@ -17667,7 +17691,9 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\x12\x12\n" +
 	"\x04name\x18\x05 \x01(\tR\x04name\x12\x18\n" +
 	"\alineage\x18\x06 \x01(\x06R\alineage\x12#\n" +
-	"\rcrosses_forks\x18\a \x01(\bR\fcrossesForks\x12\x18\n" +
+	"\rcrosses_forks\x18\a \x01(\bR\fcrossesForks\x12+\n" +
+	"\x11first_unconfirmed\x18\b \x01(\x04R\x10firstUnconfirmed\x12 \n" +
+	"\vunconfirmed\x18\t \x01(\rR\vunconfirmed\x12\x18\n" +
 	"\aprocess\x18\x14 \x01(\x04R\aprocess\x12\x18\n" +
 	"\aconfirm\x18( \x01(\bR\aconfirm\x12$\n" +
 	"\rnonpersistent\x18) \x01(\bR\rnonpersistent\x12\x1d\n" +
@@ -18413,7 +18439,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x04file\x18\x02 \x01(\tR\x04file\x12\x18\n" +
 	"\acluster\x18\x03 \x01(\tR\acluster\x12\x1c\n" +
 	"\tpromotion\x18\x04 \x01(\x04R\tpromotion\x12 \n" +
-	"\vrecoverable\x18\x05 \x01(\bR\vrecoverable\"\x99\x01\n" +
+	"\vrecoverable\x18\x05 \x01(\bR\vrecoverable\"\xaf\x01\n" +
 	"\x04Lost\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1a\n" +
 	"\bdurables\x18\x02 \x03(\tR\bdurables\x12\x14\n" +
@@ -18421,7 +18447,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x06series\x18\x04 \x01(\x06R\x06series\x12\x16\n" +
 	"\x06number\x18\x05 \x01(\x04R\x06number\x12\x1f\n" +
 	"\vdeleted_key\x18\x06 \x01(\tR\n" +
-	"deletedKey\"\xc5\x01\n" +
+	"deletedKey\x12\x14\n" +
+	"\x05alias\x18\a \x01(\x06R\x05alias\"\xc5\x01\n" +
 	"\x16RecoverMessagesRequest\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\tR\x05store\x12,\n" +
 	"\bmessages\x18\x02 \x03(\v2\x10.perdure.v1.LostR\bmessages\x12.\n" +

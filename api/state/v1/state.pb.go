@@ -1908,7 +1908,8 @@ type Transact struct {
 	Load          *uint64                `protobuf:"varint,4,opt,name=load,proto3,oneof" json:"load,omitempty"` // the last load when the ids of settles were checked: a later one gives them to other messages
 	Removes       []*RemoveKeys          `protobuf:"bytes,10,rep,name=removes,proto3" json:"removes,omitempty"`
 	Fences        []*Fence               `protobuf:"bytes,11,rep,name=fences,proto3" json:"fences,omitempty"`
-	Key           *PublishKey            `protobuf:"bytes,20,opt,name=key,proto3" json:"key,omitempty"` // needs level 1
+	Key           *PublishKey            `protobuf:"bytes,20,opt,name=key,proto3" json:"key,omitempty"`       // needs level 1
+	Resent        *Resent                `protobuf:"bytes,21,opt,name=resent,proto3" json:"resent,omitempty"` // has an effect from level 2 on
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1992,6 +1993,66 @@ func (x *Transact) GetKey() *PublishKey {
 	return nil
 }
 
+func (x *Transact) GetResent() *Resent {
+	if x != nil {
+		return x.Resent
+	}
+	return nil
+}
+
+// Resent says that a publisher sends batches again, which a fork may have cut off.
+type Resent struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Store         uint64                 `protobuf:"varint,1,opt,name=store,proto3" json:"store,omitempty"`
+	Aliases       []uint64               `protobuf:"fixed64,2,rep,packed,name=aliases,proto3" json:"aliases,omitempty"` // of the batches; see internal/alias
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Resent) Reset() {
+	*x = Resent{}
+	mi := &file_api_state_v1_state_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Resent) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Resent) ProtoMessage() {}
+
+func (x *Resent) ProtoReflect() protoreflect.Message {
+	mi := &file_api_state_v1_state_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Resent.ProtoReflect.Descriptor instead.
+func (*Resent) Descriptor() ([]byte, []int) {
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *Resent) GetStore() uint64 {
+	if x != nil {
+		return x.Store
+	}
+	return 0
+}
+
+func (x *Resent) GetAliases() []uint64 {
+	if x != nil {
+		return x.Aliases
+	}
+	return nil
+}
+
 // PublishKey makes a store remember a transaction, and answer a repeat as it answered the first.
 type PublishKey struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2005,7 +2066,7 @@ type PublishKey struct {
 
 func (x *PublishKey) Reset() {
 	*x = PublishKey{}
-	mi := &file_api_state_v1_state_proto_msgTypes[30]
+	mi := &file_api_state_v1_state_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2017,7 +2078,7 @@ func (x *PublishKey) String() string {
 func (*PublishKey) ProtoMessage() {}
 
 func (x *PublishKey) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[30]
+	mi := &file_api_state_v1_state_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2030,7 +2091,7 @@ func (x *PublishKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishKey.ProtoReflect.Descriptor instead.
 func (*PublishKey) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{30}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *PublishKey) GetStore() uint64 {
@@ -2074,7 +2135,7 @@ type Post struct {
 
 func (x *Post) Reset() {
 	*x = Post{}
-	mi := &file_api_state_v1_state_proto_msgTypes[31]
+	mi := &file_api_state_v1_state_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2086,7 +2147,7 @@ func (x *Post) String() string {
 func (*Post) ProtoMessage() {}
 
 func (x *Post) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[31]
+	mi := &file_api_state_v1_state_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2099,7 +2160,7 @@ func (x *Post) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Post.ProtoReflect.Descriptor instead.
 func (*Post) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{31}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Post) GetStore() uint64 {
@@ -2133,17 +2194,18 @@ func (x *Post) GetRecovery() *Recovery {
 // Recovery says that a fork has cut the messages of a batch off; see store/recover.go.
 type Recovery struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Ids           []uint64               `protobuf:"varint,1,rep,packed,name=ids,proto3" json:"ids,omitempty"`         // that the messages had, ascending
-	Durables      []string               `protobuf:"bytes,2,rep,name=durables,proto3" json:"durables,omitempty"`       // only these durables and outlets get them, and retention
-	Series        uint64                 `protobuf:"fixed64,3,opt,name=series,proto3" json:"series,omitempty"`         // of their origin; 0: none
-	Numbers       []uint64               `protobuf:"varint,4,rep,packed,name=numbers,proto3" json:"numbers,omitempty"` // of their origin, ascending
+	Ids           []uint64               `protobuf:"varint,1,rep,packed,name=ids,proto3" json:"ids,omitempty"`          // that the messages had, ascending
+	Durables      []string               `protobuf:"bytes,2,rep,name=durables,proto3" json:"durables,omitempty"`        // only these durables and outlets get them, and retention
+	Series        uint64                 `protobuf:"fixed64,3,opt,name=series,proto3" json:"series,omitempty"`          // of their origin; 0: none
+	Numbers       []uint64               `protobuf:"varint,4,rep,packed,name=numbers,proto3" json:"numbers,omitempty"`  // of their origin, ascending
+	Aliases       []uint64               `protobuf:"fixed64,5,rep,packed,name=aliases,proto3" json:"aliases,omitempty"` // of those that have one; see internal/alias
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Recovery) Reset() {
 	*x = Recovery{}
-	mi := &file_api_state_v1_state_proto_msgTypes[32]
+	mi := &file_api_state_v1_state_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2155,7 +2217,7 @@ func (x *Recovery) String() string {
 func (*Recovery) ProtoMessage() {}
 
 func (x *Recovery) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[32]
+	mi := &file_api_state_v1_state_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2168,7 +2230,7 @@ func (x *Recovery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recovery.ProtoReflect.Descriptor instead.
 func (*Recovery) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{32}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Recovery) GetIds() []uint64 {
@@ -2199,6 +2261,13 @@ func (x *Recovery) GetNumbers() []uint64 {
 	return nil
 }
 
+func (x *Recovery) GetAliases() []uint64 {
+	if x != nil {
+		return x.Aliases
+	}
+	return nil
+}
+
 // SettleIn removes messages from a durable.
 type SettleIn struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2213,7 +2282,7 @@ type SettleIn struct {
 
 func (x *SettleIn) Reset() {
 	*x = SettleIn{}
-	mi := &file_api_state_v1_state_proto_msgTypes[33]
+	mi := &file_api_state_v1_state_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2225,7 +2294,7 @@ func (x *SettleIn) String() string {
 func (*SettleIn) ProtoMessage() {}
 
 func (x *SettleIn) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[33]
+	mi := &file_api_state_v1_state_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2238,7 +2307,7 @@ func (x *SettleIn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleIn.ProtoReflect.Descriptor instead.
 func (*SettleIn) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{33}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SettleIn) GetDurable() uint64 {
@@ -2289,7 +2358,7 @@ type NoLocal struct {
 
 func (x *NoLocal) Reset() {
 	*x = NoLocal{}
-	mi := &file_api_state_v1_state_proto_msgTypes[34]
+	mi := &file_api_state_v1_state_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2301,7 +2370,7 @@ func (x *NoLocal) String() string {
 func (*NoLocal) ProtoMessage() {}
 
 func (x *NoLocal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[34]
+	mi := &file_api_state_v1_state_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2314,7 +2383,7 @@ func (x *NoLocal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoLocal.ProtoReflect.Descriptor instead.
 func (*NoLocal) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{34}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *NoLocal) GetDurable() uint64 {
@@ -2352,7 +2421,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_api_state_v1_state_proto_msgTypes[35]
+	mi := &file_api_state_v1_state_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2364,7 +2433,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[35]
+	mi := &file_api_state_v1_state_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2377,7 +2446,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{35}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Condition) GetStore() uint64 {
@@ -2427,7 +2496,7 @@ type RemoveKeys struct {
 
 func (x *RemoveKeys) Reset() {
 	*x = RemoveKeys{}
-	mi := &file_api_state_v1_state_proto_msgTypes[36]
+	mi := &file_api_state_v1_state_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2439,7 +2508,7 @@ func (x *RemoveKeys) String() string {
 func (*RemoveKeys) ProtoMessage() {}
 
 func (x *RemoveKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[36]
+	mi := &file_api_state_v1_state_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2452,7 +2521,7 @@ func (x *RemoveKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveKeys.ProtoReflect.Descriptor instead.
 func (*RemoveKeys) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{36}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *RemoveKeys) GetDurable() uint64 {
@@ -2488,7 +2557,7 @@ type Rewind struct {
 
 func (x *Rewind) Reset() {
 	*x = Rewind{}
-	mi := &file_api_state_v1_state_proto_msgTypes[37]
+	mi := &file_api_state_v1_state_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2500,7 +2569,7 @@ func (x *Rewind) String() string {
 func (*Rewind) ProtoMessage() {}
 
 func (x *Rewind) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[37]
+	mi := &file_api_state_v1_state_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2513,7 +2582,7 @@ func (x *Rewind) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rewind.ProtoReflect.Descriptor instead.
 func (*Rewind) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{37}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Rewind) GetDurable() uint64 {
@@ -2541,7 +2610,7 @@ type Start struct {
 
 func (x *Start) Reset() {
 	*x = Start{}
-	mi := &file_api_state_v1_state_proto_msgTypes[38]
+	mi := &file_api_state_v1_state_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2553,7 +2622,7 @@ func (x *Start) String() string {
 func (*Start) ProtoMessage() {}
 
 func (x *Start) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[38]
+	mi := &file_api_state_v1_state_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2566,7 +2635,7 @@ func (x *Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Start.ProtoReflect.Descriptor instead.
 func (*Start) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{38}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Start) GetId() uint64 {
@@ -2594,7 +2663,7 @@ type CreateDurableFrom struct {
 
 func (x *CreateDurableFrom) Reset() {
 	*x = CreateDurableFrom{}
-	mi := &file_api_state_v1_state_proto_msgTypes[39]
+	mi := &file_api_state_v1_state_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2606,7 +2675,7 @@ func (x *CreateDurableFrom) String() string {
 func (*CreateDurableFrom) ProtoMessage() {}
 
 func (x *CreateDurableFrom) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[39]
+	mi := &file_api_state_v1_state_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2619,7 +2688,7 @@ func (x *CreateDurableFrom) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateDurableFrom.ProtoReflect.Descriptor instead.
 func (*CreateDurableFrom) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{39}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *CreateDurableFrom) GetCreate() *CreateDurable {
@@ -2651,7 +2720,7 @@ type Backfill struct {
 
 func (x *Backfill) Reset() {
 	*x = Backfill{}
-	mi := &file_api_state_v1_state_proto_msgTypes[40]
+	mi := &file_api_state_v1_state_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2663,7 +2732,7 @@ func (x *Backfill) String() string {
 func (*Backfill) ProtoMessage() {}
 
 func (x *Backfill) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[40]
+	mi := &file_api_state_v1_state_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2676,7 +2745,7 @@ func (x *Backfill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backfill.ProtoReflect.Descriptor instead.
 func (*Backfill) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{40}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Backfill) GetDurable() uint64 {
@@ -2736,7 +2805,7 @@ type Join struct {
 
 func (x *Join) Reset() {
 	*x = Join{}
-	mi := &file_api_state_v1_state_proto_msgTypes[41]
+	mi := &file_api_state_v1_state_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2748,7 +2817,7 @@ func (x *Join) String() string {
 func (*Join) ProtoMessage() {}
 
 func (x *Join) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[41]
+	mi := &file_api_state_v1_state_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2761,7 +2830,7 @@ func (x *Join) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Join.ProtoReflect.Descriptor instead.
 func (*Join) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{41}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Join) GetLock() bool {
@@ -2868,7 +2937,7 @@ type Leave struct {
 
 func (x *Leave) Reset() {
 	*x = Leave{}
-	mi := &file_api_state_v1_state_proto_msgTypes[42]
+	mi := &file_api_state_v1_state_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2880,7 +2949,7 @@ func (x *Leave) String() string {
 func (*Leave) ProtoMessage() {}
 
 func (x *Leave) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[42]
+	mi := &file_api_state_v1_state_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2893,7 +2962,7 @@ func (x *Leave) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leave.ProtoReflect.Descriptor instead.
 func (*Leave) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{42}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Leave) GetLock() bool {
@@ -2936,7 +3005,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_api_state_v1_state_proto_msgTypes[43]
+	mi := &file_api_state_v1_state_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2948,7 +3017,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[43]
+	mi := &file_api_state_v1_state_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2961,7 +3030,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{43}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Fence) GetLock() bool {
@@ -2997,7 +3066,7 @@ type Assign struct {
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_api_state_v1_state_proto_msgTypes[44]
+	mi := &file_api_state_v1_state_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3009,7 +3078,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[44]
+	mi := &file_api_state_v1_state_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3022,7 +3091,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{44}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Assign) GetDurable() uint64 {
@@ -3060,7 +3129,7 @@ type Seal struct {
 
 func (x *Seal) Reset() {
 	*x = Seal{}
-	mi := &file_api_state_v1_state_proto_msgTypes[45]
+	mi := &file_api_state_v1_state_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3072,7 +3141,7 @@ func (x *Seal) String() string {
 func (*Seal) ProtoMessage() {}
 
 func (x *Seal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[45]
+	mi := &file_api_state_v1_state_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3085,7 +3154,7 @@ func (x *Seal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Seal.ProtoReflect.Descriptor instead.
 func (*Seal) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{45}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Seal) GetStore() uint64 {
@@ -3136,7 +3205,7 @@ type Fork struct {
 
 func (x *Fork) Reset() {
 	*x = Fork{}
-	mi := &file_api_state_v1_state_proto_msgTypes[46]
+	mi := &file_api_state_v1_state_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3148,7 +3217,7 @@ func (x *Fork) String() string {
 func (*Fork) ProtoMessage() {}
 
 func (x *Fork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[46]
+	mi := &file_api_state_v1_state_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3161,7 +3230,7 @@ func (x *Fork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fork.ProtoReflect.Descriptor instead.
 func (*Fork) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{46}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Fork) GetDefinition() []byte {
@@ -3205,7 +3274,7 @@ type ForkInPlace struct {
 
 func (x *ForkInPlace) Reset() {
 	*x = ForkInPlace{}
-	mi := &file_api_state_v1_state_proto_msgTypes[47]
+	mi := &file_api_state_v1_state_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3217,7 +3286,7 @@ func (x *ForkInPlace) String() string {
 func (*ForkInPlace) ProtoMessage() {}
 
 func (x *ForkInPlace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[47]
+	mi := &file_api_state_v1_state_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3230,7 +3299,7 @@ func (x *ForkInPlace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkInPlace.ProtoReflect.Descriptor instead.
 func (*ForkInPlace) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{47}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ForkInPlace) GetRealm() []byte {
@@ -3272,7 +3341,7 @@ type EpochFloor struct {
 
 func (x *EpochFloor) Reset() {
 	*x = EpochFloor{}
-	mi := &file_api_state_v1_state_proto_msgTypes[48]
+	mi := &file_api_state_v1_state_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3284,7 +3353,7 @@ func (x *EpochFloor) String() string {
 func (*EpochFloor) ProtoMessage() {}
 
 func (x *EpochFloor) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[48]
+	mi := &file_api_state_v1_state_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3297,7 +3366,7 @@ func (x *EpochFloor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EpochFloor.ProtoReflect.Descriptor instead.
 func (*EpochFloor) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{48}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *EpochFloor) GetStore() uint64 {
@@ -3328,7 +3397,7 @@ type Link struct {
 
 func (x *Link) Reset() {
 	*x = Link{}
-	mi := &file_api_state_v1_state_proto_msgTypes[49]
+	mi := &file_api_state_v1_state_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3340,7 +3409,7 @@ func (x *Link) String() string {
 func (*Link) ProtoMessage() {}
 
 func (x *Link) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[49]
+	mi := &file_api_state_v1_state_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3353,7 +3422,7 @@ func (x *Link) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Link.ProtoReflect.Descriptor instead.
 func (*Link) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{49}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Link) GetName() string {
@@ -3405,7 +3474,7 @@ type SettleLink struct {
 
 func (x *SettleLink) Reset() {
 	*x = SettleLink{}
-	mi := &file_api_state_v1_state_proto_msgTypes[50]
+	mi := &file_api_state_v1_state_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3417,7 +3486,7 @@ func (x *SettleLink) String() string {
 func (*SettleLink) ProtoMessage() {}
 
 func (x *SettleLink) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[50]
+	mi := &file_api_state_v1_state_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3430,7 +3499,7 @@ func (x *SettleLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleLink.ProtoReflect.Descriptor instead.
 func (*SettleLink) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{50}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SettleLink) GetDurable() uint64 {
@@ -3614,7 +3683,7 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\x04last\x18\x03 \x01(\x04R\x04last\"9\n" +
 	"\x05Pause\x12\x18\n" +
 	"\adurable\x18\x01 \x01(\x04R\adurable\x12\x16\n" +
-	"\x06paused\x18\x02 \x01(\bR\x06paused\"\xe6\x02\n" +
+	"\x06paused\x18\x02 \x01(\bR\x06paused\"\x98\x03\n" +
 	"\bTransact\x12,\n" +
 	"\x05posts\x18\x01 \x03(\v2\x16.perdure.state.v1.PostR\x05posts\x124\n" +
 	"\asettles\x18\x02 \x03(\v2\x1a.perdure.state.v1.SettleInR\asettles\x12;\n" +
@@ -3625,8 +3694,12 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\aremoves\x18\n" +
 	" \x03(\v2\x1c.perdure.state.v1.RemoveKeysR\aremoves\x12/\n" +
 	"\x06fences\x18\v \x03(\v2\x17.perdure.state.v1.FenceR\x06fences\x12.\n" +
-	"\x03key\x18\x14 \x01(\v2\x1c.perdure.state.v1.PublishKeyR\x03keyB\a\n" +
-	"\x05_load\"w\n" +
+	"\x03key\x18\x14 \x01(\v2\x1c.perdure.state.v1.PublishKeyR\x03key\x120\n" +
+	"\x06resent\x18\x15 \x01(\v2\x18.perdure.state.v1.ResentR\x06resentB\a\n" +
+	"\x05_load\"8\n" +
+	"\x06Resent\x12\x14\n" +
+	"\x05store\x18\x01 \x01(\x04R\x05store\x12\x18\n" +
+	"\aaliases\x18\x02 \x03(\x06R\aaliases\"w\n" +
 	"\n" +
 	"PublishKey\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\x04R\x05store\x12\x16\n" +
@@ -3638,12 +3711,13 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\x05store\x18\x01 \x01(\x04R\x05store\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\rR\x05bytes\x12\x18\n" +
 	"\adurable\x18\x03 \x01(\x04R\adurable\x126\n" +
-	"\brecovery\x18\x04 \x01(\v2\x1a.perdure.state.v1.RecoveryR\brecovery\"j\n" +
+	"\brecovery\x18\x04 \x01(\v2\x1a.perdure.state.v1.RecoveryR\brecovery\"\x84\x01\n" +
 	"\bRecovery\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\x04R\x03ids\x12\x1a\n" +
 	"\bdurables\x18\x02 \x03(\tR\bdurables\x12\x16\n" +
 	"\x06series\x18\x03 \x01(\x06R\x06series\x12\x18\n" +
-	"\anumbers\x18\x04 \x03(\x04R\anumbers\"\x91\x01\n" +
+	"\anumbers\x18\x04 \x03(\x04R\anumbers\x12\x18\n" +
+	"\aaliases\x18\x05 \x03(\x06R\aaliases\"\x91\x01\n" +
 	"\bSettleIn\x12\x18\n" +
 	"\adurable\x18\x01 \x01(\x04R\adurable\x12\x16\n" +
 	"\x06ranges\x18\x02 \x03(\x04R\x06ranges\x12\x10\n" +
@@ -3760,7 +3834,7 @@ func file_api_state_v1_state_proto_rawDescGZIP() []byte {
 	return file_api_state_v1_state_proto_rawDescData
 }
 
-var file_api_state_v1_state_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
+var file_api_state_v1_state_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
 var file_api_state_v1_state_proto_goTypes = []any{
 	(*OpenSession)(nil),       // 0: perdure.state.v1.OpenSession
 	(*CloseSession)(nil),      // 1: perdure.state.v1.CloseSession
@@ -3792,27 +3866,28 @@ var file_api_state_v1_state_proto_goTypes = []any{
 	(*Purge)(nil),             // 27: perdure.state.v1.Purge
 	(*Pause)(nil),             // 28: perdure.state.v1.Pause
 	(*Transact)(nil),          // 29: perdure.state.v1.Transact
-	(*PublishKey)(nil),        // 30: perdure.state.v1.PublishKey
-	(*Post)(nil),              // 31: perdure.state.v1.Post
-	(*Recovery)(nil),          // 32: perdure.state.v1.Recovery
-	(*SettleIn)(nil),          // 33: perdure.state.v1.SettleIn
-	(*NoLocal)(nil),           // 34: perdure.state.v1.NoLocal
-	(*Condition)(nil),         // 35: perdure.state.v1.Condition
-	(*RemoveKeys)(nil),        // 36: perdure.state.v1.RemoveKeys
-	(*Rewind)(nil),            // 37: perdure.state.v1.Rewind
-	(*Start)(nil),             // 38: perdure.state.v1.Start
-	(*CreateDurableFrom)(nil), // 39: perdure.state.v1.CreateDurableFrom
-	(*Backfill)(nil),          // 40: perdure.state.v1.Backfill
-	(*Join)(nil),              // 41: perdure.state.v1.Join
-	(*Leave)(nil),             // 42: perdure.state.v1.Leave
-	(*Fence)(nil),             // 43: perdure.state.v1.Fence
-	(*Assign)(nil),            // 44: perdure.state.v1.Assign
-	(*Seal)(nil),              // 45: perdure.state.v1.Seal
-	(*Fork)(nil),              // 46: perdure.state.v1.Fork
-	(*ForkInPlace)(nil),       // 47: perdure.state.v1.ForkInPlace
-	(*EpochFloor)(nil),        // 48: perdure.state.v1.EpochFloor
-	(*Link)(nil),              // 49: perdure.state.v1.Link
-	(*SettleLink)(nil),        // 50: perdure.state.v1.SettleLink
+	(*Resent)(nil),            // 30: perdure.state.v1.Resent
+	(*PublishKey)(nil),        // 31: perdure.state.v1.PublishKey
+	(*Post)(nil),              // 32: perdure.state.v1.Post
+	(*Recovery)(nil),          // 33: perdure.state.v1.Recovery
+	(*SettleIn)(nil),          // 34: perdure.state.v1.SettleIn
+	(*NoLocal)(nil),           // 35: perdure.state.v1.NoLocal
+	(*Condition)(nil),         // 36: perdure.state.v1.Condition
+	(*RemoveKeys)(nil),        // 37: perdure.state.v1.RemoveKeys
+	(*Rewind)(nil),            // 38: perdure.state.v1.Rewind
+	(*Start)(nil),             // 39: perdure.state.v1.Start
+	(*CreateDurableFrom)(nil), // 40: perdure.state.v1.CreateDurableFrom
+	(*Backfill)(nil),          // 41: perdure.state.v1.Backfill
+	(*Join)(nil),              // 42: perdure.state.v1.Join
+	(*Leave)(nil),             // 43: perdure.state.v1.Leave
+	(*Fence)(nil),             // 44: perdure.state.v1.Fence
+	(*Assign)(nil),            // 45: perdure.state.v1.Assign
+	(*Seal)(nil),              // 46: perdure.state.v1.Seal
+	(*Fork)(nil),              // 47: perdure.state.v1.Fork
+	(*ForkInPlace)(nil),       // 48: perdure.state.v1.ForkInPlace
+	(*EpochFloor)(nil),        // 49: perdure.state.v1.EpochFloor
+	(*Link)(nil),              // 50: perdure.state.v1.Link
+	(*SettleLink)(nil),        // 51: perdure.state.v1.SettleLink
 }
 var file_api_state_v1_state_proto_depIdxs = []int32{
 	7,  // 0: perdure.state.v1.Deploy.stores:type_name -> perdure.state.v1.Store
@@ -3827,25 +3902,26 @@ var file_api_state_v1_state_proto_depIdxs = []int32{
 	25, // 9: perdure.state.v1.StoreRules.all:type_name -> perdure.state.v1.Rules
 	25, // 10: perdure.state.v1.StoreRules.durables:type_name -> perdure.state.v1.Rules
 	25, // 11: perdure.state.v1.StoreRules.templates:type_name -> perdure.state.v1.Rules
-	49, // 12: perdure.state.v1.StoreRules.links:type_name -> perdure.state.v1.Link
-	31, // 13: perdure.state.v1.Transact.posts:type_name -> perdure.state.v1.Post
-	33, // 14: perdure.state.v1.Transact.settles:type_name -> perdure.state.v1.SettleIn
-	35, // 15: perdure.state.v1.Transact.conditions:type_name -> perdure.state.v1.Condition
-	36, // 16: perdure.state.v1.Transact.removes:type_name -> perdure.state.v1.RemoveKeys
-	43, // 17: perdure.state.v1.Transact.fences:type_name -> perdure.state.v1.Fence
-	30, // 18: perdure.state.v1.Transact.key:type_name -> perdure.state.v1.PublishKey
-	32, // 19: perdure.state.v1.Post.recovery:type_name -> perdure.state.v1.Recovery
-	38, // 20: perdure.state.v1.Rewind.start:type_name -> perdure.state.v1.Start
-	2,  // 21: perdure.state.v1.CreateDurableFrom.create:type_name -> perdure.state.v1.CreateDurable
-	38, // 22: perdure.state.v1.CreateDurableFrom.start:type_name -> perdure.state.v1.Start
-	48, // 23: perdure.state.v1.Fork.floors:type_name -> perdure.state.v1.EpochFloor
-	47, // 24: perdure.state.v1.Fork.in_place:type_name -> perdure.state.v1.ForkInPlace
-	25, // 25: perdure.state.v1.Link.limits:type_name -> perdure.state.v1.Rules
-	26, // [26:26] is the sub-list for method output_type
-	26, // [26:26] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	50, // 12: perdure.state.v1.StoreRules.links:type_name -> perdure.state.v1.Link
+	32, // 13: perdure.state.v1.Transact.posts:type_name -> perdure.state.v1.Post
+	34, // 14: perdure.state.v1.Transact.settles:type_name -> perdure.state.v1.SettleIn
+	36, // 15: perdure.state.v1.Transact.conditions:type_name -> perdure.state.v1.Condition
+	37, // 16: perdure.state.v1.Transact.removes:type_name -> perdure.state.v1.RemoveKeys
+	44, // 17: perdure.state.v1.Transact.fences:type_name -> perdure.state.v1.Fence
+	31, // 18: perdure.state.v1.Transact.key:type_name -> perdure.state.v1.PublishKey
+	30, // 19: perdure.state.v1.Transact.resent:type_name -> perdure.state.v1.Resent
+	33, // 20: perdure.state.v1.Post.recovery:type_name -> perdure.state.v1.Recovery
+	39, // 21: perdure.state.v1.Rewind.start:type_name -> perdure.state.v1.Start
+	2,  // 22: perdure.state.v1.CreateDurableFrom.create:type_name -> perdure.state.v1.CreateDurable
+	39, // 23: perdure.state.v1.CreateDurableFrom.start:type_name -> perdure.state.v1.Start
+	49, // 24: perdure.state.v1.Fork.floors:type_name -> perdure.state.v1.EpochFloor
+	48, // 25: perdure.state.v1.Fork.in_place:type_name -> perdure.state.v1.ForkInPlace
+	25, // 26: perdure.state.v1.Link.limits:type_name -> perdure.state.v1.Rules
+	27, // [27:27] is the sub-list for method output_type
+	27, // [27:27] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_api_state_v1_state_proto_init() }
@@ -3854,14 +3930,14 @@ func file_api_state_v1_state_proto_init() {
 		return
 	}
 	file_api_state_v1_state_proto_msgTypes[29].OneofWrappers = []any{}
-	file_api_state_v1_state_proto_msgTypes[33].OneofWrappers = []any{}
+	file_api_state_v1_state_proto_msgTypes[34].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_state_v1_state_proto_rawDesc), len(file_api_state_v1_state_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   51,
+			NumMessages:   52,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

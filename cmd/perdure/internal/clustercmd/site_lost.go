@@ -50,7 +50,9 @@ func siteLostCommand(p *cli.Program) *cobra.Command {
 				found.count(l)
 				r := &portable.Record{Store: l.Store, Durables: l.Durables, ID: l.ID, Stamp: l.Stamp, Message: l.Message}
 				if l.Recoverable {
-					r.Lost = &portable.Lost{Promotion: l.Promotion, ID: uint64(l.ID), Links: l.Links, Series: l.Series, Number: l.Number, Deleted: l.Deleted}
+					r.Lost = &portable.Lost{
+						Promotion: l.Promotion, ID: uint64(l.ID), Links: l.Links, Series: l.Series, Number: l.Number, Alias: l.Alias, Deleted: l.Deleted,
+					}
 				} else if l.Deleted { // an import would publish it
 					warn(p, fmt.Sprintf("the old site has deleted key %q of %s in store %s", l.Message.Key, strings.Join(l.Durables, ", "), l.Store))
 					return nil
@@ -156,7 +158,7 @@ func (r *SiteRecovery) printPlan(w io.Writer, width int) {
 	}
 	l.say("%s:", r.summary())
 	l.table([]cli.Column{{Title: "store"}, {Title: "messages"}, {Title: "deletions"}, {Title: "for durables", Elastic: true}, {Title: "cross to"}}, rows)
-	l.say("a message that a program or perdure pub has sent again is stored a second time")
+	l.say("a message that someone has published anew, as with a second perdure pub, is stored twice")
 }
 
 func clusterRecoverCommand(p *cli.Program) *cobra.Command {
@@ -167,7 +169,7 @@ func clusterRecoverCommand(p *cli.Program) *cobra.Command {
 			"that had not acknowledged it, and over the links that it had not crossed. Keys that have changed\n" +
 			"since the promotion stay as they are. site lost prints the messages.\n\n" +
 			"The stores remember what they have recovered, so you can repeat the command at any time. They cannot\n" +
-			"tell a message that its publisher has sent again. The exit status is 3 if messages may be left.",
+			"tell a message that someone has published anew. The exit status is 3 if messages may be left.",
 		Example: "  perdure cluster recover main --dry-run\n  perdure cluster recover main\n  perdure cluster recover main --store orders --yes",
 		Args:    cli.OneArg("CLUSTER"),
 	}

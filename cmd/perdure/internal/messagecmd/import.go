@@ -39,7 +39,7 @@ func storeImportCommand(p *cli.Program) *cobra.Command {
 			"An import that ends early leaves a session file, FILE.import or the one that --session names.\n" +
 			"Run the same command again to continue: nothing is stored twice. The servers remember the\n" +
 			"session for an hour. After that, --new-session continues behind the last confirmed message;\n" +
-			"messages that were in flight may then be stored twice. Confirmed lines that a promotion has lost\n" +
+			"messages that were in flight may then be stored twice. Lines that a promotion has lost\n" +
 			"are stored once, by this command or by cluster recover. If the store cannot take lost lines in that\n" +
 			"way, the command names them, and --new-session publishes them again.\n\n" +
 			"A store takes its own lines of site lost as cluster recover does: once, and only for their durables.",
