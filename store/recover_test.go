@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	statepb "github.com/perdure/perdure/api/state/v1"
+	"github.com/perdure/perdure/durable"
+	"github.com/perdure/perdure/internal/alias"
 	"github.com/perdure/perdure/message"
 )
 
@@ -90,4 +92,35 @@ func TestResentMessagesPassTheLimits(t *testing.T) {
 		l.post("c", "d", "e", "f")
 		l.backlog("hq", want)
 	}
+}
+
+// Release 0.3.0 takes no id for the deletion of a missing key, forks no store at a lift, and overlooks aliases.
+func TestWayBackChangesNothingAtLevel1(t *testing.T) {
+	l := newLoader(t, 1)
+	l.want(OK, AppendResume(nil))
+	s := &statepb.Store{Id: 1, Name: "seats", Durables: []*statepb.Durable{keyedDurable(10, "m", durable.KindMap)}}
+	l.want(OK, AppendDefine(nil, &statepb.Deploy{Revision: 4, Stores: []*statepb.Store{s}}, &statepb.RuleSet{}))
+	for _, c := range ForkInPlace(Place{}, 8, nil, 0) {
+		l.want(OK, c)
+	}
+	resent := alias.OfSequence(0, 1, 1)
+	check := func(last message.ID, lacks bool) {
+		t.Helper()
+		l.want(OK, AppendSeal(nil, 1, 4))
+		l.want(OK, AppendLift(nil, 1, 4, 128, 77))
+		for range 2 {
+			l.want(OK, AppendTransact(nil, 0, 0, 1, &statepb.Transact{
+				Removes: []*statepb.RemoveKeys{{Durable: 10, Keys: []string{"a", ""}}},
+				Resent:  &statepb.Resent{Store: 1, Aliases: []uint64{uint64(resent), 1<<64 - 1}},
+			}))
+			l.restart()
+		}
+		st, _ := l.m.Store(1)
+		if _, ok := st.Lacks(LostMessage{ID: 1, Alias: resent + 1}); st.LastID() != last || ok != lacks {
+			t.Errorf("at level %d, the last id is %v, and the store lacks the message: %v", l.m.Level(), st.LastID(), ok)
+		}
+	}
+	check(message.MakeID(8, 0), true)
+	l.want(OK, AppendRaise(nil, LevelRecover))
+	check(message.MakeID(128, 1), false)
 }
