@@ -271,7 +271,8 @@ func (x *lostExport) findStates(ctx context.Context) (kept []keptState, warnings
 	case len(warnings) > 0:
 		return nil, nil, fault.SiteRefused("it is not known yet which messages of cluster %s are lost: %s", name, strings.Join(warnings, "; "))
 	case v.ClusterOrPart(name) == nil:
-		return nil, nil, fault.Newf(perdurepb.Reason_REASON_NO_SUCH_CLUSTER, "no cluster %q in the realm's revision %d, and no server has set one of that name aside", name, v.Revision)
+		return nil, nil, fault.Newf(perdurepb.Reason_REASON_NO_SUCH_CLUSTER,
+			"no cluster %q in the realm's revision %v, and no server has set one of that name aside", name, usertext.Revision(v.Revision))
 	default:
 		which := "a promotion"
 		if len(kept) > 0 {
