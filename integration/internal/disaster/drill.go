@@ -46,12 +46,19 @@ func Run(t testing.TB, m Machines, l Layout, seed uint64, states []State) {
 		d.level()
 		d.seen, d.unheard = nil, false
 		state.prepare(d)
-		d.kill(d.active.servers...)
-		plan := d.promote()
+		promote := d.promote
+		if state.partly {
+			promote = d.promoteClusters
+		}
+		plan := promote()
 		d.compare(plan, state.lossless)
 		d.active, d.standby = d.standby, d.active
 		d.publish(orders, 3, 0)
-		d.wayBack(plan)
+		if d.wayBack(plan); state.partly {
+			d.await("the realm follows its clusters", d.running(), func(ctx context.Context, c *client.Client) error {
+				return failure(c.Admin().SwitchSite(ctx, d.active.name, ""))
+			})
+		}
 	}
 }
 
@@ -103,9 +110,31 @@ func (d *drill) look() {
 	})
 }
 
-// promote promotes the standby site. It gives --release only if the plan asks for it. It returns the plan.
+// promoteClusters loses the servers of the clusters, and promotes one cluster after the other. It returns their plans as one.
+func (d *drill) promoteClusters() *client.Promotion {
+	d.t.Helper()
+	d.kill(d.active.services...)
+	d.start(d.standby.servers...)
+	all := &client.Promotion{}
+	for _, name := range []string{"main", "second"} {
+		var plan *client.Promotion
+		d.await("cluster "+name+" is promoted", d.standby.servers, func(ctx context.Context, c *client.Client) (err error) {
+			if plan == nil {
+				if plan, err = c.Admin().PlanClusterPromotion(ctx, d.standby.name, name); err != nil {
+					return err
+				}
+			}
+			return failure(c.Admin().PromoteCluster(ctx, d.standby.name, name, "drill", plan.Clusters[0].NeedsRelease != ""))
+		})
+		all.Clusters = append(all.Clusters, plan.Clusters...)
+	}
+	return all
+}
+
+// promote loses the active site, and promotes the other one. It gives --release only if the plan asks for it. It returns the plan.
 func (d *drill) promote() (plan *client.Promotion) {
 	d.t.Helper()
+	d.kill(d.active.servers...)
 	d.start(d.standby.servers...)
 	d.await("site "+d.standby.name+" is promoted", d.standby.servers, func(ctx context.Context, c *client.Client) (err error) {
 		defer func() { // after a switch, a cluster may be active here already, and wait for the lost site

@@ -15,6 +15,7 @@ type State struct {
 	prepare  func(*drill)
 	only     func(Layout) bool // nil stands for all layouts
 	lossless bool              // with standby: sync, the plan must say so
+	partly   bool              // only the servers of the clusters die, and the realm lives
 }
 
 // States are all of them. The last one needs [Disks].
@@ -26,6 +27,7 @@ var States = []State{
 	{Name: "fenced", prepare: fenced, only: func(l Layout) bool { return l.Durability == "async" }},
 	{Name: "switching", prepare: switching},
 	{Name: "moved", prepare: moved},
+	{Name: "clusters", prepare: clusters, partly: true, only: func(l Layout) bool { return l.Size == 2 }},
 	{Name: "full", prepare: full},
 }
 
@@ -147,6 +149,15 @@ func moved(d *drill) {
 	d.apply()
 	each("resumed", func(ctx context.Context, a *client.Admin, cluster string) error { return a.ResumeCluster(ctx, cluster) })
 	d.publish(mover, 3, 0)
+}
+
+// clusters lets the standby site be behind, two times out of three. The realm then tells it of the release.
+func clusters(d *drill) {
+	if d.rng.IntN(3) > 0 {
+		d.alone()
+	}
+	d.look()
+	d.unheard = false
 }
 
 // full fills the disks of the standby site, which runs and hears of the release.
