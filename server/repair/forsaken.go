@@ -27,13 +27,16 @@ func (rp *Repairer) forsaken(c *catalog.ClusterView, d realm.Durability, copyID 
 // fileOfForsaken returns the function that names the file of a forsaken copy. A lossless promotion has lost nothing of
 // a log of the era before it, unless that log shows a release.
 func fileOfForsaken(c *catalog.ClusterView, log cluster.Log) func(cluster, service string, promotion uint64, id string) string {
-	b := c.Began
-	d, err := cluster.Describe(log, 0)
-	released := cluster.Gate{Sets: d.Newest.Gate}.Open() || slices.ContainsFunc(d.Newest.Gate, func(set []uint64) bool { return len(set) == 0 })
-	if err != nil || b == nil || !b.Lossless || cluster.EraOf(d.LastTerm) != cluster.EraOf(b.Term) || d.Commit > b.Last || released {
-		return states.FileOfSite
+	if d, err := cluster.Describe(log, 0); err == nil && lostNothing(c.Began, d) {
+		return states.FileOfLossless
 	}
-	return states.FileOfLossless
+	return states.FileOfSite
+}
+
+// lostNothing reports whether an era has all that a log has confirmed. A gate with an empty set is still closing after a release.
+func lostNothing(b *catalog.Beginning, d cluster.Description) bool {
+	released := len(d.Newest.Gate) == 0 || slices.ContainsFunc(d.Newest.Gate, func(set []uint64) bool { return len(set) == 0 })
+	return b != nil && b.Lossless && cluster.EraOf(d.LastTerm) == cluster.EraOf(b.Term) && d.Commit <= b.Last && !released
 }
 
 // forsakenCopies returns the forsaken copies of a cluster that no service has any more.
