@@ -6,14 +6,18 @@ clients/typescript/test/scenarios.js has the same scenarios.
 import json
 import math
 import os
+import select
+import socket
 import ssl
 import threading
 import unittest
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from datetime import UTC, datetime
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from types import SimpleNamespace
+
+import doors
 
 from perdure import Client, Error, Message, NotDoneError, OutcomeUnknownError
 
@@ -22,12 +26,14 @@ ORDERS, BILLS, SEATS = "python-orders", "python-bills", "python-seats"
 
 
 class Scenarios(unittest.TestCase):
+    door, mark = Client, ""  # the mark keeps the keys of both clients apart
+
     def setUp(self):
         self.client = self.connect(rig.servers)
         self.work = self.durable(ORDERS)
 
     def connect(self, addresses, **options):
-        return self.enterContext(Client(addresses, **options))
+        return self.enterContext(type(self).door(addresses, **options))
 
     def behind(self, *faults, **options):
         """Returns a client whose first addresses have these faults, and whose last one works."""
@@ -89,11 +95,11 @@ class Scenarios(unittest.TestCase):
             self.client.publish(ORDERS, "a", idempotency_key="")
         with self.fails(NotDoneError, "MESSAGE_TOO_LARGE"):
             self.client.publish(ORDERS, bytes(100_000))
-        self.assertRaises(TypeError, self.client.publish, ORDERS, {"item": "pizza"})
+        self.assertRaises(TypeError, self.client.publish, ORDERS, ["pizza"])
         self.assertRaises(ValueError, Client, "127.0.0.1:1")
         self.assertRaises(TypeError, Client, rig.secured, tls=rig.ca)
         with self.assertRaisesRegex(NotDoneError, "--listen-http"):
-            self.behind("grpc").publish(ORDERS, "a")
+            self.connect(f"{rig.proxy}/grpc").publish(ORDERS, "a")
         self.assertRaises(ValueError, Client, rig.servers, timeout=600)
         self.assertRaises(ValueError, Client, "http://perdure.invalid", token="secret")
         self.assertEqual(self.drain(self.work), [])
@@ -117,11 +123,12 @@ class Scenarios(unittest.TestCase):
             self.client.subscribe_to("*.eu.new", "all")
 
     def test_publish_once(self):
-        first = self.client.publish(ORDERS, "a", "b", idempotency_key="order 17")
-        again = self.connect(rig.servers[1]).publish(ORDERS, "a", "b", idempotency_key="order 17")
+        key = "order 17" + self.mark
+        first = self.client.publish(ORDERS, "a", "b", idempotency_key=key)
+        again = self.connect(rig.servers[1]).publish(ORDERS, "a", "b", idempotency_key=key)
         self.assertEqual((again.ids, again.interested, again.duplicate), (first.ids, True, True))
         with self.fails(NotDoneError, "CONFLICT"):
-            self.client.publish(ORDERS, "c", idempotency_key="order 17")
+            self.client.publish(ORDERS, "c", idempotency_key=key)
         with self.fails(NotDoneError, "CONFLICT"):
             self.client.publish(ORDERS, "c", if_last=first.ids[0])
         self.client.publish(ORDERS, "d", if_last=first.ids[1])
@@ -129,19 +136,46 @@ class Scenarios(unittest.TestCase):
         self.client.publish(ORDERS, Message("later", ttl=3600, deliver_at=datetime(2200, 1, 1, tzinfo=UTC)))
         self.assertEqual(self.drain(self.work), ["a", "b", "d"])
 
+    def test_concurrent_calls_keep_their_results(self):
+        bodies = [str(i) for i in range(40)]
+        with ThreadPoolExecutor(20) as pool:
+            bad = pool.submit(self.client.publish, ORDERS, Message(headers={"_perdure": "reserved"}))
+            ids = list(pool.map(lambda body: self.client.publish(ORDERS, body).ids[0], bodies))
+            deliveries = self.work.receive(100)
+            list(pool.map(lambda d: d.ack(), deliveries))
+        self.assertEqual(bad.exception().reason, "INVALID_ARGUMENT")
+        self.assertEqual(sorted((d.id, d.text) for d in deliveries), sorted(zip(ids, bodies, strict=True)))
+
+    def test_consume_keeps_the_order_of_a_standard_durable(self):
+        ledger = self.client.durable(BILLS, "ledger").create()
+        self.addCleanup(ledger.delete)
+        self.client.publish(BILLS, *"abcdef")
+        stop, done = threading.Event(), []
+
+        def handle(d):
+            if d.text == "c" and not d.failed_deliveries:
+                d.nack(0)  # others would overtake it during a delay
+                return
+            done.append(d.text)
+            if len(done) == 6:
+                stop.set()
+
+        ledger.consume(handle, workers=4, prefetch=4, wait=0.1, stop=stop)
+        self.assertEqual(done, list("abcdef"))
+
     def test_failover_stores_once(self):
         self.connect([rig.dead, *rig.servers], auto_keys=False).publish(ORDERS, "a")
         self.behind("stopping", auto_keys=False).publish(ORDERS, "b")
         self.assertTrue(self.behind("lose", "bad-gateway").publish(ORDERS, "c").duplicate)
         self.assertTrue(self.behind("lose").transact(publish={ORDERS: "d"}).duplicate)
-        self.behind("lose").map(SEATS, "seats").put("failover", "e", if_absent=True)
+        self.behind("lose").map(SEATS, "seats").put("failover" + self.mark, "e", if_absent=True)
         self.assertEqual(self.drain(self.work), ["a", "b", "c", "d"])
 
     def test_silent_server_is_left(self):
         client = self.behind("silent", timeout=1.5)
         while True:  # on a busy machine, the server that works can be too slow as well
             try:
-                client.publish(ORDERS, "a", idempotency_key="silent")
+                client.publish(ORDERS, "a", idempotency_key="silent" + self.mark)
                 break
             except Error as e:
                 self.assertTrue(e.retryable, e)
@@ -207,6 +241,7 @@ class Scenarios(unittest.TestCase):
 
     def test_watch_continues(self):
         seats = self.client.map(SEATS, "seats")
+        self.addCleanup(seats.delete, "w2")
         seats.put("w1", "a")
         # The proxy ends each stream after an event that has an id.
         with closing(self.connect(f"{rig.proxy}/cut").map(SEATS, "seats").watch("w")) as watch:
@@ -265,6 +300,8 @@ class Scenarios(unittest.TestCase):
             self.client.durable("python-jobs", "once").consume(handle, stop=stop)
         [letter] = self.client.durable("python-failed", "letters").receive(wait=60)
         self.assertRegex(letter.headers["_perdure-error"], "^RuntimeError: no cheese")
+        self.client.transact(publish={ORDERS: letter}, ack=[letter])
+        self.assertEqual([(d.text, d.headers) for d in self.work.receive()], [("a", {})])
 
     def test_consume_extends_the_lease(self):
         self.client.publish(ORDERS, "a")
@@ -340,6 +377,28 @@ class Scenarios(unittest.TestCase):
         client.publish(ORDERS, "b")
         self.assertEqual((in_east, in_west), (["0"], ["2", "2"]))
 
+    def test_tls_passes_a_proxy(self):
+        tunnels = []
+
+        class Handler(BaseHTTPRequestHandler):
+            def do_CONNECT(self):
+                tunnels.append(self.path)
+                with socket.create_connection(tuple(rig.secured.removeprefix("https://").split(":"))) as server:
+                    self.wfile.write(b"HTTP/1.1 200 OK\r\n\r\n")
+                    other = {server: self.connection, self.connection: server}
+                    with suppress(OSError):
+                        while data := (source := select.select(other, [], [])[0][0]).recv(65536):
+                            other[source].sendall(data)
+
+        proxy = self.enterContext(ThreadingHTTPServer(("127.0.0.1", 0), Handler))
+        threading.Thread(target=proxy.serve_forever).start()
+        self.addCleanup(proxy.shutdown)
+        tls = ssl.create_default_context(cafile=rig.ca)
+        tls.load_cert_chain(rig.cert, rig.key)
+        client = self.connect(rig.secured, tls=tls, token=rig.token, proxy=f"http://127.0.0.1:{proxy.server_port}")
+        client.publish("default", "a")
+        self.assertEqual(set(tunnels), {rig.secured.removeprefix("https://")})
+
     def test_logins(self):
         tls = ssl.create_default_context(cafile=rig.ca)
         with self.assertRaisesRegex(Error, "certificate"):  # a reset can overtake the alert, so the class varies
@@ -353,6 +412,11 @@ class Scenarios(unittest.TestCase):
             self.connect(rig.secured, tls=tls, token="wrong").publish("default", "a")
         self.connect(rig.secured, tls=tls, user="shop", password=rig.password).publish("default", "a")
         self.connect(rig.secured, tls=tls, token=lambda: rig.token).publish("default", "a")
+
+
+class AsyncScenarios(Scenarios):
+    door, mark = doors.looped, " async"
+    test_values_stay_exact = None  # TestScenarios expects one such message of each package
 
 
 if __name__ == "__main__":

@@ -1,13 +1,20 @@
-"""Client of the HTTP data API of Perdure, a replicated message store. Begin with Client."""
+"""Client of the HTTP data API of Perdure, a replicated message store. Begin with Client, or with AsyncClient."""
 
-from ._client import Client, Published, Transacted
-from ._durable import Action, Delivery, Durable
+from ._blocking import Client, Delivery, Durable, Map
+from ._client import AsyncClient, Transacted
+from ._durable import AsyncDelivery, AsyncDurable
 from ._errors import Error, NotDoneError, OutcomeUnknownError
-from ._map import Change, Entry, Map
+from ._lease import Action
+from ._map import AsyncMap, Change, Entry
 from ._message import Field, Message, Received
+from ._publish import Published
 
 __all__ = [
     "Action",
+    "AsyncClient",
+    "AsyncDelivery",
+    "AsyncDurable",
+    "AsyncMap",
     "Change",
     "Client",
     "Delivery",

@@ -1,22 +1,20 @@
-"""The client, with the calls that need no durable."""
+"""The client, with the calls that need no durable. _blocking has its form for threads."""
 
+import asyncio
+import os
 import ssl
-from collections.abc import Callable, Iterable, Mapping, Sequence
+import sys
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import islice
-from typing import Self
+from typing import Literal, Self
 
-from ._durable import Delivery, Durable, Kind, Matcher, Start, describe, receipt_of
-from ._map import Map
-from ._message import Json, Received, Sendable, duration, encode, given
+from ._durable import AsyncDurable, Kind, Matcher, Start, describe
+from ._lease import Leased, receipt_of
+from ._map import AsyncMap
+from ._message import Publishable, Received, Sendable, duration, encode, given
+from ._publish import Published, publish
 from ._transport import Request, Transport, path, route
-
-
-@dataclass(frozen=True)
-class Published:
-    ids: list[int]
-    interested: bool  # a durable wants the messages; otherwise the store has dropped them
-    duplicate: bool  # an earlier request with the same idempotency key has stored them
 
 
 @dataclass(frozen=True)
@@ -25,15 +23,110 @@ class Transacted:
     duplicate: bool
 
 
-class Client:
-    """Talks to the servers of one realm. Threads may share a client. All durations are in seconds.
+def program() -> str:
+    """Returns the name of a client that has none."""
+    name = os.path.basename(sys.argv[0]) if sys.argv else ""
+    return "python" if name in ("", "-", "-c") else name.encode(errors="replace").decode()
 
-    addresses are URLs of servers or load balancers: a list, or a text with commas between. The client uses one until
-    it fails. After a temporary failure it repeats a call, but begins no attempt later than timeout after the first.
 
-    token may be a function, which the client calls for each request. tls has the authority and a client certificate.
+class Calls:
+    """The calls of a client, on any host."""
 
-    With auto_keys, each change has an idempotency key, so that the client can repeat it if the answer is lost.
+    def __init__(self, transport: Transport) -> None:
+        self._transport = transport
+
+    async def close(self) -> None:
+        await self._transport.close()
+
+    def durable(self, endpoint: str, name: str) -> AsyncDurable:
+        return AsyncDurable(self._transport, endpoint, name)
+
+    def map(self, endpoint: str, name: str) -> AsyncMap:
+        return AsyncMap(self._transport, endpoint, name)
+
+    async def publish(
+        self,
+        endpoint: str,
+        *messages: Publishable,
+        idempotency_key: str | None = None,
+        delay: float | None = None,
+        if_last: int | None = None,
+        timeout: float | None = None,
+    ) -> Published:
+        options = given(delay=duration(delay), if_last=None if if_last is None else str(if_last))
+        to, keyed = path(endpoint, "messages"), idempotency_key is not None
+        return await publish(
+            self._transport, to, [encode(m, keyed) for m in messages], options, idempotency_key, timeout
+        )
+
+    async def publish_to(
+        self,
+        subject: str,
+        *messages: Publishable,
+        idempotency_key: str | None = None,
+        delay: float | None = None,
+        timeout: float | None = None,
+    ) -> Published:
+        to, options = route("subjects", subject, "messages"), given(delay=duration(delay))
+        keyed = idempotency_key is not None
+        return await publish(
+            self._transport, to, [encode(m, keyed) for m in messages], options, idempotency_key, timeout
+        )
+
+    async def subscribe_to(
+        self,
+        subjects: str | Sequence[str],
+        name: str,
+        kind: Kind = "standard",
+        *,
+        matcher: Matcher | None = None,
+        start: Start = "new",
+        timeout: float | None = None,
+    ) -> AsyncDurable:
+        body = describe(kind, matcher, subjects, start)
+        request = Request("PUT", route("durables", name), body, timeout=timeout, needs="endpoint")
+        durable = self.durable((await self._transport.call(request))["endpoint"], name)
+        durable._standard = kind == "standard"
+        return durable
+
+    async def transact(
+        self,
+        *,
+        publish: Mapping[str, Publishable | Sequence[Publishable]] | None = None,
+        ack: Iterable[Leased | str] = (),
+        expect_last: Mapping[str, int] | None = None,
+        idempotency_key: str | None = None,
+        timeout: float | None = None,
+    ) -> Transacted:
+        batches = {e: [m] if isinstance(m, Sendable | dict) else m for e, m in (publish or {}).items()}
+        acked, keyed = list(ack), idempotency_key is not None
+        body = given(
+            publish=[{"endpoint": e, "messages": [encode(m, keyed) for m in ms]} for e, ms in batches.items() if ms]
+            or None,
+            ack=[receipt_of(d) for d in acked] or None,
+            expect_last=[{"endpoint": e, "id": str(last)} for e, last in (expect_last or {}).items()] or None,
+        )
+        request = Request("POST", "/v1/transactions", body, timeout=timeout, needs="ids")
+        answer = await self._transport.change(request, idempotency_key)
+        for delivery in acked:
+            if isinstance(delivery, Leased):
+                delivery._settled("ack")
+        ids = (int(i) for i in answer["ids"])
+        return Transacted({e: list(islice(ids, len(ms))) for e, ms in batches.items()}, answer["duplicate"])
+
+    async def request(
+        self, endpoint: str, message: Publishable, *, wait: float = 30, timeout: float | None = None
+    ) -> Received:
+        body, query = {"message": encode(message)}, {"timeout": duration(wait)}
+        request = Request("POST", path(endpoint, "requests"), body, query, repeat="unsafe", wait=wait)
+        request.timeout, request.slot, request.needs = timeout, "wait", "message"
+        return Received((await self._transport.call(request))["message"])
+
+
+class AsyncClient(Calls):
+    """Is Client for asyncio, which describes the options and calls. It needs the extra "asyncio" of this package.
+
+    token may also be an async function. A call that is cancelled makes no further attempt; its outcome is unknown.
     """
 
     def __init__(
@@ -42,98 +135,35 @@ class Client:
         *,
         user: str | None = None,
         password: str = "",
-        token: str | Callable[[], str] | None = None,
+        token: str | Callable[[], str | Awaitable[str]] | None = None,
         tls: ssl.SSLContext | None = None,
         timeout: float = 30,
         auto_keys: bool = True,
+        name: str | None = None,
+        proxy: str | bool = True,
+        join: bool | Literal["all"] = True,
     ) -> None:
-        if user is not None and token is not None:
-            raise ValueError("give a user or a token, not both")
-        self._transport = Transport(addresses, token if user is None else (user, password), tls, timeout, auto_keys)
+        try:
+            from ._tasks import Tasks
+        except ModuleNotFoundError as e:
+            raise ImportError("AsyncClient needs aiohttp; install this package with its extra [asyncio]") from e
+        self._transport = Transport(
+            Tasks,
+            asyncio.get_running_loop,
+            addresses,
+            user=user,
+            password=password,
+            token=token,
+            tls=tls,
+            timeout=timeout,
+            auto_keys=auto_keys,
+            name=name or program(),
+            proxy=proxy,
+            join=join,
+        )
 
-    def close(self) -> None:
-        """Closes the idle connections."""
-        self._transport.close()
-
-    def __enter__(self) -> Self:
+    async def __aenter__(self) -> Self:
         return self
 
-    def __exit__(self, *_: object) -> None:
-        self.close()
-
-    def durable(self, endpoint: str, name: str) -> Durable:
-        """Returns a handle, without asking a server."""
-        return Durable(self._transport, endpoint, name)
-
-    def map(self, endpoint: str, name: str) -> Map:
-        """Returns a handle, without asking a server."""
-        return Map(self._transport, endpoint, name)
-
-    def publish(
-        self,
-        endpoint: str,
-        *messages: Sendable,
-        idempotency_key: str | None = None,
-        delay: float | None = None,
-        if_last: int | None = None,
-    ) -> Published:
-        """Stores up to 1,000 messages, all or none. With if_last, the store's newest message must have that id.
-
-        Give an idempotency_key that your program finds again after a restart, such as the number of an order.
-        """
-        last = None if if_last is None else str(if_last)
-        body = given(messages=[encode(m) for m in messages], delay=duration(delay), if_last=last)
-        return self._publish(path(endpoint, "messages"), body, idempotency_key)
-
-    def publish_to(
-        self, subject: str, *messages: Sendable, idempotency_key: str | None = None, delay: float | None = None
-    ) -> Published:
-        """Is publish to the endpoint that has a subject, such as "orders.eu.new". Each message gets that subject."""
-        body = given(messages=[encode(m) for m in messages], delay=duration(delay))
-        return self._publish(route("subjects", subject, "messages"), body, idempotency_key)
-
-    def subscribe_to(
-        self,
-        subjects: str | Sequence[str],
-        name: str,
-        kind: Kind = "standard",
-        *,
-        matcher: Matcher | None = None,
-        start: Start = "new",
-    ) -> Durable:
-        """Is Durable.create at the endpoint that has all subjects of these patterns, such as "orders.*.new"."""
-        request = Request("PUT", route("durables", name), describe(kind, matcher, subjects, start))
-        return self.durable(self._transport.call(request)["endpoint"], name)
-
-    def _publish(self, to: str, body: Json, idempotency_key: str | None) -> Published:
-        answer = self._transport.change(Request("POST", to, body), idempotency_key)
-        return Published([int(i) for i in answer["ids"]], answer["interested"], answer["duplicate"])
-
-    def transact(
-        self,
-        *,
-        publish: Mapping[str, Sendable | Sequence[Sendable]] | None = None,
-        ack: Iterable[Delivery | str] = (),
-        expect_last: Mapping[str, int] | None = None,
-        idempotency_key: str | None = None,
-    ) -> Transacted:
-        """Publishes to endpoints and acknowledges deliveries in one step. After CONFLICT, nothing was done."""
-        batches = {e: [m] if isinstance(m, Sendable) else m for e, m in (publish or {}).items()}
-        acked = list(ack)
-        body = given(
-            publish=[{"endpoint": e, "messages": [encode(m) for m in ms]} for e, ms in batches.items() if ms] or None,
-            ack=[receipt_of(d) for d in acked] or None,
-            expect_last=[{"endpoint": e, "id": str(last)} for e, last in (expect_last or {}).items()] or None,
-        )
-        answer = self._transport.change(Request("POST", "/v1/transactions", body), idempotency_key)
-        for delivery in acked:
-            if isinstance(delivery, Delivery):
-                delivery.settled = True
-        ids = (int(i) for i in answer["ids"])
-        return Transacted({e: list(islice(ids, len(ms))) for e, ms in batches.items()}, answer["duplicate"])
-
-    def request(self, endpoint: str, message: Sendable, *, wait: float = 30) -> Received:
-        """Publishes a message, and waits for the first Delivery.reply. Without one, the outcome is unknown."""
-        body, query = {"message": encode(message)}, {"timeout": duration(wait)}
-        request = Request("POST", path(endpoint, "requests"), body, query, repeat="unsafe", wait=wait)
-        return Received(self._transport.call(request)["message"])
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()

@@ -1,147 +1,486 @@
-"""The threads behind Durable.consume: one receives, one extends leases, and the workers run the handler."""
+"""The jobs behind consume: one receives, one settles, one keeps the leases, and the workers run the handler."""
 
-from __future__ import annotations
-
+import asyncio
 import inspect
-import logging
+import math
 import threading
 import time
-from collections.abc import Callable
-from queue import SimpleQueue
+from collections import defaultdict, deque
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from functools import partial
 from traceback import format_exception_only
-from typing import TYPE_CHECKING
+from typing import Any, Protocol, TypeAlias
 
-from ._errors import Error
-from ._message import duration, given
+from ._errors import Endurance, Error, is_refusal, log
+from ._host import Bell, Host, Job, Task
+from ._join import MAX_ITEMS
+from ._lease import MAX_LEASE, MIN_LEASE, Action, Leased
+from ._message import Json, duration, given
 
-if TYPE_CHECKING:
-    from ._durable import Delivery, Durable
-
-MAX_WORKERS = 1000  # one request receives or extends at most so many messages
+MAX_PREFETCH = 10_000
 MAX_REASON = 1024  # a dead letter keeps no more
-NOT_AWAITED = "consume does not await its handler; call asyncio.run in a plain function"
+TICK = 0.1  # how often the keeper looks at the leases
+GRACE = 1.0  # a lease outlasts the time limit so long, because a server takes its silent end for a crash
+LINGER = 0.02  # while other messages wait, an acknowledgement waits so long for the next receive
+NOT_AWAITED = "consume does not await its handler; use AsyncClient"
+YIELDS = "a handler with yield never runs; give a function that returns"
 
-log = logging.getLogger("perdure")
+Verdict: TypeAlias = tuple[Action, float | None, str | None]  # with the delay and the reason of a nack
+ACK: Verdict = ("ack", None, None)
+RELEASE: Verdict = ("release", None, None)
+OVERDUE: Verdict = ("nack", None, "the handler has reached its time limit")  # it runs on, and may still succeed
+
+
+class Source(Protocol):
+    """What a consumer needs of its durable."""
+
+    name: str
+    _standard: bool
+
+    async def _receive(
+        self,
+        body: Json,
+        wait: float,
+        new: Callable[[Json, float], Any],
+        timeout: float | None,
+        give_up: Callable[[Error], bool],
+    ) -> tuple[list[Any], Json]: ...
+
+    async def _settle(
+        self, action: Action, deliveries: Sequence[Leased | str], options: Json, timeout: float | None
+    ) -> list[str]: ...
+
+
+@dataclass(frozen=True)
+class Options:
+    handler: Callable[[Any], object]
+    size: int | None  # of a batch; None if the handler takes one message
+    workers: int
+    prefetch: int
+    lease: float | None
+    wait: float
+    max_time: float | None
+
+    def __post_init__(self) -> None:
+        if not 1 <= self.workers <= MAX_ITEMS or self.wait <= 0:
+            raise ValueError(f"give 1 to {MAX_ITEMS} workers, and a wait above 0")
+        if not 0 <= self.prefetch <= MAX_PREFETCH:
+            raise ValueError(f"give a prefetch of 0 to {MAX_PREFETCH}")
+        if self.size is not None and not 1 <= self.size <= MAX_ITEMS:
+            raise ValueError(f"give a size of 1 to {MAX_ITEMS}")
+        if self.max_time is not None and self.max_time <= 0:
+            raise ValueError("give a max_time above 0")
+        if inspect.isgeneratorfunction(self.handler) or inspect.isasyncgenfunction(self.handler):
+            raise TypeError(YIELDS)
 
 
 class Consumer:
+    """A message waits, runs, and is then in the outbox until the server has its verdict. All that time it is held."""
+
     def __init__(
         self,
-        durable: Durable,
-        handler: Callable[[Delivery], object],
-        workers: int,
-        lease: float | None,
-        wait: float,
-        stop: threading.Event,
+        host: Host,
+        source: Source,
+        new: Callable[[Json, float], Leased],
+        options: Options,
+        stopped: Callable[[], bool],
+        awaits: bool,
     ) -> None:
-        if not 1 <= workers <= MAX_WORKERS or wait <= 0:
-            raise ValueError(f"give 1 to {MAX_WORKERS} workers, and a wait above 0")
-        if inspect.iscoroutinefunction(handler):
+        if not awaits and inspect.iscoroutinefunction(options.handler):
             raise TypeError(NOT_AWAITED)
-        self._durable, self._handler, self._workers = durable, handler, workers
-        self._lease, self._wait, self._stop = lease, wait, stop
-        self._granted = 0.0  # the lease of the last message
-        self._keeper = threading.Thread(target=self._keep_leases, name="perdure-extend", daemon=True)
-        self._changed = threading.Condition()  # guards _held
-        self._held: set[Delivery] = set()  # one for each busy worker
-        self._queue: SimpleQueue[Delivery | None] = SimpleQueue()
-        self._done = threading.Event()
-        self._failure: Exception | None = None
+        self._host, self._source, self._new, self._options = host, source, new, options
+        self._stopped, self._awaits, self._size = stopped, awaits, options.size or 1
+        self._receiver, self._settler, self._keeper = host.bell(), host.bell(), host.bell()
+        self._workers: list[Task] = []
+        self._lock = threading.Lock()  # guards all below; nobody awaits while holding it
+        self._held: set[Leased] = set()
+        self._waiting: deque[Leased] = deque()
+        self._running: set[Leased] = set()
+        self._outbox: defaultdict[Verdict, list[Leased]] = defaultdict(list)
+        self._busy = 0  # workers
+        self._idle: list[Bell] = []  # of workers
+        self._extending = False
+        self._receiving = False
+        self._ordered = source._standard
+        self._ack_timeout = math.inf
+        self._ahead = options.prefetch  # less while the handlers are too slow for it
+        self._ending = False  # no further handler begins
+        self._drained = False  # no further verdict comes
+        self._ended = False
+        self._failure: BaseException | None = None
 
-    def run(self) -> None:
-        # The caller's thread only waits, so Ctrl-C cannot interrupt a receive and lose its messages.
-        supervisor = threading.Thread(target=self._supervise, name="perdure-receive")
+    def end(self) -> None:
+        with self._lock:
+            self._ending = True
+            self._give_back(len(self._waiting))
+            self._wake_workers()
+        self._receiver.ring()
+        self._settler.ring()
+
+    def interrupt(self) -> None:
+        for worker in self._workers:
+            worker.cancel()
+
+    async def run(self) -> None:
+        keeper = settler = None
         try:
-            supervisor.start()
-            self._done.wait()
-        except BaseException:
-            self._stop.set()
-            if supervisor.is_alive():
-                self._done.wait()
-            raise
+            keeper, settler = self._spawn("keep", self._keep), self._spawn("settle", self._settle)
+            for _ in range(self._options.workers):
+                self._workers.append(self._spawn("worker", self._work))
+            await self._receive()
+        except BaseException as e:  # noqa: BLE001 - raised below
+            self._failure = self._failure or e
+        self.end()
+        try:
+            for worker in self._workers:
+                await worker.join()
+            self._drained = True
+            self._settler.ring()
+            if settler:
+                await settler.join()
+        finally:
+            self._drained = self._ended = True
+            self._settler.ring()
+            self._keeper.ring()
+        if keeper:
+            await keeper.join()
         if self._failure:
             raise self._failure
 
-    def _supervise(self) -> None:
-        workers = []
-        try:
-            for _ in range(self._workers):
-                worker = threading.Thread(target=self._work, name="perdure-worker")
-                worker.start()
-                workers.append(worker)
-            while free := self._await_free_workers():
-                self._receive(free)
-        except Exception as e:  # noqa: BLE001 - run raises it
-            self._failure = e
-        for _ in workers:
-            self._queue.put(None)
-        for worker in workers:
-            worker.join()
-        self._done.set()
+    def _spawn(self, name: str, job: Callable[[], Job[None]]) -> Task:
+        """Starts a job. If it dies, the whole call ends."""
 
-    def _await_free_workers(self) -> int:
-        with self._changed:
-            self._changed.wait_for(lambda: len(self._held) < self._workers)
-            return 0 if self._stop.is_set() else self._workers - len(self._held)
+        async def guarded() -> None:
+            try:
+                await job()
+            except BaseException as e:  # noqa: BLE001 - run raises it
+                self._failure = self._failure or e
+                self.end()
 
-    def _receive(self, free: int) -> None:
-        try:
-            deliveries = self._durable._receive(free, self._wait, self._lease, self._stop)
-            if self._stop.is_set():
-                self._durable.settle("release", deliveries)
+        return self._host.spawn(f"perdure-{name}", guarded)
+
+    def _stopping(self) -> bool:
+        return self._ending or self._stopped()
+
+    # Receiving
+
+    def _free_workers(self) -> int:
+        return (1 if self._ordered else self._options.workers) - self._busy
+
+    def _room(self) -> int:
+        """Returns how many messages to ask for. With a prefetch, it waits until half of that is free."""
+        if self._ordered:  # the durable hands out nothing while one of its messages is leased
+            return 0 if self._busy or self._waiting else self._options.workers * self._size + self._ahead
+        room = self._free_workers() * self._size + self._ahead - len(self._waiting)
+        return room if 2 * room >= self._ahead else 0
+
+    async def _receive(self) -> None:
+        endurance, failed, o = Endurance(), False, self._options
+        while not self._stopping():
+            with self._lock:
+                room = min(self._room(), MAX_ITEMS)
+                self._receiving = room > 0
+                # After a failure the acknowledgements go alone, because they may have caused it.
+                acks = self._take(ACK) if room and not failed else []
+                if self._outbox:
+                    self._settler.ring()
+            if not room:
+                await self._receiver.wait()
+                continue
+            body = given(max=room, lease=duration(o.lease), ack=[d.receipt for d in acks] or None)
+            give_up = partial(self._gives_up, bool(acks))
+            try:
+                deliveries, answer = await self._source._receive(body, o.wait, self._new, None, give_up)
+            except BaseException as e:
+                with self._lock:
+                    self._post(ACK, acks)
+                    self._settler.ring()
+                if not isinstance(e, Error):
+                    raise
+                if not self._stopping():
+                    failed = True
+                    await self._host.sleep(endurance.failed(f"receive from {self._source.name}", e))
+                continue
+            endurance.succeeded()
+            failed = False
+            self._accept(deliveries, answer)
+            self._conclude("ack", acks, answer.get("ack", []))
+
+    def _gives_up(self, has_acks: bool, _: Error) -> bool:
+        return has_acks or self._stopping()
+
+    def _accept(self, deliveries: list[Leased], answer: Json) -> None:
+        with self._lock:
+            self._receiving = False
+            if not deliveries:
                 return
-        except Error as e:
-            if not e.retryable:
-                raise
-            log.warning("receive from %s: %s", self._durable.name, e)
-            return
-        with self._changed:
+            self._ordered = answer.get("ordered", self._source._standard)
+            self._ack_timeout = answer.get("ack_timeout_ms", math.inf) / 1000
+            for d in deliveries:
+                d._limit = d._received + self._ack_timeout
+            if not self._held:
+                self._keeper.ring()
             self._held.update(deliveries)
-        for delivery in deliveries:
-            self._granted = delivery.lease
-            self._queue.put(delivery)
-        if deliveries and self._keeper.ident is None:
-            self._keeper.start()
+            self._waiting.extend(deliveries)
+            if self._stopping():
+                self._give_back(len(self._waiting))
+            self._wake_workers()
 
-    def _work(self) -> None:
-        while delivery := self._queue.get():
+    def _give_back(self, count: int) -> None:
+        """Releases the first waiting messages."""
+        if count:
+            self._post(RELEASE, [self._waiting.popleft() for _ in range(count)])
+            self._settler.ring()
+            self._receiver.ring()
+
+    # Working
+
+    def _wake_workers(self) -> None:
+        for _ in range(len(self._idle) if self._ending else min(len(self._idle), len(self._waiting))):
+            self._idle.pop().ring()
+
+    async def _work(self) -> None:
+        bell, breathed = self._host.bell(), time.monotonic()
+        while True:
+            if self._stopping():
+                self.end()
+                return
+            with self._lock:
+                batch = self._begin()
+                if not batch and not self._ending:
+                    self._idle.append(bell)
+            if not batch:
+                if not self._ending:
+                    await bell.wait()
+                continue
+            began, failure = time.monotonic(), None
             try:
-                self._handle(delivery)
-            except Error as e:
-                log.warning("settle message %d of %s: %s", delivery.id, self._durable.name, e)
-            finally:
-                with self._changed:
-                    self._held.remove(delivery)
-                    self._changed.notify()
+                await self._handle(batch)
+            except BaseException as e:  # also SystemExit, which would silently end a thread
+                if self._awaits and _interrupts(e):
+                    self._finish(batch, "the handler was interrupted", 0)
+                    raise
+                log.exception("the handler has failed on message %d of %s", batch[0].id, self._source.name)
+                failure = "".join(format_exception_only(e)).strip()[:MAX_REASON].encode(errors="replace").decode()
+            now = time.monotonic()
+            self._finish(batch, failure, now - began)
+            if self._awaits and now - breathed > LINGER:  # a handler that never suspends would starve the loop
+                await self._host.sleep(0)
+                breathed = now
 
-    def _handle(self, delivery: Delivery) -> None:
-        try:
-            if inspect.isawaitable(self._handler(delivery)):
+    def _begin(self) -> list[Leased]:
+        """Takes the messages for one call of the handler."""
+        batch: list[Leased] = []
+        now = time.monotonic()
+        while self._waiting and len(batch) < self._size and self._free_workers() > 0:
+            d = self._waiting[0]
+            if d._state != "held" or now >= min(d._ends, d._limit):
+                log.warning("the lease of message %d of %s has ended before its handler began", d.id, self._source.name)
+                self._give_back(len(self._waiting) if self._ordered else 1)
+                continue
+            # A message that has failed comes alone, so that it fails no others again.
+            if batch and (d.failed_deliveries or batch[0].failed_deliveries):
+                break
+            if self._options.max_time:
+                d._limit = min(d._limit, now + self._options.max_time)
+            batch.append(self._waiting.popleft())
+        if batch:
+            self._busy += 1
+            self._running.update(batch)
+        return batch
+
+    async def _handle(self, batch: list[Leased]) -> None:
+        result = self._options.handler(list(batch) if self._options.size else batch[0])
+        if result is None:
+            return
+        if inspect.isawaitable(result):
+            if not self._awaits:
+                if inspect.iscoroutine(result):
+                    result.close()
                 raise TypeError(NOT_AWAITED)
-        except BaseException as e:  # also SystemExit, which would silently end the worker
-            log.exception("the handler has failed on message %d of %s", delivery.id, self._durable.name)
-            if not delivery.settled:
-                reason = "".join(format_exception_only(e)).strip()[:MAX_REASON].encode(errors="replace").decode()
-                delivery.nack(min(0.1 * 2 ** min(delivery.failed_deliveries, 9), 30), reason)
-        else:
-            if not delivery.settled:
-                # A handler that has seen the loss may have left its work unfinished.
-                delivery._settle("release" if delivery.lost.is_set() else "ack")
+            result = await result
+        if inspect.isgenerator(result) or inspect.isasyncgen(result):
+            raise TypeError(YIELDS)
 
-    def _keep_leases(self) -> None:
-        while not self._done.wait(self._granted / 3):
-            with self._changed:
-                held = [d for d in self._held if not d.settled]
-            began = time.monotonic()
+    def _finish(self, batch: list[Leased], failure: str | None, took: float) -> None:
+        # A handler that has seen a loss may have given up. Otherwise it has done its work, and the server decides.
+        gave_up = any(d._loss.seen for d in batch)
+        with self._lock:
+            self._busy -= 1
+            self._running.difference_update(batch)
+            returns = False  # a message comes again
+            for d in batch:
+                if d.settled or (d._state == "overdue" and (gave_up or failure is not None)):
+                    self._held.discard(d)
+                    returns |= d._given_back
+                    continue
+                if failure is not None:
+                    verdict: Verdict = ("nack", min(0.1 * 2 ** min(d.failed_deliveries, 9), 30), failure)
+                else:
+                    verdict = RELEASE if gave_up else ACK
+                self._post(verdict, [d])
+                returns |= verdict is not ACK
+            if returns and self._ordered:  # the durable decides which comes next
+                self._give_back(len(self._waiting))
+            if (patience := self._patience()) < math.inf:
+                pace = self._options.workers * len(batch) / max(took, 1e-6)
+                self._ahead = min(self._options.prefetch, int(patience * pace / 2))
+            if not self._receiving and self._room():
+                self._receiver.ring()  # it takes the acknowledgements along
+            elif self._outbox:
+                self._settler.ring()
+
+    # Settling
+
+    def _post(self, verdict: Verdict, deliveries: list[Leased]) -> None:
+        if deliveries:
+            self._outbox[verdict] += deliveries
+
+    def _take(self, verdict: Verdict) -> list[Leased]:
+        deliveries = self._outbox.pop(verdict, [])
+        self._post(verdict, deliveries[MAX_ITEMS:])
+        return deliveries[:MAX_ITEMS]
+
+    async def _settle(self) -> None:
+        endurance = Endurance()
+        await self._settler.wait()
+        while self._outbox or not self._drained:
+            if not self._outbox:
+                await self._settler.wait()
+                continue
+            if self._waiting and list(self._outbox) == [ACK]:
+                await self._host.sleep(LINGER)
+            with self._lock:
+                # A failure goes before the release of the messages behind it.
+                verdict = min(self._outbox, key=lambda v: v[0] == "release", default=ACK)
+                deliveries, last = self._take(verdict), self._drained
+            action, delay, reason = verdict
+            doing = f"{action} of {len(deliveries)} messages of {self._source.name}"
             try:
-                # The short timeout leaves time to ask another server before the leases end.
-                options, timeout = given(lease=duration(self._lease)), max(self._granted * 2 / 3, 3)
-                results = self._durable._settle("extend", [*held], options, timeout)
+                receipts, options = [d.receipt for d in deliveries], given(delay=duration(delay), reason=reason)
+                results = await self._source._settle(action, receipts, options, None)
             except Error as e:
-                log.warning("extend the leases of %s: %s", self._durable.name, e)
-                results = [""] * len(held)
-            for delivery, result in zip(held, results, strict=True):
+                if last and not is_refusal(e):  # the call ends, and no server answers
+                    log.warning("%s: %s; all that are not settled come again", doing, e)
+                    return
+                try:
+                    pause = endurance.failed(doing, e)
+                except Error:
+                    results = [e.reason] * len(deliveries)
+                else:
+                    with self._lock:
+                        self._post(verdict, deliveries)
+                    await self._host.sleep(pause)
+                    continue
+            endurance.succeeded()
+            if verdict is not OVERDUE:
+                self._conclude(action, deliveries, results)
+
+    def _conclude(self, action: Action, deliveries: list[Leased], results: list[str]) -> None:
+        with self._lock:
+            self._held.difference_update(deliveries)
+        for d, result in zip(deliveries, results, strict=True):
+            if result == "OK":
+                d._settled(action)
+            else:
+                log.warning("%s of message %d of %s: %s; it may run again", action, d.id, self._source.name, result)
+
+    # Keeping the leases
+
+    def _patience(self) -> float:
+        """Returns how long a message may wait for a worker. Its ack_timeout runs meanwhile."""
+        return min(self._ack_timeout / 10, self._options.max_time or math.inf)
+
+    async def _keep(self) -> None:
+        extension = None
+        while not self._ended:
+            await self._keeper.wait(TICK if self._held else None)
+            if self._stopping():
+                self.end()
+            with self._lock:
+                due = self._review(time.monotonic())
+            if due:
+                # The request can take long, and the clocks run meanwhile.
+                self._extending = True
+                extension = self._spawn("extend", partial(self._extend, due))
+        if extension:
+            await extension.join()
+
+    def _review(self, now: float) -> list[Leased]:
+        """Notes the leases that have ended, and returns those to extend."""
+        if self._free_workers() <= 0 and (stale := sum(now - d._received > self._patience() for d in self._waiting)):
+            self._ahead = 0
+            self._give_back(len(self._waiting) if self._ordered else stale)
+        kept, overdue = [], []
+        for d in self._held:
+            if d.settled or d._state in ("gone", "overdue"):
+                continue
+            limit = max(d._limit, d._asked)
+            if now >= limit and d in self._running:
+                d._state = "overdue"
+                self._lose(d, "has reached its time limit")
+                overdue.append(d)
+                continue
+            if now >= d._ends and d._state == "held":
+                d._state = "doubted"
+                self._lose(d, "may have lost its lease")
+            # An extension of consume may have overtaken that of the program.
+            if now < limit and (d._ends < limit + GRACE / 2 or d._asked):
+                kept.append(d)
+        if overdue:
+            self._post(OVERDUE, overdue)
+            self._settler.ring()
+            self._give_back(len(self._waiting) if self._ordered else 0)
+        if self._extending or not any(now >= d._renew for d in kept):
+            return []
+        return [d for d in kept if now >= d._renew - d.lease / 6]
+
+    def _lose(self, d: Leased, how: str) -> None:
+        if d in self._running:
+            d._loss.set()
+            log.warning("message %d of %s %s, and another worker may get it", d.id, self._source.name, how)
+
+    async def _extend(self, due: list[Leased]) -> None:
+        now = time.monotonic()
+        groups: defaultdict[float, list[Leased]] = defaultdict(list)
+        for d in due:
+            asked, allowed = d._asked - now, max(d._limit, d._asked) + GRACE - now
+            lease = min(max(d.lease, math.ceil(asked), MIN_LEASE), MAX_LEASE)
+            groups[lease if lease <= allowed else max(math.ceil(allowed * 10) / 10, MIN_LEASE)].append(d)
+        try:
+            for lease, group in groups.items():
+                for at in range(0, len(group), MAX_ITEMS):
+                    await self._extend_by(lease, group[at : at + MAX_ITEMS])
+        finally:
+            self._extending = False
+
+    async def _extend_by(self, lease: float, deliveries: list[Leased]) -> None:
+        began, usual = time.monotonic(), deliveries[0].lease
+        try:
+            # The short timeout leaves time to ask another server before the leases end.
+            timeout = min(max(usual * 2 / 3, 3), 30)
+            results = await self._source._settle("extend", deliveries, {"lease": duration(lease)}, timeout)
+        except Error as e:
+            log.warning("extend the leases of %s: %s", self._source.name, e)
+            results = ["OUTCOME_UNKNOWN"] * len(deliveries)
+        with self._lock:
+            for d, result in zip(deliveries, results, strict=True):
                 if result == "OK":
-                    delivery._expires = began + delivery.lease
-                elif not delivery.settled and (result or time.monotonic() >= delivery._expires):
-                    delivery.lost.set()
+                    d._ends, d._renew = began + lease, began + min(lease, usual) / 3
+                    if d._state == "doubted" and time.monotonic() < d._ends:
+                        d._state = "held"
+                        d._loss.clear()
+                elif result == "OUTCOME_UNKNOWN":
+                    d._renew = time.monotonic() + min(usual / 10, 1)
+                elif not d.settled and d._state != "overdue":
+                    d._state = "gone"
+                    self._lose(d, f"has lost its lease ({result})")
+
+
+def _interrupts(e: BaseException) -> bool:
+    """Reports whether an exception is meant for the task of a handler. The handler may await a cancelled one."""
+    if isinstance(e, asyncio.CancelledError):
+        task = asyncio.current_task()
+        return task is not None and task.cancelling() > 0
+    return not isinstance(e, Exception)

@@ -1,77 +1,69 @@
-"""Standard and shared durables, and the messages that they deliver."""
+"""Standard and shared durables, and the messages that they deliver. _blocking has their form for threads."""
 
-import threading
+import asyncio
 import time
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from copy import copy
 from datetime import datetime
-from typing import Literal, Self, TypeAlias
+from functools import partial
+from typing import Literal, Self, TypeAlias, TypeVar
 
-from ._consumer import Consumer
-from ._errors import NotDoneError, unknown
-from ._message import Json, Received, Sendable, duration, encode, given, moment
-from ._transport import MAX_TIMEOUT, Request, Transport, path
+from ._consumer import Consumer, Options
+from ._errors import Error, NotDoneError, is_refusal, unknown
+from ._join import Group
+from ._lease import MIN_LEASE, Action, Leased, receipt_of
+from ._message import Json, Publishable, duration, encode, given, moment
+from ._transport import Request, Transport, path
 
-Action: TypeAlias = Literal["ack", "nack", "release", "extend", "reject"]
 Kind: TypeAlias = Literal["standard", "shared"]
 Matcher: TypeAlias = str | Mapping[str, object]
 Start: TypeAlias = Literal["new", "earliest"] | int | datetime
 
-MIN_LEASE = 1.0  # that a request may ask for; a durable's ack_timeout can be shorter
+D = TypeVar("D", bound=Leased)
 
 
-class Delivery(Received):
-    """A message under a lease. Settle it before the lease ends, or the durable delivers it again."""
+class _Loss(asyncio.Event):
+    seen = False
 
-    def __init__(self, durable: "Durable", json: Json, lease: float) -> None:
-        super().__init__(json)
-        self.id = int(json["id"])
-        self.stamp = datetime.fromisoformat(json["stamp"])
-        self.receipt: str = json["receipt"]  # lets any client settle the message
-        self.delivery_count: int = json["delivery_count"]  # above 0 if it may have been delivered before
-        self.failed_deliveries: int = json["failed_deliveries"]
-        self.is_request: bool = json.get("request", False)  # its sender waits for a reply
-        self.lease = lease
-        self.settled = False
-        self.lost = threading.Event()  # consume sets it if it could not extend the lease
+    def is_set(self) -> bool:
+        lost = super().is_set()
+        self.seen |= lost
+        return lost
+
+    async def wait(self) -> Literal[True]:
+        await super().wait()
+        self.seen = True
+        return True
+
+
+class AsyncDelivery(Leased):
+    """Is Delivery for asyncio."""
+
+    def __init__(self, durable: "AsyncDurable", json: Json, lease: float) -> None:
+        loss = _Loss()
+        super().__init__(json, lease, loss)
+        self.lost: asyncio.Event = loss
         self._durable = durable
-        self._expires = time.monotonic() + lease
 
-    def ack(self) -> None:
-        self._settle("ack")
+    async def ack(self, *, timeout: float | None = None) -> None:
+        await self._durable._settle_one("ack", self, {}, timeout)
 
-    def nack(self, delay: float | None = None, reason: str | None = None) -> None:
-        """Gives the message back as a failed delivery. If it becomes a dead letter, that has the reason."""
-        self._settle("nack", delay=delay, reason=reason)
-
-    def release(self) -> None:
-        """Gives the message back without a failure."""
-        self._settle("release")
-
-    def reject(self, reason: str | None = None) -> None:
-        """Gives the message up as a dead letter. A durable without the rule dead_letter deletes it."""
-        self._settle("reject", reason=reason)
-
-    def extend(self, lease: float | None = None) -> None:
-        """Begins the lease again."""
-        self._settle("extend", lease=max(self.lease, MIN_LEASE) if lease is None else lease)
-
-    def reply(self, message: Sendable) -> None:
-        """Answers a request. Acknowledge it afterwards."""
-        body = {"receipt": self.receipt, "message": encode(message)}
-        self._durable._transport.call(Request("POST", path(self._durable.endpoint, "replies"), body))
-
-    def _settle(
-        self, action: Action, delay: float | None = None, lease: float | None = None, reason: str | None = None
+    async def nack(
+        self, delay: float | None = None, reason: str | None = None, *, timeout: float | None = None
     ) -> None:
-        [result] = self._durable.settle(action, [self], delay=delay, lease=lease, reason=reason)
-        if result == "OUTCOME_UNKNOWN":
-            raise unknown(f"{action} of message {self.id} may have failed; expect it again", retryable=False)
-        if result != "OK":
-            raise NotDoneError(result, f"{action} of message {self.id} was refused; stop working on it")
+        await self._durable._settle_one("nack", self, given(delay=duration(delay), reason=reason), timeout)
 
+    async def release(self, *, timeout: float | None = None) -> None:
+        await self._durable._settle_one("release", self, {}, timeout)
 
-def receipt_of(delivery: Delivery | str) -> str:
-    return delivery if isinstance(delivery, str) else delivery.receipt
+    async def reject(self, reason: str | None = None, *, timeout: float | None = None) -> None:
+        await self._durable._settle_one("reject", self, given(reason=reason), timeout)
+
+    async def extend(self, lease: float | None = None, *, timeout: float | None = None) -> None:
+        await self._durable._extend(self, lease, timeout)
+
+    async def reply(self, message: Publishable, *, timeout: float | None = None) -> None:
+        await self._durable._reply(self, message, timeout)
 
 
 def describe(kind: Kind, matcher: Matcher | None, subjects: str | Sequence[str] | None, start: Start) -> Json:
@@ -85,93 +77,165 @@ def describe(kind: Kind, matcher: Matcher | None, subjects: str | Sequence[str] 
     return body
 
 
-class Durable:
-    """A standard or shared durable. The handle has no state on any server."""
+class AsyncDurable:
+    """Is Durable for asyncio."""
 
     def __init__(self, transport: Transport, endpoint: str, name: str) -> None:
         self.endpoint = endpoint
         self.name = name
         self._transport = transport
         self._path = path(endpoint, "durables", name)
+        self._standard = False  # known from create, because servers of 0.3.0 do not say it in a receive
 
-    def create(
+    async def create(
         self,
         kind: Kind = "standard",
         *,
         matcher: Matcher | None = None,
         subjects: str | Sequence[str] | None = None,
         start: Start = "new",
+        timeout: float | None = None,
     ) -> Self:
-        """Creates the durable unless it exists. Several workers need a shared one.
-
-        subjects are patterns, such as "orders.*.new" or "orders.>". A message must match one of them, and the matcher.
-        """
-        self._transport.call(Request("PUT", self._path, describe(kind, matcher, subjects, start)))
+        body = describe(kind, matcher, subjects, start)
+        await self._transport.call(Request("PUT", self._path, body, timeout=timeout))
+        self._standard = kind == "standard"
         return self
 
-    def delete(self) -> None:
-        """Deletes the durable with its messages."""
-        self._transport.call(Request("DELETE", self._path))
+    async def delete(self, *, timeout: float | None = None) -> None:
+        await self._transport.call(Request("DELETE", self._path, timeout=timeout))
 
-    def receive(self, limit: int = 1, *, wait: float = 20, lease: float | None = None) -> list[Delivery]:
-        """Waits for a message, and returns up to limit of them. The list is empty if none has come.
+    async def receive(
+        self, limit: int = 1, *, wait: float = 20, lease: float | None = None, timeout: float | None = None
+    ) -> list[AsyncDelivery]:
+        body = given(max=limit, lease=duration(lease))
+        return (await self._receive(body, wait, partial(AsyncDelivery, self), timeout))[0]
 
-        The default lease is the durable's ack_timeout, or else 30 s. The messages of a lost answer return after it.
-        """
-        return self._receive(limit, wait, lease, threading.Event())
-
-    def settle(
+    async def settle(
         self,
         action: Action,
-        deliveries: Iterable[Delivery | str],
+        deliveries: Iterable[Leased | str],
         *,
         delay: float | None = None,
         lease: float | None = None,
         reason: str | None = None,
+        timeout: float | None = None,
     ) -> list[str]:
-        """Settles up to 1,000 deliveries or receipts. Returns "OK" or an error reason for each."""
-        return self._settle(
-            action, list(deliveries), given(delay=duration(delay), lease=duration(lease), reason=reason)
-        )
+        listed, began = list(deliveries), time.monotonic()
+        extended = {i: d for i, d in enumerate(listed) if action == "extend" and isinstance(d, Leased)}
+        for d in extended.values():
+            d._extending(d.lease if lease is None else lease)
+        options = given(delay=duration(delay), lease=duration(lease), reason=reason)
+        results = await self._settle(action, listed, options, timeout)
+        for i, d in extended.items():
+            if results[i] == "OK" and lease is not None:
+                d._extended(began + lease)
+        return results
 
-    def consume(
+    async def consume(
         self,
-        handler: Callable[[Delivery], object],
+        handler: Callable[[AsyncDelivery], Awaitable[object]],
         *,
         workers: int = 1,
+        prefetch: int = 0,
         lease: float | None = None,
         wait: float = 2,
-        stop: threading.Event | None = None,
+        max_time: float | None = None,
+        stop: asyncio.Event | None = None,
     ) -> None:
-        """Calls handler for each message, in up to workers threads, until stop is set or Ctrl-C is pressed.
+        """Is Durable.consume with tasks as workers. A cancellation stops it cleanly; a second one cancels handlers."""
+        await self._consume(Options(handler, None, workers, prefetch, lease, wait, max_time), stop)
 
-        It extends the lease while the handler runs. Unless the handler has settled the message, it acknowledges
-        it after a return, and gives it back after an exception or if Delivery.lost is set. The logger "perdure"
-        reports all failures. Only a permanent error, such as NO_SUCH_DURABLE, ends the call.
+    async def consume_batches(
+        self,
+        handler: Callable[[list[AsyncDelivery]], Awaitable[object]],
+        *,
+        size: int = 100,
+        workers: int = 1,
+        prefetch: int = 0,
+        lease: float | None = None,
+        wait: float = 2,
+        max_time: float | None = None,
+        stop: asyncio.Event | None = None,
+    ) -> None:
+        await self._consume(Options(handler, size, workers, prefetch, lease, wait, max_time), stop)
 
-        Before it returns, it lets the handlers finish, and also its last receive, which takes up to wait.
-        After Ctrl-C it then raises KeyboardInterrupt.
-        """
-        Consumer(self, handler, workers, lease, wait, stop or threading.Event()).run()
+    async def _consume(self, options: Options, stop: asyncio.Event | None) -> None:
+        host, new = self._transport.local().host, partial(AsyncDelivery, self)
+        consumer = Consumer(host, self, new, options, stop.is_set if stop else bool, awaits=True)
+        # The caller's task only waits, so a cancellation cannot interrupt a receive and lose its messages.
+        running = asyncio.create_task(consumer.run(), name="perdure-receive")
+        try:
+            await asyncio.wait([running])
+        except asyncio.CancelledError:
+            consumer.end()
+            try:
+                await asyncio.wait([running])
+            except asyncio.CancelledError:
+                consumer.interrupt()
+                await running
+            running.result()
+            raise
+        running.result()
 
-    def _receive(self, limit: int, wait: float, lease: float | None, stop: threading.Event) -> list[Delivery]:
-        body = given(max=limit, wait=duration(wait), lease=duration(lease))
-        request = Request("POST", self._path + "/receive", body, repeat="reads", wait=wait, stop=stop)
-        answer = self._transport.call(request)
-        return [Delivery(self, m, answer["lease_ms"] / 1000) for m in answer["messages"]]
+    async def _receive(
+        self,
+        body: Json,
+        wait: float,
+        new: Callable[[Json, float], D],
+        timeout: float | None,
+        give_up: Callable[[Error], bool] = lambda _: False,
+    ) -> tuple[list[D], Json]:
+        request = Request("POST", self._path + "/receive", body | {"wait": duration(wait)}, repeat="reads", wait=wait)
+        request.timeout, request.slot, request.needs, request.give_up = timeout, "wait", "messages", give_up
+        answer = await self._transport.call(request)
+        return [new(m, answer["lease_ms"] / 1000) for m in answer["messages"]], answer
 
-    def _settle(
-        self, action: Action, deliveries: list[Delivery | str], options: Json, timeout: float = MAX_TIMEOUT
+    async def _settle(
+        self, action: Action, deliveries: Sequence[Leased | str], options: Json, timeout: float | None
     ) -> list[str]:
         if not deliveries:
             return []
         body = options | {action: [receipt_of(d) for d in deliveries]}
-        request = Request("POST", self._path + "/settle", body, timeout=timeout)
-        results: list[str] = self._transport.call(request)[action]
+        request = Request("POST", self._path + "/settle", body, timeout=timeout, slot="settle", needs=action)
+        results: list[str] = (await self._transport.call(request))[action]
         if action == "extend":
             return results
         for delivery, result in zip(deliveries, results, strict=True):
-            if isinstance(delivery, Delivery) and result == "OK":
-                delivery.settled = True
+            if isinstance(delivery, Leased) and result == "OK":
+                delivery._settled(action)
         # If an attempt without an answer has settled a message, the server refuses the repeat.
         return ["OUTCOME_UNKNOWN" if request.doubtful and result != "OK" else result for result in results]
+
+    async def _settle_one(self, action: Action, delivery: Leased, options: Json, timeout: float | None) -> None:
+        async def send(group: Group) -> None:
+            receipts = [item.decode() for item in group.items]
+            group.answer = {action: await self._settle(action, receipts, options, timeout)}
+
+        result = None
+        if self._transport.join:
+            lane = self._path, action, self._transport.limit(timeout), *options.items()
+            group, index = await self._transport.local().joiner.join(lane, delivery.receipt.encode(), send)
+            if group.answer:
+                result = group.answer[action][index]
+            elif group.error and len(group.items) == 1:
+                raise group.error
+            elif group.error and not is_refusal(group.error):  # a refusal may concern another receipt
+                raise copy(group.error)
+        if result is None:
+            [result] = await self._settle(action, [delivery], options, timeout)
+        if result == "OUTCOME_UNKNOWN":
+            raise unknown(f"{action} of message {delivery.id} may have failed; expect it again", retryable=False)
+        if result != "OK":
+            raise NotDoneError(result, f"{action} of message {delivery.id} was refused; stop working on it")
+        if action != "extend":
+            delivery._settled(action)
+
+    async def _extend(self, delivery: Leased, lease: float | None, timeout: float | None) -> None:
+        lease, began = max(delivery.lease, MIN_LEASE) if lease is None else lease, time.monotonic()
+        delivery._extending(lease)
+        await self._settle_one("extend", delivery, {"lease": duration(lease)}, timeout)
+        delivery._extended(began + lease)
+
+    async def _reply(self, delivery: Leased, message: Publishable, timeout: float | None) -> None:
+        body = {"receipt": delivery.receipt, "message": encode(message)}
+        await self._transport.call(Request("POST", path(self.endpoint, "replies"), body, timeout=timeout))

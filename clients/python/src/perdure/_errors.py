@@ -1,10 +1,15 @@
 """The two ways in which a call fails."""
 
+import logging
 from typing import Any
+
+log = logging.getLogger("perdure")
 
 
 class Error(Exception):
     """A call has failed. Branch on the subclass, and on reason, which `perdure explain REASON` describes."""
+
+    _foreign = False  # the way to a server has failed, and Perdure itself has said nothing
 
     def __init__(self, reason: str, message: str, retryable: bool = False) -> None:
         super().__init__(reason, message, retryable)
@@ -26,8 +31,17 @@ class OutcomeUnknownError(Error):
     idempotency_key: str | None = None
 
 
-def unknown(message: str, retryable: bool = True) -> OutcomeUnknownError:
-    return OutcomeUnknownError("OUTCOME_UNKNOWN", message, retryable)
+def unknown(message: str, retryable: bool = True, key: str | None = None) -> OutcomeUnknownError:
+    error = OutcomeUnknownError("OUTCOME_UNKNOWN", message, retryable)
+    error.idempotency_key = key
+    return error
+
+
+def foreign(reason: str, message: str, retryable: bool = False) -> NotDoneError:
+    """Returns a failure that is no answer of Perdure."""
+    error = NotDoneError(reason, message, retryable)
+    error._foreign = True
+    return error
 
 
 def from_json(error: dict[str, Any]) -> Error:
@@ -35,3 +49,30 @@ def from_json(error: dict[str, Any]) -> Error:
     if error["outcome"] != "not_done":
         return unknown(error["message"], error["retryable"])
     return NotDoneError(error["reason"], error["message"], error["retryable"])
+
+
+def is_refusal(error: Error) -> bool:
+    """Reports whether Perdure itself has refused a request, for a reason that does not pass."""
+    return isinstance(error, NotDoneError) and not error.retryable and not error._foreign
+
+
+class Endurance:
+    """Decides whether a loop of requests outlasts a failure."""
+
+    def __init__(self) -> None:
+        self._failures = 0
+        self._refused = False
+
+    def succeeded(self) -> None:
+        self._failures, self._refused = 0, False
+
+    def failed(self, doing: str, error: Error) -> float:
+        """Returns the pause before the next request. Raises the second refusal in a row.
+
+        The first one may concern only its request: a token can expire while the request waits.
+        """
+        if is_refusal(error) and self._refused:
+            raise error
+        log.warning("%s: %s", doing, error)
+        self._failures, self._refused = self._failures + 1, is_refusal(error)
+        return min(0.05 * (1 << min(self._failures, 5)), 1)

@@ -1,13 +1,13 @@
-"""Maps: a value for each key."""
+"""Maps: a value for each key. _blocking has their form for threads."""
 
 import json
-import time
-from collections.abc import Generator, Iterable, Iterator
+from collections.abc import AsyncGenerator, AsyncIterable
+from contextlib import aclosing
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Literal, Self
+from typing import Any, Literal, Self
 
-from ._errors import NotDoneError, from_json
+from ._errors import Endurance, Error, NotDoneError, from_json
 from ._message import Json, Message, Received, encode, given
 from ._transport import Request, Transport, path
 
@@ -32,69 +32,75 @@ class Change:
     position: str | None = None  # a later watch can continue from here, and then gets only the changes
 
 
-class Map:
-    """A map. You can also read and watch a last-value durable through it."""
+class AsyncMap:
+    """Is Map for asyncio."""
 
     def __init__(self, transport: Transport, endpoint: str, name: str) -> None:
         self.endpoint = endpoint
         self.name = name
         self._transport = transport
 
-    def create(self) -> Self:
-        """Creates the map unless it exists. The first put does that, too; reads fail until then."""
-        self._transport.call(Request("PUT", path(self.endpoint, "durables", self.name), {"kind": "map"}))
+    async def create(self, *, timeout: float | None = None) -> Self:
+        to = path(self.endpoint, "durables", self.name)
+        await self._transport.call(Request("PUT", to, {"kind": "map"}, timeout=timeout))
         return self
 
-    def get(self, key: str) -> Entry | None:
+    async def get(self, key: str, *, timeout: float | None = None) -> Entry | None:
+        request = Request("GET", self._path("keys", key), repeat="reads", timeout=timeout, needs="version")
         try:
-            return Entry(self._transport.call(Request("GET", self._path("keys", key), repeat="reads")))
+            return Entry(await self._transport.call(request))
         except NotDoneError as e:
             if e.reason == "NOT_FOUND":
                 return None
             raise
 
-    def put(
+    async def put(
         self,
         key: str,
-        value: str | bytes,
+        value: str | bytes | dict[str, Any],
         *,
         if_version: str | None = None,
         if_absent: bool = False,
         ttl: float | None = None,
+        timeout: float | None = None,
     ) -> str:
-        """Sets a key, and returns its new version. A condition that does not hold gives CONFLICT."""
-        headers = _conditions(if_version, if_absent)
-        request = Request("PUT", self._path("keys", key), encode(Message(value, ttl=ttl)), headers=headers)
-        return str(self._transport.change(request, None)["version"])
+        body, headers = encode(Message(value, ttl=ttl)), _conditions(if_version, if_absent)
+        request = Request("PUT", self._path("keys", key), body, headers=headers, timeout=timeout, needs="version")
+        return str((await self._transport.change(request, None))["version"])
 
-    def delete(self, key: str, *, if_version: str | None = None) -> None:
-        """Deletes a key if it exists."""
-        self._transport.change(Request("DELETE", self._path("keys", key), headers=_conditions(if_version)), None)
+    async def delete(self, key: str, *, if_version: str | None = None, timeout: float | None = None) -> None:
+        request = Request("DELETE", self._path("keys", key), headers=_conditions(if_version), timeout=timeout)
+        await self._transport.change(request, None)
 
-    def entries(self, prefix: str = "") -> Iterator[Entry]:
-        """Yields the entries in the order of their keys. It reads pages, and each page shows its own moment."""
+    async def entries(self, prefix: str = "", *, timeout: float | None = None) -> AsyncGenerator[Entry, None]:
         query = given(prefix=prefix or None)
         while True:
-            page = self._transport.call(Request("GET", self._path("keys"), query=query, repeat="reads"))
-            yield from (Entry(entry) for entry in page["entries"])
+            request = Request("GET", self._path("keys"), query=query, repeat="reads", timeout=timeout, needs="entries")
+            page = await self._transport.call(request)
+            for entry in page["entries"]:
+                yield Entry(entry)
             if "next" not in page:
                 return
             query["from"] = page["next"]
 
-    def watch(self, prefix: str = "", *, position: str | None = None) -> Generator[Change, None, None]:
-        """Yields the present values, and then the changes. If a server fails, it continues at another one."""
+    async def watch(self, prefix: str = "", *, position: str | None = None) -> AsyncGenerator[Change, None]:
+        endurance = Endurance()
         while True:
-            query = given(prefix=prefix or None, after=position)
-            for event in _events(
-                self._transport.lines(Request("GET", self._path("watch"), None, query, repeat="reads"))
-            ):
-                kind, data = event["event"], json.loads(event["data"])
-                if kind == "error" and not (error := from_json(data["error"])).retryable:
-                    raise error
-                if kind in ("reset", "put", "delete", "ready"):
-                    position = event.get("id", position) or None  # that of a reset is empty
-                    yield Change(kind, data.get("key", ""), Entry(data) if kind == "put" else None, position)
-            time.sleep(0.2)
+            query, pause = given(prefix=prefix or None, after=position), 0.2
+            try:
+                lines = await self._transport.lines(Request("GET", self._path("watch"), None, query, repeat="reads"))
+                async with aclosing(lines), aclosing(_events(lines)) as events:
+                    async for event in events:
+                        kind, data = event["event"], json.loads(event["data"])
+                        if kind == "error":
+                            raise from_json(data["error"])
+                        if kind in ("reset", "put", "delete", "ready"):
+                            endurance.succeeded()
+                            position = event.get("id", position) or None  # that of a reset is empty
+                            yield Change(kind, data.get("key", ""), Entry(data) if kind == "put" else None, position)
+            except Error as e:
+                pause = endurance.failed(f"watch {self.name}", e)
+            await self._transport.local().host.sleep(pause)
 
     def _path(self, *names: str) -> str:
         return path(self.endpoint, "maps", self.name, *names)
@@ -104,13 +110,13 @@ def _conditions(version: str | None, absent: bool = False) -> dict[str, str]:
     return given(**{"If-Match": None if version is None else f'"{version}"', "If-None-Match": "*" if absent else None})
 
 
-def _events(lines: Iterable[str]) -> Iterator[Json]:
+async def _events(lines: AsyncIterable[str]) -> AsyncGenerator[Json, None]:
     """Parses server-sent events, whose data has one line."""
     event: Json = {}
-    for line in lines:
+    async for line in lines:
         name, _, value = line.partition(":")
         event[name] = value.removeprefix(" ")
         if not line:
-            if "data" in event:
+            if "event" in event and "data" in event:
                 yield event
             event = {}

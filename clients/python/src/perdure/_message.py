@@ -1,19 +1,32 @@
 """Messages, and their JSON."""
 
+import json as jsonlib
 import math
+import re
 from base64 import b64decode, b64encode
 from collections.abc import Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass
 from datetime import UTC, datetime
+from functools import cache
 from typing import Any, TypeAlias
+
+from ._errors import log
 
 Field: TypeAlias = str | int | float | bool | bytes | datetime | Sequence["Field"] | Mapping[str, "Field"]
 Json: TypeAlias = dict[str, Any]
 
+UNITS = {"h": 3600, "m": 60, "s": 1, "ms": 1e-3, "µs": 1e-6, "ns": 1e-9}  # of a duration in an answer
+PACKED = "_perdure-packed"  # the header of a dead letter whose body is the whole message
 
-@dataclass(frozen=True)
+_encoder = jsonlib.JSONEncoder(separators=(",", ":"), ensure_ascii=False, allow_nan=False)
+
+
+@dataclass(frozen=True, init=False)
 class Message:
-    """A message to publish. Matchers see its fields, but not its body or headers. ttl is in seconds."""
+    """A message to publish. Matchers see its fields, but not its body or headers. ttl is in seconds.
+
+    A dict as the body becomes its JSON text.
+    """
 
     body: str | bytes = b""
     _: KW_ONLY
@@ -23,6 +36,19 @@ class Message:
     ttl: float | None = None
     deliver_at: datetime | None = None
 
+    def __init__(
+        self,
+        body: str | bytes | dict[str, Any] = b"",
+        *,
+        key: str | None = None,
+        fields: Mapping[str, Field] | None = None,
+        headers: Mapping[str, str] | None = None,
+        ttl: float | None = None,
+        deliver_at: datetime | None = None,
+    ) -> None:
+        text = _encoder.encode(body) if isinstance(body, dict) else body
+        vars(self).update(body=text, key=key, fields=fields, headers=headers, ttl=ttl, deliver_at=deliver_at)
+
 
 class Received:
     """A message that a server has sent. Its key is empty if it has none."""
@@ -30,8 +56,12 @@ class Received:
     def __init__(self, json: Json) -> None:
         self.body: bytes = b64decode(json["body_base64"]) if json["body"] is None else json["body"].encode()
         self.key: str = json.get("key", "")
-        self.fields: dict[str, Any] = _decode_field(json["fields"])
+        self.fields: dict[str, Any] = _decode_field(json["fields"]) if json["fields"] else {}
         self.headers: dict[str, str] = json["headers"]
+        self._fields: Json = json["fields"]  # with what Python cannot hold, such as nanoseconds
+        self._ttl: str | None = json.get("ttl")
+        self._expiry = _expiry(self._ttl, json.get("stamp")) if self._ttl else None
+        self._ttl_left: str | None = None  # when it was first passed on; a repeat must have the same content
 
     @property
     def subject(self) -> str:
@@ -44,11 +74,20 @@ class Received:
         """The body, decoded as UTF-8."""
         return self.body.decode()
 
+    def json(self) -> Any:
+        """Returns the body, decoded as JSON."""
+        return jsonlib.loads(self.body)
+
     def __repr__(self) -> str:
         return f"<{type(self).__name__} key={self.key!r} fields={self.fields!r} body={self.body[:80]!r}>"
 
 
 Sendable: TypeAlias = Message | Received | str | bytes
+Publishable: TypeAlias = Sendable | dict[str, Any]
+
+
+def dumps(value: object) -> bytes:
+    return _encoder.encode(value).encode()
 
 
 def given(**members: object) -> Json:
@@ -61,39 +100,83 @@ def duration(seconds: float | None) -> str | None:
 
 
 def moment(time: datetime) -> str:
+    if time.utcoffset() is None:
+        _warn_of_local_time()
     return time.astimezone(UTC).isoformat()
 
 
-def encode(message: Sendable) -> Json:
+@cache
+def _warn_of_local_time() -> None:
+    log.warning("a datetime without tzinfo counts as local time; use datetime.now(UTC), and not utcnow()")
+
+
+def encode(message: Publishable, keyed: bool = False) -> Json:
+    """Returns the JSON of a message. keyed says that the program has chosen an idempotency key."""
     if isinstance(message, Received):
-        message = Message(message.body, key=message.key, fields=message.fields, headers=message.headers)
+        return _encode_again(message, keyed)
     m = message if isinstance(message, Message) else Message(message)
     if not isinstance(m.body, str | bytes | bytearray):
-        raise TypeError(f"a body is str or bytes, not {type(m.body).__name__}; use json.dumps, or * before a batch")
+        raise TypeError(f"a body is str, bytes or dict, not {type(m.body).__name__}; put * before a batch")
+    if not isinstance(m.key, str | None):
+        raise TypeError(f"key is a str, not {type(m.key).__name__}")
     return given(
         body=m.body if isinstance(m.body, str) else None,
         body_base64=None if isinstance(m.body, str) else b64encode(m.body).decode(),
         key=m.key,
-        fields=_encode_field(m.fields) if m.fields else None,
+        fields=_encode_field("fields", m.fields) if m.fields else None,
         headers=dict(m.headers) if m.headers else None,
         ttl=duration(m.ttl),
         deliver_at=m.deliver_at and moment(m.deliver_at),
     )
 
 
-def _encode_field(value: object) -> object:
+def _encode_again(m: Received, keyed: bool) -> Json:
+    """Encodes a message that is passed on. What the program has not changed stays as the server has sent it."""
+    # A packed letter keeps its mark, so the server refuses it. Without the mark it would be another message.
+    headers = {name: text for name, text in m.headers.items() if name == PACKED or not name.startswith("_perdure")}
+    fields = _encode_changes("fields", m.fields, m._fields)
+    # Under a chosen key, the life begins again: after a redelivery, the same key must have the same content.
+    if m._expiry and not keyed and not m._ttl_left:
+        m._ttl_left = duration(max(m._expiry - datetime.now(UTC).timestamp(), 0.001))
+    rest = given(fields=fields or None, ttl=m._ttl_left or m._ttl)
+    return encode(Message(m.body, key=m.key or None, headers=headers)) | rest
+
+
+def _expiry(ttl: str, stamp: str | None) -> float | None:
+    """Returns when the life of a message ends, or None if the clock cannot tell."""
+    if stamp is None:
+        return None
+    life = sum(float(count) * UNITS[unit] for count, unit in re.findall(r"([0-9.]+)([^0-9.]+)", ttl))
+    end: float = datetime.fromisoformat(stamp).timestamp() + life
+    # A server has just sent the message. So an end in the past means a wrong clock, or that the cluster stood still.
+    return end if end > datetime.now(UTC).timestamp() else None
+
+
+def _encode_changes(name: str, value: object, received: object) -> object:
+    if repr(value) == repr(_decode_field(received)):  # == takes 7.0 for 7, and no NaN for itself
+        return received
+    if isinstance(value, dict) and isinstance(received, dict):
+        return {n: _encode_changes(f"{name}[{n!r}]", member, received.get(n)) for n, member in value.items()}
+    return _encode_field(name, value)
+
+
+def _encode_field(name: str, value: object) -> object:
     match value:
+        case float() if not math.isfinite(value):
+            return {"_float64": "NaN" if math.isnan(value) else "+Inf" if value > 0 else "-Inf"}
+        case str() | int() | float() | None:
+            return value
         case bytes() | bytearray():
             return {"_bytes": b64encode(value).decode()}
         case datetime():
             return {"_time": moment(value)}
-        case float() if not math.isfinite(value):
-            return {"_float64": "NaN" if math.isnan(value) else "+Inf" if value > 0 else "-Inf"}
         case {**members}:
-            return {name: _encode_field(member) for name, member in members.items()}
+            return {n: _encode_field(f"{name}[{n!r}]", member) for n, member in members.items()}
         case [*elements]:
-            return [_encode_field(element) for element in elements]
-    return value
+            return [_encode_field(name, element) for element in elements]
+    raise TypeError(
+        f"{name} has the type {type(value).__name__}; give str, int, float, bool, bytes, datetime, a list or a dict"
+    )
 
 
 def _decode_field(value: Any) -> Any:

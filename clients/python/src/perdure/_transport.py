@@ -1,49 +1,60 @@
 """Sends requests to the first server that answers, and decides which of them may be repeated."""
 
-import ipaddress
+import inspect
 import json
 import os
 import random
 import re
 import secrets
-import selectors
 import ssl
-import threading
 import time
-from base64 import b64encode
-from collections import defaultdict
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import closing, contextmanager, suppress
+from collections.abc import AsyncGenerator, Awaitable, Callable, Hashable, Sequence
 from dataclasses import dataclass, field
-from http.client import BadStatusLine, HTTPConnection, HTTPException, HTTPResponse, HTTPSConnection
-from typing import Literal, TypeVar
-from urllib.parse import SplitResult, quote, urlencode, urlsplit
+from typing import Literal, TypeAlias
+from urllib.parse import quote, urlencode, urlsplit
 
-from ._errors import Error, NotDoneError, from_json, unknown
-from ._message import Json, duration
+from ._errors import Error, NotDoneError, foreign, from_json, unknown
+from ._host import Answer, Attempt, Host, Server, basic, is_loopback
+from ._join import Joiner
+from ._message import Json, dumps, duration
 from ._sites import HEADER, SURVEY_EVERY, Sites
+from ._threads import Dialer
 
-# A store remembers an idempotency key for 600 s. An attempt takes a third of the timeout, so the last one ends in time.
+# A store remembers an idempotency key for 600 s, so the last attempt ends in time.
 MAX_TIMEOUT = 300.0
-MAX_IDLE = 32  # connections to each server; further ones are closed
-MAX_SILENCE = 45.0  # of a stream, on which the server sends a comment every 15 s
-IS_GRPC = "speaks only HTTP/2, as the port for gRPC does; give the address of --listen-http, usually with port 7403"
+MIN_ATTEMPT = 1.25  # a server retries for at least 1 s, and must give up first
+# Bounds on the requests in flight, and so on the open files. No burst of publishes delays a settlement.
+SLOTS = {"work": 64, "settle": 16, "wait": 256}
 
-T = TypeVar("T")
+Login: TypeAlias = tuple[str, str] | str | Callable[[], str | Awaitable[str]] | None
+NewHost: TypeAlias = Callable[[Sequence[Server], Callable[[], ssl.SSLContext], Sites], Host]
+
+_instances: dict[int, str] = {}  # by process id, because a server written in C may fork without telling Python
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_instances.clear)
+
+
+def _instance() -> str:
+    """Returns the name by which servers know this process."""
+    pid = os.getpid()
+    return _instances.get(pid) or _instances.setdefault(pid, secrets.token_hex(8))
 
 
 @dataclass
 class Request:
     method: str
     path: str
-    body: Json | None = None
+    body: Json | bytes | None = None
     query: Json = field(default_factory=dict)
     headers: dict[str, str] = field(default_factory=dict)
     # What a repeat does after a lost answer: it only reads, has no further effect, or may make the change twice.
     repeat: Literal["reads", "safe", "unsafe"] = "safe"
     wait: float = 0  # how long the server may hold the request on purpose
-    timeout: float = MAX_TIMEOUT  # applies if the client's is longer
-    stop: threading.Event = field(default_factory=threading.Event)  # ends the retries
+    timeout: float | None = None  # instead of the client's
+    slot: Literal["work", "settle", "wait"] = "work"
+    needs: str | None = None  # a member that each answer of Perdure has
+    stream: bool = False
+    give_up: Callable[[Error], bool] = lambda _: False  # ends the retries
     doubtful: bool = False  # an attempt may have made the change without saying so
 
 
@@ -58,222 +69,191 @@ def path(endpoint: str, *names: str) -> str:
     return route("endpoints", endpoint, *names)
 
 
+def _check_timeout(timeout: float) -> float:
+    if not 0 < timeout <= MAX_TIMEOUT:
+        raise ValueError(f"give a timeout of at most {MAX_TIMEOUT:g} s, because stores forget idempotency keys")
+    return timeout
+
+
+class Local:
+    """All locks, threads and connections of a client. Each process and each event loop has its own."""
+
+    def __init__(self, servers: Sequence[Server], tls: Callable[[], ssl.SSLContext], new_host: NewHost) -> None:
+        dialers = [Dialer(server, tls) for server in servers]
+        self.sites = Sites(len(servers), lambda server, patience: dialers[server].head(patience))
+        self.host = new_host(servers, tls, self.sites)
+        self.slots = {name: self.host.slots(count) for name, count in SLOTS.items()}
+        self.joiner = Joiner(self.host)
+
+
 class Transport:
     def __init__(
         self,
+        new_host: NewHost,
+        loop: Callable[[], Hashable],
         addresses: str | Sequence[str],
-        login: tuple[str, str] | str | Callable[[], str] | None,
+        *,
+        user: str | None,
+        password: str,
+        token: str | Callable[[], str | Awaitable[str]] | None,
         tls: ssl.SSLContext | None,
         timeout: float,
         auto_keys: bool,
+        name: str,
+        proxy: str | bool,
+        join: bool | Literal["all"],
     ) -> None:
+        if user is not None and token is not None:
+            raise ValueError("give a user or a token, not both")
+        self._login: Login = token if user is None else (user, password)
         listed = addresses.split(",") if isinstance(addresses, str) else addresses
-        self._urls = [urlsplit(address.strip().rstrip("/")) for address in listed]
-        if not self._urls or any(u.scheme not in ("http", "https") or not u.hostname or u.username for u in self._urls):
+        urls = [urlsplit(address.strip().rstrip("/")) for address in listed]
+        if not urls or any(u.scheme not in ("http", "https") or not u.hostname or u.username for u in urls):
             raise ValueError("give addresses such as http://127.0.0.1:7403, without a user")
-        if login and any(u.scheme == "http" and not _is_loopback(u.hostname or "") for u in self._urls):
+        self._servers = [Server(url, proxy) for url in urls]
+        if self._login and any(s.url.scheme == "http" and (s.proxy or not is_loopback(s.host)) for s in self._servers):
             raise ValueError("passwords and tokens leave this machine only over TLS; give https addresses")
         if not isinstance(tls, ssl.SSLContext | None):
             raise TypeError("tls is an ssl.SSLContext, such as ssl.create_default_context(cafile=FILE)")
-        if not 0 < timeout <= MAX_TIMEOUT:
-            raise ValueError(f"give a timeout of at most {MAX_TIMEOUT:g} s, because stores forget idempotency keys")
-        self._login, self._tls, self._timeout, self._auto_keys = login, tls, timeout, auto_keys
+        self._timeout, self._auto_keys, self.join = _check_timeout(timeout), auto_keys, join
+        self._new_host, self._loop, self._tls, self._name = new_host, loop, tls, quote(name, safe="")
         self._current = 0  # the server to ask first
-        self._sites = Sites(len(self._urls), self._head)
-        self._lock = threading.Lock()
-        # By process, so that the child of a fork does not use the connections of its parent.
-        self._idle: defaultdict[tuple[int, SplitResult], list[HTTPConnection]] = defaultdict(list)
+        self._locals: dict[tuple[str, Hashable], Local] = {}
 
-    def close(self) -> None:
-        with self._lock:
-            for connections in self._idle.values():
-                while connections:
-                    connections.pop().close()
+    def local(self) -> Local:
+        """The child of a fork leaves what it has inherited alone: a thread of its parent may have held a lock."""
+        owner = _instance(), self._loop()
+        if local := self._locals.get(owner):
+            return local
+        local = Local(self._servers, self._context, self._new_host)
+        for other, earlier in list(self._locals.items()):
+            local.sites.highest = max(local.sites.highest, earlier.sites.highest)
+            if getattr(other[1], "is_closed", bool)():
+                self._locals.pop(other, None)
+        return self._locals.setdefault(owner, local)
 
-    def call(self, request: Request) -> Json:
-        return self._retry(request, self._exchange)
+    async def close(self) -> None:
+        await self.local().host.close()
 
-    def change(self, request: Request, key: str | None) -> Json:
+    def limit(self, timeout: float | None) -> float:
+        """Returns the timeout of a call."""
+        return self._timeout if timeout is None else _check_timeout(timeout)
+
+    def new_key(self) -> str | None:
+        return secrets.token_hex(16) if self._auto_keys else None
+
+    async def change(self, request: Request, key: str | None) -> Json:
         """Sends a request under an idempotency key. Without one, it does not repeat a doubtful attempt."""
-        if key is None and self._auto_keys:
-            key = secrets.token_hex(16)
+        if key is None:
+            key = self.new_key()
         if key is None:
             request.repeat = "unsafe"
         elif re.fullmatch(r"[!-~]([ -~]*[!-~])?", key):
             request.headers["Idempotency-Key"] = key
         else:
             raise NotDoneError("INVALID_ARGUMENT", "give an idempotency key of printable ASCII, without outer spaces")
-        return self.call(request)
+        return await self.call(request)
 
-    def lines(self, request: Request) -> Iterator[str]:
-        """Yields the whole lines of an answer, until it ends or the connection breaks."""
-        connection, response = self._retry(request, self._open)
-        with closing(connection), response:
-            try:
-                if connection.sock:
-                    connection.sock.settimeout(MAX_SILENCE)
-                while (line := response.readline()).endswith(b"\n"):
-                    yield line.decode().rstrip("\r\n")
-            except (OSError, HTTPException):
-                return
-            finally:
-                self._sites.end(connection)
+    async def lines(self, request: Request) -> AsyncGenerator[str, None]:
+        """Returns the whole lines of an answer, until it ends or the connection breaks."""
+        request.stream = True
+        lines: AsyncGenerator[str, None] = (await self.call(request))["lines"]
+        return lines
 
-    def _retry(self, request: Request, attempt: Callable[[SplitResult, Request, float], T]) -> T:
-        timeout = min(self._timeout, request.timeout)
-        steady, wall = time.monotonic(), time.time()
-        failures = 0
-        while True:
-            server = self._sites.choose(self._current)
+    async def call(self, request: Request) -> Json:
+        timeout = self.limit(request.timeout)
+        body = dumps(request.body) if isinstance(request.body, dict) else request.body
+        local, steady, wall = self.local(), time.monotonic(), time.time()
+
+        def left() -> float:
+            # The steady clock stands while the machine sleeps, and the wall clock can be set back.
+            return timeout - max(time.monotonic() - steady, time.time() - wall)
+
+        # An attempt that is too short for the server would turn a known outcome into an unknown one.
+        shortest, slots, failures = min(MIN_ATTEMPT, timeout / 2), local.slots[request.slot], 0
+        error: Error = NotDoneError("OVERLOADED", "the client has too many requests in flight; make fewer calls", True)
+        while await slots.take(max(left() - shortest, 0)):
+            server = local.sites.choose(self._current)
             try:
-                return attempt(self._urls[server], request, timeout / 3)
+                patience = min(max(timeout / 3, MIN_ATTEMPT), max(left(), shortest))
+                return await self._attempt(local, server, request, body, patience)
             except Error as e:
                 error = e
+            finally:
+                slots.give()
             failures += 1
             doubtful = not isinstance(error, NotDoneError)
             request.doubtful |= doubtful
-            if error.retryable or error.reason == "TLS":
-                self._current = (server + 1) % len(self._urls)
-            again = error.retryable or (error.reason == "TLS" and failures < len(self._urls))
-            if not again or (doubtful and request.repeat == "unsafe"):
+            if error.retryable or error._foreign:
+                self._current = (server + 1) % len(self._servers)
+                await local.host.avoid(server)
+            again = error.retryable or (error._foreign and failures < len(self._servers))
+            if not again or (doubtful and request.repeat == "unsafe") or request.give_up(error):
                 break
-            rounds, rest = divmod(failures, len(self._urls))
-            if request.stop.wait(0 if rest else min(0.025 * 2 ** min(rounds, 6), 1) * random.uniform(0.5, 1)):
+            rounds, rest = divmod(failures, len(self._servers))
+            if not rest:
+                pause = min(0.025 * 2 ** min(rounds, 6), 1) * random.uniform(0.5, 1)
+                await local.host.sleep(min(pause, max(left() - shortest, 0)))
+            if left() <= shortest or request.give_up(error):
                 break
-            # The steady clock stands while the machine sleeps, and the wall clock can be set back.
-            if max(time.monotonic() - steady, time.time() - wall) >= timeout:
-                break
+        doubtful = not isinstance(error, NotDoneError)
         if request.repeat == "reads" and doubtful:
-            raise NotDoneError("UNAVAILABLE", error.message, error.retryable) from error
+            raise foreign("UNAVAILABLE", error.message, error.retryable) from error
         if request.repeat == "reads" or not request.doubtful:
             raise error
         # The refusal of a repeat says nothing about the earlier attempt.
-        failure = unknown(error.message if doubtful else f"an answer was lost, and then: {error}", error.retryable)
-        failure.idempotency_key = request.headers.get("Idempotency-Key")
-        raise failure from error
+        text = error.message if doubtful else f"an answer was lost, and then: {error}"
+        raise unknown(text, error.retryable, request.headers.get("Idempotency-Key")) from error
 
-    def _exchange(self, url: SplitResult, request: Request, patience: float) -> Json:
-        connection, response = self._open(url, request, patience)
-        try:
-            with _in_flight(url, connection):
-                answer: Json = json.loads(response.read())
-        finally:
-            self._sites.end(connection)
-        with self._lock:
-            idle = self._idle[os.getpid(), url]
-            if connection.sock and len(idle) < MAX_IDLE:
-                idle.append(connection)
-            else:
-                connection.close()
-        return answer
-
-    def _open(self, url: SplitResult, request: Request, patience: float) -> tuple[HTTPConnection, HTTPResponse]:
-        """Sends a request, and returns an answer that has the status 200."""
+    async def _attempt(self, local: Local, server: int, request: Request, body: bytes | None, patience: float) -> Json:
+        url, sites = self._servers[server].url, local.sites
         # The server gives up first, because it knows whether it has made the change.
         query = urlencode({"timeout": duration(patience * 0.8)} | request.query)
-        headers = request.headers | self._authorization()
-        body = None
-        if request.body is not None:
-            body = json.dumps(request.body, separators=(",", ":"), ensure_ascii=False, allow_nan=False).encode()
+        headers = request.headers | {"Perdure-Client": f"{_instance()} {self._name}".rstrip()}
+        if self._login is not None:
+            headers["Authorization"] = await _authorization(self._login)
+        if body is not None:
             headers["Content-Type"] = "application/json"
-        if self._sites.highest or len(self._urls) > 1:  # even 0 lets the server of a second realm refuse
-            headers[HEADER] = str(self._sites.highest)
-        server = self._urls.index(url)
-        self._sites.use()
+        if sites.highest or len(self._servers) > 1:  # even 0 lets the server of a second realm refuse
+            headers[HEADER] = str(sites.highest)
+        sites.use()
         # A lost site may swallow packets at several addresses.
-        connection = self._connect(url, min(patience, SURVEY_EVERY) if self._sites.possible() else patience)
-        self._sites.begin(server, connection)
-        try:
-            with _in_flight(url, connection):
-                connection.sock.settimeout(patience + request.wait)
-                # A server refuses a large body before it has read all. Its answer may have arrived.
-                with suppress(ConnectionError, ssl.SSLEOFError):
-                    connection.request(request.method, f"{url.path}{request.path}?{query}", body, headers)
-                response = connection.getresponse()
-                self._sites.note(server, response)
-                if response.status != 200:
-                    raise _refusal(url, response.status, response.read())
-        except BaseException:
-            self._sites.end(connection)
-            raise
-        return connection, response
+        connecting = min(patience, SURVEY_EVERY) if sites.possible() else patience
+        target = f"{url.path}{request.path}?{query}"
+        answer = await local.host.send(
+            Attempt(server, request.method, target, headers, body, connecting, patience + request.wait, request.stream)
+        )
+        return {"lines": answer.lines} if answer.lines else _parse(url.netloc, answer, request.needs)
 
-    def _head(self, server: int, patience: float) -> HTTPResponse:
-        """Returns the headers of some answer. The request needs no login."""
-        url = self._urls[server]
-        with closing(self._dial(url, patience)) as connection:
-            connection.request("HEAD", f"{url.path}/v1/openapi.json")
-            return connection.getresponse()
-
-    def _connect(self, url: SplitResult, patience: float) -> HTTPConnection:
-        with self._lock:
-            idle = self._idle[os.getpid(), url]
-            while idle:
-                connection = idle.pop()
-                with selectors.DefaultSelector() as selector:
-                    selector.register(connection.sock, selectors.EVENT_READ)
-                    if not selector.select(0):  # an idle connection becomes readable when the server closes it
-                        return connection
-                connection.close()
-        return self._dial(url, patience)
-
-    def _dial(self, url: SplitResult, patience: float) -> HTTPConnection:
-        connection: HTTPConnection
-        if url.scheme == "https":
-            self._tls = self._tls or ssl.create_default_context()
-            connection = HTTPSConnection(url.netloc, timeout=patience, context=self._tls)
-        else:
-            connection = HTTPConnection(url.netloc, timeout=patience)
-        try:
-            connection.connect()
-        except OSError as e:
-            connection.close()
-            if isinstance(e, ssl.SSLError) and not isinstance(e, ssl.SSLEOFError):
-                raise NotDoneError("TLS", f"connect to {url.netloc}: {e}; check the scheme and the authority") from e
-            raise NotDoneError("UNAVAILABLE", f"connect to {url.netloc}: {e}; check that it runs", True) from e
-        return connection
-
-    def _authorization(self) -> dict[str, str]:
-        if self._login is None:
-            return {}
-        if isinstance(self._login, tuple):
-            return {"Authorization": "Basic " + b64encode(":".join(self._login).encode()).decode()}
-        try:
-            token = self._login if isinstance(self._login, str) else self._login()
-        except Exception as e:
-            raise NotDoneError("UNAUTHENTICATED", f"the function that gives tokens has failed: {e}", True) from e
-        return {"Authorization": "Bearer " + token.strip()}
+    def _context(self) -> ssl.SSLContext:
+        self._tls = self._tls or ssl.create_default_context()
+        return self._tls
 
 
-@contextmanager
-def _in_flight(url: SplitResult, connection: HTTPConnection) -> Iterator[None]:
-    """Closes the connection after any failure. The server may have the request by then."""
+async def _authorization(login: Login) -> str:
+    if isinstance(login, tuple):
+        return basic(*login)
     try:
-        yield
-    except BaseException as e:
-        connection.close()
-        # In TLS 1.3, a server refuses a certificate after the client has ended its handshake.
-        if isinstance(e, ssl.SSLError) and re.search("CERTIFICATE|UNKNOWN_CA", str(e)):
-            raise NotDoneError("TLS", f"connect to {url.netloc}: {e}; check the client's certificate") from e
-        if isinstance(e, BadStatusLine) and re.match("(?s)\0\0.\4", str(e)):  # the first frame of HTTP/2
-            raise NotDoneError("UNAVAILABLE", f"{url.netloc} {IS_GRPC}") from e
-        if isinstance(e, OSError | HTTPException | json.JSONDecodeError | UnicodeDecodeError):
-            raise unknown(f"no answer from {url.netloc}: {e}") from e
-        raise
+        token = login() if callable(login) else login
+        text = await token if inspect.isawaitable(token) else token
+        if not isinstance(text, str) or not re.fullmatch(r"\s*[ -~]*\s*", text):
+            raise ValueError("a token is one line of ASCII")
+    except Exception as e:
+        raise NotDoneError("UNAUTHENTICATED", f"the client has got no token: {e}", callable(login)) from e
+    return "Bearer " + text.strip()
 
 
-def _refusal(url: SplitResult, status: int, body: bytes) -> Error:
+def _parse(address: str, answer: Answer, needs: str | None) -> Json:
+    """Returns the JSON of a success, or raises the error that an answer means."""
     try:
-        return from_json(json.loads(body)["error"])
+        parsed = json.loads(answer.body)
+        if answer.status != 200:
+            raise from_json(parsed["error"])
+        if isinstance(parsed, dict) and (needs is None or needs in parsed):
+            return parsed
     except (ValueError, LookupError, TypeError):
-        text = f"{url.netloc} has answered with the status {status}, but not as Perdure does; check address and proxy"
-    if status >= 500:  # a proxy may have passed the request on
-        return unknown(text)
-    return NotDoneError("UNAVAILABLE", text, status in (408, 429))
-
-
-def _is_loopback(host: str) -> bool:
-    try:
-        return ipaddress.ip_address(host).is_loopback
-    except ValueError:
-        return host == "localhost"
+        pass
+    text = f"{address} has answered with the status {answer.status}, but not as Perdure does; check address and proxy"
+    if answer.status >= 500 or answer.status == 200:  # a proxy may have passed the request on
+        raise unknown(text)
+    raise foreign("UNAVAILABLE", text, answer.status in (408, 429))

@@ -1,0 +1,113 @@
+"""Joins concurrent calls into one request."""
+
+import threading
+from collections.abc import Awaitable, Callable, Hashable
+from dataclasses import dataclass, field
+
+from ._errors import Error, unknown
+from ._host import Bell, Host
+from ._message import Json
+
+MAX_ITEMS = 1000  # of one request
+MAX_ITEM = 32 << 10  # bytes; a larger message gains nothing from company
+MAX_BYTES = 512 << 10  # half of the largest batch of a store
+MAX_DELAY = 0.1  # a group waits so long for the request before it
+
+
+@dataclass(eq=False)
+class Member:
+    item: bytes
+    bell: Bell
+    index: int = -1  # in the request
+
+
+@dataclass(eq=False)
+class Group:
+    """The calls of one request. Afterwards it has an answer or an error. With neither, each call goes alone."""
+
+    go: Bell
+    members: list[Member] = field(default_factory=list)  # those whose callers still wait
+    size: int = 0
+    items: list[bytes] = field(default_factory=list)  # what was sent
+    key: str | None = None
+    answer: Json | None = None
+    error: Error | None = None
+
+
+@dataclass(eq=False)
+class Lane:
+    requests: int = 0  # in flight, or about to be
+    open: Group | None = None
+
+
+class Joiner:
+    """A call goes at once if its lane is empty. Calls that come meanwhile form a group, which goes next."""
+
+    def __init__(self, host: Host) -> None:
+        self._host = host
+        self._lock = threading.Lock()
+        self._lanes: dict[Hashable, Lane] = {}
+
+    async def join(self, name: Hashable, item: bytes, send: Callable[[Group], Awaitable[None]]) -> tuple[Group, int]:
+        """Returns the group of an item, and its place there. send is the same for all calls of a lane."""
+        member = Member(item, self._host.bell())
+        with self._lock:
+            lane = self._lanes.get(name)
+            group = lane.open if lane else None
+            alone = lane is None
+            if lane is None:
+                lane = self._lanes[name] = Lane()
+            if group and (len(group.members) >= MAX_ITEMS or group.size + len(item) > MAX_BYTES):
+                group.go.ring()
+                group = None
+            leads = group is None
+            if group is None:
+                group = Group(self._host.bell())
+                lane.requests += 1
+                lane.open = None if alone else group
+            group.members.append(member)
+            group.size += len(item)
+        try:
+            if alone:
+                await self._fly(name, lane, group, send, wait=False)
+            elif leads:
+                await self._host.shield(self._fly(name, lane, group, send, wait=True))
+            else:
+                await member.bell.wait()
+        except BaseException:
+            with self._lock:
+                group.members.remove(member)
+            raise
+        return group, member.index
+
+    async def _fly(
+        self, name: Hashable, lane: Lane, group: Group, send: Callable[[Group], Awaitable[None]], wait: bool
+    ) -> None:
+        try:
+            if wait:
+                await group.go.wait(MAX_DELAY)
+            with self._lock:
+                if lane.open is group:
+                    lane.open = None
+                for member in group.members:
+                    member.index = len(group.items)
+                    group.items.append(member.item)
+            if group.items:
+                await send(group)
+        except Error as e:
+            group.error = e
+        except BaseException:
+            if group.items:
+                group.error = unknown("another caller was interrupted in the request of this call", key=group.key)
+            raise
+        finally:
+            with self._lock:
+                lane.requests -= 1
+                if lane.open is group:
+                    lane.open = None
+                elif lane.open:
+                    lane.open.go.ring()
+                if not lane.requests:
+                    del self._lanes[name]
+                for member in group.members:
+                    member.bell.ring()

@@ -1,0 +1,65 @@
+"""What both kinds of delivery know of their message and its lease."""
+
+import math
+import time
+from datetime import datetime
+from typing import Literal, Protocol, TypeAlias
+
+from ._message import Json, Received
+
+Action: TypeAlias = Literal["ack", "nack", "release", "extend", "reject"]
+
+MIN_LEASE = 1.0  # that a request may ask for; a durable's ack_timeout can be shorter
+MAX_LEASE = 12 * 3600.0
+
+
+class Loss(Protocol):
+    """The event Delivery.lost."""
+
+    seen: bool  # the program has found it set
+
+    def set(self) -> None: ...
+
+    def clear(self) -> None: ...
+
+
+class Leased(Received):
+    def __init__(self, json: Json, lease: float, loss: Loss) -> None:
+        super().__init__(json)
+        self.id = int(json["id"])
+        self.stamp = datetime.fromisoformat(json["stamp"])
+        self.receipt: str = json["receipt"]  # lets any client settle the message
+        self.delivery_count: int = json["delivery_count"]  # above 0 if it may have been delivered before
+        self.failed_deliveries: int = json["failed_deliveries"]
+        self.is_request: bool = json.get("request", False)  # its sender waits for a reply
+        self.lease = lease
+        self.settled = False
+        self._loss = loss
+        self._given_back = False  # by a nack or a release, so it comes again
+        # Times of the steady clock:
+        self._received = time.monotonic()
+        self._ends = self._received + lease  # of the lease, as far as the client knows
+        self._renew = self._received + lease / 3  # consume extends the lease then
+        self._asked = 0.0  # the end that the program has asked for
+        self._limit = math.inf  # consume does not extend beyond it, or beyond _asked
+        # "doubted" is by the client's clock alone, and an extension can take it back.
+        self._state: Literal["held", "doubted", "gone", "overdue"] = "held"
+
+    def _extending(self, lease: float) -> None:
+        """Notes a wish of the program before its request, so that no extension of consume cuts it short."""
+        now = time.monotonic()
+        self._asked, self._renew = now + lease, min(self._renew, now + lease / 3)
+
+    def _extended(self, until: float) -> None:
+        """Notes that the server has granted that wish. So the message is not lost, whatever the client presumed."""
+        self._ends = until
+        if self._state != "held" and time.monotonic() < until:
+            self._state = "held"
+            self._loss.clear()
+
+    def _settled(self, action: Action) -> None:
+        self.settled, self._given_back = True, action in ("nack", "release")
+
+
+def receipt_of(delivery: Leased | str) -> str:
+    return delivery if isinstance(delivery, str) else delivery.receipt
