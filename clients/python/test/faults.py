@@ -272,6 +272,30 @@ class Consume(Base):
             until(lambda: ("ack", "a") in self.server.settled)
         self.assertGreater(leases()[-1], 3_000_000)
 
+    def test_own_settlement_is_no_loss(self) -> None:
+        lost = []
+
+        def refused() -> int:
+            return sum("extend" in call.body for call in self.server.calls[committed[0] :])
+
+        def answer(call: Call) -> Answer:
+            if call.route == "transactions":  # its answer comes after that of an extension
+                committed.append(len(self.server.calls))
+                until(lambda: refused() > 1 or any("has lost" in line for line in logs.output))
+                return 200, {"ids": [], "duplicate": False}
+            return (200, {"extend": ["NOT_OWNER"]}) if committed and "extend" in call.body else self.server.usual(call)
+
+        committed: list[int] = []
+        self.server.add("a")
+        self.server.says["lease_ms"] = 1000
+        self.server.answer = answer
+        self.redeliver("a")
+        with self.assertLogs("perdure") as logs:
+            logging.getLogger("perdure").warning("assertLogs needs one line")
+            with self.consuming(lambda d: (self.client.transact(ack=[d]), lost.append(d._state == "gone"))):
+                until(lambda: lost)
+        self.assertEqual(lost, [False])
+
     def overdue(self, **options: Any) -> None:
         self.server.add("a")
         self.redeliver("a")

@@ -10,7 +10,7 @@ from itertools import islice
 from typing import Literal, Self
 
 from ._durable import AsyncDurable, Kind, Matcher, Start, describe
-from ._lease import Leased, receipt_of
+from ._lease import Leased, receipt_of, settling
 from ._map import AsyncMap
 from ._message import Publishable, Received, Sendable, duration, encode, given
 from ._publish import Published, publish
@@ -107,10 +107,11 @@ class Calls:
             expect_last=[{"endpoint": e, "id": str(last)} for e, last in (expect_last or {}).items()] or None,
         )
         request = Request("POST", "/v1/transactions", body, timeout=timeout, needs="ids")
-        answer = await self._transport.change(request, idempotency_key)
-        for delivery in acked:
-            if isinstance(delivery, Leased):
-                delivery._settled("ack")
+        with settling(acked):
+            answer = await self._transport.change(request, idempotency_key)
+            for delivery in acked:
+                if isinstance(delivery, Leased):
+                    delivery._settled("ack")
         ids = (int(i) for i in answer["ids"])
         return Transacted({e: list(islice(ids, len(ms))) for e, ms in batches.items()}, answer["duplicate"])
 

@@ -471,7 +471,7 @@ class Consumer:
                     if d._state == "doubted" and time.monotonic() < d._ends:
                         d._state = "held"
                         d._loss.clear()
-                elif result == "OUTCOME_UNKNOWN":
+                elif result == "OUTCOME_UNKNOWN" or d._settling:
                     d._renew = time.monotonic() + min(usual / 10, 1)
                 elif not d.settled and d._state != "overdue":
                     d._state = "gone"

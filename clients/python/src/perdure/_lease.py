@@ -2,6 +2,8 @@
 
 import math
 import time
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 from datetime import datetime
 from typing import Literal, Protocol, TypeAlias
 
@@ -36,6 +38,7 @@ class Leased(Received):
         self.settled = False
         self._loss = loss
         self._given_back = False  # by a nack or a release, so it comes again
+        self._settling = False  # the program waits for the answer to its settlement
         # Times of the steady clock:
         self._received = time.monotonic()
         self._ends = self._received + lease  # of the lease, as far as the client knows
@@ -59,6 +62,19 @@ class Leased(Received):
 
     def _settled(self, action: Action) -> None:
         self.settled, self._given_back = True, action in ("nack", "release")
+
+
+@contextmanager
+def settling(deliveries: Iterable[Leased | str]) -> Iterator[None]:
+    """Surrounds a settlement by the program. It ends the leases before its answer comes, and that is no loss."""
+    leased = [d for d in deliveries if isinstance(d, Leased)]
+    for d in leased:
+        d._settling = True
+    try:
+        yield
+    finally:
+        for d in leased:
+            d._settling = False
 
 
 def receipt_of(delivery: Leased | str) -> str:
