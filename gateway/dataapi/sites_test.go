@@ -60,7 +60,9 @@ func testSecondRealmSendsClientsOn(t *testing.T) {
 	nodes[0].Apply("realm: shop\nsites: [{name: east, servers: [s1]}, {name: west, servers: [s2]}]\n" +
 		"clusters: [{name: main, sites: [east, west], " + store + "}]")
 	nodes[1].Kill()
-	open(prepared[3:], func(c *server.Config) { c.Name, c.Data, c.Core, c.AdvertisePeer = "s2", west.Data, west.Core, second.ListenPeer })
+	open(prepared[3:], func(c *server.Config) {
+		c.Name, c.Data, c.Core, c.AdvertisePeer = "s2", west.Data, west.Core, second.ListenPeer
+	})
 	eventually(t, "the realms have met", nodes[2].api.host.MayBeSecond)
 	v.With(promotionHeader, "0").Ask(publish, bodies("b")).Refused(503, "NO_LEADER", "second realm")
 	v.Ask("POST /v1/endpoints/bills/messages?timeout=1s", bodies("c")).Refused(503, "NO_LEADER", "second realm")
