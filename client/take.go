@@ -40,6 +40,9 @@ type TakeOptions struct {
 	Wait time.Duration
 	// Lease is how long the messages stay with their taker. 0 means the durable's ack_timeout, or else DefaultLease.
 	Lease time.Duration
+	// Worker is for gateways: a random number of the program for which they take. When that program crashes with several messages,
+	// the leader finds out which one is the cause. 0 means this client.
+	Worker uint64
 }
 
 func (o TakeOptions) validate() error {
@@ -58,7 +61,7 @@ func checkLease(d time.Duration) error {
 
 // Take takes messages from a standard or shared durable, which must exist. The cluster has stored their lease
 // when Take returns. No subscriber or other take gets them until they are settled, or the lease ends. Its end
-// counts as a failed delivery. The lease outlasts this client, and any client can settle its messages by their receipts.
+// counts as a failed delivery, unless this client was lost with several messages. The lease outlasts this client, and any client can settle its messages by their receipts.
 //
 // An empty result means that the leader had nothing to deliver until the end of the wait. A standard durable
 // delivers nothing while one of its messages is leased, and refuses takes with ErrAlreadySubscribed while it has a subscriber.
@@ -124,7 +127,8 @@ type Taken struct {
 type grant struct {
 	takeKey
 	lineage, lease uint64
-	time           time.Duration
+	time, limit    time.Duration
+	ordered        bool
 }
 
 // ID returns the message's id in its store.
@@ -161,6 +165,17 @@ func (t Taken) Lease() time.Duration {
 	}
 	return t.of.time
 }
+
+// AckTimeout returns the ack_timeout of the durable, or 0. A program that extends leases by itself should end at that time.
+func (t Taken) AckTimeout() time.Duration {
+	if t.of == nil {
+		return 0
+	}
+	return t.of.limit
+}
+
+// Ordered reports whether the message is of a standard durable. Its order holds only if the program handles one message after the other.
+func (t Taken) Ordered() bool { return t.of != nil && t.of.ordered }
 
 // Receipt returns the receipt with which any client can settle the message, or reply to it.
 func (t Taken) Receipt() LeaseReceipt {

@@ -451,8 +451,11 @@ func (s *takeStream) nextFrame(l *takeLink) *perdurepb.TakeRequest {
 	frame.Hurry = slices.DeleteFunc(s.mu.hurry, func(lease uint64) bool { return s.mu.open[lease] == nil })
 	for _, take := range s.mu.takes {
 		o, lease := &take.options, rand.Uint64()|leaseBit
-		take.of, take.sent, s.mu.open[lease] = &grant{takeKey: s.takeKey, lineage: l.opened.GetLineage(), lease: lease}, true, take
-		frame.Takes = append(frame.Takes, &perdurepb.Take{Lease: lease, MaxMessages: uint32(max(o.Max, 1)), MaxBytes: uint64(o.MaxBytes), LeaseMs: milliseconds(o.Lease)})
+		take.of = &grant{takeKey: s.takeKey, lineage: l.opened.GetLineage(), lease: lease, ordered: l.opened.GetOrdered()}
+		take.sent, s.mu.open[lease] = true, take
+		frame.Takes = append(frame.Takes, &perdurepb.Take{
+			Lease: lease, MaxMessages: uint32(max(o.Max, 1)), MaxBytes: uint64(o.MaxBytes), LeaseMs: milliseconds(o.Lease), Worker: o.Worker,
+		})
 		if take.hurried {
 			frame.Hurry = append(frame.Hurry, lease)
 		}
@@ -493,6 +496,7 @@ func (s *takeStream) answer(frame *perdurepb.TakeResponse) (err error) {
 			continue
 		}
 		delete(s.mu.open, o.GetLease())
+		take.of.limit = time.Duration(o.GetAckTimeoutMs()) * time.Millisecond
 		switch take.of.time = time.Duration(o.GetLeaseMs()) * time.Millisecond; {
 		case o.GetError() != nil:
 			take.of, take.err = nil, errorOf(o.GetError())

@@ -26,7 +26,7 @@ func (d *Dispatcher) SetBurst(sub uint64, messages uint32) {
 func (d *Dispatcher) inTurn(size int64) (slot int32, ok bool) {
 	b := &d.burst
 	if b.left > 0 && d.pass.now < b.until {
-		if slot, ok = d.slots[b.sub]; ok && d.subs[slot].fits(size) > 0 {
+		if slot, ok = d.slots[b.sub]; ok && d.subs[slot].fits(size) > 0 && !d.barred(d.subs[slot].client) {
 			return slot, true
 		}
 	}

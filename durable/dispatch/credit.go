@@ -25,6 +25,8 @@ const nowhere = -1
 // subscriber is an attached subscriber, or a vacant slot.
 type subscriber struct {
 	id       uint64
+	client   *client
+	term     int64 // of a lease: the time that it got last
 	messages int64 // of credit
 	bytes    int64 // of credit; below 0 after a message larger than all of it
 	window   int64 // the most messages of credit it ever had: its prefetch
@@ -39,12 +41,15 @@ type subscriber struct {
 	lease    bool // see Lend
 	paused   bool // see Pause
 	trial    bool // has a suspect on trial
+	benched  bool // see bench
 	tight    bool // waits for bytes of credit
 	listed   bool // is in the list of tight ones, though perhaps no longer tight
 }
 
 // open reports whether s takes messages.
-func (s *subscriber) open() bool { return s.attached && s.messages > 0 && !s.paused && !s.trial }
+func (s *subscriber) open() bool {
+	return s.attached && s.messages > 0 && !s.paused && !s.trial && !s.benched
+}
 
 // fits returns how many messages of size bytes s may be sent. If s holds nothing, one
 // message always fits, even if it is larger than the whole credit.
@@ -67,6 +72,7 @@ func (s *subscriber) hold(c span) {
 		s.low = c.first
 	}
 	s.held += c.size()
+	s.client.held += c.size()
 }
 
 // grant adds credit. A tight subscriber may then be able to take messages again.
@@ -88,9 +94,9 @@ func (d *Dispatcher) rank(slot int32) {
 	if s.held == 0 {
 		s.tight = false // one message fits now
 		if d.endTrial(s); s.lease {
+			d.vacate(slot)
 			s.lease = false
 			d.leases--
-			d.vacate(slot)
 		}
 	}
 	switch {
@@ -125,6 +131,10 @@ func (d *Dispatcher) pick(size int64) (int32, bool) {
 	for len(d.ready) > 0 {
 		slot := d.ready[0]
 		s := &d.subs[slot]
+		if d.barred(s.client) {
+			d.bench(slot)
+			continue
+		}
 		if s.fits(size) > 0 {
 			return slot, true
 		}
@@ -139,14 +149,6 @@ func (d *Dispatcher) pick(size int64) (int32, bool) {
 		d.rank(slot)
 	}
 	return 0, false
-}
-
-// emptiest returns the subscriber that holds the fewest messages, of those with credit for messages.
-func (d *Dispatcher) emptiest() int32 {
-	if len(d.ready) > 0 {
-		return d.ready[0]
-	}
-	return d.tight[0]
 }
 
 // loosen makes every tight subscriber a candidate again.

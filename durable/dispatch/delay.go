@@ -29,6 +29,9 @@ func (a delay) before(b delay) bool {
 // in the time that Next is given; 0 is never.
 func (d *Dispatcher) Deadline() int64 {
 	until := d.trials.until
+	if d.recheck != 0 && (until == 0 || d.recheck < until) {
+		until = d.recheck
+	}
 	for len(d.delays) > 0 && (until == 0 || d.delays[0].due < until) {
 		if _, ok := d.delayedAt(d.delays[0]); ok {
 			return d.delays[0].due
@@ -46,17 +49,19 @@ func (d *Dispatcher) expire(now int64) {
 		if !ok {
 			continue
 		}
-		d.takeClaim(c.first, c.last)
-		if c.state == held {
-			d.trials.acquit(c.first, c.last)
-			if d.fail(c); d.subs[c.slot].lease {
-				d.lapsed = appendRun(d.lapsed, 0, c.first, c.last)
-			}
-			d.rank(c.slot)
-			d.late = appendRun(d.late, 0, c.first, c.last)
-		} else {
+		switch {
+		case c.state != held:
+			d.takeClaim(c.first, c.last)
 			d.setFree(c)
+			continue
+		case d.subs[c.slot].lease:
+			d.lapse(c, now)
+		default:
+			d.takeClaim(c.first, c.last)
+			d.trials.acquit(c.first, c.last)
+			d.overdue(c)
 		}
+		d.rank(c.slot)
 	}
 }
 

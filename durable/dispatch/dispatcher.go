@@ -148,8 +148,13 @@ type Dispatcher struct {
 	credit uint64           // messages of credit of all subscribers
 	burst  burst
 
-	leases int     // of slots
-	lapsed []Range // see Lapsed
+	benched []int32 // slots; see bench
+	recheck int64   // when to look at their clients again; 0 is never
+
+	leases  int     // of slots
+	lapsed  []Range // see Lapsed
+	excused []Range // the same
+	ending  bool    // of a standard durable: the record may lack the end of a lease
 
 	rules Rules
 	late  []Range // see Overdue
@@ -202,10 +207,11 @@ func (d *Dispatcher) occupy(sub uint64) (slot int32) {
 		d.vacant = d.vacant[:n-1]
 	} else {
 		slot = int32(len(d.subs))
-		d.subs = append(d.subs, subscriber{})
+		d.subs = append(d.subs, subscriber{client: new(client)})
 	}
-	listed := d.subs[slot].listed
-	d.subs[slot] = subscriber{id: sub, attached: true, listed: listed, at: nowhere, group: nowhere, served: d.serves}
+	s := &d.subs[slot]
+	*s = subscriber{id: sub, client: s.client, attached: true, listed: s.listed, at: nowhere, group: nowhere, served: d.serves}
+	s.client.slots = 1
 	d.slots[sub] = slot
 	return slot
 }
@@ -214,6 +220,8 @@ func (d *Dispatcher) occupy(sub uint64) (slot int32) {
 func (d *Dispatcher) vacate(slot int32) {
 	s := &d.subs[slot]
 	delete(d.slots, s.id)
+	d.endTrial(s)
+	s.leave()
 	d.credit -= uint64(s.messages)
 	s.messages, s.bytes, s.attached = 0, 0, false
 	d.vacant = append(d.vacant, slot)
@@ -317,6 +325,7 @@ func (d *Dispatcher) takeClaim(first, last message.ID) (span, bool) {
 	switch c.state {
 	case held:
 		d.subs[c.slot].held -= c.size()
+		d.subs[c.slot].client.give(c.size())
 	case reserved:
 		d.groups[c.slot].reserved -= c.size()
 	}

@@ -48,7 +48,8 @@
 //   - With an order of keys, a message is delivered only when all messages of its key
 //     before it are gone: see order.go.
 //   - Messages that the subscribers of an earlier Dispatcher may still have wait for them: see holders.go.
-//   - The loss of a subscriber fails only a message that it held alone: see suspects.go.
+//   - The loss of a client fails only a message that it held alone: see suspects.go and clients.go.
+//   - A message whose time or lease has ended gets another holder only after the record has that end.
 //   - A message that belongs to a group goes only to subscribers of that group: see group.go.
 //   - A standard durable hands out nothing while a lease holds messages: see lease.go.
 //   - Otherwise Next leaves nothing behind that a subscriber has credit for.

@@ -174,9 +174,13 @@ func (d *Dispatcher) serve(dst []Delivery, group, slot int32) []Delivery {
 		if room == 0 {
 			break
 		}
+		if d.barred(d.subs[slot].client) {
+			d.bench(slot)
+			break
+		}
 		if patience := d.accused(); patience > 0 {
 			d.closeDelivery(dst)
-			dst, _ = d.try(dst, slot, patience)
+			dst, _ = d.try(dst, patience, []int32{slot})
 			break
 		}
 		if !p.open {

@@ -10,6 +10,9 @@ import (
 // until a time of its own, and leaves the Dispatcher with the last of them. Everything else treats it as any
 // other subscriber, so takes and streams share keys, failures and limits. A standard durable hands out
 // nothing while it has a lease.
+//
+// A message changes its holder only after the record has the end of the earlier hold. Otherwise the next leader
+// would find it in the lease, while a subscriber has it.
 
 // AttachTake is Attach for a take. The rules do not time its messages. It keeps its turn until it is full, so
 // that its ids are few runs, and few other takes wake.
@@ -18,6 +21,7 @@ func (d *Dispatcher) AttachTake(sub uint64, credit Credit) error {
 	if err == nil {
 		s := &d.subs[d.slots[sub]]
 		s.take, s.burst, s.window = true, s.messages, 2*s.messages // a turn has at most half of the window
+		s.client.takes++
 	}
 	return err
 }
@@ -28,6 +32,8 @@ func (d *Dispatcher) Lend(sub uint64) {
 	s := &d.subs[slot]
 	d.credit -= uint64(s.messages)
 	s.messages, s.bytes, s.lease = 0, 0, true
+	s.client.takes--
+	s.client.heard = d.pass.now // it has waited until now
 	d.leases++
 	d.rank(slot)
 }
@@ -64,8 +70,8 @@ func (d *Dispatcher) RestoreParked(r Range) {
 // Start sets the end of a lease for those of its messages that have none yet, in the clock of Next.
 func (d *Dispatcher) Start(lease uint64, r Range, until int64) {
 	d.each(lease, r.First, r.Last, func(c span) {
-		if c.due == 0 {
-			c.due = timeoutAt(max(1, until))
+		if s := &d.subs[c.slot]; c.due == 0 {
+			c.due, s.term = timeoutAt(max(1, until)), until-s.client.heard
 		}
 		d.addClaim(c)
 	})
@@ -80,11 +86,40 @@ func (d *Dispatcher) Has(sub uint64) bool {
 // Leases returns how many leases hold messages.
 func (d *Dispatcher) Leases() int { return d.leases }
 
-// Lapsed appends to dst those ids of [Dispatcher.Overdue] that a lease had, and forgets them.
-func (d *Dispatcher) Lapsed(dst []Range) []Range {
-	dst = append(dst, d.lapsed...)
-	d.lapsed = d.lapsed[:0]
-	return dst
+// Lapsed returns the ids whose leases the last call of Next has ended, and forgets them. [Dispatcher.Overdue] has the failed
+// ones too. The excused ones have become suspects instead. They wait for Recorded, as after Return.
+func (d *Dispatcher) Lapsed() (failed, excused []Range) {
+	failed, excused = d.lapsed, d.excused
+	d.lapsed, d.excused = nil, nil
+	return failed, excused
+}
+
+// lapse ends the lease of messages whose time has passed.
+func (d *Dispatcher) lapse(c span, now int64) {
+	s := &d.subs[c.slot]
+	gone := s.gone(now)
+	excused := gone && s.client.several()
+	d.takeClaim(c.first, c.last)
+	if d.trials.waived = d.trials.waived && !gone; excused {
+		d.trials.accuse(c.first, c.last)
+		d.await(c, c.ended)
+		d.excused = appendRun(d.excused, 0, c.first, c.last)
+		return
+	}
+	if !gone {
+		d.trials.acquit(c.first, c.last)
+	}
+	d.overdue(c)
+	d.lapsed = appendRun(d.lapsed, 0, c.first, c.last)
+}
+
+// inLease reports whether a standard durable must hand out nothing, because it has a lease, or its record may have one.
+func (d *Dispatcher) inLease() bool {
+	if d.ending {
+		d.ending = false
+		d.claims.each(0, lastID, func(c span) { d.ending = d.ending || c.state == delayed && c.due == 0 })
+	}
+	return d.kind == Standard && (d.leases > 0 || d.ending)
 }
 
 // Blocked reports whether messages wait for the watermark that WantWatermark has asked for.
@@ -133,8 +168,7 @@ func (d *Dispatcher) AckLeased(lease uint64, r Range, dst []Range) []Range {
 	return dst
 }
 
-// Return is Release for a lease, and appends the ids to dst. On a shared durable they then wait for Recorded.
-// Otherwise a subscriber could have them, and the next leader would still find them in the lease.
+// Return is Release for a lease, and appends the ids to dst. They then wait for Recorded.
 func (d *Dispatcher) Return(lease uint64, r Range, dst []Range) []Range {
 	slot, ok := d.slots[lease]
 	if !ok {
@@ -142,11 +176,7 @@ func (d *Dispatcher) Return(lease uint64, r Range, dst []Range) []Range {
 	}
 	from := len(dst)
 	back := func(c span) {
-		if d.kind == Standard {
-			d.setFree(c)
-		} else {
-			d.addClaim(span{first: c.first, last: c.last, ended: c.ended, state: delayed})
-		}
+		d.await(c, c.ended)
 		dst = appendRun(dst, from, c.first, c.last)
 	}
 	if r == All {

@@ -29,16 +29,16 @@ type pass struct {
 //
 // For each subscriber, the deliveries are in the order in which they must arrive.
 func (d *Dispatcher) Next(now int64, dst []Delivery) []Delivery {
+	p := &d.pass
+	p.now, p.due, d.recheck = now, d.rules.due(now), 0
 	d.expire(now)
 	d.adjourn(now)
-	if d.kind == Standard && d.leases > 0 {
+	if d.unbench(); d.inLease() {
 		return dst
 	}
-	p := &d.pass
 	p.spans = p.spans[:0]
 	p.head = span{first: 1, last: 0}
 	p.batch = Batch{}
-	p.now, p.due = now, d.rules.due(now)
 	if d.total[reserved] > 0 {
 		dst = d.serveGroups(dst)
 	}
@@ -56,7 +56,7 @@ func (d *Dispatcher) Next(now int64, dst []Delivery) []Delivery {
 				break // that delivery has used the last credit
 			}
 			var ok bool
-			if dst, ok = d.try(dst, d.emptiest(), patience); !ok {
+			if dst, ok = d.try(dst, patience, d.ready, d.tight); !ok {
 				break
 			}
 			continue
@@ -76,6 +76,9 @@ func (d *Dispatcher) Next(now int64, dst []Delivery) []Delivery {
 	d.closeDelivery(dst)
 	if t := &d.trials; !t.blocked && t.running == 0 {
 		t.until = 0
+	}
+	if len(d.benched) > 0 {
+		d.recheck = now + recheckStep
 	}
 	return dst
 }

@@ -109,7 +109,7 @@ func (d *Dispatcher) Nack(sub uint64, first, last message.ID, notBefore int64, d
 			d.addClaim(span{first: c.first, last: c.last, state: delayed, due: roundUp(notBefore), ended: endedMore(c.ended)})
 			d.fails(c.first, c.last, endedMore(c.ended))
 		case notBefore == Hold:
-			d.await(c)
+			d.await(c, endedMore(c.ended))
 			d.fails(c.first, c.last, endedMore(c.ended))
 		default:
 			d.fail(c)

@@ -2,11 +2,12 @@ package dispatch
 
 import "github.com/perdure/perdure/message"
 
-// A subscriber that is lost cannot say which of its messages its program had begun. One of them may
+// A client that is lost cannot say which of its messages its program had begun. One of them may
 // have crashed the program. So none of them has failed, and all are suspects. A suspect goes on
-// trial: a subscriber gets it while it holds nothing else, and gets nothing else until it has settled
-// it. If that subscriber is lost, too, the delivery has failed. A message is no suspect any more
-// when a subscriber has outlived its delivery, or returns with it.
+// trial: a client gets it while it holds nothing else, and gets nothing else until it has settled
+// it. If that client is lost, too, the delivery has failed. A message is no suspect any more
+// when a client has outlived its delivery, or returns with it. A client with a lease is lost if that
+// ends while the client is silent: see subscriber.gone.
 //
 // Trials are slow. So a durable without a limit on deliveries begins them only at the second loss.
 //
@@ -26,20 +27,32 @@ type trials struct {
 	waived   bool  // they have ended
 }
 
-// Guilty reports whether a subscriber that is lost holds exactly one message, which then counts as the
+// Guilty reports whether a subscriber that is lost holds the only message of its client, which then counts as the
 // cause. If the subscriber did not crash for certain, that message must have been a suspect before.
 func (d *Dispatcher) Guilty(sub uint64, crashed bool) bool {
+	slot, ok := d.slots[sub]
+	if !ok || d.subs[slot].client.several() {
+		return false
+	}
 	id := d.Sole(sub)
 	return id != 0 && (crashed || d.trials.suspects.has(id))
+}
+
+// several reports whether a client that is lost had several messages. Its subscribers and leases end one by one, so it remembers that.
+func (c *client) several() bool {
+	c.lost = c.lost || c.held > 1
+	return c.lost
 }
 
 // Sole returns the message of a subscriber that holds exactly one, and otherwise 0.
 func (d *Dispatcher) Sole(sub uint64) (id message.ID) {
 	if slot, ok := d.slots[sub]; ok && d.subs[slot].held == 1 {
+		lost := d.subs[slot].client.lost
 		d.eachHeld(slot, func(c span) {
 			id = c.first
 			d.addClaim(c)
 		})
+		d.subs[slot].client.lost = lost
 	}
 	return id
 }
@@ -100,10 +113,11 @@ func (d *Dispatcher) accused() (patience int64) {
 	return 0
 }
 
-// try hands the head to a subscriber for a trial, and reports whether that subscriber could take it.
-func (d *Dispatcher) try(dst []Delivery, slot int32, patience int64) ([]Delivery, bool) {
+// try hands the head to one of some subscribers for a trial, and reports whether one could take it.
+func (d *Dispatcher) try(dst []Delivery, patience int64, among ...[]int32) ([]Delivery, bool) {
+	slot, ok := d.idlest(among)
 	t, s := &d.trials, &d.subs[slot]
-	if s.held > 0 || s.fits(d.pass.size) == 0 {
+	if !ok {
 		if t.blocked = true; t.until == 0 {
 			t.until = d.pass.now + patience
 		}
@@ -114,6 +128,7 @@ func (d *Dispatcher) try(dst []Delivery, slot int32, patience int64) ([]Delivery
 	s.trial = true
 	t.running++
 	t.until = max(t.until, d.pass.now+patience)
+	s.client.court, s.client.until, s.client.trial = d, t.until, true
 	d.closeDelivery(dst)
 	return dst, true
 }
@@ -121,7 +136,7 @@ func (d *Dispatcher) try(dst []Delivery, slot int32, patience int64) ([]Delivery
 // endTrial lets a subscriber have other messages again.
 func (d *Dispatcher) endTrial(s *subscriber) {
 	if s.trial {
-		s.trial = false
+		s.trial, s.client.trial, s.client.until = false, false, 0
 		d.trials.running--
 	}
 }

@@ -45,16 +45,24 @@ func (s *subscriber) due(byRules int64) int64 {
 // fail ends the delivery of c without success.
 func (d *Dispatcher) fail(c span) {
 	if d.rules.Backoff {
-		d.await(c)
+		d.await(c, endedMore(c.ended))
 	} else {
 		d.giveBack(c)
 	}
 	d.fails(c.first, c.last, endedMore(c.ended))
 }
 
-// await keeps c until its hold is applied.
-func (d *Dispatcher) await(c span) {
-	d.addClaim(span{first: c.first, last: c.last, state: delayed, ended: endedMore(c.ended)})
+// await keeps messages that a subscriber has held, until Recorded is called.
+func (d *Dispatcher) await(c span, ended uint16) {
+	d.ending = d.ending || d.kind == Standard && d.subs[c.slot].lease
+	d.addClaim(span{first: c.first, last: c.last, state: delayed, ended: ended})
+}
+
+// overdue fails a delivery whose time has passed. Its holder may still work on it, and name it to the next leader.
+func (d *Dispatcher) overdue(c span) {
+	d.await(c, endedMore(c.ended))
+	d.fails(c.first, c.last, endedMore(c.ended))
+	d.late = appendRun(d.late, 0, c.first, c.last)
 }
 
 // Recorded tells the Dispatcher that a hold of the ids from first to last was applied. From now on
@@ -117,8 +125,7 @@ func (d *Dispatcher) reveal(first, last message.ID) {
 }
 
 // Overdue appends to dst the ids that subscribers did not settle in time, and forgets them. The
-// last call of Next has ended these deliveries. The caller proposes their release, or a hold, as
-// after a nack.
+// last call of Next has ended these deliveries. The caller proposes their hold, and calls Recorded.
 func (d *Dispatcher) Overdue(dst []Range) []Range {
 	dst = append(dst, d.late...)
 	d.late = d.late[:0]
@@ -139,8 +146,8 @@ func (d *Dispatcher) Release(sub uint64, first, last message.ID) Verdict {
 // the clock of Next. It changes nothing if the subscriber has for ever. The result is as for Nack.
 func (d *Dispatcher) Extend(sub uint64, first, last message.ID, until int64) Verdict {
 	return d.each(sub, first, last, func(c span) {
-		if c.due != 0 || d.subs[c.slot].lease {
-			c.due = timeoutAt(until)
+		if s := &d.subs[c.slot]; c.due != 0 || s.lease {
+			c.due, s.term = timeoutAt(until), until-s.client.heard
 		}
 		d.addClaim(c)
 	})

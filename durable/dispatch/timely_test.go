@@ -115,7 +115,7 @@ func (m *model) expire() (late []message.ID) {
 		case p.state == held:
 			late = append(late, id)
 			m.subs[p.sub].held--
-			m.at[id] = m.fails(id, m.failed(p))
+			m.at[id] = m.fails(id, place{state: delayed, ended: p.ended + 1, nacked: true})
 		default:
 			m.at[id] = place{state: returned, ended: p.ended, nacked: true}
 		}
@@ -136,7 +136,7 @@ func (m *model) overdue(want []message.ID) {
 	if slices.Sort(got); !slices.Equal(got, want) {
 		m.t.Fatalf("late are %v, want %v", got, want)
 	}
-	m.propose(runs)
+	m.holds = append(m.holds, runs...)
 }
 
 // A durable on which a million messages wait delivers others at once.

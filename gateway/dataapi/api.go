@@ -73,7 +73,8 @@ func (a *api) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		httpjson.WriteFailure(w, httpjson.Invalid("the path %.200q has an empty part, . or ..; give each name, percent-encode it, and put _ before . and ..", given))
 	case r.Method == http.MethodOptions && h.Get("Access-Control-Allow-Origin") != "":
 		h.Set("Access-Control-Allow-Methods", "GET, POST, PUT, DELETE")
-		h.Set("Access-Control-Allow-Headers", "Accept, Authorization, Content-Type, Idempotency-Key, If-Match, If-None-Match, Last-Event-ID, "+promotionHeader)
+		h.Set("Access-Control-Allow-Headers", "Accept, Authorization, Content-Type, Idempotency-Key, If-Match, If-None-Match, Last-Event-ID, "+
+			clientHeader+", "+promotionHeader)
 		h.Set("Access-Control-Max-Age", "600")
 		w.WriteHeader(http.StatusNoContent)
 	default:

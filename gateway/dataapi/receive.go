@@ -3,10 +3,14 @@ package dataapi
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
+	"math/rand/v2"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/perdure/perdure/client"
@@ -19,6 +23,8 @@ import (
 type received struct {
 	Messages []leased `json:"messages"`
 	LeaseMS  int64    `json:"lease_ms"`
+	Limit    int64    `json:"ack_timeout_ms,omitempty"`
+	Ordered  bool     `json:"ordered,omitempty"`
 	Ack      []string `json:"ack,omitzero"`
 }
 
@@ -35,7 +41,7 @@ type leased struct {
 
 func receive(ctx context.Context, c *call) (any, error) {
 	o := client.TakeOptions{
-		Max: httpjson.ValueOr(c.Params, "max", 1), MaxBytes: takeBytes,
+		Max: httpjson.ValueOr(c.Params, "max", 1), MaxBytes: takeBytes, Worker: c.worker(),
 		Wait: httpjson.ValueOr(c.Params, "wait", defaultWait), Lease: httpjson.Value[time.Duration](c.Params, "lease"),
 	}
 	acks, err := c.settlements(nil, "ack", client.Ack)
@@ -52,6 +58,19 @@ func receive(ctx context.Context, c *call) (any, error) {
 		}
 	}
 	return nil, c.receiveFailed(err, len(results) > 0)
+}
+
+// clientHeader names the process that calls: a random word, and perhaps a space and a name.
+const clientHeader = "Perdure-Client"
+
+// worker returns the number of the calling process, the same on all servers. Without the header, each receive counts as a process.
+func (c *call) worker() uint64 {
+	instance, _, _ := strings.Cut(c.r.Header.Get(clientHeader), " ")
+	if instance == "" {
+		return rand.Uint64() | 1
+	}
+	sum := sha256.Sum256([]byte(instance + " " + c.who.Name)) // no user can act as the worker of another one
+	return binary.BigEndian.Uint64(sum[:]) | 1
 }
 
 // receiveFailed returns the failure of a receive. Its acknowledgements change the outcome but not the status, because
@@ -86,7 +105,7 @@ func (c *call) encodeReceived(taken []client.Taken, acks []error) (encoded, erro
 			return nil, err
 		}
 		if lease == 0 { // the others are probably as large as the first
-			if size := len(out) + min((len(taken)-1)*(len(out)-before+8), httpjson.MaxPage) + 5*len(acks) + 64; size > cap(out) {
+			if size := len(out) + min((len(taken)-1)*(len(out)-before+8), httpjson.MaxPage) + 5*len(acks) + 128; size > cap(out) {
 				var room []byte
 				room, c.buffer = recycle.Get(size)
 				out = append(room[:0], out...)
@@ -99,6 +118,12 @@ func (c *call) encodeReceived(taken []client.Taken, acks []error) (encoded, erro
 		lease = t.Lease()
 	}
 	out = strconv.AppendInt(append(out, `],"lease_ms":`...), lease.Milliseconds(), 10)
+	if lease != 0 && taken[0].AckTimeout() > 0 {
+		out = strconv.AppendInt(append(out, `,"ack_timeout_ms":`...), taken[0].AckTimeout().Milliseconds(), 10)
+	}
+	if lease != 0 && taken[0].Ordered() {
+		out = append(out, `,"ordered":true`...)
+	}
 	if c.Has("ack") {
 		out = append(out, `,"ack":[`...)
 		for i, err := range acks {

@@ -58,7 +58,10 @@ var routes = []route{
 	{pattern: "PUT " + durablePath, name: "createDurable", serve: createDurable, needs: toCreate, answer: created{}, audited: true, params: "kind matcher subjects from"},
 	{pattern: "PUT /v1/durables/{durable}", name: "subscribeTo", serve: subscribeTo, answer: createdAt{}, audited: true, params: "subjects! kind matcher from"},
 	{pattern: "DELETE " + durablePath, name: "deleteDurable", serve: deleteDurable, needs: toCreate, answer: done{}, audited: true},
-	{pattern: "POST " + durablePath + "/receive", name: "receive", serve: receive, needs: toSubscribe, answer: received{}, waits: 1, params: "max wait lease ack fields"},
+	{
+		pattern: "POST " + durablePath + "/receive", name: "receive", serve: receive, needs: toSubscribe, answer: received{}, waits: 1,
+		params: "max wait lease ack fields", headers: clientHeader,
+	},
 	{pattern: "POST " + durablePath + "/settle", name: "settle", serve: settle, needs: toSubscribe, answer: settled{}, params: "ack nack release extend reject delay lease reason"},
 
 	{pattern: "GET " + mapPath + "/keys/{key}", name: "getKey", serve: getKey, needs: toSubscribe, answer: entry{}, gives: bytesType, tagged: true, params: "fields stale", headers: "If-None-Match"},

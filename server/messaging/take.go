@@ -1,6 +1,7 @@
 package messaging
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -12,6 +13,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/durable"
 	"github.com/perdure/perdure/durable/dispatch"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/fault"
@@ -52,6 +54,7 @@ type takeStream struct {
 	target    *route.Target
 	taker     *service.Taker
 	lineage   uint64
+	ordered   bool // the durable is a standard one
 	out       *streaming.Outbox[taken]
 	window    streaming.Window // of tickets
 	posted    streaming.Window // of frames that wait for their turn
@@ -97,7 +100,9 @@ func (msg *Messaging) Take(stream perdurepb.Messages_TakeServer) error {
 		p.close()
 		return t.StreamFault(err)
 	}
-	opened := &perdurepb.TakeOpened{Lineage: p.lineage, HeartbeatMs: uint64(p.liveness.Heartbeat.Milliseconds()), TimeoutMs: uint64(p.liveness.Timeout.Milliseconds())}
+	opened := &perdurepb.TakeOpened{
+		Lineage: p.lineage, Ordered: p.ordered, HeartbeatMs: uint64(p.liveness.Heartbeat.Milliseconds()), TimeoutMs: uint64(p.liveness.Timeout.Milliseconds()),
+	}
 	if err = stream.Send(&perdurepb.TakeResponse{Opened: opened}); err == nil {
 		msg.Process.SpawnThen(p.out.End, func() error { return p.receive(ctx) })
 		err = streaming.Converse(ctx, msg.Process.Spawn, p.out, p.liveness, func(items []taken) error { return p.send(ctx, items) }, p.heartbeat)
@@ -147,7 +152,7 @@ func (p *takeStream) open(ctx context.Context) error {
 }
 
 // attach opens the taker and sets the lineage, unless the durable has none yet. It runs in a turn of the group.
-func (p *takeStream) attach(svc *service.Service) (durable uint64, err error) {
+func (p *takeStream) attach(svc *service.Service) (id uint64, err error) {
 	t, name := p.target, p.first.GetDurable()
 	d, ok := svc.DurableByName(t.Store.ID, name)
 	switch {
@@ -159,7 +164,7 @@ func (p *takeStream) attach(svc *service.Service) (durable uint64, err error) {
 	if p.lineage = svc.LeaseLineage(t.Place(), d); p.lineage == 0 {
 		return d.ID(), nil
 	}
-	p.taker.Durable = d.ID()
+	p.taker.Durable, p.ordered = d.ID(), d.Kind() == durable.KindStandard
 	return d.ID(), svc.OpenTaker(p.taker)
 }
 
@@ -289,7 +294,7 @@ func (p *takeStream) call(m *perdurepb.TakeRequest) (c service.Call, weight int,
 		if credit.Bytes == 0 {
 			credit.Bytes = defaultTakeBytes
 		}
-		c.Takes[i] = service.Take{Lease: k.GetLease(), Credit: credit, For: int64(k.GetLeaseMs()) * 1e6}
+		c.Takes[i] = service.Take{Lease: k.GetLease(), Client: cmp.Or(k.GetWorker(), p.first.GetProcess()), Credit: credit, For: int64(k.GetLeaseMs()) * 1e6}
 	}
 	return c, weight + 8*(len(c.Abandon)+len(c.Hurry)) + 64*(len(c.Receipts)+len(c.Takes)) + int(min(m.GetTicket(), 1)), nil
 }
@@ -315,7 +320,7 @@ func (p *takeStream) send(ctx context.Context, items []taken) error {
 			continue
 		}
 		a := &items[i].answer
-		outcome := &perdurepb.TakeOutcome{Lease: a.Lease, LeaseMs: uint64((a.For + 999_999) / 1e6)}
+		outcome := &perdurepb.TakeOutcome{Lease: a.Lease, LeaseMs: uint64((a.For + 999_999) / 1e6), AckTimeoutMs: uint64((a.Limit + 999_999) / 1e6)}
 		if a.Refused != nil {
 			outcome.Error = fault.Of(a.Refused).Proto()
 		}

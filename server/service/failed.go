@@ -1,6 +1,9 @@
 package service
 
 import (
+	"cmp"
+	"slices"
+
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/durable"
 	"github.com/perdure/perdure/durable/dispatch"
@@ -102,19 +105,20 @@ func (s *Service) mayHold(sub *Subscription, delay int64) bool {
 	return wanted && (store.IsLease(sub.ID) || s.MayHold())
 }
 
-// overdue proposes the end of the deliveries that subscribers did not settle in time.
+// overdue proposes the end of the deliveries that subscribers and leases did not settle in time.
 func (s *Service) overdue(t *durableDispatch) {
-	late := t.d.Overdue(nil)
-	if len(late) == 0 {
-		return
+	failed, excused := t.d.Lapsed()
+	for _, r := range failed {
+		t.leasing.end(r)
+		t.explain(Nack{Range: r, Reason: "the lease ended before its worker settled this message"}, uint64(r.Last-r.First)+1)
 	}
-	t.leasing.end(t.d.Lapsed(nil)...)
-	if t.rules.Backoff {
+	if len(excused) > 0 {
+		s.mark(t, slices.MaxFunc(excused, func(a, b Range) int { return cmp.Compare(a.Last, b.Last) }).Last)
+	}
+	if late := t.d.Overdue(nil); s.endLeases(t, excused) || len(late) > 0 {
 		t.hold(0, late)
-	} else {
-		t.releases = append(t.releases, late...)
+		s.want(t, true)
 	}
-	s.want(t, true)
 }
 
 // Leave is Detach for a subscriber that names the messages that its program has begun, in ascending

@@ -139,15 +139,13 @@ func (s *Service) leaseTime(t *durableDispatch, asked int64) int64 {
 	return cmp.Or(asked, d.Rules().GetAckTimeout(), DefaultLease)
 }
 
-// releaseLeased gives messages of a lease back without a failed delivery, and reports whether it had any.
-func (s *Service) releaseLeased(t *durableDispatch, lease uint64, r Range) bool {
-	runs := t.d.Return(lease, r, nil)
+// endLeases records that the leases of messages have ended without a failed delivery, and reports whether there are any.
+func (s *Service) endLeases(t *durableDispatch, runs []Range) bool {
 	if len(runs) == 0 {
 		return false
 	}
-	if t.leasing.end(runs...); !t.standard {
-		t.leasing.returned = append(t.leasing.returned, runs...)
-	}
+	t.leasing.end(runs...)
+	t.leasing.returned = append(t.leasing.returned, runs...)
 	s.want(t, true)
 	return true
 }
@@ -156,6 +154,7 @@ func (s *Service) releaseLeased(t *durableDispatch, lease uint64, r Range) bool 
 func (s *Service) settleReceipts(t *durableDispatch, list []Receipts, now cluster.Now) (refusals []byte) {
 	done := 0 // messages
 	for i := range list {
+		t.d.Hear(list[i].Lease, s.clock(now))
 		for x := list[i]; x.First <= list[i].Last; x.First = x.Last + 1 {
 			var standing dispatch.Standing
 			standing, x.Last = t.d.Standing(x.Lease, Range{First: x.First, Last: list[i].Last})
@@ -193,12 +192,11 @@ func (s *Service) settleLeased(t *durableDispatch, x *Receipts, now cluster.Now)
 	case perdurepb.LeaseSettlement_VERB_ACK:
 		t.acks = t.d.AckLeased(x.Lease, x.Range, t.acks)
 	case perdurepb.LeaseSettlement_VERB_NACK:
-		// A lease is a holder, and on a shared durable the record lists it.
-		lease := Subscription{ID: x.Lease, Holder: x.Lease, listed: !t.standard}
+		lease := Subscription{ID: x.Lease, Holder: x.Lease, listed: true} // a lease is a holder that the record lists
 		s.giveBack(t, &lease, Nack{Range: x.Range, Delay: x.Time, Reason: x.Reason}, now)
 		t.leasing.end(x.Range)
 	case perdurepb.LeaseSettlement_VERB_RELEASE:
-		s.releaseLeased(t, x.Lease, x.Range)
+		s.endLeases(t, t.d.Return(x.Lease, x.Range, nil))
 	case perdurepb.LeaseSettlement_VERB_EXTEND:
 		time := s.leaseTime(t, x.Time)
 		t.d.Extend(x.Lease, x.First, x.Last, s.clock(now)+time)

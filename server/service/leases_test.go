@@ -121,7 +121,7 @@ func TestTakeIsAnsweredWhenTheLogHasItsLease(t *testing.T) {
 	r.wantFailures(delays, 2, 0)
 }
 
-// A lease keeps the rest of its time, also without a taker. Its end fails the delivery once.
+// A lease keeps the rest of its time, also without a taker. Its end fails the delivery once, if it has one message.
 func TestLeaseOutlastsEvents(t *testing.T) {
 	for name, event := range map[string]func(*rig){
 		"nothing":    func(*rig) {},
@@ -152,14 +152,16 @@ func TestLeaseOutlastsEvents(t *testing.T) {
 					t.Fatalf("%d messages are leased", held)
 				}
 				r.passBy(200 * time.Millisecond)
-				r.wantFailures(durable, 2, 1)
+				if held, _ := r.s.Unacked(durable); held != 1 {
+					t.Fatalf("%d messages are leased", held)
+				}
 				r.wantFailures(durable, 3, 0)
 				r.changeLeader()
 				r.passBy(4900 * time.Millisecond) // the last lease had 2 s left, and now has client_timeout
 				r.wantFailures(durable, 3, 0)
 				r.passBy(200 * time.Millisecond)
-				r.taker(durable).take(9, map[uint64][]message.ID{audit: {2, 3}, delays: {3, 2}}[durable]...)
-				r.wantFailures(durable, 2, 1)
+				r.taker(durable).take(9, 2, 3)
+				r.wantFailures(durable, 2, 0)
 				r.wantFailures(durable, 3, 1)
 			})
 		}

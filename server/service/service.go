@@ -27,6 +27,7 @@ type Service struct {
 	term       uint64
 	durables   map[uint64]*durableDispatch
 	subs       map[uint64]*Subscription
+	clients    dispatch.Clients
 	claims     map[claim]*Subscription
 	outdated   map[uint64]int     // by durable: commands of its earlier dispatch that are not applied yet
 	ready      []*durableDispatch // may have something to hand out
@@ -315,6 +316,7 @@ func (s *Service) caughtUp(durable uint64) {
 // not proposed yet.
 func (s *Service) drop(t *durableDispatch) []waiter {
 	delete(s.durables, t.id)
+	t.d.Close()
 	s.sought = 0
 	s.delayed = slices.DeleteFunc(s.delayed, func(o *durableDispatch) bool { return o == t })
 	s.queued = slices.DeleteFunc(s.queued, func(q queued) bool { return q.durable == t })
@@ -397,6 +399,7 @@ func (s *Service) dismiss() {
 		s.publishers[id].Ended(perdurepb.Reason_REASON_NOT_LEADER)
 	}
 	clear(s.durables)
+	s.clients = dispatch.Clients{}
 	clear(s.outdated)
 	clear(s.subs)
 	clear(s.publishers)
@@ -444,7 +447,7 @@ func (s *Service) Attach(sub *Subscription, credit dispatch.Credit) error {
 	if err := t.d.Attach(sub.ID, credit); err != nil {
 		return err
 	}
-	if t.owners.on && sub.Group != "" {
+	if t.d.Belong(sub.ID, &s.clients, sub.Process); t.owners.on && sub.Group != "" {
 		t.d.Enrol(sub.ID, sub.Group)
 	}
 	sub.left, sub.room = credit.Messages, sub.Room

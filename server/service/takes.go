@@ -43,6 +43,7 @@ type Taker struct {
 // Take asks for messages.
 type Take struct {
 	Lease  uint64 // names the take, too; see store.IsLease
+	Client uint64 // see Dispatcher.Belong
 	Credit dispatch.Credit
 	For    int64 // nanoseconds; 0: as the rules of the durable say
 }
@@ -52,6 +53,7 @@ type Take struct {
 type Answer struct {
 	Lease      uint64
 	For        int64
+	Limit      int64 // the ack_timeout of the durable
 	Deliveries []Delivery
 	Refused    error
 	Abandoned  bool
@@ -151,7 +153,7 @@ func (s *Service) Call(x *Taker, c Call, now cluster.Now) {
 	}
 	refusals := s.settleReceipts(t, c.Receipts, now)
 	for _, k := range c.Takes {
-		s.enter(t, &take{Take: k, by: x})
+		s.enter(t, &take{Take: k, by: x}, s.clock(now))
 	}
 	done := func() {
 		if c.Done != nil && x.of != nil {
@@ -173,7 +175,7 @@ func (s *Service) Call(x *Taker, c Call, now cluster.Now) {
 }
 
 // enter makes a take wait, or refuses it.
-func (s *Service) enter(t *durableDispatch, k *take) {
+func (s *Service) enter(t *durableDispatch, k *take, now int64) {
 	x := &t.taking
 	var refused error
 	switch {
@@ -183,6 +185,8 @@ func (s *Service) enter(t *durableDispatch, k *take) {
 		refused = ErrTooManyLeases
 	case !t.standard:
 		refused = t.d.AttachTake(k.Lease, k.Credit)
+		t.d.Belong(k.Lease, &s.clients, k.Client)
+		t.d.Hear(k.Lease, now)
 	case !s.unclaimed(t) || len(t.holding.away)+len(t.standbys) > 0:
 		refused = ErrSubscribed
 	default:
@@ -219,7 +223,7 @@ func (s *Service) abandon(t *durableDispatch, lease uint64) bool {
 		t.answer(k, Answer{Abandoned: true})
 	}
 	s.markReady(t)
-	return s.releaseLeased(t, lease, dispatch.All)
+	return s.endLeases(t, t.d.Return(lease, dispatch.All, nil))
 }
 
 // refuseTakes ends the waiting takes of a standard durable, because a subscriber attaches.
@@ -252,6 +256,8 @@ func (s *Service) callTake(t *durableDispatch) {
 	}
 	if k := x.queue[0]; t.d.AttachTake(k.Lease, k.Credit) != nil {
 		t.refuseTakes()
+	} else {
+		t.d.Belong(k.Lease, &s.clients, k.Client)
 	}
 }
 
@@ -272,7 +278,8 @@ func (s *Service) lend(t *durableDispatch) {
 	}
 	served := t.taking.served
 	t.taking.served = nil
-	var ids []Range
+	d, _ := s.Machine.Durable(t.id)
+	ids, limit := []Range(nil), d.Rules().GetAckTimeout()
 	for _, k := range served {
 		t.taking.dequeue(k)
 		t.d.Lend(k.Lease)
@@ -288,7 +295,7 @@ func (s *Service) lend(t *durableDispatch) {
 		t.leasing.unstarted = append(t.leasing.unstarted, ids...)
 		for _, k := range served {
 			if t.taking.takes[k.Lease] == k {
-				t.answer(k, Answer{For: k.For, Deliveries: k.deliveries})
+				t.answer(k, Answer{For: k.For, Limit: limit, Deliveries: k.deliveries})
 			}
 		}
 	})

@@ -36,7 +36,7 @@ func (s *Service) WithholdTaken(x *Taker, lease uint64, unsent []Delivery) {
 	}
 	for i := range unsent {
 		for _, r := range unsent[i].runs() {
-			s.releaseLeased(t, lease, r)
+			s.endLeases(t, t.d.Return(lease, r, nil))
 		}
 	}
 	s.markReady(t)

@@ -5296,6 +5296,7 @@ type Take struct {
 	MaxMessages   uint32                 `protobuf:"varint,2,opt,name=max_messages,json=maxMessages,proto3" json:"max_messages,omitempty"` // 1 to 10,000
 	MaxBytes      uint64                 `protobuf:"varint,3,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`          // 0: 4 MiB. One message always fits
 	LeaseMs       uint64                 `protobuf:"varint,4,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`             // 100 ms to 12 h; 0: the ack_timeout of the durable, or else 30 s
+	Worker        uint64                 `protobuf:"fixed64,5,opt,name=worker,proto3" json:"worker,omitempty"`                             // random, of the program for which a gateway takes; 0: the process of the stream
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5354,6 +5355,13 @@ func (x *Take) GetMaxBytes() uint64 {
 func (x *Take) GetLeaseMs() uint64 {
 	if x != nil {
 		return x.LeaseMs
+	}
+	return 0
+}
+
+func (x *Take) GetWorker() uint64 {
+	if x != nil {
+		return x.Worker
 	}
 	return 0
 }
@@ -5525,6 +5533,7 @@ type TakeOpened struct {
 	Lineage       uint64                 `protobuf:"fixed64,1,opt,name=lineage,proto3" json:"lineage,omitempty"` // of all deliveries on this stream, never 0
 	HeartbeatMs   uint64                 `protobuf:"varint,2,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"`
 	TimeoutMs     uint64                 `protobuf:"varint,3,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
+	Ordered       bool                   `protobuf:"varint,4,opt,name=ordered,proto3" json:"ordered,omitempty"` // the durable is a standard one
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5578,6 +5587,13 @@ func (x *TakeOpened) GetTimeoutMs() uint64 {
 		return x.TimeoutMs
 	}
 	return 0
+}
+
+func (x *TakeOpened) GetOrdered() bool {
+	if x != nil {
+		return x.Ordered
+	}
+	return false
 }
 
 type TakenBatch struct {
@@ -5644,8 +5660,9 @@ func (x *TakenBatch) GetBatch() []byte {
 type TakeOutcome struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Lease         uint64                 `protobuf:"fixed64,1,opt,name=lease,proto3" json:"lease,omitempty"`
-	LeaseMs       uint64                 `protobuf:"varint,2,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"` // not 0: the log has recorded the lease. Without batches, its messages were deleted since
-	Error         *Error                 `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`                     // the take is refused
+	LeaseMs       uint64                 `protobuf:"varint,2,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`                  // not 0: the log has recorded the lease. Without batches, its messages were deleted since
+	Error         *Error                 `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`                                      // the take is refused
+	AckTimeoutMs  uint64                 `protobuf:"varint,4,opt,name=ack_timeout_ms,json=ackTimeoutMs,proto3" json:"ack_timeout_ms,omitempty"` // with a lease: that rule of the durable, or 0
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5699,6 +5716,13 @@ func (x *TakeOutcome) GetError() *Error {
 		return x.Error
 	}
 	return nil
+}
+
+func (x *TakeOutcome) GetAckTimeoutMs() uint64 {
+	if x != nil {
+		return x.AckTimeoutMs
+	}
+	return 0
 }
 
 // SettleResult says that the log has recorded the settlements of a frame.
@@ -18025,12 +18049,13 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\vsettlements\x18\x06 \x03(\v2\x1b.perdure.v1.LeaseSettlementR\vsettlements\x12&\n" +
 	"\x05takes\x18\a \x03(\v2\x10.perdure.v1.TakeR\x05takes\x12\x14\n" +
 	"\x05hurry\x18\b \x03(\x06R\x05hurry\x12\x16\n" +
-	"\x06ticket\x18\t \x01(\x04R\x06ticket\"w\n" +
+	"\x06ticket\x18\t \x01(\x04R\x06ticket\"\x8f\x01\n" +
 	"\x04Take\x12\x14\n" +
 	"\x05lease\x18\x01 \x01(\x06R\x05lease\x12!\n" +
 	"\fmax_messages\x18\x02 \x01(\rR\vmaxMessages\x12\x1b\n" +
 	"\tmax_bytes\x18\x03 \x01(\x04R\bmaxBytes\x12\x19\n" +
-	"\blease_ms\x18\x04 \x01(\x04R\aleaseMs\"\xb8\x02\n" +
+	"\blease_ms\x18\x04 \x01(\x04R\aleaseMs\x12\x16\n" +
+	"\x06worker\x18\x05 \x01(\x06R\x06worker\"\xb8\x02\n" +
 	"\x0fLeaseSettlement\x124\n" +
 	"\x04verb\x18\x01 \x01(\x0e2 .perdure.v1.LeaseSettlement.VerbR\x04verb\x12\x18\n" +
 	"\alineage\x18\x02 \x01(\x06R\alineage\x12\x14\n" +
@@ -18050,22 +18075,24 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x06opened\x18\x01 \x01(\v2\x16.perdure.v1.TakeOpenedR\x06opened\x120\n" +
 	"\abatches\x18\x02 \x03(\v2\x16.perdure.v1.TakenBatchR\abatches\x123\n" +
 	"\boutcomes\x18\x03 \x03(\v2\x17.perdure.v1.TakeOutcomeR\boutcomes\x122\n" +
-	"\aresults\x18\x04 \x03(\v2\x18.perdure.v1.SettleResultR\aresults\"h\n" +
+	"\aresults\x18\x04 \x03(\v2\x18.perdure.v1.SettleResultR\aresults\"\x82\x01\n" +
 	"\n" +
 	"TakeOpened\x12\x18\n" +
 	"\alineage\x18\x01 \x01(\x06R\alineage\x12!\n" +
 	"\fheartbeat_ms\x18\x02 \x01(\x04R\vheartbeatMs\x12\x1d\n" +
 	"\n" +
-	"timeout_ms\x18\x03 \x01(\x04R\ttimeoutMs\"j\n" +
+	"timeout_ms\x18\x03 \x01(\x04R\ttimeoutMs\x12\x18\n" +
+	"\aordered\x18\x04 \x01(\bR\aordered\"j\n" +
 	"\n" +
 	"TakenBatch\x12\x14\n" +
 	"\x05lease\x18\x01 \x01(\x06R\x05lease\x120\n" +
 	"\bdelivery\x18\x02 \x01(\v2\x14.perdure.v1.DeliveryR\bdelivery\x12\x14\n" +
-	"\x05batch\x18\x03 \x01(\fR\x05batch\"g\n" +
+	"\x05batch\x18\x03 \x01(\fR\x05batch\"\x8d\x01\n" +
 	"\vTakeOutcome\x12\x14\n" +
 	"\x05lease\x18\x01 \x01(\x06R\x05lease\x12\x19\n" +
 	"\blease_ms\x18\x02 \x01(\x04R\aleaseMs\x12'\n" +
-	"\x05error\x18\x03 \x01(\v2\x11.perdure.v1.ErrorR\x05error\"B\n" +
+	"\x05error\x18\x03 \x01(\v2\x11.perdure.v1.ErrorR\x05error\x12$\n" +
+	"\x0eack_timeout_ms\x18\x04 \x01(\x04R\fackTimeoutMs\"B\n" +
 	"\fSettleResult\x12\x16\n" +
 	"\x06ticket\x18\x01 \x01(\x04R\x06ticket\x12\x1a\n" +
 	"\brefusals\x18\x02 \x01(\fR\brefusals\"\xbf\x02\n" +

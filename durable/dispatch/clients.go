@@ -1,0 +1,143 @@
+package dispatch
+
+// One program may hold messages through many subscribers and leases, of several durables. When it crashes, any of these messages may
+// be the cause. So the rules of suspects.go count the messages of a whole client, and a trial holds back all its subscribers.
+//
+// No Dispatcher calls another one. It looks again after a short time instead, while it waits for a client.
+
+// recheckStep is that time, in ns.
+const recheckStep = 20_000_000
+
+// Clients has the clients of the Dispatchers of one leader. The zero value is ready.
+type Clients struct {
+	byID map[uint64]*client // never ranged over
+}
+
+// client is what subscribers, takes and leases have in common. Each has one of its own until Belong is called.
+type client struct {
+	of    *Clients // nil if it has no id
+	id    uint64
+	slots int
+	takes int    // that wait
+	held  uint64 // messages
+	heard int64  // when it last took or settled something, in the clock of Next
+	lost  bool   // it was lost with several messages, and still holds some
+
+	// Until a time, the client gets no message but a suspect of court. With trial, it has that suspect.
+	court *Dispatcher
+	until int64
+	trial bool
+}
+
+// Belong says that a subscriber or take belongs to a client; 0 is unknown. Call it before the subscriber holds anything.
+func (d *Dispatcher) Belong(sub uint64, all *Clients, id uint64) {
+	slot, ok := d.slots[sub]
+	if !ok || id == 0 {
+		return
+	}
+	s := &d.subs[slot]
+	c := all.byID[id]
+	if c == nil {
+		if all.byID == nil {
+			all.byID = map[uint64]*client{}
+		}
+		s.client.of, s.client.id, all.byID[id] = all, id, s.client
+		return
+	}
+	c.slots, c.takes, s.client = c.slots+1, c.takes+s.client.takes, c
+}
+
+// Hear notes that the client of a take or lease has called, so it is alive. now is as in Next.
+func (d *Dispatcher) Hear(sub uint64, now int64) {
+	if slot, ok := d.slots[sub]; ok {
+		d.subs[slot].client.heard = now
+	}
+}
+
+// Close takes the subscribers and leases of a Dispatcher from their clients. It hands out nothing afterwards.
+func (d *Dispatcher) Close() {
+	for slot := range d.subs {
+		if s := &d.subs[slot]; s.attached {
+			d.endTrial(s)
+			s.leave()
+		}
+	}
+}
+
+// leave takes a subscriber from its client.
+func (s *subscriber) leave() {
+	c := s.client
+	if c.give(s.held); s.take && !s.lease {
+		c.takes--
+	}
+	if c.slots--; c.slots > 0 {
+		s.client = new(client)
+		return
+	}
+	if c.of != nil {
+		delete(c.of.byID, c.id)
+	}
+	*c = client{} // for the next subscriber in this slot
+}
+
+// give notes that the client holds fewer messages.
+func (c *client) give(n uint64) {
+	c.held -= n
+	c.lost = c.lost && c.held > 0
+}
+
+// gone reports whether the client of a lease has probably ended: it has no waiting take, and was silent for half the time of the lease.
+func (s *subscriber) gone(now int64) bool {
+	return s.client.takes == 0 && now-s.client.heard >= s.term/2
+}
+
+// barred reports whether a trial keeps a client from getting messages of this Dispatcher.
+func (d *Dispatcher) barred(c *client) bool {
+	return d.pass.now < c.until && (c.trial || c.court != d)
+}
+
+// bench sets a subscriber aside while its client is barred.
+func (d *Dispatcher) bench(slot int32) {
+	d.subs[slot].benched = true
+	d.benched = append(d.benched, slot)
+	d.rank(slot)
+}
+
+// unbench lets those subscribers have messages again whose clients are not barred any more.
+func (d *Dispatcher) unbench() {
+	kept := d.benched[:0]
+	for _, slot := range d.benched {
+		switch s := &d.subs[slot]; {
+		case !s.benched || !s.attached: // it has left since
+		case d.barred(s.client):
+			kept = append(kept, slot)
+		default:
+			s.benched = false
+			d.rank(slot)
+		}
+	}
+	d.benched = kept
+}
+
+// idlest returns one of some subscribers that has credit, and whose client holds nothing. If there is none, it keeps further
+// messages of other durables from one client, so that this client becomes idle.
+func (d *Dispatcher) idlest(among [][]int32) (slot int32, ok bool) {
+	var busy *subscriber
+	for _, list := range among {
+		for _, slot := range list {
+			switch s := &d.subs[slot]; {
+			case !s.open():
+			case d.barred(s.client):
+				d.recheck = d.pass.now + recheckStep
+			case s.client.held == 0:
+				return slot, true
+			case busy == nil || s.client.held < busy.client.held:
+				busy = s
+			}
+		}
+	}
+	if busy != nil && busy.client.slots > 1 {
+		busy.client.court, busy.client.until, d.recheck = d, d.pass.now+4*recheckStep, d.pass.now+recheckStep
+	}
+	return 0, false
+}
