@@ -226,6 +226,9 @@ func putPosition(b *pebble.Batch, generation uint32, index uint64, p *placed) er
 	be.PutUint32(v[8:], p.at.Offset)
 	be.PutUint32(v[12:], p.at.Length)
 	be.PutUint64(v[16:], p.term)
+	if p.vague {
+		clear(v[16:24]) // unknown, as for an entry that came with a snapshot; a guess would refuse the right copy
+	}
 	v[24] = byte(p.kind)
 	seal(op.Key, op.Value, 0)
 	return op.Finish()

@@ -629,3 +629,36 @@ func TestAnyByteOfTheJournal(t *testing.T) {
 		t.Error("too few bytes are repaired")
 	}
 }
+
+// The first entry of a term has lost its header, and so has the hard state. The log only guesses the term of that entry.
+// A checkpoint must not make that guess a fact.
+func TestVagueEntryIsRepairedAfterACheckpoint(t *testing.T) {
+	const lost, last = pairEntries + 1, pairEntries + 3
+	p := newPair(t, Sync, Sync)
+	p.both(2, last, pairEntry(lost, 2), pairEntry(lost+1, 2), pairEntry(last, 2))
+	p.checkpoint(last, 1)
+	spoil(p.engineSubject, lost, -64, 64+9)
+	if err := p.engine.Close(); err != nil {
+		t.Fatal(err)
+	}
+	e, err := Open(p.opts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	p.engine = e
+	l, err := e.Open(7)
+	if err != nil || l.MayHaveForgotten() == nil {
+		t.Fatal("the copy is not fenced: ", err)
+	}
+	if hard, _, err := l.InitialState(); err != nil || hard.GetTerm() != 2 {
+		t.Errorf("a replica would continue in term %d, behind an entry of term 2: %v", hard.GetTerm(), err)
+	}
+	if err := l.Checkpoint(cluster.Checkpoint{Applied: last, First: last + 1}); err != nil {
+		t.Fatal(err)
+	}
+	e.beside.wait()
+	l.Trim(last + 1)
+	if got, err := l.Command(lost); err != nil || !bytes.Equal(got, pairEntry(lost, 2).Data) {
+		t.Errorf("the entry is %q: %v", got, err)
+	}
+}

@@ -35,6 +35,9 @@ func (e *Engine) shorten(known *registryCopy, v *view, damaged []*CorruptError) 
 	if was || v.applied <= v.last { // the last entries may be lost; after an append, Pebble may have kept the higher commit index
 		v.hard.commit = min(v.hard.commit, v.last)
 	}
+	if term := v.mark().lastTerm; v.hard.term < term { // the hard state is lost, and a replica that runs alone needs a later term
+		v.hard.term, v.hard.vote = term, 0
+	}
 	return err
 }
 

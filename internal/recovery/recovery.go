@@ -47,6 +47,8 @@ type Member struct {
 	Voters []uint64 `json:"voters,omitempty"`
 	// Told is the revision whose services the replica was told to have last, or 0.
 	Told uint64 `json:"told,omitempty"`
+	// Broken says why its server can keep no new replica, and what the operator must do.
+	Broken string `json:"broken,omitempty"`
 	// Joint has the voters of both halves of a joint configuration, if the replica knows no leader.
 	Joint [][]uint64 `json:"joint,omitempty"`
 }
@@ -59,6 +61,14 @@ func compareLogs(a, b Member) int {
 // rank puts the replicas that have gone astray behind all others.
 func (m Member) rank() int {
 	if m.Astray {
+		return 1
+	}
+	return 0
+}
+
+// doubt puts a replica whose disk has damaged data behind the others with the same log.
+func (m Member) doubt() int {
+	if m.Lost && !m.Allowed {
 		return 1
 	}
 	return 0
@@ -102,7 +112,9 @@ func Assess(c Cluster, members map[uint64]Member) Outlook {
 			o.Sources = append(o.Sources, m)
 		}
 	}
-	slices.SortStableFunc(o.Sources, func(a, b Member) int { return cmp.Or(cmp.Compare(a.rank(), b.rank()), compareLogs(b, a)) })
+	slices.SortStableFunc(o.Sources, func(a, b Member) int {
+		return cmp.Or(cmp.Compare(a.rank(), b.rank()), compareLogs(b, a), cmp.Compare(a.doubt(), b.doubt()))
+	})
 	if o.Dead = 2*lost >= voters; c.Resizing {
 		o.Dead = lost > 0 && len(o.Silent) == 0 && !mayElect(members)
 	}
