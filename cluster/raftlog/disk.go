@@ -59,6 +59,7 @@ type disk struct {
 		sync.Mutex
 		dirty map[*deferredFile]struct{}
 	}
+	broken atomic.Pointer[string] // the last table in which Pebble has found damage
 }
 
 func newDisk(o *Options) *disk {

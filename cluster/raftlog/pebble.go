@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -24,6 +25,7 @@ type pebbleShelf struct {
 	next atomic.Uint32 // generation
 
 	damaged atomic.Uint64 // reports of damage from Pebble
+	failed  atomic.Int64  // when a failure in the background was logged last, in seconds since 1970
 
 	// life is held for reading while db is used, so that close can wait. No other
 	// lock is taken while it is held, except Pebble's.
@@ -100,11 +102,16 @@ func (s *pebbleShelf) options() *pebble.Options {
 	logger := s.disk.opts.Logger
 	o.EventListener = &pebble.EventListener{
 		BackgroundError: func(err error) {
+			if now := time.Now().Unix(); s.failed.Swap(now) == now {
+				return // Pebble tries again at once
+			}
 			logger.Error("log engine: flush or compaction failed and will be tried again", slog.Any("err", err))
 		},
 		DataCorruption: func(info pebble.DataCorruptionInfo) {
 			s.damaged.Add(1)
-			logger.Error("log engine: stored data is damaged", slog.String("path", info.Path), slog.Any("err", info.Details))
+			if was := s.disk.broken.Swap(&info.Path); was == nil || *was != info.Path {
+				logger.Error("log engine: stored data is damaged", slog.String("path", info.Path), slog.Any("err", info.Details))
+			}
 		},
 		WriteStallBegin: func(info pebble.WriteStallBeginInfo) {
 			logger.Warn("log engine: writes wait for the disk", slog.String("reason", info.Reason))
@@ -398,3 +405,7 @@ func (l *pebbleLogger) Errorf(format string, args ...any) {
 func (l *pebbleLogger) Fatalf(format string, args ...any) {
 	fatal(l.opts, fmt.Errorf("raftlog: pebble: "+format, args...))
 }
+
+// Broken reports whether a read has found damage in a table of Pebble. The copies of all groups share the tables.
+// So a new copy would meet the same damage, and Pebble could never compact it.
+func (e *Engine) Broken() bool { return e.disk.broken.Load() != nil }

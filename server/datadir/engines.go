@@ -32,8 +32,9 @@ type Engines struct {
 
 	mu       sync.Mutex
 	byMode   map[realm.Durability]*raftlog.Engine
-	interval time.Duration   // of the async engine; 0 is its default
-	noted    map[uint64]bool // contents of copiesFile; nil before it was read
+	closed   map[realm.Durability]bool // the engine does not open, because its data is damaged
+	interval time.Duration             // of the async engine; 0 is its default
+	noted    map[uint64]bool           // contents of copiesFile; nil before it was read
 	// there holds the copies that each engine has or once had. Only this object creates
 	// and removes copies, so it asks each engine once.
 	there map[realm.Durability]map[uint64]bool
@@ -44,9 +45,11 @@ type Engines struct {
 func OpenEngines(dir string, networkFS bool, logger *slog.Logger) (*Engines, error) {
 	e := &Engines{
 		dir: dir, networkFS: networkFS, logger: logger, opened: time.Now(),
-		byMode: map[realm.Durability]*raftlog.Engine{}, there: map[realm.Durability]map[uint64]bool{},
+		byMode: map[realm.Durability]*raftlog.Engine{}, closed: map[realm.Durability]bool{}, there: map[realm.Durability]map[uint64]bool{},
 	}
-	if _, err := e.engine(RealmMode); err != nil {
+	if _, err := e.engine(RealmMode); e.closed[RealmMode] {
+		return nil, fmt.Errorf("%w; %s", err, e.moveAway(RealmMode))
+	} else if err != nil {
 		return nil, err
 	}
 	return e, nil
@@ -76,11 +79,27 @@ func (e *Engines) engine(d realm.Durability) (*raftlog.Engine, error) {
 		Dir: filepath.Join(e.dir, d.String()), Mode: Modes[d], Logger: e.logger.With("engine", d.String()), AllowNetworkFS: e.networkFS,
 		Members: &e.members,
 	})
-	if err != nil {
+	if e.closed[d] = errors.Is(err, raftlog.ErrCorrupt); err != nil {
 		return nil, err
 	}
 	e.byMode[d] = eng
 	return eng, nil
+}
+
+// moveAway is the advice for an engine with damage that no repair covers.
+func (e *Engines) moveAway(d realm.Durability) string {
+	return fmt.Sprintf("stop the server, move the directory %s away, and start it again; its services then copy their data from other servers, "+
+		"and a cluster without another copy needs a backup", filepath.Join(e.dir, d.String()))
+}
+
+// Broken says why an engine can keep no new replica, and what the operator must do. It returns "" for a sound engine.
+func (e *Engines) Broken(d realm.Durability) string {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if eng := e.byMode[d]; e.closed[d] || eng != nil && eng.Broken() {
+		return "its disk has damage that no repair covers; " + e.moveAway(d)
+	}
+	return ""
 }
 
 // StoredLevel returns the highest replicated level that any engine has ever stored, also one that is not open.
@@ -239,7 +258,7 @@ func (e *Engines) readNotes() (map[uint64]bool, error) {
 		err = json.Unmarshal(data, &list)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("data: %s cannot be read: %w; restore it from a backup of the directory", path, err)
+		return nil, fmt.Errorf("data: %s cannot be read: %w; check that all disks of the data directory are mounted, and delete that file; the server writes it again", path, err)
 	}
 	e.noted = make(map[uint64]bool, len(list))
 	for _, id := range list {

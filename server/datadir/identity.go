@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -57,6 +58,13 @@ type Identity struct {
 	Server uint64 `json:"server,string"`
 
 	Promised Promised `json:"promotions,omitzero"`
+
+	// Sum is the checksum of the fields before Promised. Earlier releases leave it out when they write the file.
+	Sum uint32 `json:"sum,omitempty"`
+}
+
+func (id *Identity) sum() uint32 {
+	return crc32.ChecksumIEEE(fmt.Appendln(nil, id.Install, id.Name, id.Realm, id.Founded, id.Proposed, id.Server))
 }
 
 // Promised is what a server must remember about the promotions of sites.
@@ -93,10 +101,13 @@ func OpenIdentity(dir, name string) (*Identity, error) {
 	if err == nil && id.Install == 0 {
 		err = errors.New("it has no install number")
 	}
-	if err != nil {
-		return nil, fmt.Errorf("data: %s is damaged: %w; restore it from a backup of the directory, or %s", path, err, StartEmpty)
+	if err == nil && id.Sum != 0 && id.Sum != id.sum() {
+		err = errors.New("its checksum differs")
 	}
-	if id.Name != name {
+	if err != nil {
+		return nil, fmt.Errorf("data: %s is damaged: %w; take that one file from a copy of the directory, or %s", path, err, StartEmpty)
+	}
+	if id.Sum = 0; id.Name != name {
 		return nil, fmt.Errorf("data: %s belongs to server %q, this one is %q; choose another --data", dir, id.Name, name)
 	}
 	return id, nil
@@ -104,7 +115,9 @@ func OpenIdentity(dir, name string) (*Identity, error) {
 
 // Save writes the identity. It survives a power loss after save has returned.
 func (id *Identity) Save(dir string) error {
-	data, err := json.MarshalIndent(id, "", "  ")
+	summed := *id
+	summed.Sum = id.sum()
+	data, err := json.MarshalIndent(&summed, "", "  ")
 	if err != nil {
 		return err
 	}

@@ -15,6 +15,7 @@ func TestIdentityIsRefused(t *testing.T) {
 		"cut off":        `{"install": "12", "na`,
 		"a bad realm id": `{"install": "12", "name": "s1", "realm": "abc"}`,
 		"a bad number":   `{"install": "many", "name": "s1"}`,
+		"a changed bit":  `{"install": "12", "name": "s1", "sum": 1}`,
 		"no install":     `{"name": "s1"}`,
 	} {
 		dir := t.TempDir()

@@ -76,6 +76,7 @@ func (tb *Table) members(cluster uint64) []recovery.Member {
 		}
 		m.Term, m.Last, m.Allowed = tb.Engines.Position(h.Durability, h.Copy)
 		m.Astray = m.Lost && tb.Engines.Astray(h.Durability, h.Copy)
+		m.Broken = tb.Engines.Broken(h.Durability)
 		list = append(list, m)
 	}
 	return list

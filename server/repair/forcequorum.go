@@ -151,6 +151,8 @@ func weighForce(c *catalog.ClusterView, members map[uint64]recovery.Member, miss
 		return nil, fault.ForceRefused("these services of cluster %s do not answer, and may have newer messages: %s; start their servers, or give each service that is gone for good as --missing", c.Name, strings.Join(silent, ", "))
 	case recovery.Electable(members):
 		return nil, fault.ForceRefused("a majority of cluster %s has its data, and elects a leader by itself", c.Name)
+	case brokenOf(c, members) != "":
+		return nil, fault.ForceRefused("cluster %s cannot be formed again yet: %s", c.Name, brokenOf(c, members))
 	case 2*present <= len(c.Services) && c.HasSites():
 		return nil, fault.ForceRefused("only %d of %d services of cluster %s in site %s are there, and a majority is needed: if they are lost, run perdure site promote %s --cluster %s", present, len(c.Services), c.Name, c.Active, c.StandbySite, c.Defined())
 	case c.Standby == realm.StandbySync && 2*standbys <= len(c.Standbys()):

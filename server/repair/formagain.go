@@ -89,6 +89,8 @@ func (rp *Repairer) formAgain(ctx context.Context, v *catalog.View, c *catalog.C
 		return "waits for the leader of the cluster, which gives it a new replica"
 	case len(o.Silent) > 0:
 		return "waits for all servers of the cluster, because a majority may have forgotten something; these do not answer: " + strings.Join(o.Silent, ", ")
+	case brokenOf(c, members) != "":
+		return "waits: " + brokenOf(c, members)
 	case !o.Allowed:
 		return noMajority
 	case o.First != h.Seat:
@@ -98,6 +100,16 @@ func (rp *Repairer) formAgain(ctx context.Context, v *catalog.View, c *catalog.C
 		return "waits: the cluster cannot be formed again yet: " + why
 	}
 	return "waits for the other services, which form the cluster again"
+}
+
+// brokenOf names a server that could keep no replica of the next epoch, and what the operator must do there. It returns "" if there is none.
+func brokenOf(c *catalog.ClusterView, members map[uint64]recovery.Member) string {
+	for _, svc := range c.Present() {
+		if why := members[svc.ReplicaID].Broken; why != "" && members[svc.ReplicaID].Lost {
+			return "on server " + svc.ServerName + ", " + why
+		}
+	}
+	return ""
 }
 
 // noMajority says that a cluster cannot recover by itself.

@@ -60,6 +60,11 @@ func (rp *Repairer) readmit(ctx context.Context, v *catalog.View, c *catalog.Clu
 		h.WaitsFor.Store(&why)
 		return false
 	}
+	if why := rp.Engines.Broken(h.Durability); why != "" {
+		why = "cannot return: " + why
+		h.WaitsFor.Store(&why)
+		return false
+	}
 	logger := rp.Process.Logger.With("cluster", c.Name, "service", h.Name)
 	asking, cancel := context.WithTimeout(ctx, realmnode.ReadmitTimeout)
 	defer cancel()

@@ -80,7 +80,7 @@ func (m *Mender) Condition(ctx context.Context, h *hosted.Service) (problems, wa
 	if len(waiting) > 0 {
 		problems = append(problems, fmt.Sprintf("%s has %s whose repair waits: %s", where, entries(uint64(len(waiting))), waiting[0].Waits))
 	}
-	if m.notes.get(h.Copy).Broken {
+	if m.notes.get(h.Copy).Broken || m.Engines.Broken(h.Durability) != "" {
 		problems = append(problems, where+" "+brokenText)
 	}
 	if t, _ := m.toldOf(h.Log); t.repaired > 0 && time.Since(t.at) < warnFor {
