@@ -61,7 +61,8 @@ func checkLease(d time.Duration) error {
 
 // Take takes messages from a standard or shared durable, which must exist. The cluster has stored their lease
 // when Take returns. No subscriber or other take gets them until they are settled, or the lease ends. Its end
-// counts as a failed delivery, unless this client was lost with several messages. The lease outlasts this client, and any client can settle its messages by their receipts.
+// counts as a failed delivery, unless this client was lost with several messages. The lease outlasts this client,
+// and any client can settle its messages by their receipts.
 //
 // An empty result means that the leader had nothing to deliver until the end of the wait. A standard durable
 // delivers nothing while one of its messages is leased, and refuses takes with ErrAlreadySubscribed while it has a subscriber.

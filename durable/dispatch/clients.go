@@ -18,7 +18,7 @@ type client struct {
 	of    *Clients // nil if it has no id
 	id    uint64
 	slots int
-	takes int    // that wait
+	takes int    // that wait, and streams for takes
 	held  uint64 // messages
 	heard int64  // when it last took or settled something, in the clock of Next
 	lost  bool   // it was lost with several messages, and still holds some
@@ -36,15 +36,29 @@ func (d *Dispatcher) Belong(sub uint64, all *Clients, id uint64) {
 		return
 	}
 	s := &d.subs[slot]
-	c := all.byID[id]
-	if c == nil {
-		if all.byID == nil {
-			all.byID = map[uint64]*client{}
-		}
-		s.client.of, s.client.id, all.byID[id] = all, id, s.client
-		return
+	s.client = all.join(id, s.client)
+}
+
+// Attend notes that a client has a stream for takes, so it is alive until the caller calls end.
+func (all *Clients) Attend(id uint64) (end func()) {
+	s := subscriber{take: true, client: &client{slots: 1, takes: 1}}
+	if id != 0 {
+		s.client = all.join(id, s.client)
 	}
-	c.slots, c.takes, s.client = c.slots+1, c.takes+s.client.takes, c
+	return s.leave
+}
+
+// join returns the client with an id, and adds what a new subscriber has counted in own.
+func (all *Clients) join(id uint64, own *client) *client {
+	if c := all.byID[id]; c != nil {
+		c.slots, c.takes = c.slots+1, c.takes+own.takes
+		return c
+	}
+	if all.byID == nil {
+		all.byID = map[uint64]*client{}
+	}
+	own.of, own.id, all.byID[id] = all, id, own
+	return own
 }
 
 // Hear notes that the client of a take or lease has called, so it is alive. now is as in Next.
@@ -74,7 +88,7 @@ func (s *subscriber) leave() {
 		s.client = new(client)
 		return
 	}
-	if c.of != nil {
+	if c.of != nil && c.of.byID[c.id] == c {
 		delete(c.of.byID, c.id)
 	}
 	*c = client{} // for the next subscriber in this slot
@@ -86,7 +100,7 @@ func (c *client) give(n uint64) {
 	c.lost = c.lost && c.held > 0
 }
 
-// gone reports whether the client of a lease has probably ended: it has no waiting take, and was silent for half the time of the lease.
+// gone reports whether the client of a lease has probably ended: it has no stream or waiting take, and was silent for half the time of the lease.
 func (s *subscriber) gone(now int64) bool {
 	return s.client.takes == 0 && now-s.client.heard >= s.term/2
 }

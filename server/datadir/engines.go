@@ -258,7 +258,8 @@ func (e *Engines) readNotes() (map[uint64]bool, error) {
 		err = json.Unmarshal(data, &list)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("data: %s cannot be read: %w; check that all disks of the data directory are mounted, and delete that file; the server writes it again", path, err)
+		return nil, fmt.Errorf("data: %s cannot be read: %w; check that all disks of the data directory are mounted, "+
+			"and delete that file; the server writes it again", path, err)
 	}
 	e.noted = make(map[uint64]bool, len(list))
 	for _, id := range list {

@@ -123,7 +123,8 @@ func (p *takeStream) open(ctx context.Context) error {
 		return err
 	}
 	p.taker = &service.Taker{
-		Answer: func(a service.Answer) { p.out.Put(taken{answer: a}) },
+		Process: p.first.GetProcess(),
+		Answer:  func(a service.Answer) { p.out.Put(taken{answer: a}) },
 		Ended: func(why perdurepb.Reason) {
 			p.over.Store(true)
 			p.out.End(p.messaging.ending(why, "taking from durable "+name))

@@ -25,8 +25,14 @@ func (x *taker) takeAs(client, n uint64, want ...message.ID) uint64 {
 // Message 2 crashes each worker that gets it. Only that message becomes a dead letter.
 func TestLostWorkerFailsOnlyTheCause(t *testing.T) {
 	for name, first := range map[string]func(*taker){
-		"one lease":        func(x *taker) { x.takeAs(0, 3, 1, 2, 3) },
-		"a lease for each": func(x *taker) { x.takeAs(7, 1, 1); x.r.pass(300e6); x.takeAs(7, 1, 2); x.r.pass(300e6); x.takeAs(7, 1, 3) },
+		"one lease": func(x *taker) { x.takeAs(0, 3, 1, 2, 3) },
+		"a lease for each": func(x *taker) {
+			x.takeAs(7, 1, 1)
+			x.r.pass(300e6)
+			x.takeAs(7, 1, 2)
+			x.r.pass(300e6)
+			x.takeAs(7, 1, 3)
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)

@@ -31,13 +31,15 @@ var (
 // turns of the group and must not block.
 type Taker struct {
 	Durable uint64
+	Process uint64 // random, of the client process
 	// Answer is called once for each take, unless the stream ends first.
 	Answer func(Answer)
 	// Ended is called once when the service ends the stream. Takes and settlements without an answer may or may
 	// not have been recorded.
 	Ended func(perdurepb.Reason)
 
-	of *durableDispatch // nil unless the stream is open
+	of    *durableDispatch // nil unless the stream is open
+	leave func()           // see Clients.Attend
 }
 
 // Take asks for messages.
@@ -115,13 +117,14 @@ func (s *Service) OpenTaker(x *Taker) error {
 	if t.taking.takes == nil {
 		t.taking.takes = map[uint64]*take{}
 	}
-	x.of, t.taking.takers = t, append(t.taking.takers, x)
+	x.of, x.leave, t.taking.takers = t, s.clients.Attend(x.Process), append(t.taking.takers, x)
 	return nil
 }
 
 // CloseTaker removes the stream of a taker. It abandons the takes whose answers the client does not have.
 func (s *Service) CloseTaker(x *Taker, unanswered []uint64) {
 	if t := x.of; t != nil {
+		x.leave()
 		x.of, t.taking.takers = nil, slices.DeleteFunc(t.taking.takers, func(o *Taker) bool { return o == x })
 	}
 	if t := s.durables[x.Durable]; t != nil {
@@ -135,6 +138,7 @@ func (s *Service) CloseTaker(x *Taker, unanswered []uint64) {
 func (x *taking) dismiss(why perdurepb.Reason) {
 	for _, o := range x.takers {
 		o.of = nil
+		o.leave()
 		o.Ended(why)
 	}
 	x.takers = nil
