@@ -8,6 +8,8 @@ import (
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/perdure/perdure/internal/usertext"
 )
 
 // mark describes what one copy has promised. done has run for all of it.
@@ -27,11 +29,12 @@ func (m mark) missing(found mark) string {
 	case found.generation < m.generation:
 		return "a snapshot that it had installed is gone"
 	case found.lastTerm < m.lastTerm, found.lastTerm == m.lastTerm && found.last < m.last:
-		return fmt.Sprintf("its log ends with entry %d of term %d, and it had promised entry %d of term %d", found.last, found.lastTerm, m.last, m.lastTerm)
+		return fmt.Sprintf("its log ends with entry %d of term %v, and it had promised entry %d of term %v",
+			found.last, usertext.Term(found.lastTerm), m.last, usertext.Term(m.lastTerm))
 	case found.term < m.term:
-		return fmt.Sprintf("it recovered term %d, and it had promised term %d", found.term, m.term)
+		return fmt.Sprintf("it recovered term %v, and it had promised term %v", usertext.Term(found.term), usertext.Term(m.term))
 	case found.term == m.term && m.vote != 0 && found.vote != m.vote:
-		return fmt.Sprintf("it recovered a vote for %d in term %d, and it had promised one for %d", found.vote, m.term, m.vote)
+		return fmt.Sprintf("it recovered a vote for %d in term %v, and it had promised one for %d", found.vote, usertext.Term(m.term), m.vote)
 	}
 	return ""
 }

@@ -56,7 +56,7 @@ var layers = []layer{
 
 	{"cluster", of("internal/fifo", "internal/histogram", "internal/usertext")},
 	{"cluster/journal", nil},
-	{"cluster/raftlog", of("cluster", "cluster/journal", "internal/heap", "internal/histogram")},
+	{"cluster/raftlog", of("cluster", "cluster/journal", "internal/heap", "internal/histogram", "internal/usertext")},
 	{"cluster/peer", of("cluster", "api/peer/v1", "internal/longlock", "internal/recycle", "internal/socket")},
 	{"cluster/promotion", of("cluster")},
 	{"internal/recovery", nil},
