@@ -75,6 +75,7 @@ type batch struct {
 	memory   []byte // that data is a part of, to be used again; nil if it is not
 	count    int
 	born     time.Time // when its first message was published
+	called   time.Time // of a transaction: when its first try began
 	left     time.Time // when it was last handed to a stream
 	sent     bool      // to some stream, under its present number: it may be stored
 	doubted  bool      // sent to a stream that has ended: a refusal on a later one does not prove that it is not stored
@@ -89,6 +90,7 @@ type batch struct {
 
 	transaction bool     // data has the head and the batches of a transaction
 	keyed       bool     // which has a publish key
+	outlived    bool     // that key, when it was last handed to a stream
 	posts       []uint64 // the first id of each of them, when done is closed
 	stores      []string // and the store of each, unless the server runs an earlier version
 

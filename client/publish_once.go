@@ -14,13 +14,17 @@ const (
 	// PublishKeyWindow is how long a store remembers a publish key. The time runs only while the cluster has a leader
 	// and is not suspended. Below level 2, up to a minute of each outage counts.
 	PublishKeyWindow = 10 * time.Minute
+
+	// keyedLife is how long a publisher sends a batch with a publish key. Later the store may have forgotten a repeat of it.
+	keyedLife = PublishKeyWindow - time.Minute
 )
 
 // PublishOnce is PublishBatch under a publish key, which is an idempotency key of 1 to 256 bytes. If the same
 // user has published the same messages to the store under this key within PublishKeyWindow, it stores nothing,
 // and returns the first receipts with Duplicate. So a program may repeat the call after ErrOutcomeUnknown, or
 // after a restart. The order of fields and headers does not matter, nor do the headers of tracing. Other
-// messages under the same key give ErrConflict. A refused call leaves no key.
+// messages under the same key give ErrConflict. A refused call leaves no key. After 9 minutes the publisher gives the messages
+// up with ErrTimeout, because the store may soon forget a repeat of them.
 //
 // A store remembers at most 1,000,000 keys, and then counts as full for new ones. Many goroutines may call
 // PublishOnce at once, and a refusal concerns only its own call. An endpoint that confirms nothing confirms these
@@ -67,6 +71,20 @@ var withheld = []byte{0}
 
 // withholds reports whether the server must not get the content of b.
 func (l *publishLink) withholds(b *batch) bool { return b.keyed && !l.opened.PublishKeys }
+
+// outlived reports whether the key of a batch may have expired. The wall clock counts too, because the machine may have slept.
+// The store answers a sequence that it has without storing it again.
+func (l *publishLink) outlived(b *batch, sequence uint64) bool {
+	return b.keyed && sequence > l.opened.LastSequence && max(b.left.Sub(b.called), b.left.Round(0).Sub(b.called.Round(0))) > keyedLife
+}
+
+func errOutlived(b *batch) error {
+	err := refusal(ErrTimeout, nil, "the messages have waited for 9 minutes, so their publish key may not prevent a second copy any more")
+	if b.handed > 1 { // an earlier stream had them
+		return unknown(err)
+	}
+	return err
+}
 
 func errNoPublishKeys(address string) *Error {
 	return refusal(ErrUnsupported, nil, "server %s leads the store and runs an earlier version, which knows no publish keys; nothing was stored; upgrade all servers first", address)

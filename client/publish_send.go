@@ -76,7 +76,7 @@ func (p *Publisher) sendNext(l *publishLink) {
 		p.mu.unheard.add(sequence, b.count)
 	}
 	l.request.Sequence, l.request.Attempt, l.request.Batch = sequence, attempt, b.data
-	if l.request.Transaction = b.transaction; l.withholds(b) {
+	if l.request.Transaction, b.outlived = b.transaction, l.outlived(b, sequence); l.withholds(b) || b.outlived {
 		l.request.Batch = withheld
 	}
 	l.owe()
@@ -262,6 +262,10 @@ func (p *Publisher) outcome(l *publishLink, o *perdurepb.PublishOutcome) error {
 		w.reject()
 		if l.withholds(w.batches[0]) {
 			err = errNoPublishKeys(l.address)
+		} else if b := w.batches[0]; b.outlived {
+			p.settle(w.pop(), Receipt{}, errOutlived(b))
+			p.broken(errOutlived(b))
+			return nil
 		} else if !l.opened.Transactions && w.batches[0].controls() {
 			err.Message = "server " + l.address + " leads the store and runs an earlier version, which knows no time to live, delivery time or key; upgrade all servers first"
 		}

@@ -205,6 +205,7 @@ func (p *Publisher) attach(l *publishLink) error {
 	p.mu.doubted = time.Time{}
 	p.mu.maxMessage = int(min(l.opened.MaxMessageSize, message.HardMaxMessageSize))
 	p.mu.open.SetMaxMessageSize(p.mu.maxMessage)
+	p.mu.open.SetBatchLimit(shareOf(l.opened.MessageLimit), shareOf(l.opened.ByteLimit))
 	p.mu.receipt = Receipt{Store: l.opened.Store, Durability: durabilityOf(l.opened.Durability), Confirmed: !l.opened.Noconfirm && !l.opened.Nonpersistent}
 	p.mu.clock.set(l.opened.Time)
 	p.mu.link, p.mu.down = l, nil
@@ -216,6 +217,9 @@ func (p *Publisher) attach(l *publishLink) error {
 	p.c.observer.look()
 	return nil
 }
+
+// shareOf returns how much of a store's limit one batch may use. A batch of the whole limit would have to wait for an empty store.
+func shareOf(limit uint64) int { return int((min(limit, 1<<30) + 3) / 4) }
 
 // detach records why the stream ended. It returns the channel on which Close waits for that, or nil.
 func (p *Publisher) detach(l *publishLink, err error) (drained chan struct{}) {

@@ -118,7 +118,7 @@ func (t *transacting) send(ctx context.Context, from origin) error {
 		}
 	}
 	b := newBatch()
-	b.data, b.count, b.transaction, b.keyed = t.data, 1, true, t.keyed
+	b.data, b.count, b.transaction, b.keyed, b.called = t.data, 1, true, t.keyed, t.tries.since
 	if t.delays != nil {
 		b.data, b.delays = slices.Clone(t.data), t.delays
 		if from.cluster != 0 {

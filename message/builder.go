@@ -1,6 +1,7 @@
 package message
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
@@ -23,7 +24,8 @@ type Options struct {
 //  3. a failed Add changes nothing;
 //  4. bodies begin at memory[at], if there are any.
 type Builder struct {
-	maxMessage int // 0 is MaxMessageSize
+	maxMessage int                           // 0 is MaxMessageSize
+	most       struct{ messages, bytes int } // see SetBatchLimit; 0 is none
 	bodies     []byte
 	memory     []byte // that holds the bodies
 	at         int
@@ -51,6 +53,14 @@ type Builder struct {
 // SetMaxMessageSize sets the limit on one message, at most HardMaxMessageSize.
 // 0 is the default, MaxMessageSize.
 func (b *Builder) SetMaxMessageSize(n int) { b.maxMessage = min(n, HardMaxMessageSize) }
+
+// SetBatchLimit makes a batch full earlier than MaxBatchMessages and MaxBatchSize do. One message always fits. 0 is no further limit.
+func (b *Builder) SetBatchLimit(messages, bytes int) { b.most.messages, b.most.bytes = messages, bytes }
+
+func (b *Builder) maxMessages() int {
+	return min(cmp.Or(b.most.messages, MaxBatchMessages), MaxBatchMessages)
+}
+func (b *Builder) maxBytes() int { return min(cmp.Or(b.most.bytes, MaxBatchSize), MaxBatchSize) }
 
 // Reset empties the builder and keeps its buffers.
 func (b *Builder) Reset() {
@@ -85,14 +95,14 @@ func (b *Builder) Add(m *Message) error {
 	if len(m.Body) > limit {
 		return tooLarge(len(m.Body), limit)
 	}
-	if len(b.bodyEnds) >= MaxBatchMessages {
+	if len(b.bodyEnds) >= b.maxMessages() {
 		return fmt.Errorf("%w: it has %d messages", ErrFull, len(b.bodyEnds))
 	}
 	parts, names, nameBytes := len(b.parts), len(b.names), b.nameBytes
 	b.room, b.items = limit-len(m.Body), 0
 	err := b.appendPart(m)
-	if err == nil && len(b.bodyEnds) > 0 && b.Size()+len(m.Body)+8 > MaxBatchSize {
-		err = fmt.Errorf("%w: the next message would take it over %d bytes", ErrFull, MaxBatchSize)
+	if err == nil && len(b.bodyEnds) > 0 && b.Size()+len(m.Body)+8 > b.maxBytes() {
+		err = fmt.Errorf("%w: the next message would take it over %d bytes", ErrFull, b.maxBytes())
 	}
 	if err != nil {
 		b.parts = b.parts[:parts]
@@ -112,7 +122,7 @@ func (b *Builder) AddBody(body []byte) error {
 	if limit := b.limit(); len(body) > limit {
 		return tooLarge(len(body), limit)
 	}
-	if n := len(b.bodyEnds); n > 0 && (n >= MaxBatchMessages || b.Size()+len(body)+8 > MaxBatchSize) {
+	if n := len(b.bodyEnds); n > 0 && (n >= b.maxMessages() || b.Size()+len(body)+8 > b.maxBytes()) {
 		return fmt.Errorf("%w: it has %d messages and %d bytes", ErrFull, n, b.Size())
 	}
 	b.place(body)

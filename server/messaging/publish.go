@@ -125,6 +125,7 @@ func (p *publishStream) open(ctx context.Context, open *perdurepb.PublishOpen) (
 	t := p.target
 	opened := &perdurepb.PublishOpened{
 		StoreId: t.Store.ID, Store: t.Store.Name, MaxMessageSize: uint64(t.Store.MaxMessageSize), Durability: translate.Durability(t.Cluster.Durability),
+		MessageLimit: uint64(t.Store.MessageLimit), ByteLimit: uint64(t.Store.ByteLimit),
 		Transactions: true, AnswersTime: true, PublishKeys: true, Closes: true, TwoSites: t.Cluster.Standby == realm.StandbySync,
 		Noconfirm: t.Noconfirm() && !open.GetConfirm() && !open.GetNonpersistent(), Nonpersistent: open.GetNonpersistent(), HeartbeatMs: uint64(p.liveness.Heartbeat.Milliseconds()), TimeoutMs: uint64(p.liveness.Timeout.Milliseconds()),
 	}

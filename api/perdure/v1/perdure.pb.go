@@ -1880,13 +1880,15 @@ type PublishOpened struct {
 	// The session that was asked for is from before a fork. The store has its batches up to last_sequence,
 	// perhaps fewer than it had confirmed. If session is another one, the store has none of them.
 	Crossed       bool   `protobuf:"varint,17,opt,name=crossed,proto3" json:"crossed,omitempty"`
-	Transactions  bool   `protobuf:"varint,40,opt,name=transactions,proto3" json:"transactions,omitempty"`                  // this server knows transactions
-	Nonpersistent bool   `protobuf:"varint,41,opt,name=nonpersistent,proto3" json:"nonpersistent,omitempty"`                // as asked for; earlier versions would store the messages
-	AnswersTime   bool   `protobuf:"varint,50,opt,name=answers_time,json=answersTime,proto3" json:"answers_time,omitempty"` // see PublishRequest
-	PublishKeys   bool   `protobuf:"varint,51,opt,name=publish_keys,json=publishKeys,proto3" json:"publish_keys,omitempty"` // this server knows Transaction.publish_key
-	Closes        bool   `protobuf:"varint,52,opt,name=closes,proto3" json:"closes,omitempty"`                              // this server knows PublishRequest.close
-	TwoSites      bool   `protobuf:"varint,53,opt,name=two_sites,json=twoSites,proto3" json:"two_sites,omitempty"`          // each confirmation waits for a standby site
-	ReusedId      uint64 `protobuf:"varint,54,opt,name=reused_id,json=reusedId,proto3" json:"reused_id,omitempty"`          // the first id after those of a restored file; 0 if there is none, or if a fork followed
+	Transactions  bool   `protobuf:"varint,40,opt,name=transactions,proto3" json:"transactions,omitempty"`                     // this server knows transactions
+	Nonpersistent bool   `protobuf:"varint,41,opt,name=nonpersistent,proto3" json:"nonpersistent,omitempty"`                   // as asked for; earlier versions would store the messages
+	AnswersTime   bool   `protobuf:"varint,50,opt,name=answers_time,json=answersTime,proto3" json:"answers_time,omitempty"`    // see PublishRequest
+	PublishKeys   bool   `protobuf:"varint,51,opt,name=publish_keys,json=publishKeys,proto3" json:"publish_keys,omitempty"`    // this server knows Transaction.publish_key
+	Closes        bool   `protobuf:"varint,52,opt,name=closes,proto3" json:"closes,omitempty"`                                 // this server knows PublishRequest.close
+	TwoSites      bool   `protobuf:"varint,53,opt,name=two_sites,json=twoSites,proto3" json:"two_sites,omitempty"`             // each confirmation waits for a standby site
+	ReusedId      uint64 `protobuf:"varint,54,opt,name=reused_id,json=reusedId,proto3" json:"reused_id,omitempty"`             // the first id after those of a restored file; 0 if there is none, or if a fork followed
+	MessageLimit  uint64 `protobuf:"varint,55,opt,name=message_limit,json=messageLimit,proto3" json:"message_limit,omitempty"` // of the store; 0: none
+	ByteLimit     uint64 `protobuf:"varint,56,opt,name=byte_limit,json=byteLimit,proto3" json:"byte_limit,omitempty"`          // the same
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2085,6 +2087,20 @@ func (x *PublishOpened) GetTwoSites() bool {
 func (x *PublishOpened) GetReusedId() uint64 {
 	if x != nil {
 		return x.ReusedId
+	}
+	return 0
+}
+
+func (x *PublishOpened) GetMessageLimit() uint64 {
+	if x != nil {
+		return x.MessageLimit
+	}
+	return 0
+}
+
+func (x *PublishOpened) GetByteLimit() uint64 {
+	if x != nil {
+		return x.ByteLimit
 	}
 	return 0
 }
@@ -17730,7 +17746,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x04done\x18\x04 \x01(\x04R\x04done\x12\x12\n" +
 	"\x04time\x18\x05 \x01(\x03R\x04time\x12\x1d\n" +
 	"\n" +
-	"asked_time\x182 \x01(\x03R\taskedTime\"\xfa\x05\n" +
+	"asked_time\x182 \x01(\x03R\taskedTime\"\xbe\x06\n" +
 	"\rPublishOpened\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x19\n" +
 	"\bstore_id\x18\x02 \x01(\x04R\astoreId\x12\x14\n" +
@@ -17759,7 +17775,10 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\fpublish_keys\x183 \x01(\bR\vpublishKeys\x12\x16\n" +
 	"\x06closes\x184 \x01(\bR\x06closes\x12\x1b\n" +
 	"\ttwo_sites\x185 \x01(\bR\btwoSites\x12\x1b\n" +
-	"\treused_id\x186 \x01(\x04R\breusedId\"5\n" +
+	"\treused_id\x186 \x01(\x04R\breusedId\x12#\n" +
+	"\rmessage_limit\x187 \x01(\x04R\fmessageLimit\x12\x1d\n" +
+	"\n" +
+	"byte_limit\x188 \x01(\x04R\tbyteLimit\"5\n" +
 	"\x04Fork\x12\x17\n" +
 	"\alast_id\x18\x01 \x01(\x04R\x06lastId\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\rR\x05epoch\"\xa4\x02\n" +
