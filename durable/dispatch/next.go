@@ -33,9 +33,21 @@ func (d *Dispatcher) Next(now int64, dst []Delivery) []Delivery {
 	p.now, p.due, d.recheck = now, d.rules.due(now), 0
 	d.expire(now)
 	d.adjourn(now)
-	if d.unbench(); d.inLease() {
-		return dst
+	if d.unbench(); !d.inLease() {
+		dst = d.handOutAll(dst)
 	}
+	if t := &d.trials; !t.blocked && t.running == 0 {
+		t.until = 0
+	}
+	if len(d.benched) > 0 {
+		d.recheck = now + recheckStep
+	}
+	return dst
+}
+
+// handOutAll appends the deliveries of one call of Next.
+func (d *Dispatcher) handOutAll(dst []Delivery) []Delivery {
+	p := &d.pass
 	p.spans = p.spans[:0]
 	p.head = span{first: 1, last: 0}
 	p.batch = Batch{}
@@ -74,12 +86,6 @@ func (d *Dispatcher) Next(now int64, dst []Delivery) []Delivery {
 		d.handOut(&dst[len(dst)-1], last)
 	}
 	d.closeDelivery(dst)
-	if t := &d.trials; !t.blocked && t.running == 0 {
-		t.until = 0
-	}
-	if len(d.benched) > 0 {
-		d.recheck = now + recheckStep
-	}
 	return dst
 }
 

@@ -134,6 +134,7 @@ func (x *taker) take() {
 	p := &promise{lease: 1<<63 | w.rng.Uint64(), time: 200*ms + w.draw(2*second), since: w.moment(), epoch: l.epoch, term: l.term, rewinds: l.rewinds}
 	x.asking = p
 	k := service.Take{Lease: p.lease, Credit: dispatch.Credit{Messages: 1 + w.rng.Uint64N(8), Bytes: 1 << 20}, For: p.time}
+	k.Client = p.lease % 4 // unknown, or one of three that have leases of several durables
 	if w.opts.Mutant == ShortLease {
 		k.For /= 4
 	}
