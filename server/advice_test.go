@@ -47,11 +47,23 @@ func TestPromotionNamesTheWayOutOfAStrandedCluster(t *testing.T) {
 func TestStatusAdvisesTheSiteWithTheData(t *testing.T) {
 	t.Parallel()
 	testnet.Bubble(t, func(t *testing.T) {
-		playWayOut(t, "servers=1 core=1 services=1 standby=sync: stop e1; start-empty e1 => perdure site promote west")
+		playWayOut(t, "servers=1 core=1 services=1 standby=sync: stop e1; start-empty e1 => perdure site promote west").want("w", "a", "b")
 	})
 }
 
-func playWayOut(t *testing.T, line string) {
+// The active site keeps the realm, and has lost all copies of the cluster. One standby of three runs, and has the messages.
+func TestStatusAdvisesNoPromotionOfAnEmptySite(t *testing.T) {
+	testtier.Long(t)
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		r := playWayOut(t, "servers=3 core=3 services=3 standby=sync: stop w2 w3; stop e1; start-empty e1; stop e2; start-empty e2; stop e3; start-empty e3"+
+			" => start w2 w3; perdure cluster force-quorum main")
+		r.want("e", "a", "b")
+	})
+}
+
+// playWayOut plays a line of testdata/ways-out.txt. It publishes the message a before the events, and b at the end.
+func playWayOut(t *testing.T, line string) *twoSites {
 	layout, story, _ := strings.Cut(line, ": ")
 	events, steps, _ := strings.Cut(story, " => ")
 	r := openLayout(t, layout)
@@ -74,10 +86,11 @@ func playWayOut(t *testing.T, line string) {
 	for _, name := range slices.Sorted(maps.Keys(r.nodes)) {
 		if _, err := r.nodes[name].finder.StreamTarget("flights", 0); err == nil {
 			r.nodes[name].mustPublisher("flights").stored(1, 1, bodies("b"))
-			return
+			return r
 		}
 	}
-	t.Error("no server takes messages")
+	t.Fatal("no server takes messages")
+	return nil
 }
 
 // openLayout opens two sites of equal size. The first servers of a site are its core servers, and the last ones have the services.
