@@ -2,6 +2,7 @@ package clustercmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -64,7 +65,7 @@ func sitePromoteCommand(p *cli.Program) *cobra.Command {
 			done, err = c.Admin().PromoteCluster(ctx, site, *cluster, plan.Realm, *release)
 			return err
 		}); err != nil {
-			return err
+			return partlyPromoted(err)
 		}
 		return p.Print(*output, done, func(w io.Writer) {
 			if done.Cluster != "" {
@@ -75,6 +76,16 @@ func sitePromoteCommand(p *cli.Program) *cobra.Command {
 			warn(p, slices.DeleteFunc(done.Warnings, func(text string) bool { return slices.Contains(plan.Warnings, text) })...)
 		})
 	})
+}
+
+// partlyPromoted makes a partial result of a promotion after which a cluster does not serve. The server has only its text for that.
+func partlyPromoted(err error) error {
+	if refusal, ok := errors.AsType[*client.Error](err); ok {
+		if what, lacks, partly := strings.Cut(refusal.Message, " is promoted, but "); partly {
+			return cli.Incomplete(what+" is promoted", []string{lacks})
+		}
+	}
+	return err
 }
 
 // printPromotion says what a promotion would keep and lose.

@@ -1,10 +1,13 @@
 package clustercmd
 
 import (
+	"errors"
+	"reflect"
 	"strings"
 	"testing"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 )
 
 func TestSwitchLacks(t *testing.T) {
@@ -19,5 +22,16 @@ func TestSwitchLacks(t *testing.T) {
 	}
 	if got := switchLacks(all, "east"); got != nil {
 		t.Errorf("a switch that has not begun lacks %q", got)
+	}
+}
+
+func TestPartOfAPromotion(t *testing.T) {
+	refused := &client.Error{Reason: "SITE_REFUSED", Message: "site west is not promoted yet"}
+	if err := partlyPromoted(refused); !errors.Is(err, refused) {
+		t.Errorf("a refusal has become %v", err)
+	}
+	err := partlyPromoted(&client.Error{Reason: "SITE_REFUSED", Message: "site west is promoted, but cluster main does not serve yet"})
+	if want := cli.Incomplete("site west is promoted", []string{"cluster main does not serve yet"}); !reflect.DeepEqual(err, want) {
+		t.Errorf("a partial result has become %v", err)
 	}
 }
