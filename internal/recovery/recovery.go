@@ -91,7 +91,7 @@ type Outlook struct {
 // the most advanced log of those that are left.
 func Assess(c Cluster, members map[uint64]Member) Outlook {
 	o := Outlook{Allowed: true}
-	lost, voters := 0, 0
+	lost, empty, voters := 0, 0, 0
 	for _, seat := range c.Seats {
 		if !seat.Reader && !seat.Leaving {
 			voters++
@@ -105,8 +105,13 @@ func Assess(c Cluster, members map[uint64]Member) Outlook {
 			if lost++; lost == 1 {
 				o.First = m.Seat
 			}
-			neverRan := seat.Late && m.Replica == m.Seat // so it has lost nothing
-			o.Allowed = o.Allowed && (m.Allowed || seat.Memory || neverRan)
+			switch {
+			case m.Allowed || seat.Memory:
+			case seat.Late && m.Replica == m.Seat: // it never ran, or its directory is empty
+				empty++
+			default:
+				o.Allowed = false
+			}
 		}
 		if m.Last > 0 {
 			o.Sources = append(o.Sources, m)
@@ -115,6 +120,8 @@ func Assess(c Cluster, members map[uint64]Member) Outlook {
 	slices.SortStableFunc(o.Sources, func(a, b Member) int {
 		return cmp.Or(cmp.Compare(a.rank(), b.rank()), compareLogs(b, a), cmp.Compare(a.doubt(), b.doubt()))
 	})
+	// The cluster has worked with these services, so most of them ran. Their disks may only be unmounted.
+	o.Allowed = o.Allowed && (c.Resizing || empty == 0 || 2*empty < voters)
 	if o.Dead = 2*lost >= voters; c.Resizing {
 		o.Dead = lost > 0 && len(o.Silent) == 0 && !mayElect(members)
 	}

@@ -22,3 +22,17 @@ func TestReplicasThatOnlySeemStranded(t *testing.T) {
 		t.Error("they stay, although they can never get a vote")
 	}
 }
+
+// After a switch, the only voter is a service that has joined late. It returns with an empty directory.
+func TestEmptyLateMajorityNeedsAnOperator(t *testing.T) {
+	c := Cluster{Seats: []Seat{{ID: 2, Late: true}, {ID: 1, Reader: true}}}
+	members := map[uint64]Member{1: {Seat: 1, Replica: 1, Term: 2, Last: 9}, 2: {Seat: 2, Replica: 2, Lost: true}}
+	if o := Assess(c, members); !o.Dead || o.Allowed {
+		t.Errorf("its disk may only be unmounted: %+v", o)
+	}
+	c = Cluster{Seats: []Seat{{ID: 1}, {ID: 2, Late: true}, {ID: 3}}}
+	members[1], members[3] = Member{Seat: 1, Replica: 1, Lost: true, Allowed: true, Term: 2, Last: 9}, Member{Seat: 3, Replica: 3, Term: 2, Last: 9}
+	if o := Assess(c, members); !o.Dead || !o.Allowed {
+		t.Errorf("a power cut, while one service has never run: %+v", o)
+	}
+}
