@@ -1,7 +1,10 @@
 package dispatch
 
 // One program may hold messages through many subscribers and leases, of several durables. When it crashes, any of these messages may
-// be the cause. So the rules of suspects.go count the messages of a whole client, and a trial holds back all its subscribers.
+// be the cause. So the rules of suspects.go count the messages of a whole client.
+//
+// The first trial of a suspect holds back only its own durable. Most suspects are healthy, and their handlers may need the other
+// durables. After a further loss the trial is strict: the client must hold nothing at all. That matters only if deliveries have a limit.
 //
 // No Dispatcher calls another one. It looks again after a short time instead, while it waits for a client.
 
@@ -22,11 +25,11 @@ type client struct {
 	held  uint64 // messages
 	heard int64  // when it last took or settled something, in the clock of Next
 	lost  bool   // it was lost with several messages, and still holds some
+	vague bool   // an earlier leader gave it its lease, and knew which other ones it has
 
-	// Until a time, the client gets no message but a suspect of court. With trial, it has that suspect.
+	// Until a time, only this Dispatcher gives the client a message, for a strict trial.
 	court *Dispatcher
 	until int64
-	trial bool
 }
 
 // Belong says that a subscriber or take belongs to a client; 0 is unknown. Call it before the subscriber holds anything.
@@ -107,7 +110,7 @@ func (s *subscriber) gone(now int64) bool {
 
 // barred reports whether a trial keeps a client from getting messages of this Dispatcher.
 func (d *Dispatcher) barred(c *client) bool {
-	return d.pass.now < c.until && (c.trial || c.court != d)
+	return d.pass.now < c.until && c.court != d || len(d.trials.running) > 0 && d.trials.running[c]
 }
 
 // bench sets a subscriber aside while its client is barred.
@@ -133,25 +136,31 @@ func (d *Dispatcher) unbench() {
 	d.benched = kept
 }
 
-// idlest returns one of some subscribers that has credit, and whose client holds nothing. If there is none, it keeps further
-// messages of other durables from one client, so that this client becomes idle.
-func (d *Dispatcher) idlest(among [][]int32) (slot int32, ok bool) {
-	var busy *subscriber
+// idlest returns one of some subscribers that has credit, and whose client is idle enough for a trial. If a strict trial finds none,
+// it keeps further messages of other durables from one client, so that this client becomes idle.
+func (d *Dispatcher) idlest(strict bool, among [][]int32) (slot int32, ok bool) {
+	holdsHere := map[*client]bool{}
+	for i := range d.subs {
+		if s := &d.subs[i]; s.held > 0 {
+			holdsHere[s.client] = true
+		}
+	}
+	var busy *client
 	for _, list := range among {
 		for _, slot := range list {
 			switch s := &d.subs[slot]; {
 			case !s.open():
 			case d.barred(s.client):
 				d.recheck = d.pass.now + recheckStep
-			case s.client.held == 0:
+			case s.client.held == 0, !strict && !holdsHere[s.client]:
 				return slot, true
-			case busy == nil || s.client.held < busy.client.held:
-				busy = s
+			case busy == nil || s.client.held < busy.held:
+				busy = s.client
 			}
 		}
 	}
-	if busy != nil && busy.client.slots > 1 {
-		busy.client.court, busy.client.until, d.recheck = d, d.pass.now+4*recheckStep, d.pass.now+recheckStep
+	if strict && busy != nil && busy.slots > 1 {
+		busy.court, busy.until, d.recheck = d, d.pass.now+4*recheckStep, d.pass.now+recheckStep
 	}
 	return 0, false
 }

@@ -43,7 +43,7 @@ func (d *Dispatcher) Lend(sub uint64) {
 func (d *Dispatcher) Restore(lease uint64, r Range) {
 	if !d.Has(lease) {
 		s := &d.subs[d.occupy(lease)]
-		s.take, s.lease = true, true
+		s.take, s.lease, s.client.vague = true, true, true
 		d.leases++
 	}
 	d.Claim(lease, Held{Range: r, Failed: math.MaxUint32}, 0)
@@ -98,7 +98,7 @@ func (d *Dispatcher) Lapsed() (failed, excused []Range) {
 func (d *Dispatcher) lapse(c span, now int64) {
 	s := &d.subs[c.slot]
 	gone := s.gone(now)
-	excused := gone && s.client.several()
+	excused := gone && (s.client.several() || s.client.vague && d.most > 0)
 	d.takeClaim(c.first, c.last)
 	if d.trials.waived = d.trials.waived && !gone; excused {
 		d.trials.accuse(c.first, c.last)

@@ -36,7 +36,7 @@ func (d *Dispatcher) Next(now int64, dst []Delivery) []Delivery {
 	if d.unbench(); !d.inLease() {
 		dst = d.handOutAll(dst)
 	}
-	if t := &d.trials; !t.blocked && t.running == 0 {
+	if t := &d.trials; !t.blocked && len(t.running) == 0 {
 		t.until = 0
 	}
 	if len(d.benched) > 0 {

@@ -20,11 +20,11 @@ const maxDoublings = 10
 
 // trials is what a Dispatcher knows of suspects.
 type trials struct {
-	suspects runs  // ended is how often a message was lost
-	running  int   // subscribers that have a suspect on trial
-	blocked  bool  // in the last call of Next, a suspect waited for a subscriber that holds nothing
-	until    int64 // when the trials end, in the time of Next; 0 if nothing waits for them
-	waived   bool  // they have ended
+	suspects runs             // ended is how often a message was lost
+	running  map[*client]bool // that have a suspect on trial; never ranged over
+	blocked  bool             // in the last call of Next, a suspect waited for a subscriber that holds nothing
+	until    int64            // when the trials end, in the time of Next; 0 if nothing waits for them
+	waived   bool             // they have ended
 }
 
 // Guilty reports whether a subscriber that is lost holds the only message of its client, which then counts as the
@@ -115,7 +115,8 @@ func (d *Dispatcher) accused() (patience int64) {
 
 // try hands the head to one of some subscribers for a trial, and reports whether one could take it.
 func (d *Dispatcher) try(dst []Delivery, patience int64, among ...[]int32) ([]Delivery, bool) {
-	slot, ok := d.idlest(among)
+	strict := d.most > 0 && patience > d.rules.Patience // it has doubled
+	slot, ok := d.idlest(strict, among)
 	t, s := &d.trials, &d.subs[slot]
 	if !ok {
 		if t.blocked = true; t.until == 0 {
@@ -126,9 +127,14 @@ func (d *Dispatcher) try(dst []Delivery, patience int64, among ...[]int32) ([]De
 	dst = d.openFor(dst, slot)
 	d.handOut(&dst[len(dst)-1], d.pass.head.first)
 	s.trial = true
-	t.running++
+	if t.running == nil {
+		t.running = map[*client]bool{}
+	}
+	t.running[s.client] = true
 	t.until = max(t.until, d.pass.now+patience)
-	s.client.court, s.client.until, s.client.trial = d, t.until, true
+	if strict {
+		s.client.court, s.client.until = d, t.until
+	}
 	d.closeDelivery(dst)
 	return dst, true
 }
@@ -136,18 +142,20 @@ func (d *Dispatcher) try(dst []Delivery, patience int64, among ...[]int32) ([]De
 // endTrial lets a subscriber have other messages again.
 func (d *Dispatcher) endTrial(s *subscriber) {
 	if s.trial {
-		s.trial, s.client.trial, s.client.until = false, false, 0
-		d.trials.running--
+		s.trial = false
+		if delete(d.trials.running, s.client); s.client.court == d {
+			s.client.until = 0
+		}
 	}
 }
 
 // adjourn ends the trials if their time has passed.
 func (d *Dispatcher) adjourn(now int64) {
 	t := &d.trials
-	if t.blocked || t.running > 0 {
+	if t.blocked || len(t.running) > 0 {
 		t.waived = t.waived || t.until != 0 && now >= t.until
 	}
-	for slot := 0; t.waived && t.running > 0; slot++ {
+	for slot := 0; t.waived && len(t.running) > 0; slot++ {
 		d.endTrial(&d.subs[slot])
 		d.rank(int32(slot))
 	}

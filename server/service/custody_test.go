@@ -73,15 +73,17 @@ func TestLivingWorkerFailsItsLease(t *testing.T) {
 	x.takeAs(7, 1, 1)
 }
 
-// A client holds one message in each of two durables. Neither is the cause for certain, and a trial holds both back.
+// A client holds one message in each of two durables. Neither is the cause for certain. Only a second trial holds both back.
 func TestSuspectsOfTwoDurables(t *testing.T) {
 	r := newRig(t)
 	r.limit(2, &statepb.Rules{MaxDeliveries: 1, DeadLetter: letters})
 	r.publish(1)
 	jobs, other := r.taker(delays), r.taker(audit)
-	jobs.takeAs(7, 1, 1)
-	other.takeAs(7, 1, 1)
-	r.passBy(2200 * time.Millisecond)
+	for client := range uint64(2) {
+		jobs.takeAs(1+client, 1, 1)
+		other.takeAs(1+client, 1, 1)
+		r.passBy(2200 * time.Millisecond)
+	}
 	r.wantFailures(delays, 1, 0)
 	r.wantFailures(audit, 1, 0)
 	trial := jobs.takeAs(8, 1, 1)
@@ -137,6 +139,7 @@ func TestCrashWithTwoSubscriptions(t *testing.T) {
 		}
 	}
 	crash(attach(audit, 1), attach(delays, 1))
+	crash(attach(audit, 3), attach(delays, 3))
 	r.wantFailures(audit, 1, 0)
 	r.wantFailures(delays, 1, 0)
 
@@ -153,5 +156,19 @@ func TestCrashWithTwoSubscriptions(t *testing.T) {
 	}
 	crash(busy, jobs)
 	r.wantFailures(delays, 1, 1)
+	r.wantFailures(delays, 2, 0)
+}
+
+// A new leader does not know that two leases have one worker. It blames neither message.
+func TestCrashAfterAChangeOfLeader(t *testing.T) {
+	r := newRig(t)
+	r.limit(2, &statepb.Rules{MaxDeliveries: 1, DeadLetter: letters})
+	r.publish(2)
+	x := r.taker(delays)
+	x.takeAs(7, 1, 1)
+	x.takeAs(7, 1, 2)
+	r.changeLeader()
+	r.passBy(6 * time.Second)
+	r.taker(delays).takeAs(8, 9, 1)
 	r.wantFailures(delays, 2, 0)
 }
