@@ -97,3 +97,43 @@ func TestDamagedTableNamesTheWayOut(t *testing.T) {
 		})
 	}
 }
+
+// The only other voter with data lacks a lost entry. The leader can neither send it nor commit its deletion.
+func TestForceQuorumBesideAStuckLeader(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		r := newLostRig(t, 3)
+		r.publish("mover", "a")
+		r.nodes[2].stop()
+		r.publish("mover", doomed, "b")
+		time.Sleep(5 * time.Second)
+		r.nodes[0].stop()
+		r.nodes[1].stop()
+		r.check(os.RemoveAll(r.nodes[0].config.Data))
+		r.spoil(r.nodes[1])
+		for i := range r.nodes {
+			r.reopen(i)
+		}
+		r.force()
+		r.want("after the command", must(r.receive("mover", client.Durable("d"))), "a", "b")
+	})
+}
+
+// Behind the lost entry, each server has lost other headers, so nothing proves a copy. The files have all messages even so.
+func TestServersCompleteWhatTheySetAside(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		r := newLostRig(t, 3, "durability: async", "sync_interval: 10s")
+		r.publish("mover", "a", doomed, "b", "c", "d", "e")
+		kill(t, r.nodes...)
+		for i, n := range r.nodes {
+			r.check(must(bitrot.Publishes(n.config.Data))[2+i].Flip(9))
+			r.spoil(n)
+			r.reopen(i)
+		}
+		r.force()
+		for _, n := range r.nodes {
+			r.want("behind the damage", takeBehind(t, n), "b", "c", "d", "e")
+		}
+	})
+}

@@ -178,7 +178,7 @@ func (e *Engine) Open(group uint64) (*Log, error) {
 // nothing left on disk.
 func (e *Engine) openGone(known *registryCopy) (*Log, error) {
 	if known.Forgot == "" {
-		known.Forgot = "nothing of it is left on disk"
+		known.Forgot = "the engine has no record of it any more, so its files are damaged or were removed"
 		if err := e.mu.registry.save(e.disk, e.opts.Dir); err != nil {
 			return nil, err
 		}

@@ -73,7 +73,7 @@ func (l *Log) Lengthen() {
 func (l *Log) Shortened() bool { return strings.Contains(l.forgotten(), shortened) }
 
 // Behind returns the entries that the disk has behind the end of a shortened log, from the damaged one on. The next append
-// deletes them. read returns the data of such an entry, or nil for a damaged one.
+// deletes them. read returns the data of such an entry, from another member if need be, or nil if none has it.
 func (l *Log) Behind() (entries cluster.Range, read func(index uint64) ([]byte, error)) {
 	if !l.Shortened() {
 		return cluster.Range{}, nil
@@ -89,13 +89,23 @@ func (l *Log) Behind() (entries cluster.Range, read func(index uint64) ([]byte, 
 	return entries, func(index uint64) ([]byte, error) {
 		e, err := l.behind(index)
 		if errors.Is(err, ErrCorrupt) {
-			return nil, nil
+			return l.borrow(index), nil
 		}
 		if err == nil && len(e.GetData()) == 0 {
 			return []byte{}, nil
 		}
 		return e.GetData(), err
 	}
+}
+
+// borrow returns the data that another member has at an index, or nil. Nothing proves that this log had the same entry.
+func (l *Log) borrow(index uint64) []byte {
+	if w := (Wanted{Index: index, Any: true}); l.repairs() {
+		if c, _ := l.engine.opts.Members.Fetch(l.group, w); c != nil && w.Accepts(c) { // a silent server must not hold up the others' messages
+			return append([]byte{}, c.Data...)
+		}
+	}
+	return nil
 }
 
 // behind reads one of these entries.

@@ -26,6 +26,8 @@ type Wanted struct {
 	Length    *uint32 // of the data; nil if it is unknown
 	Sum       *uint32 // of the data, from the record's header; nil if that is damaged too
 	Committed bool
+	// Any accepts what a log of the same history has at the index. Nobody applies such a copy: see [Log.Behind].
+	Any bool
 }
 
 // Whole is an entry that a member has read and verified. Servers exchange it as JSON, and the data beside it.
@@ -51,7 +53,7 @@ func (w Wanted) Accepts(c *Whole) bool {
 	case w.Sum != nil && len(c.Data) > 0:
 		return *w.Sum == c.Sum || sealed && *w.Sum == carried
 	}
-	return c.Kin && (w.Term != 0 && w.Term == c.Term || w.Committed && c.Committed)
+	return c.Kin && (w.Any || w.Term != 0 && w.Term == c.Term || w.Committed && c.Committed)
 }
 
 // Lend returns this log's copy of an entry that another member wants, or nil if it has no whole one. The error is

@@ -47,6 +47,8 @@ type Member struct {
 	Voters []uint64 `json:"voters,omitempty"`
 	// Told is the revision whose services the replica was told to have last, or 0.
 	Told uint64 `json:"told,omitempty"`
+	// Stuck means that the replica leads, and that a majority lacks an entry without a whole copy. So it can commit nothing.
+	Stuck bool `json:"stuck,omitempty"`
 	// Broken says why its server can keep no new replica, and what the operator must do.
 	Broken string `json:"broken,omitempty"`
 	// Joint has the voters of both halves of a joint configuration, if the replica knows no leader.

@@ -68,7 +68,7 @@ func (tb *Table) members(cluster uint64) []recovery.Member {
 			if leader == 0 {
 				m.Replays, m.Joint = h.withoutLeader()
 			}
-			m.Leader, m.Stranded = leader != 0, h.Stranded()
+			m.Leader, m.Stranded, m.Stuck = leader != 0, h.Stranded(), h.Stuck()
 			m.Voters = slices.Sorted(slices.Values(h.Group.Voters()))
 		}
 		if !m.Lost && h.Group == nil {
@@ -80,6 +80,29 @@ func (tb *Table) members(cluster uint64) []recovery.Member {
 		list = append(list, m)
 	}
 	return list
+}
+
+// Stuck is [recovery.Member.Stuck] for a running service.
+func (h *Service) Stuck() bool {
+	var lost uint64 // the newest such entry
+	for _, d := range h.Log.Damaged() {
+		if !d.Tried.IsZero() && d.Waits == "" {
+			lost = d.Index
+		}
+	}
+	if leader, _ := h.Group.Leader(); lost == 0 || leader != h.Replica {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), realmnode.SettleEvery)
+	defer cancel()
+	status, err := h.Group.Status(ctx)
+	voters, have := h.Group.Voters(), 0
+	for _, id := range voters {
+		if id == h.Replica || status.Heard[id] && status.Match[id] >= lost {
+			have++
+		}
+	}
+	return err == nil && 2*have <= len(voters)
 }
 
 // withoutLeader returns the fields Replays and Joint of a member. A replica that is too busy to say replays.

@@ -3,6 +3,7 @@ package repair
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -39,7 +40,10 @@ func (rp *Repairer) ForceQuorum(ctx context.Context, m *perdurepb.ForceQuorumReq
 	}
 	lost := []*catalog.ClusterView{c}
 	if len(rp.Realm.View().OtherParts(m.GetCluster())) > 0 {
-		electable := func(c *catalog.ClusterView) bool { return recovery.Electable(rp.settledMembers(ctx, c)) }
+		electable := func(c *catalog.ClusterView) bool {
+			members := rp.settledMembers(ctx, c)
+			return recovery.Electable(members) && !anyStuck(members)
+		}
 		if lost = slices.DeleteFunc(rp.Realm.View().Parts(c.Name), electable); len(lost) == 0 {
 			lost = append(lost, c) // it is refused, with the reason
 		}
@@ -107,6 +111,10 @@ func (rp *Repairer) patientMembers(ctx context.Context, c *catalog.ClusterView, 
 	}
 }
 
+func anyStuck(members map[uint64]recovery.Member) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(members)), func(m recovery.Member) bool { return m.Stuck })
+}
+
 // weighForce decides whether a cluster may be formed again from the services that answer.
 // It returns an error if that is not necessary, or if the operator has not accounted for
 // all others.
@@ -117,6 +125,7 @@ func weighForce(c *catalog.ClusterView, members map[uint64]recovery.Member, miss
 		}
 	}
 	out := &perdurepb.ForceQuorumResponse{}
+	stuck := anyStuck(members)
 	var silent []string
 	present, standbys := 0, 0 // that answer: with a vote, and in the standby site
 	for _, svc := range c.Present() {
@@ -127,7 +136,7 @@ func weighForce(c *catalog.ClusterView, members map[uint64]recovery.Member, miss
 			silent = append(silent, svc.Name)
 		case answers && gone:
 			return nil, fault.ForceRefused("service %s of cluster %s is not missing: server %s answers", svc.Name, c.Name, svc.ServerName)
-		case m.Leader:
+		case m.Leader && !stuck:
 			return nil, fault.ForceRefused("cluster %s has a leader, as service %s knows; it needs no forced quorum", c.Name, svc.Name)
 		}
 		switch {
@@ -149,7 +158,7 @@ func weighForce(c *catalog.ClusterView, members map[uint64]recovery.Member, miss
 		return nil, fault.ForceRefused("cluster %s is getting other services, so all its old and new servers must answer; these do not: %s; start them, or empty servers under the names of those that are gone for good, whose messages are lost", c.Name, strings.Join(o.Silent, ", "))
 	case len(silent) > 0:
 		return nil, fault.ForceRefused("these services of cluster %s do not answer, and may have newer messages: %s; start their servers, or give each service that is gone for good as --missing", c.Name, strings.Join(silent, ", "))
-	case recovery.Electable(members):
+	case recovery.Electable(members) && !stuck:
 		return nil, fault.ForceRefused("a majority of cluster %s has its data, and elects a leader by itself", c.Name)
 	case brokenOf(c, members) != "":
 		return nil, fault.ForceRefused("cluster %s cannot be formed again yet: %s", c.Name, brokenOf(c, members))

@@ -77,6 +77,10 @@ func (m *Mender) Condition(ctx context.Context, h *hosted.Service) (problems, wa
 	if len(lost) > 0 {
 		problems = append(problems, fmt.Sprintf("%s has %s: %s", where, entries(uint64(len(lost))), m.nameLost(ctx, h, lost)))
 	}
+	if len(lost) > 0 && h.Stuck() {
+		problems = append(problems, fmt.Sprintf("%s can commit nothing, because a majority lacks that entry; start all servers, and if that does not help, "+
+			"run perdure cluster force-quorum %s", where, h.Known.Defined()))
+	}
 	if len(waiting) > 0 {
 		problems = append(problems, fmt.Sprintf("%s has %s whose repair waits: %s", where, entries(uint64(len(waiting))), waiting[0].Waits))
 	}

@@ -53,7 +53,7 @@ func (m *Mender) Fetch(copyID uint64, w raftlog.Wanted) (*raftlog.Whole, error) 
 		return nil, nil
 	}
 	for _, h := range m.Services.Of(q.Cluster) {
-		if h.Copy == copyID && (!h.Lost() || w.Committed && m.keptHistory(h)) {
+		if h.Copy == copyID && (!h.Lost() || (w.Committed || w.Any) && m.keptHistory(h)) {
 			q.Epoch, q.Member = h.Epoch, true
 		}
 	}
