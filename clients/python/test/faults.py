@@ -413,6 +413,19 @@ class Consume(Base):
 
 
 class Join(Base):
+    def setUp(self) -> None:
+        super().setUp()
+        self.plain, self.client = self.client, self.connect(self.server.url, join=True)
+
+    def test_publishes_go_alone_by_default(self) -> None:
+        go = self.gate()
+        self.enterContext(patch("perdure._join.MAX_DELAY", PATIENCE * 2))
+        self.server.answer = lambda call: go.wait() and self.server.usual(call)
+        futures = [self.beside(self.plain.publish, "e", body) for body in "abc"]
+        until(lambda: len(self.server.calls) == 3)
+        go.set()
+        self.assertEqual(sorted(f.result().ids for f in futures), [[0], [1], [2]])
+
     def together(self, *calls: Callable[[], Any], then: Callable[[Call], Answer] | None = None) -> list[Future[Any]]:
         """Holds the request of the first call until the others wait in one group. then answers that group."""
         self.enterContext(patch("perdure._join.MAX_DELAY", PATIENCE))
@@ -499,6 +512,7 @@ class Join(Base):
         self.doubtful(stored=False)
 
     def test_each_settlement_has_its_result(self) -> None:
+        self.client = self.plain
         self.server.add("a", "b", "taken", "c")
         deliveries = self.work.receive(4)
         futures = self.together(*(d.ack for d in deliveries))
@@ -723,7 +737,8 @@ class Cancellation(Base):
         go = self.gate()
         self.enterContext(patch("perdure._join.MAX_DELAY", PATIENCE))
         self.server.answer = lambda call: go.wait() and self.server.usual(call)
-        _, leader, follower = (self.start(self.client.inner.publish("e", body)) for body in "abc")
+        client = self.connect(self.server.url, join=True)
+        _, leader, follower = (self.start(client.inner.publish("e", body)) for body in "abc")
         self.cancel(leader)
         go.set()
         until(follower.done)

@@ -98,7 +98,7 @@ export class Publisher {
     const own = { json: JSON.stringify(encoded).slice(1, -1), count: encoded.length };
     const [, key, index] = partKey.exec(idempotencyKey ?? "") ?? [];
     if (key !== undefined) return this.#repeat(key, Number(index), path, own, options);
-    const { join = true } = this.#transport.options;
+    const { join = false } = this.#transport.options;
     if (!join || idempotencyKey !== undefined || ifLast !== undefined || own.count === 0) return this.#alone(path, own, options);
     // The server says only whether a durable wants some message of a request. Matchers look at the fields, and a map wants a key.
     const fields = join === "all" ? "" : [...new Set(encoded.map((m) => `${m.key ? "key" : ""}${m.fields ?? ""}`))].join("\n");

@@ -27,8 +27,9 @@ export interface ClientOptions {
   /** Gives each change an idempotency key, so that the client can repeat it if the answer is lost. The default is true. */
   autoKeys?: boolean;
   /**
-   * Which concurrent publishes share a request. By default those whose messages have the same fields, so that `interested` is exact.
+   * Which concurrent publishes share a request: by default none. With true, those whose messages have the same fields, so that `interested` is exact.
    * With "all", `interested` is true if a durable wants any message of the request. A call with its own key or `ifLast` never shares one.
+   * Only the same process can repeat a joined publish with the key of its error.
    */
   join?: boolean | "all";
   /** Integer fields arrive as numbers if these hold them exactly, and otherwise as bigints. Ids remain bigints. */
@@ -190,7 +191,7 @@ export class Transport {
     checkOptions(options, "name", "user", "password", "token", "timeout", "autoKeys", "join", "numbers", "fetch");
     const listed = typeof addresses === "string" ? addresses.split(",") : [addresses].flat();
     const urls = listed.every((address) => URL.canParse(address)) ? listed.map((address) => new URL(address)) : [];
-    const { name, user, token, timeout = 30_000, join = true } = options;
+    const { name, user, token, timeout = 30_000, join = false } = options;
     if (urls.length === 0 || urls.some((u) => !/^https?:$/.test(u.protocol) || u.username)) {
       throw new TypeError("give addresses such as http://127.0.0.1:7403, without a user");
     }

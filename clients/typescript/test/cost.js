@@ -2,7 +2,7 @@
 
 import { Client } from "perdure";
 
-const client = new Client(process.argv[2]);
+const client = new Client(process.argv[2], { join: true });
 const durable = await client.durable("default", `cost-${process.pid}`).create({ kind: "shared" });
 const body = "x".repeat(512);
 

@@ -196,9 +196,10 @@ scenario("a message that is passed on keeps its types", async ({ work }) => {
 
 scenario("joined publishes stay apart", async ({ work }) => {
   const bodies = ["a", new Uint8Array(100_000), "b", { headers: { _perdure: "no" } }, "c"];
-  const results = await Promise.allSettled(bodies.map((body) => client.publish(orders, body)));
+  const joining = new Client(rig.servers, { join: true });
+  const results = await Promise.allSettled(bodies.map((body) => joining.publish(orders, body)));
   same(results.map((r) => r.reason?.reason), [undefined, "MESSAGE_TOO_LARGE", undefined, "INVALID_ARGUMENT", undefined]);
-  const lossy = behind(["lose", "denied"]);
+  const lossy = behind(["lose", "denied"], { join: true });
   const errors = await Promise.all(["d", "e"].map((body) => lossy.publish(orders, body).catch((error) => error)));
   const { ids, duplicate } = await client.publish(orders, "e", { idempotencyKey: errors[1].idempotencyKey });
   const stored = await work.receive({ max: 10 });
@@ -207,7 +208,7 @@ scenario("joined publishes stay apart", async ({ work }) => {
 
 scenario("batches with a prefetch", async ({ work, stop, signal }) => {
   const bodies = Array.from({ length: 300 }, (_, i) => `${i}`);
-  await Promise.all(bodies.map((body) => client.publish(orders, body)));
+  await client.publish(orders, bodies);
   const seen = [];
   const handle = (batch) => seen.push(...batch.map((d) => d.text)) === bodies.length && stop.abort();
   await work.consumeBatches(handle, { size: 20, prefetch: 50, lease: hour, wait: 100, signal });

@@ -331,30 +331,38 @@ modelled("the option numbers rounds nothing", async ({ connect }) => {
 
 // Joined calls
 
-modelled("concurrent publishes share requests, and keep their ids", async ({ server, client }) => {
+const joined = (name, run) => modelled(name, (rig) => run({ ...rig, client: rig.connect({ join: true }) }));
+
+modelled("by default, the key of an error is that of its own request", async ({ server, client }) => {
+  server.fault = lose;
+  const keys = await Promise.all(numbers(3).map((n) => client.publish("jobs", n).catch((error) => error.idempotencyKey)));
+  same(new Set(keys), new Set(server.requests.map((request) => request.headers.get("Idempotency-Key"))));
+});
+
+joined("concurrent publishes share requests, and keep their ids", async ({ server, client }) => {
   const results = await Promise.all(numbers(1500).map((n) => client.publish("jobs", n === "7" ? [n, n] : n)));
   same(results.map(({ ids }) => ids.map((id) => server.messages[id - 1n].body).join()), numbers(1500).with(7, "7,7"));
   same([server.requests.map((request) => request.body.messages.length), server.messages.length], [[1000, 501], 1501]);
 });
 
-modelled("a bad message fails only its own call", async ({ server, client }) => {
+joined("a bad message fails only its own call", async ({ server, client }) => {
   const bodies = numbers(32).with(9, "bad");
   same(await outcomes(bodies.map((body) => client.publish("jobs", body))), bodies.map((body) => (body === "bad" ? "INVALID_ARGUMENT" : "stored")));
   same([server.bodies().sort(), server.requests.length], [bodies.toSpliced(9, 1).sort(), 11]);
 });
 
-modelled("a store with little room takes what fits", async ({ server, client }) => {
+joined("a store with little room takes what fits", async ({ server, client }) => {
   server.room = 3;
   same(await outcomes(numbers(5).map((n) => client.publish("jobs", n))), ["stored", "stored", "stored", "STORE_FULL", "STORE_FULL"]);
 });
 
-modelled("a proxy's limit splits a joined request", async ({ server, client }) => {
+joined("a proxy's limit splits a joined request", async ({ server, client }) => {
   server.fault = (request, serve) => (request.body.messages.length > 2 ? answer(413, "") : serve());
   await Promise.all(numbers(8).map((n) => client.publish("jobs", n)));
   same(server.bodies(), numbers(8));
 });
 
-modelled("joined publishes keep interest, delay and signal apart", async ({ server, client, connect, stop }) => {
+joined("joined publishes keep interest, delay and signal apart", async ({ server, client, connect, stop }) => {
   const both = (client) => Promise.all([{ body: "a" }, { fields: { unwanted: true } }].map(async (m) => (await client.publish("jobs", m)).interested));
   same([await both(client), await both(connect({ join: "all" }))], [[true, false], [true, true]]);
   server.requests = [];
@@ -363,7 +371,7 @@ modelled("joined publishes keep interest, delay and signal apart", async ({ serv
   same([await outcomes(calls), server.requests.map((request) => request.body.delay)], [["stored", "stored", "INTERRUPTED"], [undefined, "5ms"]]);
 });
 
-modelled("a refusal after a lost answer splits nothing", async ({ server, client }) => {
+joined("a refusal after a lost answer splits nothing", async ({ server, client }) => {
   const faults = [lose, () => refusal("INVALID_ARGUMENT")];
   server.fault = (request, serve) => (faults.shift() ?? serve)(request, serve);
   same(await outcomes(numbers(2).map((n) => client.publish("jobs", n))), ["OUTCOME_UNKNOWN", "OUTCOME_UNKNOWN"]);
@@ -371,7 +379,7 @@ modelled("a refusal after a lost answer splits nothing", async ({ server, client
 });
 
 for (const [name, fault] of [["stored", lose], ["not stored", forever]]) {
-  modelled(`each caller can repeat a joined publish that was ${name}`, async ({ server, client, connect }) => {
+  joined(`each caller can repeat a joined publish that was ${name}`, async ({ server, client, connect }) => {
     server.fault = during(0, 60_000, fault);
     const keys = await Promise.all(numbers(3).map((n) => client.publish("jobs", n).catch((error) => error.idempotencyKey)));
     await sleep(60_000);
@@ -446,7 +454,8 @@ modelled("a failed batch comes again one by one", async ({ server, work, stopAt,
 // Seeded storms
 
 for (let seed = 1; seed <= 12; seed++) {
-  modelled(`storm ${seed} loses nothing, and stores nothing twice`, async ({ server, client, work, stop, options }) => {
+  modelled(`storm ${seed} loses nothing, and stores nothing twice`, async ({ server, connect, work, stop, options }) => {
+    const client = connect({ join: seed % 4 > 0 });
     let state = seed * 7919;
     const pick = (...choices) => choices[Math.floor(((state = (state * 48271) % 2147483647) / 2147483647) * choices.length)];
     const faults = [lose, unreachable, forever, () => refusal("NO_LEADER", true), () => answer(502, ""), () => answer(404, "")];

@@ -142,7 +142,7 @@ class AsyncClient(Calls):
         auto_keys: bool = True,
         name: str | None = None,
         proxy: str | bool = True,
-        join: bool | Literal["all"] = True,
+        join: bool | Literal["all"] = False,
     ) -> None:
         try:
             from ._tasks import Tasks

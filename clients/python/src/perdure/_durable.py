@@ -216,17 +216,15 @@ class AsyncDurable:
             receipts = [item.decode() for item in group.items]
             group.answer = {action: await self._settle(action, receipts, options, timeout)}
 
-        result = None
-        if self._transport.join:
-            lane = self._path, action, self._transport.limit(timeout), *options.items()
-            group, index = await self._transport.local().joiner.join(lane, delivery.receipt.encode(), send)
-            if group.answer:
-                result = group.answer[action][index]
-            elif group.error and len(group.items) == 1:
-                raise group.error
-            elif group.error and not is_refusal(group.error):  # a refusal may concern another receipt
-                raise copy(group.error)
-        if result is None:
+        lane = self._path, action, self._transport.limit(timeout), *options.items()
+        group, index = await self._transport.local().joiner.join(lane, delivery.receipt.encode(), send)
+        if group.answer:
+            result = group.answer[action][index]
+        elif group.error and len(group.items) == 1:
+            raise group.error
+        elif group.error and not is_refusal(group.error):  # a refusal may concern another receipt
+            raise copy(group.error)
+        else:
             [result] = await self._settle(action, [delivery], options, timeout)
         if result == "OUTCOME_UNKNOWN":
             raise unknown(f"{action} of message {delivery.id} may have failed; expect it again", retryable=False)
