@@ -97,7 +97,7 @@ class Fake(ThreadingHTTPServer):
             if call.route == "messages":
                 return self.publish(call)
             answer: dict[str, Any] = {}
-            for verb in ("ack", "nack", "release", "extend"):
+            for verb in ("ack", "nack", "release", "reject", "extend"):
                 if verb in call.body:
                     self.settled += [(verb, receipt) for receipt in call.body[verb]]
                     answer[verb] = ["NOT_OWNER" if receipt == "taken" else "OK" for receipt in call.body[verb]]
@@ -178,6 +178,14 @@ class Base(unittest.TestCase):
         """Gives these answers to the next calls of a route."""
         left = list(answers)
         self.server.answer = lambda call: left.pop(0) if left and call.route == route else self.server.usual(call)
+
+    def clock(self) -> Callable[[float], None]:
+        """Returns a function that moves the clock of the leases forward."""
+        steps: list[float] = []
+        clock = SimpleNamespace(monotonic=lambda: time.monotonic() + sum(steps))
+        for module in ("_consumer", "_durable", "_lease"):
+            self.enterContext(patch(f"perdure.{module}.time", clock))
+        return steps.append
 
     @contextmanager
     def consuming(self, handler: Callable[[Any], object], call: str = "consume", **options: Any) -> Iterator[None]:
@@ -310,6 +318,73 @@ class Consume(Base):
     def test_max_time_does_the_same(self) -> None:
         self.overdue(max_time=0.1)
 
+    def test_leases_stay_whole_up_to_the_ack_timeout(self) -> None:
+        advance = self.clock()
+        self.server.add("a")
+        self.server.says = {"lease_ms": 6_000_000, "ack_timeout_ms": 6_000_000}
+
+        def handle(d: Any) -> None:
+            for _ in range(2):
+                ends = d._ends
+                advance(2100)
+                until(lambda ends=ends: d._ends > ends)
+
+        with self.consuming(handle):
+            until(self.server.verdicts)
+        self.assertEqual([c.body["lease"] for c in self.server.calls if "extend" in c.body], ["6000000ms"] * 2)
+
+    def test_longer_lease_takes_the_place_of_the_ack_timeout(self) -> None:
+        advance = self.clock()
+        self.server.add("a", "b")
+        self.server.says = {"lease_ms": 6_000_000, "ack_timeout_ms": 1_000_000}
+
+        def handle(d: Any) -> None:
+            advance(2100 if d.text == "a" else 6100)
+            until(lambda: {("extend", d.text), ("nack", d.text)} & set(self.server.settled))
+
+        with self.assertLogs("perdure") as logs, self.consuming(handle, lease=6000):
+            until(lambda: ("ack", "b") in self.server.settled)
+        self.assertEqual(self.server.verdicts(), [("ack", "a"), ("nack", "b"), ("ack", "b")])
+        self.assertEqual(sum("longer than the ack_timeout" in line for line in logs.output), 1)
+
+    def test_failed_settlement_of_a_handler_is_repeated(self) -> None:
+        calls = {
+            "nack": lambda d: d.nack(5, "no cheese"),
+            "release": lambda d: d.release(),
+            "reject": lambda d: self.work.settle("reject", [d]),
+        }
+        self.server.add(*calls)
+
+        def handle(d: Any) -> None:
+            self.first("settle", refusal("PERMISSION_DENIED"))
+            self.assertRaises(NotDoneError, calls[d.text], d)
+
+        with self.consuming(handle):
+            until(lambda: len(self.server.verdicts()) == 3)
+        self.assertEqual(self.server.verdicts(), [(verb, verb) for verb in calls])
+        nacks = [c.body for c in self.server.calls if "nack" in c.body]
+        self.assertEqual(nacks, [{"nack": ["nack"], "delay": "5000ms", "reason": "no cheese"}] * 2)
+
+    def test_failed_messages_count_against_the_prefetch(self) -> None:
+        held = []
+        self.server.add(*map(str, range(20)))
+
+        def answer(call: Call) -> Answer:
+            if call.route == "settle":
+                time.sleep(0.02)  # lets receives overtake
+            result = self.server.usual(call)
+            with self.server.lock:
+                held.append(20 - len(self.server.pending) - len(self.server.verdicts()))
+            return result
+
+        def handle(d: Any) -> None:
+            raise KeyError(d.text)  # each text needs a request of its own
+
+        self.server.answer = answer
+        with self.consuming(handle, prefetch=4):
+            until(lambda: len(self.server.verdicts()) == 20)
+        self.assertEqual(max(held), 5)
+
     def test_prefetch_does_not_use_up_the_ack_timeout(self) -> None:
         finish = self.gate()
         self.server.add("a", "b")
@@ -349,6 +424,22 @@ class Consume(Base):
         with self.consuming(lambda _: None):
             until(self.server.verdicts)
         self.assertEqual(self.server.verdicts(), [("ack", "a")])
+
+    def test_receive_takes_over_an_acknowledgement_that_has_failed(self) -> None:
+        def answer(call: Call) -> Answer:
+            if call.route == "settle":
+                return 404, b"<html>"
+            if not self.server.pending:
+                until(lambda: self.server.of("settle"))
+            return self.server.usual(call)
+
+        self.server.add("a")
+        self.server.answer = answer
+        with self.consuming(lambda _: None, workers=2):
+            until(self.server.verdicts)
+            self.clock()(1)
+            self.server.add("b")
+            until(lambda: ("ack", "b") in self.server.settled)
 
     def test_broken_job_ends_the_call(self) -> None:
         self.server.add("a")
@@ -675,6 +766,33 @@ class Forks(Base):
 
 class AsyncConsume(Consume):
     door = doors.looped
+
+    def blocking(self, seconds: float, **options: Any) -> dict[str, list[tuple[str, str]]]:
+        """Runs handlers that block the event loop. Returns what the server had got when each began."""
+        advance, stop, known = self.clock(), self.gate(), {}
+        self.server.add(*"abc")
+
+        def answer(call: Call) -> Answer:
+            if call.route == "receive" and not self.server.pending:
+                stop.wait()
+            return self.server.usual(call)
+
+        async def handle(d: Any) -> None:
+            known[d.text] = list(self.server.settled)
+            advance(seconds)
+
+        self.server.answer = answer
+        ended = self.beside(doors.wait, self.work.inner.consume(handle, stop=stop, **options))
+        until(lambda: len(known) == 3)
+        stop.set()
+        ended.result(PATIENCE)
+        return known
+
+    def test_blocking_handlers_let_extensions_pass(self) -> None:
+        self.assertIn(("extend", "b"), self.blocking(250, workers=10)["b"])
+
+    def test_blocking_handlers_let_acknowledgements_pass(self) -> None:
+        self.assertIn(("ack", "a"), self.blocking(1, prefetch=10)["c"])
 
 
 class AsyncJoin(Join):

@@ -16,8 +16,6 @@ const ackLinger = 20;
 const timeSlice = 20;
 /** A prefetched message goes back once it has waited for this part of the durable's ack_timeout. */
 const waitShare = 0.1;
-/** A lease lasts so much longer than the time of its handler. So consume fails the delivery itself: the server takes silence for a crash. */
-const nackRoom = 1000;
 /** The pause after a failure. */
 const pause = 200;
 
@@ -35,7 +33,7 @@ export interface ConsumeOptions {
   workers?: number;
   /** How many messages wait beyond those of the workers: 0 by default, at most 1,000. */
   prefetch?: number;
-  /** By default the durable's ack_timeout, or else 30,000. */
+  /** By default the durable's ack_timeout, or else 30,000. If it is longer than ack_timeout, handlers get this time instead. */
   lease?: number;
   /** After this time of a handler, consume aborts its signal and fails the delivery. By default only the durable's ack_timeout does that. */
   maxTime?: number;
@@ -195,7 +193,8 @@ export class Consumer {
   #receiving: "no" | "briefly" | "waiting" = "no";
   #receiveAt = 0;
   #ordered = false;
-  #ackTimeout = Infinity;
+  #ackTimeout = Infinity; // or the program's lease, if that is longer
+  #warned = false; // of such a lease
   #handlerTime: number | undefined; // a moving average
   #refusal: PerdureError | undefined; // of the last receive
   #extendError: unknown; // joined extensions share it, and it is reported once
@@ -322,7 +321,12 @@ export class Consumer {
   #accept({ deliveries, ordered, ackTimeout, sent }: Taken, wait: number): void {
     if (deliveries.length === 0) return;
     this.#ordered = ordered;
-    this.#ackTimeout = ackTimeout;
+    const { lease: given = 0 } = this.#options;
+    this.#ackTimeout = Math.max(ackTimeout, given);
+    if (given > ackTimeout && !this.#warned) {
+      this.#warned = true;
+      console.warn(`perdure: the lease of ${given} ms is longer than the durable's ack_timeout of ${ackTimeout} ms; handlers get the longer time`);
+    }
     const received = performance.now();
     for (const delivery of deliveries) {
       // The answer may have lain unread while a handler blocked the event loop. Then only an extension shows that the lease lasts.
@@ -332,7 +336,7 @@ export class Consumer {
         received,
         expires: received + lease,
         renewAt: received + lease / 3,
-        limit: received + ackTimeout,
+        limit: received + this.#ackTimeout,
         asked: 0,
         extending: false,
         dropped: false,
@@ -456,8 +460,9 @@ export class Consumer {
         due = Math.min(due, Math.max(limit, now)); // also for the messages that wait behind it
       }
       if (job.dropped || job.delivery.settled) continue;
-      if (job.extending || job.expires >= limit + nackRoom || now >= limit) continue;
-      if (now >= job.renewAt) void this.#extend(job, now, limit + nackRoom);
+      // Leases stay whole up to the limit. A server sees a crash only in the silent second half of a lease.
+      if (job.extending || now >= limit) continue;
+      if (now >= job.renewAt) void this.#extend(job, now);
       else due = Math.min(due, job.renewAt);
     }
     return due;
@@ -482,9 +487,9 @@ export class Consumer {
     this.#wake();
   }
 
-  async #extend(job: Job, now: number, limit: number): Promise<void> {
+  async #extend(job: Job, now: number): Promise<void> {
     const { delivery } = job;
-    const lease = Math.ceil(Math.max(Math.min(delivery.lease, limit - now), job.asked - now, minLease));
+    const lease = Math.ceil(Math.max(delivery.lease, job.asked - now, minLease));
     job.extending = true;
     try {
       // The short time leaves some to ask another server before the lease ends.

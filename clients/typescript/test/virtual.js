@@ -140,6 +140,23 @@ modelled("a handler can extend beyond ack_timeout", async ({ server, work, stop,
   same([errors, server.messages[0].failed, server.bodies("acked")], [[], 0, ["a"]]);
 });
 
+modelled("leases stay whole up to ack_timeout", async ({ server, work, stop, options }) => {
+  server.add("a");
+  server.rules = { ack_timeout_ms: 6000 };
+  await work.consume(() => (stop.abort(), sleep(5900)), options);
+  same(server.requests.filter((request) => request.body.extend).map((request) => request.body.lease), ["6000ms", "6000ms"]);
+});
+
+modelled("a longer lease takes the place of ack_timeout, with one warning", async ({ server, work, stopAt, errors, options }) => {
+  server.add("29000", "31000");
+  server.rules = { ack_timeout_ms: 2000 };
+  const [{ warn }, warnings] = [console, []];
+  console.warn = (text) => warnings.push(text);
+  stopAt(50_000);
+  await work.consume((d) => sleep(Number(d.text)), { ...options, lease: 30_000 }).finally(() => (console.warn = warn));
+  same([server.messages.map((m) => m.failed), errors, warnings.length], [[0, 1], ["TIMEOUT"], 1]);
+});
+
 modelled("a prefetch does not use up ack_timeout", async ({ server, work, stopAt, errors, options }) => {
   server.add(...numbers(10));
   server.rules = { ack_timeout_ms: 2000 };

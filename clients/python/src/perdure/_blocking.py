@@ -133,8 +133,9 @@ class Durable:
 
         Up to prefetch further messages wait for a worker. The handlers of a standard durable run one after the other.
 
-        It extends the lease while the handler runs, but not beyond max_time or the durable's ack_timeout. Unless the
-        handler has settled the message, it acknowledges it after a return, and gives it back after an exception.
+        It extends the lease while the handler runs, and fails the delivery after max_time or the durable's ack_timeout.
+        A longer lease takes the place of ack_timeout. If a settlement by the handler has failed, it repeats that.
+        Without one, it acknowledges the message after a return, and gives it back after an exception.
         It also gives it back if the handler has found Delivery.lost set. The logger "perdure" reports all failures.
         Only a refusal by Perdure itself, such as NO_SUCH_DURABLE, ends the call.
 

@@ -10,23 +10,20 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from traceback import format_exception_only
-from typing import Any, Protocol, TypeAlias
+from typing import Any, Protocol
 
 from ._errors import Endurance, Error, is_refusal, log
 from ._host import Bell, Host, Job, Task
 from ._join import MAX_ITEMS
-from ._lease import MAX_LEASE, MIN_LEASE, Action, Leased
+from ._lease import MAX_LEASE, MIN_LEASE, Action, Leased, Verdict, reason_of
 from ._message import Json, duration, given
 
 MAX_PREFETCH = 10_000
-MAX_REASON = 1024  # a dead letter keeps no more
 TICK = 0.1  # how often the keeper looks at the leases
-GRACE = 1.0  # a lease outlasts the time limit so long, because a server takes its silent end for a crash
 LINGER = 0.02  # while other messages wait, an acknowledgement waits so long for the next receive
 NOT_AWAITED = "consume does not await its handler; use AsyncClient"
 YIELDS = "a handler with yield never runs; give a function that returns"
 
-Verdict: TypeAlias = tuple[Action, float | None, str | None]  # with the delay and the reason of a nack
 ACK: Verdict = ("ack", None, None)
 RELEASE: Verdict = ("release", None, None)
 OVERDUE: Verdict = ("nack", None, "the handler has reached its time limit")  # it runs on, and may still succeed
@@ -98,12 +95,17 @@ class Consumer:
         self._waiting: deque[Leased] = deque()
         self._running: set[Leased] = set()
         self._outbox: defaultdict[Verdict, list[Leased]] = defaultdict(list)
+        self._returning: set[Leased] = set()  # with another verdict than ack, in the outbox or in a request
+        self._outbox_since = 0.0  # when it was last empty
+        self._sending_since = math.inf  # the same time for the verdicts in the settler's request
+        self._renew_at = math.inf  # no extension is due before
         self._busy = 0  # workers
         self._idle: list[Bell] = []  # of workers
         self._extending = False
         self._receiving = False
         self._ordered = source._standard
-        self._ack_timeout = math.inf
+        self._ack_timeout = math.inf  # or the program's lease, if that is longer
+        self._warned = False  # of such a lease
         self._ahead = options.prefetch  # less while the handlers are too slow for it
         self._ending = False  # no further handler begins
         self._drained = False  # no further verdict comes
@@ -172,7 +174,7 @@ class Consumer:
         """Returns how many messages to ask for. With a prefetch, it waits until half of that is free."""
         if self._ordered:  # the durable hands out nothing while one of its messages is leased
             return 0 if self._busy or self._waiting else self._options.workers * self._size + self._ahead
-        room = self._free_workers() * self._size + self._ahead - len(self._waiting)
+        room = self._free_workers() * self._size + self._ahead - len(self._waiting) - len(self._returning)
         return room if 2 * room >= self._ahead else 0
 
     async def _receive(self) -> None:
@@ -182,7 +184,9 @@ class Consumer:
                 room = min(self._room(), MAX_ITEMS)
                 self._receiving = room > 0
                 # After a failure the acknowledgements go alone, because they may have caused it.
-                acks = self._take(ACK) if room and not failed else []
+                # They also go alone if handlers wait for them, because a receive can take long.
+                alone = failed or (self._waiting and self._behind())
+                acks = self._take(ACK) if room and not alone else []
                 if self._outbox:
                     self._settler.ring()
             if not room:
@@ -217,6 +221,12 @@ class Consumer:
                 return
             self._ordered = answer.get("ordered", self._source._standard)
             self._ack_timeout = answer.get("ack_timeout_ms", math.inf) / 1000
+            if (lease := self._options.lease) and lease > self._ack_timeout:
+                if not self._warned:
+                    text = "the lease of %g s is longer than the ack_timeout of %s, %g s; handlers get the longer time"
+                    log.warning(text, lease, self._source.name, self._ack_timeout)
+                self._ack_timeout, self._warned = lease, True
+            self._renew_at = min(self._renew_at, deliveries[0]._renew)
             for d in deliveries:
                 d._limit = d._received + self._ack_timeout
             if not self._held:
@@ -240,6 +250,13 @@ class Consumer:
         for _ in range(len(self._idle) if self._ending else min(len(self._idle), len(self._waiting))):
             self._idle.pop().ring()
 
+    def _behind(self) -> bool:
+        """Reports whether an extension or a verdict needs the event loop first. The next handler may block it."""
+        if not self._awaits:
+            return False
+        now, since = time.monotonic(), min(self._sending_since, self._outbox_since if self._outbox else math.inf)
+        return self._extending or now >= min(self._renew_at, since + TICK)
+
     async def _work(self) -> None:
         bell, breathed = self._host.bell(), time.monotonic()
         while True:
@@ -247,7 +264,7 @@ class Consumer:
                 self.end()
                 return
             with self._lock:
-                batch = self._begin()
+                batch = [] if self._behind() else self._begin()
                 if not batch and not self._ending:
                     self._idle.append(bell)
             if not batch:
@@ -262,7 +279,7 @@ class Consumer:
                     self._finish(batch, "the handler was interrupted", 0)
                     raise
                 log.exception("the handler has failed on message %d of %s", batch[0].id, self._source.name)
-                failure = "".join(format_exception_only(e)).strip()[:MAX_REASON].encode(errors="replace").decode()
+                failure = reason_of("".join(format_exception_only(e)).strip())
             now = time.monotonic()
             self._finish(batch, failure, now - began)
             if self._awaits and now - breathed > LINGER:  # a handler that never suspends would starve the loop
@@ -311,16 +328,18 @@ class Consumer:
             self._running.difference_update(batch)
             returns = False  # a message comes again
             for d in batch:
-                if d.settled or (d._state == "overdue" and (gave_up or failure is not None)):
+                if d.settled or (d._state == "overdue" and not d._intent and (gave_up or failure is not None)):
                     self._held.discard(d)
                     returns |= d._given_back
                     continue
-                if failure is not None:
-                    verdict: Verdict = ("nack", min(0.1 * 2 ** min(d.failed_deliveries, 9), 30), failure)
+                if d._intent:
+                    verdict = d._intent
+                elif failure is not None:
+                    verdict = ("nack", duration(min(0.1 * 2 ** min(d.failed_deliveries, 9), 30)), failure)
                 else:
                     verdict = RELEASE if gave_up else ACK
                 self._post(verdict, [d])
-                returns |= verdict is not ACK
+                returns |= verdict != ACK
             if returns and self._ordered:  # the durable decides which comes next
                 self._give_back(len(self._waiting))
             if (patience := self._patience()) < math.inf:
@@ -334,8 +353,13 @@ class Consumer:
     # Settling
 
     def _post(self, verdict: Verdict, deliveries: list[Leased]) -> None:
-        if deliveries:
-            self._outbox[verdict] += deliveries
+        if not deliveries:
+            return
+        if not self._outbox:
+            self._outbox_since = time.monotonic()
+        self._outbox[verdict] += deliveries
+        if verdict not in (ACK, OVERDUE):  # an overdue message still has its worker
+            self._returning.update(deliveries)
 
     def _take(self, verdict: Verdict) -> list[Leased]:
         deliveries = self._outbox.pop(verdict, [])
@@ -346,6 +370,9 @@ class Consumer:
         endurance = Endurance()
         await self._settler.wait()
         while self._outbox or not self._drained:
+            with self._lock:
+                self._sending_since = math.inf
+                self._wake_workers()
             if not self._outbox:
                 await self._settler.wait()
                 continue
@@ -354,11 +381,12 @@ class Consumer:
             with self._lock:
                 # A failure goes before the release of the messages behind it.
                 verdict = min(self._outbox, key=lambda v: v[0] == "release", default=ACK)
+                self._sending_since = self._outbox_since if self._outbox else math.inf
                 deliveries, last = self._take(verdict), self._drained
             action, delay, reason = verdict
             doing = f"{action} of {len(deliveries)} messages of {self._source.name}"
             try:
-                receipts, options = [d.receipt for d in deliveries], given(delay=duration(delay), reason=reason)
+                receipts, options = [d.receipt for d in deliveries], given(delay=delay, reason=reason)
                 results = await self._source._settle(action, receipts, options, None)
             except Error as e:
                 if last and not is_refusal(e):  # the call ends, and no server answers
@@ -380,6 +408,9 @@ class Consumer:
     def _conclude(self, action: Action, deliveries: list[Leased], results: list[str]) -> None:
         with self._lock:
             self._held.difference_update(deliveries)
+            if action != "ack":
+                self._returning.difference_update(deliveries)
+                self._receiver.ring()
         for d, result in zip(deliveries, results, strict=True):
             if result == "OK":
                 d._settled(action)
@@ -400,6 +431,8 @@ class Consumer:
                 self.end()
             with self._lock:
                 due = self._review(time.monotonic())
+                if not due:
+                    self._wake_workers()
             if due:
                 # The request can take long, and the clocks run meanwhile.
                 self._extending = True
@@ -425,14 +458,15 @@ class Consumer:
             if now >= d._ends and d._state == "held":
                 d._state = "doubted"
                 self._lose(d, "may have lost its lease")
-            # An extension of consume may have overtaken that of the program.
-            if now < limit and (d._ends < limit + GRACE / 2 or d._asked):
+            # Leases stay whole up to the limit. A server sees a crash only in the silent second half of a lease.
+            if now < limit:
                 kept.append(d)
         if overdue:
             self._post(OVERDUE, overdue)
             self._settler.ring()
             self._give_back(len(self._waiting) if self._ordered else 0)
-        if self._extending or not any(now >= d._renew for d in kept):
+        self._renew_at = min((d._renew for d in kept), default=math.inf)
+        if self._extending or now < self._renew_at:
             return []
         return [d for d in kept if now >= d._renew - d.lease / 6]
 
@@ -445,15 +479,17 @@ class Consumer:
         now = time.monotonic()
         groups: defaultdict[float, list[Leased]] = defaultdict(list)
         for d in due:
-            asked, allowed = d._asked - now, max(d._limit, d._asked) + GRACE - now
-            lease = min(max(d.lease, math.ceil(asked), MIN_LEASE), MAX_LEASE)
-            groups[lease if lease <= allowed else max(math.ceil(allowed * 10) / 10, MIN_LEASE)].append(d)
+            groups[min(max(d.lease, math.ceil(d._asked - now), MIN_LEASE), MAX_LEASE)].append(d)
         try:
             for lease, group in groups.items():
                 for at in range(0, len(group), MAX_ITEMS):
                     await self._extend_by(lease, group[at : at + MAX_ITEMS])
         finally:
-            self._extending = False
+            with self._lock:
+                self._extending = False
+                # Handlers get a turn, even if the request was so slow that the next one is due.
+                self._renew_at = max(min((d._renew for d in self._held), default=math.inf), time.monotonic() + TICK)
+                self._wake_workers()
 
     async def _extend_by(self, lease: float, deliveries: list[Leased]) -> None:
         began, usual = time.monotonic(), deliveries[0].lease

@@ -11,7 +11,7 @@ from typing import Literal, Self, TypeAlias, TypeVar
 from ._consumer import Consumer, Options
 from ._errors import Error, NotDoneError, is_refusal, unknown
 from ._join import Group
-from ._lease import MIN_LEASE, Action, Leased, receipt_of, settling
+from ._lease import MIN_LEASE, Action, Leased, note_intent, receipt_of, settling
 from ._message import Json, Publishable, duration, encode, given, moment
 from ._transport import Request, Transport, path
 
@@ -125,6 +125,7 @@ class AsyncDurable:
         for d in extended.values():
             d._extending(d.lease if lease is None else lease)
         options = given(delay=duration(delay), lease=duration(lease), reason=reason)
+        note_intent(listed, action, options)
         with settling(listed):
             results = await self._settle(action, listed, options, timeout)
         for i, d in extended.items():
@@ -208,6 +209,7 @@ class AsyncDurable:
         return ["OUTCOME_UNKNOWN" if request.doubtful and result != "OK" else result for result in results]
 
     async def _settle_one(self, action: Action, delivery: Leased, options: Json, timeout: float | None) -> None:
+        note_intent([delivery], action, options)
         with settling([delivery]):
             await self._settle_joined(action, delivery, options, timeout)
 

@@ -10,9 +10,11 @@ from typing import Literal, Protocol, TypeAlias
 from ._message import Json, Received
 
 Action: TypeAlias = Literal["ack", "nack", "release", "extend", "reject"]
+Verdict: TypeAlias = tuple[Action, str | None, str | None]  # with the delay and the reason of its request
 
 MIN_LEASE = 1.0  # that a request may ask for; a durable's ack_timeout can be shorter
 MAX_LEASE = 12 * 3600.0
+MAX_REASON = 1024  # a dead letter keeps no more
 
 
 class Loss(Protocol):
@@ -39,12 +41,13 @@ class Leased(Received):
         self._loss = loss
         self._given_back = False  # by a nack or a release, so it comes again
         self._settling = False  # the program waits for the answer to its settlement
+        self._intent: Verdict | None = None  # how the program has last tried to settle the message
         # Times of the steady clock:
         self._received = time.monotonic()
         self._ends = self._received + lease  # of the lease, as far as the client knows
         self._renew = self._received + lease / 3  # consume extends the lease then
         self._asked = 0.0  # the end that the program has asked for
-        self._limit = math.inf  # consume does not extend beyond it, or beyond _asked
+        self._limit = math.inf  # consume fails the delivery then, or at _asked if that is later
         # "doubted" is by the client's clock alone, and an extension can take it back.
         self._state: Literal["held", "doubted", "gone", "overdue"] = "held"
 
@@ -75,6 +78,20 @@ def settling(deliveries: Iterable[Leased | str]) -> Iterator[None]:
     finally:
         for d in leased:
             d._settling = False
+
+
+def note_intent(deliveries: Iterable[Leased | str], action: Action, options: Json) -> None:
+    """Notes that the program begins a settlement. If that fails, consume repeats it, and sends no other verdict."""
+    if action == "extend":
+        return
+    reason = reason_of(str(options["reason"])) if "reason" in options else None
+    for d in deliveries:
+        if isinstance(d, Leased):
+            d._intent = action, options.get("delay"), reason
+
+
+def reason_of(text: str) -> str:
+    return text[:MAX_REASON].encode(errors="replace").decode()
 
 
 def receipt_of(delivery: Leased | str) -> str:
