@@ -509,13 +509,16 @@ class Join(Base):
         self.plain, self.client = self.client, self.connect(self.server.url, join=True)
 
     def test_publishes_go_alone_by_default(self) -> None:
-        go = self.gate()
+        self.alone(self.plain)
+
+    def alone(self, client: Any) -> None:
+        go, before = self.gate(), len(self.server.calls)
         self.enterContext(patch("perdure._join.MAX_DELAY", PATIENCE * 2))
         self.server.answer = lambda call: go.wait() and self.server.usual(call)
-        futures = [self.beside(self.plain.publish, "e", body) for body in "abc"]
-        until(lambda: len(self.server.calls) == 3)
+        futures = [self.beside(client.publish, "e", body) for body in "abc"]
+        until(lambda: len(self.server.calls) == before + 3)
         go.set()
-        self.assertEqual(sorted(f.result().ids for f in futures), [[0], [1], [2]])
+        self.assertEqual([self.server.stored[i] for f in futures for i in f.result().ids], list("abc"))
 
     def together(self, *calls: Callable[[], Any], then: Callable[[Call], Answer] | None = None) -> list[Future[Any]]:
         """Holds the request of the first call until the others wait in one group. then answers that group."""
@@ -561,8 +564,13 @@ class Join(Base):
         def full(call: Call) -> Answer:
             return refusal("STORE_FULL", True) if len(call.body["messages"]) > 1 else self.server.usual(call)
 
+        clock = self.enterContext(patch("perdure._publish.time", SimpleNamespace(monotonic=lambda: 0)))
         self.publishes(*"abc", then=full)
         self.assertEqual(sorted(self.server.stored), list("abc"))
+        self.alone(self.client)
+        clock.monotonic = lambda: 61
+        self.publishes(*"abc")
+        self.assertEqual(len(self.server.calls[-1].body["messages"]), 2)
 
     def test_all_joins_other_fields(self) -> None:
         self.client = self.connect(self.server.url, join="all")

@@ -137,10 +137,10 @@ class Scenarios(unittest.TestCase):
         self.assertEqual(self.drain(self.work), ["a", "b", "d"])
 
     def test_concurrent_calls_keep_their_results(self):
-        bodies = [str(i) for i in range(40)]
+        client, bodies = self.connect(rig.servers, join=True), [str(i) for i in range(40)]
         with ThreadPoolExecutor(20) as pool:
-            bad = pool.submit(self.client.publish, ORDERS, Message(headers={"_perdure": "reserved"}))
-            ids = list(pool.map(lambda body: self.client.publish(ORDERS, body).ids[0], bodies))
+            bad = pool.submit(client.publish, ORDERS, Message(headers={"_perdure": "reserved"}))
+            ids = list(pool.map(lambda body: client.publish(ORDERS, body).ids[0], bodies))
             deliveries = self.work.receive(100)
             list(pool.map(lambda d: d.ack(), deliveries))
         self.assertEqual(bad.exception().reason, "INVALID_ARGUMENT")

@@ -46,6 +46,8 @@ interface Doubtful {
 
 /** A store remembers a key for 10 minutes. The last attempt of a repeat needs some of them. */
 const keyLife = 570_000;
+/** Publishes go alone so long after STORE_FULL, because a store takes its time to refuse a joined request. */
+const fullTime = 60_000;
 const maxDoubtfulSize = 64 << 20;
 /** The key of one call in a joined request: that of the request, and the number of the call. */
 const partKey = /^perdure-joined:([\w+/]{24}):(\d+)$/;
@@ -87,6 +89,8 @@ function concernsSome(error: PerdureError): boolean {
 export class Publisher {
   readonly #transport: Transport;
   readonly #joiner = new Joiner<Messages, Published>();
+  /** Until when the publishes to a path go alone. */
+  readonly #full = new Map<string, number>();
 
   constructor(transport: Transport) {
     this.#transport = transport;
@@ -99,7 +103,8 @@ export class Publisher {
     const [, key, index] = partKey.exec(idempotencyKey ?? "") ?? [];
     if (key !== undefined) return this.#repeat(key, Number(index), path, own, options);
     const { join = false } = this.#transport.options;
-    if (!join || idempotencyKey !== undefined || ifLast !== undefined || own.count === 0) return this.#alone(path, own, options);
+    const full = performance.now() < (this.#full.get(path) ?? 0);
+    if (!join || full || idempotencyKey !== undefined || ifLast !== undefined || own.count === 0) return this.#alone(path, own, options);
     // The server says only whether a durable wants some message of a request. Matchers look at the fields, and a map wants a key.
     const fields = join === "all" ? "" : [...new Set(encoded.map((m) => `${m.key ? "key" : ""}${m.fields ?? ""}`))].join("\n");
     const lane = `${path} ${duration(delay) ?? ""} ${timeout ?? ""} ${signalKey(signal)} ${fields}`;
@@ -134,6 +139,7 @@ export class Publisher {
         });
       } else if (error instanceof NotDoneError && concernsSome(error)) {
         // Nothing was stored, so smaller requests under new keys are safe. A full store takes its time to refuse, so halves would take too long.
+        if (error.reason === "STORE_FULL") this.#noteFull(path);
         const size = error.reason === "STORE_FULL" ? 1 : Math.ceil(parts.length / 2);
         const groups = Array.from({ length: Math.ceil(parts.length / size) }, (_, i) => parts.slice(i * size, (i + 1) * size));
         await Promise.all(groups.map((group) => sendAll((some) => this.#send(path, some, options, began), group)));
@@ -141,6 +147,12 @@ export class Publisher {
         throw error;
       }
     }
+  }
+
+  #noteFull(path: string): void {
+    const now = performance.now();
+    for (const [other, end] of this.#full) if (end <= now) this.#full.delete(other);
+    this.#full.set(path, now + fullTime);
   }
 
   /** Repeats the whole request of which a call was a part, and returns the result of that call. */

@@ -373,6 +373,16 @@ joined("a store with little room takes what fits", async ({ server, client }) =>
   same(await outcomes(numbers(5).map((n) => client.publish("jobs", n))), ["stored", "stored", "stored", "STORE_FULL", "STORE_FULL"]);
 });
 
+joined("publishes go alone for a minute after a store was full", async ({ server, client }) => {
+  const sizes = async () => {
+    server.requests = [];
+    await Promise.all(numbers(2).map((n) => client.publish("jobs", n)));
+    return server.requests.map((request) => request.body.messages.length);
+  };
+  server.fault = during(0, 60_000, (request, serve) => (request.body.messages.length > 1 ? refusal("STORE_FULL", true) : serve()));
+  same([await sizes(), await sizes(), await sleep(60_000).then(sizes)], [[2, 1, 1], [1, 1], [2]]);
+});
+
 joined("a proxy's limit splits a joined request", async ({ server, client }) => {
   server.fault = (request, serve) => (request.body.messages.length > 2 ? answer(413, "") : serve());
   await Promise.all(numbers(8).map((n) => client.publish("jobs", n)));

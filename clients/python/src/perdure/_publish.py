@@ -12,6 +12,7 @@ from ._message import Json, dumps
 from ._transport import MIN_ATTEMPT, Request, Transport
 
 KEY_LIFE = 600.0  # a store remembers an idempotency key so long
+FULL_TIME = 60.0  # publishes go alone so long after STORE_FULL, because a store takes its time to refuse a group
 MAX_KEPT = 64 << 20  # bytes of the requests in _doubts
 JOINED_KEY = re.compile(r"joined:([0-9a-f]{32}):([0-9]{1,3})")  # the key of a request, and the place of a message
 
@@ -43,7 +44,8 @@ async def publish(
     items, timeout, began = [dumps(m) for m in messages], transport.limit(timeout), time.monotonic()
     if key is not None and (joined := JOINED_KEY.fullmatch(key)):
         return await _repeat(transport, to, items, options, joined, timeout)
-    if key is None and transport.join and len(items) == 1 and len(items[0]) <= MAX_ITEM and "if_last" not in options:
+    joins = transport.join and began >= transport.local().full.get(to, began)
+    if key is None and joins and len(items) == 1 and len(items[0]) <= MAX_ITEM and "if_last" not in options:
         # A server says only whether a durable wants some message of a request. Matchers see the fields and the key.
         alike = dumps(messages[0]["fields"]) if "fields" in messages[0] else None, bool(messages[0].get("key"))
         lane = to, options.get("delay"), timeout, transport.join == "all" or alike
@@ -51,6 +53,9 @@ async def publish(
         group, index = await transport.local().joiner.join(lane, items[0], send)
         if group.answer:
             return _result(group.answer, index)
+        if group.error and group.error.reason == "STORE_FULL" and len(group.items) > 1:
+            local, now = transport.local(), time.monotonic()
+            local.full = {path: end for path, end in local.full.items() if end > now} | {to: now + FULL_TIME}
         if error := _error(group, index, to, options):
             raise error
         timeout = max(timeout - (time.monotonic() - began), min(timeout / 2, MIN_ATTEMPT))

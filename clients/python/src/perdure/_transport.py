@@ -84,6 +84,7 @@ class Local:
         self.host = new_host(servers, tls, self.sites)
         self.slots = {name: self.host.slots(count) for name, count in SLOTS.items()}
         self.joiner = Joiner(self.host)
+        self.full: dict[str, float] = {}  # until when the publishes to a path go alone
 
 
 class Transport:
