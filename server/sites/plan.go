@@ -147,6 +147,11 @@ func (p *plan) decide(promotions catalog.Promotions, release bool) (err error) {
 		}
 	}
 	p.warnOfOthers(other)
+	for _, l := range p.view.Links {
+		if l.Paused {
+			p.warn("link %s is paused, as far as site %s knows; if it has missed the resume, run perdure link resume %[1]s after the promotion", l.Name, p.site.Name)
+		}
+	}
 	if p.view.Realm.Security != nil || len(p.view.Users) > 0 {
 		p.warn("site %s continues with the users and permissions that it knows; if it was cut off, repeat the changes of that time, because a deleted user or an old password is valid again", p.site.Name)
 	}
