@@ -146,12 +146,14 @@ func (w *wayBack) recovers(lost []*client.LostMessage) (all client.Recovered) {
 }
 
 // recoversAll does what cluster recover does.
-func (w *wayBack) recoversAll() {
+func (w *wayBack) recoversAll() { w.recoversOf(ofMain) }
+
+func (w *wayBack) recoversOf(q client.LostQuery) {
 	w.node.t.Helper()
 	var lost []*client.LostMessage
 	w.until("the old site has set everything aside", func() bool {
 		lost = nil
-		report, err := w.c.Admin().LostMessages(w.ctx(), ofMain, func(l *client.LostMessage) error {
+		report, err := w.c.Admin().LostMessages(w.ctx(), q, func(l *client.LostMessage) error {
 			lost = append(lost, l)
 			return nil
 		})
@@ -637,12 +639,19 @@ var errBrokenPipe = errors.New("the pipe is broken")
 
 // run imports the first lines. The input breaks unless these are all.
 func (w importing) run(lines int, again bool) (*importer.Report, error) {
+	return w.finish(w.open(lines, again))
+}
+
+func (w importing) open(lines int, again bool) *importer.Import {
 	var text strings.Builder
 	for i := range lines {
 		fmt.Fprintf(&text, "%d%s\n", i, strings.Repeat(" ", client.DefaultBatchTarget/2))
 	}
 	input := io.MultiReader(strings.NewReader(text.String()), iotest.ErrReader(map[bool]error{false: errBrokenPipe, true: io.EOF}[lines == 10]))
-	i := must(importer.New("input", input, importer.Options{Format: portable.Lines, Session: w.session, Again: again}))
+	return must(importer.New("input", input, importer.Options{Format: portable.Lines, Session: w.session, Again: again}))
+}
+
+func (w importing) finish(i *importer.Import) (*importer.Report, error) {
 	defer func() { w.check(i.Close()) }()
 	return i.Run(w.ctx(), w.c, must(importer.Find(w.ctx(), w.c, "", "work")))
 }

@@ -35,6 +35,9 @@ func (d *durableState) keyed() bool { return d.options.Kind.Keyed() }
 func (m *Machine) create(d *durableState) {
 	m.link(d)
 	s := d.store
+	if d.outlet() && s.sealed == 0 {
+		m.noteAliases(s, uint64(s.newOutlet(d.name)))
+	}
 	if m.level < LevelNewKeys || !d.keyed() || s.newest() == 0 || s.sealed != 0 || s.counter == message.MaxCounter {
 		return
 	}

@@ -19,7 +19,7 @@ const MaxInlets = 2048
 // refused stops those behind it. Without a batch, it changes nothing, and its result has [Result.Positions].
 // If such a question has an origin that the store does not know, a zero position ends them. Release 0.3.0 ignores that origin.
 //
-// If the store knows all messages by their origin, only the position moves. If it knows only the first ones, the
+// If the store knows all messages by their origin, only the position moves. If it knows only some, the
 // result is [SequenceReused], and the sender must cut the batch.
 type Forward struct {
 	Store       uint64
@@ -83,7 +83,7 @@ func (m *Machine) forward(c []byte, index uint64, offset uint32) Result {
 		for _, p := range have {
 			list = putInts(list, p.Branch, uint64(p.ID))
 		}
-		if _, all := s.extensions().arrivals.knows(f.Origin.via(f.From)); f.Origin.Series != 0 && !all {
+		if _, all := s.extensions().knows(f.Origin.via(f.From)); f.Origin.Series != 0 && !all {
 			list = putInts(list, 0, 0)
 		}
 		return Result{positions: string(list)}
@@ -103,7 +103,7 @@ func (m *Machine) forward(c []byte, index uint64, offset uint32) Result {
 func (m *Machine) arrive(s *storeState, f Forward, index uint64, offset uint32) Result {
 	origin := f.Origin.via(f.From)
 	b, err := message.OpenBatch(f.Batch)
-	switch some, all := s.extensions().arrivals.knows(origin); {
+	switch some, all := s.extensions().knows(origin); {
 	case err != nil:
 		return Result{Code: Corrupt, Detail: err.Error()}
 	case origin.Series != 0 && origin.count() != uint64(b.Count()):
@@ -115,12 +115,18 @@ func (m *Machine) arrive(s *storeState, f Forward, index uint64, offset uint32) 
 		return Result{Code: SequenceReused, Detail: fmt.Sprintf("store %q has the first messages of the batch", s.spec.name)}
 	}
 	r := m.accept(s, f.Batch, index, offset, posting{control: true, via: f.From, origin: origin}).result
-	if r.Code == OK {
-		if m.timed(s); m.level >= LevelRecover && origin.Series != 0 && len(s.history.forks) > 0 {
-			s.ext.resumed.add(origin, s.epoch, s.ext.arrivals.last(origin.Series))
-		}
-		s.ext.arrivals.add(origin)
+	if r.Code != OK {
+		return r
 	}
+	switch m.timed(s); {
+	case m.level < LevelRecover:
+	case vague(origin.Series):
+		s.ext.noteNumbers(origin)
+		return r
+	case origin.Series != 0 && len(s.history.forks) > 0:
+		s.ext.resumed.add(origin, s.epoch, s.ext.arrivals.last(origin.Series))
+	}
+	s.ext.arrivals.add(origin)
 	return r
 }
 

@@ -35,8 +35,11 @@ type Origin struct {
 
 // via returns the origin that the messages have after the link from a store.
 func (o Origin) via(from string) Origin {
-	if o.Series != 0 {
-		o.Series = max(1, xxhash.Sum64String(from)^o.Series*spread)
+	switch next := xxhash.Sum64String(from) ^ o.Series*spread; { // its low half depends only on that of the series
+	case vague(o.Series):
+		o.Series = o.Series&^familyBits | next&familyBits
+	case o.Series != 0:
+		o.Series = max(1, next)
 	}
 	return o
 }
@@ -179,7 +182,7 @@ func (m *Machine) noteOrigin(s *storeState, first message.ID, offset uint32, how
 	case how.via == "" && how.origin.Series == 0 && len(s.outlets) > 0:
 		own, doubted := m.original.ownOrigin(offset)
 		if !doubted {
-			own = stretch{series: max(1, s.ext.branches.of(first)^m.term*spread), number: first}
+			own = stretch{series: m.ownSeries(s, first), number: first}
 		}
 		if m.owned != nil {
 			m.owned[offset] = own

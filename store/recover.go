@@ -65,11 +65,33 @@ func (v Store) has(l LostMessage) bool {
 
 // hasRecovered reports whether the store has recovered a message, or has got it from its publisher again.
 func (x *storeExtensions) hasRecovered(l LostMessage) bool {
-	return x.recovered.ids.Contains(l.ID) || x.hasAlias(l.Alias) || x.hasAlias(l.KeyAlias)
+	return x.recovered.ids.Contains(l.ID) || x.hasAlias(l.Alias) || x.hasAlias(l.KeyAlias) || x.hasNumber(l.Series, l.Number)
 }
 
 func (x *storeExtensions) hasAlias(a message.ID) bool {
 	return a != 0 && (x.recovered.ids.Contains(a) || x.recovered.ids.Contains(alias.Batch(a)))
+}
+
+// Repeated reports whether a publisher has sent a lost message again, so that it crosses the links under a new origin.
+// A recovery records the alias too, but with the id.
+func (v Store) Repeated(l LostMessage) bool {
+	x := v.s.extensions()
+	return x.hasAlias(l.KeyAlias) || l.Alias != 0 && x.hasAlias(alias.Batch(l.Alias)) || x.hasAlias(l.Alias) && !x.recovered.ids.Contains(l.ID)
+}
+
+// LinkedSinceFork reports whether the store has had its link to a destination ever since its last fork.
+func (v Store) LinkedSinceFork(to string) bool {
+	name := statefile.OutletPrefix + to
+	return v.s.names[name] != nil && !v.s.extensions().hasAlias(v.s.newOutlet(name))
+}
+
+// newOutlet returns the alias which says that an outlet was created after the last fork of s. It is 0 if there was no fork.
+func (s *storeState) newOutlet(name string) message.ID {
+	forks := s.history.forks
+	if len(forks) == 0 {
+		return 0
+	}
+	return alias.OfOutlet(forks[len(forks)-1].Epoch, name)
 }
 
 // noteAliases records that s has messages or batches again.
@@ -137,24 +159,24 @@ func (v Store) KeysOf(b message.Batch, i int, durables []string) (keys map[strin
 // It leaves out the outlets whose destinations have had it. crossed has their positions, by outlet.
 func (v Store) Receivers(id message.ID, crossed map[string]Positions) (names []string) {
 	for _, d := range v.s.durables {
-		if !d.retains() && !v.s.hadCrossed(id, crossed[d.name]) {
+		if passed, ours := v.s.passed(id, crossed[d.name]); !d.retains() && !(passed && ours) {
 			names = append(names, d.name)
 		}
 	}
 	return names
 }
 
-// hadCrossed is Remains.Crossed without the saved state. The branch of the message has the newest position in its epoch, unless s knows
-// that this branch had ended before the fork.
-func (s *storeState) hadCrossed(id message.ID, have Positions) bool {
+// passed is Remains.Crossed without the saved state. It reports whether the newest position in the epoch of a message has passed its id.
+// That position is in the branch of the message, unless s knows that its branch had ended before the fork.
+func (s *storeState) passed(id message.ID, have Positions) (passed, ours bool) {
 	for _, p := range slices.Backward(have) {
 		if p.ID.Epoch() == id.Epoch() {
 			fork, _ := forkAfter(s.history.forks, id.Epoch())
 			through, known := s.reach(p)
-			return p.ID >= id && (!known || through >= fork.Last)
+			return p.ID >= id, !known || through >= fork.Last
 		}
 	}
-	return false
+	return false, false
 }
 
 // PositionsOf returns a copy of the positions that the store has of a source.
@@ -165,7 +187,7 @@ func (v Store) PositionsOf(from string) Positions {
 // hasAgain reports whether s has recovered a message, or has got it from a link after the fork.
 func (s *storeState) hasAgain(id message.ID, series uint64, number message.ID) bool {
 	x := s.extensions()
-	return x.recovered.ids.Contains(id) || series != 0 && x.resumed.covers(series, number)
+	return x.recovered.ids.Contains(id) || series != 0 && x.resumed.covers(series, number) || x.hasNumber(series, number)
 }
 
 // changedSince reports whether a key may have been set or deleted after an id. Ids rise across forks. A table that remembers
@@ -263,10 +285,18 @@ func (m *Machine) noteRecovery(s *storeState, c *statepb.Recovery) (o Origin) {
 		return o
 	}
 	o = Origin{c.Series, runsOf(c.Numbers)}
-	if overtaken, _ := s.ext.arrivals.knows(o); overtaken {
+	s.ext.noteNumbers(o)
+	first := o.Numbers[0].First
+	switch overtaken, _ := s.ext.arrivals.knows(o); {
+	case vague(o.Series):
+		if first <= s.ext.arrivals.lastOfFamily(o.Series, first.Epoch()) {
+			o.Series = lateSeries | o.Series&familyBits
+		}
+	case overtaken:
 		return Origin{}
+	case o.Series&familyBits != s.family(first) || slices.ContainsFunc(c.Durables, statefile.IsOutlet): // else they overtake nothing
+		s.ext.arrivals.add(o)
 	}
-	s.ext.arrivals.add(o)
 	return o
 }
 

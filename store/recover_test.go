@@ -124,3 +124,27 @@ func TestWayBackChangesNothingAtLevel1(t *testing.T) {
 	l.want(OK, AppendRaise(nil, LevelRecover))
 	check(message.MakeID(128, 1), false)
 }
+
+// A destination has the numbers up to 6 of a series. A publisher gives some back without knowing that series.
+func TestVagueSeriesCrossInAnyOrder(t *testing.T) {
+	l := newLinked(t, nil, &statepb.Link{To: "hq", Relay: true})
+	l.want(OK, AppendRaise(nil, LevelRecover))
+	const family = 77
+	l.want(OK, brought(t, 1, Origin{1<<40 | family, []Range{{5, 6}}}))
+	for i, step := range []struct {
+		series uint64
+		first  message.ID
+		known  bool
+	}{
+		{vagueSeries | family, 1, true}, {lateSeries | family, 1, false}, {vagueSeries | (family + 1), 5, false},
+		{vagueSeries | family, 11, false}, {vagueSeries | family, 8, false}, {lateSeries | family, 11, true},
+	} {
+		l.restart()
+		if r := l.want(OK, brought(t, message.ID(i+2), Origin{step.series, []Range{{step.first, step.first + 1}}})); r.Duplicate != step.known {
+			t.Errorf("step %d: %+v", i, r)
+		}
+	}
+	series := Origin{Series: 1<<40 | family}.via("rio").Series
+	l.want(Conflict, recovering(t, &statepb.Recovery{Ids: []uint64{1}, Series: series, Numbers: []uint64{9}}, "a"))
+	l.want(OK, recovering(t, &statepb.Recovery{Ids: []uint64{1}, Series: series, Numbers: []uint64{10}}, "a"))
+}

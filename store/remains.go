@@ -18,8 +18,54 @@ type Remains struct {
 	level    Level
 	durables []*remainingDurable
 	pages    storeExtensions
-	sent     map[message.ID]sentBatch // what sessions remember of batches that are cut off, by their first ids
-	keys     map[message.ID]digest    // the publish keys of such batches
+	sent     *Publications
+}
+
+// Publications is what a saved state remembers of the batches that publishers have sent to one store, by their first ids.
+type Publications struct {
+	wanted  func(message.ID) bool    // nil: none
+	batches map[message.ID]sentBatch // of sessions
+	keys    map[message.ID]digest
+}
+
+func newPublications(wanted func(message.ID) bool) *Publications {
+	return &Publications{wanted, map[message.ID]sentBatch{}, map[message.ID]digest{}}
+}
+
+// ReadPublications reads a whole state, and returns what it remembers for each store.
+func ReadPublications(in io.Reader) (map[string]*Publications, error) {
+	file, err := statefile.NewReader(in)
+	if err != nil {
+		return nil, err
+	}
+	all := map[string]*Publications{}
+	var stores []*Publications // by position
+	return all, file.Each(func(r statefile.Record) error {
+		switch r := r.(type) {
+		case *statefile.Store:
+			all[r.Name] = newPublications(func(message.ID) bool { return true })
+			stores = append(stores, all[r.Name])
+		case *statefile.Session:
+			stores[r.Store].loadSession(r)
+		case *statefile.Page:
+			if !r.Durable && r.Kind == pagePublishKeys {
+				stores[r.Owner].loadPublishKeys(r)
+			}
+		}
+		return nil
+	})
+}
+
+// Describe returns the id and the aliases of message i of a batch. It finds the aliases only if the batch is whole.
+func (s *Publications) Describe(b message.Batch, i int, id message.ID) LostMessage {
+	l, first := LostMessage{ID: id}, id-message.ID(i)
+	if sent, ok := s.batches[first]; ok && sent.sum == b.Sum() {
+		l.Alias = sent.alias + 1 + message.ID(i)
+	}
+	if key, ok := s.keys[first]; ok {
+		l.KeyAlias = alias.OfKey(id.Epoch(), key[:], b.Sum())
+	}
+	return l
 }
 
 type sentBatch struct {
@@ -49,7 +95,7 @@ func ReadRemains(in io.Reader, cut map[string]func(message.ID) bool) (map[string
 	return all, file.Each(func(r statefile.Record) (err error) {
 		switch r := r.(type) {
 		case *statefile.Store:
-			s := &Remains{cut: cut[r.Name], level: Level(file.Manifest().Level), sent: map[message.ID]sentBatch{}, keys: map[message.ID]digest{}}
+			s := &Remains{cut: cut[r.Name], level: Level(file.Manifest().Level), sent: newPublications(cut[r.Name])}
 			if stores = append(stores, s); s.cut != nil {
 				all[r.Name] = s
 			}
@@ -63,13 +109,13 @@ func ReadRemains(in io.Reader, cut map[string]func(message.ID) bool) (map[string
 				durables[r.Durable].pending.AddRange(run.First, run.N)
 			}
 		case *statefile.Session:
-			stores[r.Store].loadSession(r)
+			stores[r.Store].sent.loadSession(r)
 		case *statefile.Page:
 			if r.Durable {
 				return durables[r.Owner].loadKeys(r)
 			}
 			if r.Kind == pagePublishKeys {
-				stores[r.Owner].loadPublishKeys(r)
+				stores[r.Owner].sent.loadPublishKeys(r)
 			}
 			if slices.Contains([]byte{pageBranches, pageInlets, pageOrigins, pageRecovered, pageFormer}, r.Kind) {
 				return extensionOf(stores[r.Owner].pages.each, r.Kind).LoadPage(r.Number, r.Value)
@@ -79,19 +125,19 @@ func ReadRemains(in io.Reader, cut map[string]func(message.ID) bool) (map[string
 	})
 }
 
-func (r *Remains) loadSession(x *statefile.Session) {
+func (s *Publications) loadSession(x *statefile.Session) {
 	for i, o := range x.Outcomes {
-		if r.cut != nil && r.cut(o.First) {
-			r.sent[o.First] = sentBatch{alias.OfSequence(o.First.Epoch(), x.ID, x.Last-uint64(len(x.Outcomes)-1-i)), o.Sum}
+		if s.wanted != nil && s.wanted(o.First) {
+			s.batches[o.First] = sentBatch{alias.OfSequence(o.First.Epoch(), x.ID, x.Last-uint64(len(x.Outcomes)-1-i)), o.Sum}
 		}
 	}
 }
 
-func (r *Remains) loadPublishKeys(p *statefile.Page) {
+func (s *Publications) loadPublishKeys(p *statefile.Page) {
 	(&publishKeyPage{data: p.Value}).each(func(k keyRecord, _ uint64) {
 		for _, first := range k.posts.IDs() {
-			if r.cut != nil && r.cut(first) {
-				r.keys[first] = k.digest
+			if s.wanted != nil && s.wanted(first) {
+				s.keys[first] = k.digest
 			}
 		}
 	})
@@ -123,16 +169,9 @@ func (d *remainingDurable) loadKeys(p *statefile.Page) error {
 // Message describes message i of a batch, which has an id. The state must keep that message. acknowledged reports
 // that a durable wants such messages, and does not have this one.
 func (r *Remains) Message(b message.Batch, i int, id message.ID) (l LostMessage, acknowledged bool) {
-	l.ID = id
+	l = r.sent.Describe(b, i, id)
 	if s, _ := r.pages.former.at(id); uint64(id) <= s.series {
 		l.Former = s.numberOf(id)
-	}
-	first := id - message.ID(i)
-	if sent, ok := r.sent[first]; ok && sent.sum == b.Sum() {
-		l.Alias = sent.alias + 1 + message.ID(i)
-	}
-	if key, ok := r.keys[first]; ok {
-		l.KeyAlias = alias.OfKey(id.Epoch(), key[:], b.Sum())
 	}
 	backlog := false
 	for _, d := range r.durables {

@@ -1,8 +1,10 @@
 package importer
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 
 	"github.com/perdure/perdure/client"
@@ -93,10 +95,22 @@ func (r *run) recover(ctx context.Context, b *batch, sent chan<- sentBatch) erro
 		return err
 	}
 	r.recovered.Add(done)
+	if done.Stored > 0 && r.session.lost[b.number].Alias != 0 {
+		r.inFlight = [2]int{cmp.Or(r.inFlight[0], b.first), b.last}
+	}
 	r.known += len(b.lost) - done.Stored - done.Deleted - done.Unwanted
 	receipt := client.Receipt{Store: r.input.store, ID: done.FirstID, Confirmed: true, Interested: true}
 	sent <- sentBatch{Pending: settled(receipt), first: b.first, last: b.last, messages: done.Stored + done.Deleted}
 	return nil
+}
+
+// warnOfLinks names the lines that a destination may have twice. Links know a lost line by its old id, which only a receipt tells.
+func (r *run) warnOfLinks() {
+	if r.linked && r.inFlight[0] != 0 {
+		r.input.warnings = append(r.input.warnings, fmt.Sprintf("lines %d to %d were in flight at the promotion, and cross the links of store %s again; "+
+			"a destination that has kept them, or has recovered them already, has them twice; a later perdure cluster recover adds no copy",
+			r.inFlight[0], r.inFlight[1], r.input.store))
+	}
 }
 
 // unwanted returns an error if the store has not taken all of its lost messages.

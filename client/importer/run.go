@@ -47,7 +47,7 @@ func (i *Import) Run(ctx context.Context, c *client.Client, to *Target) (report 
 	if err = i.session.open(head); err != nil {
 		return nil, err
 	}
-	r := &run{Import: i, client: c, publisher: p, stored: i.session.stored}
+	r := &run{Import: i, client: c, publisher: p, stored: i.session.stored, linked: to.Linked}
 	i.input.store = to.Store
 	i.input.builder.SetMaxMessageSize(to.MaxMessageSize)
 	err = r.publish(ctx)
@@ -114,6 +114,8 @@ type run struct {
 	stored    uint64           // number of the last batch that an earlier run has stored
 	last      uint64           // number of the last batch that was read
 	recovered client.Recovered // of the lost messages in the input
+	linked    bool             // as in Target
+	inFlight  [2]int           // the first and the last lost line that this run has stored without its old id
 	known     int              // lost messages that the store had again
 
 	// awaitOutcomes sets these; others read them when it has returned.
@@ -161,6 +163,7 @@ func (r *run) publish(ctx context.Context) error {
 	})
 	close(sent)
 	<-done
+	r.warnOfLinks()
 	r.report.Skipped, r.report.SkippedLine = skipped+r.known, skippedLine
 	switch {
 	case r.failed == nil && stopped == nil && r.last < r.stored:

@@ -15,6 +15,7 @@ type Target struct {
 	Cluster, Store string
 	Endpoint       string // through which clients reach the store
 	MaxMessageSize int    // in bytes
+	Linked         bool   // a link leads from the store
 }
 
 // Find looks up a store and its endpoint in the current realm definition. cluster may be empty. Its errors
@@ -63,6 +64,11 @@ func find(r *realm.Realm, cluster, store string) (*Target, error) {
 	}
 	if t.MaxMessageSize < 0 {
 		return nil, refusal("NO_SUCH_STORE", nil, "cluster %q has no store %q%s", cluster, store, among(store, names))
+	}
+	for _, l := range r.Links {
+		for p := range l.Pairs() {
+			t.Linked = t.Linked || p.From == store
+		}
 	}
 	for _, e := range r.Endpoints {
 		if e.Store == store {

@@ -18,6 +18,14 @@ func OfKey(epoch uint16, digest []byte, sum uint64) message.ID {
 	return of("key %d %x %d", epoch, digest, sum)
 }
 
+// OfNumber returns the alias of a message that links know by a family and a number. The aliases of an epoch ascend with the numbers.
+func OfNumber(family uint32, number message.ID) message.ID {
+	return of("number %d %d", number.Epoch(), family) + message.ID(number.Counter())
+}
+
+// OfOutlet returns the alias with which a store records that it has created an outlet in an epoch.
+func OfOutlet(epoch uint16, name string) message.ID { return of("outlet %d %s", epoch, name) }
+
 // Batch returns the alias of a message's batch.
 func Batch(alias message.ID) message.ID { return alias &^ message.MaxBatchMessages }
 

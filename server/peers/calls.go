@@ -56,6 +56,7 @@ const (
 	CallSiteCrossed = 83
 	CallSiteMark    = 84
 	CallListSites   = 85
+	CallSiteRepeats = 86
 	CallRecall      = 90
 	CallLend        = 95
 	CallVerify      = 96

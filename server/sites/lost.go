@@ -22,11 +22,12 @@ import (
 
 // The calls with which a server finds the lost messages.
 const (
-	siteStatesCall  = peers.Call[string, siteStates](peers.CallSiteStates)               // of a cluster
-	siteForksCall   = peers.Call[[]string, map[string][]store.Fork](peers.CallSiteForks) // of stores
-	siteLacksCall   = peers.Call[lacksQuestion, lacksAnswer](peers.CallSiteLacks)
-	siteMarkCall    = peers.Call[string, peers.None](peers.CallSiteMark)                    // a file
-	siteCrossedCall = peers.Call[string, map[string]store.Positions](peers.CallSiteCrossed) // of a source
+	siteStatesCall   = peers.Call[string, siteStates](peers.CallSiteStates)               // of a cluster
+	siteForksCall    = peers.Call[[]string, map[string][]store.Fork](peers.CallSiteForks) // of stores
+	siteLacksCall    = peers.Call[lacksQuestion, lacksAnswer](peers.CallSiteLacks)
+	siteMarkCall     = peers.Call[string, peers.None](peers.CallSiteMark)                    // a file
+	siteCrossedCall  = peers.Call[string, map[string]store.Positions](peers.CallSiteCrossed) // of a source
+	siteRepeatedCall = peers.Call[repeatedQuestion, repeatedAnswer](peers.CallSiteRepeats)
 )
 
 // siteStates is what a server has set aside of a cluster.
@@ -146,6 +147,7 @@ func (s *Sites) SiteLost(m *perdurepb.SiteLostRequest, stream perdurepb.Admin_Si
 	}
 	err := s.States.Export(stream.Context(), func() error { return stream.Send(&perdurepb.SiteLostResponse{}) }, func(ctx context.Context, turn func(func() error) error) error {
 		x := &lostExport{Sites: s, view: v, request: m, leaders: map[string]uint64{}, left: map[storeAt]bool{}}
+		x.sent = map[*keptState]map[string]*store.Publications{}
 		x.send = func(r *perdurepb.SiteLostResponse) error { return x.fail(turn(func() error { return stream.Send(r) })) }
 		return x.run(ctx)
 	})
@@ -169,6 +171,9 @@ type lostExport struct {
 	left      map[storeAt]bool // for a request to mark files: what is not recovered
 	unsure    int              // values that are left out, because their map has forgotten deletions
 	failed    error            // if the file is not the reason
+
+	firsts map[string][]storeIn                          // the states of all stores, also of other clusters: a message may have been published there
+	sent   map[*keptState]map[string]*store.Publications // of those that were read
 }
 
 func (x *lostExport) note(format string, args ...any) {
@@ -242,6 +247,7 @@ func (x *lostExport) findStates(ctx context.Context) (kept []keptState, warnings
 	v, name := x.view, x.request.GetCluster()
 	answers := askAll(ctx, x.Sites, v.Servers, siteStatesCall, name)
 	var away, busy []string
+	var all []keptState
 	for _, srv := range v.Servers {
 		a, answered := answers[srv.ID]
 		switch returned, missed := a.Promotions.Covers(v.Promotions), missedEpoch(v, srv.ID, name, a.Epochs); {
@@ -251,6 +257,9 @@ func (x *lostExport) findStates(ctx context.Context) (kept []keptState, warnings
 			busy = append(busy, srv.Name)
 		}
 		for i, state := range append(a.States, a.Others...) {
+			whole := *state.Manifest
+			whole.Stores = slices.Clone(whole.Stores)
+			all = append(all, keptState{server: srv.Name, id: srv.ID, SiteState: states.SiteState{File: state.File, Manifest: &whole}})
 			own, stores := i < len(a.States), len(state.Manifest.Stores)
 			if x.narrow(&state, own) || own {
 				kept = append(kept, keptState{srv.Name, srv.ID, state, len(state.Manifest.Stores) == stores})
@@ -260,7 +269,7 @@ func (x *lostExport) findStates(ctx context.Context) (kept []keptState, warnings
 			warnings = append(warnings, "a state that was set aside cannot be read: "+why)
 		}
 	}
-	if len(away) > 0 {
+	if x.firsts = mostAdvanced(all); len(away) > 0 {
 		warnings = append(warnings, "these servers of the old site have not returned yet, and may have lost messages that no other server has: "+strings.Join(away, ", ")+"; start them with their data")
 	}
 	if len(busy) > 0 {
@@ -279,7 +288,8 @@ func (x *lostExport) findStates(ctx context.Context) (kept []keptState, warnings
 			which = fmt.Sprint("promotion ", x.promotion)
 		}
 		warnings = append(warnings, "no server keeps a state of cluster "+name+" from before "+which+
-			": the old site had none, has lost its data, or the files were discarded")
+			": the old site had none, has lost its data, or the files were discarded; if you have a disk of that site, start its server with it, "+
+			"and repeat the command; otherwise nothing can be recovered, and you can continue with perdure site switch")
 	}
 	return kept, warnings, nil
 }

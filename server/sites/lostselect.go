@@ -180,6 +180,9 @@ func (x *selection) add(ctx context.Context, l store.LostMessage) error {
 func (x *selection) flush(ctx context.Context) error {
 	lost, err := x.lacking(ctx)
 	batches := x.batches
+	if err == nil && len(lost) > 0 && !lost[0].Deleted {
+		lost, err = x.withoutRepeats(ctx, lost, batches)
+	}
 	x.lost, x.batches, x.asked, x.held = nil, nil, 0, 0
 	if err != nil || len(lost) == 0 {
 		return err

@@ -173,6 +173,9 @@ func (r *recovery) sort(st store.Store, from, to int) (posts []*recoveredPost, u
 			if l.Durables = st.Receivers(l.ID, r.crossed); len(st.Missing(l.Durables)) > 0 {
 				continue // nothing would keep it
 			}
+			if l.ID != l.Alias {
+				l.Series, l.Number = st.VagueSeries(l.ID, r.crossed), l.ID
+			}
 		}
 		l.Keys = st.KeysOf(r.batch, i, l.Durables)
 		durables, lacks := st.Lacks(l)

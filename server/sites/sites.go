@@ -39,6 +39,7 @@ func New(o Options) *Sites {
 	siteForksCall.Serve(s.Peers, s.onSiteForks)
 	siteLacksCall.Serve(s.Peers, s.onSiteLacks)
 	siteCrossedCall.Serve(s.Peers, s.onSiteCrossed)
+	siteRepeatedCall.Serve(s.Peers, s.onSiteRepeated)
 	siteMarkCall.Serve(s.Peers, s.onSiteMark)
 	return s
 }
