@@ -267,7 +267,9 @@ func (x *wan) finish() {
 		}
 		has := numbersOf(p.to.line)
 		for _, a := range p.from.line {
-			if p.wants(a) && !has[a.number] && !x.excused[wanted{p.to, a.number}] {
+			// A hub had lost the message for good, and a later backup has brought it back. Later numbers of its series have crossed since.
+			revived := a.from != nil && a.index == 0 && x.excused[wanted{p.from, a.number}]
+			if p.wants(a) && !has[a.number] && !x.excused[wanted{p.to, a.number}] && !revived {
 				x.judge.Failf("store %s lacks message %d of store %s", p.to.name, a.number, p.from.name)
 			}
 		}
