@@ -142,6 +142,7 @@ func (s *session) begun() bool { return s.head.Session != 0 }
 func (s *session) belongs(to *Target, o Options) error {
 	was := s.head
 	was.Session, was.Epoch, was.StoreID, was.Before = 0, 0, 0, 0
+	was.Cluster = to.Cluster // the store may have moved since
 	if !s.begun() || was == headOf(to, o) {
 		return nil
 	}

@@ -122,6 +122,10 @@ func TestSessionOfAnotherImport(t *testing.T) {
 		t.Fatal(err)
 	}
 	other := *flights
+	other.Cluster = "second"
+	if err := s.belongs(&other, Options{Format: portable.CSV}); err != nil {
+		t.Errorf("after a move of the store: %v", err)
+	}
 	other.Store = "orders"
 	for _, err := range []error{s.belongs(&other, Options{Format: portable.CSV}), s.belongs(flights, Options{Format: portable.JSONLines})} {
 		if e, ok := err.(*Error); !ok || !e.Session || !strings.Contains(e.Message, "is of an import of csv into store flights") {
