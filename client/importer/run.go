@@ -71,7 +71,7 @@ func (i *Import) openPublisher(ctx context.Context, c *client.Client, to *Target
 	}
 	p, err = c.Publisher(ctx, to.Endpoint, client.WithSession(s.client()), client.WithLineage(s.last().Lineage))
 	var gone error
-	if s.begun() && (errors.Is(err, client.ErrSessionUnknown) || errors.Is(err, client.ErrEpochChanged)) {
+	if s.begun() && (errors.Is(err, client.ErrSessionUnknown) || errors.Is(err, client.ErrEpochChanged) || errors.Is(err, client.ErrNoSuchStore)) {
 		gone, head.Before = err, s.confirmed
 		p, err = c.Publisher(ctx, to.Endpoint, client.WithSession(client.Session{}))
 	}
