@@ -52,8 +52,10 @@ func TestNewEpochRepairsItsSource(t *testing.T) {
 						r.zero(data, lost[server])
 					}
 				})
-				r.force()
-				r.want("after the command", must(r.receive("mover", client.Durable("d"))), "a", "c", "d", "e")
+				if time.Sleep(time.Minute); !r.healthy() { // a checkpoint may have kept the positions of the lost records
+					r.force()
+				}
+				r.want("afterwards", must(r.receive("mover", client.Durable("d"))), "a", "c", "d", "e")
 			})
 		})
 	}
@@ -134,6 +136,33 @@ func TestServersCompleteWhatTheySetAside(t *testing.T) {
 		r.force()
 		for _, n := range r.nodes {
 			r.want("behind the damage", takeBehind(t, n), "b", "c", "d", "e")
+		}
+	})
+}
+
+// Two servers lose the end of their journals, behind their checkpoints. The third one was down, and has nothing of that time.
+func TestStateAheadOfItsLogBeginsTheEpoch(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		r := newLostRig(t, 3, "durability: async")
+		r.publish("mover", "a")
+		r.nodes[2].stop()
+		r.publish("mover", "b", "c", "d")
+		time.Sleep(5 * time.Second)
+		for _, n := range r.nodes[:2] {
+			n.stop()
+			last := must(bitrot.Publishes(n.config.Data))[3]
+			b := must(os.ReadFile(last.File))
+			clear(b[last.Offset:])
+			r.check(os.WriteFile(last.File, b, 0o600))
+		}
+		for i := range r.nodes {
+			r.reopen(i)
+		}
+		r.force()
+		r.want("after the command", must(r.receive("mover", client.Durable("d"))), "a", "b", "c")
+		if text := r.event("messages-lost"); !strings.Contains(text, "from id 4 to 4") {
+			t.Errorf("the event is %q", text)
 		}
 	})
 }

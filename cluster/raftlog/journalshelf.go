@@ -224,8 +224,14 @@ func (s *journalShelf) count() error {
 		if err != nil {
 			return &CorruptError{What: "an edge", Err: err}
 		}
+		repairs := s.disk.opts.Members != nil
+		if w.hot[g] == nil && repairs && e.first <= e.applied {
+			w.hot[g] = new(hotEnd)
+		}
 		if h := w.hot[g]; h != nil {
-			h.join(e, s.gaps)
+			if h.join(e, s.gaps); repairs {
+				h.reachApplied(e)
+			}
 			for i := range h.entries {
 				w.live[h.entries[i].at.Segment] += h.entries[i].size()
 			}

@@ -167,11 +167,21 @@ func (h *hotEnd) join(e edge, lost gaps) {
 		}
 		h.entries, term, alone = append(h.entries, p), p.term, alone && p.kind == pb.EntryNormal
 	}
-	for len(lost) > 0 && h.base+uint64(len(h.entries)) <= e.applied { // the state has their effects
-		h.hole = cmp.Or(h.hole, h.base+uint64(len(h.entries)))
-		h.entries = append(h.entries, placed{at: lost[len(lost)-1].at, term: term, damaged: true, vague: true})
-	}
 	h.loose, h.doubts = nil, nil
+}
+
+// reachApplied adds vague entries for the applied ones that the journal has lost at its end. The state has their effects,
+// so the copy can still begin the next epoch.
+func (h *hotEnd) reachApplied(e edge) {
+	stand := placed{term: e.termBefore, damaged: true, vague: true}
+	if n := len(h.entries); n > 0 {
+		stand.at, stand.term = h.entries[n-1].at, h.entries[n-1].term
+		stand.at.Length = 0 // no read finds an entry there
+	}
+	for h.base+uint64(len(h.entries)) <= e.applied {
+		h.hole = cmp.Or(h.hole, h.base+uint64(len(h.entries)))
+		h.entries = append(h.entries, stand)
+	}
 }
 
 // widestBridge bounds the vague entries in a row. Behind a wider hole, the entries are given up.
