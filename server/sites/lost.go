@@ -285,7 +285,7 @@ func (x *lostExport) findStates(ctx context.Context) (kept []keptState, warnings
 	default:
 		which := "a promotion"
 		if len(kept) > 0 {
-			which = fmt.Sprint("promotion ", x.promotion)
+			which = fmt.Sprintf("promotion %d (the numbers may skip, and perdure status names those with files)", x.promotion)
 		}
 		warnings = append(warnings, "no server keeps a state of cluster "+name+" from before "+which+
 			": the old site had none, has lost its data, or the files were discarded; if you have a disk of that site, start its server with it, "+
