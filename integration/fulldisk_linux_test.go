@@ -28,11 +28,16 @@ const smallDisk = 350 << 20
 // have a build tag, and their own section in .ci/run: go test -tags disks.
 func onSmallDisks(t *testing.T, nodes ...*harness.Node) {
 	t.Helper()
+	onDisks(t, smallDisk, nodes...)
+}
+
+func onDisks(t *testing.T, size int64, nodes ...*harness.Node) {
+	t.Helper()
 	for _, n := range nodes {
 		if err := os.MkdirAll(n.Data, 0o700); err != nil {
 			t.Fatal(err)
 		}
-		if err := syscall.Mount("tmpfs", n.Data, "tmpfs", 0, fmt.Sprintf("size=%d", smallDisk)); err != nil {
+		if err := syscall.Mount("tmpfs", n.Data, "tmpfs", 0, fmt.Sprintf("size=%d", size)); err != nil {
 			t.Fatalf("this test mounts small file systems: run it as root, in a container with --cap-add SYS_ADMIN: %v", err)
 		}
 		t.Cleanup(func() {
@@ -107,6 +112,7 @@ func TestOneFullDisk(t *testing.T) {
 	f := harness.New(t, 3)
 	small := f.Nodes[2]
 	onSmallDisks(t, small)
+	onDisks(t, 8*smallDisk, f.Nodes[:2]...) // the disk of the machine may be nearly full
 	f.StartAll()
 	f.Apply(harness.Definition(harness.Cluster{Name: "main", Durability: "async", Weight: 2}))
 	h := harness.NewHistory(t)
