@@ -71,6 +71,7 @@ func (r *Replica) ready(now Now, eff *Effects) error {
 				return err
 			}
 			r.voting(now, w.responses)
+			r.gate.appending(m.GetEntries())
 			eff.Writes = append(eff.Writes, w)
 			r.stall.writes++
 		case m.GetTo() == raft.LocalApplyThread:

@@ -47,6 +47,7 @@ type watch struct {
 	reseats   bool   // this leader has proposed a change of the members, and has not applied it
 	first     uint64 // the index of this leader's first entry
 	stored    uint64 // the last index on its own disk
+	opens     uint64 // the index from which its log has the last release; math.MaxUint64 until Raft has told it
 	counts    uint64 // Raft gets acknowledgements of voters up to here
 	looked    int64  // Mono of the last keepGate
 	heldFor   int64  // how long the gate has held since the last stamp
@@ -127,9 +128,22 @@ func (r *Replica) keepGate(now Now, eff *Effects) {
 	// Raft commits nothing by acknowledgements below the first entry of its term. It needs them to
 	// bring a follower up to date.
 	g.excused = r.excuse(now)
-	r.count(max(passed, g.excused, g.first-1, r.applied))
+	commits := max(passed, g.excused)
+	if g.released() {
+		commits = g.first // it must lead before it can log the release
+	} else if g.chosen < g.opens {
+		commits = 0
+	}
+	r.count(max(commits, g.first-1, r.applied))
 	r.sendChosen(now, eff)
 	r.passReads(now, eff)
+}
+
+// appending notes the entries that Raft hands to the disk.
+func (g *gatekeeper) appending(entries []*pb.Entry) {
+	if g.opens == math.MaxUint64 && len(entries) > 0 {
+		g.opens = entries[len(entries)-1].GetIndex()
+	}
 }
 
 // reached returns the greatest value that a majority of a set has reached. An empty set has reached all.

@@ -110,6 +110,28 @@ func TestRelease(t *testing.T) {
 	})
 }
 
+// A site that crashes just after a release must not look as if the gate had held all that it has confirmed.
+func TestReleaseConfirmsNothingBeforeTheLogsShowIt(t *testing.T) {
+	eachSize(t, func(t *testing.T, n uint64) {
+		s := wholeGateNet(t, n, true)
+		stall := func(on bool) {
+			for _, seat := range s.east {
+				s.at[seat].stalls = on
+			}
+		}
+		s.stop(s.west...)
+		held := s.propose("held")
+		s.pass(100 * time.Millisecond)
+		stall(true)
+		s.release()
+		if s.pass(100 * time.Millisecond); *held {
+			t.Fatal("the entry is confirmed, and no disk has the release")
+		}
+		stall(false)
+		s.until("the confirmation", func() bool { return *held })
+	})
+}
+
 // A majority of the standbys has lost its disks. After a release, the leader admits new ones, and closes the gate again.
 func TestLostStandbys(t *testing.T) {
 	eachSize(t, func(t *testing.T, n uint64) {

@@ -1,6 +1,9 @@
 package cluster
 
-import "slices"
+import (
+	"math"
+	"slices"
+)
 
 // A gate changes with two entries, as in joint consensus: first {old, new}, and when the leader has
 // applied that, {new}. So a log with only the new set proves that every later leader obeys that set.
@@ -14,7 +17,9 @@ import "slices"
 //
 // Only a release takes one step, and needs no standby. The realm counts releases, and each gate has
 // the count that its leader knew. A leader that knows a greater one stops obeying the gate at once,
-// and then logs an open gate with that count. So each release opens the gate once.
+// and then logs an open gate with that count. So each release opens the gate once. The leader confirms
+// the entries that have waited only when a majority has stored that gate. So the logs of a site show
+// whether it may have confirmed more than its standbys have.
 
 // Gating is what a view of the realm says about the gate of a group.
 type Gating struct {
@@ -57,6 +62,9 @@ func (r *Replica) changeGate(now Now) {
 	}
 	r.wake()
 	if r.rn.Propose(next.entry()) == nil {
+		if g.released() {
+			g.opens = math.MaxUint64
+		}
 		g.newest, g.active, g.counts, g.moved = next, true, min(g.counts, r.applied), now.Mono
 		g.unapplied++
 	}
