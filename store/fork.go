@@ -113,7 +113,7 @@ func (m *Machine) forkStore(s *storeState, floor uint32, lineage uint64) {
 		s.history.lineage = lineageOf("perdure store without epochs %016x %d", lineage, m.term) // it uses ids again
 	} else {
 		s.history.lineage = lineage
-		s.history.jump(s.last(), uint16(epoch), m.session)
+		s.history.jump(s.last(), uint16(epoch), m.session, m.level, s.extensions().branches.open != 0)
 		s.epoch, s.counter = uint16(epoch), 0
 	}
 	if s.ext != nil && s.ext.branches.open != 0 {
@@ -165,26 +165,32 @@ func (s *storeState) epochAfterLoad(saved uint16) int {
 }
 
 // continued returns the history of a store that has loaded one of a file. lastSession is that of the file.
-func (a *adoption) continued(saved history, lastSession uint64) history {
+func (a *adoption) continued(saved history, lastSession uint64, level Level) history {
 	h := history{lineage: saved.lineage, forks: saved.forks, reused: saved.reused}
 	last := a.from.last()
 	if a.epoch == a.from.epoch {
-		if h.lineage == 0 && (h.reused == 0 || last < h.reused) {
+		if h.lineage == 0 && (h.reused == 0 || h.reused.Epoch() < a.epoch || last < h.reused) {
 			h.reused = last + 1
 		}
 		return h
 	}
-	h.jump(last, a.epoch, lastSession)
+	h.jump(last, a.epoch, lastSession, level, false)
 	return h
 }
 
-// jump records that the ids continue in an epoch after last.
-func (h *history) jump(last message.ID, epoch uint16, lastSession uint64) {
+// jump records that the ids continue in an epoch after last. stored says that the store has surely got a message since its last load.
+func (h *history) jump(last message.ID, epoch uint16, lastSession uint64, level Level, stored bool) {
+	switch {
+	case level < LevelRecover:
+		h.reused = 0
+	case !stored && h.reused != 0 && h.reused.Epoch() == last.Epoch():
+		h.reused = last + 1 // that load may have been another restore
+	}
 	if newest(last, h.forks) == 0 { // an unused store needs only one fork, so it never forgets that it is unused
 		last, h.forks = 0, nil
 	}
 	h.forks = append(slices.Clone(h.forks), Fork{Last: last, Epoch: epoch, LastSession: lastSession})
-	h.forks, h.reused = h.forks[max(0, len(h.forks)-maxForks):], 0
+	h.forks = h.forks[max(0, len(h.forks)-maxForks):]
 }
 
 // historyOf returns the history that a load gives for one of its stores.
@@ -284,7 +290,7 @@ func CutOff(forks []Fork, id message.ID) bool {
 }
 
 // FirstReused returns the first id that may also name a message from before a restore, or 0.
-func (v Store) FirstReused() message.ID { return v.s.history.reused }
+func (v Store) FirstReused() message.ID { return v.s.history.reusedIn(v.s.epoch) }
 
 // Reused reports whether an id may also name a message from before a restore.
-func (v Store) Reused(id message.ID) bool { return v.s.history.reused != 0 && id >= v.s.history.reused }
+func (v Store) Reused(id message.ID) bool { return v.FirstReused() != 0 && id >= v.FirstReused() }

@@ -26,8 +26,17 @@ type history struct {
 	load  uint64
 	apart bool // whether load counts
 
-	forks  []Fork     // the oldest first; never changed in place
-	reused message.ID // the first id after those of a restored file; 0 if none, or if a fork followed
+	forks []Fork // the oldest first; never changed in place
+	// reused is the first id after those of a restored file, or 0. Below [LevelRecover], a fork resets it.
+	reused message.ID
+}
+
+// reusedIn returns the first id of an epoch that may also name a message from before a restore, or 0.
+func (h *history) reusedIn(epoch uint16) message.ID {
+	if h.reused.Epoch() != epoch {
+		return 0
+	}
+	return h.reused
 }
 
 // jumps reports whether h says anything about ids.
@@ -97,6 +106,6 @@ func (m *Machine) keepHistories(g *staging, plan []adoption) {
 		}
 	}
 	for i := range plan {
-		plan[i].to.history = plan[i].continued(g.targets[i].history, g.state.session)
+		plan[i].to.history = plan[i].continued(g.targets[i].history, g.state.session, m.level)
 	}
 }

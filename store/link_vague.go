@@ -65,6 +65,7 @@ func (v Store) VagueSeries(id message.ID, crossed map[string]Positions) uint64 {
 	fork, _ := forkAfter(s.history.forks, id.Epoch())
 	branches := s.extensions().branches.list
 	loaded := slices.ContainsFunc(branches[min(1, len(branches)):], func(b branch) bool { return b.after.Epoch() == id.Epoch() && b.after < fork.Last })
+	loaded = loaded || s.history.reusedIn(id.Epoch()) != 0
 	for _, d := range s.outlets {
 		have, answered := crossed[d.name]
 		if passed, ours := s.passed(id, have); passed && !ours || loaded && !answered {

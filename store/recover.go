@@ -168,11 +168,15 @@ func (v Store) Receivers(id message.ID, crossed map[string]Positions) (names []s
 
 // passed is Remains.Crossed without the saved state. It reports whether the newest position in the epoch of a message has passed its id.
 // That position is in the branch of the message, unless s knows that its branch had ended before the fork.
+// After a restore, only a branch that s has begun since is certain. Any other one may belong to the history before the restore.
 func (s *storeState) passed(id message.ID, have Positions) (passed, ours bool) {
 	for _, p := range slices.Backward(have) {
 		if p.ID.Epoch() == id.Epoch() {
 			fork, _ := forkAfter(s.history.forks, id.Epoch())
 			through, known := s.reach(p)
+			if reused := s.history.reusedIn(id.Epoch()); reused != 0 {
+				return p.ID >= id, known && through >= max(fork.Last, reused)
+			}
 			return p.ID >= id, !known || through >= fork.Last
 		}
 	}

@@ -148,3 +148,45 @@ func TestVagueSeriesCrossInAnyOrder(t *testing.T) {
 	l.want(Conflict, recovering(t, &statepb.Recovery{Ids: []uint64{1}, Series: series, Numbers: []uint64{9}}, "a"))
 	l.want(OK, recovering(t, &statepb.Recovery{Ids: []uint64{1}, Series: series, Numbers: []uint64{10}}, "a"))
 }
+
+// A destination has got the ids up to 9 of a source that is then restored with the ids up to 2. A promotion cuts off id 5.
+// The destination has that message only if it has come in the branch that began after the last restore.
+func TestPositionFromBeforeARestoreCoversNoLostMessage(t *testing.T) {
+	link := &statepb.Link{To: "hq"}
+	restored := func(from *loader) *loader {
+		l := newLinked(t, nil, link)
+		l.want(OK, AppendRaise(nil, LevelRecover))
+		file, _ := from.save()
+		l.restore(file)
+		return l
+	}
+	at := func(l *loader, id message.ID) Positions { return Positions{{l.outlet("hq").PositionOf(id).Branch, 9}} }
+	check := func(l *loader, have Positions, crosses bool) {
+		t.Helper()
+		crossed := map[string]Positions{l.outlet("hq").Name(): have}
+		got, series := l.flights().Receivers(5, crossed), l.flights().VagueSeries(5, crossed)
+		if (len(got) == 1) != crosses || crosses && series&^familyBits != lateSeries {
+			t.Errorf("with the positions %v, the message goes to %v in series %x", have, got, series)
+		}
+	}
+	promote := func(l *loader) {
+		l.want(OK, ForkInPlace(Place{}, 8, nil, 0)[1])
+		if l.restart(); l.flights().FirstReused() != 0 {
+			t.Error("the new epoch counts as reused")
+		}
+	}
+	old := newLinked(t, nil, link)
+	old.want(OK, AppendRaise(nil, LevelRecover))
+	old.post("a", "b")
+	idle, busy := restored(old), restored(old)
+	busy.post("c")
+	twice := restored(busy)
+	for _, l := range []*loader{idle, busy, twice} {
+		promote(l)
+	}
+	check(idle, at(old, 1), true)
+	check(idle, Positions{{77, 9}}, true)
+	check(busy, at(old, 1), true)
+	check(busy, at(busy, 3), false)
+	check(twice, at(busy, 3), true)
+}
