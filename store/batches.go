@@ -1,5 +1,11 @@
 package store
 
+import (
+	"encoding/binary"
+
+	"github.com/perdure/perdure/store/statefile"
+)
+
 // Sent is a batch that a command wants to store.
 type Sent struct {
 	Store uint64
@@ -33,4 +39,34 @@ func BatchesOf(command []byte) (sent []Sent) {
 		}
 	}
 	return sent
+}
+
+// Rewritten is a batch that a compaction has written again. Messages that no durable wanted are empty in it.
+type Rewritten struct {
+	Store uint64
+	Entry uint64 // that had the batch before
+	Batch []byte // part of the command
+}
+
+// RewrittenIn returns the batches of a command that compacts.
+func RewrittenIn(c []byte) (batches []Rewritten) {
+	if len(c) == 0 || c[0] != kindCompact {
+		return nil
+	}
+	list, _ := decodeCompact(c)
+	for _, r := range list {
+		batches = append(batches, Rewritten{r.store, r.entry, c[r.at : r.at+r.bytes]})
+	}
+	return batches
+}
+
+// LoadedIn returns the load and the records of a command that loads a part of a state. records is nil for other commands.
+func LoadedIn(c []byte) (load, number uint64, records *statefile.Records) {
+	if len(c) < partHeader || c[0] != kindLoadPart {
+		return 0, 0, nil
+	}
+	le := binary.LittleEndian
+	records = new(statefile.Records)
+	records.Start(statefile.Section(c[17]), le.Uint32(c[18:]), c[partHeader:])
+	return le.Uint64(c[1:]), le.Uint64(c[9:]), records
 }

@@ -244,6 +244,7 @@ func (e *Engine) openData(data string, have, crashed bool) error {
 	if err := e.reconcile(); err != nil {
 		return err
 	}
+	e.judgeOrphans()
 	if err := w.fill(e.journal.written()); err != nil {
 		return err
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/cluster/journal"
+	"github.com/perdure/perdure/internal/usertext"
 )
 
 // Copy says which group and replica a log belongs to.
@@ -70,6 +71,7 @@ func (e *Engine) Create(group uint64, c Copy) (*Log, error) {
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	defer e.judgeOrphans()
 	if e.mu.closed {
 		return nil, ErrClosed
 	}
@@ -118,6 +120,7 @@ func (e *Engine) Create(group uint64, c Copy) (*Log, error) {
 func (e *Engine) Open(group uint64) (*Log, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	defer e.judgeOrphans()
 	if e.mu.closed {
 		return nil, ErrClosed
 	}
@@ -178,7 +181,8 @@ func (e *Engine) Open(group uint64) (*Log, error) {
 // nothing left on disk.
 func (e *Engine) openGone(known *registryCopy) (*Log, error) {
 	if known.Forgot == "" {
-		known.Forgot = "the engine has no record of it any more, so its files are damaged or were removed"
+		known.Forgot = "the engine has no record of it any more, so its files are damaged or were removed; " +
+			"perdure state salvage " + usertext.ShellQuote(e.opts.Dir) + " prints the messages that are left"
 		if err := e.mu.registry.save(e.disk, e.opts.Dir); err != nil {
 			return nil, err
 		}
@@ -237,6 +241,7 @@ func (e *Engine) Groups() ([]Group, error) {
 func (e *Engine) Remove(group uint64) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	defer e.judgeOrphans()
 	if e.mu.closed {
 		return ErrClosed
 	}

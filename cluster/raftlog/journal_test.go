@@ -1,6 +1,7 @@
 package raftlog
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/cluster/clustertest"
+	"github.com/perdure/perdure/cluster/journal"
 )
 
 // journalRig is an engine with two groups. The group quiet keeps a few entries for
@@ -286,5 +288,51 @@ func TestCapturesHoldWhatTheySee(t *testing.T) {
 	r.flow(600)
 	if st := j.journal.Stats(); st.Segments > 16 || len(j.mu.pins) != 0 {
 		t.Errorf("%d segments are held, %d for captures, and nobody captures", st.Segments, len(j.mu.pins))
+	}
+}
+
+// Pebble loses the record of a copy, and its counter. The entries stay in the journal until the copy is replaced.
+func TestEntriesOfALostCopyStay(t *testing.T) {
+	r := newJournalRig(t, Sync)
+	for i := uint64(1); i <= 40; i++ {
+		r.stream.Append(cluster.Write{Entries: []*pb.Entry{data(i, 1, strings.Repeat("lost", 300))}}, func(bool) {})
+	}
+	r.stream.drain()
+	generation, db, counter := r.stream.generation(), r.engine.journal.db, appendKey(nil, 0, kindCounter)
+	if err := errors.Join(db.Delete(copyKey(8), nil), db.Set(counter, sealed(counter, binary.BigEndian.AppendUint32(nil, generation)), nil)); err != nil {
+		t.Fatal(err)
+	}
+	left := func() (n int) {
+		if _, err := journal.Salvage(r.opts.FS, "log/data/journal", []journal.Kind{journalEntry}, func(found journal.Record) error {
+			if found.Generation == generation {
+				n++
+			}
+			return nil
+		}); err != nil {
+			t.Fatal(err)
+		}
+		return n
+	}
+	for range 3 {
+		if err := r.engine.Close(); err != nil {
+			t.Fatal(err)
+		}
+		r.open()
+		gone, errGone := r.engine.Open(8)
+		other, err := r.engine.Open(7)
+		if err := errors.Join(errGone, err); err != nil || !strings.Contains(fmt.Sprint(gone.MayHaveForgotten()), "perdure state salvage log") {
+			t.Fatal(err, gone.MayHaveForgotten())
+		}
+		r.stream = other
+		if r.flow(200); left() != 40 {
+			t.Fatalf("the journal has %d entries of the lost copy", left())
+		}
+	}
+	fresh, err := r.engine.Create(8, Copy{ReplicaID: 2, Voters: clustertest.Voters})
+	if err != nil || fresh.generation() == generation {
+		t.Fatalf("the new copy has the generation of the lost one, or: %v", err)
+	}
+	if r.flow(200); left() != 0 {
+		t.Errorf("the journal keeps %d entries of a copy that is replaced", left())
 	}
 }

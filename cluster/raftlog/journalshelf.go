@@ -49,7 +49,8 @@ type journalShelf struct {
 
 	// Used by the opening only.
 	gaps     gaps
-	remarked map[uint32]uint64 // generation -> commit index
+	remarked map[uint32]uint64   // generation -> commit index
+	replayed map[uint32][]uint64 // generation -> the segments with its records
 
 	// keeping is held while Pebble and the account change together, and by those who rely on their
 	// agreement. It comes before mu. A large checkpoint holds it for long, so appends and reads do
@@ -66,6 +67,7 @@ type journalShelf struct {
 		uncounted map[uint32]uint64 // generation -> the first index that is not counted
 		blind     bool              // Pebble cannot read the positions that are to be counted next
 		pins      map[uint64]int    // segment -> open captures that may read it
+		orphans   []uint64          // segments that are pinned for records of generations that Pebble does not name
 		// Dropped generations. A write to one may still arrive.
 		dropped map[uint32]bool
 		// Writes that are in the journal, or about to be, but not in the account yet,
@@ -109,7 +111,7 @@ func openJournal(s *pebbleShelf, dir string, nonce uint32, segment int64, writte
 	w.hot, w.hard, w.live = map[uint32]*hotEnd{}, map[uint32]hardPlace{}, map[uint64]int64{}
 	w.pins = map[uint64]int{}
 	w.flying, w.cold, w.dropped = map[*journalWrite]uint64{}, map[uint32]map[uint64]int64{}, map[uint32]bool{}
-	w.uncounted, js.remarked = map[uint32]uint64{}, map[uint32]uint64{}
+	w.uncounted, js.remarked, js.replayed = map[uint32]uint64{}, map[uint32]uint64{}, map[uint32][]uint64{}
 	path := s.disk.PathJoin(dir, journalDir)
 	if err := makeDir(s.disk, path); err != nil {
 		return nil, err
@@ -159,6 +161,9 @@ func (s *journalShelf) written() uint64 {
 // replay takes a record that the journal holds.
 func (s *journalShelf) replay(r journal.Record, at journal.Position) error {
 	p := placed{at: at, term: r.Term, kind: pb.EntryType(r.Type), damaged: r.Damaged}
+	if in := s.replayed[r.Generation]; r.Generation != 0 && (len(in) == 0 || in[len(in)-1] != at.Segment) {
+		s.replayed[r.Generation] = append(in, at.Segment)
+	}
 	switch r.Kind {
 	case journal.Lost:
 		s.lose(at, r.Index)
@@ -207,6 +212,7 @@ func (s *journalShelf) count() error {
 	}
 	maps.DeleteFunc(w.hot, func(g uint32, _ *hotEnd) bool { return !named[g] })
 	maps.DeleteFunc(w.hard, func(g uint32, _ hardPlace) bool { return !named[g] })
+	s.keepOrphans(named)
 	clear(w.live)
 	s.found = s.journal.Full()
 	if n := len(s.found); n > 0 {

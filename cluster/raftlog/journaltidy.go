@@ -202,6 +202,9 @@ func (s *journalShelf) lowest(most uint64) uint64 {
 	w.RLock()
 	defer w.RUnlock()
 	most = s.settled(most)
+	for _, n := range w.orphans {
+		most = min(most, n) // the next opening must find them again
+	}
 	for _, h := range w.hot {
 		for i := range h.entries {
 			most = min(most, h.entries[i].at.Segment)

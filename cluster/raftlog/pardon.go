@@ -6,6 +6,7 @@ func (l *Log) Pardon() error {
 	e := l.engine
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	defer e.judgeOrphans()
 	known := e.mu.registry.find(l.group)
 	if known == nil || e.mu.closed {
 		return ErrClosed

@@ -13,6 +13,9 @@ import (
 	statepb "github.com/perdure/perdure/api/state/v1"
 )
 
+// ViewFile is the name of an encoded view in the data directory of a server.
+const ViewFile = "realm.view"
+
 // ErrView means that bytes are not an encoded view, or that it is damaged.
 var ErrView = errors.New("catalog: not a view, or a damaged one; fetch it from a core server again")
 

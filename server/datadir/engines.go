@@ -89,7 +89,7 @@ func (e *Engines) engine(d realm.Durability) (*raftlog.Engine, error) {
 // moveAway is the advice for an engine with damage that no repair covers.
 func (e *Engines) moveAway(d realm.Durability) string {
 	return fmt.Sprintf("stop the server, move the directory %s away, and start it again; its services then copy their data from other servers, "+
-		"and a cluster without another copy needs a backup", filepath.Join(e.dir, d.String()))
+		"and a cluster without another copy needs a backup, or the messages that perdure state salvage finds in that directory", filepath.Join(e.dir, d.String()))
 }
 
 // Broken says why an engine can keep no new replica, and what the operator must do. It returns "" for a sound engine.

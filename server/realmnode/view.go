@@ -15,7 +15,7 @@ import (
 
 // ViewFile caches the newest view of the realm, so that a server can serve its clusters
 // while no core server answers.
-const ViewFile = "realm.view"
+const ViewFile = catalog.ViewFile
 
 // viewWait is the longest time for which a core server holds a call for a newer view.
 const viewWait = 10 * time.Second
