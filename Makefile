@@ -1,6 +1,6 @@
 # Few verbs. What each check does stands in .ci/run.
 
-.PHONY: check ci cross lint test long short race watermill chaos disasters members moves decay decay-cost fuzz sim storm soak long-soak poison fencing takeover urgent links sites ways greedy flights polls bench proto fmt demo release deploy-check deploy-all
+.PHONY: check ci cross lint test long short race watermill chaos chaos-packages disasters members moves decay decay-cost fuzz sim storm soak long-soak poison fencing takeover urgent links sites ways greedy flights polls bench proto fmt demo release deploy-check deploy-all
 
 SEED ?= 1
 SEEDS ?= 1
@@ -40,6 +40,9 @@ watermill: ## Watermill's own tests in all modes; those that restart servers run
 
 chaos: ## all workloads under all faults, on real servers; TIME= for each seed, SEED= SEEDS= MODE=memory|async|sync ARGS=
 	go test ./integration/chaos -run 'TestChaos$$' -count 1 -timeout 0 -v -time $(TIME) -seed $(SEED) -seeds $(SEEDS) -mode '$(MODE)' $(ARGS)
+
+chaos-packages: ## the same with workers in Python and TypeScript that crash, hang and block; it installs their tools
+	integration/clients/run exec $(MAKE) chaos ARGS='-packages $(ARGS)'
 
 disasters: ## a site is lost in a bad moment, twice, and the tools must tell the truth; SEED= SEEDS= ARGS=
 	go test ./integration/chaos -run TestDisasters -count 1 -timeout 0 -v -seed $(SEED) -drills $(SEEDS) $(ARGS)

@@ -230,11 +230,11 @@ func (c *cast) stopSources() error {
 	return nil
 }
 
-// anyLife returns the process of a random actor.
-func (c *cast) anyLife(rng *rand.Rand) *life {
+// anyLife returns the process of a random actor whose name has a prefix.
+func (c *cast) anyLife(rng *rand.Rand, prefix string) *life {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.lives[pick(rng, slices.Sorted(maps.Keys(c.lives)))]
+	return c.lives[pick(rng, slices.DeleteFunc(slices.Sorted(maps.Keys(c.lives)), func(name string) bool { return !strings.HasPrefix(name, prefix) }))]
 }
 
 // guarded is a value that several actors use.

@@ -26,6 +26,7 @@ var (
 	oldFlag       = flag.String("old", "", "the program of the previous release: the servers begin with it, and are upgraded during the run")
 	holdFlag      = flag.Bool("hold", false, "with -old of release 0.2.0: the new servers hold level 0 until all are upgraded")
 	backFlag      = flag.Bool("back", false, "with -old: the servers also go back to that release, which must have all that the run uses")
+	packagesFlag  = flag.Bool("packages", false, "add the workload packages, which needs Python and Node.js; see make chaos-packages")
 	faultsFlag    = flag.String("faults", "", "only these faults, with commas; -NAME leaves one out; routine stands for those of maintenance")
 	workloadsFlag = flag.String("workloads", "", "only these workloads, with commas; -NAME leaves one out")
 	offFlag       = flag.String("off", "", "invariants that are not checked, with commas")
@@ -44,6 +45,7 @@ type options struct {
 	program, command, old string
 	hold                  bool
 	back                  string // instead of old: a release that needs no excuse, and with which the servers begin and end
+	packages              string // the folder of installPackages
 	faults                []fault
 	workloads             []workload
 	off                   []invariant
@@ -56,7 +58,9 @@ func TestChaos(t *testing.T) {
 		//lint:ignore house the run is too long for go test ./...
 		t.Skip("needs -time; see make chaos")
 	}
-	o.command = commandProgram(t)
+	if o.command = commandProgram(t); *packagesFlag {
+		o.packages = installPackages(t)
+	}
 	for o.seed = *seedFlag; o.seed < *seedFlag+*seedsFlag; o.seed++ {
 		if o.mode = *modeFlag; o.mode == "" {
 			o.mode = []string{"memory", "sync", "async"}[o.seed%3]
@@ -123,7 +127,13 @@ func fromFlags(t *testing.T) options {
 		return o.back != "" && (f.inside || slices.Contains([]string{raiseLevel.name, decay.name, olderDisk.name}, f.name))
 	})
 	o.workloads = choose(t, workloads, func(w workload) string { return w.name }, *workloadsFlag)
-	o.workloads = slices.DeleteFunc(o.workloads, func(w workload) bool { return w.notOld && o.old != "" })
+	o.workloads = slices.DeleteFunc(o.workloads, func(w workload) bool { return w.notOld && o.old != "" || w.name == packages.name && !*packagesFlag })
+	if !slices.ContainsFunc(o.workloads, func(w workload) bool { return w.name == packages.name }) {
+		o.faults = slices.DeleteFunc(o.faults, func(f fault) bool { return f.name == killWorker.name })
+	}
+	if *packagesFlag && *oldFlag != "" || len(o.workloads) == 0 {
+		t.Fatal("the workload packages needs -packages, without -old")
+	}
 	if *offFlag != "" {
 		o.off = choose(t, invariants, func(i invariant) string { return string(i) }, *offFlag)
 	}
@@ -174,6 +184,9 @@ func commandProgram(t *testing.T) string {
 
 func replayCommand(seed uint64) string {
 	command := fmt.Sprintf("go test ./integration/chaos -run 'TestChaos$' -count 1 -timeout 0 -v -seed %d", seed)
+	if *packagesFlag {
+		command = "integration/clients/run exec " + command
+	}
 	flag.Visit(func(f *flag.Flag) {
 		if !strings.HasPrefix(f.Name, "test.") && f.Name != "seed" && f.Name != "seeds" {
 			command += fmt.Sprintf(" -%s=%s", f.Name, f.Value)

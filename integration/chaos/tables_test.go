@@ -2,7 +2,7 @@ package chaos
 
 var workloads = []workload{
 	plain, pipeline, bank, registers, keyed, jobs, fenced, timed, history, values, requests, rows, steps, steady, sparse, purged,
-	leased, once, overHTTP, subjects, priorities, mesh, hub,
+	leased, once, overHTTP, subjects, priorities, mesh, hub, packages,
 }
 
 var faults = []fault{
@@ -10,7 +10,7 @@ var faults = []fault{
 	kill, killMany, restart, rollingRestart, restartAll, freeze, partition, brokenLink, unreachable, wipe, powerLoss, powerLossOfAll,
 	decay, fullDisk, clockStep,
 	// Clients.
-	killClient, closeClient, freezeClient,
+	killClient, closeClient, freezeClient, killWorker,
 	// The operator.
 	resize, readReplica, replace, changeCore, changeDurability, changeClass, suspend, lead, backUp, fullStores, raiseLevel, removeServer,
 	moveStores, pauseLink, weightZero, memoryReplica,
@@ -61,6 +61,8 @@ var (
 	receiptWorks     = promise("receipt-works")
 	keyIsKept        = promise("key-is-kept")
 	doneOrDead       = promise("done-or-dead")
+	workEnds         = promise("work-ends")
+	letterSaysWhy    = promise("letter-says-why")
 	tokensRise       = promise("tokens-rise")
 	noFork           = promise("no-fork")
 	notEarly         = promise("not-early")

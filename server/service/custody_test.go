@@ -172,3 +172,51 @@ func TestCrashAfterAChangeOfLeader(t *testing.T) {
 	r.taker(delays).takeAs(8, 9, 1)
 	r.wantFailures(delays, 2, 0)
 }
+
+// A worker settles one message of an inherited lease, and crashes at the next. The age of the server must not hide its silence.
+func TestCrashAfterASettlementAtANewLeader(t *testing.T) {
+	r := newRig(t)
+	r.limit(2, &statepb.Rules{MaxDeliveries: 1, DeadLetter: letters})
+	r.pass(3600e9)
+	r.publish(3)
+	lease := r.taker(delays).takeAs(7, 3, 1, 2, 3)
+	r.changeLeader()
+	x := r.taker(delays)
+	x.settle(receipts(verbAck, lease, 1, 1))
+	r.passBy(6 * time.Second)
+	x.takeAs(8, 9, 2)
+	r.wantFailures(delays, 3, 0)
+}
+
+// The leader notices the end of one stream of a crashed process before that of the other. A message that it sends meanwhile is not the cause.
+func TestDeliveryToALostClient(t *testing.T) {
+	for name, lives := range map[string]bool{"it has crashed": false, "it has lost only one stream": true} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t)
+			r.run(store.AppendRaise(nil, store.LevelHolders))
+			r.publish(2)
+			first, second := r.make(audit, 1), r.make(delays, 1)
+			for credit, s := range []*subscriber{second, first} {
+				s.Holder = s.ID
+				if err := r.s.Attach(s.Subscription, dispatch.Credit{Messages: uint64(credit), Bytes: 1 << 20}); err != nil {
+					t.Fatal(err)
+				}
+				r.settle()
+			}
+			r.s.Detach(first.ID)
+			r.s.Grant(second.ID, dispatch.Credit{Messages: 1})
+			r.settle()
+			last, want := message.ID(1), uint32(0)
+			if lives {
+				r.s.Settle(second.ID, acks(1, 1), r.now())
+				r.s.Grant(second.ID, dispatch.Credit{Messages: 1})
+				r.settle()
+				last, want = 2, 1
+			}
+			r.s.Detach(second.ID)
+			r.settle()
+			r.wantFailures(audit, 1, 1)
+			r.wantFailures(delays, last, want)
+		})
+	}
+}
