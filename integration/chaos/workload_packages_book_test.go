@@ -265,7 +265,7 @@ func TestChecksOfPackages(t *testing.T) {
 				s.does("begins crashes", 0, failed)
 			}
 			if excused {
-				s.docket.excuse(cutOff, sharedRole+"node-1.1", time.Now())
+				s.docket.excuse(cutOff, sharedRole+"node.1", time.Now())
 			}
 			s.dies(0, "the lease ended")
 			s.dies(1, "the lease ended")

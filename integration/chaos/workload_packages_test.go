@@ -48,7 +48,7 @@ var packages = workload{
 		for _, door := range doors {
 			shared := settings{Door: door, Endpoint: "packages", Durable: "work", Workers: 4, Prefetch: 2, LeaseMS: 2000}
 			own := settings{Door: door, Endpoint: "chores", Durable: door, Workers: 1, Prefetch: 2, LeaseMS: 1000}
-			r.sinks(sharedRole+door, 1, func(l *life) error { return b.work(l, shared, events, errs) })
+			r.actor(sharedRole+door, sharedRole, false, func(l *life) error { return b.work(l, shared, events, errs) }) // they are rivals
 			r.sinks(packageRole+"own-"+door, 1, func(l *life) error { return b.work(l, own, events, errs) })
 		}
 		r.sources("packages-publisher", 2, b.orderUsual(b.shared, 700*time.Millisecond, func(l *life) string {
@@ -256,7 +256,7 @@ func (b *book) orderTrouble(g *ledger, jobs ...string) func(*life) error {
 		var batch []*message.Message
 		for began := time.Now(); err == nil && l.every(200*time.Millisecond); l.step() {
 			// One of the quick jobs may have become a dead letter.
-			if since := time.Since(began); batch == nil || since > 15*time.Second && b.quickAreDone(g, batch) || since > time.Minute {
+			if since := time.Since(began); batch == nil || since > 20*time.Second && b.quickAreDone(g, batch) || since > time.Minute {
 				batch, err = b.order(l, g, jobs...)
 				began = time.Now()
 			}
