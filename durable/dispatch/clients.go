@@ -24,7 +24,7 @@ type client struct {
 	takes int    // that wait, and streams for takes
 	held  uint64 // messages
 	heard int64  // when it last took or settled something, in the clock of Next
-	lost  bool   // it was lost with several messages, and still holds some
+	lost  bool   // it was lost with messages, and has not taken or settled anything since
 	vague bool   // an earlier leader gave it its lease, and knew which other ones it has
 
 	// Until a time, only this Dispatcher gives the client a message, for a strict trial.
@@ -67,7 +67,7 @@ func (all *Clients) join(id uint64, own *client) *client {
 // Hear notes that the client of a take or lease has called, so it is alive. now is as in Next.
 func (d *Dispatcher) Hear(sub uint64, now int64) {
 	if slot, ok := d.slots[sub]; ok {
-		d.subs[slot].client.heard = now
+		d.subs[slot].client.heard, d.subs[slot].client.lost = now, false
 	}
 }
 
@@ -84,7 +84,7 @@ func (d *Dispatcher) Close() {
 // leave takes a subscriber from its client.
 func (s *subscriber) leave() {
 	c := s.client
-	if c.give(s.held); s.take && !s.lease {
+	if c.held -= s.held; s.take && !s.lease {
 		c.takes--
 	}
 	if c.slots--; c.slots > 0 {
@@ -95,12 +95,6 @@ func (s *subscriber) leave() {
 		delete(c.of.byID, c.id)
 	}
 	*c = client{} // for the next subscriber in this slot
-}
-
-// give notes that the client holds fewer messages.
-func (c *client) give(n uint64) {
-	c.held -= n
-	c.lost = c.lost && c.held > 0
 }
 
 // gone reports whether the client of a lease has probably ended: it has no stream or waiting take, and was silent for half the time of the lease.

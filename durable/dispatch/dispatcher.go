@@ -325,7 +325,7 @@ func (d *Dispatcher) takeClaim(first, last message.ID) (span, bool) {
 	switch c.state {
 	case held:
 		d.subs[c.slot].held -= c.size()
-		d.subs[c.slot].client.give(c.size())
+		d.subs[c.slot].client.held -= c.size()
 	case reserved:
 		d.groups[c.slot].reserved -= c.size()
 	}

@@ -67,11 +67,11 @@ func (d *Dispatcher) RestoreParked(r Range) {
 	}
 }
 
-// Start sets the end of a lease for those of its messages that have none yet, in the clock of Next.
-func (d *Dispatcher) Start(lease uint64, r Range, until int64) {
+// Start lets a lease run for a time, for those of its messages that have no end yet. now is as in Next.
+func (d *Dispatcher) Start(lease uint64, r Range, now, term int64) {
 	d.each(lease, r.First, r.Last, func(c span) {
 		if s := &d.subs[c.slot]; c.due == 0 {
-			c.due, s.term = timeoutAt(max(1, until)), until-s.client.heard
+			c.due, s.term = timeoutAt(max(1, now+term)), term
 		}
 		d.addClaim(c)
 	})

@@ -29,6 +29,7 @@ func (d *Dispatcher) Ack(sub uint64, first, last message.ID, dst []Range) ([]Ran
 	if !ok {
 		return dst, NotOwner
 	}
+	d.subs[slot].client.lost = false
 	dst, verdict := d.ack(slot, first, last, dst)
 	d.rank(slot)
 	return dst, verdict

@@ -38,21 +38,21 @@ func (d *Dispatcher) Guilty(sub uint64, crashed bool) bool {
 	return id != 0 && (crashed || d.trials.suspects.has(id))
 }
 
-// several reports whether a client that is lost had several messages. Its subscribers and leases end one by one, so it remembers that.
+// several reports whether a client that is lost has had several messages. Its subscribers and leases end one by one, and the
+// others may get further messages meanwhile. So it remembers the loss.
 func (c *client) several() bool {
-	c.lost = c.lost || c.held > 1
-	return c.lost
+	earlier := c.lost
+	c.lost = true
+	return earlier || c.held > 1
 }
 
 // Sole returns the message of a subscriber that holds exactly one, and otherwise 0.
 func (d *Dispatcher) Sole(sub uint64) (id message.ID) {
 	if slot, ok := d.slots[sub]; ok && d.subs[slot].held == 1 {
-		lost := d.subs[slot].client.lost
 		d.eachHeld(slot, func(c span) {
 			id = c.first
 			d.addClaim(c)
 		})
-		d.subs[slot].client.lost = lost
 	}
 	return id
 }

@@ -121,7 +121,7 @@ func (s *Service) startLeases(t *durableDispatch) {
 		for _, r := range runs {
 			s.Machine.Leases(d, r.First, r.Last, func(x store.Lease) {
 				if x.ID != store.Rejected {
-					t.d.Start(x.ID, x.Range, s.now+max(x.For, least))
+					t.d.Start(x.ID, x.Range, s.now, max(x.For, least))
 				}
 			})
 		}
