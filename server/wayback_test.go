@@ -737,6 +737,28 @@ func importOrders() subtests {
 	return cases
 }
 
+// The session file names the store in the cluster to which it had moved. The promoted site has never heard of that one.
+func TestImportContinuesAfterAMoveThatIsUndone(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		const work = "{name: work, endpoint: true, durables: [{name: d, type: standard}]}, "
+		w := importing{openWayBack(t, work+"{name: p}", localStart+"{name: r}]}\n", ""), filepath.Join(t.TempDir(), "session")}
+		w.part()
+		w.move("main local", work, "", "{name: r}", work+"{name: r}")
+		w.resume("local")
+		w.breaks(4)
+		w.lose("west")
+		w.cut(nil)
+		time.Sleep(30 * time.Second)
+		if _, err := w.run(10, false); err == nil || !strings.Contains(err.Error(), "lost lines 1 to 4") {
+			t.Fatalf("the import ends with %v", err)
+		}
+		must(w.run(10, true))
+		w.recoversAll()
+		w.has("work", "0 1 2 3 4 5 6 7 8 9")
+	})
+}
+
 // An import and the log of a table have got further than the promoted site.
 func TestProgressIsCheckedAfterAPromotion(t *testing.T) {
 	t.Parallel()
