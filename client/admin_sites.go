@@ -190,8 +190,8 @@ type PromotedCluster struct {
 	Server    string    `json:"server,omitempty"`
 	LastIndex uint64    `json:"last_index,omitempty"`
 	LastEntry time.Time `json:"last_entry,omitzero"`
-	// Lossless says that it has all that was confirmed. If UnlessReleasedAfter is set, that holds only if nobody has
-	// released the site after that time: the site has not heard the other one since.
+	// Lossless is true if the promoted cluster has every confirmed message. UnlessReleasedAfter, if set, is when this site
+	// last heard the other one. Lossless then holds only if no operator has run site release since.
 	Lossless            bool      `json:"lossless"`
 	UnlessReleasedAfter time.Time `json:"unless_released_after,omitzero"`
 	Sync                bool      `json:"sync"`

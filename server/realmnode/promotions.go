@@ -138,7 +138,8 @@ func (n *Node) halted() bool {
 	return promotionsOf(n.mu.view) != n.mu.promised.Heard
 }
 
-// AwaitsPromotion returns the site whose promotion has halted this server. It returns "" if there is none, or if both sites were promoted.
+// AwaitsPromotion returns a site if this server has heard of its promotion, and waits for the view that has it.
+// It returns "" if the server waits for no promotion, or if both sites were promoted.
 func (n *Node) AwaitsPromotion() string {
 	if p := n.promised(); n.halted() && !p.Conflict {
 		return promotedSite(n.View(), p.Heard)

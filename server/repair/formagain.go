@@ -102,7 +102,7 @@ func (rp *Repairer) formAgain(ctx context.Context, v *catalog.View, c *catalog.C
 	return "waits for the other services, which form the cluster again"
 }
 
-// brokenOf names a server that could keep no replica of the next epoch, and what the operator must do there. It returns "" if there is none.
+// brokenOf looks for a server whose disk is too damaged for a new replica. It returns advice for the operator, or "".
 func brokenOf(c *catalog.ClusterView, members map[uint64]recovery.Member) string {
 	for _, svc := range c.Present() {
 		if why := members[svc.ReplicaID].Broken; why != "" && members[svc.ReplicaID].Lost {

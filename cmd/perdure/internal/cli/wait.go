@@ -17,7 +17,7 @@ const LastLook = 2 * time.Second
 // Wait describes work that the servers continue without the command.
 type Wait struct {
 	For   string        // such as "the services to move"
-	Usual time.Duration // the limit without --timeout; 0 if there is none
+	Usual time.Duration // how long the command waits without --timeout; 0 means for ever
 	// Unfinished begins the error of a command that stops waiting while Lacks returns something. Lacks says what the
 	// work still needs, and returns nothing if it is not known to be under way. It may be nil.
 	Unfinished string
