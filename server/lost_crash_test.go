@@ -91,6 +91,31 @@ func TestForceQuorumKeepsAllBeforeALostEntry(t *testing.T) {
 	}
 }
 
+// One bit in Pebble's log takes the record of the only copy. The journal still has its messages.
+func TestForceQuorumSetsAsideWhatPebbleHasLost(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		r := newLostRig(t, 1, "durability: async")
+		r.publish("mover", "a", "b")
+		time.Sleep(time.Second)
+		r.nodes[0].stop()
+		logs := must(filepath.Glob(filepath.Join(r.nodes[0].config.Data, "async", "data", "*.log")))
+		content := must(os.ReadFile(logs[len(logs)-1]))
+		content[10] ^= 1
+		r.check(os.WriteFile(logs[len(logs)-1], content, 0o600))
+		for range 2 {
+			r.reopen(0)
+			time.Sleep(time.Minute)
+			r.nodes[0].stop()
+		}
+		r.reopen(0)
+		time.Sleep(10 * time.Second)
+		must(r.c.Admin().ForceQuorum(r.ctx, "main", nil, true))
+		r.publish("mover", "new")
+		r.want("without a state", takeBehind(t, r.nodes[0]), "a", "b")
+	})
+}
+
 // takeBehind deletes the only file that a server has for the entries behind a damaged one, and returns its messages.
 func takeBehind(t *testing.T, n *node) (bodies []string) {
 	t.Helper()

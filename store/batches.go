@@ -3,20 +3,24 @@ package store
 import (
 	"encoding/binary"
 
+	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/store/statefile"
 )
 
-// Sent is a batch that a command wants to store.
-type Sent struct {
-	Store uint64
-	// Session and Sequence are the same in a command that a publisher has repeated. Session is 0 without a session.
+// These functions read commands without a state. So they cannot know whether a machine would accept them.
+
+// Carried is a batch in a command.
+type Carried struct {
+	Store uint64 // in a load, the position of the store in its file
+	// Session and Sequence are the same in a command that its sender has repeated. Session is 0 if nobody repeats it.
 	Session, Sequence uint64
+	Load              uint64 // that brings the batch, or 0
+	Was               uint64 // the entry that had the batch before a compaction, or 0
 	Batch             []byte // part of the command
 }
 
-// BatchesOf returns the batches of a command that publishes, forwards or transacts. It needs no state, so it cannot
-// know whether a machine would accept them.
-func BatchesOf(command []byte) (sent []Sent) {
+// CarriedBy returns the batches of a command that publishes, forwards, transacts, compacts or loads.
+func CarriedBy(command []byte) (all []Carried) {
 	_, c := splitDelays(command)
 	if len(c) == 0 {
 		return nil
@@ -24,49 +28,71 @@ func BatchesOf(command []byte) (sent []Sent) {
 	switch c[0] {
 	case kindPublish, kindPublishControl:
 		if p, ok := decodePublish(c); ok {
-			return []Sent{{p.store, p.session, p.sequence, p.batch}}
+			return []Carried{{Store: p.store, Session: p.session, Sequence: p.sequence, Batch: p.batch}}
 		}
 	case kindForward:
 		if f, ok := DecodeForward(c); ok && len(f.Batch) > 0 {
-			return []Sent{{Store: f.Store, Batch: f.Batch}}
+			return []Carried{{Store: f.Store, Batch: f.Batch}}
 		}
 	case kindTransact:
 		p, _ := decodePublish(c)
 		if t, ok := decodeTransact(c); ok {
 			for i, post := range t.Posts {
-				sent = append(sent, Sent{post.GetStore(), p.session, p.sequence, t.batches[i]})
+				all = append(all, Carried{Store: post.GetStore(), Session: p.session, Sequence: p.sequence, Batch: t.batches[i]})
 			}
 		}
+	case kindCompact:
+		list, _ := decodeCompact(c)
+		for _, r := range list {
+			all = append(all, Carried{Store: r.store, Was: r.entry, Batch: c[r.at : r.at+r.bytes]})
+		}
+	case kindLoadPart:
+		return loadedBy(c)
 	}
-	return sent
+	return all
 }
 
-// Rewritten is a batch that a compaction has written again. Messages that no durable wanted are empty in it.
-type Rewritten struct {
-	Store uint64
-	Entry uint64 // that had the batch before
-	Batch []byte // part of the command
-}
-
-// RewrittenIn returns the batches of a command that compacts.
-func RewrittenIn(c []byte) (batches []Rewritten) {
-	if len(c) == 0 || c[0] != kindCompact {
+func loadedBy(c []byte) (all []Carried) {
+	if len(c) < partHeader {
 		return nil
 	}
-	list, _ := decodeCompact(c)
-	for _, r := range list {
-		batches = append(batches, Rewritten{r.store, r.entry, c[r.at : r.at+r.bytes]})
+	le := binary.LittleEndian
+	load := le.Uint64(c[1:])
+	var records statefile.Records
+	records.Start(statefile.Section(c[17]), le.Uint32(c[18:]), c[partHeader:])
+	for r, err := records.Next(); err == nil; r, err = records.Next() {
+		if b, ok := r.(*statefile.Batch); ok {
+			all = append(all, Carried{Store: uint64(b.Store), Session: load, Sequence: uint64(b.First), Load: load, Batch: b.Bytes})
+		}
 	}
-	return batches
+	return all
 }
 
-// LoadedIn returns the load and the records of a command that loads a part of a state. records is nil for other commands.
-func LoadedIn(c []byte) (load, number uint64, records *statefile.Records) {
-	if len(c) < partHeader || c[0] != kindLoadPart {
-		return 0, 0, nil
+// StoresIn returns the stores that a command defines.
+func StoresIn(c []byte) []*statepb.Store {
+	if len(c) == 0 {
+		return nil
 	}
-	le := binary.LittleEndian
-	records = new(statefile.Records)
-	records.Start(statefile.Section(c[17]), le.Uint32(c[18:]), c[partHeader:])
-	return le.Uint64(c[1:]), le.Uint64(c[9:]), records
+	switch m, _ := decodeProto(c); m := m.(type) {
+	case *statepb.Deploy:
+		return m.GetStores()
+	case *statepb.Define:
+		return m.GetDeploy().GetStores()
+	case *statepb.Fork:
+		return StoresIn(m.GetDefinition())
+	}
+	return nil
+}
+
+// TargetsIn returns the load that a command begins, and the stores that take the places of those in its file.
+func TargetsIn(c []byte) (load uint64, stores []uint64) {
+	if len(c) == 0 || c[0] != kindLoadBegin {
+		return 0, nil
+	}
+	m, _ := decodeProto(c)
+	begin := m.(*statepb.LoadBegin)
+	for _, t := range begin.GetStores() {
+		stores = append(stores, t.GetStore())
+	}
+	return begin.GetLoad(), stores
 }

@@ -11,53 +11,16 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Salvage yields the whole records of some kinds that the segments in a directory have, by generation and index.
-// It changes nothing, and needs no whole journal: it looks for the next record behind any damage.
-// So it also yields records that Open would cut off. Yield must not keep the data.
-//
-// It returns the number of records that it knows to be damaged. A segment without a readable record counts as one.
-func Salvage(fs vfs.FS, dir string, kinds []Kind, yield func(Record) error) (damaged int, err error) {
-	s := salvager{Journal: &Journal{opts: Options{FS: fs, Dir: dir, SegmentBytes: windowBytes}}}
-	defer func() { err = errors.Join(err, s.use(0)) }()
-	names, err := fs.List(dir)
-	if err != nil {
-		return 0, fmt.Errorf("journal: list %s: %w", dir, err)
-	}
-	slices.Sort(names)
-	for _, name := range names {
-		if number, ok := numberOf(name, segmentSuffix); ok {
-			if err := s.search(number, kinds); err != nil {
-				return 0, err
-			}
-		}
-	}
-	slices.SortStableFunc(s.found, func(a, b salvaged) int {
-		return cmp.Or(cmp.Compare(a.Generation, b.Generation), cmp.Compare(a.Index, b.Index))
-	})
-	var data []byte
-	for _, r := range s.found {
-		if err := s.use(r.at.Segment); err != nil {
-			return 0, err
-		}
-		data = slices.Grow(data[:0], int(r.at.Length))[:r.at.Length]
-		if readUpTo(s.open.name, s.open.file, data, int64(r.at.Offset)+recordHeader) != nil || !r.frame.holds(data) {
-			s.damaged++
-			continue
-		}
-		r.Data = data
-		if err := yield(r.Record); err != nil {
-			return 0, err
-		}
-	}
-	return s.damaged, nil
-}
+// Salvaged has the records that Salvage has found. It has one segment open at a time.
+type Salvaged struct {
+	// Records are in the order of generations and indexes. They have no data.
+	Records []Record
+	// Lost counts the records with damaged headers. A segment that is missing, or has no readable record, counts as one.
+	Lost int
 
-// salvager has one segment open at a time.
-type salvager struct {
-	*Journal // only for its files
-	open     segment
-	found    []salvaged
-	damaged  int
+	files *Journal // it is not open
+	open  segment
+	found []salvaged
 }
 
 type salvaged struct {
@@ -66,8 +29,56 @@ type salvaged struct {
 	at    Position
 }
 
+// Salvage finds the records of some kinds in the segments of a directory. It changes nothing, and needs no whole journal:
+// it looks for the next record behind any damage. So it also finds records that Open would cut off.
+func Salvage(fs vfs.FS, dir string, kinds ...Kind) (*Salvaged, error) {
+	s := &Salvaged{files: &Journal{opts: Options{FS: fs, Dir: dir, SegmentBytes: windowBytes}}}
+	names, err := fs.List(dir)
+	if err != nil {
+		return nil, fmt.Errorf("journal: list %s: %w", dir, err)
+	}
+	slices.Sort(names)
+	for _, name := range names {
+		if number, ok := numberOf(name, segmentSuffix); ok {
+			if err := s.search(number, kinds); err != nil {
+				return nil, errors.Join(err, s.Close())
+			}
+		} else if number, ok := numberOf(name, headSuffix); ok {
+			if _, there := slices.BinarySearch(names, segmentName(number)); !there {
+				s.Lost++
+			}
+		}
+	}
+	slices.SortStableFunc(s.found, func(a, b salvaged) int {
+		return cmp.Or(cmp.Compare(a.Generation, b.Generation), cmp.Compare(a.Index, b.Index))
+	})
+	for _, r := range s.found {
+		s.Records = append(s.Records, r.Record)
+	}
+	return s, nil
+}
+
+// At returns the position of one of the Records.
+func (s *Salvaged) At(i int) Position { return s.found[i].at }
+
+// Data returns the data of one of the Records, or nil if it is damaged.
+func (s *Salvaged) Data(i int) ([]byte, error) {
+	r := &s.found[i]
+	if err := s.use(r.at.Segment); err != nil {
+		return nil, err
+	}
+	data := make([]byte, r.at.Length)
+	if readUpTo(s.open.name, s.open.file, data, int64(r.at.Offset)+recordHeader) != nil || !r.frame.holds(data) {
+		return nil, nil
+	}
+	return data, nil
+}
+
+// Close closes the open segment.
+func (s *Salvaged) Close() error { return s.use(0) }
+
 // use opens a segment for reading, and closes the one before. No segment has the number 0.
-func (s *salvager) use(number uint64) (err error) {
+func (s *Salvaged) use(number uint64) (err error) {
 	if s.open.number == number {
 		return nil
 	}
@@ -78,7 +89,7 @@ func (s *salvager) use(number uint64) (err error) {
 	if err != nil || number == 0 {
 		return err
 	}
-	file, err := s.opts.FS.Open(s.path(s.open.name))
+	file, err := s.files.opts.FS.Open(s.files.path(s.open.name))
 	if err != nil {
 		return fmt.Errorf("journal: open %s: %w", s.open.name, err)
 	}
@@ -87,18 +98,18 @@ func (s *salvager) use(number uint64) (err error) {
 }
 
 // search reads the headers of the records in a segment.
-func (s *salvager) search(number uint64, kinds []Kind) error {
+func (s *Salvaged) search(number uint64, kinds []Kind) error {
 	if err := s.use(number); err != nil {
 		return err
 	}
-	w := s.window(s.open.name, s.open.file)
+	w := s.files.window(s.open.name, s.open.file)
 	b, err := w.bytes(0, segmentHeader+recordHeader)
 	if err != nil {
 		return err
 	}
 	h, ok := s.headIn(number, b)
 	if !ok {
-		s.damaged++
+		s.Lost++
 		return nil
 	}
 	s.open.nonce = h.nonce
@@ -115,7 +126,7 @@ func (s *salvager) search(number uint64, kinds []Kind) error {
 			at = to.at
 			continue
 		}
-		s.damaged += int(f.sequence - next)
+		s.Lost += int(f.sequence - next)
 		if r.Kind == kindEnd {
 			return nil
 		}
@@ -128,11 +139,11 @@ func (s *salvager) search(number uint64, kinds []Kind) error {
 
 // headIn returns the nonce and the first sequence of a segment that begins with b. It takes them from
 // the header, from its copy, or from the first record.
-func (s *salvager) headIn(number uint64, b []byte) (head, bool) {
+func (s *Salvaged) headIn(number uint64, b []byte) (head, bool) {
 	if h, wrong := parseHead(b); wrong == "" && h.number == number {
 		return h, true
 	}
-	if h, ok := s.copyOf(number); ok {
+	if h, ok := s.files.copyOf(number); ok {
 		return h, true
 	}
 	first := b[segmentHeader:]

@@ -1,7 +1,6 @@
 package journal
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"math/rand/v2"
@@ -41,13 +40,22 @@ func TestSalvageFindsEveryWholeRecord(t *testing.T) {
 	spoil(headName(r.at[150].Segment), 0)
 	want := slices.Concat(r.all[1:50], r.all[51:])
 	slices.SortFunc(want, func(a, b Record) int { return cmp.Compare(a.Generation, b.Generation) })
+	if head, err := r.fs.Create("j/"+headName(999), vfs.WriteCategoryUnspecified); err != nil || head.Close() != nil { // its segment is missing
+		t.Fatal(err)
+	}
+	s, err := Salvage(r.fs, "j", 1, 2, 3)
+	if err != nil {
+		t.Fatal(err)
+	}
 	var got []Record
-	damaged, err := Salvage(r.fs, "j", []Kind{1, 2, 3}, func(x Record) error {
-		x.Data = bytes.Clone(x.Data)
-		got = append(got, x)
-		return nil
-	})
-	if err != nil || damaged != 2 || !slices.EqualFunc(got, want, same) {
-		t.Errorf("%d of %d records, %d damaged: %v", len(got), len(want), damaged, err)
+	for i, x := range s.Records {
+		if x.Data, err = s.Data(i); err != nil {
+			t.Fatal(err)
+		} else if x.Data != nil {
+			got = append(got, x)
+		}
+	}
+	if err := s.Close(); err != nil || s.Lost != 2 || len(s.Records) != len(got)+1 || !slices.EqualFunc(got, want, same) {
+		t.Errorf("%d of %d records, %d lost: %v", len(got), len(want), s.Lost, err)
 	}
 }

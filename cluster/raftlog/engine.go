@@ -14,7 +14,6 @@ import (
 
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/cluster/journal"
-	"github.com/perdure/perdure/internal/usertext"
 )
 
 // Copy says which group and replica a log belongs to.
@@ -181,8 +180,7 @@ func (e *Engine) Open(group uint64) (*Log, error) {
 // nothing left on disk.
 func (e *Engine) openGone(known *registryCopy) (*Log, error) {
 	if known.Forgot == "" {
-		known.Forgot = "the engine has no record of it any more, so its files are damaged or were removed; " +
-			"perdure state salvage " + usertext.ShellQuote(e.opts.Dir) + " prints the messages that are left"
+		known.Forgot = "the engine has no record of it any more, so its files are damaged or were removed"
 		if err := e.mu.registry.save(e.disk, e.opts.Dir); err != nil {
 			return nil, err
 		}

@@ -302,16 +302,12 @@ func TestEntriesOfALostCopyStay(t *testing.T) {
 	if err := errors.Join(db.Delete(copyKey(8), nil), db.Set(counter, sealed(counter, binary.BigEndian.AppendUint32(nil, generation)), nil)); err != nil {
 		t.Fatal(err)
 	}
-	left := func() (n int) {
-		if _, err := journal.Salvage(r.opts.FS, "log/data/journal", []journal.Kind{journalEntry}, func(found journal.Record) error {
-			if found.Generation == generation {
-				n++
-			}
-			return nil
-		}); err != nil {
+	left := func() int {
+		s, err := journal.Salvage(r.opts.FS, "log/data/journal", journalEntry)
+		if err != nil || s.Close() != nil {
 			t.Fatal(err)
 		}
-		return n
+		return len(slices.DeleteFunc(s.Records, func(found journal.Record) bool { return found.Generation != generation }))
 	}
 	for range 3 {
 		if err := r.engine.Close(); err != nil {
@@ -320,12 +316,19 @@ func TestEntriesOfALostCopyStay(t *testing.T) {
 		r.open()
 		gone, errGone := r.engine.Open(8)
 		other, err := r.engine.Open(7)
-		if err := errors.Join(errGone, err); err != nil || !strings.Contains(fmt.Sprint(gone.MayHaveForgotten()), "perdure state salvage log") {
-			t.Fatal(err, gone.MayHaveForgotten())
+		if err := errors.Join(errGone, err); err != nil || gone.MayHaveForgotten() == nil {
+			t.Fatal(err)
 		}
 		r.stream = other
 		if r.flow(200); left() != 40 {
 			t.Fatalf("the journal has %d entries of the lost copy", left())
+		}
+		orphans, err := gone.Orphans()
+		if err != nil || len(orphans) != 40 {
+			t.Fatalf("%d orphans: %v", len(orphans), err)
+		}
+		if got, err := orphans[39].Read(); err != nil || orphans[39].Index != 40 || len(got) != 1200 {
+			t.Fatalf("the last orphan has %d bytes: %v", len(got), err)
 		}
 	}
 	fresh, err := r.engine.Create(8, Copy{ReplicaID: 2, Voters: clustertest.Voters})

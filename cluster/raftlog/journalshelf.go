@@ -47,6 +47,8 @@ type journalShelf struct {
 	thrift  thrift
 	writes  sync.Pool // of *journalWrite
 
+	orphaned map[uint32]bool // generations that the opening has found in the journal, and not in Pebble
+
 	// Used by the opening only.
 	gaps     gaps
 	remarked map[uint32]uint64   // generation -> commit index

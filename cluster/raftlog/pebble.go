@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cockroachdb/errors/oserror"
 	"github.com/cockroachdb/pebble/v2"
 	pb "go.etcd.io/raft/v3/raftpb"
 
@@ -49,7 +50,7 @@ func openPebble(d *disk, dir string, created bool) (*pebbleShelf, error) {
 	}
 	db, err := pebble.Open(dir, s.options())
 	if err != nil {
-		if pebble.IsCorruptionError(err) {
+		if pebble.IsCorruptionError(err) || !created && (oserror.IsNotExist(err) || errors.Is(err, pebble.ErrDBDoesNotExist)) {
 			return nil, &CorruptError{What: "directory " + dir, Err: err}
 		}
 		return nil, fmt.Errorf("raftlog: open %s: %w", dir, err)

@@ -57,7 +57,7 @@ var layers = []layer{
 	{"cluster", of("internal/fifo", "internal/histogram", "internal/usertext")},
 	{"cluster/journal", nil},
 	{"cluster/raftlog", of("cluster", "cluster/journal", "internal/heap", "internal/histogram", "internal/usertext")},
-	{"internal/salvage", of("cluster", "cluster/raftlog", "message", "realm/catalog", "store", "store/statefile")},
+	{"internal/salvage", of("cluster", "cluster/raftlog", "message", "realm/catalog", "store")},
 	{"cluster/peer", of("cluster", "api/peer/v1", "internal/longlock", "internal/recycle", "internal/socket")},
 	{"cluster/promotion", of("cluster")},
 	{"internal/recovery", nil},
@@ -76,7 +76,7 @@ var layers = []layer{
 	{"server/metrics", of("internal/histogram")},
 	{"server/spans", of("message", "internal/spannames")},
 	{"server/console", nil},
-	{"server/states", of("server/fault", "server/service", "cluster", "store", "store/statefile", "durable", "message", "realm", "realm/catalog",
+	{"server/states", of("internal/salvage", "server/fault", "server/service", "cluster", "store", "store/statefile", "durable", "message", "realm", "realm/catalog",
 		"api/perdure/v1", "api/state/v1", "internal/wholefile", "internal/eventlog", "internal/usertext")},
 
 	// The parts of a server. None imports package server.
@@ -97,7 +97,7 @@ var layers = []layer{
 	{"server/leaders", part("server/datadir", "server/hosted", "server/peers", "server/placement", "server/process", "server/realmnode", "server/route", "server/states")},
 	{"server/transfer", part("server/hosted", "server/peers", "server/process", "server/realmnode", "server/route", "server/states", "server/streaming", "server/submit", "store/statefile")},
 	{"server/repair", part("cluster/promotion", "cluster/raftlog", "internal/recovery", "server/datadir", "server/guard", "server/hosted", "server/peers", "server/process",
-		"server/realmnode", "server/route", "server/states", "server/streaming", "server/submit", "server/transfer", "server/translate")},
+		"internal/salvage", "server/realmnode", "server/route", "server/states", "server/streaming", "server/submit", "server/transfer", "server/translate")},
 	{"server/internal/decay", part("cluster/peer", "cluster/raftlog", "server/datadir", "server/hosted", "server/peers", "server/process",
 		"server/realmnode", "server/streaming")},
 	{"server/upkeep", part("server/hosted", "server/process", "server/realmnode", "server/route", "server/stored", "server/submit", "server/translate")},

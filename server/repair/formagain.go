@@ -144,6 +144,9 @@ func (rp *Repairer) beginEpoch(ctx context.Context, v *catalog.View, c *catalog.
 	saves := len(o.Sources) == 0
 	if saves { // the epoch begins without messages, or with the state that the present one has not loaded
 		next.StateHash, next.Suspended = c.StateHash, c.Suspended
+		if err := rp.askForBehind(ctx, c, members, 0); err != nil {
+			return "the messages of a damaged log are not set aside yet: " + err.Error()
+		}
 	}
 	for _, m := range o.Sources {
 		from := c.Service(m.Seat)

@@ -10,6 +10,7 @@ import (
 	"github.com/perdure/perdure/cluster/raftlog"
 	"github.com/perdure/perdure/internal/eventlog"
 	"github.com/perdure/perdure/internal/recovery"
+	"github.com/perdure/perdure/internal/salvage"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
@@ -79,15 +80,23 @@ func (rp *Repairer) endReplicas(ctx context.Context, c *catalog.ClusterView, mis
 	return members, nil
 }
 
-// askForState has the state of a service saved into the state directory of its server.
-func (rp *Repairer) askForState(ctx context.Context, c *catalog.ClusterView, members map[uint64]recovery.Member, source recovery.Member) (rescued, error) {
-	for _, svc := range c.All() { // any log may be longer than the source's, behind a damaged entry
+// askForBehind has the servers set aside what their logs have behind a damaged entry, and after the entry kept.
+func (rp *Repairer) askForBehind(ctx context.Context, c *catalog.ClusterView, members map[uint64]recovery.Member, kept uint64) error {
+	for _, svc := range c.All() {
 		if _, there := members[svc.ReplicaID]; there {
-			behind := rescue{Cluster: c.ID, Epoch: c.Epoch, Seat: svc.ReplicaID, End: true, Behind: true, Held: source.Last}
+			behind := rescue{Cluster: c.ID, Epoch: c.Epoch, Seat: svc.ReplicaID, End: true, Behind: true, Held: kept}
 			if _, err := rescueCall.Ask(ctx, rp.Peers, svc.ServerID, behind); err != nil {
-				return rescued{}, fmt.Errorf("service %s: %w", svc.Name, err)
+				return fmt.Errorf("service %s: %w", svc.Name, err)
 			}
 		}
+	}
+	return nil
+}
+
+// askForState has the state of a service saved into the state directory of its server.
+func (rp *Repairer) askForState(ctx context.Context, c *catalog.ClusterView, members map[uint64]recovery.Member, source recovery.Member) (rescued, error) {
+	if err := rp.askForBehind(ctx, c, members, source.Last); err != nil { // any log may be longer than the source's
+		return rescued{}, err
 	}
 	m := rescue{Cluster: c.ID, Epoch: c.Epoch, Seat: source.Seat}
 	m.Held, m.Doubt = heldByMajority(c, members, source)
@@ -218,28 +227,36 @@ func (rp *Repairer) aloneFor(ctx context.Context, c *catalog.ClusterView, h *hos
 	return f(&alone)
 }
 
-// SaveBehind sets the messages aside that a log has behind an entry without a whole copy. It leaves out the entries up to kept.
-// Call it before the log gets another entry, or is deleted.
+// SaveBehind sets the messages aside that a log has behind an entry without a whole copy, or that its engine has lost track of.
+// It leaves out the entries up to kept. Call it before the log gets another entry, or is deleted.
 func (rp *Repairer) SaveBehind(c *catalog.ClusterView, service string, log *raftlog.Log, kept uint64) error {
-	entries, read := log.Behind()
-	if entries.Lo = max(entries.Lo, kept+1); entries.Lo >= entries.Hi {
-		return nil
+	var entries []raftlog.Remnant
+	behind, read := log.Behind()
+	first := max(behind.Lo, kept+1)
+	for index := first; index < behind.Hi; index++ {
+		entries = append(entries, raftlog.Remnant{Index: index, Read: func() ([]byte, error) { return read(index) }})
 	}
-	file := states.FileOfBehind(c.Name, service, log.Copy().ReplicaID, entries.Lo)
-	damaged := map[uint64]bool{}
-	n, err := rp.States.SaveBehind(c, file, entries, func(index uint64) ([]byte, error) {
-		data, err := read(index)
-		if data == nil {
-			damaged[index] = true
+	orphans, err := log.Orphans()
+	if err != nil || len(entries)+len(orphans) == 0 {
+		return err
+	}
+	if len(entries) == 0 {
+		first = orphans[0].Index
+	}
+	file, damaged := states.FileOfBehind(c.Name, service, log.Copy().ReplicaID, first), 0
+	n, err := rp.States.SaveBehind(c, file, func() (*salvage.Found, error) {
+		found, err := salvage.Find(append(entries, orphans...), rp.Realm.View(), c.ID)
+		if err == nil {
+			damaged = found.Damaged
 		}
-		return data, err
+		return found, err
 	})
 	if err != nil {
-		return fmt.Errorf("the messages behind its damaged entry %d are not set aside: %w", entries.Lo, err)
+		return fmt.Errorf("the messages behind its damaged entry %d are not set aside: %w", first, err)
 	}
 	if n > 0 {
 		rp.Process.Events.Add(eventlog.MessagesLost, c.Name, "cluster %s continues without its entries from %d on, of which %d had no whole copy; "+
-			"server %s has set the %s of the others aside, in %s", c.Name, entries.Lo, len(damaged), rp.Process.Name, usertext.Count(n, "message"), file)
+			"server %s has set the %s of the others aside, in %s", c.Name, first, damaged, rp.Process.Name, usertext.Count(n, "message"), file)
 	}
 	return nil
 }

@@ -2,6 +2,7 @@ package repair
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"maps"
@@ -118,7 +119,7 @@ func (rp *Repairer) saveIfLost(ctx context.Context, v *catalog.View, l leftover)
 		return err
 	}
 	if last, err := log.LastIndex(); err != nil || last == 0 {
-		return err
+		return errors.Join(err, rp.SaveBehind(l.cluster, l.service, log, 0))
 	}
 	svc := service.New()
 	if err := cluster.Replay(ctx, log, svc); err != nil {

@@ -8,11 +8,10 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/durable"
+	"github.com/perdure/perdure/internal/salvage"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm/catalog"
-	"github.com/perdure/perdure/store"
 	"github.com/perdure/perdure/store/statefile"
 )
 
@@ -32,21 +31,20 @@ func IsOfBehind(file string) bool { return behindFile.MatchString(file) }
 // behind is a batch in such an entry.
 type behind struct {
 	statefile.Batch // without its bytes
-	entry           uint64
-	position        int // among the batches of the entry
+	found           *salvage.Batch
 }
 
-// SaveBehind saves the messages of some entries, unless the file is there already. read returns the data of an entry,
-// or nil for a damaged one. SaveBehind returns the number of messages that it has saved. It writes no file for none.
-func (s *States) SaveBehind(c *catalog.ClusterView, file string, entries cluster.Range, read func(uint64) ([]byte, error)) (uint64, error) {
+// SaveBehind saves the batches that find returns, unless the file is there already.
+// It returns the number of messages that it has saved. It writes no file for none.
+func (s *States) SaveBehind(c *catalog.ClusterView, file string, find func() (*salvage.Found, error)) (uint64, error) {
 	if _, err := s.openSaved(file); err == nil {
 		return 0, nil
 	}
-	stores, err := findBehind(c, entries, read)
-	if err != nil || len(stores) == 0 {
+	found, err := find()
+	if err != nil || len(found.Batches) == 0 {
 		return 0, err
 	}
-	records, batches := numberBehind(stores)
+	records, batches := numberBehind(found.Batches)
 	tally := statefile.NewTally(0)
 	for _, r := range records {
 		err = cmp.Or(err, tally.Put(r))
@@ -65,75 +63,50 @@ func (s *States) SaveBehind(c *catalog.ClusterView, file string, entries cluster
 	if err != nil {
 		return 0, err
 	}
-	_, messages, _, _ := about.Totals()
-	return messages, done(writeBehind(bufio.NewWriterSize(writerFunc(s.dir.into(f, file)), chunkBytes), about, records, batches, read))
-}
-
-// sentIn returns the batches of an entry.
-func sentIn(index uint64, read func(uint64) ([]byte, error)) (stamp int64, sent []store.Sent, err error) {
-	data, err := read(index)
-	if err != nil {
-		return 0, nil, err
-	}
-	stamp, commands, ok := cluster.ReadEntry(data)
-	if !ok {
-		return 0, nil, nil
-	}
-	for _, command := range commands {
-		sent = append(sent, store.BatchesOf(command)...)
-	}
-	return stamp, sent, nil
-}
-
-// findBehind returns the batches of some entries by the names of their stores. It leaves out those that a publisher has repeated.
-func findBehind(c *catalog.ClusterView, entries cluster.Range, read func(uint64) ([]byte, error)) (map[string][]*behind, error) {
-	stores, seen, newest := map[string][]*behind{}, map[[4]uint64]bool{}, int64(0)
-	for index := entries.Lo; index < entries.Hi; index++ {
-		stamp, sent, err := sentIn(index, read)
-		if err != nil {
-			return nil, err
-		}
-		newest = max(newest, stamp) // the clocks may have been set back, and a file of level 0 cannot say that
-		for i, x := range sent {
-			b, err := message.ParseBatch(x.Batch)
-			if err != nil || b.Count() == 0 {
-				continue // every machine has refused it
-			}
-			which := [4]uint64{x.Store, x.Session, x.Sequence, b.Sum()}
-			if x.Session != 0 && seen[which] {
-				continue
-			}
-			seen[which] = true
-			name := fmt.Sprint("store-", x.Store) // the definition has lost it since
-			if st := c.Store(x.Store); st != nil {
-				name = st.Name
-			}
-			stores[name] = append(stores[name], &behind{statefile.Batch{Count: uint32(b.Count()), Stamp: newest, Len: uint32(len(x.Batch))}, index, i})
-		}
-	}
-	return stores, nil
+	_, _, _, messages := about.Totals()
+	return messages, done(writeBehind(bufio.NewWriterSize(writerFunc(s.dir.into(f, file)), chunkBytes), about, records, batches, found))
 }
 
 // numberBehind numbers the messages. It returns the records of stores that retain them all, and the batches in their order.
-func numberBehind(stores map[string][]*behind) (records []statefile.Record, batches []*behind) {
+func numberBehind(found []salvage.Batch) (records []statefile.Record, batches []*behind) {
+	stores := map[string][]*salvage.Batch{}
+	for i := range found {
+		stores[found[i].Store] = append(stores[found[i].Store], &found[i])
+	}
 	for i, name := range slices.Sorted(maps.Keys(stores)) {
-		at, n := uint32(i), uint64(0)
+		at, n, kept := uint32(i), uint64(0), uint64(0)
+		var runs []statefile.Run
 		for _, b := range stores[name] {
-			b.Store, b.First = at, message.MakeID(0, n+1)
-			n += uint64(b.Count)
+			batches = append(batches, &behind{statefile.Batch{Store: at, First: message.MakeID(0, n+1), Count: uint32(b.Count), Stamp: b.Stamp, Len: uint32(b.Len)}, b})
+			for position := range b.Count {
+				n++
+				if _, blank := slices.BinarySearch(b.Blank, position); !blank {
+					runs, kept = withID(runs, message.MakeID(0, n)), kept+1
+				}
+			}
 		}
-		batches = append(batches, stores[name]...)
-		all := &statefile.Durable{Store: at, Name: statefile.RetainedName, Kind: durable.KindStandard, Matched: n}
+		all := &statefile.Durable{Store: at, Name: statefile.RetainedName, Kind: durable.KindStandard, Matched: kept}
 		all.Prefetch, all.Marks = all.Kind.DefaultPrefetch(), new(durable.Marks).AppendTo(nil)
-		records = append(records, &statefile.Store{Name: name, Counter: n}, all,
-			&statefile.Pending{Durable: at, Runs: []statefile.Run{{First: message.MakeID(0, 1), N: n}}})
+		records = append(records, &statefile.Store{Name: name, Counter: n}, all)
+		for part := range slices.Chunk(runs, statefile.MaxRuns) {
+			records = append(records, &statefile.Pending{Durable: at, Runs: part})
+		}
 	}
 	slices.SortStableFunc(records, func(a, b statefile.Record) int { return cmp.Compare(a.Section(), b.Section()) })
 	return records, batches
 }
 
+// withID adds an id behind the runs.
+func withID(runs []statefile.Run, id message.ID) []statefile.Run {
+	if last := len(runs) - 1; last >= 0 && runs[last].First+message.ID(runs[last].N) == id {
+		runs[last].N++
+		return runs
+	}
+	return append(runs, statefile.Run{First: id, N: 1})
+}
+
 // writeBehind writes the file. It reads each entry again, so only one is in memory.
-func writeBehind(out *bufio.Writer, about *statefile.Manifest, records []statefile.Record, batches []*behind, read func(uint64) ([]byte, error)) error {
+func writeBehind(out *bufio.Writer, about *statefile.Manifest, records []statefile.Record, batches []*behind, found *salvage.Found) error {
 	w, err := statefile.NewWriter(out, about)
 	if err != nil {
 		return err
@@ -143,18 +116,11 @@ func writeBehind(out *bufio.Writer, about *statefile.Manifest, records []statefi
 			return err
 		}
 	}
-	var sent []store.Sent
-	for i, b := range batches {
-		if i == 0 || b.entry != batches[i-1].entry {
-			if _, sent, err = sentIn(b.entry, read); err != nil {
-				return err
-			}
-		}
-		if b.position >= len(sent) {
-			return fmt.Errorf("entry %d is damaged now, too; try again", b.entry)
-		}
+	for _, b := range batches {
 		whole := b.Batch
-		whole.Bytes = sent[b.position].Batch
+		if whole.Bytes, err = found.Bytes(b.found); err != nil {
+			return err
+		}
 		if err := w.Put(&whole); err != nil {
 			return err
 		}

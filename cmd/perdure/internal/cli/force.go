@@ -81,7 +81,7 @@ func (f *Force) show(plan *client.ForcedQuorum) {
 	}
 	PrintTable(f.p.Stdout, []string{"member", "server", "state", "last entry"}, rows)
 	if plan.Source == "" {
-		fmt.Fprintf(f.p.Stdout, "\nNo member has any data: the %s begins empty.\n", f.what)
+		fmt.Fprintf(f.p.Stdout, "\nNo member has usable data: the %s begins empty.\n", f.what)
 		return
 	}
 	fmt.Fprintf(f.p.Stdout, "\nThe %s continues with the data of %s, up to its last usable entry. Later data is lost, even if it was confirmed.\n",
