@@ -208,8 +208,8 @@ func weighForce(core *coreServers, members map[string]member, missing []string) 
 	case 2*there <= len(core.core):
 		return nil, fault.ForceRefused("only %d of %d core servers are there, and a majority is needed: start empty servers under the names of the missing ones, and keep the old data directories", there, len(core.core))
 	case out.Source == "":
-		return nil, fault.ForceRefused("no core server has a record of the realm: restore a backup into new servers; without one, keep the output of perdure realm get, " +
-			"start all servers with new data directories, and apply it")
+		return nil, fault.ForceRefused("no core server has a record of the realm: restore a backup into new servers; " +
+			"without one, keep the output of perdure realm get, start all servers with new data directories, and apply it")
 	}
 	return out, nil
 }
