@@ -221,6 +221,10 @@ func (r *Reader) row(record []byte) (*message.Message, error) {
 	for i := len(r.cells) - 1; i >= n && len(r.cells[i].text) == 0; i-- {
 		r.cells = r.cells[:i]
 	}
+	if len(r.cells) == 1 && n > 1 && psqlFooter.Match(r.cells[0].text) {
+		return nil, r.wrong(0, fmt.Errorf("%w: %s is the footer of psql, and not a row: remove this line, or write the file with psql --csv",
+			message.ErrValue, r.cells[0].text))
+	}
 	if len(r.cells) != n {
 		return nil, r.wrong(0, fmt.Errorf("%w: %d cells between %q, and the line with the names of the columns has %d: "+
 			"if that line is a title, remove it, and give each row all its cells", message.ErrValue, len(r.cells), r.separator, n))

@@ -22,6 +22,9 @@ func (r *Reader) Warnings() (list []string) {
 	return list
 }
 
+// psqlFooter matches the line with which psql ends a result.
+var psqlFooter = regexp.MustCompile(`^\([0-9]{1,20} rows?\)$`)
+
 // valueLike matches numbers, dates and times.
 var valueLike = regexp.MustCompile(`^[-+]?[0-9][-+0-9.,:/ TZ]*$`)
 
