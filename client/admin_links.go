@@ -33,6 +33,9 @@ type LinkStatus struct {
 	// Forwarded counts the messages that the destination has confirmed, and Dropped those that left the backlog otherwise.
 	Forwarded uint64  `json:"forwarded"`
 	Dropped   Dropped `json:"dropped,omitzero"`
+	// Unwanted counts the forwarded messages that the destination has dropped, because nothing there wanted them. The
+	// leader of the destination reports it.
+	Unwanted uint64 `json:"unwanted,omitempty"`
 	// LastID is the last id of the source that the destination has confirmed.
 	LastID uint64 `json:"last_id,omitempty"`
 
@@ -41,7 +44,8 @@ type LinkStatus struct {
 	ErrorAge   time.Duration `json:"error_age,omitempty"`
 	FailingFor time.Duration `json:"failing_for,omitempty"`
 
-	term uint64 // of FromServer
+	term   uint64 // of FromServer
+	toTerm uint64 // of the leader that has reported Unwanted
 }
 
 // Links describes the pairs of all links, sorted by link, source and destination. It asks all servers as Status
@@ -94,6 +98,15 @@ func mergeLinks(answers map[string]*Status) []LinkStatus {
 			}
 		}
 	}
+	for _, name := range names {
+		for _, l := range answers[name].Links {
+			key := [3]string{l.Link, l.From, l.To}
+			if pair, exists := pairs[key]; exists && l.toTerm > pair.toTerm {
+				pair.Unwanted, pair.toTerm = l.Unwanted, l.toTerm
+				pairs[key] = pair
+			}
+		}
+	}
 	return slices.SortedFunc(maps.Values(pairs), func(a, b LinkStatus) int {
 		return cmp.Or(cmp.Compare(a.Link, b.Link), cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To))
 	})
@@ -103,7 +116,7 @@ func linkOf(p *perdurepb.LinkStatus, server string) LinkStatus {
 	l := LinkStatus{
 		Link: p.Link, From: p.From, To: p.To, State: p.State, ToServer: p.ToServer, term: p.Term,
 		Backlog: p.Backlog, BacklogBytes: p.BacklogBytes, OldestAge: time.Duration(p.OldestAge),
-		Forwarded: p.Forwarded, Dropped: droppedOf(p.Dropped), LastID: p.LastId,
+		Forwarded: p.Forwarded, Dropped: droppedOf(p.Dropped), LastID: p.LastId, Unwanted: p.Unwanted, toTerm: p.ToTerm,
 		Error: p.Error, ErrorAge: time.Duration(p.ErrorAge), FailingFor: time.Duration(p.FailingFor),
 	}
 	if p.Term > 0 {

@@ -26,6 +26,8 @@ type StoreInfo struct {
 	// PinnedBytes estimates the bytes of settled messages that stay on disk beside pending ones, until
 	// compaction frees them. They count for no limit. Only [Admin.Store] reports them.
 	PinnedBytes uint64 `json:"pinned_bytes,omitempty"`
+	// Unwanted counts the messages that the store has dropped, because no durable, link or retention wanted them.
+	Unwanted uint64 `json:"unwanted,omitempty"`
 	// Retained is how many messages the store keeps whether or not a durable wants them.
 	Retained uint64     `json:"retained,omitempty"`
 	FirstID  message.ID `json:"first_id"`
@@ -142,6 +144,7 @@ func (a *Admin) listStores(ctx context.Context, m *perdurepb.ListStoresRequest) 
 func storeInfoOf(s *perdurepb.StoreInfo) StoreInfo {
 	return StoreInfo{
 		Cluster: s.Cluster, Name: s.Name, Messages: s.Messages, Bytes: s.Bytes, MessageLimit: s.MessageLimit, ByteLimit: s.ByteLimit,
+		Unwanted: s.Unwanted,
 		Distinct: s.Distinct, PinnedBytes: s.PinnedBytes, Retained: s.Retained, FirstID: message.ID(s.FirstId), LastID: message.ID(s.LastId), Durables: s.Durables, Dynamic: s.Dynamic,
 		Pending: s.Pending, Unacked: s.Unacked, Delayed: s.Delayed, Subscribers: s.Subscribers, ReadOnly: readOnlyOf(s.ReadOnly), Endpoints: s.Endpoints,
 	}
@@ -235,6 +238,9 @@ func (a *Admin) EnsureDurable(ctx context.Context, endpoint, name string, opts .
 		}
 	}
 	r, err := ask(ctx, a.c.router, "create durable", repeats, rpc(perdurepb.AdminClient.EnsureDurable, s.open()).withMatcher(s.cfg.matcher))
+	if err == nil {
+		s.warn(r.Warnings)
+	}
 	return r.GetCreated(), err
 }
 

@@ -60,6 +60,9 @@ type StoreStats struct {
 	Bytes          uint64 `json:"bytes"`
 	Published      uint64 `json:"published"` // a counter of messages
 	PublishedBytes uint64 `json:"published_bytes"`
+	// Unwanted counts the published messages that the store has dropped. It includes UnwantedFromLinks.
+	Unwanted          uint64 `json:"unwanted"`
+	UnwantedFromLinks uint64 `json:"unwanted_from_links"`
 	Flow
 	DurableCount uint64         `json:"durable_count"`
 	Durables     []DurableStats `json:"durables"`
@@ -160,7 +163,7 @@ func clusterStatsOf(m *perdurepb.ClusterStats) ClusterStats {
 	for _, s := range m.Stores {
 		store := StoreStats{
 			Name: s.Name, Messages: s.Messages, Bytes: s.Bytes, Published: s.Published, PublishedBytes: s.PublishedBytes,
-			Flow: flowOf(s.Flow), DurableCount: s.DurableCount, Durables: []DurableStats{},
+			Flow: flowOf(s.Flow), DurableCount: s.DurableCount, Durables: []DurableStats{}, Unwanted: s.Unwanted, UnwantedFromLinks: s.UnwantedFromLinks,
 		}
 		for _, d := range s.Durables {
 			store.Durables = append(store.Durables, DurableStats{d.Name, d.Type, flowOf(d.Flow)})

@@ -69,6 +69,8 @@ var (
 	ErrEpochChanged = newSentinel("EPOCH_CHANGED", "the store was replaced, or began a new epoch")
 	// ErrWrongEndpoint means that the endpoint does not have the subject of a message: see BySubject.
 	ErrWrongEndpoint = newSentinel("WRONG_ENDPOINT", "the endpoint does not have the subject")
+	// ErrUnwanted means that nothing of a batch was stored, because the store would have dropped one of its messages: see MustBeWanted.
+	ErrUnwanted = newSentinel("UNWANTED", "no durable wants a message")
 
 	ErrNotOwner          = newSentinel("NOT_OWNER", "another subscriber holds the message")
 	ErrForceClosed       = newSentinel("FORCE_CLOSED", "a newer subscriber took over the durable")

@@ -65,6 +65,7 @@ type publisherConfig struct {
 	confirm       bool // for transactions, which also endpoints confirm that confirm no messages
 	impatient     bool // a batch fails at once if the store is full
 	bySubject     bool
+	mustBeWanted  bool
 	lineage       uint64 // of session; see WithLineage
 }
 
@@ -78,6 +79,8 @@ type subscribeConfig struct {
 	matcher       string
 	bySubject     bool // the option Subjects was given, perhaps without any
 	subjects      []string
+	warnings      []string // about the matcher and the subjects
+	onWarning     func(string)
 	prefetch      int
 	prefetchBytes int
 	mustExist     bool

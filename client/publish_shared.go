@@ -11,8 +11,8 @@ import (
 
 // Publish stores a message without a Publisher, and waits for that, also if the endpoint confirms nothing. Many
 // goroutines may call it at once. Their messages share batches, as those of [Publisher.Publish] do. But a message
-// that does not fit into the store neither fails nor delays the others. Unlike a Publisher, Publish works again after
-// a permanent error, such as a missing permission, has passed.
+// that does not fit into the store, or that the store refuses as unwanted, neither fails nor delays the others. Unlike a
+// Publisher, Publish works again after a permanent error, such as a missing permission, has passed.
 func (c *Client) Publish(ctx context.Context, endpoint string, m *message.Message) (Receipt, error) {
 	if err := message.ValidName(endpoint); err != nil {
 		return Receipt{}, refusal(ErrInvalidName, err, "endpoint: %v", err)
@@ -33,7 +33,7 @@ func (c *Client) publish(ctx context.Context, key sharedKey, m *message.Message)
 		return Receipt{}, err
 	}
 	r, err := p.Publish(ctx, m)
-	if errors.Is(err, ErrOutcomeUnknown) || !errors.Is(err, ErrStoreFull) && !errors.Is(err, ErrMessageTooLarge) {
+	if errors.Is(err, ErrOutcomeUnknown) || !errors.Is(err, ErrStoreFull) && !errors.Is(err, ErrMessageTooLarge) && !errors.Is(err, ErrUnwanted) {
 		return r, err
 	}
 	// The cause may be another message of the batch, or a limit that has changed since the publisher learnt it. A
@@ -59,6 +59,7 @@ type sharedKey struct {
 	endpoint     string
 	transactions bool
 	bySubject    bool
+	mustBeWanted bool
 }
 
 func (c *Client) shared(key sharedKey) *sharedPublisher {

@@ -84,7 +84,7 @@ func (p *Publisher) openLink(ctx context.Context, to *link) (*publishLink, error
 	open := &perdurepb.PublishOpen{
 		Endpoint: p.endpoint, StoreId: p.mu.win.store,
 		Session: p.mu.win.session, Epoch: p.mu.win.epoch, Name: p.c.cfg.name, Process: p.c.process,
-		Confirm: p.cfg.confirm, Nonpersistent: p.cfg.nonpersistent, BySubject: p.cfg.bySubject,
+		Confirm: p.cfg.confirm, Nonpersistent: p.cfg.nonpersistent, BySubject: p.cfg.bySubject, MustBeWanted: p.cfg.mustBeWanted,
 		Lineage: p.mu.place.lineage,
 		// Once a bound publisher has begun, a loss would give its batches other numbers.
 		CrossesForks: !p.bound() || p.mu.win.foreign && p.cfg.lineage != 0,
@@ -103,6 +103,9 @@ func (p *Publisher) openLink(ctx context.Context, to *link) (*publishLink, error
 				return err
 			}
 			l.opened = response.Opened
+		}
+		if p.cfg.mustBeWanted && !l.opened.MustBeWanted {
+			return refusal(ErrUnsupported, nil, "server %s runs an earlier version, which drops unwanted messages; upgrade all servers first", l.address)
 		}
 		if p.cfg.nonpersistent && !l.opened.Nonpersistent {
 			return refusal(ErrUnsupported, nil, "server %s runs an earlier version, which would store the messages", l.address)

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -111,6 +112,9 @@ func (s *replyStream) publish(ctx context.Context, m *message.Message) error {
 	}
 	// The request is a batch of its own, because Interested describes a whole batch.
 	receipts, err := p.PublishBatch(ctx, []*message.Message{m})
+	if errors.Is(err, ErrUnwanted) {
+		return refusal(ErrNoReplier, err, "no durable at endpoint %s wants the request; start a replier, or check the matcher of its durable", s.endpoint)
+	}
 	if err != nil {
 		return err
 	}

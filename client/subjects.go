@@ -176,6 +176,7 @@ func (t *Tx) tryBySubject(ctx context.Context) (receipts []Receipt, err error) {
 // applySubjects puts the patterns of the option Subjects into the matcher, and finds their endpoint if there is
 // none. It never relies on an earlier answer, because no leader checks the subjects of a durable.
 func (s *Subscription) applySubjects(ctx context.Context) (err error) {
+	s.cfg.warnings = message.Warnings(s.cfg.matcher, s.cfg.subjects, nil) // joining loses the spelling of numbers
 	if !s.cfg.bySubject {
 		return nil
 	}

@@ -119,6 +119,7 @@ func (c *Client) Subscribe(ctx context.Context, endpoint string, opts ...Subscri
 	if s.cfg.kind.keyed() || s.cfg.kind == KindAny && errors.Is(err, ErrKindMismatch) {
 		mismatch := err
 		if err = s.subscribeKeys(ctx); err == nil {
+			s.warn(nil)
 			return s, nil
 		}
 		if mismatch != nil && errors.Is(err, errTooOld) && !errors.Is(err, ErrUnsupported) {
@@ -136,6 +137,7 @@ func (c *Client) Subscribe(ctx context.Context, endpoint string, opts ...Subscri
 		return nil, during(err, "subscribe %q", endpoint)
 	}
 	go s.run(stream)
+	s.warn(s.opened().Warnings)
 	return s, nil
 }
 

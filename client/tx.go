@@ -35,6 +35,7 @@ type Tx struct {
 	receipts   []Receipt
 	key        string // the publish key; empty: none
 	duplicate  bool
+	wanted     bool // see MustBeWanted
 }
 
 // txTarget says where messages of a transaction go.
@@ -273,7 +274,7 @@ func (t *Tx) prepare(ctx context.Context) error {
 		}
 		batches, delayed, contents = append(batches, p.data), append(delayed, p.delayed), append(contents, &p.content)
 	}
-	under := &transacting{c: t.c, endpoint: names[0], keyed: t.key != ""}
+	under := &transacting{c: t.c, endpoint: names[0], keyed: t.key != "", wanted: t.wanted}
 	if under.keyed {
 		head.PublishKey, head.Checksum = []byte(t.key), checksumOf(names[0], head, contents...)
 	}

@@ -128,7 +128,10 @@ func CheckServers(r *Realm, registered func(server string) bool) []Problem {
 // stands for users whose name begins with '_'. "durables" is the key of an endpoint. "operators" stands for
 // matchers with lists or operators, "no-lead" for weight: 0, and "service-durability" for that key of a service.
 // "sites" also stands for standby and standby_log.
-var LaterKeys = []string{"prefer", "security", "voter", "read_write", "rules", "durability", "audiences", "durables", "subjects", "operators", "links", "no-lead", "service-durability", "sites"}
+var LaterKeys = []string{
+	"prefer", "security", "voter", "read_write", "rules", "durability", "audiences", "durables", "subjects", "operators", "links", "no-lead",
+	"service-durability", "sites", "unwanted",
+}
 
 // Uses returns where a definition has one of [LaterKeys].
 func Uses(r *Realm, key string) (paths []string) {

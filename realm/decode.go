@@ -283,7 +283,14 @@ func (d decoder) duration(value *time.Duration) reader {
 // choice reads one of words into an enumeration whose values count from 1.
 func choice[E ~uint8](d decoder, value *E, words []string) reader {
 	return func(n *node, path string) {
-		if n.accepts([]shape{text}, schema{Enum: words}) || !d.expect(n, path, text) {
+		if n.accepts([]shape{text}, schema{Enum: words}) {
+			return
+		}
+		if n.shape > text && n.shape < sequence { // quotes would not help
+			d.errorf(path, "is %s; choose one of %s", n.text, list(words))
+			return
+		}
+		if !d.expect(n, path, text) {
 			return
 		}
 		for i, w := range words {

@@ -198,6 +198,26 @@ func (d decoder) discard(newest *bool) reader {
 	}
 }
 
+// unwantedForm shows Store.RefuseUnwanted.
+var unwantedForm = scalar(decoder.unwanted, unlessZero(unwantedWord), unwantedWord)
+
+var unwantedWords = []string{"drop", "refuse"}
+
+func unwantedWord(refuse bool) string {
+	if refuse {
+		return unwantedWords[1]
+	}
+	return unwantedWords[0]
+}
+
+func (d decoder) unwanted(refuse *bool) reader {
+	return func(n *node, path string) {
+		var which uint8
+		choice(d, &which, unwantedWords)(n, path)
+		*refuse = which == 2
+	}
+}
+
 func (d decoder) redelivery(r *Redelivery) reader {
 	return func(n *node, path string) {
 		choice(d, r, redeliveryWords)(n, path)

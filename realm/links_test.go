@@ -62,7 +62,8 @@ func TestLinksAreChecked(t *testing.T) {
 		`{name: x, from: [a, e], to: b, byte_limit: 1GiB}`: `is not below the byte_limit of store "e"`,
 		`{name: x, from: a, to: e, message_ttl: 1h}`:       `store "e" has a byte_limit of 1MiB, and its source "a" takes messages of up to 8MiB`,
 	} {
-		r, _, err := Read("", linkedText(links))
+		keeping := strings.NewReplacer("{name: b,", "{name: b, retention: {time: 1h},", "{name: d}", "{name: d, retention: {time: 1h}}")
+		r, _, err := Read("", []byte(keeping.Replace(string(linkedText(links)))))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -104,7 +105,7 @@ func TestSourcesThatCannotSendAgainGetAWarning(t *testing.T) {
 		r, _, err := Read("", []byte(`realm: r
 sites: [{name: east, servers: [s1]}, {name: west, servers: [s2]}]
 clusters:
-  - {name: office, `+tc.destination+`, stores: [{name: hq}]}
+  - {name: office, `+tc.destination+`, stores: [{name: hq, durables: [{name: d, type: shared}]}]}
   - {name: shop, services: [{name: a, server: s1}], stores: [{name: rio`+retention+`}]}
 links: [{name: up, from: rio, to: hq, byte_limit: 1GiB}]
 `))

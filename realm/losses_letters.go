@@ -1,6 +1,9 @@
 package realm
 
-import "iter"
+import (
+	"iter"
+	"maps"
+)
 
 // letterStores returns the stores to which durables of the cluster send their failed messages. Such a
 // store keeps them without any other durable.
@@ -40,4 +43,13 @@ func letterLoss(oldCluster, newCluster *Cluster) func(old, new *Store) bool {
 		}
 		return new.Retention.Any() || !takes[new.Name]
 	}
+}
+
+// letterStores returns the names of the stores that take dead letters.
+func (r *Realm) letterStores() map[string]bool {
+	names := map[string]bool{}
+	for i := range r.Clusters {
+		maps.Copy(names, r.Clusters[i].letterStores())
+	}
+	return names
 }

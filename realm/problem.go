@@ -116,6 +116,8 @@ type collector struct {
 	respelled []respelling
 	root      *node // of the document
 	tokens    int   // that a typed document has
+
+	offered map[string][]string // of a typed document; see offeredSubjects
 }
 
 func newCollector(s source) *collector {

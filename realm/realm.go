@@ -136,6 +136,7 @@ type Store struct {
 	MessageLimit        int64 // messages kept; 0 is no limit
 	MaxMessageSize      int64 // bytes of one message
 	DynamicDurableLimit int64 // dynamic durables; 0 is no limit
+	RefuseUnwanted      bool  // it refuses the messages that it would drop. In documents it is unwanted: refuse
 	Retention           Retention
 	Durables            []Durable
 	Templates           []Template

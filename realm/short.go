@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/perdure/perdure/message"
 )
 
 // A user's document may have short forms. Each is an error for [Parse], and so for every earlier release:
@@ -11,6 +13,7 @@ import (
 //   - A cluster without the key services.
 //   - The key endpoint of a store.
 //   - templates: usual, in an endpoint.
+//   - A matcher as a mapping, and one time as backoff.
 //
 // An expander replaces them in the tree of the document, before the decoder reads it. So all checks apply
 // to the long form, and name the lines of the short one. Servers store only the long form. Logs, backups,
@@ -58,9 +61,16 @@ func expand(root *node, c *collector) bool {
 		x.taken[endpoint.name()] = true
 		x.templates(endpoint)
 	}
+	for _, link := range root.itemsOf("links") {
+		x.matcher(link)
+	}
 	for i, cluster := range root.itemsOf("clusters") {
 		x.services(i, cluster)
 		for j, store := range cluster.itemsOf("stores") {
+			for _, n := range slices.Concat(store.itemsOf("durables"), store.itemsOf("templates")) {
+				x.matcher(n)
+				x.backoff(n)
+			}
 			if store.child("endpoint") != nil && x.room >= 0 {
 				x.endpoint(fmt.Sprintf("clusters[%d].stores[%d].endpoint", i, j), store)
 			}
@@ -252,6 +262,39 @@ func (x *expander) templates(endpoint *node) {
 	}
 }
 
+// matcher turns a matcher that is a mapping into its JSON.
+func (x *expander) matcher(owner *node) {
+	if n := owner.child("matcher"); n != nil && n.shape == mapping {
+		x.source.short = true
+		*n = node{shape: text, at: n.at, text: string(n.appendJSON(nil))}
+	}
+}
+
+// appendJSON appends a node without white space. Numbers keep their spelling, so the parser of matchers refuses those that are not JSON.
+func (n *node) appendJSON(dst []byte) []byte {
+	switch n.shape {
+	case null:
+		return append(dst, "null"...)
+	case text:
+		return message.AppendText(dst, n.text)
+	case sequence:
+		return append(dst, "["+strings.Join(textsOf(n.items, func(item *node) string { return string(item.appendJSON(nil)) }), ",")+"]"...)
+	case mapping:
+		member := func(e entry) string { return string(e.value.appendJSON(append(message.AppendText(nil, e.key), ':'))) }
+		return append(dst, "{"+strings.Join(textsOf(n.entries, member), ",")+"}"...)
+	}
+	return append(dst, strings.ToLower(n.text)...)
+}
+
+// backoff turns a single time into a list.
+func (x *expander) backoff(owner *node) {
+	if n := owner.child("backoff"); n != nil && n.shape == text {
+		x.source.short = true
+		one := *n
+		*n = node{shape: sequence, at: n.at, flow: true, items: []*node{&one}}
+	}
+}
+
 // put gives a mapping another key. Problems of its value name the place of the mapping.
 func (x *expander) put(parent *node, key string, value *node) {
 	value.at = parent.at
@@ -280,6 +323,14 @@ func (s *schema) addShortForms() {
 	endpoint, store := s.of("endpoints").Items, s.of("clusters").Items.of("stores").Items
 	templates := endpoint.of("templates")
 	templates.Type, templates.Pattern = append(templates.Type, shapeTypes[text]), "^"+usualWord+"$"
+	for _, owner := range []*schema{store.of("durables").Items, store.of("templates").Items, s.of("links").Items} {
+		if matcher := owner.of("matcher"); matcher != nil {
+			matcher.Type = append(matcher.Type, shapeTypes[mapping])
+		}
+		if backoff := owner.of("backoff"); backoff != nil {
+			backoff.Type, backoff.Pattern = append(backoff.Type, shapeTypes[text]), durationPattern
+		}
+	}
 	own := &schema{Type: types{shapeTypes[boolean], shapeTypes[mapping]}, Others: false}
 	own.Properties = slices.DeleteFunc(slices.Clone(endpoint.Properties), func(p property) bool { return p.key == "name" || p.key == "store" })
 	store.Properties = slices.Insert(store.Properties, 1, property{"endpoint", own})

@@ -11,6 +11,9 @@ import (
 type checker struct{ *collector }
 
 func (c checker) realm(r *Realm) {
+	if c.typed {
+		c.offered = offeredSubjects(r)
+	}
 	c.name("realm", r.Name, "realm")
 	c.sites(r.Sites)
 	clusters := newNames("cluster", "the realm")

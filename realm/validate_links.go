@@ -15,7 +15,7 @@ func (c checker) links(r *Realm, stores map[string]*indexedStore) {
 	for i := range r.Links {
 		path, l := fmt.Sprintf("links[%d]", i), &r.Links[i]
 		c.unique(names, join(path, "name"), l.Name)
-		c.selection(path, &l.Matcher, &l.Subjects)
+		c.selection(path, &l.Matcher, &l.Subjects, c.offeredBy(l.From))
 		sources, destinations := c.ends(join(path, "from"), l.From, stores, known), c.ends(join(path, "to"), l.To, stores, known)
 		c.backlogLimits(path, l, sources)
 		n := countPairs(l)
@@ -40,6 +40,29 @@ func (c checker) links(r *Realm, stores map[string]*indexedStore) {
 	if c.errors == errors && len(r.Links) > 0 {
 		c.paths(r)
 		c.fanIn(r)
+		if c.typed {
+			c.deadEnds(r, stores)
+		}
+	}
+}
+
+// deadEnds warns of the first destination of each link that keeps no message.
+func (c checker) deadEnds(r *Realm, stores map[string]*indexedStore) {
+	keeps := r.letterStores()
+	for i := range r.Links {
+		for _, from := range r.Links[i].From {
+			keeps[from] = keeps[from] || r.Links[i].Relay
+		}
+	}
+	for i := range r.Links {
+		l := &r.Links[i]
+		for j, to := range l.To {
+			if s := stores[to]; !keeps[to] && len(s.Durables) == 0 && !s.Retention.Any() && !slices.Equal(l.From, []string{to}) {
+				c.warnf(c.item(fmt.Sprintf("links[%d].to", i), j, len(l.To)), "store %q lists no durable and has no retention, so it drops the messages "+
+					"of the link unless a subscriber has created a durable; give it durables or retention", to)
+				break
+			}
+		}
 	}
 }
 

@@ -16,6 +16,9 @@ func (c checker) store(path string, s *Store) {
 	if s.MaxMessageSize < 1 || s.MaxMessageSize > message.HardMaxMessageSize {
 		c.errorf(join(path, "max_message_size"), "is %s; use 1 byte to %s", FormatSize(s.MaxMessageSize), FormatSize(message.HardMaxMessageSize))
 	}
+	if s.RefuseUnwanted && s.PublisherMode == NoConfirm {
+		c.errorf(join(path, "unwanted"), "is refuse, and publishers would not learn of a refusal with publisher_mode: noconfirm; remove one of them")
+	}
 	c.windows(join(path, "read_write"), s.ReadWrite)
 	c.retention(path, s)
 	durables := newNames("durable", "a store")
@@ -24,7 +27,7 @@ func (c checker) store(path string, s *Store) {
 		c.unique(durables, join(at, "name"), d.Name)
 		c.kind(at, d.Kind)
 		c.within(join(at, "prefetch"), int64(d.Prefetch), 1, MaxPrefetch)
-		c.selection(at, &d.Matcher, &d.Subjects)
+		c.selection(at, &d.Matcher, &d.Subjects, c.offered[s.Name])
 		c.rules(at, d.Kind, &d.Rules)
 		if d.DurableTTL != 0 {
 			c.errorf(join(at, durableTTL), "is for templates; remove it, because a durable exists as long as the definition lists it")

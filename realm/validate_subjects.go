@@ -9,10 +9,10 @@ import (
 )
 
 // selection checks the keys matcher and subjects of a durable or a link. It replaces both by one canonical
-// matcher, so that equal selections have equal text.
-func (c checker) selection(path string, matcher *string, subjects *[]string) {
+// matcher, so that equal selections have equal text. offered is as for message.Warnings.
+func (c checker) selection(path string, matcher *string, subjects *[]string, offered []string) {
 	at := join(path, "subjects")
-	parsed, valid := c.matcher(join(path, "matcher"), matcher), c.patterns(at, *subjects)
+	parsed, valid := c.matcher(join(path, "matcher"), matcher, offered), c.patterns(at, *subjects, offered)
 	if !parsed || !valid || len(*subjects) == 0 {
 		return
 	}
@@ -25,7 +25,7 @@ func (c checker) selection(path string, matcher *string, subjects *[]string) {
 }
 
 // matcher parses a matcher, and converts it to its canonical text. It reports whether the matcher is valid.
-func (c checker) matcher(path string, text *string) bool {
+func (c checker) matcher(path string, text *string, offered []string) bool {
 	if *text == "" {
 		return true
 	}
@@ -38,21 +38,66 @@ func (c checker) matcher(path string, text *string) bool {
 		c.errorf(path, `%s; write a JSON object such as {"origin":"LAS","gate":7}`, what)
 		return false
 	}
+	c.doubt(path, *text, nil, offered)
 	if *text = m.String(); m.All() {
 		*text = ""
-	}
-	if c.typed {
-		for _, hint := range m.Hints() {
-			if !hint.Weak {
-				c.warnf(path, "%s", hint.Text)
-			}
-		}
 	}
 	return true
 }
 
+// doubt warns a user of a matcher or a pattern that probably selects other messages than the user means.
+func (c checker) doubt(path, matcher string, patterns, offered []string) {
+	if c.typed {
+		for _, text := range message.Warnings(matcher, patterns, offered) {
+			c.warnf(path, "%s", text)
+		}
+	}
+}
+
+// offeredSubjects returns the patterns of the endpoints of each store. It leaves out a store that gets any subject:
+// from a link, as a dead letter, or through an endpoint without subjects.
+func offeredSubjects(r *Realm) map[string][]string {
+	offered := map[string][]string{}
+	for i := range r.Endpoints {
+		if e := &r.Endpoints[i]; len(e.Subjects) > 0 {
+			offered[e.Store] = append(offered[e.Store], e.Subjects...)
+		}
+	}
+	if len(offered) == 0 {
+		return nil
+	}
+	for i := range r.Endpoints {
+		if e := &r.Endpoints[i]; len(e.Subjects) == 0 {
+			delete(offered, e.Store)
+		}
+	}
+	for i := range r.Links {
+		for _, to := range r.Links[i].To {
+			delete(offered, to)
+		}
+	}
+	for name := range r.letterStores() {
+		delete(offered, name)
+	}
+	return offered
+}
+
+// offeredBy returns the patterns of all subjects that reach some stores, or nil if any subject may.
+func (c checker) offeredBy(stores []string) (all []string) {
+	for _, name := range stores {
+		if len(c.offered[name]) == 0 || len(all)+len(c.offered[name]) > maxOffered {
+			return nil
+		}
+		all = append(all, c.offered[name]...)
+	}
+	return all
+}
+
+// maxOffered bounds the patterns that offeredBy copies for each link.
+const maxOffered = 256
+
 // patterns checks a key subjects, and reports whether it is valid.
-func (c checker) patterns(path string, patterns []string) bool {
+func (c checker) patterns(path string, patterns, offered []string) bool {
 	switch n := len(patterns); {
 	case n == 0 && c.source.has(path):
 		c.errorf(path, "is empty; list patterns such as orders.>, or remove the key")
@@ -66,6 +111,8 @@ func (c checker) patterns(path string, patterns []string) bool {
 		if err := message.ValidPattern(pattern); err != nil {
 			c.errorf(c.item(path, i, len(patterns)), "%s", strings.TrimPrefix(err.Error(), message.ErrSubject.Error()+": "))
 			valid = false
+		} else if c.typed {
+			c.doubt(c.item(path, i, len(patterns)), "", patterns[i:i+1], offered)
 		}
 	}
 	return valid
@@ -119,7 +166,7 @@ type endpointPattern struct {
 func (c checker) subjects(r *Realm) {
 	var all []*endpointPattern
 	for i, e := range r.Endpoints {
-		if (len(e.Subjects) > 0 || c.source.keys["subjects"]) && c.patterns(fmt.Sprintf("endpoints[%d].subjects", i), e.Subjects) {
+		if (len(e.Subjects) > 0 || c.source.keys["subjects"]) && c.patterns(fmt.Sprintf("endpoints[%d].subjects", i), e.Subjects, nil) {
 			for j, pattern := range e.Subjects {
 				all = append(all, &endpointPattern{i, j, strings.Split(pattern, ".")})
 			}

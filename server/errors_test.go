@@ -36,6 +36,7 @@ var producers = map[perdurepb.Reason]string{
 	perdurepb.Reason_REASON_NO_SUCH_SITE:       "TestSwitchRefused",
 	perdurepb.Reason_REASON_SITE_REFUSED:       "TestSwitchRefused",
 	perdurepb.Reason_REASON_WRONG_ENDPOINT:     "TestSubjectOfAnotherEndpoint",
+	perdurepb.Reason_REASON_UNWANTED:           "TestPublisherDemandsThatMessagesAreWanted",
 	perdurepb.Reason_REASON_NO_SUCH_CLUSTER:    "TestSuspendWhatIsNotThere",
 	perdurepb.Reason_REASON_SUSPENDED:          "TestSuspended",
 	perdurepb.Reason_REASON_NOT_SUSPENDED:      "TestSaveRefused",

@@ -26,7 +26,7 @@ func CarriedBy(command []byte) (all []Carried) {
 		return nil
 	}
 	switch c[0] {
-	case kindPublish, kindPublishControl:
+	case kindPublish, kindPublishControl, kindPublishWanted:
 		if p, ok := decodePublish(c); ok {
 			return []Carried{{Store: p.store, Session: p.session, Sequence: p.sequence, Batch: p.batch}}
 		}

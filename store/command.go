@@ -270,7 +270,7 @@ func Command(c []byte) string {
 	}
 	le := binary.LittleEndian
 	switch {
-	case c[0] == kindPublish, c[0] == kindPublishControl:
+	case c[0] == kindPublish, c[0] == kindPublishControl, c[0] == kindPublishWanted:
 		if p, ok := decodePublish(c); ok {
 			return fmt.Sprintf("publish store=%d session=%d attempt=%d sequence=%d bytes=%d", p.store, p.session, p.attempt, p.sequence, len(p.batch))
 		}

@@ -7,7 +7,7 @@ func MessagesIn(c []byte) (n int) {
 	var batches [][]byte
 	switch _, c = splitDelays(c); {
 	case len(c) == 0:
-	case c[0] == kindPublish, c[0] == kindPublishControl:
+	case c[0] == kindPublish, c[0] == kindPublishControl, c[0] == kindPublishWanted:
 		p, _ := decodePublish(c)
 		batches = append(batches, p.batch)
 	case c[0] == kindTransact:

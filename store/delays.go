@@ -20,7 +20,7 @@ type Delays struct {
 // delaysHeader is the length of a Delays without its marks and its command: from i64, and the length of the marks u32.
 const delaysHeader = 1 + 8 + 4
 
-// AppendDelays appends the beginning of a Delays, which needs [LevelSteady]. A PublishControl, a Transact or a Forward must follow.
+// AppendDelays appends the beginning of a Delays, which needs [LevelSteady]. A PublishControl, a PublishWanted, a Transact or a Forward must follow.
 // It has its usual effect and result.
 func AppendDelays(dst []byte, d Delays) []byte {
 	le := binary.LittleEndian
@@ -35,7 +35,7 @@ func splitDelays(c []byte) (d Delays, command []byte) {
 	}
 	le := binary.LittleEndian
 	n, rest := uint64(le.Uint32(c[1+8:])), c[delaysHeader:]
-	if n >= uint64(len(rest)) || !slices.Contains([]byte{kindPublishControl, kindTransact, kindForward}, rest[n]) {
+	if n >= uint64(len(rest)) || !slices.Contains([]byte{kindPublishControl, kindPublishWanted, kindTransact, kindForward}, rest[n]) {
 		return d, c
 	}
 	return Delays{From: int64(le.Uint64(c[1:])), Marks: rest[:n]}, rest[n:]

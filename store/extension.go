@@ -37,6 +37,8 @@ type storeExtensions struct {
 	recovered crossed // the ids that recovered messages had, and aliases
 	former    origins // the same, by their present ids. The series of a stretch is its last id
 	resumed   resumed // of a destination that has forked
+
+	unwanted unwantedCounts
 }
 
 func (x *storeExtensions) each(yield func(kind byte, p extension)) {
@@ -53,6 +55,7 @@ func (x *storeExtensions) each(yield func(kind byte, p extension)) {
 		yield(pageRecovered, &x.recovered)
 		yield(pageResumed, &x.resumed)
 		yield(pageFormer, &x.former)
+		yield(pageUnwanted, &x.unwanted)
 	}
 }
 

@@ -165,7 +165,7 @@ func eachPost(command, body []byte, yield func(store uint64, v volume)) {
 		}
 	}
 	switch command[0] {
-	case kindPublish, kindPublishControl:
+	case kindPublish, kindPublishControl, kindPublishWanted:
 		if len(body) == 0 {
 			body = p.batch
 		}

@@ -121,7 +121,7 @@ func fuzzLoad(f *testing.F) [][]byte {
 // looks at every message.
 func tooMuch(c []byte) bool {
 	var batches [][]byte
-	if p, ok := decodePublish(c); ok && (c[0] == kindPublish || c[0] == kindPublishControl) {
+	if p, ok := decodePublish(c); ok && (c[0] == kindPublish || c[0] == kindPublishControl || c[0] == kindPublishWanted) {
 		batches = [][]byte{p.batch}
 	} else if t, ok := decodeTransact(c); ok && c[0] == kindTransact {
 		batches = t.batches

@@ -65,6 +65,7 @@ func (m *Machine) latest(s *storeState, b message.Batch, first message.ID, how *
 			}
 			at, again := m.scratch.latest[string(m.scratch.text)]
 			if again {
+				m.scratch.replaced = append(m.scratch.replaced, next[at].id)
 				next[at].id = first + message.ID(i)
 				next[at].updates++
 				continue

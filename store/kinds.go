@@ -56,6 +56,9 @@ const (
 	kindSeal              = 43
 	kindFork              = 44
 	kindSettleLink        = 45
+
+	// Further fixed commands.
+	kindPublishWanted = 46 // as PublishControl; see AppendPublishWantedHeader
 )
 
 // commandKind describes the commands of one kind. The zero value is a kind of a newer version.
@@ -106,6 +109,7 @@ func init() {
 		kindLease:          {feature: extendedState, subject: aDurable, level: LevelLeases, what: "a lease"},
 		kindForward:        {feature: extendedState, subject: aStore, level: LevelLinks, what: "a link"},
 		kindDelays:         {feature: extendedState, level: LevelSteady, what: "a delay"},
+		kindPublishWanted:  {feature: extendedState, subject: aStore, level: LevelUnwanted, what: "a publish that must be wanted"},
 
 		kindOpenSession:       {feature: firstRelease, proto: applying((*Machine).openSession)},
 		kindCloseSession:      {feature: firstRelease, proto: applying((*Machine).closeSession)},

@@ -86,6 +86,10 @@ type scratch struct {
 	text   []byte         // a key
 	delays Delays         // of the command that is being applied
 
+	left     leftOver     // of one batch
+	wanted   []uint64     // a bit for each of its messages
+	replaced []message.ID // those that a keyed durable wants, and that a later one of the batch supersedes
+
 	limited []*durableState // they may have more than they are allowed
 	err     error           // of making room for a batch, or of superseding messages
 }
@@ -191,6 +195,8 @@ func (m *Machine) apply(c []byte, index uint64, offset uint32) (Result, error) {
 		return m.raise(c), nil
 	case kindPublish, kindPublishControl:
 		return m.publish(c, index, offset, posting{control: c[0] == kindPublishControl}), nil
+	case kindPublishWanted:
+		return m.publishWanted(c, index, offset), nil
 	case kindSettle:
 		return m.applySettle(c)
 	case kindRelease:

@@ -37,6 +37,7 @@ const (
 	pageRecovered   = 25 // of LevelRecover
 	pageResumed     = 26 // the same
 	pageFormer      = 27 // the same
+	pageUnwanted    = 28 // of LevelUnwanted
 
 	// Kinds of extensions of durables; see durableExtensions.
 	pagesOfDurables = 32

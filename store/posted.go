@@ -24,7 +24,7 @@ func EachPosted(command []byte, r *Result, f func(Posted)) {
 		return
 	}
 	switch command[0] {
-	case kindPublish, kindPublishControl:
+	case kindPublish, kindPublishControl, kindPublishWanted:
 		f(Posted{Batch: command[publishHeader:], First: r.First, command: command})
 	case kindTransact:
 		// Each batch says how long it is, so the head need not be decoded.

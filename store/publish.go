@@ -95,6 +95,8 @@ type posting struct {
 	via     string // the store from which a link has brought the batch; "": none
 	origin  Origin // of such a batch, or of a recovered one
 
+	mustBeWanted bool // the publisher demands a refusal instead of a drop
+
 	recovery *statepb.Recovery // nil unless a fork has cut the messages off
 }
 
@@ -124,6 +126,9 @@ func (m *Machine) accept(s *storeState, data []byte, entry uint64, offset uint32
 	stored := min(n, pairs)
 	size := share(uint64(len(data)), n)
 	if !how.decided {
+		if r := m.refuseUnwanted(s, b, &how); r.Code != OK {
+			return acceptance{result: r}
+		}
 		if why := m.roomForBatch(s, b.Count(), len(data), pairs); why != "" {
 			m.forgetMatches()
 			return acceptance{result: Result{Code: StoreFull, Detail: why}}
@@ -139,6 +144,9 @@ func (m *Machine) accept(s *storeState, data []byte, entry uint64, offset uint32
 	m.noteOrigin(s, first, offset, &how)
 	s.counter += n
 	m.tallyPublished(s, n, len(data))
+	if left := m.scratch.left; left.count > 0 {
+		m.countUnwanted(s, how.via, left.count)
+	}
 	for _, d := range s.keyed {
 		m.beforeSupersede(d, b, first)
 		m.scratch.err = cmp.Or(m.scratch.err, m.supersede(d))
@@ -224,14 +232,19 @@ func (m *Machine) leaveOut(pairs uint64, how *posting) uint64 {
 }
 
 // wants returns how many pairs of a durable and a message of b there will be. It puts the
-// durables that want only some of the messages into scratch.hits.
+// durables that want only some of the messages into scratch.hits, and describes the unwanted messages in scratch.left.
 func (m *Machine) wants(s *storeState, b message.Batch, first message.ID, how posting) uint64 {
+	m.scratch.left, m.scratch.replaced = leftOver{}, m.scratch.replaced[:0]
 	if how.only != nil {
 		return uint64(b.Count())
 	}
-	pairs := uint64(b.Count())*uint64(len(how.whole(s))) + m.leaveOut(m.match(s, b, first), &how)
+	whole := len(how.whole(s))
+	pairs := uint64(b.Count())*uint64(whole) + m.leaveOut(m.match(s, b, first), &how)
 	if len(s.keyed) > 0 {
 		pairs += m.latest(s, b, first, &how)
+	}
+	if whole == 0 && how.recovery == nil {
+		m.scratch.left = m.leftOver(first, b.Count())
 	}
 	return pairs
 }

@@ -223,7 +223,7 @@ func (m *Machine) deleteMissing(d *durableState, key string) {
 
 // posting returns how a transaction stores one of its batches.
 func (m *Machine) posting(t *transaction, p *statepb.Post) posting {
-	how := posting{only: m.byID[p.Durable], from: t.session}
+	how := posting{only: m.byID[p.Durable], from: t.session, mustBeWanted: t.MustBeWanted}
 	if m.level >= LevelRecover {
 		how.recovery = p.Recovery
 	}

@@ -97,6 +97,9 @@ const (
 	// Declined means that the leader has refused a transaction unless it is a repeat, and that its publish
 	// key is new. Nothing changed.
 	Declined
+	// Unwanted means that the store would have dropped a message, and that the publisher or the store demands a refusal. A
+	// refused Publish closes its attempt; nothing else changes.
+	Unwanted
 )
 
 var codeNames = [...]string{
@@ -105,7 +108,7 @@ var codeNames = [...]string{
 	"kind mismatch", "matcher mismatch", "invalid matcher", "invalid name", "durable limit",
 	"static durable", "detached", "stale", "name taken", "diverged", "suspended",
 	"not suspended", "loading", "no such load", "not empty", "load refused",
-	"read-only", "conflict", "no retention", "fenced", "sealed", "declined",
+	"read-only", "conflict", "no retention", "fenced", "sealed", "declined", "unwanted",
 }
 
 // String returns the code in words.

@@ -27,6 +27,7 @@ type ruleBook struct {
 	durables  map[uint64]*statepb.Rules
 	templates map[templateOf]*statepb.Rules
 	letters   map[uint64]bool          // the stores that take dead letters
+	refusing  map[uint64]bool          // the stores that refuse unwanted messages
 	links     map[uint64]*statepb.Link // by outlet
 }
 
@@ -69,8 +70,11 @@ func decodeRules(raw []byte) (*statepb.RuleSet, error) {
 func (b *ruleBook) take(raw []byte, set *statepb.RuleSet) {
 	b.raw = bytes.Clone(raw)
 	b.durables, b.templates = map[uint64]*statepb.Rules{}, map[templateOf]*statepb.Rules{}
-	b.letters, b.links = map[uint64]bool{}, map[uint64]*statepb.Link{}
+	b.letters, b.refusing, b.links = map[uint64]bool{}, map[uint64]bool{}, map[uint64]*statepb.Link{}
 	for _, s := range set.Stores {
+		if s.RefuseUnwanted {
+			b.refusing[s.Store] = true
+		}
 		if s.All != nil {
 			b.durables[allBit|s.Store] = s.All
 		}

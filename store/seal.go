@@ -100,7 +100,7 @@ func (m *Machine) sealedFor(c []byte) (found *storeState) {
 	}
 	le := binary.LittleEndian
 	switch kind := c[0]; {
-	case kind >= kindOpenSession:
+	case commandKinds[kind].proto.empty != nil:
 		if cmd, ok := decodeProto(c); ok && kind != kindSeal {
 			named(cmd)
 			if from, ok := cmd.(*statepb.CreateDurableFrom); ok {

@@ -38,6 +38,8 @@ type storeState struct {
 	spare     spare
 	tally     Tally
 	taken     *Tally // of tally, by TakeTally; nil until that has found something
+
+	unwanted *unwantedCounts // below LevelUnwanted, where they are not a part of the state; nil until there is one
 }
 
 // storeSpec is what a definition says of a store.

@@ -9,6 +9,8 @@ import "github.com/perdure/perdure/message"
 // tally of a store does not fall when one of its durables is deleted.
 type Tally struct {
 	Published, PublishedBytes uint64 // only of a store
+	// Unwanted are the published messages that the store has dropped. They include UnwantedFromLinks.
+	Unwanted, UnwantedFromLinks uint64
 
 	Delivered, Redelivered uint64 // Delivered includes Redelivered
 	Acknowledged           uint64
@@ -131,6 +133,7 @@ func (t *Tally) take(taken **Tally) Tally {
 	**taken = *t
 	more := Tally{
 		Published: t.Published - was.Published, PublishedBytes: t.PublishedBytes - was.PublishedBytes,
+		Unwanted: t.Unwanted - was.Unwanted, UnwantedFromLinks: t.UnwantedFromLinks - was.UnwantedFromLinks,
 		Delivered: t.Delivered - was.Delivered, Redelivered: t.Redelivered - was.Redelivered, Acknowledged: t.Acknowledged - was.Acknowledged,
 	}
 	for why, n := range t.Dropped {

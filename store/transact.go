@@ -289,6 +289,9 @@ func (m *Machine) mayPost(t *transaction) Result {
 			}
 		}
 		pairs := m.wants(s, b, s.last()+1, how)
+		if r := m.refuseUnwanted(s, b, &how); r.Code != OK {
+			return r
+		}
 		stored := min(n, pairs)
 		messages[s] += stored
 		bytes[s] += stored * share(uint64(len(t.batches[i])), n)

@@ -57,7 +57,7 @@ groups:
   - name: perdure-messages
     rules:
       - alert: PerdurePublishingRefused
-        expr: sum by (job, reason) (rate(perdure_publish_refusals_total{reason=~"STORE_FULL|MESSAGE_TOO_LARGE|BATCH_TOO_LARGE|BATCH_CORRUPT"}[1m])) > 0
+        expr: sum by (job, reason) (rate(perdure_publish_refusals_total{reason=~"STORE_FULL|MESSAGE_TOO_LARGE|BATCH_TOO_LARGE|BATCH_CORRUPT|UNWANTED"}[1m])) > 0
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -96,6 +96,12 @@ groups:
         annotations:
           summary: "Messages of store {{ $labels.store }} expired or were discarded before they were acknowledged."
           description: "If that is not intended, add subscribers, or raise the durable's limits and message_ttl."
+      - alert: PerdureMessagesUnwanted
+        expr: max by (job, cluster, store) (increase(perdure_store_unwanted_messages_total[10m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Store {{ $labels.store }} dropped messages that no durable wanted."
+          description: "Compare the matchers of perdure durable ls with the published subjects and fields. If that is intended, silence the alert for this store."
   - name: perdure-links
     rules:
       - alert: PerdureLinkStalled
@@ -117,6 +123,12 @@ groups:
         annotations:
           summary: "Link {{ $labels.link }} dropped messages of store {{ $labels.from }}, which {{ $labels.to }} will not get."
           description: "Repair or resume the link, or raise its limits and message_ttl."
+      - alert: PerdureLinkMessagesUnwanted
+        expr: max by (job, link, from, to) (increase(perdure_link_unwanted_messages_total[10m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Store {{ $labels.to }} dropped messages that link {{ $labels.link }} brought from {{ $labels.from }}, because no durable wanted them."
+          description: "Give that store a durable or retention, or narrow the matcher of the link."
   - name: perdure-sites
     rules:
       - alert: PerdureWaitsForStandbySite

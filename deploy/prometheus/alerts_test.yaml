@@ -23,6 +23,8 @@ tests:
       - {series: 'perdure_link_failing_seconds{job="p",server="s1",link="l",from="a",to="b"}', values: 121x60}
       - {series: 'perdure_link_oldest_pending_seconds{job="p",server="s1",link="l",from="a",to="b"}', values: 1801x60}
       - {series: 'perdure_link_dropped_messages_total{job="p",server="s1",link="l",from="a",to="b"}', values: 0x50 1x9}
+      - {series: 'perdure_store_unwanted_messages_total{job="p",server="s1",cluster="c",store="o"}', values: 0x50 1x9}
+      - {series: 'perdure_link_unwanted_messages_total{job="p",server="s1",link="l",from="a",to="b"}', values: 0x50 1x9}
       - {series: 'perdure_standby_waiting{job="p",server="s1",cluster="c"}', values: 1x60}
       - {series: 'perdure_standby_unprotected{job="p",server="s1",cluster="c"}', values: 1x60}
       - {series: 'perdure_standby_lag_seconds{job="p",server="s1",cluster="c"}', values: 61x60}
@@ -59,6 +61,8 @@ tests:
           - {labels: '{alertname="PerdureLinkStalled"}', value: 1}
           - {labels: '{alertname="PerdureLinkBehind"}', value: 1}
           - {labels: '{alertname="PerdureLinkDropsMessages"}', value: 1}
+          - {labels: '{alertname="PerdureMessagesUnwanted"}', value: 1}
+          - {labels: '{alertname="PerdureLinkMessagesUnwanted"}', value: 1}
           - {labels: '{alertname="PerdureWaitsForStandbySite"}', value: 1}
           - {labels: '{alertname="PerdureClusterUnprotected"}', value: 1}
           - {labels: '{alertname="PerdureStandbySiteBehind"}', value: 1}
@@ -93,6 +97,8 @@ tests:
       - {series: 'perdure_link_failing_seconds{job="p",server="s1",link="l",from="a",to="b"}', values: 120x60}
       - {series: 'perdure_link_oldest_pending_seconds{job="p",server="s1",link="l",from="a",to="b"}', values: 1800x60}
       - {series: 'perdure_link_dropped_messages_total{job="p",server="s1",link="l",from="a",to="b"}', values: 3x60}
+      - {series: 'perdure_store_unwanted_messages_total{job="p",server="s1",cluster="c",store="o"}', values: 3x60}
+      - {series: 'perdure_link_unwanted_messages_total{job="p",server="s1",link="l",from="a",to="b"}', values: 3x60}
       - {series: 'perdure_standby_waiting{job="p",server="s1",cluster="c"}', values: 0x60}
       - {series: 'perdure_standby_unprotected{job="p",server="s1",cluster="c"}', values: 0x52 1x7}
       - {series: 'perdure_standby_lag_seconds{job="p",server="s1",cluster="c"}', values: 60x60}

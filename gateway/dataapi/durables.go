@@ -12,17 +12,18 @@ import (
 var durableKinds = map[string]client.Kind{"shared": client.KindShared, "last-value": client.KindLastValue, "map": client.KindMap}
 
 type created struct {
-	Created bool `json:"created"`
+	Created  bool     `json:"created"`
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 func createDurable(ctx context.Context, c *call) (any, error) {
-	isNew, err := c.ensureDurable(ctx)
-	return created{isNew}, err
+	return c.ensureDurable(ctx)
 }
 
 type createdAt struct {
-	Created  bool   `json:"created"`
-	Endpoint string `json:"endpoint"`
+	Created  bool     `json:"created"`
+	Endpoint string   `json:"endpoint"`
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // subscribeTo creates a durable at the endpoint of its subjects. Its client is new, and so knows no outdated endpoint.
@@ -30,20 +31,22 @@ func subscribeTo(ctx context.Context, c *call) (_ any, err error) {
 	if c.endpoint, err = c.own.EndpointOf(ctx, httpjson.Value[[]string](c.Params, "subjects")...); err != nil {
 		return nil, err
 	}
-	isNew, err := c.ensureDurable(ctx)
-	return createdAt{isNew, c.endpoint}, err
+	answer, err := c.ensureDurable(ctx)
+	return createdAt{answer.Created, c.endpoint, answer.Warnings}, err
 }
 
-func (c *call) ensureDurable(ctx context.Context) (isNew bool, err error) {
+func (c *call) ensureDurable(ctx context.Context) (answer created, err error) {
 	start, err := startOf(httpjson.ValueOr(c.Params, "from", "new"))
 	if err != nil {
-		return false, err
+		return answer, err
 	}
-	options := []client.SubscribeOption{durableKinds[c.Text("kind")], client.Match(c.Text("matcher")), start}
+	warn := client.OnWarning(func(text string) { answer.Warnings = append(answer.Warnings, text) })
+	options := []client.SubscribeOption{durableKinds[c.Text("kind")], client.Match(c.Text("matcher")), start, warn}
 	if c.Has("subjects") {
 		options = append(options, client.Subjects(httpjson.Value[[]string](c.Params, "subjects")...))
 	}
-	return c.own.Admin().EnsureDurable(ctx, c.endpoint, c.name("durable"), options...)
+	answer.Created, err = c.own.Admin().EnsureDurable(ctx, c.endpoint, c.name("durable"), options...)
+	return answer, err
 }
 
 // startOf returns where a new durable begins.

@@ -16,10 +16,14 @@ import (
 // begin begins the transaction of a request, under its Idempotency-Key if it has one.
 func (c *call) begin() (*client.Tx, error) {
 	key, err := httpjson.IdempotencyKey(c.r)
-	if key == "" {
-		return c.client.Tx(), err
+	tx := c.client.Tx()
+	if key != "" {
+		tx = c.client.TxOnce(key)
 	}
-	return c.client.TxOnce(key), nil
+	if c.Flag("must_be_wanted") {
+		tx.MustBeWanted()
+	}
+	return tx, err
 }
 
 func idsOf(receipts []client.Receipt) []string {
@@ -64,7 +68,7 @@ func (c *call) publish(
 			}
 		}
 	}
-	if len(messages) == 1 && !c.Has("if_last") && c.r.Header["Idempotency-Key"] == nil {
+	if len(messages) == 1 && !c.Has("if_last") && !c.Flag("must_be_wanted") && c.r.Header["Idempotency-Key"] == nil {
 		r, err := alone(ctx, to, messages[0])
 		return published{[]string{httpjson.IDText(r.ID)}, r.Store, r.Confirmed, r.Interested, false}, err
 	}

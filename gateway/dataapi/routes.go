@@ -47,11 +47,11 @@ var routes = []route{
 
 	{
 		pattern: "POST " + endpointPath + "/messages", name: "publish", serve: publish, needs: toPublish, answer: published{}, large: true,
-		params: "messages! delay if_last", raw: "key ttl delay if_last", headers: "Idempotency-Key",
+		params: "messages! delay if_last must_be_wanted", raw: "key ttl delay if_last must_be_wanted", headers: "Idempotency-Key",
 	},
 	{
 		pattern: "POST /v1/subjects/{subject}/messages", name: "publishTo", serve: publishTo, answer: published{}, large: true,
-		params: "messages! delay", raw: "key ttl delay", headers: "Idempotency-Key",
+		params: "messages! delay must_be_wanted", raw: "key ttl delay must_be_wanted", headers: "Idempotency-Key",
 	},
 	{pattern: "GET " + endpointPath + "/messages", name: "browse", serve: browse, needs: toBrowse, answer: httpjson.Browsed{}, params: httpjson.BrowseParams},
 
@@ -75,7 +75,10 @@ var routes = []route{
 
 	{pattern: "POST " + endpointPath + "/requests", name: "request", serve: request, needs: toPublish, answer: response{}, large: true, waits: 1, params: "message! fields"},
 	{pattern: "POST " + endpointPath + "/replies", name: "reply", serve: reply, needs: toSubscribe, answer: replied{}, large: true, params: "receipt! message!"},
-	{pattern: "POST /v1/transactions", name: "transact", serve: transact, answer: committed{}, large: true, params: "publish ack expect_last", headers: "Idempotency-Key"},
+	{
+		pattern: "POST /v1/transactions", name: "transact", serve: transact, answer: committed{}, large: true,
+		params: "publish ack expect_last must_be_wanted", headers: "Idempotency-Key",
+	},
 }
 
 // done is the answer of a change that has no result.

@@ -94,9 +94,9 @@ func (s *shop) troubleMessages(p *prometheus, sub *client.Subscription) {
 	}
 }
 
-// linkedDefinition has a link from the store branch to the store hub.
+// linkedDefinition has a link from the store branch to the store hub, which keeps nothing.
 var linkedDefinition = strings.Replace(definition, "endpoints:\n", `      - {name: branch, endpoint: true}
-      - {name: hub, retention: {messages: 10}}
+      - {name: hub}
 links:
   - {name: up, from: branch, to: hub, message_limit: 2}
 endpoints:
@@ -116,6 +116,8 @@ func (s *shop) troubleLink(p *prometheus) {
 	p.fires("PerdureLinkDropsMessages", pair, publish)
 	readOnly(false)
 	p.until(`rate(perdure_link_forwarded_messages_total[10s]) > 0`, publish)
+	p.fires("PerdureLinkMessagesUnwanted", pair, publish)
+	p.fires("PerdureMessagesUnwanted", `store="hub"`, publish)
 	p.ends("PerdureLinkStalled")
 }
 

@@ -52,7 +52,7 @@ func clusterDefinition(c *realm.Cluster) *statepb.CatalogDefinedCluster {
 	for _, s := range c.Stores {
 		page := &statepb.CatalogDefinedStore{
 			Name: s.Name, PublisherMode: uint32(s.PublisherMode), ByteLimit: s.ByteLimit, MessageLimit: s.MessageLimit,
-			MaxMessageSize: s.MaxMessageSize, DynamicDurableLimit: s.DynamicDurableLimit,
+			MaxMessageSize: s.MaxMessageSize, DynamicDurableLimit: s.DynamicDurableLimit, RefuseUnwanted: s.RefuseUnwanted,
 			ReadWrite: windowPages(s.ReadWrite), Retention: retentionPage(s.Retention),
 		}
 		for _, d := range s.Durables {
@@ -125,7 +125,7 @@ func definedCluster(p *statepb.CatalogDefinedCluster) realm.Cluster {
 		out := realm.Store{
 			Name: s.GetName(), PublisherMode: realm.PublisherMode(narrow(s.GetPublisherMode())),
 			ByteLimit: s.GetByteLimit(), MessageLimit: s.GetMessageLimit(),
-			MaxMessageSize: s.GetMaxMessageSize(), DynamicDurableLimit: s.GetDynamicDurableLimit(),
+			MaxMessageSize: s.GetMaxMessageSize(), DynamicDurableLimit: s.GetDynamicDurableLimit(), RefuseUnwanted: s.GetRefuseUnwanted(),
 			ReadWrite: definedWindows(s.GetReadWrite()), Retention: definedRetention(s.GetRetention()),
 		}
 		for _, d := range s.GetDurables() {

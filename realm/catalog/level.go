@@ -32,6 +32,8 @@ const (
 	LevelSites Level = 1
 	// LevelLossless records FormAgain.Lossless.
 	LevelLossless Level = 2
+	// LevelUnwanted accepts the key unwanted of a store.
+	LevelUnwanted Level = 2
 
 	// NewestLevel is the highest level that this version knows.
 	NewestLevel Level = 2
@@ -49,6 +51,7 @@ var keyLevels = []struct {
 	{"no-lead", LevelServices, "weight: 0"},
 	{"service-durability", LevelServices, "a read replica in memory"},
 	{"sites", LevelSites, "the key sites"},
+	{"unwanted", LevelUnwanted, "the key unwanted"},
 }
 
 // LevelOf returns the level that a definition needs, and what needs it. Below that level, the machine refuses the

@@ -187,6 +187,7 @@ type StoreView struct {
 	MessageLimit        int64 // 0: none
 	MaxMessageSize      int64
 	DynamicDurableLimit int64 // 0: none
+	RefuseUnwanted      bool
 	Retention           realm.Retention
 	Durables            []DurableView
 	Templates           []realm.Template // without the built-in ones
@@ -531,7 +532,7 @@ func (m *Machine) viewService(page *statepb.CatalogCluster, s realm.Service) Ser
 func viewStore(page *statepb.CatalogStore, s *realm.Store) StoreView {
 	out := StoreView{
 		ID: page.GetId(), Name: s.Name, PublisherMode: s.PublisherMode,
-		ByteLimit: s.ByteLimit, MessageLimit: s.MessageLimit,
+		ByteLimit: s.ByteLimit, MessageLimit: s.MessageLimit, RefuseUnwanted: s.RefuseUnwanted,
 		MaxMessageSize: s.MaxMessageSize, DynamicDurableLimit: s.DynamicDurableLimit, Retention: s.Retention,
 		Templates: s.Templates, ReadWrite: s.ReadWrite, CreatedRevision: page.GetCreated(), MovedFrom: page.GetMovedFrom(), MovedID: page.GetMovedId(), Epochs: page.GetMovedEpochs(),
 	}

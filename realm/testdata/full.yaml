@@ -50,6 +50,7 @@ clusters:
           - {name: by-screen, type: standard, message_limit: 5000, byte_limit: 2MiB, discard: newest, discard_failed: true}
       - name: returns
         durability: async
+        unwanted: refuse
         read_write: [{days: [tue, thu], from: "01:30", to: "02:30", zone: UTC}]
       - name: failed
         durability: async

@@ -66,7 +66,8 @@ func (adm *Admin) ListStores(ctx context.Context, m *perdurepb.ListStoresRequest
 				FirstId: uint64(st.FirstID), LastId: uint64(st.LastID), Durables: st.Durables, Dynamic: st.Dynamic, Pending: st.Pending,
 				ReadOnly: t.Service.ReadOnlyStore(st.ID), Endpoints: endpoints[st.Name],
 			}
-			if is, _ := svc.Store(st.ID); t.Store != nil {
+			is, _ := svc.Store(st.ID)
+			if p.Unwanted = svc.Unwanted(is, ""); t.Store != nil {
 				p.PinnedBytes, p.Distinct = svc.PinnedBy(is), svc.Distinct(st.ID, st.LastID)
 			}
 			if d := t.Cluster.Store(st.ID); d != nil {

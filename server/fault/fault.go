@@ -70,6 +70,7 @@ var statusByReason = map[perdurepb.Reason]reasonStatus{
 	perdurepb.Reason_REASON_EPOCH_CHANGED:      {codes.DataLoss, false},
 	perdurepb.Reason_REASON_CONFLICT:           {codes.FailedPrecondition, false},
 	perdurepb.Reason_REASON_WRONG_ENDPOINT:     {codes.FailedPrecondition, false},
+	perdurepb.Reason_REASON_UNWANTED:           {codes.FailedPrecondition, false},
 	perdurepb.Reason_REASON_NOT_OWNER:          {codes.FailedPrecondition, false},
 	perdurepb.Reason_REASON_FORCE_CLOSED:       {codes.Aborted, false},
 	perdurepb.Reason_REASON_DURABLE_DELETED:    {codes.NotFound, false},

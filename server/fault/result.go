@@ -14,7 +14,8 @@ func OfResult(r store.Result) *Fault {
 	text := r.Code.String()
 	switch {
 	case r.Detail == "":
-	case r.Code == store.ReadOnly || r.Code == store.Sealed || r.Code == store.Conflict || r.Code == store.NoRetention || r.Code == store.KindMismatch:
+	case r.Code == store.ReadOnly, r.Code == store.Sealed, r.Code == store.Conflict, r.Code == store.NoRetention, r.Code == store.KindMismatch,
+		r.Code == store.Unwanted:
 		text = r.Detail // which says so itself
 	default:
 		text += ": " + r.Detail
@@ -35,6 +36,7 @@ var resultReasons = map[store.Code]perdurepb.Reason{
 	store.SessionUnknown:   perdurepb.Reason_REASON_SESSION_UNKNOWN,
 	store.EpochChanged:     perdurepb.Reason_REASON_EPOCH_CHANGED,
 	store.Conflict:         perdurepb.Reason_REASON_CONFLICT,
+	store.Unwanted:         perdurepb.Reason_REASON_UNWANTED,
 	store.KindMismatch:     perdurepb.Reason_REASON_KIND_MISMATCH,
 	store.MatcherMismatch:  perdurepb.Reason_REASON_MATCHER_MISMATCH,
 	store.InvalidMatcher:   perdurepb.Reason_REASON_INVALID_MATCHER,

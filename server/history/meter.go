@@ -95,6 +95,7 @@ func measure(svc *service.Service, now cluster.Now, seconds float64, leads bool)
 		v := Values{
 			Published: rate(t.Published), PublishedBytes: rate(t.PublishedBytes), Delivered: rate(t.Delivered), Acknowledged: rate(t.Acknowledged),
 			Redelivered: rate(t.Redelivered), DeadLetters: rate(t.Dropped[store.Failed]), Expired: rate(t.Dropped[store.Expired]),
+			Unwanted: rate(t.Unwanted), UnwantedFromLinks: rate(t.UnwantedFromLinks),
 		}
 		for _, n := range t.Dropped {
 			v.Dropped += rate(n)

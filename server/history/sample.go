@@ -29,6 +29,9 @@ type Values struct {
 	DeadLetters    float32 `json:"dead_letters,omitempty"`
 	Expired        float32 `json:"expired,omitempty"`
 	Dropped        float32 `json:"dropped,omitempty"`
+	// A store has these two, also per second. Unwanted includes the other.
+	Unwanted          float32 `json:"unwanted,omitempty"`
+	UnwantedFromLinks float32 `json:"unwanted_from_links,omitempty"`
 
 	Pending      float32 `json:"pending,omitempty"`
 	Unacked      float32 `json:"unacked,omitempty"`
@@ -45,6 +48,8 @@ func (v *Values) add(w *Values) {
 	v.DeadLetters += w.DeadLetters
 	v.Expired += w.Expired
 	v.Dropped += w.Dropped
+	v.Unwanted += w.Unwanted
+	v.UnwantedFromLinks += w.UnwantedFromLinks
 	v.Pending += w.Pending
 	v.Unacked += w.Unacked
 	v.Delayed += w.Delayed

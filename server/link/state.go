@@ -84,3 +84,35 @@ func describe(states []State, v *catalog.View, h *hosted.Service, pairs []*pair,
 	}
 	return states
 }
+
+// Arrival describes a pair, as the leader of its destination knows it.
+type Arrival struct {
+	Link, From, To string
+	Term           uint64 // in which this server leads the destination
+	Unwanted       uint64 // messages that the destination has dropped
+}
+
+// Arrivals describes the pairs whose destination this server leads. It leaves out those of a group that does not answer before ctx ends.
+func (l *Links) Arrivals(ctx context.Context) (arrivals []Arrival) {
+	v := l.Realm.View()
+	if v == nil || len(v.Links) == 0 {
+		return nil
+	}
+	for _, h := range l.Services.All() {
+		c := v.ClusterByID(h.Cluster)
+		if c == nil || !h.Leads() || !slices.ContainsFunc(c.Stores, func(s catalog.StoreView) bool { return len(s.Incoming) > 0 }) {
+			continue
+		}
+		_ = h.Group.Do(ctx, func(cluster.Now) { // on an error, its pairs are missing
+			term, leads := h.Machine.Leads()
+			for i := range c.Stores {
+				if st, ok := h.Machine.Store(c.Stores[i].ID); ok && leads {
+					for _, p := range c.Stores[i].Incoming {
+						arrivals = append(arrivals, Arrival{p.Link, p.From.Store, p.To.Store, term, h.Machine.Unwanted(st, p.From.Store)})
+					}
+				}
+			}
+		})
+	}
+	return arrivals
+}

@@ -7,6 +7,7 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/guard"
 	"github.com/perdure/perdure/server/route"
 	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/server/streaming"
@@ -29,6 +30,7 @@ func (msg *Messaging) EnsureDurable(ctx context.Context, m *perdurepb.SubscribeO
 	}
 	return &perdurepb.SubscribeOpened{
 		DurableId: d.id, Durable: d.name, Kind: perdurepb.Kind(d.kind), Matcher: d.matcher, Created: created, Store: t.Store.Name,
+		Warnings: t.Warnings(guard.CallerOf(ctx), m.GetMatcher()),
 	}, nil
 }
 

@@ -35,6 +35,7 @@ type publishStream struct {
 	keeping    service.Publisher
 	session    uint64
 	bySubject  bool          // the endpoint must have the subject of each message
+	wanted     bool          // each message must be wanted
 	last       atomic.Uint64 // highest sequence that the session is known to have stored
 	done       atomic.Uint64 // the same without a session, dropped batches included
 	out        *streaming.Outbox[published]
@@ -93,7 +94,7 @@ func (msg *Messaging) Publish(stream perdurepb.Messages_PublishServer) error {
 	defer cancel(nil)
 	p := &publishStream{
 		messaging: msg, stream: stream, target: t, out: streaming.NewOutbox[published](), window: make(streaming.Window, publishWindow), liveness: liveness(t),
-		bySubject: open.GetBySubject(),
+		bySubject: open.GetBySubject(), wanted: open.GetMustBeWanted(),
 	}
 	release, err := msg.Streams.AddTo(t.Store.ID, p.out.End)
 	if err != nil {
@@ -123,12 +124,21 @@ func (msg *Messaging) Publish(stream perdurepb.Messages_PublishServer) error {
 // open finds the publisher's session, or opens a new one.
 func (p *publishStream) open(ctx context.Context, open *perdurepb.PublishOpen) (*perdurepb.PublishOpened, error) {
 	t := p.target
+	if p.wanted {
+		if open.GetNonpersistent() {
+			return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "must_be_wanted is for messages that are stored; give it or nonpersistent")
+		}
+		if err := t.ReachLevel(ctx, store.LevelUnwanted, "a publish that must be wanted"); err != nil {
+			return nil, err
+		}
+	}
 	opened := &perdurepb.PublishOpened{
 		StoreId: t.Store.ID, Store: t.Store.Name, MaxMessageSize: uint64(t.Store.MaxMessageSize), Durability: translate.Durability(t.Cluster.Durability),
 		MessageLimit: uint64(t.Store.MessageLimit), ByteLimit: uint64(t.Store.ByteLimit),
 		Transactions: true, AnswersTime: true, PublishKeys: true, Closes: true, TwoSites: t.Cluster.Standby == realm.StandbySync,
 		Noconfirm: t.Noconfirm() && !open.GetConfirm() && !open.GetNonpersistent(), Nonpersistent: open.GetNonpersistent(), HeartbeatMs: uint64(p.liveness.Heartbeat.Milliseconds()), TimeoutMs: uint64(p.liveness.Timeout.Milliseconds()),
 	}
+	opened.MustBeWanted, opened.Noconfirm = p.wanted, opened.Noconfirm && !p.wanted
 	p.durability = opened.Durability
 	opened.ReportsDone = opened.Noconfirm
 	_, opened.Term = t.Service.Group.Leader()
@@ -343,7 +353,9 @@ func (p *publishStream) propose(ctx context.Context, m *perdurepb.PublishFrame) 
 		p.noteResent(ctx)
 	}
 	head := store.AppendPublishHeader(make([]byte, 0, store.PublishHeaderLen), p.target.Store.ID, p.session, attempt, sequence)
-	if hasControl(batch) {
+	if p.wanted {
+		head = store.AppendPublishWantedHeader(p.clock.appendDelays(head[:0], m), p.target.Store.ID, p.session, attempt, sequence)
+	} else if hasControl(batch) {
 		head = store.AppendPublishMoreHeader(p.clock.appendDelays(head[:0], m), p.target.Store.ID, p.session, attempt, sequence)
 	}
 	return p.submit(ctx, sequence, attempt, nil, nil, cluster.Proposal{Command: head, Body: batch, Memory: memory, Release: release})

@@ -17,7 +17,7 @@ type Refusals struct {
 
 // usualRefusals are reported from the start. Prometheus sees no increase in the first value of a series.
 var usualRefusals = []perdurepb.Reason{
-	perdurepb.Reason_REASON_STORE_FULL, perdurepb.Reason_REASON_SUSPENDED, perdurepb.Reason_REASON_READ_ONLY,
+	perdurepb.Reason_REASON_STORE_FULL, perdurepb.Reason_REASON_SUSPENDED, perdurepb.Reason_REASON_READ_ONLY, perdurepb.Reason_REASON_UNWANTED,
 	perdurepb.Reason_REASON_MESSAGE_TOO_LARGE, perdurepb.Reason_REASON_BATCH_TOO_LARGE, perdurepb.Reason_REASON_BATCH_CORRUPT,
 }
 

@@ -101,7 +101,10 @@ var (
 	Unlisted       = stores.gauge("store_unlisted_durables", "Durables of the store that have no series of their own.", "cluster", "store")
 	Published      = stores.counter("store_published_messages_total", "Messages that the store accepted, wanted or not. Dead letters and non-persistent messages count.", "cluster", "store")
 	PublishedBytes = stores.counter("store_published_bytes_total", "Size of their batches.", "cluster", "store")
-	Store          = stores.flow("store_", "cluster", "store")
+	Unwanted       = stores.counter("store_unwanted_messages_total", "Messages that the store dropped, because "+
+		"[nothing wanted them](subjects.md#unwanted-messages). "+
+		"Only the leader reports it, and a new leader continues it.", "cluster", "store")
+	Store = stores.flow("store_", "cluster", "store")
 )
 
 // Durable has the metrics of durables.
@@ -155,7 +158,9 @@ var (
 	LinkPaused    = links.gauge("link_paused", "1 if an operator has paused the link.", "link", "from", "to")
 	LinkForwarded = links.counter("link_forwarded_messages_total", "Messages that the destination has confirmed.", "link", "from", "to")
 	LinkDropped   = links.counter("link_dropped_messages_total", "Messages that left the backlog because of a limit, a time to live or a purge.", "link", "from", "to")
-	LinkSent      = links.counter("link_sent_bytes_total", "Bytes that this leader has sent to the destination, repeated ones included.", "link", "from", "to")
+	LinkUnwanted  = links.counter("link_unwanted_messages_total", "Forwarded messages that the destination dropped, because nothing wanted them. "+
+		"The leader of the destination reports it.", "link", "from", "to")
+	LinkSent = links.counter("link_sent_bytes_total", "Bytes that this leader has sent to the destination, repeated ones included.", "link", "from", "to")
 )
 
 var logs = section("Logs on disk", "A server has one log engine for each durability mode in use.")

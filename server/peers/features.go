@@ -53,6 +53,7 @@ var KeyFeatures = map[string]Feature{
 	"sites":              FeatureLevel(uint32(catalog.LevelSites)),
 	"no-lead":            FeatureLevel(uint32(catalog.LevelServices)),
 	"service-durability": FeatureLevel(uint32(catalog.LevelServices)),
+	"unwanted":           FeatureLevel(uint32(catalog.LevelUnwanted)),
 }
 
 // features are the features of this version. A server reports them when another asks

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -129,7 +130,11 @@ func (ed *Editor) apply(ctx context.Context, m *perdurepb.ApplyRealmRequest, c c
 			usertext.Revision(r.Revision), guard.By(ctx))
 		found.warnings = append(found.warnings, open...)
 	}
-	r.Problems = append(r.Problems, found.warnings...)
+	// The state machine sees neither the text of the document nor the warnings that are only for its author.
+	typed := slices.DeleteFunc(slices.Clone(c.read.Warnings()), func(p realm.Problem) bool {
+		return slices.ContainsFunc(r.Problems, func(other realm.Problem) bool { return other.Message == p.Message })
+	})
+	r.Problems = slices.Concat(r.Problems, typed, found.warnings)
 	var unfinished []string
 	if !m.GetNoWait() {
 		if why := ed.unsaved(ctx, func(v *catalog.View) bool { return v.Revision >= r.Revision }); why != "" {

@@ -22,7 +22,7 @@ const selfRising = 1
 // levelBrings tells an operator what each level changes, from level 1 on.
 var levelBrings = [...]string{
 	"leases, publish keys, links, sites, and corrections of delivery and of full stores",
-	"delays and times to live that no wall clock affects, and stamps that follow a corrected clock",
+	"delays and times to live that no wall clock affects, stamps that follow a corrected clock, and errors for unwanted messages",
 }
 
 // This fails to compile if a level has no text.

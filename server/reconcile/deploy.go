@@ -148,9 +148,12 @@ func (r *Reconciler) beginAtRealmLevel(ctx context.Context, h *hosted.Service, v
 }
 
 // reachLevel raises the level of a cluster as far as its definition needs. Below that, the cluster would refuse
-// operators, and overlook links.
+// operators, and overlook links and the key unwanted.
 func (r *Reconciler) reachLevel(ctx context.Context, h *hosted.Service, c *catalog.ClusterView, definition *statepb.Deploy) error {
 	t := r.Finder.TargetOf(c, h)
+	if i := slices.IndexFunc(c.Stores, func(s catalog.StoreView) bool { return s.RefuseUnwanted }); i >= 0 {
+		return t.ReachLevel(ctx, store.LevelUnwanted, "the key unwanted of store "+c.Stores[i].Name)
+	}
 	if name := store.WithOperators(definition); name != "" {
 		if err := t.ReachLevel(ctx, store.LevelOperators, "the matcher of durable "+name); err != nil {
 			return err

@@ -15,10 +15,14 @@ import (
 )
 
 // addLinks adds the pairs of all links to a status, and a problem for each link that has stalled pairs here.
-func addLinks(r *perdurepb.StatusResponse, m *perdurepb.StatusRequest, v *catalog.View, led []link.State, now time.Time) {
+func addLinks(r *perdurepb.StatusResponse, m *perdurepb.StatusRequest, v *catalog.View, led []link.State, arrivals []link.Arrival, now time.Time) {
 	described := make(map[[2]string]*perdurepb.LinkStatus, len(led))
 	for i := range led {
 		described[[2]string{led[i].From, led[i].To}] = linkStatus(&led[i], now)
+	}
+	arrived := make(map[[2]string]link.Arrival, len(arrivals))
+	for _, a := range arrivals {
+		arrived[[2]string{a.From, a.To}] = a
 	}
 	for i := range v.Links {
 		l := &v.Links[i]
@@ -29,13 +33,16 @@ func addLinks(r *perdurepb.StatusResponse, m *perdurepb.StatusRequest, v *catalo
 			if p == nil {
 				p = &perdurepb.LinkStatus{From: from, To: to, State: "unknown"}
 			}
+			if a := arrived[[2]string{from, to}]; a.Unwanted > 0 {
+				p.ToTerm, p.Unwanted = a.Term, a.Unwanted
+			}
 			if p.Link = l.Name; l.Paused {
 				p.State = "paused"
 			}
 			if p.State == "stalled" {
 				stalled = append(stalled, p)
 			}
-			if (p.Term > 0 || !m.GetLedOnly()) && (p.Backlog > 0 || !m.GetOmitIdle()) {
+			if p.Unwanted > 0 || (p.Term > 0 || !m.GetLedOnly()) && (p.Backlog > 0 || !m.GetOmitIdle()) {
 				r.Links = append(r.Links, p)
 			}
 		}
@@ -102,6 +109,23 @@ func (rep *Reporter) collectLinks(ctx context.Context, out *table.Scrape) {
 	}
 	if len(led) > table.MaxPairs {
 		others.report(out, table.Other, table.Other, table.Other)
+	}
+}
+
+// collectArrivals is collectLinks for the pairs whose destination this server leads.
+func (rep *Reporter) collectArrivals(ctx context.Context, out *table.Scrape) {
+	arrivals := rep.Links.Arrivals(ctx)
+	slices.SortFunc(arrivals, func(a, b link.Arrival) int { return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To)) })
+	var others uint64
+	for i, a := range arrivals {
+		if i < table.MaxPairs {
+			out.Count(table.LinkUnwanted, a.Unwanted, a.Link, a.From, a.To)
+		} else {
+			others += a.Unwanted
+		}
+	}
+	if len(arrivals) > table.MaxPairs {
+		out.Count(table.LinkUnwanted, others, table.Other, table.Other, table.Other)
 	}
 }
 

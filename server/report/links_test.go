@@ -41,7 +41,7 @@ func TestStatesOfPairs(t *testing.T) {
 		{LedOnly: true, OmitIdle: true}: "[cut stalled here paused]",
 	} {
 		r := &perdurepb.StatusResponse{}
-		addLinks(r, m, v, led, now)
+		addLinks(r, m, v, led, nil, now)
 		var got []string
 		for _, p := range r.Links {
 			got = append(got, p.From, p.State)

@@ -33,6 +33,7 @@ func (rep *Reporter) collect(out *table.Scrape) {
 	if v := rep.Realm.View(); v != nil {
 		rep.collectClusters(ctx, out, v)
 		rep.collectLinks(ctx, out)
+		rep.collectArrivals(ctx, out)
 	}
 }
 

@@ -119,7 +119,7 @@ func (rep *Reporter) addStats(out *perdurepb.ClusterStats, c *catalog.ClusterVie
 		st := &found.stores[i]
 		p := &perdurepb.StoreStats{
 			Name: st.Name, Messages: st.Messages, Bytes: st.Bytes, Published: st.Published, PublishedBytes: st.PublishedBytes,
-			Flow: flowProto(&st.Flow), DurableCount: st.DurableCount,
+			Flow: flowProto(&st.Flow), DurableCount: st.DurableCount, Unwanted: st.Unwanted, UnwantedFromLinks: st.UnwantedFromLinks,
 		}
 		for j := range st.Durables {
 			d := &st.Durables[j]

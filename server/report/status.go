@@ -66,7 +66,7 @@ func (rep *Reporter) Status(ctx context.Context, m *perdurepb.StatusRequest) (*p
 		r.Servers = append(r.Servers, st)
 	}
 	if len(v.Links) > 0 && (m.GetLinksOnly() || !m.GetProcessOnly()) {
-		addLinks(r, m, v, rep.Links.Pairs(ctx), time.Now())
+		addLinks(r, m, v, rep.Links.Pairs(ctx), rep.Links.Arrivals(ctx), time.Now())
 	}
 	if m.GetProcessOnly() || m.GetLinksOnly() {
 		return r, nil

@@ -49,7 +49,8 @@ func endpointOf(r *realm.Realm, who access.Principal, patterns []string) (*realm
 		which += fmt.Sprintf(" on which user %q has a permission", who.Name)
 	}
 	if len(touched) == 0 {
-		return nil, fault.Newf(perdurepb.Reason_REASON_NO_SUCH_ENDPOINT, "%s has the subject %q; list it in the key subjects of an endpoint, or name the endpoint", which, patterns[0])
+		return nil, fault.Newf(perdurepb.Reason_REASON_NO_SUCH_ENDPOINT, "%s has the subject %q; list it in the key subjects of an endpoint, or name the endpoint%s",
+			which, patterns[0], misspelt(patterns[0]))
 	}
 	e := touched[0]
 	for _, p := range patterns {
@@ -79,4 +80,30 @@ func severalEndpoints(touched []*realm.Endpoint) *fault.Fault {
 		names[endpointsShown] = "..."
 	}
 	return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "the subjects belong to several endpoints (%s), and a durable has one store; subscribe at each endpoint, and join the subscriptions with client.Merge", strings.Join(names, ", "))
+}
+
+// Warnings returns the warnings about a subscriber's matcher. They reveal no endpoint that the user may not know.
+func (t *Target) Warnings(who access.Principal, matcher string) []string {
+	if matcher == "" {
+		return nil
+	}
+	var offered []string
+	if v := t.finder.Realm.View(); len(t.Store.Incoming) == 0 {
+		for _, name := range t.Store.Endpoints {
+			e := v.Endpoints[name]
+			if len(e.Subjects) == 0 || !knows(v.Realm, who, &realm.Endpoint{Name: name, Store: t.Store.Name}) {
+				return message.Warnings(matcher, nil, nil)
+			}
+			offered = append(offered, e.Subjects...)
+		}
+	}
+	return message.Warnings(matcher, nil, offered)
+}
+
+// misspelt returns the end of an error about a pattern. It is empty unless the pattern looks like that of another system.
+func misspelt(pattern string) string {
+	if warnings := message.Warnings("", []string{pattern}, nil); len(warnings) > 0 {
+		return ". Also, " + warnings[0]
+	}
+	return ""
 }

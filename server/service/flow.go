@@ -30,6 +30,7 @@ type StoreFlow struct {
 	ID              uint64
 	Name            string
 	Messages, Bytes uint64
+	EverUnwanted    uint64 // under all leaders; see store.Machine.Unwanted
 	Flow
 	DurableCount uint64
 	Durables     []DurableFlow // the chosen ones, in the order of the choice
@@ -68,6 +69,7 @@ func (s *Service) Flows(c Choice, now cluster.Now) []StoreFlow {
 		if c.Store == "" || c.Store == st.Name() {
 			v := &surveyed{store: st, StoreFlow: StoreFlow{ID: st.ID(), Name: st.Name(), Flow: Flow{Tally: st.Tally()}}}
 			v.Messages, v.Bytes = st.Size()
+			v.EverUnwanted = s.Machine.Unwanted(st, "")
 			all, byID[st.ID()] = append(all, v), v
 		}
 		return true
@@ -247,6 +249,8 @@ func age(st store.Store, id message.ID, now cluster.Now) int64 {
 func (f *StoreFlow) Add(other *StoreFlow, present bool) {
 	f.Published += other.Published
 	f.PublishedBytes += other.PublishedBytes
+	f.Unwanted += other.Unwanted
+	f.UnwantedFromLinks += other.UnwantedFromLinks
 	f.Delivered += other.Delivered
 	f.Redelivered += other.Redelivered
 	f.Acknowledged += other.Acknowledged
@@ -258,6 +262,7 @@ func (f *StoreFlow) Add(other *StoreFlow, present bool) {
 	}
 	f.Messages += other.Messages
 	f.Bytes += other.Bytes
+	f.EverUnwanted += other.EverUnwanted
 	f.DurableCount += other.DurableCount
 	f.Pending += other.Pending
 	f.OldestAge = max(f.OldestAge, other.OldestAge)

@@ -56,6 +56,7 @@ const (
 	Reason_REASON_EPOCH_CHANGED     Reason = 29 // the store was replaced or began a new epoch: outcomes are unknown
 	Reason_REASON_CONFLICT          Reason = 30 // a condition of a transaction does not hold: nothing of it was done
 	Reason_REASON_WRONG_ENDPOINT    Reason = 31 // a message came by subject, and the endpoint does not have that subject: resolve it again
+	Reason_REASON_UNWANTED          Reason = 32 // nothing in the store wants a message, and the publisher or the store demands this error
 	// Subscribing.
 	Reason_REASON_NOT_OWNER          Reason = 40 // held by another subscriber
 	Reason_REASON_FORCE_CLOSED       Reason = 41 // a newer subscriber of a standard durable won
@@ -135,6 +136,7 @@ var (
 		29:  "REASON_EPOCH_CHANGED",
 		30:  "REASON_CONFLICT",
 		31:  "REASON_WRONG_ENDPOINT",
+		32:  "REASON_UNWANTED",
 		40:  "REASON_NOT_OWNER",
 		41:  "REASON_FORCE_CLOSED",
 		42:  "REASON_DURABLE_DELETED",
@@ -205,6 +207,7 @@ var (
 		"REASON_EPOCH_CHANGED":      29,
 		"REASON_CONFLICT":           30,
 		"REASON_WRONG_ENDPOINT":     31,
+		"REASON_UNWANTED":           32,
 		"REASON_NOT_OWNER":          40,
 		"REASON_FORCE_CLOSED":       41,
 		"REASON_DURABLE_DELETED":    42,
@@ -1648,6 +1651,7 @@ type PublishOpen struct {
 	Confirm          bool                   `protobuf:"varint,40,opt,name=confirm,proto3" json:"confirm,omitempty"`                                          // also if the endpoint confirms nothing: for transactions
 	Nonpersistent    bool                   `protobuf:"varint,41,opt,name=nonpersistent,proto3" json:"nonpersistent,omitempty"`                              // the leader hands the messages to connected subscribers, and stores nothing
 	BySubject        bool                   `protobuf:"varint,42,opt,name=by_subject,json=bySubject,proto3" json:"by_subject,omitempty"`                     // refuse a batch with WRONG_ENDPOINT unless the endpoint has the subject of each message
+	MustBeWanted     bool                   `protobuf:"varint,43,opt,name=must_be_wanted,json=mustBeWanted,proto3" json:"must_be_wanted,omitempty"`          // refuse a batch or transaction with UNWANTED if a store would drop a message of it; implies confirm
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -1773,6 +1777,13 @@ func (x *PublishOpen) GetBySubject() bool {
 	return false
 }
 
+func (x *PublishOpen) GetMustBeWanted() bool {
+	if x != nil {
+		return x.MustBeWanted
+	}
+	return false
+}
+
 // PublishResponse: exactly one of opened, outcome, heartbeat. If the endpoint confirms
 // nothing, outcomes has only batches that were not stored.
 type PublishResponse struct {
@@ -1880,15 +1891,16 @@ type PublishOpened struct {
 	// The session that was asked for is from before a fork. The store has its batches up to last_sequence,
 	// perhaps fewer than it had confirmed. If session is another one, the store has none of them.
 	Crossed       bool   `protobuf:"varint,17,opt,name=crossed,proto3" json:"crossed,omitempty"`
-	Transactions  bool   `protobuf:"varint,40,opt,name=transactions,proto3" json:"transactions,omitempty"`                     // this server knows transactions
-	Nonpersistent bool   `protobuf:"varint,41,opt,name=nonpersistent,proto3" json:"nonpersistent,omitempty"`                   // as asked for; earlier versions would store the messages
-	AnswersTime   bool   `protobuf:"varint,50,opt,name=answers_time,json=answersTime,proto3" json:"answers_time,omitempty"`    // see PublishRequest
-	PublishKeys   bool   `protobuf:"varint,51,opt,name=publish_keys,json=publishKeys,proto3" json:"publish_keys,omitempty"`    // this server knows Transaction.publish_key
-	Closes        bool   `protobuf:"varint,52,opt,name=closes,proto3" json:"closes,omitempty"`                                 // this server knows PublishRequest.close
-	TwoSites      bool   `protobuf:"varint,53,opt,name=two_sites,json=twoSites,proto3" json:"two_sites,omitempty"`             // each confirmation waits for a standby site
-	ReusedId      uint64 `protobuf:"varint,54,opt,name=reused_id,json=reusedId,proto3" json:"reused_id,omitempty"`             // the first id after those of a restored file; 0 if there is none, or if a fork followed
-	MessageLimit  uint64 `protobuf:"varint,55,opt,name=message_limit,json=messageLimit,proto3" json:"message_limit,omitempty"` // of the store; 0: none
-	ByteLimit     uint64 `protobuf:"varint,56,opt,name=byte_limit,json=byteLimit,proto3" json:"byte_limit,omitempty"`          // the same
+	Transactions  bool   `protobuf:"varint,40,opt,name=transactions,proto3" json:"transactions,omitempty"`                       // this server knows transactions
+	Nonpersistent bool   `protobuf:"varint,41,opt,name=nonpersistent,proto3" json:"nonpersistent,omitempty"`                     // as asked for; earlier versions would store the messages
+	MustBeWanted  bool   `protobuf:"varint,43,opt,name=must_be_wanted,json=mustBeWanted,proto3" json:"must_be_wanted,omitempty"` // as asked for; earlier versions would drop the messages
+	AnswersTime   bool   `protobuf:"varint,50,opt,name=answers_time,json=answersTime,proto3" json:"answers_time,omitempty"`      // see PublishRequest
+	PublishKeys   bool   `protobuf:"varint,51,opt,name=publish_keys,json=publishKeys,proto3" json:"publish_keys,omitempty"`      // this server knows Transaction.publish_key
+	Closes        bool   `protobuf:"varint,52,opt,name=closes,proto3" json:"closes,omitempty"`                                   // this server knows PublishRequest.close
+	TwoSites      bool   `protobuf:"varint,53,opt,name=two_sites,json=twoSites,proto3" json:"two_sites,omitempty"`               // each confirmation waits for a standby site
+	ReusedId      uint64 `protobuf:"varint,54,opt,name=reused_id,json=reusedId,proto3" json:"reused_id,omitempty"`               // the first id after those of a restored file; 0 if there is none, or if a fork followed
+	MessageLimit  uint64 `protobuf:"varint,55,opt,name=message_limit,json=messageLimit,proto3" json:"message_limit,omitempty"`   // of the store; 0: none
+	ByteLimit     uint64 `protobuf:"varint,56,opt,name=byte_limit,json=byteLimit,proto3" json:"byte_limit,omitempty"`            // the same
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2052,6 +2064,13 @@ func (x *PublishOpened) GetTransactions() bool {
 func (x *PublishOpened) GetNonpersistent() bool {
 	if x != nil {
 		return x.Nonpersistent
+	}
+	return false
+}
+
+func (x *PublishOpened) GetMustBeWanted() bool {
+	if x != nil {
+		return x.MustBeWanted
 	}
 	return false
 }
@@ -4771,13 +4790,14 @@ type SubscribeOpened struct {
 	NoLocal        bool                   `protobuf:"varint,40,opt,name=no_local,json=noLocal,proto3" json:"no_local,omitempty"` // as asked for
 	Lineage        uint64                 `protobuf:"fixed64,13,opt,name=lineage,proto3" json:"lineage,omitempty"`               // of the durable, never 0. While it is the same, an id names the same message.
 	// Do not acknowledge deliveries of another lineage.
-	LastingLineage uint64 `protobuf:"fixed64,14,opt,name=lasting_lineage,json=lastingLineage,proto3" json:"lasting_lineage,omitempty"` // as lineage, but it also stays when the store moves to another storage class
-	WaitsSince     int64  `protobuf:"varint,21,opt,name=waits_since,json=waitsSince,proto3" json:"waits_since,omitempty"`              // not 0: the subscriber waits for its turn
-	Token          uint64 `protobuf:"varint,22,opt,name=token,proto3" json:"token,omitempty"`                                          // of the group, if the subscriber is in one and does not wait
-	Rejects        bool   `protobuf:"varint,30,opt,name=rejects,proto3" json:"rejects,omitempty"`                                      // Settle.rejects is known to all servers of the cluster
-	FromId         uint64 `protobuf:"varint,20,opt,name=from_id,json=fromId,proto3" json:"from_id,omitempty"`                          // with created and SubscribeOpen.from: the first message that the durable may get
-	Resumed        bool   `protobuf:"varint,23,opt,name=resumed,proto3" json:"resumed,omitempty"`                                      // the server took Holder.held. The credit is 0: send the open settlements, and then grant it
-	Kept           uint64 `protobuf:"varint,24,opt,name=kept,proto3" json:"kept,omitempty"`                                            // with resumed: how many of these messages the subscriber holds now
+	LastingLineage uint64   `protobuf:"fixed64,14,opt,name=lasting_lineage,json=lastingLineage,proto3" json:"lasting_lineage,omitempty"` // as lineage, but it also stays when the store moves to another storage class
+	WaitsSince     int64    `protobuf:"varint,21,opt,name=waits_since,json=waitsSince,proto3" json:"waits_since,omitempty"`              // not 0: the subscriber waits for its turn
+	Token          uint64   `protobuf:"varint,22,opt,name=token,proto3" json:"token,omitempty"`                                          // of the group, if the subscriber is in one and does not wait
+	Rejects        bool     `protobuf:"varint,30,opt,name=rejects,proto3" json:"rejects,omitempty"`                                      // Settle.rejects is known to all servers of the cluster
+	FromId         uint64   `protobuf:"varint,20,opt,name=from_id,json=fromId,proto3" json:"from_id,omitempty"`                          // with created and SubscribeOpen.from: the first message that the durable may get
+	Resumed        bool     `protobuf:"varint,23,opt,name=resumed,proto3" json:"resumed,omitempty"`                                      // the server took Holder.held. The credit is 0: send the open settlements, and then grant it
+	Kept           uint64   `protobuf:"varint,24,opt,name=kept,proto3" json:"kept,omitempty"`                                            // with resumed: how many of these messages the subscriber holds now
+	Warnings       []string `protobuf:"bytes,50,rep,name=warnings,proto3" json:"warnings,omitempty"`                                     // about SubscribeOpen.matcher, such as a pattern that no published subject matches
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -4957,6 +4977,13 @@ func (x *SubscribeOpened) GetKept() uint64 {
 		return x.Kept
 	}
 	return 0
+}
+
+func (x *SubscribeOpened) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 // Delivery describes the messages in batch, in the batch's order.
@@ -10755,6 +10782,7 @@ type StoreInfo struct {
 	Endpoints     []string               `protobuf:"bytes,16,rep,name=endpoints,proto3" json:"endpoints,omitempty"`                         // that lead to the store
 	PinnedBytes   uint64                 `protobuf:"varint,17,opt,name=pinned_bytes,json=pinnedBytes,proto3" json:"pinned_bytes,omitempty"` // of settled messages that the log still keeps; only if the request names the store
 	Distinct      uint64                 `protobuf:"varint,18,opt,name=distinct,proto3" json:"distinct,omitempty"`                          // messages, each counted once; only if the request names the store
+	Unwanted      uint64                 `protobuf:"varint,19,opt,name=unwanted,proto3" json:"unwanted,omitempty"`                          // messages that the store has dropped, because nothing wanted them
 	Delayed       uint64                 `protobuf:"varint,50,opt,name=delayed,proto3" json:"delayed,omitempty"`                            // of pending, as in Flow
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -10912,6 +10940,13 @@ func (x *StoreInfo) GetPinnedBytes() uint64 {
 func (x *StoreInfo) GetDistinct() uint64 {
 	if x != nil {
 		return x.Distinct
+	}
+	return 0
+}
+
+func (x *StoreInfo) GetUnwanted() uint64 {
+	if x != nil {
+		return x.Unwanted
 	}
 	return 0
 }
@@ -14777,22 +14812,25 @@ func (x *StoreStatus) GetNewestLetterAge() int64 {
 
 // LinkStatus describes one pair of a link. Only the leader of the source's cluster sets the fields from term on.
 type LinkStatus struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Link          string                 `protobuf:"bytes,1,opt,name=link,proto3" json:"link,omitempty"`
-	From          string                 `protobuf:"bytes,2,opt,name=from,proto3" json:"from,omitempty"` // a store
-	To            string                 `protobuf:"bytes,3,opt,name=to,proto3" json:"to,omitempty"`
-	State         string                 `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`                                                                                 // running, connecting, stalled, paused; unknown if another server leads
-	Term          uint64                 `protobuf:"varint,5,opt,name=term,proto3" json:"term,omitempty"`                                                                                  // in which the answering server leads; 0: it does not
-	ToServer      string                 `protobuf:"bytes,6,opt,name=to_server,json=toServer,proto3" json:"to_server,omitempty"`                                                           // that leads the destination; empty while the pair has no connection
-	Backlog       uint64                 `protobuf:"varint,7,opt,name=backlog,proto3" json:"backlog,omitempty"`                                                                            // messages that the destination has not confirmed
-	BacklogBytes  uint64                 `protobuf:"varint,8,opt,name=backlog_bytes,json=backlogBytes,proto3" json:"backlog_bytes,omitempty"`                                              // an estimate if there are many batches
-	OldestAge     int64                  `protobuf:"varint,9,opt,name=oldest_age,json=oldestAge,proto3" json:"oldest_age,omitempty"`                                                       // of these, ns
-	Forwarded     uint64                 `protobuf:"varint,10,opt,name=forwarded,proto3" json:"forwarded,omitempty"`                                                                       // messages that the destination has confirmed
-	Dropped       map[string]uint64      `protobuf:"bytes,11,rep,name=dropped,proto3" json:"dropped,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // messages that left the backlog otherwise, by reason, as in DurableStatus
-	LastId        uint64                 `protobuf:"varint,12,opt,name=last_id,json=lastId,proto3" json:"last_id,omitempty"`                                                               // the last id that the destination has confirmed
-	Error         string                 `protobuf:"bytes,13,opt,name=error,proto3" json:"error,omitempty"`                                                                                // the last one under this leader
-	ErrorAge      int64                  `protobuf:"varint,14,opt,name=error_age,json=errorAge,proto3" json:"error_age,omitempty"`                                                         // ns since then
-	FailingFor    int64                  `protobuf:"varint,15,opt,name=failing_for,json=failingFor,proto3" json:"failing_for,omitempty"`                                                   // ns since the pair has stopped working; 0: it works, or is paused
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Link         string                 `protobuf:"bytes,1,opt,name=link,proto3" json:"link,omitempty"`
+	From         string                 `protobuf:"bytes,2,opt,name=from,proto3" json:"from,omitempty"` // a store
+	To           string                 `protobuf:"bytes,3,opt,name=to,proto3" json:"to,omitempty"`
+	State        string                 `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`                                                                                 // running, connecting, stalled, paused; unknown if another server leads
+	Term         uint64                 `protobuf:"varint,5,opt,name=term,proto3" json:"term,omitempty"`                                                                                  // in which the answering server leads; 0: it does not
+	ToServer     string                 `protobuf:"bytes,6,opt,name=to_server,json=toServer,proto3" json:"to_server,omitempty"`                                                           // that leads the destination; empty while the pair has no connection
+	Backlog      uint64                 `protobuf:"varint,7,opt,name=backlog,proto3" json:"backlog,omitempty"`                                                                            // messages that the destination has not confirmed
+	BacklogBytes uint64                 `protobuf:"varint,8,opt,name=backlog_bytes,json=backlogBytes,proto3" json:"backlog_bytes,omitempty"`                                              // an estimate if there are many batches
+	OldestAge    int64                  `protobuf:"varint,9,opt,name=oldest_age,json=oldestAge,proto3" json:"oldest_age,omitempty"`                                                       // of these, ns
+	Forwarded    uint64                 `protobuf:"varint,10,opt,name=forwarded,proto3" json:"forwarded,omitempty"`                                                                       // messages that the destination has confirmed
+	Dropped      map[string]uint64      `protobuf:"bytes,11,rep,name=dropped,proto3" json:"dropped,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // messages that left the backlog otherwise, by reason, as in DurableStatus
+	LastId       uint64                 `protobuf:"varint,12,opt,name=last_id,json=lastId,proto3" json:"last_id,omitempty"`                                                               // the last id that the destination has confirmed
+	Error        string                 `protobuf:"bytes,13,opt,name=error,proto3" json:"error,omitempty"`                                                                                // the last one under this leader
+	ErrorAge     int64                  `protobuf:"varint,14,opt,name=error_age,json=errorAge,proto3" json:"error_age,omitempty"`                                                         // ns since then
+	FailingFor   int64                  `protobuf:"varint,15,opt,name=failing_for,json=failingFor,proto3" json:"failing_for,omitempty"`                                                   // ns since the pair has stopped working; 0: it works, or is paused
+	// The leader of the destination reports these two, if the second is not 0. It lists such a pair also with led_only and omit_idle.
+	ToTerm        uint64 `protobuf:"varint,16,opt,name=to_term,json=toTerm,proto3" json:"to_term,omitempty"` // in which the answering server leads the destination; 0: it does not
+	Unwanted      uint64 `protobuf:"varint,17,opt,name=unwanted,proto3" json:"unwanted,omitempty"`           // forwarded messages that the destination has dropped, because nothing wanted them
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -14928,6 +14966,20 @@ func (x *LinkStatus) GetErrorAge() int64 {
 func (x *LinkStatus) GetFailingFor() int64 {
 	if x != nil {
 		return x.FailingFor
+	}
+	return 0
+}
+
+func (x *LinkStatus) GetToTerm() uint64 {
+	if x != nil {
+		return x.ToTerm
+	}
+	return 0
+}
+
+func (x *LinkStatus) GetUnwanted() uint64 {
+	if x != nil {
+		return x.Unwanted
 	}
 	return 0
 }
@@ -15222,17 +15274,19 @@ func (x *ServiceLag) GetBytes() uint64 {
 }
 
 type StoreStats struct {
-	state          protoimpl.MessageState `protogen:"open.v1"`
-	Name           string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Messages       uint64                 `protobuf:"varint,2,opt,name=messages,proto3" json:"messages,omitempty"` // at present
-	Bytes          uint64                 `protobuf:"varint,3,opt,name=bytes,proto3" json:"bytes,omitempty"`
-	Published      uint64                 `protobuf:"varint,4,opt,name=published,proto3" json:"published,omitempty"` // counter of messages
-	PublishedBytes uint64                 `protobuf:"varint,5,opt,name=published_bytes,json=publishedBytes,proto3" json:"published_bytes,omitempty"`
-	Flow           *Flow                  `protobuf:"bytes,6,opt,name=flow,proto3" json:"flow,omitempty"` // of all its durables together
-	DurableCount   uint64                 `protobuf:"varint,7,opt,name=durable_count,json=durableCount,proto3" json:"durable_count,omitempty"`
-	Durables       []*DurableStats        `protobuf:"bytes,8,rep,name=durables,proto3" json:"durables,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	state             protoimpl.MessageState `protogen:"open.v1"`
+	Name              string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Messages          uint64                 `protobuf:"varint,2,opt,name=messages,proto3" json:"messages,omitempty"` // at present
+	Bytes             uint64                 `protobuf:"varint,3,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	Published         uint64                 `protobuf:"varint,4,opt,name=published,proto3" json:"published,omitempty"` // counter of messages
+	PublishedBytes    uint64                 `protobuf:"varint,5,opt,name=published_bytes,json=publishedBytes,proto3" json:"published_bytes,omitempty"`
+	Flow              *Flow                  `protobuf:"bytes,6,opt,name=flow,proto3" json:"flow,omitempty"` // of all its durables together
+	DurableCount      uint64                 `protobuf:"varint,7,opt,name=durable_count,json=durableCount,proto3" json:"durable_count,omitempty"`
+	Durables          []*DurableStats        `protobuf:"bytes,8,rep,name=durables,proto3" json:"durables,omitempty"`
+	Unwanted          uint64                 `protobuf:"varint,9,opt,name=unwanted,proto3" json:"unwanted,omitempty"`                                               // counter: of published, the messages that nothing wanted
+	UnwantedFromLinks uint64                 `protobuf:"varint,10,opt,name=unwanted_from_links,json=unwantedFromLinks,proto3" json:"unwanted_from_links,omitempty"` // counter: of these
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *StoreStats) Reset() {
@@ -15319,6 +15373,20 @@ func (x *StoreStats) GetDurables() []*DurableStats {
 		return x.Durables
 	}
 	return nil
+}
+
+func (x *StoreStats) GetUnwanted() uint64 {
+	if x != nil {
+		return x.Unwanted
+	}
+	return 0
+}
+
+func (x *StoreStats) GetUnwantedFromLinks() uint64 {
+	if x != nil {
+		return x.UnwantedFromLinks
+	}
+	return 0
 }
 
 type DurableStats struct {
@@ -17723,7 +17791,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	" \x01(\tR\adurable\x12\x10\n" +
 	"\x03key\x18\v \x01(\tR\x03key\x12\x18\n" +
 	"\alineage\x18\f \x01(\x06R\alineage\x12\x1a\n" +
-	"\brevision\x18\r \x01(\x04R\brevision\"\x8f\x03\n" +
+	"\brevision\x18\r \x01(\x04R\brevision\"\xb5\x03\n" +
 	"\vPublishOpen\x12\x1a\n" +
 	"\bendpoint\x18\x01 \x01(\tR\bendpoint\x12\x19\n" +
 	"\bstore_id\x18\x02 \x01(\x04R\astoreId\x12\x18\n" +
@@ -17738,7 +17806,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\aconfirm\x18( \x01(\bR\aconfirm\x12$\n" +
 	"\rnonpersistent\x18) \x01(\bR\rnonpersistent\x12\x1d\n" +
 	"\n" +
-	"by_subject\x18* \x01(\bR\tbySubject\"\xe1\x01\n" +
+	"by_subject\x18* \x01(\bR\tbySubject\x12$\n" +
+	"\x0emust_be_wanted\x18+ \x01(\bR\fmustBeWanted\"\xe1\x01\n" +
 	"\x0fPublishResponse\x121\n" +
 	"\x06opened\x18\x01 \x01(\v2\x19.perdure.v1.PublishOpenedR\x06opened\x126\n" +
 	"\boutcomes\x18\x02 \x03(\v2\x1a.perdure.v1.PublishOutcomeR\boutcomes\x12\x1c\n" +
@@ -17746,7 +17815,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x04done\x18\x04 \x01(\x04R\x04done\x12\x12\n" +
 	"\x04time\x18\x05 \x01(\x03R\x04time\x12\x1d\n" +
 	"\n" +
-	"asked_time\x182 \x01(\x03R\taskedTime\"\xbe\x06\n" +
+	"asked_time\x182 \x01(\x03R\taskedTime\"\xe4\x06\n" +
 	"\rPublishOpened\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x19\n" +
 	"\bstore_id\x18\x02 \x01(\x04R\astoreId\x12\x14\n" +
@@ -17770,7 +17839,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x05forks\x18\x10 \x03(\v2\x10.perdure.v1.ForkR\x05forks\x12\x18\n" +
 	"\acrossed\x18\x11 \x01(\bR\acrossed\x12\"\n" +
 	"\ftransactions\x18( \x01(\bR\ftransactions\x12$\n" +
-	"\rnonpersistent\x18) \x01(\bR\rnonpersistent\x12!\n" +
+	"\rnonpersistent\x18) \x01(\bR\rnonpersistent\x12$\n" +
+	"\x0emust_be_wanted\x18+ \x01(\bR\fmustBeWanted\x12!\n" +
 	"\fanswers_time\x182 \x01(\bR\vanswersTime\x12!\n" +
 	"\fpublish_keys\x183 \x01(\bR\vpublishKeys\x12\x16\n" +
 	"\x06closes\x184 \x01(\bR\x06closes\x12\x1b\n" +
@@ -18013,7 +18083,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\theartbeat\x18\x03 \x01(\bR\theartbeat\x12'\n" +
 	"\x05error\x18\x04 \x01(\v2\x11.perdure.v1.ErrorR\x05error\x120\n" +
 	"\bdelivery\x18\x05 \x01(\v2\x14.perdure.v1.DeliveryR\bdelivery\x12\x14\n" +
-	"\x05batch\x18\x0f \x01(\fR\x05batch\"\xf6\x04\n" +
+	"\x05batch\x18\x0f \x01(\fR\x05batch\"\x92\x05\n" +
 	"\x0fSubscribeOpened\x12\"\n" +
 	"\fsubscription\x18\x01 \x01(\x04R\fsubscription\x12\x1d\n" +
 	"\n" +
@@ -18039,7 +18109,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\arejects\x18\x1e \x01(\bR\arejects\x12\x17\n" +
 	"\afrom_id\x18\x14 \x01(\x04R\x06fromId\x12\x18\n" +
 	"\aresumed\x18\x17 \x01(\bR\aresumed\x12\x12\n" +
-	"\x04kept\x18\x18 \x01(\x04R\x04kept\"\xc4\x02\n" +
+	"\x04kept\x18\x18 \x01(\x04R\x04kept\x12\x1a\n" +
+	"\bwarnings\x182 \x03(\tR\bwarnings\"\xc4\x02\n" +
 	"\bDelivery\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\x04R\x03ids\x12\x14\n" +
 	"\x05stamp\x18\x02 \x01(\x03R\x05stamp\x12\x18\n" +
@@ -18513,7 +18584,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x05store\x18\x02 \x01(\tR\x05store\"_\n" +
 	"\x12ListStoresResponse\x12\x1a\n" +
 	"\bclusters\x18\x01 \x03(\tR\bclusters\x12-\n" +
-	"\x06stores\x18\x02 \x03(\v2\x15.perdure.v1.StoreInfoR\x06stores\"\xb5\x04\n" +
+	"\x06stores\x18\x02 \x03(\v2\x15.perdure.v1.StoreInfoR\x06stores\"\xd1\x04\n" +
 	"\tStoreInfo\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1a\n" +
@@ -18534,7 +18605,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\tread_only\x18\x0f \x01(\v2\x14.perdure.v1.ReadOnlyR\breadOnly\x12\x1c\n" +
 	"\tendpoints\x18\x10 \x03(\tR\tendpoints\x12!\n" +
 	"\fpinned_bytes\x18\x11 \x01(\x04R\vpinnedBytes\x12\x1a\n" +
-	"\bdistinct\x18\x12 \x01(\x04R\bdistinct\x12\x18\n" +
+	"\bdistinct\x18\x12 \x01(\x04R\bdistinct\x12\x1a\n" +
+	"\bunwanted\x18\x13 \x01(\x04R\bunwanted\x12\x18\n" +
 	"\adelayed\x182 \x01(\x04R\adelayed\"\x9d\x01\n" +
 	"\x13ListDurablesRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x14\n" +
@@ -18864,7 +18936,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\tread_only\x18\x14 \x01(\v2\x14.perdure.v1.ReadOnlyR\breadOnly\x12\x1a\n" +
 	"\bretained\x18\x15 \x01(\x04R\bretained\x12!\n" +
 	"\fdead_letters\x18\x16 \x01(\x04R\vdeadLetters\x12*\n" +
-	"\x11newest_letter_age\x18\x17 \x01(\x03R\x0fnewestLetterAge\"\xef\x03\n" +
+	"\x11newest_letter_age\x18\x17 \x01(\x03R\x0fnewestLetterAge\"\xa4\x04\n" +
 	"\n" +
 	"LinkStatus\x12\x12\n" +
 	"\x04link\x18\x01 \x01(\tR\x04link\x12\x12\n" +
@@ -18884,7 +18956,9 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x05error\x18\r \x01(\tR\x05error\x12\x1b\n" +
 	"\terror_age\x18\x0e \x01(\x03R\berrorAge\x12\x1f\n" +
 	"\vfailing_for\x18\x0f \x01(\x03R\n" +
-	"failingFor\x1a:\n" +
+	"failingFor\x12\x17\n" +
+	"\ato_term\x18\x10 \x01(\x04R\x06toTerm\x12\x1a\n" +
+	"\bunwanted\x18\x11 \x01(\x04R\bunwanted\x1a:\n" +
 	"\fDroppedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"R\n" +
@@ -18910,7 +18984,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06server\x18\x02 \x01(\tR\x06server\x12\x18\n" +
 	"\aentries\x18\x03 \x01(\x04R\aentries\x12\x14\n" +
-	"\x05bytes\x18\x04 \x01(\x04R\x05bytes\"\x9a\x02\n" +
+	"\x05bytes\x18\x04 \x01(\x04R\x05bytes\"\xe6\x02\n" +
 	"\n" +
 	"StoreStats\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
@@ -18920,7 +18994,10 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x0fpublished_bytes\x18\x05 \x01(\x04R\x0epublishedBytes\x12$\n" +
 	"\x04flow\x18\x06 \x01(\v2\x10.perdure.v1.FlowR\x04flow\x12#\n" +
 	"\rdurable_count\x18\a \x01(\x04R\fdurableCount\x124\n" +
-	"\bdurables\x18\b \x03(\v2\x18.perdure.v1.DurableStatsR\bdurables\"\\\n" +
+	"\bdurables\x18\b \x03(\v2\x18.perdure.v1.DurableStatsR\bdurables\x12\x1a\n" +
+	"\bunwanted\x18\t \x01(\x04R\bunwanted\x12.\n" +
+	"\x13unwanted_from_links\x18\n" +
+	" \x01(\x04R\x11unwantedFromLinks\"\\\n" +
 	"\fDurableStats\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12$\n" +
@@ -19097,7 +19174,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\bincoming\x18\x04 \x01(\bR\bincoming\x12\x1d\n" +
 	"\n" +
 	"round_trip\x18\x05 \x01(\x04R\troundTrip\x12\x18\n" +
-	"\aproblem\x18\x06 \x01(\tR\aproblem*\xc7\r\n" +
+	"\aproblem\x18\x06 \x01(\tR\aproblem*\xdc\r\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17REASON_INVALID_ARGUMENT\x10\x01\x12\x1b\n" +
@@ -19124,7 +19201,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x16REASON_SESSION_UNKNOWN\x10\x1c\x12\x18\n" +
 	"\x14REASON_EPOCH_CHANGED\x10\x1d\x12\x13\n" +
 	"\x0fREASON_CONFLICT\x10\x1e\x12\x19\n" +
-	"\x15REASON_WRONG_ENDPOINT\x10\x1f\x12\x14\n" +
+	"\x15REASON_WRONG_ENDPOINT\x10\x1f\x12\x13\n" +
+	"\x0fREASON_UNWANTED\x10 \x12\x14\n" +
 	"\x10REASON_NOT_OWNER\x10(\x12\x17\n" +
 	"\x13REASON_FORCE_CLOSED\x10)\x12\x1a\n" +
 	"\x16REASON_DURABLE_DELETED\x10*\x12\x1d\n" +

@@ -1506,14 +1506,15 @@ func (x *RuleSet) GetStores() []*StoreRules {
 }
 
 type StoreRules struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Store         uint64                 `protobuf:"varint,1,opt,name=store,proto3" json:"store,omitempty"`
-	All           *Rules                 `protobuf:"bytes,2,opt,name=all,proto3" json:"all,omitempty"`             // the store keeps every message, for as long as these rules say
-	Durables      []*Rules               `protobuf:"bytes,3,rep,name=durables,proto3" json:"durables,omitempty"`   // with durable, ascending
-	Templates     []*Rules               `protobuf:"bytes,4,rep,name=templates,proto3" json:"templates,omitempty"` // with template
-	Links         []*Link                `protobuf:"bytes,5,rep,name=links,proto3" json:"links,omitempty"`         // that leave the store; they count from level 1 on
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Store          uint64                 `protobuf:"varint,1,opt,name=store,proto3" json:"store,omitempty"`
+	All            *Rules                 `protobuf:"bytes,2,opt,name=all,proto3" json:"all,omitempty"`                                              // the store keeps every message, for as long as these rules say
+	Durables       []*Rules               `protobuf:"bytes,3,rep,name=durables,proto3" json:"durables,omitempty"`                                    // with durable, ascending
+	Templates      []*Rules               `protobuf:"bytes,4,rep,name=templates,proto3" json:"templates,omitempty"`                                  // with template
+	Links          []*Link                `protobuf:"bytes,5,rep,name=links,proto3" json:"links,omitempty"`                                          // that leave the store; they count from level 1 on
+	RefuseUnwanted bool                   `protobuf:"varint,6,opt,name=refuse_unwanted,json=refuseUnwanted,proto3" json:"refuse_unwanted,omitempty"` // has an effect from level 2 on; see store/unwanted.go
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *StoreRules) Reset() {
@@ -1579,6 +1580,13 @@ func (x *StoreRules) GetLinks() []*Link {
 		return x.Links
 	}
 	return nil
+}
+
+func (x *StoreRules) GetRefuseUnwanted() bool {
+	if x != nil {
+		return x.RefuseUnwanted
+	}
+	return false
 }
 
 // Rules say what becomes of the messages of a durable. Times are in nanoseconds, and 0 is none.
@@ -1908,8 +1916,9 @@ type Transact struct {
 	Load          *uint64                `protobuf:"varint,4,opt,name=load,proto3,oneof" json:"load,omitempty"` // the last load when the ids of settles were checked: a later one gives them to other messages
 	Removes       []*RemoveKeys          `protobuf:"bytes,10,rep,name=removes,proto3" json:"removes,omitempty"`
 	Fences        []*Fence               `protobuf:"bytes,11,rep,name=fences,proto3" json:"fences,omitempty"`
-	Key           *PublishKey            `protobuf:"bytes,20,opt,name=key,proto3" json:"key,omitempty"`       // needs level 1
-	Resent        *Resent                `protobuf:"bytes,21,opt,name=resent,proto3" json:"resent,omitempty"` // has an effect from level 2 on
+	Key           *PublishKey            `protobuf:"bytes,20,opt,name=key,proto3" json:"key,omitempty"`                                          // needs level 1
+	Resent        *Resent                `protobuf:"bytes,21,opt,name=resent,proto3" json:"resent,omitempty"`                                    // has an effect from level 2 on
+	MustBeWanted  bool                   `protobuf:"varint,30,opt,name=must_be_wanted,json=mustBeWanted,proto3" json:"must_be_wanted,omitempty"` // the same; see store/unwanted.go
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1998,6 +2007,13 @@ func (x *Transact) GetResent() *Resent {
 		return x.Resent
 	}
 	return nil
+}
+
+func (x *Transact) GetMustBeWanted() bool {
+	if x != nil {
+		return x.MustBeWanted
+	}
+	return false
 }
 
 // Resent says that a publisher sends batches again, which a fork may have cut off.
@@ -3644,14 +3660,15 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\x06deploy\x18\x01 \x01(\v2\x18.perdure.state.v1.DeployR\x06deploy\x12\x14\n" +
 	"\x05rules\x18\x02 \x01(\fR\x05rules\"?\n" +
 	"\aRuleSet\x124\n" +
-	"\x06stores\x18\x01 \x03(\v2\x1c.perdure.state.v1.StoreRulesR\x06stores\"\xe7\x01\n" +
+	"\x06stores\x18\x01 \x03(\v2\x1c.perdure.state.v1.StoreRulesR\x06stores\"\x90\x02\n" +
 	"\n" +
 	"StoreRules\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\x04R\x05store\x12)\n" +
 	"\x03all\x18\x02 \x01(\v2\x17.perdure.state.v1.RulesR\x03all\x123\n" +
 	"\bdurables\x18\x03 \x03(\v2\x17.perdure.state.v1.RulesR\bdurables\x125\n" +
 	"\ttemplates\x18\x04 \x03(\v2\x17.perdure.state.v1.RulesR\ttemplates\x12,\n" +
-	"\x05links\x18\x05 \x03(\v2\x16.perdure.state.v1.LinkR\x05links\"\xd8\x03\n" +
+	"\x05links\x18\x05 \x03(\v2\x16.perdure.state.v1.LinkR\x05links\x12'\n" +
+	"\x0frefuse_unwanted\x18\x06 \x01(\bR\x0erefuseUnwanted\"\xd8\x03\n" +
 	"\x05Rules\x12\x18\n" +
 	"\adurable\x18\x01 \x01(\x04R\adurable\x12\x1a\n" +
 	"\btemplate\x18\x02 \x01(\tR\btemplate\x12\x1f\n" +
@@ -3683,7 +3700,7 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\x04last\x18\x03 \x01(\x04R\x04last\"9\n" +
 	"\x05Pause\x12\x18\n" +
 	"\adurable\x18\x01 \x01(\x04R\adurable\x12\x16\n" +
-	"\x06paused\x18\x02 \x01(\bR\x06paused\"\x98\x03\n" +
+	"\x06paused\x18\x02 \x01(\bR\x06paused\"\xbe\x03\n" +
 	"\bTransact\x12,\n" +
 	"\x05posts\x18\x01 \x03(\v2\x16.perdure.state.v1.PostR\x05posts\x124\n" +
 	"\asettles\x18\x02 \x03(\v2\x1a.perdure.state.v1.SettleInR\asettles\x12;\n" +
@@ -3695,7 +3712,8 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	" \x03(\v2\x1c.perdure.state.v1.RemoveKeysR\aremoves\x12/\n" +
 	"\x06fences\x18\v \x03(\v2\x17.perdure.state.v1.FenceR\x06fences\x12.\n" +
 	"\x03key\x18\x14 \x01(\v2\x1c.perdure.state.v1.PublishKeyR\x03key\x120\n" +
-	"\x06resent\x18\x15 \x01(\v2\x18.perdure.state.v1.ResentR\x06resentB\a\n" +
+	"\x06resent\x18\x15 \x01(\v2\x18.perdure.state.v1.ResentR\x06resent\x12$\n" +
+	"\x0emust_be_wanted\x18\x1e \x01(\bR\fmustBeWantedB\a\n" +
 	"\x05_load\"8\n" +
 	"\x06Resent\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\x04R\x05store\x12\x18\n" +

@@ -40,7 +40,8 @@ func linkListCommand(p *cli.Program) *cobra.Command {
 		Use:   "ls [LINK]",
 		Short: "List the pairs of links, with their backlogs and errors",
 		Long: "The backlog is the messages that the destination has not confirmed. A pair is stalled if it has\n" +
-			"failed for 10 seconds, and unknown if the leader of its source does not answer.",
+			"failed for 10 seconds, and unknown if the leader of its source does not answer. The column\n" +
+			"unwanted appears if a destination has dropped messages, because no durable wanted them.",
 		Example: "  perdure link ls\n  perdure link ls up -o json",
 		Args:    cli.OptionalArg("LINK"),
 	}
@@ -90,6 +91,10 @@ func printLinks(l *layout, pairs []client.LinkStatus, withErrors bool) {
 		{Title: "link", Elastic: true}, {Title: "from", Elastic: true}, {Title: "to", Elastic: true}, {Title: "state"},
 		{Title: "backlog"}, {Title: "size", Spare: 3}, {Title: "oldest"}, {Title: "forwarded", Spare: 2}, {Title: "dropped", Spare: 1},
 	}
+	unwanted := slices.ContainsFunc(pairs, func(pair client.LinkStatus) bool { return pair.Unwanted > 0 })
+	if unwanted {
+		columns = append(columns, cli.Column{Title: "unwanted"})
+	}
 	// Errors are sentences, for which a column of a terminal is too narrow.
 	if withErrors && l.width == 0 {
 		columns = append(columns, cli.Column{Title: "last error"})
@@ -102,6 +107,9 @@ func printLinks(l *layout, pairs []client.LinkStatus, withErrors bool) {
 		}
 		if pair.Backlog > 0 {
 			figures[2] = cli.BriefTime(pair.OldestAge)
+		}
+		if unwanted {
+			figures = append(figures, cli.Grouped(pair.Unwanted))
 		}
 		row := slices.Concat([]any{cli.Cell(pair.Link), cli.Cell(pair.From), cli.Cell(pair.To), cli.Cell(pair.State)}, figures, []any{cli.Cell(lastError(&pair))})
 		rows = append(rows, row[:len(columns)])

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"
 )
@@ -93,7 +95,7 @@ func browsing(p *cli.Program, cmd *cobra.Command, o *browseOptions, find func(ct
 			}
 			found, err := browse(ctx, c, endpoint, append(options, more...), p.Stdout, *output)
 			if err == nil {
-				printHints(p.Stderr, o.match, found)
+				printHints(p.Stderr, o.match, o.subjects, found)
 			}
 			if errors.Is(err, client.ErrPermissionDenied) && strings.Contains(err.Error(), "only its own durables") {
 				return fmt.Errorf("%w: perdure browse %s --durable DURABLE", err, cli.ShellQuote(endpoint))
@@ -152,14 +154,27 @@ func startsOf(cmd *cobra.Command, from, since string, now time.Time) (list []cli
 	return list, nil
 }
 
-// printHints points to the operators that the user of --match probably means. found says whether a message has matched.
-func printHints(w io.Writer, match string, found bool) {
-	m, _ := message.ParseMatcher(match) // it was checked
-	for _, h := range m.Hints() {
-		if !h.Weak || !found {
-			fmt.Fprintf(w, "perdure: --match: %s\n", h.Text)
+// printHints points to what the user of --match and --subject probably means. found says whether a message has matched. told
+// are the warnings of the client, which may have more.
+func printHints(w io.Writer, match string, subjects []string, found bool, told ...string) {
+	var shown []string
+	show := func(about string, texts ...string) {
+		for _, text := range texts {
+			if !slices.Contains(shown, text) {
+				shown = append(shown, text)
+				fmt.Fprintf(w, "perdure: %s: %s\n", about, usertext.Shown(text))
+			}
 		}
 	}
+	show("--match", message.Warnings(match, nil, nil)...)
+	m, _ := message.ParseMatcher(match) // it was checked
+	for _, h := range m.Hints() {
+		if h.Weak && !found {
+			show("--match", h.Text)
+		}
+	}
+	show("--subject", message.Warnings("", subjects, nil)...)
+	show("warning", told...)
 }
 
 // browse prints messages until there are no more, and reports whether there was one.

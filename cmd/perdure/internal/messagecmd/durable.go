@@ -230,7 +230,8 @@ func durableCreateCommand(p *cli.Program) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		options := []client.SubscribeOption{wanted, client.Match(matcher)}
+		var warnings []string
+		options := []client.SubscribeOption{wanted, client.Match(matcher), client.OnWarning(func(text string) { warnings = append(warnings, text) })}
 		endpoint := args[0]
 		created, err := a.EnsureDurable(ctx, endpoint, args[1], options...)
 		// A user with few permissions does not learn whether an endpoint exists.
@@ -243,7 +244,7 @@ func durableCreateCommand(p *cli.Program) *cobra.Command {
 			return err
 		}
 		if created {
-			printHints(p.Stderr, *match, true)
+			printHints(p.Stderr, *match, subjects, true, warnings...)
 		}
 		view := struct {
 			Endpoint string `json:"endpoint"`

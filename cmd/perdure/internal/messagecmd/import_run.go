@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"strconv"
 
 	"github.com/perdure/perdure/client/importer"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
@@ -142,6 +143,45 @@ func (r *importing) print(to *importer.Target, t *tally, report *importer.Report
 	_, err := fmt.Fprintln(r.p.Stdout, text)
 	if err == nil && result.Published > 0 && result.Confirms && !result.Interested {
 		fmt.Fprintf(r.p.Stderr, "perdure: no durable of store %s wants the messages, so none was stored\n", store)
+		for _, name := range r.numbersAsText() {
+			fmt.Fprintf(r.p.Stderr, "perdure: the column %q has numbers, but is imported as text; if a matcher compares it with numbers, "+
+				"name it %[2]s:int64 or %[2]s:float64\n", name, usertext.Shown(name))
+		}
 	}
 	return err
+}
+
+// sampledRows is how many rows numbersAsText reads.
+const sampledRows = 100
+
+// numbersAsText returns the columns of a CSV file that have no kind, and only numbers in its first rows.
+func (r *importing) numbersAsText() (names []string) {
+	if info, err := os.Stat(r.file); r.file == "-" || r.options.Format != portable.CSV || err != nil || !info.Mode().IsRegular() {
+		return nil
+	}
+	f, err := os.Open(r.file)
+	if err != nil {
+		return nil
+	}
+	defer f.Close() // it was only read
+	in, numeric := portable.NewReader(f, portable.CSV), map[string]bool{}
+	in.SetSeparator(r.options.Separator)
+	for range sampledRows {
+		m, err := in.Next()
+		if err != nil {
+			break
+		}
+		for _, field := range m.Fields {
+			text, _ := field.Value.AsString()
+			_, err := strconv.ParseFloat(text, 64)
+			before, seen := numeric[field.Name]
+			numeric[field.Name] = err == nil && (before || !seen)
+		}
+	}
+	for _, c := range in.Columns() {
+		if numeric[c.Name] {
+			names = append(names, c.Name)
+		}
+	}
+	return names
 }

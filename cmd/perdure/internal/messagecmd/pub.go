@@ -83,12 +83,14 @@ func PubCommand(p *cli.Program) *cobra.Command {
 	endpoint := cmd.Flags().String("endpoint", "", "with --subject: publish to this endpoint, whatever subjects it has")
 	after := cmd.Flags().StringArray("after", nil, "fail if the store has lost this message of an earlier run, which prints the value; may be repeated")
 	cli.Choices(cmd, "after") // only an earlier run knows the value
+	wanted := cmd.Flags().Bool("must-be-wanted", false, "fail at a message that no durable wants; otherwise the store drops it")
 	timing := timingFlags(cmd)
 	return conn.Run(func(cmd *cobra.Command, args []string) error {
 		to, bodies, err := pubArguments(p, cmd, args, *endpoint)
 		if err != nil {
 			return err
 		}
+		to.wanted = *wanted
 		if to.after, err = parseMarks(cmd, *after); err != nil {
 			return err
 		}

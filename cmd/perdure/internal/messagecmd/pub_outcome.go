@@ -187,6 +187,8 @@ func sameFlags(cmd *cobra.Command, headers []string) string {
 		switch f.Name {
 		case "connect", "context", "timeout", "ttl", "at", "delay", "key", "subject", "endpoint":
 			fmt.Fprintf(&b, " --%s %s", f.Name, cli.ShellQuote(f.Value.String()))
+		case "must-be-wanted":
+			b.WriteString(" --must-be-wanted=" + f.Value.String())
 		case "field":
 			fields, _ := cmd.Flags().GetStringArray("field") // it has that type
 			for _, field := range fields {

@@ -34,6 +34,7 @@ type pubTarget struct {
 	endpoint string // of all messages; empty: that of each subject
 	doubtful string // the first BODY, if the user may have meant it as ENDPOINT
 	after    []pubMark
+	wanted   bool // --must-be-wanted
 
 	c          *client.Client
 	publishers map[string]*client.Publisher
@@ -89,6 +90,9 @@ func (t *pubTarget) publisherOf(ctx context.Context, m *message.Message) (_ *cli
 		return pub, nil
 	}
 	var options []client.PublisherOption
+	if t.wanted {
+		options = append(options, client.MustBeWanted())
+	}
 	if t.endpoint == "" {
 		if endpoint == t.doubtful {
 			return nil, cli.Failuref("INVALID_ARGUMENT", "with --subject every argument is a BODY, and %q is the name of the endpoint; omit it, or write -- before the bodies", endpoint)

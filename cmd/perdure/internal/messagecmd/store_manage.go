@@ -79,6 +79,7 @@ func storeShowCommand(p *cli.Program) *cobra.Command {
 			{"size", cli.BytesText(s.Bytes) + limit(s.ByteLimit, cli.BytesText(s.ByteLimit))},
 			{"pinned", pinned},
 			{"retained", some(s.Retained)},
+			{"unwanted", some(s.Unwanted)},
 			{"last id", s.LastID},
 			{"durables", fmt.Sprintf("%s, %s of them dynamic", cli.Grouped(s.Durables), cli.Grouped(s.Dynamic))},
 			{"pending", cli.PendingText(s.Pending, s.Delayed)}, {"unacked", cli.Grouped(s.Unacked)}, {"subscribers", cli.Grouped(s.Subscribers)},

@@ -246,7 +246,8 @@ func (o *subOptions) open(ctx context.Context, p *cli.Program, c *client.Client,
 	if before != nil && before.Type == "standard" && len(before.Subscribed) > 0 {
 		fmt.Fprintf(p.Stderr, "perdure: taking durable %s over from client %q, whose subscription ends; --standby would wait instead\n", cli.Cell(before.Name), before.Subscribed[0].Name)
 	}
-	s, err := c.Subscribe(ctx, endpoint, options...)
+	var warnings []string
+	s, err := c.Subscribe(ctx, endpoint, append(options, client.OnWarning(func(text string) { warnings = append(warnings, text) }))...)
 	if o.durable == "" && errors.Is(err, client.ErrNoSuchDurable) {
 		return nil, fmt.Errorf("%w; --durable NAME says which durable, or makes one", err)
 	}
@@ -256,7 +257,7 @@ func (o *subOptions) open(ctx context.Context, p *cli.Program, c *client.Client,
 	store, name := cli.ShellQuote(s.Store()), cli.ShellQuote(s.Durable())
 	if s.Created() {
 		fmt.Fprintf(p.Stderr, "created durable %q (%s) in store %q: it keeps %s\n", s.Durable(), s.Kind(), s.Store(), o.kept(s))
-		printHints(p.Stderr, o.match, true)
+		printHints(p.Stderr, o.match, o.subjects, true, warnings...)
 		if near := similarDurable(ctx, c, endpoint, s.Durable()); near != "" {
 			fmt.Fprintf(p.Stderr, "perdure: did you mean %q? Then delete the new one: perdure durable delete %s %s\n", near, store, name)
 		}

@@ -9,7 +9,7 @@ const PAUSE = 10_000; // between two answers, after which the history must fill 
 const SHORTEST = 500; // between two samples; over a shorter time, a rate is mostly noise
 const FINE = 5 * 60_000; // the longest period that shows each sample of the browser
 
-const COUNTERS = ['published', 'published_bytes', 'delivered', 'acknowledged', 'redelivered', 'dead_letters', 'expired'];
+const COUNTERS = ['published', 'published_bytes', 'delivered', 'acknowledged', 'redelivered', 'dead_letters', 'expired', 'unwanted', 'unwanted_from_links'];
 const AMOUNTS = ['pending', 'delayed', 'unacked', 'messages', 'bytes'];
 
 export class Samples {

@@ -48,7 +48,7 @@ export function chartsPage({parameters, live}) {
     view: () => [
       heading('Charts', {about: 'Point at a chart to read its values, or use the arrow keys.', actions: controls()}),
       samples.history.error?.reason === 'NO_SUCH_STORE' && problem(samples.history.error, 'The console cannot show this store'),
-      h('div.columns', charts(samples, ['rates', 'volume', 'backlog', 'age', 'lag', 'failures'], minutes * 60_000)),
+      h('div.columns', charts(samples, ['rates', 'volume', 'backlog', 'age', 'lag', 'failures', 'unwanted'], minutes * 60_000)),
       h('p.muted', 'A grey band has no data. A dashed line marks a new leader.'),
     ],
   };

@@ -38,6 +38,7 @@ const COLUMNS = [
   {title: 'Oldest', kind: 'number', sort: '-oldest', cell: figure(p => p.backlog > 0 ? age(p.oldest_age) : 'none')},
   {title: 'Forwarded', kind: 'number', cell: figure(p => format.number(p.forwarded))},
   {title: 'Dropped', kind: 'number', cell: figure(p => format.number(Object.values(p.dropped ?? {}).reduce((a, b) => a + b, 0)))},
+  {title: 'Unwanted', kind: 'number', cell: p => p.unwanted ? h('a', {href: href('charts', {store: p.to})}, format.number(p.unwanted)) : '0'},
   {title: 'Actions', kind: 'actions', cell: p => h('div.row', p.state === 'paused'
     ? action('Resume', () => resume(p.link), {looks: 'small primary', about: p.link, denied: cannotAdministerAll()})
     : action('Pause', () => pause(p.link), {looks: 'small', about: p.link, denied: cannotAdministerAll()}))},

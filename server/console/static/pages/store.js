@@ -35,8 +35,9 @@ export function storePage({parameters, live}) {
       }),
       loaded(store, data => [
         data.read_only && banner('warning', 'This store is read-only', h('p', format.sentence(data.read_only.why))),
+        data.unwanted > 0 && h('p.muted', `The store has dropped ${format.count(data.unwanted, 'message')} that no durable wanted.`),
         figures(data, samples.newest?.values?.oldest),
-        h('div.columns.three', charts(samples, ['rates', 'backlog'])),
+        h('div.columns.three', charts(samples, ['rates', 'backlog', 'unwanted'])),
         store.error ? durables.rows.data && durablesCard(durables.rows.data) : loaded(durables.rows, durablesCard),
       ]),
     ],

@@ -20,6 +20,7 @@ const CHARTS = {
   backlog: {title: 'Backlog', unit: 'messages', lines: [['Pending', 'pending', 4], ['Unacknowledged', 'unacked', 5], ['Delayed', 'delayed', 6]]},
   age: {title: 'Oldest due message', unit: 'seconds', lines: [['Age', 'oldest', 4]]},
   failures: {title: 'Failures', unit: 'messages/s', lines: [['Redelivered', 'redelivered', 1], ['Dead letters', 'dead_letters', 3], ['Expired', 'expired', 6]]},
+  unwanted: {title: 'Unwanted', unit: 'messages/s', lines: [['Dropped', 'unwanted', 3], ['Of these, from links', 'unwanted_from_links', 6]]},
 };
 
 /** Returns samples that stay up to date while the page is open. The page of a durable adds the newest ones itself. */
